@@ -144,7 +144,7 @@ void Agent::WatchStanding() {
 }
 
 absl::Status Agent::StartGossip() {
-  Gossip::Events events;
+  Pools::Events events;
   role_->Hear(events);
   events.user_event = [this](const gossip::UserEvent& event) { OnUserEvent(event); };
   events.failed = [this](const absl::Status& why) {
@@ -152,7 +152,7 @@ absl::Status Agent::StartGossip() {
     failure_ = why;
     kill(getpid(), SIGTERM);
   };
-  ASSIGN_OR_RETURN(gossip_, Gossip::Start(loaded_.config, node_id_, events));
+  ASSIGN_OR_RETURN(gossip_, Pools::Start(loaded_.config, node_id_, events));
   return absl::OkStatus();
 }
 
@@ -215,9 +215,9 @@ std::string Agent::AclDatacenter() const {
 
 http::ApiContext Agent::MakeApiContext() {
   const Config& config = loaded_.config;
-  cluster::RemoteCatalog& remote = role_->remote();
+  cluster::PartCache& remote = role_->remote();
   return {
-      .consensus = role_->catalog(),
+      .catalog = role_->catalog(),
       .clock = clock_,
       .defaults = MakeReadDefaults(config),
       .router = MakeRouterOptions(config),
@@ -228,7 +228,7 @@ http::ApiContext Agent::MakeApiContext() {
       .datacenters = [&remote] { return remote.paths().Datacenters(); },
       .forward =
           [this, &remote, primary = AclDatacenter()](peer::v1::HttpRequest request,
-                                                     cluster::RemoteCatalog::HttpDone done) {
+                                                     cluster::PartCache::HttpDone done) {
             if (!primary.empty() && request.datacenter() != primary) {
               const Published<registry::Snapshot>::ReadGuard snapshot(role_->catalog().published());
               if (IsForPrimary(request, snapshot->acl())) request.set_datacenter(primary);

@@ -20,7 +20,7 @@
 #include "agent/local/grpc_registrar.h"
 #include "agent/local/local_agent.h"
 #include "agent/metrics/metrics.h"
-#include "agent/pool/gossip.h"
+#include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"
 #include "agent/role/role.h"
 #include "agent/watches.h"
@@ -86,7 +86,7 @@ class Agent {
   void LogMetrics();
 
   // Where further changes of the catalog are proposed.
-  cluster::CatalogAccess& consensus() { return role_->catalog(); }
+  cluster::CatalogAccess& catalog() { return role_->catalog(); }
   const std::string& node_id() const { return node_id_; }
   // Where DNS is answered.
   std::vector<SocketAddress> dns_addresses() const { return dns_.addresses(); }
@@ -139,7 +139,7 @@ class Agent {
   std::unique_ptr<LocalAgent> local_;
   // Of a server whose tokens, policies and roles are another datacenter's.
   std::unique_ptr<AclReplication> acl_replication_;
-  std::unique_ptr<Gossip> gossip_;           // Null: no pool.
+  std::unique_ptr<Pools> gossip_;            // Null: no pool.
   Subscription duties_;                      // Of the role.
   std::unique_ptr<VisibleCatalog> visible_;  // Null: everybody may ask for everything.
   DnsListener dns_;

@@ -28,7 +28,7 @@ absl::Status CheckCanStart(const Config& config) {
                         .status());
   }
   const cluster::PeerTls peers =
-      IsClient(config) ? MakeReplicaOptions(config).tls : MakeConsensusOptions(config, "").tls;
+      IsClient(config) ? MakeReplicaOptions(config).tls : MakeServerCatalogOptions(config, "").tls;
   return cluster::PeerChannelCredentials(peers).status();
 }
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "cluster/follow/remote_catalog.h"
+#include "cluster/follow/part_cache.h"
 
 namespace pharos::cluster {
 
@@ -39,7 +39,7 @@ void AgentDesk::Wake() {
   });
 }
 
-Subscription AgentDesk::ServeRemote(RemoteCatalog& remote) {
+Subscription AgentDesk::ServeRemote(PartCache& remote) {
   const std::lock_guard lock(mutex_);
   remote_ = &remote;
   return Subscription([this] {

@@ -24,7 +24,7 @@
 
 namespace pharos::cluster {
 
-class RemoteCatalog;
+class PartCache;
 
 class AgentDesk : private CatalogEvents {
  public:
@@ -48,8 +48,8 @@ class AgentDesk : private CatalogEvents {
   // To be added to a gRPC server, which ends before this.
   std::unique_ptr<grpc::Service> MakeService() { return MakeCatalogService(stream_, *this); }
 
-  // As Consensus has them. From any thread.
-  Subscription ServeRemote(RemoteCatalog& remote);
+  // As ServerCatalog has them. From any thread.
+  Subscription ServeRemote(PartCache& remote);
   Subscription ServeHttp(HttpHandler handler);
 
   // What happens to the catalog; on its thread.
@@ -80,7 +80,7 @@ class AgentDesk : private CatalogEvents {
   CatalogStream stream_;
   LocalParts parts_;
   std::mutex mutex_;
-  RemoteCatalog* remote_ ABSL_GUARDED_BY(mutex_) = nullptr;
+  PartCache* remote_ ABSL_GUARDED_BY(mutex_) = nullptr;
   HttpHandler http_ ABSL_GUARDED_BY(mutex_);
   std::atomic<bool> wake_posted_{false};
   Loop loop_;

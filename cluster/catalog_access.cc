@@ -20,7 +20,7 @@ absl::StatusOr<uint64_t> CatalogAccess::ProposeAndWait(catalog::v1::Command comm
   return result;
 }
 
-void CatalogAccess::Have(const std::vector<std::string>& topics, StatusDone done) {
+void CatalogAccess::Fetch(const std::vector<std::string>& topics, StatusDone done) {
   const auto has = [this, topics] {
     const Knowledge known = knowledge();
     if (known != Knowledge::kWhatItHas) return known == Knowledge::kAll;
@@ -37,6 +37,8 @@ void CatalogAccess::Have(const std::vector<std::string>& topics, StatusDone done
 
 Subscription CatalogAccess::OnCaughtUp(std::function<void()>) { return Subscription(); }
 
-std::shared_ptr<void> CatalogAccess::Hold(const std::vector<std::string>&) { return nullptr; }
+std::shared_ptr<void> CatalogAccess::KeepFetched(const std::vector<std::string>&) {
+  return nullptr;
+}
 
 }  // namespace pharos::cluster

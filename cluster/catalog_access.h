@@ -1,5 +1,6 @@
-// The catalog as this agent has it: to read, to change and to wait for. A server's is Consensus, a
-// client agent's is Replica; whoever serves it to others needs not know which.
+// The catalog as this agent has it: to read, to change and to wait for. A server's is
+// ServerCatalog, a client agent's is ReplicaCatalog; whoever serves it to others needs not know
+// which.
 #pragma once
 
 #include <atomic>
@@ -139,9 +140,9 @@ class CatalogAccess {
   // what is published comes by here, so that "not known yet" is never told as "there is none". From
   // any thread. FailedPrecondition for a topic of which such an agent never has all, Unavailable
   // when nobody can tell.
-  virtual void Have(const std::vector<std::string>& topics, StatusDone done);
+  virtual void Fetch(const std::vector<std::string>& topics, StatusDone done);
   // Keeps them there for as long as what is returned is held.
-  virtual std::shared_ptr<void> Hold(const std::vector<std::string>& topics);
+  virtual std::shared_ptr<void> KeepFetched(const std::vector<std::string>& topics);
 
   virtual const ConsensusCounters& counters() const { return counters_; }
   // Null: this agent follows no other; none follow this one.

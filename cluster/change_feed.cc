@@ -6,11 +6,11 @@
 
 namespace pharos::cluster {
 
-ChangeFeed::ChangeFeed(Loop& loop, CatalogAccess& consensus, Listener listener)
+ChangeFeed::ChangeFeed(Loop& loop, CatalogAccess& catalog, Listener listener)
     : listener_(std::move(listener)),
       mailbox_(std::make_shared<LoopMailbox>(loop)),
       subscription_(
-          consensus.Subscribe([this](const registry::Changes& changes) { OnChanges(changes); })) {}
+          catalog.Subscribe([this](const registry::Changes& changes) { OnChanges(changes); })) {}
 
 ChangeFeed::~ChangeFeed() {
   subscription_.End();

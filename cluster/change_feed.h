@@ -23,7 +23,7 @@ class ChangeFeed {
   using Listener = std::function<void(const std::set<std::string>& topics)>;
 
   // On the loop's thread; what is borrowed outlives this.
-  ChangeFeed(Loop& loop, CatalogAccess& consensus, Listener listener);
+  ChangeFeed(Loop& loop, CatalogAccess& catalog, Listener listener);
   // On the loop's thread, or once it has ended: nothing is told any more.
   ~ChangeFeed();
   ChangeFeed(const ChangeFeed&) = delete;

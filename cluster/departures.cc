@@ -10,7 +10,7 @@ namespace {
 // Who has just come back is heard of by Raft before the pool says so.
 constexpr absl::Duration kSilence = absl::Seconds(2);
 
-void RemoveFirst(Consensus& consensus, const std::set<std::string>& node_ids,
+void RemoveFirst(ServerCatalog& catalog, const std::set<std::string>& node_ids,
                  const ConsensusStatus& status) {
   if (!status.is_leader) return;
   for (const AutopilotServer& server : status.autopilot.servers) {
@@ -19,7 +19,7 @@ void RemoveFirst(Consensus& consensus, const std::set<std::string>& node_ids,
     PHAROS_LOG(kInfo, "agent.server", "removing server that left: server=%s", server.server.name());
     peer::v1::MembershipRequest request;
     request.set_remove(server.id);
-    consensus.ChangeMembership(
+    catalog.ChangeMembership(
         std::move(request), [name = server.server.name()](const absl::Status& removed) {
           if (removed.ok()) return;
           PHAROS_LOG(kWarn, "agent.server", "A server that left cannot be removed: server=%s: %s",
@@ -31,12 +31,12 @@ void RemoveFirst(Consensus& consensus, const std::set<std::string>& node_ids,
 
 }  // namespace
 
-void RemoveDeparted(Consensus& consensus, std::set<std::string> node_ids) {
-  if (node_ids.empty() || !consensus.is_leader()) return;
-  consensus.WithStatus(Consensus::View::kOwn,
-                       [&consensus, node_ids = std::move(node_ids)](const ConsensusStatus& status) {
-                         RemoveFirst(consensus, node_ids, status);
-                       });
+void RemoveDeparted(ServerCatalog& catalog, std::set<std::string> node_ids) {
+  if (node_ids.empty() || !catalog.is_leader()) return;
+  catalog.WithStatus(ServerCatalog::View::kOwn,
+                     [&catalog, node_ids = std::move(node_ids)](const ConsensusStatus& status) {
+                       RemoveFirst(catalog, node_ids, status);
+                     });
 }
 
 }  // namespace pharos::cluster

@@ -7,12 +7,12 @@
 #include <set>
 #include <string>
 
-#include "cluster/consensus.h"
+#include "cluster/server_catalog.h"
 
 namespace pharos::cluster {
 
 // By node id. Whoever does not lead does nothing; one server is removed at a time, so call it
 // again. From any thread.
-void RemoveDeparted(Consensus& consensus, std::set<std::string> node_ids);
+void RemoveDeparted(ServerCatalog& catalog, std::set<std::string> node_ids);
 
 }  // namespace pharos::cluster

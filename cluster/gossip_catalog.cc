@@ -226,10 +226,10 @@ void GossipCatalogPlanner::PlanStrangers(const Members& members, const registry:
   strangers_ = std::move(strangers);
 }
 
-GossipCatalog::GossipCatalog(Loop& loop, CatalogAccess& consensus, Sources sources,
+GossipCatalog::GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources,
                              GossipCatalogOptions options)
     : loop_(loop),
-      consensus_(consensus),
+      catalog_(catalog),
       sources_(std::move(sources)),
       mailbox_(std::make_shared<LoopMailbox>(loop)),
       planner_(std::move(options), absl::Now()) {
@@ -286,13 +286,13 @@ void GossipCatalog::Apply(const std::vector<Member>& members) {
   if (!sources_.is_leader()) return;
   std::vector<Command> commands;
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
     commands = planner_.Plan(members, *snapshot, absl::Now());
   }
   for (Command& command : commands) {
     const std::string node =
         command.has_deregister() ? command.deregister().node() : command.register_().node().name();
-    consensus_.Propose(std::move(command), [node](const absl::StatusOr<uint64_t>& done) {
+    catalog_.Propose(std::move(command), [node](const absl::StatusOr<uint64_t>& done) {
       if (done.ok()) return;
       PHAROS_LOG(kWarn, "agent.server", "Failed to reconcile member: member=%s: %s", node,
                  std::string(done.status().message()));

@@ -99,8 +99,7 @@ class GossipCatalog {
     std::function<void(std::function<void(std::vector<gossip::Member>)>)> read_members;
     std::function<bool()> is_leader = [] { return true; };
   };
-  GossipCatalog(Loop& loop, CatalogAccess& consensus, Sources sources,
-                GossipCatalogOptions options);
+  GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources, GossipCatalogOptions options);
   // Not from the loop's thread.
   ~GossipCatalog();
 
@@ -116,7 +115,7 @@ class GossipCatalog {
   void Apply(const std::vector<gossip::Member>& members);
 
   Loop& loop_;
-  CatalogAccess& consensus_;
+  CatalogAccess& catalog_;
   Sources sources_;
   std::shared_ptr<LoopMailbox> mailbox_;
   GossipCatalogPlanner planner_;

@@ -25,17 +25,17 @@ struct Gathering {
 
 }  // namespace
 
-OnDemandCatalog::OnDemandCatalog(std::string datacenter, std::unique_ptr<Replica> replica,
-                                 std::shared_ptr<RemoteCatalog> parts)
+OnDemandCatalog::OnDemandCatalog(std::string datacenter, std::unique_ptr<ReplicaCatalog> replica,
+                                 std::shared_ptr<PartCache> parts)
     : datacenter_(std::move(datacenter)),
       replica_(std::move(replica)),
       parts_(std::move(parts)),
       own_changes_(replica_->OnOwnChange(
-          [this](const catalog::v1::Command& command) { parts_->ApplyHere(command); })) {}
+          [this](const catalog::v1::Command& command) { parts_->ApplyLocally(command); })) {}
 
 // Both the server that is followed and what it tells have to be there.
 Subscription OnDemandCatalog::OnCaughtUp(std::function<void()> listener) {
-  auto told = std::make_shared<Subscription>(parts_->OnTold(listener));
+  auto told = std::make_shared<Subscription>(parts_->OnCaughtUp(listener));
   auto following = std::make_shared<Subscription>(replica_->OnCaughtUp(std::move(listener)));
   return Subscription([told, following] {
     told->End();
@@ -72,7 +72,7 @@ void OnDemandCatalog::ChangeMembership(peer::v1::MembershipRequest request, Stat
   replica_->ChangeMembership(std::move(request), std::move(done));
 }
 
-void OnDemandCatalog::Have(const std::vector<std::string>& topics, StatusDone done) {
+void OnDemandCatalog::Fetch(const std::vector<std::string>& topics, StatusDone done) {
   if (std::any_of(topics.begin(), topics.end(), IsOfTheWhole)) {
     return done(absl::FailedPreconditionError(
         "this agent keeps only the services that it is asked for (catalog_replica is "
@@ -106,7 +106,7 @@ void OnDemandCatalog::Have(const std::vector<std::string>& topics, StatusDone do
   }
 }
 
-std::shared_ptr<void> OnDemandCatalog::Hold(const std::vector<std::string>& topics) {
+std::shared_ptr<void> OnDemandCatalog::KeepFetched(const std::vector<std::string>& topics) {
   auto held = std::make_shared<std::vector<std::unique_ptr<PartWatcher>>>();
   for (const std::string& topic : topics) {
     if (!IsOfTheWhole(topic)) held->push_back(parts_->Watch(datacenter_, topic, false, [] {}));

@@ -1,6 +1,6 @@
 // The catalog as an agent has it that keeps only the parts it is asked for: what is there is read
-// from RemoteCatalog, and a Replica without a copy knows the servers and sends them changes. What
-// concerns the whole catalog (lists of nodes and services) is not to be had here.
+// from PartCache, and a ReplicaCatalog without a copy knows the servers and sends them changes.
+// What concerns the whole catalog (lists of nodes and services) is not to be had here.
 #pragma once
 
 #include <memory>
@@ -8,16 +8,16 @@
 #include <vector>
 
 #include "cluster/catalog_access.h"
-#include "cluster/follow/remote_catalog.h"
-#include "cluster/replica.h"
+#include "cluster/follow/part_cache.h"
+#include "cluster/replica_catalog.h"
 
 namespace pharos::cluster {
 
 class OnDemandCatalog : public CatalogAccess {
  public:
   // `replica` is without a copy, and `parts` finds servers by it.
-  OnDemandCatalog(std::string datacenter, std::unique_ptr<Replica> replica,
-                  std::shared_ptr<RemoteCatalog> parts);
+  OnDemandCatalog(std::string datacenter, std::unique_ptr<ReplicaCatalog> replica,
+                  std::shared_ptr<PartCache> parts);
 
   // CatalogAccess. A change is visible here soon after it was acknowledged, not before.
   using CatalogAccess::Propose;
@@ -32,14 +32,14 @@ class OnDemandCatalog : public CatalogAccess {
     return parts_->Subscribe(std::move(observer));
   }
   Subscription OnCaughtUp(std::function<void()> listener) override;
-  void Have(const std::vector<std::string>& topics, StatusDone done) override;
-  std::shared_ptr<void> Hold(const std::vector<std::string>& topics) override;
+  void Fetch(const std::vector<std::string>& topics, StatusDone done) override;
+  std::shared_ptr<void> KeepFetched(const std::vector<std::string>& topics) override;
   const ConsensusCounters& counters() const override { return replica_->counters(); }
   const ReplicaCounters* replica_counters() const override { return replica_->replica_counters(); }
   const Published<registry::Snapshot>& published() const override {
     return parts_->own_published();
   }
-  // What is published are parts; Have says of each whether it is there.
+  // What is published are parts; Fetch says of each whether it is there.
   Knowledge knowledge() const override { return Knowledge::kNothing; }
   bool has_leader() const override { return replica_->has_leader(); }
   bool is_leader() const override { return false; }
@@ -50,8 +50,8 @@ class OnDemandCatalog : public CatalogAccess {
 
  private:
   const std::string datacenter_;
-  const std::unique_ptr<Replica> replica_;
-  const std::shared_ptr<RemoteCatalog> parts_;
+  const std::unique_ptr<ReplicaCatalog> replica_;
+  const std::shared_ptr<PartCache> parts_;
   const Subscription own_changes_;
 };
 

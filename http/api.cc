@@ -19,7 +19,7 @@ Api::Api(Loop& loop, const ApiContext& context)
       mailbox_(std::make_shared<LoopMailbox>(loop)),
       random_(SecureRandomU64()),
       router_(context.router),
-      watchers_(loop, context.consensus, context.clock, context.cache_marks, SecureRandomU64()) {
+      watchers_(loop, context.catalog, context.clock, context.cache_marks, SecureRandomU64()) {
   router_.SetGate(
       [this](Exchange& exchange, const Right& right) { return Admit(exchange, right); });
   AddStatusRoutes(*this);
@@ -80,7 +80,7 @@ absl::Status Api::Admit(Exchange& exchange, const Right& right) {
   if (secret.empty() && !context_.forwarded) secret = control->own_token(acl::OwnToken::kDefault);
   acl::AccessControl::Result authorizer = absl::InternalError("");
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(context_.consensus.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());
     const absl::Time now = context_.clock.Now();
     const std::string& path = exchange.request().path;
     // What is answered from this agent's own memory, whatever becomes of the servers.
@@ -112,7 +112,7 @@ bool Api::SeesThisAgent(const Access& access) const {
 }
 
 bool Api::IsKeptHere(const Request& request, const std::string& datacenter) const {
-  if (context_.answers != Answers::kWhatIsItsOwn || datacenter != context_.defaults.datacenter) {
+  if (context_.answers != Answers::kOwnState || datacenter != context_.defaults.datacenter) {
     return false;
   }
   const bool of_one_service = request.path.starts_with("/v1/health/service/") ||
@@ -128,19 +128,19 @@ JsonWriter Api::MakeJson(const Request& request) const {
 
 void Api::Propose(const std::shared_ptr<Exchange>& exchange, catalog::v1::Command command,
                   Response done) {
-  context_.consensus.Propose(std::move(command), exchange->access()->author(),
-                             [mailbox = mailbox_, exchange,
-                              done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
-                               LoopMailbox::Post(
-                                   mailbox, [exchange, done, status = outcome.status()] {
-                                     exchange->Respond(status.ok() ? done : ErrorResponse(status));
-                                   });
-                             });
+  context_.catalog.Propose(std::move(command), exchange->access()->author(),
+                           [mailbox = mailbox_, exchange,
+                            done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
+                             LoopMailbox::Post(
+                                 mailbox, [exchange, done, status = outcome.status()] {
+                                   exchange->Respond(status.ok() ? done : ErrorResponse(status));
+                                 });
+                           });
 }
 
 void Api::WithStatus(std::function<void(cluster::ConsensusStatus)> then,
                      cluster::CatalogAccess::View view) {
-  context_.consensus.WithStatus(
+  context_.catalog.WithStatus(
       view, [mailbox = mailbox_, then = std::move(then)](cluster::ConsensusStatus status) {
         LoopMailbox::Post(mailbox, [then, status = std::move(status)] { then(status); });
       });
@@ -148,7 +148,7 @@ void Api::WithStatus(std::function<void(cluster::ConsensusStatus)> then,
 
 void Api::WhenReadable(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
                        const std::vector<std::string>& topics, std::function<void()> then) {
-  cluster::CatalogAccess& catalog = context_.consensus;
+  cluster::CatalogAccess& catalog = context_.catalog;
   const absl::Duration age = catalog.has_leader() ? absl::ZeroDuration() : catalog.last_contact();
   const bool too_old =
       options.max_stale > absl::ZeroDuration() && catalog.last_contact() > options.max_stale;
@@ -172,20 +172,20 @@ void Api::WhenReadable(const std::shared_ptr<Exchange>& exchange, const ReadOpti
       then();
     });
   };
-  if (any_will_do) return catalog.Have(topics, answer);
+  if (any_will_do) return catalog.Fetch(topics, answer);
   catalog.WhenReadable(mode, answer);
 }
 
 void Api::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
                  const Reading& reading) {
-  const auto is_ahead = [&catalog = context_.consensus, index = options.index] {
+  const auto is_ahead = [&catalog = context_.catalog, index = options.index] {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
     return index > std::max<uint64_t>(snapshot->index(), 1);
   };
   if (options.index == 0 || !is_ahead()) return watchers_.Answer(exchange, options, reading);
   // Either what is here is behind, as a stale read may find it, or the index is of another catalog,
   // and who waits with it would never be told. The leader knows.
-  context_.consensus.WhenReadable(
+  context_.catalog.WhenReadable(
       cluster::ReadMode::kDefault,
       [this, mailbox = mailbox_, exchange, options, reading, is_ahead](const absl::Status& status) {
         LoopMailbox::Post(mailbox, [this, exchange, options, reading, is_ahead, ok = status.ok()] {

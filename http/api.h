@@ -24,21 +24,21 @@
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {
-class RemoteCatalog;
+class PartCache;
 }
 
 namespace pharos::http {
 
 // What an agent can answer by itself.
 enum class Answers {
-  kAll,           // It is a server.
-  kWhatIsCopied,  // All but what only servers do.
-  kWhatIsItsOwn,  // What is about the agent: it has no more than parts of the catalog.
+  kAll,       // It is a server.
+  kCatalog,   // All but what only servers do.
+  kOwnState,  // What is about the agent: it has no more than parts of the catalog.
 };
 
 // What every thread's API shares; all of it outlives them.
 struct ApiContext {
-  cluster::CatalogAccess& consensus;
+  cluster::CatalogAccess& catalog;
   const Clock& clock;
   ReadDefaults defaults;
   RouterOptions router;
@@ -57,7 +57,7 @@ struct ApiContext {
                                       std::function<void(absl::StatusOr<peer::v1::HttpResponse>)>)>
       forward;
   // Parts of other datacenters' catalogs; null: there are none.
-  cluster::RemoteCatalog* remote = nullptr;
+  cluster::PartCache* remote = nullptr;
   // Any thread: where nodes are in the network; null: nobody knows.
   std::function<std::shared_ptr<const Coordinates>()> coordinates = [] { return nullptr; };
 

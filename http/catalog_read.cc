@@ -82,7 +82,7 @@ void CountServiceQuery(Api& api, AskedIn asked_in, const std::string& service,
                        const ReadScope& scope) {
   bool found = false;
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     if (const auto* entry = snapshot->FindService(registry::LowerCase(service))) {
       found = std::any_of(entry->instances.begin(), entry->instances.end(),
                           [&scope](const auto& instance) {

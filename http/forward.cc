@@ -116,8 +116,8 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
                           path.starts_with("/v1/config") || path.starts_with("/v1/txn") ||
                           path.starts_with("/v1/internal/") ||
                           path.starts_with("/v1/prometheus/") || path.starts_with("/v1/ui/");
-  if (answers == Answers::kWhatIsCopied && servers_only) return own;
-  if (answers == Answers::kWhatIsItsOwn && of_catalog) return own;
+  if (answers == Answers::kCatalog && servers_only) return own;
+  if (answers == Answers::kOwnState && of_catalog) return own;
   return std::nullopt;
 }
 

@@ -36,8 +36,8 @@ TEST(Forward, SaysWhoAnswers) {
       return AnsweredElsewhere(request, "dc1", answers).value_or("here");
     };
     EXPECT_EQ(by(Answers::kAll), row.by_server) << row.path;
-    EXPECT_EQ(by(Answers::kWhatIsCopied), row.by_copy) << row.path;
-    EXPECT_EQ(by(Answers::kWhatIsItsOwn), row.by_parts) << row.path;
+    EXPECT_EQ(by(Answers::kCatalog), row.by_copy) << row.path;
+    EXPECT_EQ(by(Answers::kOwnState), row.by_parts) << row.path;
   }
 }
 

@@ -204,7 +204,7 @@ void PutAutopilot(Api& api, const Shared& exchange) {
     }
     check = index;
   }
-  api.context().consensus.SetAutopilot(
+  api.context().catalog.SetAutopilot(
       *options, check, [mailbox = api.mailbox(), exchange](const absl::Status& status) {
         LoopMailbox::Post(mailbox, [exchange, status] {
           if (!status.ok() && !absl::IsAborted(status)) {
@@ -234,7 +234,7 @@ absl::Status NotFoundMember(const std::string& id, const std::string& address) {
 
 void ChangeMembership(Api& api, const Shared& exchange, peer::v1::MembershipRequest request,
                       Response done) {
-  api.context().consensus.ChangeMembership(
+  api.context().catalog.ChangeMembership(
       std::move(request),
       [mailbox = api.mailbox(), exchange, done = std::move(done)](const absl::Status& status) {
         LoopMailbox::Post(mailbox, [exchange, done, status] {

@@ -10,7 +10,7 @@
 #include "base/ip_address.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "cluster/follow/remote_catalog.h"
+#include "cluster/follow/part_cache.h"
 #include "http/api.h"
 #include "http/catalog_read.h"
 #include "http/errors.h"
@@ -243,7 +243,7 @@ void AskNext(Api& api, const std::shared_ptr<FailOver>& job) {
     return api.watchers().Answer(job->exchange, job->options, job->reading);
   }
   const std::string datacenter = job->order[job->at++];
-  cluster::RemoteCatalog& remote = *api.context().remote;
+  cluster::PartCache& remote = *api.context().remote;
   remote.Want(
       datacenter, job->part,
       [&api, &remote, job, datacenter, mailbox = api.mailbox()](const absl::Status& there) {
@@ -257,7 +257,7 @@ void AskNext(Api& api, const std::shared_ptr<FailOver>& job) {
           JsonWriter json = api.MakeJson(job->exchange->request());
           absl::Status written;
           {
-            const Published<Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+            const Published<Snapshot>::ReadGuard snapshot(api.context().catalog.published());
             written = WriteExecution(api, job->execution, *snapshot, *known->snapshot,
                                      static_cast<int>(job->at), json);
           }
@@ -274,7 +274,7 @@ void AskNext(Api& api, const std::shared_ptr<FailOver>& job) {
 // Nothing: the query has instances here, or no other datacenter is to be asked.
 std::shared_ptr<FailOver> MakeFailOver(Api& api, const std::string& name_or_id, bool connect) {
   if (api.context().remote == nullptr) return nullptr;
-  const Published<Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+  const Published<Snapshot>::ReadGuard snapshot(api.context().catalog.published());
   const auto resolved = registry::ResolveQuery(*snapshot, name_or_id);
   if (!resolved.ok()) return nullptr;
   auto job = std::make_shared<FailOver>();
@@ -307,7 +307,7 @@ std::shared_ptr<FailOver> MakeFailOver(Api& api, const std::string& name_or_id, 
 void TakeQueryToken(Api& api, Exchange& exchange, const std::string& name_or_id) {
   const acl::AccessControl* const control = api.context().access;
   if (control == nullptr || !control->enabled()) return;
-  const Published<Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+  const Published<Snapshot>::ReadGuard snapshot(api.context().catalog.published());
   const auto resolved = registry::ResolveQuery(*snapshot, name_or_id);
   if (!resolved.ok() || resolved->definition().token().empty()) return;
   const std::string& token = resolved->definition().token();
@@ -356,7 +356,7 @@ void Get(Api& api, const std::shared_ptr<Exchange>& exchange, ReadOptions option
 // What a read of a query needs to be there. A query that an old catalog lacks may exist by now.
 std::vector<std::string> TopicsOf(const Api& api, std::string argument) {
   if (!TakeEnding(kExecute, argument)) TakeEnding(kExplain, argument);
-  const Published<Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+  const Published<Snapshot>::ReadGuard snapshot(api.context().catalog.published());
   const auto resolved = registry::ResolveQuery(*snapshot, argument);
   if (!resolved.ok()) return {std::string(kNoTopic)};
   return {QueriesTopic(),
@@ -369,8 +369,8 @@ void AnswerGet(Api& api, const std::shared_ptr<Exchange>& exchange, const std::s
       ParseReadOptions(exchange->request(), api.context().defaults);
   if (!options.ok()) return exchange->Respond(ErrorResponse(options.status()));
   const std::vector<std::string> topics =
-      api.context().consensus.knowledge() == cluster::Knowledge::kAll ? std::vector<std::string>()
-                                                                      : TopicsOf(api, argument);
+      api.context().catalog.knowledge() == cluster::Knowledge::kAll ? std::vector<std::string>()
+                                                                    : TopicsOf(api, argument);
   api.WhenReadable(exchange, *options, topics, [&api, exchange, options = *options, argument] {
     Get(api, exchange, options, argument);
   });

@@ -29,17 +29,17 @@ void Save(Api& api, const Shared& exchange) {
       ParseReadOptions(exchange->request(), api.context().defaults);
   if (!options.ok()) return exchange->Respond(ErrorResponse(options.status()));
   const auto save = [&api, exchange](const cluster::ConsensusStatus& status) {
-    auto& consensus = api.context().consensus;
-    consensus.TakeBackup([mailbox = api.mailbox(), exchange, &consensus,
-                          status](const absl::StatusOr<cluster::CatalogAccess::Backup>& backup) {
+    auto& catalog = api.context().catalog;
+    catalog.TakeBackup([mailbox = api.mailbox(), exchange, &catalog,
+                        status](const absl::StatusOr<cluster::CatalogAccess::Backup>& backup) {
       Response response = backup.ok() ? Response() : ErrorResponse(backup.status());
       if (backup.ok()) {
         response.status = 200;
         response.content_type = "application/x-gzip";
         response.headers = {{"X-Consul-Index", absl::StrCat(backup->index)},
-                            {"X-Consul-Knownleader", consensus.has_leader() ? "true" : "false"},
+                            {"X-Consul-Knownleader", catalog.has_leader() ? "true" : "false"},
                             {"X-Consul-Lastcontact",
-                             absl::StrCat(absl::ToInt64Milliseconds(consensus.last_contact()))}};
+                             absl::StrCat(absl::ToInt64Milliseconds(catalog.last_contact()))}};
         response.body = std::make_shared<const Body>(
             PackSnapshot(InfoOf(status, backup->index), backup->parts));
       }
@@ -57,7 +57,7 @@ void Restore(Api& api, const Shared& exchange) {
         500,
         absl::StrCat("failed to read snapshot file: ", std::string(image.status().message()))));
   }
-  api.context().consensus.RestoreBackup(
+  api.context().catalog.RestoreBackup(
       *std::move(image), [mailbox = api.mailbox(), exchange](const absl::Status& status) {
         LoopMailbox::Post(mailbox, [exchange, status] {
           exchange->Respond(status.ok() ? EmptyResponse(200)

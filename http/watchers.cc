@@ -28,14 +28,14 @@ std::string EffectiveName(Consistency consistency) {
 }
 
 TextPairs ReadHeaders(const ReadStyle& style, uint64_t index,
-                      const cluster::CatalogAccess& consensus) {
+                      const cluster::CatalogAccess& catalog) {
   // What was read with the leader's word is as new as the leader has it.
   const bool may_be_old = style.consistency == Consistency::kStale || style.cached;
   const int64_t last_contact_ms =
-      may_be_old ? absl::ToInt64Milliseconds(consensus.last_contact()) : 0;
+      may_be_old ? absl::ToInt64Milliseconds(catalog.last_contact()) : 0;
   TextPairs headers = {{"X-Consul-Effective-Consistency", EffectiveName(style.consistency)},
                        {"X-Consul-Index", absl::StrCat(std::max<uint64_t>(index, 1))},
-                       {"X-Consul-Knownleader", consensus.has_leader() ? "true" : "false"},
+                       {"X-Consul-Knownleader", catalog.has_leader() ? "true" : "false"},
                        {"X-Consul-Lastcontact", absl::StrCat(last_contact_ms)},
                        {"X-Consul-Query-Backend", "blocking-query"}};
   if (style.translate) headers.emplace_back(kTranslateHeader, "true");
@@ -66,13 +66,13 @@ std::string KeyOf(const Request& request, bool pretty) {
 
 }  // namespace
 
-Watchers::Watchers(Loop& loop, cluster::CatalogAccess& consensus, const Clock& clock,
+Watchers::Watchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock,
                    CacheMarks& cache_marks, uint64_t seed)
-    : consensus_(consensus),
+    : catalog_(catalog),
       clock_(clock),
       cache_marks_(cache_marks),
       random_(seed),
-      feed_(loop, consensus, [this](const std::set<std::string>& topics) { WakeChanged(topics); }),
+      feed_(loop, catalog, [this](const std::set<std::string>& topics) { WakeChanged(topics); }),
       timer_(loop.uv()) {}
 
 void Watchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
@@ -84,7 +84,7 @@ void Watchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptio
     feed_.Want(true);
   }
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
     if (options.index == 0 || reading.index(*snapshot) > options.index) {
       Encoded encoded;
       return Respond(*exchange, reading, options, *snapshot, encoded);
@@ -139,7 +139,7 @@ void Watchers::WakeChanged(const std::set<std::string>& topics) {
     const auto found = by_topic_.find(topic);
     if (found != by_topic_.end()) ids.insert(found->second.begin(), found->second.end());
   }
-  const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   Encoded encoded;
   for (const uint64_t id : ids) {
     const auto found = waiters_.find(id);
@@ -155,7 +155,7 @@ void Watchers::WakeChanged(const std::set<std::string>& topics) {
 
 void Watchers::WakeExpired() {
   const absl::Time now = clock_.Now();
-  const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   Encoded encoded;
   while (!by_deadline_.empty() && by_deadline_.begin()->first <= now) {
     const uint64_t id = by_deadline_.begin()->second;
@@ -181,7 +181,7 @@ void Watchers::Respond(Exchange& exchange, const Reading& reading, const ReadSty
     std::string text = json.Take();
     // Whoever has heard of no leader since the start cannot say that there is nothing.
     const bool nothing = written.ok() ? IsNothing(text) : absl::IsNotFound(written);
-    if (nothing && !consensus_.has_leader() && consensus_.knowledge() != cluster::Knowledge::kAll) {
+    if (nothing && !catalog_.has_leader() && catalog_.knowledge() != cluster::Knowledge::kAll) {
       return exchange.Respond(ErrorResponse(absl::UnavailableError("No cluster leader")));
     }
     if (!written.ok()) return exchange.Respond(ErrorResponse(written));
@@ -191,14 +191,14 @@ void Watchers::Respond(Exchange& exchange, const Reading& reading, const ReadSty
   }
   Response response{.status = 200,
                     .content_type = "application/json",
-                    .headers = ReadHeaders(style, reading.index(snapshot), consensus_),
+                    .headers = ReadHeaders(style, reading.index(snapshot), catalog_),
                     .body = body};
   if (has_cut) response.headers.emplace_back(kCutHeader, "true");
   if (style.cached) {
-    const bool cut_off = !consensus_.has_leader();
+    const bool cut_off = !catalog_.has_leader();
     const bool hit = (cache_marks_.WasAsked(key) || cut_off) && !style.must_revalidate;
     response.headers.emplace_back("X-Cache", hit ? "HIT" : "MISS");
-    const int64_t age_s = cut_off ? absl::ToInt64Seconds(consensus_.last_contact()) : 0;
+    const int64_t age_s = cut_off ? absl::ToInt64Seconds(catalog_.last_contact()) : 0;
     if (hit) response.headers.emplace_back("Age", absl::StrCat(age_s));
   }
   exchange.Respond(std::move(response));

@@ -56,8 +56,8 @@ struct WatcherCounters {
 class Watchers {
  public:
   // On the loop's thread; what is borrowed outlives this.
-  Watchers(Loop& loop, cluster::CatalogAccess& consensus, const Clock& clock,
-           CacheMarks& cache_marks, uint64_t seed);
+  Watchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock, CacheMarks& cache_marks,
+           uint64_t seed);
   // On the loop's thread, or once it has ended, this ends; those who wait are forgotten.
   Watchers(const Watchers&) = delete;
   Watchers& operator=(const Watchers&) = delete;
@@ -92,7 +92,7 @@ class Watchers {
   void Respond(Exchange& exchange, const Reading& reading, const ReadStyle& style,
                const registry::Snapshot& snapshot, Encoded& encoded);
 
-  cluster::CatalogAccess& consensus_;
+  cluster::CatalogAccess& catalog_;
   const Clock& clock_;
   CacheMarks& cache_marks_;
   Random random_;

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "base/check.h"
-#include "cluster/consensus.h"
+#include "cluster/server_catalog.h"
 #include "http/test_exchange.h"
 #include "proto/catalog.pb.h"
 
@@ -17,9 +17,9 @@ namespace {
 // Watchers on a loop, and a catalog that the test changes.
 class WatchersTest : public testing::Test {
  protected:
-  WatchersTest() : consensus_("dc1", clock_), loop_("http-test") {
+  WatchersTest() : catalog_("dc1", clock_), loop_("http-test") {
     loop_.PostAndWait(
-        [this] { watchers_ = std::make_unique<Watchers>(loop_, consensus_, clock_, marks_, 1); });
+        [this] { watchers_ = std::make_unique<Watchers>(loop_, catalog_, clock_, marks_, 1); });
   }
   ~WatchersTest() override {
     loop_.PostAndWait([this] { watchers_.reset(); });
@@ -33,7 +33,7 @@ class WatchersTest : public testing::Test {
     catalog::v1::Service& record = *change.add_services();
     record.set_name(service);
     record.set_port(static_cast<uint32_t>(port));
-    const auto index = consensus_.ProposeAndWait(command);
+    const auto index = catalog_.ProposeAndWait(command);
     CHECK(index.ok());
     return *index;
   }
@@ -78,7 +78,7 @@ class WatchersTest : public testing::Test {
   }
 
   RealClock clock_;
-  cluster::Consensus consensus_;
+  cluster::ServerCatalog catalog_;
   CacheMarks marks_;
   Loop loop_;
   std::unique_ptr<Watchers> watchers_;

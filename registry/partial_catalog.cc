@@ -98,7 +98,7 @@ bool PartialCatalog::HasService(const std::string& except, const std::string& no
   });
 }
 
-bool PartialCatalog::ApplyHere(const catalog::v1::Command& command) {
+bool PartialCatalog::ApplyLocally(const catalog::v1::Command& command) {
   if (!Apply(command)) return false;
   const auto note = [this](const catalog::v1::Command& each) {
     if (!each.has_register_()) return;

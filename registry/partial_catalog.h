@@ -26,7 +26,7 @@ class PartialCatalog {
   void Remove(const std::string& part);
   // A change of a node and what is on it that is made here alone, until the part of that whole node
   // is told again; false if no catalog takes it.
-  bool ApplyHere(const catalog::v1::Command& command);
+  bool ApplyLocally(const catalog::v1::Command& command);
 
   // As it now stands; index 1 when it is empty.
   std::unique_ptr<const Snapshot> MakeSnapshot();

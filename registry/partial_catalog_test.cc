@@ -57,10 +57,10 @@ TEST(PartialCatalog, HasANodeWithAllThatIsRegisteredOnIt) {
   EXPECT_EQ(seen->FindNode("a")->checks.size(), 2u);
   EXPECT_EQ(partial.changes().service_names.size(), 2u);
   // What is changed here is seen until the part is told again.
-  ASSERT_TRUE(partial.ApplyHere(Register("a", "web", 1, catalog::v1::HEALTH_STATUS_CRITICAL)));
+  ASSERT_TRUE(partial.ApplyLocally(Register("a", "web", 1, catalog::v1::HEALTH_STATUS_CRITICAL)));
   seen = partial.MakeSnapshot();
   EXPECT_EQ(InstancesOf(*seen, "web"), "a:1/2 ");
-  ASSERT_TRUE(partial.ApplyHere(Register("a", "ghost", 9, catalog::v1::HEALTH_STATUS_PASSING)));
+  ASSERT_TRUE(partial.ApplyLocally(Register("a", "ghost", 9, catalog::v1::HEALTH_STATUS_PASSING)));
   partial.Set("wa", node);
   seen = partial.MakeSnapshot();
   EXPECT_EQ(InstancesOf(*seen, "web"), "a:1/0 ");

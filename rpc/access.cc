@@ -33,7 +33,7 @@ absl::Status MayWrite(const http::Access& access, const std::string& service) {
 // nobody's.
 absl::Status MayWriteId(const Context& context, const http::Access& access, const std::string& id) {
   if (access.everything()) return absl::OkStatus();
-  const Published<registry::Snapshot>::ReadGuard snapshot(context.consensus.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(context.catalog.published());
   const registry::NodeEntry* const node =
       snapshot->FindNode(registry::LowerCase(context.access->options().node_name));
   if (node == nullptr) return absl::OkStatus();
@@ -60,7 +60,7 @@ absl::StatusOr<SharedAccess> AccessOf(const Context& context,
   if (control == nullptr || !control->enabled()) return http::Access::Everything();
   std::string secret = TokenOf(call);
   if (secret.empty()) secret = control->own_token(acl::OwnToken::kDefault);
-  const Published<registry::Snapshot>::ReadGuard snapshot(context.consensus.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(context.catalog.published());
   acl::AccessControl::Result authorizer = control->Resolve(*snapshot, secret, kClock.Now());
   if (!authorizer.ok()) return authorizer.status();
   return std::make_shared<http::Access>(*control, kClock, std::move(secret),

@@ -45,7 +45,7 @@ const registry::HealthCheck* AgentCheckOf(const registry::NodeEntry& node) {
 
 void AdminService::FillMembers(const http::Access& access,
                                discovery::v1::ListMembersResponse& response) const {
-  const Published<registry::Snapshot>::ReadGuard snapshot(context_.consensus.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());
   snapshot->ForEachNode([&](const registry::NodeEntry& node) {
     const registry::HealthCheck* check = AgentCheckOf(node);
     if (check == nullptr) return;  // An external host.

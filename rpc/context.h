@@ -18,7 +18,7 @@
 namespace pharos::rpc {
 
 struct Context {
-  cluster::CatalogAccess& consensus;
+  cluster::CatalogAccess& catalog;
   Registrar& registrar;
   const acl::AccessControl* access;  // Who may do what; null: everybody everything.
   std::string datacenter;            // Lower case.

@@ -56,7 +56,7 @@ absl::Status DiscoveryService::Fill(const SharedAccess& access,
                                     discovery::v1::LookupResponse& response) {
   ASSIGN_OR_RETURN(InstanceQuery query, MakeInstanceQuery(request.selector(), context_.datacenter));
   query.scope.access = access;
-  const Published<Snapshot>::ReadGuard snapshot(context_.consensus.published());
+  const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
   if (FindVisible(*access, *snapshot, query.lower_service) == nullptr) {
     return WithReason(
         absl::NotFoundError(absl::StrFormat("no instance of service \"%s\" is registered",
@@ -87,7 +87,7 @@ absl::Status DiscoveryService::Fill(const SharedAccess& access,
                                     discovery::v1::ListServicesResponse& response) {
   RETURN_IF_ERROR(CheckPrefix(request.prefix()));
   const std::string prefix = registry::LowerCase(request.prefix());
-  const Published<Snapshot>::ReadGuard snapshot(context_.consensus.published());
+  const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
   std::vector<const registry::ServiceEntry*> services;
   snapshot->ForEachService([&](const registry::ServiceEntry& service) {
     const bool wanted = service.name.starts_with(prefix);

@@ -26,7 +26,7 @@ bool IsOwn(const std::string& name) { return name.empty() || name.starts_with(kO
 HealthCheckResponse::ServingStatus StatusOf(const std::string& name, const SharedAccess& access,
                                             const Context& context) {
   if (IsOwn(name)) return HealthCheckResponse::SERVING;
-  const Published<registry::Snapshot>::ReadGuard snapshot(context.consensus.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(context.catalog.published());
   const registry::ServiceEntry* service =
       FindVisible(*access, *snapshot, registry::LowerCase(name));
   if (service == nullptr) return HealthCheckResponse::SERVICE_UNKNOWN;

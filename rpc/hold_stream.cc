@@ -101,7 +101,7 @@ absl::Status HoldStream::CheckAccess() {
   if (!access_.ok()) return access_.status();
   // The stream may be open for months; what it holds stays held without its token.
   if (request_.has_open() || request_.has_register_()) {
-    const Published<registry::Snapshot>::ReadGuard snapshot(context_.consensus.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());
     RETURN_IF_ERROR((*access_)->Refresh(*snapshot));
   }
   return CheckRights(context_, **access_, request_);

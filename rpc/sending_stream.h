@@ -95,8 +95,8 @@ class SendingStream : public Reactor,
     context_.hub.Remove(before);
     lacks_ = true;
     // It may be there only when the stream, or its server, has ended.
-    context_.consensus.Have(topics, [mailbox = context_.mailbox, weak = this->weak_from_this(),
-                                     id = wake_id_](const absl::Status& status) {
+    context_.catalog.Fetch(topics, [mailbox = context_.mailbox, weak = this->weak_from_this(),
+                                    id = wake_id_](const absl::Status& status) {
       LoopMailbox::Post(mailbox, [weak, id, status] {
         const auto stream = weak.lock();
         if (stream == nullptr || stream->finished_ || stream->wake_id_ != id) return;

@@ -114,22 +114,21 @@ uint64_t NewEpoch() {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options,
-                                                      cluster::CatalogAccess& consensus,
+                                                      cluster::CatalogAccess& catalog,
                                                       Registrar& registrar, AdminSource admin,
                                                       const acl::AccessControl* access) {
   if (!options.tls_addresses.empty()) RETURN_IF_ERROR(CheckTls(options.tls));
-  std::unique_ptr<Server> server(
-      new Server(options, consensus, registrar, std::move(admin), access));
+  std::unique_ptr<Server> server(new Server(options, catalog, registrar, std::move(admin), access));
   RETURN_IF_ERROR(server->Listen(options));
   return server;
 }
 
-Server::Server(const ServerOptions& options, cluster::CatalogAccess& consensus,
-               Registrar& registrar, AdminSource admin, const acl::AccessControl* access)
+Server::Server(const ServerOptions& options, cluster::CatalogAccess& catalog, Registrar& registrar,
+               AdminSource admin, const acl::AccessControl* access)
     : loop_(std::make_unique<Loop>("grpc")) {
   loop_->PostAndWait([&] {
-    hub_ = std::make_unique<TopicHub>(*loop_, consensus);
-    context_ = std::make_unique<Context>(Context{.consensus = consensus,
+    hub_ = std::make_unique<TopicHub>(*loop_, catalog);
+    context_ = std::make_unique<Context>(Context{.catalog = catalog,
                                                  .registrar = registrar,
                                                  .access = access,
                                                  .datacenter = options.datacenter,
@@ -145,7 +144,7 @@ Server::Server(const ServerOptions& options, cluster::CatalogAccess& consensus,
       watches_->Sweep(uv_hrtime());
       streams_.CheckProgress(uv_hrtime());
       if (context_->access == nullptr || !context_->access->enabled()) return;
-      const Published<registry::Snapshot>::ReadGuard snapshot(context_->consensus.published());
+      const Published<registry::Snapshot>::ReadGuard snapshot(context_->catalog.published());
       streams_.CheckAccess(*snapshot);
     });
   });

@@ -55,7 +55,7 @@ class Server {
   // What is borrowed outlives this; without `access`, everybody may do everything. Errors are for
   // the operator: which address or file, and why.
   static absl::StatusOr<std::unique_ptr<Server>> Start(const ServerOptions& options,
-                                                       cluster::CatalogAccess& consensus,
+                                                       cluster::CatalogAccess& catalog,
                                                        Registrar& registrar, AdminSource admin,
                                                        const acl::AccessControl* access = nullptr);
   // Ends every stream with Unavailable; what they hold stays with the registrar.
@@ -65,7 +65,7 @@ class Server {
   cluster::GrpcPorts::Counts connections() const { return ports_->counts(); }
 
  private:
-  Server(const ServerOptions& options, cluster::CatalogAccess& consensus, Registrar& registrar,
+  Server(const ServerOptions& options, cluster::CatalogAccess& catalog, Registrar& registrar,
          AdminSource admin, const acl::AccessControl* access);
   absl::Status Listen(const ServerOptions& options);
 

@@ -9,22 +9,22 @@ namespace pharos::rpc {
 
 void WhenThere(const Context& context, const std::vector<std::string>& topics,
                cluster::CatalogAccess::StatusDone then) {
-  context.consensus.Have(topics, [mailbox = context.mailbox, caller = std::this_thread::get_id(),
-                                  then = std::move(then)](const absl::Status& there) {
+  context.catalog.Fetch(topics, [mailbox = context.mailbox, caller = std::this_thread::get_id(),
+                                 then = std::move(then)](const absl::Status& there) {
     if (std::this_thread::get_id() == caller) return then(there);
     LoopMailbox::Post(mailbox, [then, there] { then(there); });
   });
 }
 
-TopicHub::TopicHub(Loop& loop, cluster::CatalogAccess& consensus)
-    : consensus_(consensus),
-      feed_(loop, consensus, [this](const std::set<std::string>& topics) { OnChange(topics); }) {}
+TopicHub::TopicHub(Loop& loop, cluster::CatalogAccess& catalog)
+    : catalog_(catalog),
+      feed_(loop, catalog, [this](const std::set<std::string>& topics) { OnChange(topics); }) {}
 
 uint64_t TopicHub::Add(std::vector<std::string> topics, Wake wake) {
   const uint64_t id = ++last_id_;
   for (const std::string& topic : topics) by_topic_[topic].insert(id);
   feed_.Want(true);
-  std::shared_ptr<void> held = consensus_.Hold(topics);
+  std::shared_ptr<void> held = catalog_.KeepFetched(topics);
   waiters_.emplace(id, Waiter{std::move(topics), std::move(wake), std::move(held)});
   return id;
 }

@@ -21,7 +21,7 @@ class TopicHub {
   // are all of the publication's. May add and remove waiters, itself, too.
   using Wake = std::function<void(const std::set<std::string>& topics)>;
 
-  TopicHub(Loop& loop, cluster::CatalogAccess& consensus);
+  TopicHub(Loop& loop, cluster::CatalogAccess& catalog);
 
   // From then on every change is told: whoever reads the snapshot afterwards misses none.
   uint64_t Add(std::vector<std::string> topics, Wake wake);
@@ -36,7 +36,7 @@ class TopicHub {
 
   void OnChange(const std::set<std::string>& topics);
 
-  cluster::CatalogAccess& consensus_;
+  cluster::CatalogAccess& catalog_;
   cluster::ChangeFeed feed_;
   uint64_t last_id_ = 0;
   absl::flat_hash_map<uint64_t, Waiter> waiters_;

@@ -39,23 +39,23 @@ absl::Status Watches::Follow(WatchStream& stream, const std::string& key,
   followed.streams.insert(&stream);
   stream.followed_ = &followed;
   // It may be there only when the stream, or its server, has ended.
-  context_.consensus.Have(followed.view->Topics(),
-                          [mailbox = context_.mailbox, weak = stream.weak_from_this(),
-                           resume_index](const absl::Status& there) {
-                            LoopMailbox::Post(mailbox, [weak, there, resume_index] {
-                              const auto self = weak.lock();
-                              if (self == nullptr || self->finished_) return;
-                              if (!there.ok()) return self->End(there);
-                              self->watches_.Begin(*self, resume_index);
-                            });
-                          });
+  context_.catalog.Fetch(followed.view->Topics(),
+                         [mailbox = context_.mailbox, weak = stream.weak_from_this(),
+                          resume_index](const absl::Status& there) {
+                           LoopMailbox::Post(mailbox, [weak, there, resume_index] {
+                             const auto self = weak.lock();
+                             if (self == nullptr || self->finished_) return;
+                             if (!there.ok()) return self->End(there);
+                             self->watches_.Begin(*self, resume_index);
+                           });
+                         });
   return absl::OkStatus();
 }
 
 void Watches::Begin(WatchStream& stream, uint64_t resume_index) {
   stream.begun_ = true;
   View& view = *stream.followed_->view;
-  const Published<Snapshot>::ReadGuard snapshot(context_.consensus.published());
+  const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
   if (view.version() == 0 || view.FullIsRead()) view.Refresh(*snapshot, nullptr);
   const std::optional<uint64_t> has =
       resume_index == 0 ? std::nullopt : view.VersionAt(resume_index);
@@ -87,7 +87,7 @@ void Watches::SendNext(WatchStream& stream) {
     ++stream.version_;
     return stream.Send(*step);
   }
-  const Published<Snapshot>::ReadGuard snapshot(context_.consensus.published());
+  const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
   if (view.FullIsRead()) view.Refresh(*snapshot, nullptr);
   stream.version_ = view.version();
   ++context_.counters.caught_up;
@@ -96,7 +96,7 @@ void Watches::SendNext(WatchStream& stream) {
 
 void Watches::Refresh(Followed& followed, const std::set<std::string>& topics) {
   {
-    const Published<Snapshot>::ReadGuard snapshot(context_.consensus.published());
+    const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
     if (followed.view->Refresh(*snapshot, &topics)) ++context_.counters.encoded;
   }
   for (WatchStream* stream : followed.streams) SendNext(*stream);

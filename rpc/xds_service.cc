@@ -94,8 +94,7 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
     if (!this->may_send()) return;
     std::optional<typename Session::Response> next;
     {
-      const Published<registry::Snapshot>::ReadGuard snapshot(
-          this->context().consensus.published());
+      const Published<registry::Snapshot>::ReadGuard snapshot(this->context().catalog.published());
       next = session_.Next(resources_, *snapshot);
     }
     if (!next) return;

@@ -84,7 +84,7 @@ class Routes {
   void Propose(const Shared& exchange, acl::v1::Change change, std::string argument, Write write) {
     catalog::v1::Command command;
     *command.mutable_acl() = std::move(change);
-    api_.context().consensus.Propose(
+    api_.context().catalog.Propose(
         std::move(command), exchange->access()->author(),
         [&api = api_, mailbox = api_.mailbox(), exchange, argument = std::move(argument),
          write = std::move(write)](const absl::StatusOr<uint64_t>& outcome) {
@@ -104,7 +104,7 @@ class Routes {
     peer::v1::HttpRequest request = http::ToMessage(
         exchange->request(), agent_.acl_replication->options().primary, context.node_name);
     {
-      const Published<registry::Snapshot>::ReadGuard snapshot(context.consensus.published());
+      const Published<registry::Snapshot>::ReadGuard snapshot(context.catalog.published());
       if (!IsForPrimary(request, snapshot->acl())) return false;
     }
     if (http::TokenOf(exchange->request()).empty()) {
@@ -136,7 +136,7 @@ class Routes {
     absl::Status written;
     uint64_t index = 0;
     {
-      const Published<registry::Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+      const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
       index = std::max<uint64_t>(snapshot->acl().index(), 1);
       written = write(snapshot->acl(), *exchange, argument, json);
     }
@@ -375,7 +375,7 @@ void CloneToken(http::Api& api, Routes& routes, const Shared& exchange, const st
   if (!given.ok()) return exchange->Respond(http::ErrorResponse(given.status()));
   acl::v1::Token token;
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     const acl::TokenRecord* const from = snapshot->acl().FindToken(absl::AsciiStrToLower(id));
     if (from == nullptr) return exchange->Respond(http::ErrorResponse(NotFound()));
     *token.mutable_grants() = from->definition.grants();
@@ -400,7 +400,7 @@ void UpdateToken(Routes& routes, const Shared& exchange, const std::string& path
 void DeleteToken(http::Api& api, Routes& routes, const Shared& exchange, const std::string& id) {
   const std::string accessor_id = absl::AsciiStrToLower(id);
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     const acl::TokenRecord* const own =
         snapshot->acl().FindTokenByDigest(acl::DigestOf(exchange->access()->secret()));
     if (own != nullptr && own->definition.accessor_id() == accessor_id) {
@@ -454,7 +454,7 @@ absl::StatusOr<uint64_t> TakeResetIndex(const std::string& path, uint64_t wanted
 void Bootstrap(http::Api& api, const AgentApi& agent, Routes& routes, const Shared& exchange) {
   uint64_t wanted = 0;
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     wanted = snapshot->acl().bootstrap_index();
   }
   const std::string& data_dir = agent.config.data_dir;
@@ -512,7 +512,7 @@ void AnswerCopy(http::Api& api, const Shared& exchange) {
   uint64_t index = 0;
   std::string copy;
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     index = std::max<uint64_t>(snapshot->acl().index(), 1);
     if (exchange->request().Parameter("index") != absl::StrCat(index)) {
       copy = acl::CopyOf(snapshot->acl()).SerializeAsString();

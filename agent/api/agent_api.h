@@ -10,7 +10,7 @@
 #include "agent/listen/dns_cache.h"
 #include "agent/local/acl_replication.h"
 #include "agent/local/local_agent.h"
-#include "agent/pool/gossip.h"
+#include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"
 #include "dns/answer_config.h"
 #include "http/api.h"
@@ -18,7 +18,7 @@
 #include "registry/freshness.h"
 
 namespace pharos::cluster {
-class Replica;
+class ReplicaCatalog;
 }
 
 namespace pharos::agent {
@@ -38,15 +38,15 @@ struct AgentApi {
   std::function<std::shared_ptr<const dns::AnswerConfig>()> answer_config;
   // Of the catalog; null: it is always as new as it gets.
   const registry::SharedFreshness* freshness;
-  const VisibleCatalog* visible;    // What questions see; null: all of the catalog.
-  const cluster::Replica* replica;  // Null: this agent is a server.
+  const VisibleCatalog* visible;           // What questions see; null: all of the catalog.
+  const cluster::ReplicaCatalog* replica;  // Null: this agent is a server.
   // Of a server whose access control is another datacenter's; else null.
   const AclReplication* acl_replication;
   // Any thread: calls `listener` with that of each interval as one line, on the thread `checks`,
   // until it returns false.
   std::function<void(std::function<bool(const std::string&)> listener)> follow_metrics;
   DnsCache& dns_cache;
-  Gossip* gossip;  // Null: this agent is in no pool.
+  Pools* gossip;  // Null: this agent is in no pool.
   UserEvents& events;
   // Any thread: the agent's own tokens have changed; calls back, on any thread, once that counts.
   std::function<void(std::function<void()>)> take_tokens;

@@ -146,7 +146,7 @@ Texts PoolStatistics(const gossip::Pool& pool) {
           {"query_time", absl::StrCat(serf.query_clock())}};
 }
 
-PoolView ViewPools(const Gossip& gossip) {
+PoolView ViewPools(const Pools& gossip) {
   PoolView view;
   view.self = gossip.lan()->serf().self();
   view.coordinate = gossip.lan()->serf().coordinate();
@@ -280,12 +280,11 @@ void AnswerSelf(http::Api& api, const AgentApi& agent, const Shared& exchange) {
       AnswerFromLocal(api, agent, exchange,
                       [&api, &agent, pools, status,
                        json = api.MakeJson(exchange->request())](LocalAgent& local) {
-                        const CatalogState catalog =
-                            ReadCatalogState(agent, api.context().consensus);
+                        const CatalogState catalog = ReadCatalogState(agent, api.context().catalog);
                         std::string against;
                         {
                           const Published<registry::Snapshot>::ReadGuard snapshot(
-                              api.context().consensus.published());
+                              api.context().catalog.published());
                           against = WhyNotInStanding(*snapshot, local.node());
                         }
                         return Self(agent, local, pools, status, catalog, against, json);

@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
-#include "cluster/replica.h"
+#include "cluster/replica_catalog.h"
 
 namespace pharos::agent {
 namespace {
@@ -26,10 +26,10 @@ std::string WordOf(Freshness freshness) {
   return "expired";
 }
 
-std::string WhyNotReached(const cluster::Replica::Reach& reach) {
+std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach) {
   if (reach.unreached.empty()) return "no server is known: none of retry_join has answered";
   const bool leaderless = std::ranges::any_of(reach.unreached, [](const auto& server) {
-    return server.second == cluster::Replica::kKnowsNoLeader;
+    return server.second == cluster::ReplicaCatalog::kKnowsNoLeader;
   });
   return absl::StrCat(leaderless ? "no server leads: " : "no server is reached: ",
                       absl::StrJoin(reach.unreached, ", ", absl::PairFormatter(" ")));
@@ -46,7 +46,7 @@ CatalogState ReadCatalogState(const AgentApi& agent, const cluster::CatalogAcces
         .age = freshness == Freshness::kAbsent ? absl::InfiniteDuration() : catalog.last_contact(),
         .why = catalog.has_leader() ? "this server has not caught up yet" : "no server leads"};
   }
-  const cluster::Replica::Reach reach = agent.replica->reach();
+  const cluster::ReplicaCatalog::Reach reach = agent.replica->reach();
   // A client that never had a catalog calls it fresh: there is nothing that could be old.
   if (reach.fresh_at == absl::InfinitePast()) freshness = Freshness::kAbsent;
   if (freshness == Freshness::kFresh) return {.word = WordOf(freshness), .age = {}, .why = {}};

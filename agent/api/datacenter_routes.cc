@@ -6,7 +6,7 @@
 #include <string>
 
 #include "agent/api/agent_api.h"
-#include "cluster/follow/remote_catalog.h"
+#include "cluster/follow/part_cache.h"
 #include "http/errors.h"
 
 namespace pharos::agent {
@@ -14,7 +14,7 @@ namespace pharos::agent {
 void AddDatacenterRoutes(http::Api& api) {
   api.router().Add(http::Method::kGet, "/v1/dns/datacenters", http::kReadAgent,
                    [&api](const std::shared_ptr<http::Exchange>& exchange, const std::string&) {
-                     cluster::RemoteCatalog& remote = *api.context().remote;
+                     cluster::PartCache& remote = *api.context().remote;
                      JsonWriter json = api.MakeJson(exchange->request());
                      json.BeginObject();
                      for (const std::string& name : remote.paths().Datacenters()) {

@@ -27,7 +27,7 @@
 #include "base/loop_mailbox.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "cluster/follow/remote_catalog.h"
+#include "cluster/follow/part_cache.h"
 #include "dns/answer.h"
 #include "dns/explanation.h"
 #include "dns/name_question.h"
@@ -314,10 +314,10 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
   if (asked.edns_octets == 0) query.edns.reset();
   if (query.edns) query.edns->udp_octets = static_cast<uint16_t>(asked.edns_octets);
 
-  const Published<registry::Snapshot>::ReadGuard snapshot(api.consensus.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(api.catalog.published());
   // What questions are answered from may be less than that.
   const VisibleCatalog::Source source =
-      agent.visible == nullptr ? VisibleCatalog::Source{&api.consensus.published(), agent.freshness}
+      agent.visible == nullptr ? VisibleCatalog::Source{&api.catalog.published(), agent.freshness}
                                : agent.visible->source();
   const Published<registry::Snapshot>::ReadGuard seen(*source.catalog);
   const http::Access& asker = *job.exchange->access();
@@ -359,7 +359,7 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
       .unavailable = &job.unavailable,
       .explanation = &explanation};
   if (source.freshness != nullptr) context.freshness = source.freshness->load();
-  const bool only_parts = api.answers == http::Answers::kWhatIsItsOwn;
+  const bool only_parts = api.answers == http::Answers::kOwnState;
   std::optional<dns::AnswerContext> of_parts;
   if (only_parts) of_parts.emplace(dns::WithOwnParts(context));
   const dns::AnswerContext& used = of_parts ? *of_parts : context;
@@ -423,7 +423,7 @@ void ReadUnreached(const std::string& body, Job& job) {
 // reaches them by way of its server, which knows.
 void AskWhyUnreached(http::Api& api, const AgentApi& agent, const std::shared_ptr<Job>& job) {
   job->knows_unreached = true;
-  cluster::RemoteCatalog& remote = *api.context().remote;
+  cluster::PartCache& remote = *api.context().remote;
   if (agent.replica == nullptr) {
     for (const std::string& name : remote.paths().Datacenters()) {
       const auto unreached = remote.Unreached(name);
@@ -482,8 +482,8 @@ std::vector<std::string> LostServers(const std::vector<gossip::Member>& members)
 }
 
 void AddLostServers(http::Api& api, const AgentApi& agent, const std::shared_ptr<Job>& job) {
-  Gossip::ReadMembers(*agent.gossip->lan(), [&api, &agent, job, mailbox = api.mailbox()](
-                                                const std::vector<gossip::Member>& members) {
+  Pools::ReadMembers(*agent.gossip->lan(), [&api, &agent, job, mailbox = api.mailbox()](
+                                               const std::vector<gossip::Member>& members) {
     LoopMailbox::Post(mailbox, [&api, &agent, job, lost = LostServers(members)] {
       job->lost = lost;
       AnswerExplain(api, agent, job);
@@ -495,7 +495,7 @@ void AddLostServers(http::Api& api, const AgentApi& agent, const std::shared_ptr
 // thread `checks` does the waiting for the threads that know.
 void BeginExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<Job>& job) {
   agent.local.loop().Post([&api, &agent, job, mailbox = api.mailbox()] {
-    const CatalogState catalog = ReadCatalogState(agent, api.context().consensus);
+    const CatalogState catalog = ReadCatalogState(agent, api.context().catalog);
     const std::string stats = agent.dns_cache.Stats(JsonWriter());
     // Nobody else looks at it before it is posted back.
     job->node = registry::LowerCase(agent.local.node_name());
@@ -504,7 +504,7 @@ void BeginExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<J
       job->here[registry::LowerCase(service.definition.name)] = id;
     }
     {
-      const Published<registry::Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+      const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
       job->standing = WhyNotInStanding(*snapshot, agent.local.node());
     }
     LoopMailbox::Post(mailbox, [&api, &agent, job, catalog, stats] {

@@ -16,7 +16,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "agent/api/agent_api.h"
-#include "agent/pool/gossip.h"
+#include "agent/pool/pools.h"
 #include "base/random.h"
 #include "cluster/gossip_tags.h"
 #include "http/errors.h"
@@ -130,9 +130,9 @@ void AnswerMembers(http::Api& api, const AgentApi& agent, const Shared& exchange
   }
   Pool* const pool = ChoosePool(agent, exchange);
   if (pool == nullptr) return;
-  Gossip::ReadMembers(*pool, [answer = Answer(api, exchange), filter = *std::move(filter),
-                              access = exchange->access(),
-                              json = api.MakeJson(exchange->request())](auto members) mutable {
+  Pools::ReadMembers(*pool, [answer = Answer(api, exchange), filter = *std::move(filter),
+                             access = exchange->access(),
+                             json = api.MakeJson(exchange->request())](auto members) mutable {
     WriteMembers(members, filter, *access, json);
     answer(JsonResponse(json.Take()));
   });
@@ -311,7 +311,7 @@ void WriteNodeCoordinate(const std::string& node, const gossip::Coordinate& coor
 
 // Under the name that the catalog has, which may differ in the case of letters.
 std::string NodeName(http::Api& api, const std::string& lower_name) {
-  const Published<registry::Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
   const registry::NodeEntry* const entry = snapshot->FindNode(lower_name);
   return entry == nullptr ? lower_name : entry->node->name;
 }
@@ -387,7 +387,7 @@ void WhenCoordinatesChange(http::Api& api, const AgentApi& agent, const Shared& 
     // Read first: what changes meanwhile is told by the next answer.
     const uint64_t index = read_index();
     Response response = make(asker->request());
-    const auto& catalog = api.context().consensus;
+    const auto& catalog = api.context().catalog;
     response.headers.emplace_back("X-Consul-Index", absl::StrCat(index));
     response.headers.emplace_back("X-Consul-Knownleader", catalog.has_leader() ? "true" : "false");
     response.headers.emplace_back("X-Consul-Lastcontact", "0");

@@ -115,7 +115,7 @@ void WriteTarget(const registry::NodeEntry& node, const registry::Instance& inst
 void WriteTargets(http::Api& api, const Shared& exchange) {
   JsonWriter json = api.MakeJson(exchange->request());
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().consensus.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     json.BeginArray();
     snapshot->ForEachService([&](const registry::ServiceEntry& service) {
       for (const auto& instance : service.instances) {

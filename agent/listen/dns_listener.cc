@@ -113,7 +113,7 @@ std::unique_ptr<dns::Worker> DnsListener::MakeWorker(const Config& config,
 
 dns::RemoteSource DnsListener::MakeRemoteSource(Loop& loop) {
   auto mailbox = std::make_shared<LoopMailbox>(loop);
-  cluster::RemoteCatalog& remote = sources_->remote;
+  cluster::PartCache& remote = sources_->remote;
   return {
       .published = &remote.published(),
       .own = sources_->on_demand,

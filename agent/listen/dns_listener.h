@@ -21,7 +21,7 @@
 #include "base/ip_address.h"
 #include "base/signal.h"
 #include "cluster/catalog_access.h"
-#include "cluster/follow/remote_catalog.h"
+#include "cluster/follow/part_cache.h"
 #include "dns/answer_config.h"
 #include "dns/server.h"
 #include "dns/shared_resolver.h"
@@ -37,9 +37,9 @@ class DnsListener {
   struct Sources {
     cluster::CatalogAccess& catalog;
     VisibleCatalog::Source whole;
-    VisibleCatalog* visible;         // Null: questions see everything.
-    cluster::RemoteCatalog& remote;  // Parts of other datacenters' catalogs.
-    bool on_demand;                  // Of the own datacenter, too, there are only parts.
+    VisibleCatalog* visible;     // Null: questions see everything.
+    cluster::PartCache& remote;  // Parts of other datacenters' catalogs.
+    bool on_demand;              // Of the own datacenter, too, there are only parts.
     const Clock& clock;
     // As the coordinates of the pool's nodes estimate them; null without a pool.
     std::function<dns::RoundTrips(const std::string& from)> round_trips;

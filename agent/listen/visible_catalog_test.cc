@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "cluster/consensus.h"
+#include "cluster/server_catalog.h"
 
 namespace pharos::agent {
 namespace {
@@ -26,7 +26,7 @@ class VisibleCatalogTest : public ::testing::Test {
     change.mutable_node()->set_name(node);
     change.mutable_node()->set_address("10.0.0.1");
     change.add_services()->set_name(service);
-    ASSERT_TRUE(consensus_.ProposeAndWait(command).ok());
+    ASSERT_TRUE(catalog_.ProposeAndWait(command).ok());
   }
   // Gives the token of questions these rights.
   void Allow(const std::vector<acl::Rule>& rules) {
@@ -42,18 +42,18 @@ class VisibleCatalogTest : public ::testing::Test {
       added.set_name(rule.name);
       added.set_level(std::string(acl::LevelWord(rule.level)));
     }
-    ASSERT_TRUE(consensus_.ProposeAndWait(policy).ok());
+    ASSERT_TRUE(catalog_.ProposeAndWait(policy).ok());
     if (std::exchange(made_, true)) return;
     acl::v1::SetToken& make = *token.mutable_acl()->mutable_set_token();
     make.set_create(true);
     make.mutable_token()->set_accessor_id("t");
     make.mutable_token()->set_secret("secret");
     make.mutable_token()->mutable_grants()->add_policies("p");
-    ASSERT_TRUE(consensus_.ProposeAndWait(token).ok());
+    ASSERT_TRUE(catalog_.ProposeAndWait(token).ok());
     access_.SetOwnToken(acl::OwnToken::kDns, "secret");
   }
   VisibleCatalog Make() {
-    return VisibleCatalog(consensus_, {&consensus_.published(), &fresh_}, access_, clock_);
+    return VisibleCatalog(catalog_, {&catalog_.published(), &fresh_}, access_, clock_);
   }
   static std::string Seen(const VisibleCatalog& visible) {
     const Published<registry::Snapshot>::ReadGuard snapshot(*visible.source().catalog);
@@ -70,7 +70,7 @@ class VisibleCatalogTest : public ::testing::Test {
   }
 
   RealClock clock_;
-  cluster::Consensus consensus_{"dc1", clock_};
+  cluster::ServerCatalog catalog_{"dc1", clock_};
   registry::SharedFreshness fresh_{registry::Freshness::kFresh};
   acl::AccessControl access_{Denying()};
   bool made_ = false;
@@ -92,7 +92,7 @@ TEST_F(VisibleCatalogTest, HasWhatTheTokenSeesAndFollowsBoth) {
 TEST_F(VisibleCatalogTest, IsTheWholeOneForWhoSeesEverything) {
   Register("n1", "web");
   Allow({{acl::Resource::kService, true, "", kRead}, {acl::Resource::kNode, true, "", kRead}});
-  EXPECT_EQ(Make().source().catalog, &consensus_.published());
+  EXPECT_EQ(Make().source().catalog, &catalog_.published());
 }
 
 TEST_F(VisibleCatalogTest, KnowsNothingForATokenThatDoesNotExist) {

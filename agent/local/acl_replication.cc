@@ -51,7 +51,7 @@ bool IsForPrimary(const peer::v1::HttpRequest& request, const acl::State& state)
 }
 
 AclReplication::AclReplication(Loop& loop, cluster::CatalogAccess& catalog,
-                               cluster::RemoteCatalog& remote, const acl::AccessControl& access,
+                               cluster::PartCache& remote, const acl::AccessControl& access,
                                const Clock& clock, Options options)
     : loop_(loop),
       catalog_(catalog),

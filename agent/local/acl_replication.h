@@ -15,7 +15,7 @@
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "cluster/catalog_access.h"
-#include "cluster/follow/remote_catalog.h"
+#include "cluster/follow/part_cache.h"
 #include "proto/image.pb.h"
 #include "registry/acl/access_control.h"
 #include "registry/acl/state.h"
@@ -47,7 +47,7 @@ class AclReplication {
 
   // Asks every second, on the loop's thread, at every server; the one that leads makes the changes.
   // What is borrowed outlives this.
-  AclReplication(Loop& loop, cluster::CatalogAccess& catalog, cluster::RemoteCatalog& remote,
+  AclReplication(Loop& loop, cluster::CatalogAccess& catalog, cluster::PartCache& remote,
                  const acl::AccessControl& access, const Clock& clock, Options options);
   // From another thread.
   ~AclReplication();
@@ -67,7 +67,7 @@ class AclReplication {
 
   Loop& loop_;
   cluster::CatalogAccess& catalog_;
-  cluster::RemoteCatalog& remote_;
+  cluster::PartCache& remote_;
   const acl::AccessControl& access_;
   const Clock& clock_;
   const Options options_;

@@ -168,7 +168,7 @@ void CatalogSync::Sync(Done done) {
   if (leaving_) return done(Leaving());
   syncing_ = true;
   const std::string part = registry::WholeNodePart(registry::LowerCase(node_name()));
-  parts_.catalog.Have(
+  parts_.catalog.Fetch(
       {part}, [this, mailbox = mailbox_, done = std::move(done)](const absl::Status& there) {
         LoopMailbox::Post(mailbox, [this, there, done] {
           if (there.ok()) return Compare(done);

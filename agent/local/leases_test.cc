@@ -15,7 +15,7 @@
 #include "agent/local/body.h"
 #include "base/check.h"
 #include "base/clock.h"
-#include "cluster/consensus.h"
+#include "cluster/server_catalog.h"
 #include "rpc/validate.h"
 
 namespace pharos::agent {
@@ -52,7 +52,7 @@ class LeasesTest : public testing::Test {
   LeasesTest()
       : folder_(std::filesystem::temp_directory_path() /
                 ("pharos-leases-" + std::to_string(getpid()))),
-        consensus_("dc1", clock_) {
+        catalog_("dc1", clock_) {
     config_.node_name = "alpha";
     config_.data_dir = folder_.string();
     config_.advertise_addr = *IpAddress::Parse("10.0.0.5");
@@ -65,7 +65,7 @@ class LeasesTest : public testing::Test {
 
   void Start() {
     agent_.reset();
-    auto started = LocalAgent::Start(config_, "id-1", consensus_, clock_);
+    auto started = LocalAgent::Start(config_, "id-1", catalog_, clock_);
     CHECK(started.ok());
     agent_ = *std::move(started);
   }
@@ -120,7 +120,7 @@ class LeasesTest : public testing::Test {
     Settle();
   }
   // Waits until the catalog has what was changed so far.
-  void Settle() { consensus_.ProposeAndWait(Nothing()).IgnoreError(); }
+  void Settle() { catalog_.ProposeAndWait(Nothing()).IgnoreError(); }
   static catalog::v1::Command Nothing() {
     catalog::v1::Command command;
     command.mutable_deregister()->set_node("nobody");
@@ -131,7 +131,7 @@ class LeasesTest : public testing::Test {
   std::vector<std::string> Found() {
     static constexpr const char* kWords[] = {"passing", "warning", "critical"};
     std::vector<std::string> found;
-    const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
     const registry::ServiceEntry* web = snapshot->FindService("web");
     if (web == nullptr) return found;
     for (const auto& instance : web->instances) {
@@ -178,7 +178,7 @@ class LeasesTest : public testing::Test {
 
   std::filesystem::path folder_;
   SetClock clock_;
-  cluster::Consensus consensus_;
+  cluster::ServerCatalog catalog_;
   Config config_;
   absl::Status taken_;
   std::unique_ptr<LocalAgent> agent_;

@@ -53,8 +53,8 @@ catalog::v1::Command Announce(const catalog::v1::Register& node) {
   return command;
 }
 
-bool IsKnown(cluster::CatalogAccess& consensus, const std::string& node) {
-  const Published<registry::Snapshot>::ReadGuard snapshot(consensus.published());
+bool IsKnown(cluster::CatalogAccess& catalog, const std::string& node) {
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
   return snapshot->FindNode(registry::LowerCase(node)) != nullptr;
 }
 
@@ -121,27 +121,27 @@ void LogNotTaken(const absl::Status& status) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
-    const Config& config, const std::string& node_id, cluster::CatalogAccess& consensus,
+    const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
     const Clock& clock, const acl::AccessControl* access, bool goes_on) {
-  std::unique_ptr<LocalAgent> agent(new LocalAgent(config, node_id, consensus, clock, access));
+  std::unique_ptr<LocalAgent> agent(new LocalAgent(config, node_id, catalog, clock, access));
   agent->goes_on_ = goes_on;
   // Without a leader there is nobody to tell yet; the sync does it later.
-  if (consensus.has_leader() && !IsKnown(consensus, config.node_name)) {
+  if (catalog.has_leader() && !IsKnown(catalog, config.node_name)) {
     LogNotTaken(
-        consensus.ProposeAndWait(Announce(agent->node_), agent->tokens_.MakeAuthor()).status());
+        catalog.ProposeAndWait(Announce(agent->node_), agent->tokens_.MakeAuthor()).status());
   }
   agent->loop_->PostAndWait([&] { agent->Open(); });
   agent->Reload(config);
   agent->loop_->PostAndWait([&] { agent->goes_on_ = false; });
   // It may have missed something while this agent was cut off.
-  agent->caught_up_ = consensus.OnCaughtUp([&agent = *agent] { agent.SyncSoon(); });
+  agent->caught_up_ = catalog.OnCaughtUp([&agent = *agent] { agent.SyncSoon(); });
   return agent;
 }
 
 LocalAgent::LocalAgent(const Config& config, const std::string& node_id,
-                       cluster::CatalogAccess& consensus, const Clock& clock,
+                       cluster::CatalogAccess& catalog, const Clock& clock,
                        const acl::AccessControl* access)
-    : consensus_(consensus),
+    : catalog_(catalog),
       clock_(clock),
       access_(access),
       keeps_nothing_(config.data_dir.empty()),
@@ -150,7 +150,7 @@ LocalAgent::LocalAgent(const Config& config, const std::string& node_id,
       node_(MakeNodeRegistration(config, node_id)),
       runner_options_(MakeRunnerOptions(config)),
       store_(config.data_dir),
-      tokens_(consensus, access, clock, state_, config.server || config.dev_mode),
+      tokens_(catalog, access, clock, state_, config.server || config.dev_mode),
       loop_(std::make_unique<Loop>("checks")),
       service_waits_(*loop_),
       mailbox_(std::make_shared<LoopMailbox>(*loop_)) {}
@@ -168,7 +168,7 @@ void LocalAgent::Open() {
       [this](const CheckDefinition& definition) { return ReadAlias(definition); });
   sync_ = std::make_unique<CatalogSync>(
       CatalogSync::Parts{.loop = *loop_,
-                         .catalog = consensus_,
+                         .catalog = catalog_,
                          .clock = clock_,
                          .node = node_,
                          .state = state_,
@@ -181,7 +181,7 @@ void LocalAgent::Open() {
   leases_ = std::make_unique<Leases>(*this, store_, *loop_, SecureRandomU64());
   LoadKeptServices();
   leases_->Restore();
-  subscription_ = consensus_.Subscribe(
+  subscription_ = catalog_.Subscribe(
       [this, name = registry::LowerCase(node_name())](const registry::Changes& changes) {
         if (std::find(changes.node_names.begin(), changes.node_names.end(), name) !=
             changes.node_names.end()) {
@@ -235,7 +235,7 @@ void LocalAgent::Reload(const Config& config) {
     TakeDefinitions(config);
     // Once the services of the files are there, too.
     if (!std::exchange(has_kept_checks_, true)) LoadKeptChecks();
-    if (!consensus_.has_leader()) {
+    if (!catalog_.has_leader()) {
       sync_->SyncIn(kRetry);
       return finished.count_down();
     }
@@ -423,7 +423,7 @@ void LocalAgent::AddCheck(const CheckDefinition& definition, Source source) {
 }
 
 void LocalAgent::GoOn(const std::string& id, LocalCheck& check) const {
-  const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   const registry::NodeEntry* const node = snapshot->FindNode(registry::LowerCase(node_name()));
   if (node == nullptr) return;
   for (const auto& known : node->checks) {
@@ -765,7 +765,7 @@ AliasResult LocalAgent::ReadAlias(const CheckDefinition& definition) const {
   const std::string node =
       registry::LowerCase(definition.alias_node.empty() ? node_name() : definition.alias_node);
   const std::string service = registry::LowerCase(definition.alias_service);
-  const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   const registry::NodeEntry* entry = snapshot->FindNode(node);
   AliasResult result;
   if (entry == nullptr) return result;

@@ -40,11 +40,11 @@ class LocalAgent {
   using Done = std::function<void(absl::Status)>;
 
   // Starts the thread, registers the node, what its configuration has and what was kept, and waits
-  // until the catalog has it. `consensus`, `clock` and `access` outlive this; without the last,
+  // until the catalog has it. `catalog`, `clock` and `access` outlive this; without the last,
   // nobody is asked who may register what. `goes_on`: the program was started anew a moment ago,
   // and until a check has run, it is what the catalog says of it.
   static absl::StatusOr<std::unique_ptr<LocalAgent>> Start(
-      const Config& config, const std::string& node_id, cluster::CatalogAccess& consensus,
+      const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
       const Clock& clock, const acl::AccessControl* access = nullptr, bool goes_on = false);
   // Ends every check and the thread. What is registered stays in the catalog.
   ~LocalAgent();
@@ -125,7 +125,7 @@ class LocalAgent {
   }
 
  private:
-  LocalAgent(const Config& config, const std::string& node_id, cluster::CatalogAccess& consensus,
+  LocalAgent(const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
              const Clock& clock, const acl::AccessControl* access);
 
   // On the thread.
@@ -171,7 +171,7 @@ class LocalAgent {
   void PushOutputs();
   void AdoptTags(const registry::NodeEntry& entry);
 
-  cluster::CatalogAccess& consensus_;
+  cluster::CatalogAccess& catalog_;
   const Clock& clock_;
   const acl::AccessControl* const access_;  // Null: everybody may register everything.
   bool goes_on_ = false;

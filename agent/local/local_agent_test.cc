@@ -12,7 +12,7 @@
 #include "agent/local/body.h"
 #include "agent/local/store.h"
 #include "base/check.h"
-#include "cluster/consensus.h"
+#include "cluster/server_catalog.h"
 
 namespace pharos::agent {
 namespace {
@@ -26,7 +26,7 @@ class LocalAgentTest : public testing::Test {
   LocalAgentTest()
       : folder_(std::filesystem::temp_directory_path() /
                 ("pharos-local-" + std::to_string(getpid()))),
-        consensus_("dc1", clock_) {
+        catalog_("dc1", clock_) {
     config_.node_name = "alpha";
     config_.datacenter = "dc1";
     config_.data_dir = folder_.string();
@@ -40,7 +40,7 @@ class LocalAgentTest : public testing::Test {
 
   void Start() {
     agent_.reset();
-    auto started = LocalAgent::Start(config_, "id-1", consensus_, clock_);
+    auto started = LocalAgent::Start(config_, "id-1", catalog_, clock_);
     CHECK(started.ok());
     agent_ = *std::move(started);
   }
@@ -111,14 +111,14 @@ class LocalAgentTest : public testing::Test {
   // What the catalog says, as `id` of services and `id=status` of checks but serfHealth.
   std::vector<std::string> Services() {
     std::vector<std::string> ids;
-    const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
     for (const auto& service : snapshot->FindNode("alpha")->services) ids.emplace_back(service->id);
     return ids;
   }
   std::vector<std::string> Checks() {
     static constexpr const char* kWords[] = {"passing", "warning", "critical"};
     std::vector<std::string> checks;
-    const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
     for (const auto& check : snapshot->FindNode("alpha")->checks) {
       if (check->id == "serfHealth") continue;
       checks.push_back(check->id + "=" + kWords[static_cast<size_t>(check->status)]);
@@ -128,7 +128,7 @@ class LocalAgentTest : public testing::Test {
 
   std::filesystem::path folder_;
   RealClock clock_;
-  cluster::Consensus consensus_;
+  cluster::ServerCatalog catalog_;
   Config config_;
   std::unique_ptr<LocalAgent> agent_;
 };
@@ -195,7 +195,7 @@ TEST_F(LocalAgentTest, AReloadUndoesWhatOthersDidToTheNode) {
   ASSERT_TRUE(RegisterService(R"({"Name":"web"})").ok());
   catalog::v1::Command foreign;
   foreign.mutable_deregister()->set_node("alpha");
-  ASSERT_TRUE(consensus_.ProposeAndWait(foreign).ok());
+  ASSERT_TRUE(catalog_.ProposeAndWait(foreign).ok());
   agent_->Reload(config_);
   EXPECT_THAT(Services(), ElementsAre("web"));
 }
@@ -210,9 +210,9 @@ TEST_F(LocalAgentTest, TakesTagsOfTheCatalogWhereTheyMayBeOverridden) {
   web.set_name("web");
   web.add_tags("b");
   web.set_enable_tag_override(true);
-  ASSERT_TRUE(consensus_.ProposeAndWait(foreign).ok());
+  ASSERT_TRUE(catalog_.ProposeAndWait(foreign).ok());
   agent_->Reload(config_);
-  const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   EXPECT_THAT(snapshot->FindNode("alpha")->services.at(0)->tags.get(), ElementsAre("b"));
 }
 
@@ -221,7 +221,7 @@ TEST_F(LocalAgentTest, AliasesFollowWhatTheyStandFor) {
   ASSERT_TRUE(RegisterService(R"({"Name":"web","Check":{"AliasService":"db"}})").ok());
   std::latch failed(1);
   bool seen = false;
-  Subscription subscription = consensus_.Subscribe([&](const registry::Changes&) {
+  Subscription subscription = catalog_.Subscribe([&](const registry::Changes&) {
     const auto checks = Checks();
     if (!seen &&
         checks == std::vector<std::string>{"service:db=critical", "service:web=critical"}) {
@@ -243,8 +243,8 @@ TEST_F(LocalAgentTest, HoldsOutputAloneBackForAsLongAsItIsTold) {
     catalog::v1::Command other;
     other.mutable_register_()->mutable_node()->set_name("other");
     other.mutable_register_()->mutable_node()->set_address("10.0.0.9");
-    CHECK(consensus_.ProposeAndWait(other).ok());
-    const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+    CHECK(catalog_.ProposeAndWait(other).ok());
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
     for (const auto& check : snapshot->FindNode("alpha")->checks) {
       if (check->id == "service:web") return check->output.get();
     }
@@ -410,8 +410,8 @@ TEST_F(LocalAgentTest, TellsTheCatalogAtOnceWhatOthersTookAway) {
   for (const char* service : {"", "web"}) {
     std::latch back(1);
     bool seen = false;
-    Subscription subscription = consensus_.Subscribe([&](const registry::Changes&) {
-      const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+    Subscription subscription = catalog_.Subscribe([&](const registry::Changes&) {
+      const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
       const registry::NodeEntry* const node = snapshot->FindNode("alpha");
       if (seen || node == nullptr || node->services.empty()) return;
       seen = true;
@@ -420,7 +420,7 @@ TEST_F(LocalAgentTest, TellsTheCatalogAtOnceWhatOthersTookAway) {
     catalog::v1::Command foreign;
     foreign.mutable_deregister()->set_node("alpha");
     foreign.mutable_deregister()->set_service_id(service);
-    ASSERT_TRUE(consensus_.ProposeAndWait(foreign).ok());
+    ASSERT_TRUE(catalog_.ProposeAndWait(foreign).ok());
     back.wait();
     subscription.End();
   }
@@ -432,9 +432,9 @@ TEST_F(LocalAgentTest, LeavesTheCatalogAloneOnceItLeaves) {
   agent_->Leave();
   catalog::v1::Command foreign;
   foreign.mutable_deregister()->set_node("alpha");
-  ASSERT_TRUE(consensus_.ProposeAndWait(foreign).ok());
+  ASSERT_TRUE(catalog_.ProposeAndWait(foreign).ok());
   EXPECT_TRUE(absl::IsUnavailable(RegisterService(R"({"Name":"other"})")));
-  const Published<registry::Snapshot>::ReadGuard snapshot(consensus_.published());
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   EXPECT_EQ(snapshot->FindNode("alpha"), nullptr);
 }
 

@@ -239,19 +239,19 @@ double Seconds(const timeval& time) {
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
 }
 
-void CollectRaft(const cluster::CatalogAccess& consensus, Families& families) {
-  const cluster::ConsensusCounters& counters = consensus.counters();
+void CollectRaft(const cluster::CatalogAccess& catalog, Families& families) {
+  const cluster::ConsensusCounters& counters = catalog.counters();
   const auto gauge = [&families](const char* name, const char* help, double value) {
     families.Gauge(name, help, value);
   };
   const auto counter = [&families](const char* name, const char* help, uint64_t value) {
     families.Counter(name, help, static_cast<double>(value));
   };
-  gauge("pharos_raft_leader", "1: this server leads.", consensus.is_leader() ? 1 : 0);
+  gauge("pharos_raft_leader", "1: this server leads.", catalog.is_leader() ? 1 : 0);
   gauge("pharos_raft_has_leader", "1: this server knows of a leader.",
-        consensus.has_leader() ? 1 : 0);
+        catalog.has_leader() ? 1 : 0);
   gauge("pharos_raft_last_contact_seconds", "Since the leader was heard; 0 on the leader.",
-        absl::ToDoubleSeconds(consensus.last_contact()));
+        absl::ToDoubleSeconds(catalog.last_contact()));
   gauge("pharos_raft_term", "Present term.", static_cast<double>(counters.term));
   gauge("pharos_raft_commit_index", "Newest log entry that is committed.",
         static_cast<double>(counters.commit_index));
@@ -450,7 +450,7 @@ void CollectGrpc(const rpc::Server& server, Families& families) {
                      "From a holder's request until it is answered.", counters.hold_changes);
 }
 
-void CollectParts(const cluster::RemoteCatalogCounters& counters, Families& families) {
+void CollectParts(const cluster::PartCacheCounters& counters, Families& families) {
   const auto counter = [&families](const char* name, const char* help, uint64_t value) {
     families.Counter(name, help, static_cast<double>(value));
   };
@@ -529,13 +529,13 @@ void CollectReplication(const cluster::CatalogAccess& catalog, Families& familie
 
 }  // namespace
 
-CatalogCounts CollectCatalog(const cluster::CatalogAccess& consensus, absl::Time now,
+CatalogCounts CollectCatalog(const cluster::CatalogAccess& catalog, absl::Time now,
                              Families& families) {
   std::array<uint64_t, 3> instances{}, checks{};
   uint64_t nodes = 0, services = 0, index = 0;
   int64_t changed_unix_s = 0;
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(consensus.published());
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
     index = snapshot->index();
     changed_unix_s = snapshot->changed_unix_s();
     nodes = snapshot->node_count();
@@ -564,15 +564,15 @@ CatalogCounts CollectCatalog(const cluster::CatalogAccess& consensus, absl::Time
     families.Gauge("pharos_catalog_checks", "Health checks in the catalog, by status.",
                    static_cast<double>(checks[i]), {{"status", status}});
   }
-  const cluster::ConsensusCounters& counters = consensus.counters();
+  const cluster::ConsensusCounters& counters = catalog.counters();
   families.Counter("pharos_consensus_proposals_total", "Changes of the catalog proposed here.",
                    counters.proposals);
   families.Counter("pharos_consensus_refused_total",
                    "Proposals refused because too many were waiting.", counters.refused);
   families.Counter("pharos_consensus_publications_total", "Catalogs made visible.",
                    counters.publications);
-  if (consensus.replica_counters() == nullptr) CollectRaft(consensus, families);
-  CollectReplication(consensus, families);
+  if (catalog.replica_counters() == nullptr) CollectRaft(catalog, families);
+  CollectReplication(catalog, families);
   return {.nodes = nodes,
           .services = services,
           .instances = std::accumulate(instances.begin(), instances.end(), uint64_t{0})};

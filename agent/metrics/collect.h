@@ -8,7 +8,7 @@
 #include "agent/local/local_agent.h"
 #include "agent/metrics/families.h"
 #include "cluster/catalog_access.h"
-#include "cluster/follow/remote_catalog.h"
+#include "cluster/follow/part_cache.h"
 #include "dns/server.h"
 #include "dns/shared_resolver.h"
 #include "http/server.h"
@@ -26,10 +26,10 @@ void CollectDns(dns::Server& dns, dns::SharedResolver& resolver, Families& famil
 void CollectHttp(http::Server& http, Families& families);
 // From any thread.
 void CollectGrpc(const rpc::Server& server, Families& families);
-void CollectParts(const cluster::RemoteCatalogCounters& counters, Families& families);
+void CollectParts(const cluster::PartCacheCounters& counters, Families& families);
 void CollectZones(const ZonePublisher& zones, Families& families);
 void CollectTaps(const TapCounts& counts, Families& families);
-CatalogCounts CollectCatalog(const cluster::CatalogAccess& consensus, absl::Time now,
+CatalogCounts CollectCatalog(const cluster::CatalogAccess& catalog, absl::Time now,
                              Families& families);
 void CollectProcess(absl::Time started, Families& families);
 // On the thread `checks`.

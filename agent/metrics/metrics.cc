@@ -9,9 +9,9 @@
 
 namespace pharos::agent {
 
-Metrics::Metrics(const cluster::CatalogAccess& consensus, LocalAgent& local, const Clock& clock,
+Metrics::Metrics(const cluster::CatalogAccess& catalog, LocalAgent& local, const Clock& clock,
                  TelemetryOptions options)
-    : consensus_(consensus),
+    : catalog_(catalog),
       local_(local),
       clock_(clock),
       started_(clock.Now()),
@@ -34,7 +34,7 @@ void Metrics::SetFilter(std::vector<std::string> prefix_filter) {
 Families Metrics::Collect() {
   Families families([this](std::string_view name) { return IsShown(options_, name); });
   const absl::Time now = clock_.Now();
-  const CatalogCounts catalog = CollectCatalog(consensus_, now, families);
+  const CatalogCounts catalog = CollectCatalog(catalog_, now, families);
   {
     const std::lock_guard lock(mutex_);
     if (sources_.dns != nullptr) CollectDns(*sources_.dns, *sources_.resolver, families);
@@ -45,7 +45,7 @@ Families Metrics::Collect() {
     if (sources_.parts != nullptr) CollectParts(*sources_.parts, families);
     const std::vector<PoolFigures> pools = sources_.pools();
     CollectGossip(pools, families);
-    CollectConsulNames(options_, sources_.dns, sources_.http, consensus_.counters(), catalog, pools,
+    CollectConsulNames(options_, sources_.dns, sources_.http, catalog_.counters(), catalog, pools,
                        families);
   }
   CollectLocal(local_, now, families);

@@ -36,7 +36,7 @@ class Metrics {
   static constexpr absl::Duration kInterval = absl::Seconds(10);
 
   // What is borrowed outlives this.
-  Metrics(const cluster::CatalogAccess& consensus, LocalAgent& local, const Clock& clock,
+  Metrics(const cluster::CatalogAccess& catalog, LocalAgent& local, const Clock& clock,
           TelemetryOptions options);
 
   // What counts beside the catalog and what is registered here; null for what there is not.
@@ -47,7 +47,7 @@ class Metrics {
     const rpc::Server* grpc = nullptr;
     const QueryTaps* taps = nullptr;
     const ZonePublisher* zones = nullptr;
-    const cluster::RemoteCatalogCounters* parts = nullptr;
+    const cluster::PartCacheCounters* parts = nullptr;
     // What the pools counted last.
     std::function<std::vector<PoolFigures>()> pools = [] { return std::vector<PoolFigures>(); };
   };
@@ -75,7 +75,7 @@ class Metrics {
  private:
   Families Collect();
 
-  const cluster::CatalogAccess& consensus_;
+  const cluster::CatalogAccess& catalog_;
   LocalAgent& local_;
   const Clock& clock_;
   const absl::Time started_;

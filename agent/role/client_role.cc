@@ -10,10 +10,10 @@ namespace pharos::agent {
 
 absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(const Config& config, const Clock& clock) {
   std::unique_ptr<ClientRole> role(new ClientRole(IsOnDemand(config)));
-  ASSIGN_OR_RETURN(auto replica, cluster::Replica::Start(MakeReplicaOptions(config), clock));
+  ASSIGN_OR_RETURN(auto replica, cluster::ReplicaCatalog::Start(MakeReplicaOptions(config), clock));
   role->replica_ = replica.get();
   ASSIGN_OR_RETURN(role->remote_,
-                   cluster::RemoteCatalog::Start(MakeRemoteOptions(config), *replica, clock));
+                   cluster::PartCache::Start(MakePartCacheOptions(config), *replica, clock));
   if (role->on_demand_) {
     role->catalog_ = std::make_unique<cluster::OnDemandCatalog>(config.datacenter,
                                                                 std::move(replica), role->remote_);
@@ -28,10 +28,10 @@ const registry::SharedFreshness& ClientRole::freshness() const {
 }
 
 http::Answers ClientRole::answers() const {
-  return on_demand_ ? http::Answers::kWhatIsItsOwn : http::Answers::kWhatIsCopied;
+  return on_demand_ ? http::Answers::kOwnState : http::Answers::kCatalog;
 }
 
-void ClientRole::Hear(Gossip::Events& events) {
+void ClientRole::Hear(Pools::Events& events) {
   events.member = [this](const gossip::MemberEvent& event) { OnMember(event); };
 }
 
@@ -46,7 +46,7 @@ void ClientRole::OnMember(const gossip::MemberEvent& event) {
   if (!gone) replica_->OnServer(*address, event.member.status == gossip::MemberStatus::kAlive);
 }
 
-Subscription ClientRole::Begin(const Config&, LocalAgent&, Gossip* gossip) {
+Subscription ClientRole::Begin(const Config&, LocalAgent&, Pools* gossip) {
   if (gossip == nullptr) return Subscription();
   // Where a server answers its pool may be joined, whenever that would be tried next.
   return catalog_->OnCaughtUp(

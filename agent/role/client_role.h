@@ -15,11 +15,11 @@ class ClientRole : public Role {
 
   cluster::CatalogAccess& catalog() override { return *catalog_; }
   const registry::SharedFreshness& freshness() const override;
-  cluster::RemoteCatalog& remote() override { return *remote_; }
+  cluster::PartCache& remote() override { return *remote_; }
   http::Answers answers() const override;
-  const cluster::Replica* replica() const override { return replica_; }
-  void Hear(Gossip::Events& events) override;
-  Subscription Begin(const Config& config, LocalAgent& local, Gossip* gossip) override;
+  const cluster::ReplicaCatalog* replica() const override { return replica_; }
+  void Hear(Pools::Events& events) override;
+  Subscription Begin(const Config& config, LocalAgent& local, Pools* gossip) override;
   Subscription Answer(const http::ApiContext&, std::function<void(http::Api&)>) override {
     return Subscription();
   }
@@ -32,8 +32,8 @@ class ClientRole : public Role {
   const bool on_demand_;
   cluster::ServerAddresses servers_;  // Of the thread `gossip`.
   std::unique_ptr<cluster::CatalogAccess> catalog_;
-  cluster::Replica* replica_ = nullptr;             // That is the catalog, or stands behind it.
-  std::shared_ptr<cluster::RemoteCatalog> remote_;  // Also the catalog's where that is on demand.
+  cluster::ReplicaCatalog* replica_ = nullptr;  // That is the catalog, or stands behind it.
+  std::shared_ptr<cluster::PartCache> remote_;  // Also the catalog's where that is on demand.
 };
 
 }  // namespace pharos::agent

@@ -80,8 +80,8 @@ cluster::ReplicaOptions MakeReplicaOptions(const Config& config) {
   return options;
 }
 
-cluster::RemoteCatalogOptions MakeRemoteOptions(const Config& config) {
-  cluster::RemoteCatalogOptions options;
+cluster::PartCacheOptions MakePartCacheOptions(const Config& config) {
+  cluster::PartCacheOptions options;
   options.datacenter = config.datacenter;
   options.tls = MakePeerTls(config.cluster);
   options.translate = config.translate_wan_addrs;
@@ -104,8 +104,9 @@ cluster::RemoteCatalogOptions MakeRemoteOptions(const Config& config) {
   return options;
 }
 
-cluster::ConsensusOptions MakeConsensusOptions(const Config& config, const std::string& node_id) {
-  cluster::ConsensusOptions options;
+cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
+                                                       const std::string& node_id) {
+  cluster::ServerCatalogOptions options;
   options.datacenter = config.datacenter;
   options.node_name = config.node_name;
   options.node_id = node_id;

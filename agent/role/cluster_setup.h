@@ -5,10 +5,10 @@
 #include <string>
 
 #include "agent/config/config.h"
-#include "cluster/consensus.h"
-#include "cluster/follow/remote_catalog.h"
+#include "cluster/follow/part_cache.h"
 #include "cluster/gossip/serf.h"
-#include "cluster/replica.h"
+#include "cluster/replica_catalog.h"
+#include "cluster/server_catalog.h"
 
 namespace pharos::agent {
 
@@ -18,11 +18,12 @@ bool IsClient(const Config& config);
 bool IsOnDemand(const Config& config);
 
 // An agent in development mode is a cluster of its own in memory.
-cluster::ConsensusOptions MakeConsensusOptions(const Config& config, const std::string& node_id);
+cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
+                                                       const std::string& node_id);
 
 cluster::ReplicaOptions MakeReplicaOptions(const Config& config);
 
-cluster::RemoteCatalogOptions MakeRemoteOptions(const Config& config);
+cluster::PartCacheOptions MakePartCacheOptions(const Config& config);
 
 // Where a member of the pool takes the calls of other agents, IP:PORT; nullopt: it is no server.
 std::optional<std::string> ServerAddressOf(const gossip::Member& member);

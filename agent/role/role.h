@@ -11,12 +11,12 @@
 #include "absl/time/time.h"
 #include "agent/config/config.h"
 #include "agent/local/local_agent.h"
-#include "agent/pool/gossip.h"
+#include "agent/pool/pools.h"
 #include "base/clock.h"
 #include "base/signal.h"
 #include "cluster/catalog_access.h"
-#include "cluster/follow/remote_catalog.h"
-#include "cluster/replica.h"
+#include "cluster/follow/part_cache.h"
+#include "cluster/replica_catalog.h"
 #include "http/api.h"
 #include "registry/acl/access_control.h"
 #include "registry/freshness.h"
@@ -36,19 +36,19 @@ class Role {
   // How far what the catalog publishes may be believed.
   virtual const registry::SharedFreshness& freshness() const = 0;
   // Parts of other datacenters' catalogs; of a client on demand, of its own as well.
-  virtual cluster::RemoteCatalog& remote() = 0;
+  virtual cluster::PartCache& remote() = 0;
   // Which requests the catalog is enough for.
   virtual http::Answers answers() const = 0;
   // How a client does with the servers; null: it is none.
-  virtual const cluster::Replica* replica() const { return nullptr; }
+  virtual const cluster::ReplicaCatalog* replica() const { return nullptr; }
   // Whether there is no more of the catalog than the parts that were asked for.
-  bool is_on_demand() const { return answers() == http::Answers::kWhatIsItsOwn; }
+  bool is_on_demand() const { return answers() == http::Answers::kOwnState; }
 
   // Adds what it has to hear of the pools, which start after this and end before it.
-  virtual void Hear(Gossip::Events& events) = 0;
+  virtual void Hear(Pools::Events& events) = 0;
   // Does what is to be done for as long as the agent is in its pools (null: it is in none). The
   // token ends before all that is given.
-  virtual Subscription Begin(const Config& config, LocalAgent& local, Gossip* gossip) = 0;
+  virtual Subscription Begin(const Config& config, LocalAgent& local, Pools* gossip) = 0;
   // Answers requests of other agents for what only servers have; `add_routes` adds the routes that
   // `context` does not know. The token ends before what they use.
   virtual Subscription Answer(const http::ApiContext& context,

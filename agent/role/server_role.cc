@@ -37,7 +37,7 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
                                                         const Clock& clock,
                                                         const acl::AccessControl& access) {
   std::unique_ptr<ServerRole> role(new ServerRole(config, node_id, clock, access));
-  cluster::ConsensusOptions options = MakeConsensusOptions(config, node_id);
+  cluster::ServerCatalogOptions options = MakeServerCatalogOptions(config, node_id);
   options.access = &access;
   if (LetsInByAddress(config)) {
     role->members_.Set("self", config.advertise_addr);
@@ -45,17 +45,17 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
       return role->members_.Has(address);
     };
   }
-  ASSIGN_OR_RETURN(role->consensus_, cluster::Consensus::Start(std::move(options), clock));
-  ASSIGN_OR_RETURN(role->remote_, cluster::RemoteCatalog::Start(MakeRemoteOptions(config),
-                                                                role->wan_paths_, clock));
-  role->serving_remote_ = role->consensus_->ServeRemote(*role->remote_);
+  ASSIGN_OR_RETURN(role->catalog_, cluster::ServerCatalog::Start(std::move(options), clock));
+  ASSIGN_OR_RETURN(role->remote_, cluster::PartCache::Start(MakePartCacheOptions(config),
+                                                            role->wan_paths_, clock));
+  role->serving_remote_ = role->catalog_->ServeRemote(*role->remote_);
   return std::unique_ptr<Role>(std::move(role));
 }
 
-void ServerRole::Hear(Gossip::Events& events) {
+void ServerRole::Hear(Pools::Events& events) {
   events.member = [this](const gossip::MemberEvent& event) {
     NoteMember("lan/", event);
-    consensus_->OnMember(event);
+    catalog_->OnMember(event);
     member_events_.Emit(event);
   };
   events.wan_member = [this](const gossip::MemberEvent& event) { OnWanMember(event); };
@@ -65,7 +65,7 @@ void ServerRole::Hear(Gossip::Events& events) {
   events.wan_complete = [this](bool complete) { wan_paths_.SetComplete(complete); };
   if (!in_cluster_) return;
   events.servers = [this](const std::vector<PoolServer>& servers) { OnServers(servers); };
-  events.is_leader = [this] { return consensus_->is_leader(); };
+  events.is_leader = [this] { return catalog_->is_leader(); };
 }
 
 void ServerRole::NoteMember(const std::string& pool, const gossip::MemberEvent& event) {
@@ -101,24 +101,24 @@ void ServerRole::OnServers(const std::vector<PoolServer>& servers) {
     if (each.node_id != node_id_) neighbours.push_back(each.address);
     peer::v1::Server server;
     server.set_address(each.address);
-    consensus_->Learn(server, true);
+    catalog_->Learn(server, true);
   }
   wan_paths_.SetNeighbours(neighbours);
-  cluster::RemoveDeparted(*consensus_, std::move(departed));
+  cluster::RemoveDeparted(*catalog_, std::move(departed));
 }
 
-Subscription ServerRole::Begin(const Config& config, LocalAgent& local, Gossip* gossip) {
+Subscription ServerRole::Begin(const Config& config, LocalAgent& local, Pools* gossip) {
   if (access_.enabled()) {
-    token_keeper_ = std::make_unique<TokenKeeper>(local.loop(), *consensus_, clock_,
+    token_keeper_ = std::make_unique<TokenKeeper>(local.loop(), *catalog_, clock_,
                                                   config.acl.initial_management_token);
   }
   if (gossip != nullptr && in_cluster_) {
     gossip_catalog_ = std::make_unique<cluster::GossipCatalog>(
-        local.loop(), *consensus_,
+        local.loop(), *catalog_,
         cluster::GossipCatalog::Sources{
             .read_members =
-                [gossip](auto done) { Gossip::ReadMembers(*gossip->lan(), std::move(done)); },
-            .is_leader = [this] { return consensus_->is_leader() && consensus_->sees_pool(); }},
+                [gossip](auto done) { Pools::ReadMembers(*gossip->lan(), std::move(done)); },
+            .is_leader = [this] { return catalog_->is_leader() && catalog_->sees_pool(); }},
         cluster::GossipCatalogOptions{.node_name = config.node_name,
                                       .datacenter = config.datacenter,
                                       .failed_kept = config.gossip.lan.reconnect_timeout});
@@ -135,7 +135,7 @@ Subscription ServerRole::Begin(const Config& config, LocalAgent& local, Gossip* 
 Subscription ServerRole::Answer(const http::ApiContext& context,
                                 std::function<void(http::Api&)> add_routes) {
   const auto forwarded = std::make_shared<http::ForwardedRequests>(context, std::move(add_routes));
-  return consensus_->ServeHttp([forwarded](peer::v1::HttpRequest request, http::ForwardDone done) {
+  return catalog_->ServeHttp([forwarded](peer::v1::HttpRequest request, http::ForwardDone done) {
     return forwarded->Handle(std::move(request), std::move(done));
   });
 }
@@ -143,7 +143,7 @@ Subscription ServerRole::Answer(const http::ApiContext& context,
 void ServerRole::Leave(absl::Duration timeout) {
   if (!in_cluster_) return;
   PHAROS_LOG(kInfo, "agent.server", "server starting leave");
-  if (const absl::Status left = consensus_->Leave(timeout); !left.ok()) {
+  if (const absl::Status left = catalog_->Leave(timeout); !left.ok()) {
     PHAROS_LOG(kError, "agent.server", "This server could not leave the cluster: %s",
                std::string(left.message()));
   }

@@ -7,10 +7,10 @@
 
 #include "agent/local/token_keeper.h"
 #include "agent/role/role.h"
-#include "cluster/consensus.h"
 #include "cluster/follow/wan_paths.h"
 #include "cluster/gossip_catalog.h"
 #include "cluster/peer/member_addresses.h"
+#include "cluster/server_catalog.h"
 
 namespace pharos::agent {
 
@@ -20,12 +20,12 @@ class ServerRole : public Role {
                                                      const std::string& node_id, const Clock& clock,
                                                      const acl::AccessControl& access);
 
-  cluster::CatalogAccess& catalog() override { return *consensus_; }
-  const registry::SharedFreshness& freshness() const override { return consensus_->freshness(); }
-  cluster::RemoteCatalog& remote() override { return *remote_; }
+  cluster::CatalogAccess& catalog() override { return *catalog_; }
+  const registry::SharedFreshness& freshness() const override { return catalog_->freshness(); }
+  cluster::PartCache& remote() override { return *remote_; }
   http::Answers answers() const override { return http::Answers::kAll; }
-  void Hear(Gossip::Events& events) override;
-  Subscription Begin(const Config& config, LocalAgent& local, Gossip* gossip) override;
+  void Hear(Pools::Events& events) override;
+  Subscription Begin(const Config& config, LocalAgent& local, Pools* gossip) override;
   Subscription Answer(const http::ApiContext& context,
                       std::function<void(http::Api&)> add_routes) override;
   void Leave(absl::Duration timeout) override;
@@ -45,8 +45,8 @@ class ServerRole : public Role {
   const acl::AccessControl& access_;
   cluster::WanPaths wan_paths_;
   cluster::MemberAddresses members_;  // Of both pools.
-  std::unique_ptr<cluster::Consensus> consensus_;
-  std::unique_ptr<cluster::RemoteCatalog> remote_;
+  std::unique_ptr<cluster::ServerCatalog> catalog_;
+  std::unique_ptr<cluster::PartCache> remote_;
   Subscription serving_remote_;
   // Between Begin and the end of its token.
   std::unique_ptr<TokenKeeper> token_keeper_;

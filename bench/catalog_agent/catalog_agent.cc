@@ -59,7 +59,7 @@ catalog::v1::Command MakeNode(int64_t first, const Size& size, int instance) {
 absl::Status Fill(Agent& agent, const Size& size) {
   catalog::v1::Command batch;
   const auto propose = [&]() -> absl::Status {
-    return agent.consensus().ProposeAndWait(std::exchange(batch, {})).status();
+    return agent.catalog().ProposeAndWait(std::exchange(batch, {})).status();
   };
   for (int64_t first = 0; first < size.services; first += size.services_per_node) {
     for (int instance = 0; instance < size.instances; ++instance) {

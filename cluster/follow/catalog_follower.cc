@@ -70,7 +70,7 @@ absl::Status CatalogFollower::Load(Octets image) {
   return absl::OkStatus();
 }
 
-absl::Status CatalogFollower::ApplyHere(const catalog::v1::Command& command) {
+absl::Status CatalogFollower::ApplyLocally(const catalog::v1::Command& command) {
   if (!has_catalog_) return absl::FailedPreconditionError("there is no catalog yet");
   log::v1::Entry entry;
   *entry.add_commands() = command;

@@ -50,8 +50,8 @@ class CatalogFollower {
   absl::Status Load(Octets image);
   // Changes made here alone, as nobody is there who would do it for all. The next Begin asks for
   // the whole, so that they are in the catalog for as long as nobody is followed.
-  absl::Status ApplyHere(const catalog::v1::Command& command);
-  // Whether ApplyHere changed anything since a server's catalog was taken.
+  absl::Status ApplyLocally(const catalog::v1::Command& command);
+  // Whether ApplyLocally changed anything since a server's catalog was taken.
   bool has_changes_here() const { return changed_here_; }
 
   bool has_unpublished() const { return state_.has_unpublished(); }

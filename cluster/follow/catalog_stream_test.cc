@@ -238,7 +238,7 @@ TEST(CatalogStream, ChangesMadeHereGoWhenAServerIsFollowedAgain) {
   client.Run();
   server.MakeImage();
   client.Run();
-  EXPECT_TRUE(client.follower.ApplyHere(RegisterEntry("own", 1).commands(0)).ok());
+  EXPECT_TRUE(client.follower.ApplyLocally(RegisterEntry("own", 1).commands(0)).ok());
   client.follower.Publish();
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(client.follower.published());
@@ -265,7 +265,7 @@ TEST(CatalogStream, AServerThatKnowsLessTakesNobodyBack) {
   EXPECT_FALSE(restarted.image_wanted);
   EXPECT_EQ(client.Image(), before);
   // Nor when the follower has to have the whole anew, until it is as new as what that has.
-  EXPECT_TRUE(client.follower.ApplyHere(RegisterEntry("own", 1).commands(0)).ok());
+  EXPECT_TRUE(client.follower.ApplyLocally(RegisterEntry("own", 1).commands(0)).ok());
   client.follower.Publish();
   client.Connect(behind);
   client.Run();

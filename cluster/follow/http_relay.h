@@ -22,7 +22,7 @@ class HttpRelay {
   // Both are borrowed.
   HttpRelay(PathFinder& paths, ServerConnections& servers) : paths_(paths), servers_(servers) {}
 
-  // Has a request answered there, as RemoteCatalog::Http.
+  // Has a request answered there, as PartCache::Http.
   using Done = std::function<void(absl::StatusOr<peer::v1::HttpResponse>)>;
   std::function<void()> Send(peer::v1::HttpRequest request, Done done, bool only_direct);
   // Answers all that are under way, and refuses further ones.

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
-#include "cluster/consensus.h"
+#include "cluster/server_catalog.h"
 #include "http/test_exchange.h"
 #include "http/ui/files.h"
 
@@ -12,9 +12,9 @@ namespace {
 
 class PagesTest : public testing::Test {
  protected:
-  PagesTest() : consensus_("dc1", clock_), loop_("http-test") {
+  PagesTest() : catalog_("dc1", clock_), loop_("http-test") {
     loop_.PostAndWait([this] {
-      api_ = std::make_unique<Api>(loop_, ApiContext{.consensus = consensus_,
+      api_ = std::make_unique<Api>(loop_, ApiContext{.catalog = catalog_,
                                                      .clock = clock_,
                                                      .defaults = {.datacenter = "dc1"},
                                                      .router = {},
@@ -43,7 +43,7 @@ class PagesTest : public testing::Test {
   }
 
   RealClock clock_;
-  cluster::Consensus consensus_;
+  cluster::ServerCatalog catalog_;
   CacheMarks marks_;
   Loop loop_;
   std::unique_ptr<Api> api_;

@@ -31,7 +31,7 @@ absl::Status Run(const std::string& config_file, const std::string& commands_fil
     return absl::InvalidArgumentError(commands_file + " is not a Batch in text format");
   }
   for (const catalog::v1::Command& command : batch.commands()) {
-    if (const auto index = agent->consensus().ProposeAndWait(command); !index.ok()) {
+    if (const auto index = agent->catalog().ProposeAndWait(command); !index.ok()) {
       std::cerr << "refused: " << index.status() << "\n";
     }
   }

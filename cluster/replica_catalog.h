@@ -49,7 +49,7 @@ struct ReplicaOptions {
   bool pulses_only = false;
 };
 
-class Replica : public CatalogAccess, public PathFinder {
+class ReplicaCatalog : public CatalogAccess, public PathFinder {
  public:
   // Reads that wait at one time; one more is refused with ResourceExhausted.
   static constexpr size_t kReadsMax = 16384;
@@ -73,9 +73,10 @@ class Replica : public CatalogAccess, public PathFinder {
 
   // With a copy on disk it has that from the beginning. `clock` is borrowed. InvalidArgument for
   // TLS files that cannot be used; a copy that cannot be read is said in the log, and is none.
-  static absl::StatusOr<std::unique_ptr<Replica>> Start(ReplicaOptions options, const Clock& clock);
+  static absl::StatusOr<std::unique_ptr<ReplicaCatalog>> Start(ReplicaOptions options,
+                                                               const Clock& clock);
   // Writes the copy, and answers all that waits with Unavailable or Unknown.
-  ~Replica() override;
+  ~ReplicaCatalog() override;
 
   // What gossip says of the server at the address (IP:PORT): how it is, or that it has left for
   // good. From any thread.
@@ -151,7 +152,7 @@ class Replica : public CatalogAccess, public PathFinder {
     Done done;
   };
 
-  Replica(ReplicaOptions options, const Clock& clock);
+  ReplicaCatalog(ReplicaOptions options, const Clock& clock);
   absl::Status Open();
   void LoadKept();
 
@@ -176,7 +177,7 @@ class Replica : public CatalogAccess, public PathFinder {
   void OnReadIndex(std::vector<WaitingRead> reads,
                    const absl::StatusOr<peer::v1::ReadIndexResult>& result);
   void Expire();
-  void ApplyHere(Queued& queued);
+  void ApplyLocally(Queued& queued);
   bool IsOwn(const catalog::v1::Command& command) const;
   void SetFreshness();
   void Keep(bool last);

@@ -1,4 +1,4 @@
-#include "cluster/follow/remote_catalog.h"
+#include "cluster/follow/part_cache.h"
 
 #include <algorithm>
 #include <utility>
@@ -39,7 +39,7 @@ constexpr uint64_t kMoveMs = 3'000;
 
 }  // namespace
 
-struct RemoteCatalog::Watcher : PartWatcher {
+struct PartCache::Watcher : PartWatcher {
   ~Watcher() override {
     const std::lock_guard lock(telling->mutex);
     const auto found = telling->told.find({datacenter, topic});
@@ -75,11 +75,10 @@ struct RemoteCatalog::Watcher : PartWatcher {
   bool given_direct = false;  // What was told last came from the datacenter itself.
 };
 
-absl::StatusOr<std::unique_ptr<RemoteCatalog>> RemoteCatalog::Start(RemoteCatalogOptions options,
-                                                                    PathFinder& paths,
-                                                                    const Clock& clock) {
+absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(PartCacheOptions options,
+                                                            PathFinder& paths, const Clock& clock) {
   RETURN_IF_ERROR(PeerChannelCredentials(options.tls).status());
-  std::unique_ptr<RemoteCatalog> catalog(new RemoteCatalog(std::move(options), paths, clock));
+  std::unique_ptr<PartCache> catalog(new PartCache(std::move(options), paths, clock));
   if (const std::string& folder = catalog->options_.data_dir; !folder.empty()) {
     catalog->kept_path_ = folder + "/replica/parts";
   }
@@ -91,7 +90,7 @@ absl::StatusOr<std::unique_ptr<RemoteCatalog>> RemoteCatalog::Start(RemoteCatalo
   return catalog;
 }
 
-RemoteCatalog::RemoteCatalog(RemoteCatalogOptions options, PathFinder& paths, const Clock& clock)
+PartCache::PartCache(PartCacheOptions options, PathFinder& paths, const Clock& clock)
     : options_(std::move(options)),
       paths_(paths),
       clock_(clock),
@@ -103,7 +102,7 @@ RemoteCatalog::RemoteCatalog(RemoteCatalogOptions options, PathFinder& paths, co
       keep_loop_(std::make_unique<Loop>("remote-keep")),
       loop_(std::make_unique<Loop>("remote")) {}
 
-RemoteCatalog::~RemoteCatalog() {
+PartCache::~PartCache() {
   loop_->PostAndWait([this] {
     closing_ = true;
     ticker_.reset();
@@ -129,8 +128,7 @@ RemoteCatalog::~RemoteCatalog() {
 
 // What is asked -----------------------------------------------------------------------------------
 
-void RemoteCatalog::Want(const std::string& datacenter, const std::string& topic,
-                         const Done& done) {
+void PartCache::Want(const std::string& datacenter, const std::string& topic, const Done& done) {
   ++counters_.wanted;
   const bool posted = loop_->Post([this, datacenter, topic, done] {
     if (closing_) return done(absl::UnavailableError("the agent is stopping"));
@@ -146,8 +144,8 @@ void RemoteCatalog::Want(const std::string& datacenter, const std::string& topic
   if (!posted) done(absl::UnavailableError("the agent is stopping"));
 }
 
-RemoteCatalog::Part* RemoteCatalog::FindOrAdd(const std::string& datacenter,
-                                              const std::string& topic, absl::Status& why) {
+PartCache::Part* PartCache::FindOrAdd(const std::string& datacenter, const std::string& topic,
+                                      absl::Status& why) {
   const auto known = datacenters_.find(datacenter);
   if (known != datacenters_.end()) {
     const auto found = known->second.parts.find(topic);
@@ -172,7 +170,7 @@ RemoteCatalog::Part* RemoteCatalog::FindOrAdd(const std::string& datacenter,
   return &part;
 }
 
-RemoteCatalog::Part& RemoteCatalog::Add(const std::string& datacenter, const std::string& topic) {
+PartCache::Part& PartCache::Add(const std::string& datacenter, const std::string& topic) {
   ++part_count_;
   counters_.parts = part_count_;
   Datacenter& of = datacenters_[datacenter];
@@ -187,14 +185,14 @@ RemoteCatalog::Part& RemoteCatalog::Add(const std::string& datacenter, const std
   return part;
 }
 
-bool RemoteCatalog::IsWatched(const std::string& datacenter, const std::string& topic) {
+bool PartCache::IsWatched(const std::string& datacenter, const std::string& topic) {
   const std::lock_guard lock(telling_->mutex);
   const auto told = telling_->told.find({datacenter, topic});
   return told != telling_->told.end() && !told->second.watchers.empty();
 }
 
-RemoteCatalog::Parts::iterator RemoteCatalog::LetGo(const std::string& datacenter, Datacenter& of,
-                                                    Parts::iterator at) {
+PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datacenter& of,
+                                            Parts::iterator at) {
   const std::string& topic = at->first;
   Part& part = at->second;
   for (const Waiter& waiter : std::exchange(part.waiters, {})) {
@@ -224,7 +222,7 @@ RemoteCatalog::Parts::iterator RemoteCatalog::LetGo(const std::string& datacente
   return of.parts.erase(at);
 }
 
-bool RemoteCatalog::LetOldestGo() {
+bool PartCache::LetOldestGo() {
   std::string datacenter;
   Datacenter* from = nullptr;
   Parts::iterator oldest;
@@ -244,21 +242,21 @@ bool RemoteCatalog::LetOldestGo() {
   return true;
 }
 
-bool RemoteCatalog::MakeRoom() {
+bool PartCache::MakeRoom() {
   while (part_octets_ > options_.octets_max && LetOldestGo()) {
   }
   return part_count_ < options_.parts_max || LetOldestGo();
 }
 
-void RemoteCatalog::Open(const std::string& datacenter, const std::string& topic, Part& part) {
+void PartCache::Open(const std::string& datacenter, const std::string& topic, Part& part) {
   part.retry_ms = NowMs() + kRetryMs;
   const std::optional<Path> path = paths_.PathTo(datacenter);
   if (path) return OpenBy(*path, datacenter, topic, part);
   part.retry_ms = NowMs() + kNoPathRetryMs;
 }
 
-void RemoteCatalog::OpenBy(const Path& path, const std::string& datacenter,
-                           const std::string& topic, Part& part) {
+void PartCache::OpenBy(const Path& path, const std::string& datacenter, const std::string& topic,
+                       Part& part) {
   part.retry_ms = NowMs() + kRetryMs;
   const std::shared_ptr<ServerConnection> server = servers_.To(path.address);
   if (server == nullptr) return;
@@ -288,8 +286,8 @@ void RemoteCatalog::OpenBy(const Path& path, const std::string& datacenter,
   part.heard_ms = 0;
 }
 
-void RemoteCatalog::OnResponse(uint64_t number, const std::string& datacenter,
-                               const std::string& topic, const peer::v1::WatchResponse& response) {
+void PartCache::OnResponse(uint64_t number, const std::string& datacenter, const std::string& topic,
+                           const peer::v1::WatchResponse& response) {
   const auto found = datacenters_.find(datacenter);
   if (closing_ || found == datacenters_.end()) return;
   Datacenter& of = found->second;
@@ -317,11 +315,11 @@ void RemoteCatalog::OnResponse(uint64_t number, const std::string& datacenter,
   Publish();
   for (const Waiter& waiter : std::exchange(part.waiters, {})) waiter.done(absl::OkStatus());
   Tell(datacenter, topic, !part.path.by_neighbour, response);
-  if (begins && part.always && !part.stale) told_.Emit();
+  if (begins && part.always && !part.stale) caught_up_.Emit();
 }
 
-void RemoteCatalog::Take(const std::string& datacenter, const std::string& topic, Datacenter& of,
-                         Part& part, const peer::v1::WatchResponse& response) {
+void PartCache::Take(const std::string& datacenter, const std::string& topic, Datacenter& of,
+                     Part& part, const peer::v1::WatchResponse& response) {
   if (const size_t left_out = of.catalog->Set(topic, response.part()); left_out > 0) {
     PHAROS_LOG(kWarn, "agent.remote",
                "Records of a part of a catalog are left out: datacenter=%s topic=%s count=%d",
@@ -340,8 +338,8 @@ void RemoteCatalog::Take(const std::string& datacenter, const std::string& topic
   }
 }
 
-void RemoteCatalog::OnEnded(uint64_t number, const std::string& datacenter,
-                            const std::string& topic, const absl::Status& why) {
+void PartCache::OnEnded(uint64_t number, const std::string& datacenter, const std::string& topic,
+                        const absl::Status& why) {
   const auto found = datacenters_.find(datacenter);
   if (found == datacenters_.end()) return;
   const auto at = found->second.parts.find(topic);
@@ -366,8 +364,8 @@ void RemoteCatalog::OnEnded(uint64_t number, const std::string& datacenter,
   if (other) OpenBy(*other, datacenter, topic, part);
 }
 
-void RemoteCatalog::SetUnreached(const std::string& datacenter, const Path& path,
-                                 const absl::Status& why) {
+void PartCache::SetUnreached(const std::string& datacenter, const Path& path,
+                             const absl::Status& why) {
   if (path.by_neighbour) return;
   const std::lock_guard lock(mutex_);
   if (why.ok()) {
@@ -377,14 +375,14 @@ void RemoteCatalog::SetUnreached(const std::string& datacenter, const Path& path
   }
 }
 
-std::map<std::string, std::string> RemoteCatalog::Unreached(const std::string& datacenter) const {
+std::map<std::string, std::string> PartCache::Unreached(const std::string& datacenter) const {
   const std::lock_guard lock(mutex_);
   const auto found = unreached_.find(datacenter);
   return found == unreached_.end() ? std::map<std::string, std::string>() : found->second;
 }
 
-void RemoteCatalog::FindBetterPath(const std::string& datacenter, const std::string& topic,
-                                   Part& part) {
+void PartCache::FindBetterPath(const std::string& datacenter, const std::string& topic,
+                               Part& part) {
   const uint64_t now = NowMs();
   std::optional<Path> other;
   if (part.heard_ms > 0 && !part.stale) {
@@ -411,7 +409,7 @@ void RemoteCatalog::FindBetterPath(const std::string& datacenter, const std::str
   OpenBy(*other, datacenter, topic, part);
 }
 
-void RemoteCatalog::ConnectEarly() {
+void PartCache::ConnectEarly() {
   size_t count = 0;
   for (const auto& [name, since] : known_) {
     if (name == options_.datacenter || since != 0) continue;
@@ -425,11 +423,11 @@ void RemoteCatalog::ConnectEarly() {
   }
 }
 
-int64_t RemoteCatalog::AgeMs(const Part& part, uint64_t now) {
+int64_t PartCache::AgeMs(const Part& part, uint64_t now) {
   return part.since_ms == 0 ? 0 : part.age_ms + static_cast<int64_t>(now - part.since_ms);
 }
 
-void RemoteCatalog::SetFreshness(const std::string& datacenter, Datacenter& of) {
+void PartCache::SetFreshness(const std::string& datacenter, Datacenter& of) {
   using registry::Freshness;
   const uint64_t now = NowMs();
   bool any = false;
@@ -458,7 +456,7 @@ void RemoteCatalog::SetFreshness(const std::string& datacenter, Datacenter& of) 
   of.freshness = any ? newest : Freshness::kFresh;
 }
 
-void RemoteCatalog::AddWatched() {
+void PartCache::AddWatched() {
   std::vector<std::pair<std::string, std::string>> lacking;
   {
     const std::lock_guard lock(telling_->mutex);
@@ -472,7 +470,7 @@ void RemoteCatalog::AddWatched() {
   }
 }
 
-bool RemoteCatalog::UpdateKnown() {
+bool PartCache::UpdateKnown() {
   const uint64_t now = NowMs();
   std::vector<std::pair<std::string, uint64_t>> known;
   for (std::string& name : paths_.Datacenters()) known.emplace_back(std::move(name), 0);
@@ -493,13 +491,13 @@ bool RemoteCatalog::UpdateKnown() {
   return complete_.exchange(complete) != complete || !same;
 }
 
-bool RemoteCatalog::IsComplete() const {
+bool PartCache::IsComplete() const {
   if (!paths_.IsComplete()) return false;
   return known_.size() > 1 ||
          NowMs() - started_ms_ >= static_cast<uint64_t>(absl::ToInt64Milliseconds(options_.settle));
 }
 
-void RemoteCatalog::Tick() {
+void PartCache::Tick() {
   const uint64_t now = NowMs();
   const int64_t idle_since =
       absl::ToUnixSeconds(clock_.Now()) - absl::ToInt64Seconds(options_.idle);
@@ -542,7 +540,7 @@ void RemoteCatalog::Tick() {
   Keep(false);
 }
 
-void RemoteCatalog::ExpireWaiters(const std::string& datacenter, Datacenter& of) {
+void PartCache::ExpireWaiters(const std::string& datacenter, Datacenter& of) {
   const uint64_t now = NowMs();
   const auto wait = static_cast<uint64_t>(absl::ToInt64Milliseconds(options_.wait));
   bool lacking = false;
@@ -568,7 +566,7 @@ void RemoteCatalog::ExpireWaiters(const std::string& datacenter, Datacenter& of)
   }
 }
 
-void RemoteCatalog::Publish() {
+void PartCache::Publish() {
   auto next = std::make_unique<registry::RemoteCatalogs>();
   next->complete = IsComplete();
   for (const auto& [name, since] : known_) {
@@ -592,18 +590,18 @@ void RemoteCatalog::Publish() {
 
 // The own datacenter ------------------------------------------------------------------------------
 
-void RemoteCatalog::PublishOwn(Datacenter& of) {
+void PartCache::PublishOwn(Datacenter& of) {
   const registry::Changes changes = of.catalog->changes();
   own_published_.Publish(of.catalog->MakeSnapshot());
   own_changes_.Emit(changes);
 }
 
-void RemoteCatalog::ApplyHere(catalog::v1::Command command) {
+void PartCache::ApplyLocally(catalog::v1::Command command) {
   loop_->Post([this, command = std::move(command)] {
     const auto found = datacenters_.find(options_.datacenter);
     if (closing_ || found == datacenters_.end()) return;
     Datacenter& of = found->second;
-    if (!of.catalog->ApplyHere(command)) return;
+    if (!of.catalog->ApplyLocally(command)) return;
     of.snapshot = of.catalog->MakeSnapshot();
     PublishOwn(of);
     Publish();
@@ -612,7 +610,7 @@ void RemoteCatalog::ApplyHere(catalog::v1::Command command) {
 
 // The copy on disk --------------------------------------------------------------------------------
 
-void RemoteCatalog::LoadKept() {
+void PartCache::LoadKept() {
   const absl::StatusOr<std::string> file =
       kept_path_.empty() ? absl::NotFoundError("") : ReadFile(kept_path_, kKeptOctetsMax);
   if (file.ok()) {
@@ -640,7 +638,7 @@ void RemoteCatalog::LoadKept() {
 }
 
 // Until a server is heard, nobody can say what has changed since.
-void RemoteCatalog::TakeKept(const peer::v1::KeptPart& kept) {
+void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
   peer::v1::WatchResponse response;
   const bool own = kept.datacenter() == options_.datacenter;
   if (own != (own && options_.own) || part_count_ >= options_.parts_max ||
@@ -655,7 +653,7 @@ void RemoteCatalog::TakeKept(const peer::v1::KeptPart& kept) {
   Tell(kept.datacenter(), kept.topic(), true, response);
 }
 
-void RemoteCatalog::Keep(bool last) {
+void PartCache::Keep(bool last) {
   if (kept_path_.empty() || keeping_ || (part_count_ == 0 && !unkept_)) return;
   const uint64_t now = NowMs();
   if (!last && now - kept_ms_ < (unkept_ ? kKeepMs : kStampMs)) return;
@@ -685,8 +683,8 @@ void RemoteCatalog::Keep(bool last) {
 
 // Who passes it on --------------------------------------------------------------------------------
 
-void RemoteCatalog::Tell(const std::string& datacenter, const std::string& topic, bool direct,
-                         const peer::v1::WatchResponse& response) {
+void PartCache::Tell(const std::string& datacenter, const std::string& topic, bool direct,
+                     const peer::v1::WatchResponse& response) {
   auto octets = std::make_shared<const std::string>(response.SerializeAsString());
   std::vector<std::function<void()>> ready;
   {
@@ -701,7 +699,7 @@ void RemoteCatalog::Tell(const std::string& datacenter, const std::string& topic
 }
 
 // Who watches the part by way of this agent is told how old it is.
-void RemoteCatalog::TellAge(const std::string& datacenter, const std::string& topic, Part& part) {
+void PartCache::TellAge(const std::string& datacenter, const std::string& topic, Part& part) {
   part.told_ms = NowMs();
   peer::v1::WatchResponse response;
   {
@@ -715,9 +713,9 @@ void RemoteCatalog::TellAge(const std::string& datacenter, const std::string& to
   Tell(datacenter, topic, !part.path.by_neighbour, response);
 }
 
-std::unique_ptr<PartWatcher> RemoteCatalog::Watch(const std::string& datacenter,
-                                                  const std::string& topic, bool only_direct,
-                                                  std::function<void()> ready) {
+std::unique_ptr<PartWatcher> PartCache::Watch(const std::string& datacenter,
+                                              const std::string& topic, bool only_direct,
+                                              std::function<void()> ready) {
   auto watcher = std::make_unique<Watcher>();
   watcher->telling = telling_;
   watcher->datacenter = datacenter;

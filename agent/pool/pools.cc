@@ -1,4 +1,4 @@
-#include "agent/pool/gossip.h"
+#include "agent/pool/pools.h"
 
 #include <algorithm>
 #include <latch>
@@ -120,18 +120,18 @@ PoolOptions MakeWanOptions(const Config& config, const std::string& node_id) {
   return options;
 }
 
-absl::StatusOr<std::unique_ptr<Gossip>> Gossip::Start(const Config& config,
-                                                      const std::string& node_id,
-                                                      const Events& events) {
+absl::StatusOr<std::unique_ptr<Pools>> Pools::Start(const Config& config,
+                                                    const std::string& node_id,
+                                                    const Events& events) {
   if (config.ports.serf_lan <= 0) return nullptr;
-  std::unique_ptr<Gossip> gossip(new Gossip);
+  std::unique_ptr<Pools> gossip(new Pools);
   gossip->loop_ = std::make_unique<Loop>("gossip");
   RETURN_IF_ERROR(gossip->StartPools(config, node_id, events));
   return gossip;
 }
 
-absl::Status Gossip::StartPools(const Config& config, const std::string& node_id,
-                                const Events& events) {
+absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
+                               const Events& events) {
   datacenter_ = config.datacenter;
   node_name_ = config.node_name;
   started_ = Pool::Now();
@@ -186,7 +186,7 @@ absl::Status Gossip::StartPools(const Config& config, const std::string& node_id
   return absl::OkStatus();
 }
 
-Gossip::~Gossip() {
+Pools::~Pools() {
   if (loop_ == nullptr) return;
   loop_->PostAndWait([this] {
     publish_timer_.reset();
@@ -197,7 +197,7 @@ Gossip::~Gossip() {
   loop_->Stop();
 }
 
-void Gossip::ReadMembers(Pool& pool, std::function<void(std::vector<Member>)> done) {
+void Pools::ReadMembers(Pool& pool, std::function<void(std::vector<Member>)> done) {
   pool.loop().Post([&pool, done = std::move(done)] {
     std::vector<Member> members;
     members.reserve(pool.serf().members().size());
@@ -206,7 +206,7 @@ void Gossip::ReadMembers(Pool& pool, std::function<void(std::vector<Member>)> do
   });
 }
 
-void Gossip::Leave() {
+void Pools::Leave() {
   std::latch left(2);
   for (Pool* const pool : {wan_.get(), lan_.get()}) {
     const bool posted = pool != nullptr &&
@@ -216,12 +216,12 @@ void Gossip::Leave() {
   left.wait();
 }
 
-std::shared_ptr<const Coordinates> Gossip::coordinates() const {
+std::shared_ptr<const Coordinates> Pools::coordinates() const {
   const std::lock_guard lock(mutex_);
   return coordinates_;
 }
 
-void Gossip::SetCoordinate(const std::string& node, const gossip::Coordinate& coordinate) {
+void Pools::SetCoordinate(const std::string& node, const gossip::Coordinate& coordinate) {
   const std::lock_guard lock(mutex_);
   std::string key = node;
   absl::AsciiStrToLower(&key);
@@ -231,7 +231,7 @@ void Gossip::SetCoordinate(const std::string& node, const gossip::Coordinate& co
   other_coordinates_[key] = coordinate;
 }
 
-std::shared_ptr<const Coordinates> Gossip::ReadCoordinates() const {
+std::shared_ptr<const Coordinates> Pools::ReadCoordinates() const {
   const gossip::Serf& serf = lan_->serf();
   auto coordinates = std::make_shared<Coordinates>(other_coordinates_);
   const auto add = [&](std::string name, const gossip::Coordinate& coordinate) {
@@ -243,7 +243,7 @@ std::shared_ptr<const Coordinates> Gossip::ReadCoordinates() const {
   return coordinates;
 }
 
-void Gossip::Publish() {
+void Pools::Publish() {
   std::vector<PoolFigures> figures = {ReadFigures("lan", *lan_)};
   if (wan_ != nullptr) figures.push_back(ReadFigures("wan", *wan_));
   TellDistances();
@@ -257,12 +257,12 @@ void Gossip::Publish() {
   coordinates_index_ = std::max(coordinates_index_ + 1, now_ms);
 }
 
-uint64_t Gossip::coordinates_index() const {
+uint64_t Pools::coordinates_index() const {
   const std::lock_guard lock(mutex_);
   return coordinates_index_;
 }
 
-void Gossip::TellServers() {
+void Pools::TellServers() {
   std::vector<PoolServer> servers;
   for (const auto& [name, member] : lan_->serf().members()) {
     const bool left = member.status == gossip::MemberStatus::kLeft;
@@ -276,7 +276,7 @@ void Gossip::TellServers() {
   on_servers_(servers);
 }
 
-void Gossip::TeachKeys() {
+void Pools::TeachKeys() {
   if (!std::exchange(newcomers_, false) || !is_leader_()) return;
   const std::vector<std::string> keys = lan_->keyring().keys();
   if (keys.size() < 2) return;
@@ -292,7 +292,7 @@ void Gossip::TeachKeys() {
   }
 }
 
-void Gossip::TellDistances() const {
+void Pools::TellDistances() const {
   if (wan_ == nullptr || !distance_) return;
   const gossip::Serf& serf = wan_->serf();
   // To its nearest server, as that is how near it can be had.
@@ -307,16 +307,16 @@ void Gossip::TellDistances() const {
   for (const auto& [datacenter, round_trip] : nearest) distance_(datacenter, round_trip);
 }
 
-std::vector<PoolFigures> Gossip::figures() const {
+std::vector<PoolFigures> Pools::figures() const {
   const std::lock_guard lock(mutex_);
   return figures_;
 }
 
-PoolsView Gossip::view() const {
+PoolsView Pools::view() const {
   return {datacenter_, node_name_, lan_->serf().members(), wan_->serf().members()};
 }
 
-void Gossip::Flood() {
+void Pools::Flood() {
   if (flood_timer_ == nullptr || flooding_) return;
   TellWanComplete();
   flood_timer_->Once(kFloodEvery, [this] { Flood(); });
@@ -342,14 +342,14 @@ void Gossip::Flood() {
   });
 }
 
-void Gossip::TellWanComplete() {
+void Pools::TellWanComplete() {
   if (wan_ == nullptr) return;
   const bool seeks = lan_->seeks_others() || wan_->seeks_others();
   wan_complete_(Pool::Now() - started_ >= kWanJoinMax ||
                 (!seeks && FindMissingInWan(view()).empty()));
 }
 
-void Gossip::WatchNamesakes() {
+void Pools::WatchNamesakes() {
   if (wan_ == nullptr) return;
   for (const std::string& line : namesakes_.Watch(view(), Pool::Now())) {
     PHAROS_LOG(kWarn, "agent.server", "%s", line);

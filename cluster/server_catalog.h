@@ -36,9 +36,9 @@
 
 namespace pharos::cluster {
 
-class RemoteCatalog;
+class PartCache;
 
-struct ConsensusOptions {
+struct ServerCatalogOptions {
   std::string datacenter;
   std::string data_dir;  // Empty: everything is in memory.
   std::string node_name;
@@ -64,17 +64,17 @@ struct ConsensusOptions {
   const acl::AccessControl* access = nullptr;
 };
 
-class Consensus : public CatalogAccess, private RaftNodeHost, private PeerEvents {
+class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEvents {
  public:
   // A cluster of one in memory. Starts the thread `raft`. `clock` is borrowed.
-  Consensus(std::string datacenter, const Clock& clock);
+  ServerCatalog(std::string datacenter, const Clock& clock);
   // What `options` say. An error leaves nothing running.
-  static absl::StatusOr<std::unique_ptr<Consensus>> Start(ConsensusOptions options,
-                                                          const Clock& clock);
+  static absl::StatusOr<std::unique_ptr<ServerCatalog>> Start(ServerCatalogOptions options,
+                                                              const Clock& clock);
   // Proposals that have no outcome yet are answered with Unavailable or Unknown. With a disk, a
   // snapshot is written first (for at most 10 s), so that the next start has the whole catalog even
   // before there is a leader.
-  ~Consensus() override;
+  ~ServerCatalog() override;
 
   // CatalogAccess.
   using CatalogAccess::Propose;
@@ -104,7 +104,7 @@ class Consensus : public CatalogAccess, private RaftNodeHost, private PeerEvents
 
   // Answers what other agents ask of other datacenters, and by HTTP, while the token lives; without
   // one it is refused. `remote` outlives its token. From any thread.
-  Subscription ServeRemote(RemoteCatalog& remote);
+  Subscription ServeRemote(PartCache& remote);
   Subscription ServeHttp(AgentDesk::HttpHandler handler);
 
   // Takes this server out of the cluster, for good or until it joins again: another leads, if it
@@ -120,7 +120,8 @@ class Consensus : public CatalogAccess, private RaftNodeHost, private PeerEvents
   bool sees_pool() const { return sees_pool_.load(std::memory_order_relaxed); }
 
  private:
-  Consensus(ConsensusOptions options, const Clock& clock, std::unique_ptr<DataDirectory> directory);
+  ServerCatalog(ServerCatalogOptions options, const Clock& clock,
+                std::unique_ptr<DataDirectory> directory);
   absl::Status StartNode();
   void StopNode();
 
@@ -175,7 +176,7 @@ class Consensus : public CatalogAccess, private RaftNodeHost, private PeerEvents
   // Tells followers of the catalog how this server stands, about once a second.
   void Pulse();
 
-  const ConsensusOptions options_;
+  const ServerCatalogOptions options_;
   const Clock& clock_;
   std::unique_ptr<DataDirectory> directory_;  // Null: in memory.
   std::mutex mutex_;

@@ -1,4 +1,4 @@
-#include "cluster/consensus.h"
+#include "cluster/server_catalog.h"
 
 #include <unistd.h>
 #include <uv.h>
@@ -30,8 +30,8 @@ constexpr absl::Duration kStaleAfter = absl::Seconds(10);
 // Of messages that the raft thread has not read yet.
 constexpr size_t kInboxOctetsMax = size_t{256} << 20;
 
-ConsensusOptions InMemory(std::string datacenter) {
-  ConsensusOptions options;
+ServerCatalogOptions InMemory(std::string datacenter) {
+  ServerCatalogOptions options;
   options.datacenter = std::move(datacenter);
   return options;
 }
@@ -48,25 +48,25 @@ absl::Status ExplainDamage(const DataDirectory* directory, const absl::Status& s
 
 }  // namespace
 
-Consensus::Consensus(std::string datacenter, const Clock& clock)
-    : Consensus(InMemory(std::move(datacenter)), clock, nullptr) {
+ServerCatalog::ServerCatalog(std::string datacenter, const Clock& clock)
+    : ServerCatalog(InMemory(std::move(datacenter)), clock, nullptr) {
   CHECK(StartNode().ok());
 }
 
-absl::StatusOr<std::unique_ptr<Consensus>> Consensus::Start(ConsensusOptions options,
-                                                            const Clock& clock) {
+absl::StatusOr<std::unique_ptr<ServerCatalog>> ServerCatalog::Start(ServerCatalogOptions options,
+                                                                    const Clock& clock) {
   std::unique_ptr<DataDirectory> directory;
   if (!options.data_dir.empty()) {
     ASSIGN_OR_RETURN(directory, DataDirectory::Open(options.data_dir, options.node_id));
   }
-  std::unique_ptr<Consensus> consensus(
-      new Consensus(std::move(options), clock, std::move(directory)));
-  RETURN_IF_ERROR(consensus->StartNode());
-  return consensus;
+  std::unique_ptr<ServerCatalog> catalog(
+      new ServerCatalog(std::move(options), clock, std::move(directory)));
+  RETURN_IF_ERROR(catalog->StartNode());
+  return catalog;
 }
 
-Consensus::Consensus(ConsensusOptions options, const Clock& clock,
-                     std::unique_ptr<DataDirectory> directory)
+ServerCatalog::ServerCatalog(ServerCatalogOptions options, const Clock& clock,
+                             std::unique_ptr<DataDirectory> directory)
     : options_(std::move(options)),
       clock_(clock),
       directory_(std::move(directory)),
@@ -74,7 +74,7 @@ Consensus::Consensus(ConsensusOptions options, const Clock& clock,
       loop_(std::make_unique<Loop>("raft")),
       proposals_(*loop_, clock_, counters_, [this] { Drain(); }) {}
 
-Consensus::~Consensus() {
+ServerCatalog::~ServerCatalog() {
   proposals_.Close();
   StopNode();
   if (desk_ != nullptr) desk_->Stop();
@@ -82,7 +82,7 @@ Consensus::~Consensus() {
   if (elsewhere_.joinable()) elsewhere_.join();
 }
 
-absl::Status Consensus::StartNode() {
+absl::Status ServerCatalog::StartNode() {
   absl::Status started;
   loop_->PostAndWait([&] { started = MakeNode(); });
   RETURN_IF_ERROR(started);
@@ -119,7 +119,7 @@ absl::Status Consensus::StartNode() {
   return started;
 }
 
-absl::Status Consensus::MakeNode() {
+absl::Status ServerCatalog::MakeNode() {
   RaftNodeOptions options;
   raft_id_ = directory_ != nullptr ? directory_->raft_id() : (SecureRandomU64() >> 1) | 1;
   options.self.set_raft_id(raft_id_);
@@ -172,7 +172,7 @@ absl::Status Consensus::MakeNode() {
   return absl::OkStatus();
 }
 
-std::unique_ptr<AgentDesk> Consensus::MakeDesk() {
+std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
   return std::make_unique<AgentDesk>(AgentDesk::Server{
       .datacenter = options_.datacenter,
       .catalog = *this,
@@ -197,15 +197,15 @@ std::unique_ptr<AgentDesk> Consensus::MakeDesk() {
           }});
 }
 
-Subscription Consensus::ServeRemote(RemoteCatalog& remote) {
+Subscription ServerCatalog::ServeRemote(PartCache& remote) {
   return desk_ == nullptr ? Subscription() : desk_->ServeRemote(remote);
 }
 
-Subscription Consensus::ServeHttp(AgentDesk::HttpHandler handler) {
+Subscription ServerCatalog::ServeHttp(AgentDesk::HttpHandler handler) {
   return desk_ == nullptr ? Subscription() : desk_->ServeHttp(std::move(handler));
 }
 
-absl::Status Consensus::StartEngine(bool bootstrap) {
+absl::Status ServerCatalog::StartEngine(bool bootstrap) {
   // Who was part of a cluster begins no other, even when nothing is left of its log.
   if (bootstrap && (directory_ == nullptr || directory_->cluster_id().empty())) {
     absl::Status bootstrapped = node_->Bootstrap();
@@ -216,10 +216,10 @@ absl::Status Consensus::StartEngine(bool bootstrap) {
   uv_prepare_init(loop_->uv(), &prepare_);
   uv_check_init(loop_->uv(), &check_);
   prepare_.data = check_.data = this;
-  uv_prepare_start(&prepare_,
-                   [](uv_prepare_t* handle) { static_cast<Consensus*>(handle->data)->Settle(); });
+  uv_prepare_start(
+      &prepare_, [](uv_prepare_t* handle) { static_cast<ServerCatalog*>(handle->data)->Settle(); });
   uv_check_start(&check_,
-                 [](uv_check_t* handle) { static_cast<Consensus*>(handle->data)->Settle(); });
+                 [](uv_check_t* handle) { static_cast<ServerCatalog*>(handle->data)->Settle(); });
   engine_started_ = true;
   absl::Status begun = node_->Start();
   Settle();
@@ -231,7 +231,7 @@ absl::Status Consensus::StartEngine(bool bootstrap) {
   return ExplainDamage(directory_.get(), begun);
 }
 
-Joining::Own Consensus::OwnState() const {
+Joining::Own ServerCatalog::OwnState() const {
   Joining::Own own;
   own.started = engine_started_;
   own.has_state = node_->engine().has_configuration();
@@ -244,7 +244,7 @@ Joining::Own Consensus::OwnState() const {
   return own;
 }
 
-void Consensus::Seek() {
+void ServerCatalog::Seek() {
   if (leaving_) return;  // Whoever is asked takes who asks in.
   const Joining::Own own = OwnState();
   for (const Joining::Ask& ask : joining_->Due(NowMs(), own)) {
@@ -282,7 +282,7 @@ void Consensus::Seek() {
   }
 }
 
-void Consensus::KeepPeers() {
+void ServerCatalog::KeepPeers() {
   const std::vector<peer::v1::Server> peers = node_->known_servers();
   std::map<uint64_t, std::string> addresses;
   std::string text;
@@ -300,7 +300,7 @@ void Consensus::KeepPeers() {
   }
 }
 
-void Consensus::StopNode() {
+void ServerCatalog::StopNode() {
   // Ends what runs on gRPC's threads while this thread can still do what they wait for.
   service_.reset();
   backup_loop_->Stop();
@@ -341,11 +341,11 @@ void Consensus::StopNode() {
   });
 }
 
-void Consensus::Propose(catalog::v1::Command command, Author author, Done done) {
+void ServerCatalog::Propose(catalog::v1::Command command, Author author, Done done) {
   proposals_.Add(std::move(command), std::move(author), std::move(done));
 }
 
-void Consensus::Drain() {
+void ServerCatalog::Drain() {
   std::vector<ProposalQueue::Proposal> proposals = proposals_.TakeAll();
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
@@ -370,7 +370,7 @@ void Consensus::Drain() {
   if (engine_started_) Settle();
 }
 
-void Consensus::Settle() {
+void ServerCatalog::Settle() {
   if (node_ == nullptr) return;
   node_->Settle();
   const bool leads = node_->engine().is_leader();
@@ -383,7 +383,7 @@ void Consensus::Settle() {
   if (freshness_.load(std::memory_order_relaxed) != registry::Freshness::kFresh) CatchUp();
 }
 
-void Consensus::CatchUp() {
+void ServerCatalog::CatchUp() {
   const bool any = node_->state_machine().last_index() > 1;
   freshness_ = any ? registry::Freshness::kStale : registry::Freshness::kAbsent;
   // What is in the log beyond it is applied when a leader says so.
@@ -400,12 +400,12 @@ void Consensus::CatchUp() {
   });
 }
 
-Knowledge Consensus::knowledge() const {
+Knowledge ServerCatalog::knowledge() const {
   if (caught_up_ || IsReadable(ReadMode::kDefault)) return Knowledge::kAll;
   return kept_whole_ ? Knowledge::kWhatItHas : Knowledge::kNothing;
 }
 
-void Consensus::Pulse() {
+void ServerCatalog::Pulse() {
   const uint64_t now = NowMs();
   if (desk_ == nullptr || now - pulsed_ms_ < kPulseMs) return;
   pulsed_ms_ = now;
@@ -421,7 +421,7 @@ void Consensus::Pulse() {
   desk_->Tell(std::move(pulse));
 }
 
-PoolView Consensus::pool_view() const {
+PoolView ServerCatalog::pool_view() const {
   return {.self = raft_id_,
           .has =
               [this](const peer::v1::Server& server) {
@@ -430,7 +430,7 @@ PoolView Consensus::pool_view() const {
           .anybody = claims_.living_count() > 1};
 }
 
-void Consensus::WatchPool() {
+void ServerCatalog::WatchPool() {
   const uint64_t now = NowMs();
   if (now - pool_watched_ms_ < kWatchPoolMs) return;
   pool_watched_ms_ = now;
@@ -453,17 +453,17 @@ void Consensus::WatchPool() {
   node_->ChangeMembership(std::move(request), [](const absl::Status&) {});
 }
 
-void Consensus::OnApplied(uint64_t index, Octets entry) {
+void ServerCatalog::OnApplied(uint64_t index, Octets entry) {
   if (desk_ != nullptr) desk_->OnApplied(index, entry);
 }
 
-void Consensus::OnRestored(uint64_t index) {
+void ServerCatalog::OnRestored(uint64_t index) {
   if (desk_ == nullptr) return;
   desk_->SetClusterId(node_->state_machine().cluster_id());
   desk_->OnRestored(index);
 }
 
-void Consensus::UpdateGauges() {
+void ServerCatalog::UpdateGauges() {
   Pulse();
   WatchPool();
   // Others may have gone on without this server.
@@ -509,14 +509,14 @@ void Consensus::UpdateGauges() {
   if (client_ != nullptr) counters_.messages_dropped = client_->counters().dropped;
 }
 
-bool Consensus::IsReadable(ReadMode mode) const {
+bool ServerCatalog::IsReadable(ReadMode mode) const {
   if (mode == ReadMode::kStale) return true;
   const uint64_t lease = lease_until_ms_.load(std::memory_order_acquire);
   // Alone there is nobody to ask, whatever the mode.
   return lease == UINT64_MAX || (mode == ReadMode::kDefault && NowMs() < lease);
 }
 
-void Consensus::WhenReadable(ReadMode mode, StatusDone done) {
+void ServerCatalog::WhenReadable(ReadMode mode, StatusDone done) {
   if (IsReadable(mode)) return done(absl::OkStatus());
   auto shared = std::make_shared<StatusDone>(std::move(done));
   const auto answer = [this, shared](const absl::Status& status) {
@@ -528,13 +528,13 @@ void Consensus::WhenReadable(ReadMode mode, StatusDone done) {
   }
 }
 
-absl::Duration Consensus::last_contact() const {
+absl::Duration ServerCatalog::last_contact() const {
   if (is_leader()) return absl::ZeroDuration();
   const uint64_t heard = heard_leader_ms_.load(std::memory_order_relaxed);
   return absl::Milliseconds(static_cast<int64_t>(NowMs() - std::min(NowMs(), heard)));
 }
 
-ConsensusStatus Consensus::MakeStatus() const {
+ConsensusStatus ServerCatalog::MakeStatus() const {
   ConsensusStatus status;
   const RaftEngine& engine = node_->engine();
   status.is_leader = engine.is_leader();
@@ -558,7 +558,7 @@ ConsensusStatus Consensus::MakeStatus() const {
   return status;
 }
 
-void Consensus::WithStatus(View view, std::function<void(ConsensusStatus)> done) {
+void ServerCatalog::WithStatus(View view, std::function<void(ConsensusStatus)> done) {
   loop_->Post([this, view, done = std::move(done)] {
     if (view == View::kOwn) return done(MakeStatus());
     node_->AskAutopilot([this, done](AutopilotState state) {
@@ -570,13 +570,13 @@ void Consensus::WithStatus(View view, std::function<void(ConsensusStatus)> done)
   });
 }
 
-ConsensusStatus Consensus::status() {
+ConsensusStatus ServerCatalog::status() {
   ConsensusStatus status;
   loop_->PostAndWait([&] { status = MakeStatus(); });
   return status;
 }
 
-void Consensus::ChangeMembership(peer::v1::MembershipRequest request, StatusDone done) {
+void ServerCatalog::ChangeMembership(peer::v1::MembershipRequest request, StatusDone done) {
   loop_->Post([this, request = std::move(request), done = std::move(done)]() mutable {
     const AutopilotState state = node_->autopilot_state();
     const PoolView pool = pool_view();
@@ -594,12 +594,12 @@ void Consensus::ChangeMembership(peer::v1::MembershipRequest request, StatusDone
   });
 }
 
-void Consensus::TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) {
+void ServerCatalog::TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) {
   TakeImage(registry::Secrets::kPlain, std::move(done));
 }
 
-void Consensus::TakeImage(registry::Secrets secrets,
-                          std::function<void(absl::StatusOr<Backup>)> done) {
+void ServerCatalog::TakeImage(registry::Secrets secrets,
+                              std::function<void(absl::StatusOr<Backup>)> done) {
   loop_->Post([this, secrets, done = std::move(done)] {
     auto make = node_->MakeImage(absl::ToUnixMillis(clock_.Now()), secrets);
     backup_loop_->Post([make = std::move(make), index = node_->state_machine().last_index(), done] {
@@ -608,7 +608,7 @@ void Consensus::TakeImage(registry::Secrets secrets,
   });
 }
 
-void Consensus::RestoreBackup(std::string image, StatusDone done) {
+void ServerCatalog::RestoreBackup(std::string image, StatusDone done) {
   auto shared = std::make_shared<const std::string>(std::move(image));
   backup_loop_->Post([this, shared, done = std::move(done)] {
     const auto checked = StateMachine::Check(AsOctets(*shared));
@@ -627,8 +627,8 @@ void Consensus::RestoreBackup(std::string image, StatusDone done) {
 }
 
 // One part after the other; the last makes the whole effective.
-void Consensus::RestorePart(std::shared_ptr<const std::string> image, uint32_t log_version,
-                            std::string id, size_t offset, StatusDone done) {
+void ServerCatalog::RestorePart(std::shared_ptr<const std::string> image, uint32_t log_version,
+                                std::string id, size_t offset, StatusDone done) {
   log::v1::Entry entry;
   log::v1::RestorePart& part = *entry.mutable_restore();
   const size_t octets = std::min(kRestorePartOctets, image->size() - offset);
@@ -647,7 +647,7 @@ void Consensus::RestorePart(std::shared_ptr<const std::string> image, uint32_t l
       log_version);
 }
 
-void Consensus::ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_version) {
+void ServerCatalog::ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_version) {
   auto shared = std::make_shared<log::v1::Entry>(std::move(entry));
   loop_->Post([this, shared, log_version, done = std::move(done)] {
     node_->Propose(
@@ -655,8 +655,8 @@ void Consensus::ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_versi
   });
 }
 
-void Consensus::SetAutopilot(const AutopilotOptions& options, std::optional<uint64_t> check_index,
-                             StatusDone done) {
+void ServerCatalog::SetAutopilot(const AutopilotOptions& options,
+                                 std::optional<uint64_t> check_index, StatusDone done) {
   log::v1::Entry entry;
   log::v1::SetAutopilot& change = *entry.mutable_set_autopilot();
   *change.mutable_autopilot() = ToProto(options);
@@ -667,7 +667,7 @@ void Consensus::SetAutopilot(const AutopilotOptions& options, std::optional<uint
   });
 }
 
-absl::Status Consensus::Leave(absl::Duration timeout) {
+absl::Status ServerCatalog::Leave(absl::Duration timeout) {
   const absl::Time deadline = absl::Now() + timeout;
   absl::Status outcome = absl::UnavailableError("No cluster leader");
   while (absl::Now() < deadline) {
@@ -704,7 +704,7 @@ absl::Status Consensus::Leave(absl::Duration timeout) {
   return outcome;
 }
 
-void Consensus::Learn(const peer::v1::Server& server, bool alive) {
+void ServerCatalog::Learn(const peer::v1::Server& server, bool alive) {
   loop_->Post([this, server, alive] {
     if (server.raft_id() != 0) return node_->Learn(server, alive);
     // Gossip knows only where it is. Who is there says so itself, and is then asked like all
@@ -732,20 +732,20 @@ void Consensus::Learn(const peer::v1::Server& server, bool alive) {
   });
 }
 
-bool Consensus::SendTo(uint64_t to, peer::v1::Message message) {
+bool ServerCatalog::SendTo(uint64_t to, peer::v1::Message message) {
   const std::optional<peer::v1::Server> server = node_->FindServer(to);
   if (client_ == nullptr || !server || server->address().empty()) return false;
   return client_->Send(to, server->address(), std::move(message));
 }
 
-bool Consensus::Reaches(uint64_t to) {
+bool ServerCatalog::Reaches(uint64_t to) {
   const std::optional<peer::v1::Server> server = node_->FindServer(to);
   if (client_ == nullptr || !server || server->address().empty()) return false;
   return client_->Reaches(to, server->address());
 }
 
-void Consensus::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
-                               std::shared_ptr<const RaftBuffer> data) {
+void ServerCatalog::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
+                                   std::shared_ptr<const RaftBuffer> data) {
   const auto sent = [this, to] { loop_->Post([this, to] { node_->SnapshotSent(to); }); };
   const std::optional<peer::v1::Server> server = node_->FindServer(to);
   if (client_ == nullptr || !server || server->address().empty()) return sent();
@@ -754,8 +754,8 @@ void Consensus::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
   client_->SendSnapshot(to, server->address(), std::move(info), std::move(data), sent);
 }
 
-absl::Status Consensus::OnPeer(const peer::v1::Server& from, uint64_t to,
-                               const std::string& cluster_id) {
+absl::Status ServerCatalog::OnPeer(const peer::v1::Server& from, uint64_t to,
+                                   const std::string& cluster_id) {
   if (options_.alone) {
     return absl::FailedPreconditionError("this server is a cluster by itself");
   }
@@ -791,7 +791,7 @@ absl::Status Consensus::OnPeer(const peer::v1::Server& from, uint64_t to,
   return absl::OkStatus();
 }
 
-absl::Status Consensus::AdoptCluster(const std::string& cluster_id) {
+absl::Status ServerCatalog::AdoptCluster(const std::string& cluster_id) {
   if (directory_ == nullptr)
     return absl::FailedPreconditionError("this server is a cluster by itself");
   RETURN_IF_ERROR(directory_->SetClusterId(cluster_id));
@@ -800,7 +800,7 @@ absl::Status Consensus::AdoptCluster(const std::string& cluster_id) {
   return StartEngine(false);
 }
 
-void Consensus::OnMessages(uint64_t from, peer::v1::Envelope envelope) {
+void ServerCatalog::OnMessages(uint64_t from, peer::v1::Envelope envelope) {
   const size_t octets = envelope.ByteSizeLong();
   const std::lock_guard lock(mutex_);
   // As a network would: what was lost is sent again.
@@ -814,7 +814,7 @@ void Consensus::OnMessages(uint64_t from, peer::v1::Envelope envelope) {
   if (wake) loop_->Post([this] { ReadInbox(); });
 }
 
-void Consensus::ReadInbox() {
+void ServerCatalog::ReadInbox() {
   std::vector<Received> inbox;
   {
     const std::lock_guard lock(mutex_);
@@ -828,8 +828,8 @@ void Consensus::ReadInbox() {
   }
 }
 
-void Consensus::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, RaftBuffer data,
-                           std::function<void(absl::Status)> done) {
+void ServerCatalog::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, RaftBuffer data,
+                               std::function<void(absl::Status)> done) {
   auto shared = std::make_shared<RaftBuffer>(std::move(data));
   const bool posted = loop_->Post([this, from, info = std::move(info), shared, done] {
     PHAROS_LOG(kInfo, "agent.server", "Received a snapshot: index=%d octets=%d", info.last_index(),
@@ -841,8 +841,8 @@ void Consensus::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, RaftBu
   if (!posted) done(absl::UnavailableError("the agent is stopping"));
 }
 
-void Consensus::OnIntroduce(peer::v1::IntroduceRequest request,
-                            std::function<void(peer::v1::IntroduceResponse)> done) {
+void ServerCatalog::OnIntroduce(peer::v1::IntroduceRequest request,
+                                std::function<void(peer::v1::IntroduceResponse)> done) {
   if (options_.alone) return done({});
   const bool posted = loop_->Post([this, request = std::move(request), done] {
     const Joining::Own own = OwnState();
@@ -856,7 +856,7 @@ void Consensus::OnIntroduce(peer::v1::IntroduceRequest request,
 }
 
 // Snapshots are the only such work, and there is one at a time: the thread before has ended.
-void Consensus::RunElsewhere(std::function<void()> work, std::function<void()> done) {
+void ServerCatalog::RunElsewhere(std::function<void()> work, std::function<void()> done) {
   if (elsewhere_.joinable()) elsewhere_.join();
   elsewhere_ = std::thread([this, work = std::move(work), done = std::move(done)] {
     pthread_setname_np(pthread_self(), "raft-snapshot");
@@ -865,7 +865,7 @@ void Consensus::RunElsewhere(std::function<void()> work, std::function<void()> d
   });
 }
 
-void Consensus::OnPublished(const registry::Changes& changes) {
+void ServerCatalog::OnPublished(const registry::Changes& changes) {
   ++counters_.publications;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
@@ -875,7 +875,7 @@ void Consensus::OnPublished(const registry::Changes& changes) {
   published_changes_.Emit(changes);
 }
 
-void Consensus::OnClusterId(const std::string& cluster_id) {
+void ServerCatalog::OnClusterId(const std::string& cluster_id) {
   if (desk_ != nullptr) desk_->SetClusterId(cluster_id);
   if (directory_ == nullptr) return;
   {
@@ -888,9 +888,9 @@ void Consensus::OnClusterId(const std::string& cluster_id) {
   }
 }
 
-std::string Consensus::NewClusterId() { return NewUuid(); }
+std::string ServerCatalog::NewClusterId() { return NewUuid(); }
 
-void Consensus::OnFatal(const std::string& why) {
+void ServerCatalog::OnFatal(const std::string& why) {
   PHAROS_LOG(kError, "agent.raft", "This server stops at once, so as to do no harm: %s", why);
   std::cerr << "==> " << why << std::endl;
   // No destructor may run: what they would write is what must not be written.

@@ -1,4 +1,4 @@
-#include "cluster/replica.h"
+#include "cluster/replica_catalog.h"
 
 #include <malloc.h>
 #include <sys/stat.h>
@@ -70,20 +70,20 @@ void WriteStamp(const std::string& path, absl::Time time) {
 }  // namespace
 
 // A server, and the connection to it.
-struct Replica::Remote {
+struct ReplicaCatalog::Remote {
   std::string address;
   std::shared_ptr<grpc::Channel> channel;
   std::unique_ptr<peer::v1::CatalogServer::Stub> stub;
 };
 
-absl::StatusOr<std::unique_ptr<Replica>> Replica::Start(ReplicaOptions options,
-                                                        const Clock& clock) {
-  std::unique_ptr<Replica> replica(new Replica(std::move(options), clock));
+absl::StatusOr<std::unique_ptr<ReplicaCatalog>> ReplicaCatalog::Start(ReplicaOptions options,
+                                                                      const Clock& clock) {
+  std::unique_ptr<ReplicaCatalog> replica(new ReplicaCatalog(std::move(options), clock));
   RETURN_IF_ERROR(replica->Open());
   return replica;
 }
 
-Replica::Replica(ReplicaOptions options, const Clock& clock)
+ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
     : options_(std::move(options)),
       clock_(clock),
       started_ms_(NowMs()),
@@ -99,7 +99,7 @@ Replica::Replica(ReplicaOptions options, const Clock& clock)
         Settle();
       }) {}
 
-absl::Status Replica::Open() {
+absl::Status ReplicaCatalog::Open() {
   RETURN_IF_ERROR(PeerChannelCredentials(options_.tls).status());
   if (!options_.data_dir.empty() && !options_.pulses_only) {
     kept_path_ = options_.data_dir + "/replica/catalog";
@@ -113,7 +113,7 @@ absl::Status Replica::Open() {
   return absl::OkStatus();
 }
 
-void Replica::LoadKept() {
+void ReplicaCatalog::LoadKept() {
   const absl::StatusOr<absl::Time> stamp = ReadStamp(kept_path_);
   if (!stamp.ok()) return;
   absl::StatusOr<std::string> image = ReadFile(kept_path_, CatalogFollower::kImageOctetsMax);
@@ -134,7 +134,7 @@ void Replica::LoadKept() {
   GiveMemoryBack();
 }
 
-Replica::~Replica() {
+ReplicaCatalog::~ReplicaCatalog() {
   proposals_.Close();
   loop_->PostAndWait([this] {
     closing_ = true;
@@ -158,18 +158,18 @@ Replica::~Replica() {
   loop_->Stop();
 }
 
-void Replica::OnServer(const std::string& address, bool alive) {
+void ReplicaCatalog::OnServer(const std::string& address, bool alive) {
   loop_->Post([this, address, alive] {
     choice_.SetAlive(address, alive, NowMs());
     Settle();
   });
 }
 
-void Replica::OnServerGone(const std::string& address) {
+void ReplicaCatalog::OnServerGone(const std::string& address) {
   loop_->Post([this, address] { choice_.Forget(address); });
 }
 
-Subscription Replica::OnCaughtUp(std::function<void()> listener) {
+Subscription ReplicaCatalog::OnCaughtUp(std::function<void()> listener) {
   Subscription subscription;
   loop_->PostAndWait([&] {
     if (following_) listener();
@@ -178,7 +178,7 @@ Subscription Replica::OnCaughtUp(std::function<void()> listener) {
   return subscription;
 }
 
-void Replica::Tick() {
+void ReplicaCatalog::Tick() {
   const uint64_t now = NowMs();
   if (stream_ != nullptr && now - heard_ms_ > kSilentMs) {
     PHAROS_LOG(kWarn, "agent.client", "The server at %s is silent; another is looked for",
@@ -210,7 +210,7 @@ void Replica::Tick() {
   Keep(false);
 }
 
-void Replica::Settle() {
+void ReplicaCatalog::Settle() {
   if (stream_ == nullptr && !closing_) {
     if (const auto address = choice_.Pick(NowMs())) Follow(*address);
   }
@@ -222,7 +222,7 @@ void Replica::Settle() {
 
 // Following -------------------------------------------------------------------------------------
 
-void Replica::Follow(const std::string& address) {
+void ReplicaCatalog::Follow(const std::string& address) {
   if (remote_ == nullptr || remote_->address != address) {
     auto credentials = PeerChannelCredentials(options_.tls);
     if (!credentials.ok()) {
@@ -256,36 +256,36 @@ void Replica::Follow(const std::string& address) {
 }
 
 // What comes from the stream after this belongs to no number any more.
-void Replica::LeaveServer() {
+void ReplicaCatalog::LeaveServer() {
   stream_->TryCancel();
   ++streams_;
   OnNoServer();
 }
 
-std::vector<std::string> Replica::Datacenters() const {
+std::vector<std::string> ReplicaCatalog::Datacenters() const {
   const std::lock_guard lock(mutex_);
   return datacenters_.empty() ? std::vector<std::string>{options_.datacenter} : datacenters_;
 }
 
-bool Replica::IsComplete() const {
+bool ReplicaCatalog::IsComplete() const {
   const std::lock_guard lock(mutex_);
   return complete_;
 }
 
 // A server that knows of all says so by leaving it out.
-bool Replica::HasLeft(const std::string& datacenter) const {
+bool ReplicaCatalog::HasLeft(const std::string& datacenter) const {
   const std::lock_guard lock(mutex_);
   return complete_ && !followed_.empty() &&
          std::ranges::find(datacenters_, datacenter) == datacenters_.end();
 }
 
-std::optional<Path> Replica::PathTo(const std::string&, const std::string& except) {
+std::optional<Path> ReplicaCatalog::PathTo(const std::string&, const std::string& except) {
   const std::lock_guard lock(mutex_);
   if (followed_.empty() || followed_ == except) return std::nullopt;
   return Path{.address = followed_};
 }
 
-void Replica::OnNoServer() {
+void ReplicaCatalog::OnNoServer() {
   {
     const std::lock_guard lock(mutex_);
     followed_.clear();
@@ -296,7 +296,7 @@ void Replica::OnNoServer() {
   if (std::exchange(following_, false)) cut_off_ms_ = NowMs();
 }
 
-void Replica::OnResponse(uint64_t number, const peer::v1::FollowResponse& response) {
+void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse& response) {
   if (number != streams_ || closing_) return;
   const uint64_t now = NowMs();
   heard_ms_ = now;
@@ -359,7 +359,7 @@ void Replica::OnResponse(uint64_t number, const peer::v1::FollowResponse& respon
   if (begins) caught_up_.Emit();
 }
 
-void Replica::OnStreamEnded(uint64_t number, const absl::Status& why) {
+void ReplicaCatalog::OnStreamEnded(uint64_t number, const absl::Status& why) {
   if (number != streams_) return;
   OnNoServer();
   if (closing_) return;
@@ -372,18 +372,18 @@ void Replica::OnStreamEnded(uint64_t number, const absl::Status& why) {
   Settle();
 }
 
-void Replica::AddUnreached(std::string_view why) {
+void ReplicaCatalog::AddUnreached(std::string_view why) {
   if (unreached_.size() < ServerChoice::kServersMax) unreached_[remote_->address] = why;
 }
 
-void Replica::Publish() {
+void ReplicaCatalog::Publish() {
   const registry::Changes& changes = follower_->Publish();
   ++counters_.publications;
   replica_counters_.index = follower_->index();
   published_changes_.Emit(changes);
 }
 
-void Replica::SetFreshness() {
+void ReplicaCatalog::SetFreshness() {
   using registry::Freshness;
   const uint64_t now = NowMs();
   // Without any catalog, its index says so.
@@ -411,11 +411,11 @@ void Replica::SetFreshness() {
 
 // Changes ---------------------------------------------------------------------------------------
 
-void Replica::Propose(catalog::v1::Command command, Author author, Done done) {
+void ReplicaCatalog::Propose(catalog::v1::Command command, Author author, Done done) {
   proposals_.Add(std::move(command), std::move(author), std::move(done));
 }
 
-void Replica::Drain() {
+void ReplicaCatalog::Drain() {
   const uint64_t deadline_ms =
       NowMs() + static_cast<uint64_t>(absl::ToInt64Milliseconds(options_.hold));
   for (ProposalQueue::Proposal& proposal : proposals_.TakeAll()) {
@@ -426,7 +426,7 @@ void Replica::Drain() {
   }
 }
 
-bool Replica::IsOwn(const catalog::v1::Command& command) const {
+bool ReplicaCatalog::IsOwn(const catalog::v1::Command& command) const {
   if (command.has_batch()) {
     return std::all_of(command.batch().commands().begin(), command.batch().commands().end(),
                        [this](const catalog::v1::Command& each) { return IsOwn(each); });
@@ -437,7 +437,7 @@ bool Replica::IsOwn(const catalog::v1::Command& command) const {
 }
 
 // What is known of this agent's own node, nobody knows better.
-void Replica::ApplyHere(Queued& queued) {
+void ReplicaCatalog::ApplyLocally(Queued& queued) {
   const bool can = options_.pulses_only ? own_changes_.has_listeners() : follower_->has_catalog();
   if (queued.applied_here || !can || !IsOwn(queued.command)) return;
   queued.applied_here = true;
@@ -445,7 +445,7 @@ void Replica::ApplyHere(Queued& queued) {
     ++replica_counters_.local_changes;
     return own_changes_.Emit(queued.command);
   }
-  if (const absl::Status applied = follower_->ApplyHere(queued.command); !applied.ok()) {
+  if (const absl::Status applied = follower_->ApplyLocally(queued.command); !applied.ok()) {
     PHAROS_LOG(kDebug, "agent.client", "A change is not seen here before a server takes it: %s",
                std::string(applied.message()));
     return;
@@ -454,7 +454,7 @@ void Replica::ApplyHere(Queued& queued) {
 }
 
 // An older server would take a change that it cannot read, and put it into the log.
-absl::Status Replica::CheckServersRead(const catalog::v1::Command& command) const {
+absl::Status ReplicaCatalog::CheckServersRead(const catalog::v1::Command& command) const {
   const uint32_t needed = LogVersionOf(command);
   for (const peer::v1::Server& server : follower_->pulse().servers()) {
     RETURN_IF_ERROR(CheckReads(server, needed));
@@ -462,7 +462,7 @@ absl::Status Replica::CheckServersRead(const catalog::v1::Command& command) cons
   return absl::OkStatus();
 }
 
-void Replica::PumpWrites() {
+void ReplicaCatalog::PumpWrites() {
   while (!waiting_.empty() && is_following() && has_leader_ && writes_ < kWritesMax) {
     struct Call {
       std::shared_ptr<Remote> remote;
@@ -513,8 +513,8 @@ void Replica::PumpWrites() {
   }
 }
 
-void Replica::OnWritten(std::vector<Queued> batch,
-                        const absl::StatusOr<peer::v1::WriteResult>& result) {
+void ReplicaCatalog::OnWritten(std::vector<Queued> batch,
+                               const absl::StatusOr<peer::v1::WriteResult>& result) {
   const uint64_t now = NowMs();
   std::deque<Queued> again;
   for (size_t i = 0; i < batch.size(); ++i) {
@@ -542,7 +542,7 @@ void Replica::OnWritten(std::vector<Queued> batch,
   }
 }
 
-void Replica::AnswerVisible() {
+void ReplicaCatalog::AnswerVisible() {
   const uint64_t now = NowMs();
   for (Outcome& outcome : std::exchange(outcomes_, {})) {
     // It is made, whether or not this copy gets to see it soon.
@@ -562,11 +562,11 @@ void Replica::AnswerVisible() {
   }
 }
 
-void Replica::Expire() {
+void ReplicaCatalog::Expire() {
   const uint64_t now = NowMs();
   const bool cut_off = !following_ && now >= cut_off_ms_ + kCutOffMs;
   for (Queued& queued : std::exchange(waiting_, {})) {
-    if (cut_off) ApplyHere(queued);
+    if (cut_off) ApplyLocally(queued);
     if (now < queued.deadline_ms) {
       waiting_.push_back(std::move(queued));
     } else {
@@ -586,7 +586,7 @@ void Replica::Expire() {
 
 // Reads -----------------------------------------------------------------------------------------
 
-void Replica::WhenReadable(ReadMode mode, StatusDone done) {
+void ReplicaCatalog::WhenReadable(ReadMode mode, StatusDone done) {
   if (mode == ReadMode::kStale) return done(absl::OkStatus());
   auto shared = std::make_shared<StatusDone>(std::move(done));
   const bool posted = loop_->Post([this, mode, shared] {
@@ -606,7 +606,7 @@ void Replica::WhenReadable(ReadMode mode, StatusDone done) {
 
 // All that wait now are asked for by one request for each mode; those that come meanwhile share the
 // next.
-void Replica::PumpReads() {
+void ReplicaCatalog::PumpReads() {
   if (!is_following()) return;
   for (const ReadMode mode : {ReadMode::kDefault, ReadMode::kConsistent}) {
     const bool consistent = mode == ReadMode::kConsistent;
@@ -656,8 +656,8 @@ void Replica::PumpReads() {
   }
 }
 
-void Replica::OnReadIndex(std::vector<WaitingRead> reads,
-                          const absl::StatusOr<peer::v1::ReadIndexResult>& result) {
+void ReplicaCatalog::OnReadIndex(std::vector<WaitingRead> reads,
+                                 const absl::StatusOr<peer::v1::ReadIndexResult>& result) {
   const absl::Status status = result.ok() ? FromProto(result->status()) : result.status();
   for (WaitingRead& read : reads) {
     if (status.ok()) {
@@ -669,7 +669,7 @@ void Replica::OnReadIndex(std::vector<WaitingRead> reads,
   }
 }
 
-Replica::Reach Replica::reach() const {
+ReplicaCatalog::Reach ReplicaCatalog::reach() const {
   Reach reach;
   loop_->PostAndWait([&] {
     reach.fresh_at = following_ ? clock_.Now() : fresh_at_;
@@ -678,7 +678,7 @@ Replica::Reach Replica::reach() const {
   return reach;
 }
 
-absl::Duration Replica::last_contact() const {
+absl::Duration ReplicaCatalog::last_contact() const {
   const uint64_t now = NowMs();
   const uint64_t contact = contact_ms_.load(std::memory_order_relaxed);
   return absl::Milliseconds(
@@ -687,7 +687,7 @@ absl::Duration Replica::last_contact() const {
 
 // The copy on disk ------------------------------------------------------------------------------
 
-void Replica::Keep(bool last) {
+void ReplicaCatalog::Keep(bool last) {
   if (kept_path_.empty() || keeping_ || !follower_->has_catalog()) return;
   const uint64_t now = NowMs();
   if (follower_->index() == kept_index_ || follower_->has_changes_here()) {
@@ -728,7 +728,7 @@ void Replica::Keep(bool last) {
 
 // The rest of CatalogAccess -----------------------------------------------------------------------
 
-ConsensusStatus Replica::MakeStatus() const {
+ConsensusStatus ReplicaCatalog::MakeStatus() const {
   ConsensusStatus status;
   const peer::v1::Pulse& pulse = follower_->pulse();
   if (is_following()) {
@@ -743,29 +743,30 @@ ConsensusStatus Replica::MakeStatus() const {
   return status;
 }
 
-void Replica::WithStatus(View, std::function<void(ConsensusStatus)> done) {
+void ReplicaCatalog::WithStatus(View, std::function<void(ConsensusStatus)> done) {
   loop_->Post([this, done = std::move(done)] { done(MakeStatus()); });
 }
 
-ConsensusStatus Replica::status() {
+ConsensusStatus ReplicaCatalog::status() {
   ConsensusStatus status;
   loop_->PostAndWait([&] { status = MakeStatus(); });
   return status;
 }
 
-void Replica::TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) {
+void ReplicaCatalog::TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) {
   keep_loop_->Post([done = std::move(done)] { done(NoServer()); });
 }
 
-void Replica::RestoreBackup(std::string, StatusDone done) {
+void ReplicaCatalog::RestoreBackup(std::string, StatusDone done) {
   loop_->Post([done = std::move(done)] { done(NoServer()); });
 }
 
-void Replica::SetAutopilot(const AutopilotOptions&, std::optional<uint64_t>, StatusDone done) {
+void ReplicaCatalog::SetAutopilot(const AutopilotOptions&, std::optional<uint64_t>,
+                                  StatusDone done) {
   loop_->Post([done = std::move(done)] { done(NoServer()); });
 }
 
-void Replica::ChangeMembership(peer::v1::MembershipRequest, StatusDone done) {
+void ReplicaCatalog::ChangeMembership(peer::v1::MembershipRequest, StatusDone done) {
   loop_->Post([done = std::move(done)] { done(NoServer()); });
 }
 

@@ -35,7 +35,7 @@
 
 namespace pharos::cluster {
 
-struct RemoteCatalogOptions {
+struct PartCacheOptions {
   std::string datacenter;  // This agent's own.
   PeerTls tls;
   bool translate = false;  // `translate_wan_addrs`
@@ -56,14 +56,14 @@ struct RemoteCatalogOptions {
   std::string data_dir;  // Where parts are kept; empty: nowhere.
 };
 
-struct RemoteCatalogCounters {
+struct PartCacheCounters {
   std::atomic<uint64_t> parts{0}, part_octets{0}, wanted{0}, refused{0}, failed{0};
   std::atomic<uint64_t> idle{0}, evicted{0};
   std::atomic<uint64_t> messages{0}, octets{0}, http{0};
   std::atomic<uint64_t> kept{0}, keep_failures{0};
 };
 
-class RemoteCatalog {
+class PartCache {
  public:
   // How often those who watch what is stale are told how old it is.
   static constexpr uint64_t kTellAgeMs = 30'000;
@@ -72,14 +72,13 @@ class RemoteCatalog {
   static constexpr uint64_t kStampMs = 60'000;
 
   // `paths` and `clock` are borrowed. What was kept on disk is there from the beginning.
-  static absl::StatusOr<std::unique_ptr<RemoteCatalog>> Start(RemoteCatalogOptions options,
-                                                              PathFinder& paths,
-                                                              const Clock& clock);
-  ~RemoteCatalog();
+  static absl::StatusOr<std::unique_ptr<PartCache>> Start(PartCacheOptions options,
+                                                          PathFinder& paths, const Clock& clock);
+  ~PartCache();
 
   // Any thread, as all below.
   const Published<registry::RemoteCatalogs>& published() const { return published_; }
-  const RemoteCatalogCounters& counters() const { return counters_; }
+  const PartCacheCounters& counters() const { return counters_; }
   // Whether all datacenters that there are have been heard of.
   bool is_complete() const { return complete_.load(std::memory_order_relaxed); }
   int64_t now_unix_s() const { return absl::ToUnixSeconds(clock_.Now()); }
@@ -112,8 +111,10 @@ class RemoteCatalog {
   Subscription Subscribe(Observer observer) { return own_changes_.Add(std::move(observer)); }
   // Calls `listener` on the thread `remote` whenever a server has told of what is always there
   // after nobody did.
-  Subscription OnTold(std::function<void()> listener) { return told_.Add(std::move(listener)); }
-  void ApplyHere(catalog::v1::Command command);
+  Subscription OnCaughtUp(std::function<void()> listener) {
+    return caught_up_.Add(std::move(listener));
+  }
+  void ApplyLocally(catalog::v1::Command command);
 
   // Has a request answered there. `done` on any thread; errors as those of Want. What is returned
   // gives the request up, on any thread and at any time; null: there is nothing to give up.
@@ -175,7 +176,7 @@ class RemoteCatalog {
     std::map<std::pair<std::string, std::string>, Told> told ABSL_GUARDED_BY(mutex);
   };
 
-  RemoteCatalog(RemoteCatalogOptions options, PathFinder& paths, const Clock& clock);
+  PartCache(PartCacheOptions options, PathFinder& paths, const Clock& clock);
 
   void LoadKept();
   void TakeKept(const peer::v1::KeptPart& kept);
@@ -220,10 +221,10 @@ class RemoteCatalog {
   void PublishOwn(Datacenter& of);
   void SetUnreached(const std::string& datacenter, const Path& path, const absl::Status& why);
 
-  const RemoteCatalogOptions options_;
+  const PartCacheOptions options_;
   PathFinder& paths_;
   const Clock& clock_;
-  RemoteCatalogCounters counters_;
+  PartCacheCounters counters_;
   ServerConnections servers_;
   PeerCalls calls_;
   HttpRelay http_;
@@ -235,7 +236,7 @@ class RemoteCatalog {
   Published<registry::Snapshot> own_published_;
   registry::SharedFreshness own_freshness_{registry::Freshness::kFresh};
   Signal<const registry::Changes&> own_changes_;
-  Signal<> told_;
+  Signal<> caught_up_;
   std::map<std::string, Datacenter> datacenters_;
   size_t part_count_ = 0, part_octets_ = 0;
   bool unkept_ = false;  // Something has changed since it was last written.

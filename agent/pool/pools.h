@@ -34,7 +34,7 @@ struct PoolServer {
   bool left = false;  // Else it is alive.
 };
 
-class Gossip {
+class Pools {
  public:
   struct Events {
     // On the thread `gossip`: of the LAN pool.
@@ -56,10 +56,10 @@ class Gossip {
   };
 
   // Null without a LAN port. The error says what cannot be listened on, or read.
-  static absl::StatusOr<std::unique_ptr<Gossip>> Start(const Config& config,
-                                                       const std::string& node_id,
-                                                       const Events& events);
-  ~Gossip();
+  static absl::StatusOr<std::unique_ptr<Pools>> Start(const Config& config,
+                                                      const std::string& node_id,
+                                                      const Events& events);
+  ~Pools();
 
   // Any thread, as all below. Null: this agent has no such pool.
   gossip::Pool* lan() const { return lan_.get(); }
@@ -82,7 +82,7 @@ class Gossip {
   static constexpr size_t kOtherCoordinatesMax = 10'000;
 
  private:
-  Gossip() = default;
+  Pools() = default;
   absl::Status StartPools(const Config& config, const std::string& node_id, const Events& events);
   void Publish();
   void TellServers();
