@@ -81,11 +81,12 @@ absl::StatusOr<std::unique_ptr<PartWatcher>> AgentDesk::OnWatch(
     if (server_.freshness != registry::Freshness::kFresh) {
       return absl::UnavailableError("this server has just started, and may lack what is new");
     }
-    return parts_.Watch(request.topic(), std::move(ready));
+    return parts_.Watch(registry::Topic(request.topic()), std::move(ready));
   }
   const std::lock_guard lock(mutex_);
   if (remote_ == nullptr) return absl::NotFoundError("No path to datacenter");
-  return remote_->Watch(request.datacenter(), request.topic(), only_direct, std::move(ready));
+  return remote_->Watch(request.datacenter(), registry::Topic(request.topic()), only_direct,
+                        std::move(ready));
 }
 
 void AgentDesk::OnClientWrite(peer::v1::WriteRequest request,

@@ -4,7 +4,7 @@
 #include <latch>
 #include <utility>
 
-#include "cluster/topics.h"
+#include "registry/topic.h"
 
 namespace pharos::cluster {
 
@@ -20,12 +20,12 @@ absl::StatusOr<uint64_t> CatalogAccess::ProposeAndWait(catalog::v1::Command comm
   return result;
 }
 
-void CatalogAccess::Fetch(const std::vector<std::string>& topics, StatusDone done) {
+void CatalogAccess::Fetch(const std::vector<registry::Topic>& topics, StatusDone done) {
   const auto has = [this, topics] {
     const Knowledge known = knowledge();
     if (known != Knowledge::kWhatItHas) return known == Knowledge::kAll;
     const Published<registry::Snapshot>::ReadGuard snapshot(published());
-    return std::all_of(topics.begin(), topics.end(), [&snapshot](const std::string& topic) {
+    return std::all_of(topics.begin(), topics.end(), [&snapshot](const registry::Topic& topic) {
       return HasAnyOf(*snapshot, topic);
     });
   };
@@ -37,7 +37,7 @@ void CatalogAccess::Fetch(const std::vector<std::string>& topics, StatusDone don
 
 Subscription CatalogAccess::OnCaughtUp(std::function<void()>) { return Subscription(); }
 
-std::shared_ptr<void> CatalogAccess::KeepFetched(const std::vector<std::string>&) {
+std::shared_ptr<void> CatalogAccess::KeepFetched(const std::vector<registry::Topic>&) {
   return nullptr;
 }
 

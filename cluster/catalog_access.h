@@ -25,6 +25,7 @@
 #include "proto/peer.pb.h"
 #include "registry/changes.h"
 #include "registry/snapshot.h"
+#include "registry/topic.h"
 
 namespace pharos::cluster {
 
@@ -134,15 +135,15 @@ class CatalogAccess {
 
   // From any thread, without waiting.
   virtual Knowledge knowledge() const = 0;
-  // Has what concerns the topics (cluster/topics.h; registry/remote_catalogs.h) in what is
+  // Has what concerns the topics (registry/topic.h) in what is
   // published, and calls `done`: at once and on this thread where it is so already, as it is from
   // the first word of a leader on, but for agents that keep what they are asked for. Whoever reads
   // what is published comes by here, so that "not known yet" is never told as "there is none". From
   // any thread. FailedPrecondition for a topic of which such an agent never has all, Unavailable
   // when nobody can tell.
-  virtual void Fetch(const std::vector<std::string>& topics, StatusDone done);
+  virtual void Fetch(const std::vector<registry::Topic>& topics, StatusDone done);
   // Keeps them there for as long as what is returned is held.
-  virtual std::shared_ptr<void> KeepFetched(const std::vector<std::string>& topics);
+  virtual std::shared_ptr<void> KeepFetched(const std::vector<registry::Topic>& topics);
 
   virtual const ConsensusCounters& counters() const { return counters_; }
   // Null: this agent follows no other; none follow this one.

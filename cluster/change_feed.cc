@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "cluster/topics.h"
+#include "registry/topic.h"
 
 namespace pharos::cluster {
 
@@ -31,7 +31,7 @@ void ChangeFeed::OnChanges(const registry::Changes& changes) {
 }
 
 void ChangeFeed::Tell() {
-  std::set<std::string> topics;
+  std::set<registry::Topic> topics;
   {
     const std::lock_guard lock(mutex_);
     topics.swap(topics_);

@@ -14,13 +14,14 @@
 #include "base/loop_mailbox.h"
 #include "base/signal.h"
 #include "cluster/catalog_access.h"
+#include "registry/topic.h"
 
 namespace pharos::cluster {
 
 class ChangeFeed {
  public:
   // Called on the loop's thread, when what it is told of is published.
-  using Listener = std::function<void(const std::set<std::string>& topics)>;
+  using Listener = std::function<void(const std::set<registry::Topic>& topics)>;
 
   // On the loop's thread; what is borrowed outlives this.
   ChangeFeed(Loop& loop, CatalogAccess& catalog, Listener listener);
@@ -42,7 +43,7 @@ class ChangeFeed {
   std::shared_ptr<LoopMailbox> mailbox_;
   std::mutex mutex_;
   bool wanted_ ABSL_GUARDED_BY(mutex_) = false;
-  std::set<std::string> topics_ ABSL_GUARDED_BY(mutex_);  // Not empty: a turn is on its way.
+  std::set<registry::Topic> topics_ ABSL_GUARDED_BY(mutex_);  // Not empty: a turn is on its way.
   Subscription subscription_;
 };
 

@@ -4,15 +4,15 @@
 #include <mutex>
 #include <utility>
 
-#include "cluster/topics.h"
+#include "registry/topic.h"
 
 namespace pharos::cluster {
 namespace {
 
 // Of which every change would have to be told.
-bool IsOfTheWhole(const std::string& topic) {
-  return topic == NodesTopic() || topic == ServicesTopic() || topic == ChecksTopic() ||
-         topic == IngressTopic();
+bool IsOfTheWhole(const registry::Topic& topic) {
+  return topic == registry::Topic::Nodes() || topic == registry::Topic::Services() ||
+         topic == registry::Topic::Checks() || topic == registry::Topic::Ingress();
 }
 
 // Of several parts, how it went with all.
@@ -72,7 +72,7 @@ void OnDemandCatalog::ChangeMembership(peer::v1::MembershipRequest request, Stat
   replica_->ChangeMembership(std::move(request), std::move(done));
 }
 
-void OnDemandCatalog::Fetch(const std::vector<std::string>& topics, StatusDone done) {
+void OnDemandCatalog::Fetch(const std::vector<registry::Topic>& topics, StatusDone done) {
   if (std::any_of(topics.begin(), topics.end(), IsOfTheWhole)) {
     return done(absl::FailedPreconditionError(
         "this agent keeps only the services that it is asked for (catalog_replica is "
@@ -81,7 +81,7 @@ void OnDemandCatalog::Fetch(const std::vector<std::string>& topics, StatusDone d
   {
     const Published<registry::RemoteCatalogs>::ReadGuard catalogs(parts_->published());
     const auto* const own = catalogs->Find(datacenter_);
-    const auto is_there = [&](const std::string& topic) {
+    const auto is_there = [&](const registry::Topic& topic) {
       const auto part = own->parts->find(topic);
       if (part == own->parts->end()) return false;
       part->second->used_unix_s = parts_->now_unix_s();
@@ -94,7 +94,7 @@ void OnDemandCatalog::Fetch(const std::vector<std::string>& topics, StatusDone d
   auto gathering = std::make_shared<Gathering>();
   gathering->missing = topics.size();
   gathering->done = std::move(done);
-  for (const std::string& topic : topics) {
+  for (const registry::Topic& topic : topics) {
     parts_->Want(datacenter_, topic, [gathering](const absl::Status& status) {
       {
         const std::lock_guard lock(gathering->mutex);
@@ -106,9 +106,9 @@ void OnDemandCatalog::Fetch(const std::vector<std::string>& topics, StatusDone d
   }
 }
 
-std::shared_ptr<void> OnDemandCatalog::KeepFetched(const std::vector<std::string>& topics) {
+std::shared_ptr<void> OnDemandCatalog::KeepFetched(const std::vector<registry::Topic>& topics) {
   auto held = std::make_shared<std::vector<std::unique_ptr<PartWatcher>>>();
-  for (const std::string& topic : topics) {
+  for (const registry::Topic& topic : topics) {
     if (!IsOfTheWhole(topic)) held->push_back(parts_->Watch(datacenter_, topic, false, [] {}));
   }
   return held;

@@ -10,6 +10,7 @@
 #include "cluster/catalog_access.h"
 #include "cluster/follow/part_cache.h"
 #include "cluster/replica_catalog.h"
+#include "registry/topic.h"
 
 namespace pharos::cluster {
 
@@ -32,8 +33,8 @@ class OnDemandCatalog : public CatalogAccess {
     return parts_->Subscribe(std::move(observer));
   }
   Subscription OnCaughtUp(std::function<void()> listener) override;
-  void Fetch(const std::vector<std::string>& topics, StatusDone done) override;
-  std::shared_ptr<void> KeepFetched(const std::vector<std::string>& topics) override;
+  void Fetch(const std::vector<registry::Topic>& topics, StatusDone done) override;
+  std::shared_ptr<void> KeepFetched(const std::vector<registry::Topic>& topics) override;
   const ConsensusCounters& counters() const override { return replica_->counters(); }
   const ReplicaCounters* replica_counters() const override { return replica_->replica_counters(); }
   const Published<registry::Snapshot>& published() const override {

@@ -144,34 +144,34 @@ const AnswerConfig* OtherDatacenters::ConfigFor(const AnswerConfig& own,
   return configs.emplace(datacenter, std::move(config)).first->second.get();
 }
 
-bool Answerer::IsUnavailable(const std::string& datacenter, const std::string& part) const {
+bool Answerer::IsUnavailable(const std::string& datacenter, const registry::Topic& part) const {
   if (context_.unavailable == nullptr) return false;
   const NeededPart wanted{datacenter, part};
   return std::find(context_.unavailable->begin(), context_.unavailable->end(), wanted) !=
          context_.unavailable->end();
 }
 
-std::string Answerer::PartOf(const NameQuestion& question) const {
+registry::Topic Answerer::PartOf(const NameQuestion& question) const {
   switch (question.form) {
     case NameForm::kNode:
-      return registry::NodePart(question.name);
+      return registry::Topic::Node(question.name);
     case NameForm::kService:
-      return registry::ServicePart(question.name);
+      return registry::Topic::Service(question.name);
     case NameForm::kConnect:
-      return registry::ConnectPart(question.name);
+      return registry::Topic::Connect(question.name);
     case NameForm::kIngress:
-      return registry::IngressPart();
+      return registry::Topic::Ingress();
     case NameForm::kPreparedQuery:
-      return context_.query_snapshot == nullptr ? registry::QueriesPart() : std::string();
+      return context_.query_snapshot == nullptr ? registry::Topic::Queries() : registry::Topic();
     case NameForm::kApex:
     case NameForm::kNameServer:
-      return registry::ServicePart("consul");  // The servers.
+      return registry::Topic::Service("consul");  // The servers.
     default:
       return {};
   }
 }
 
-bool Answerer::Lacks(const std::string& part) {
+bool Answerer::Lacks(const registry::Topic& part) {
   if (context_.parts == nullptr || part.empty()) return false;
   const auto found = context_.parts->find(part);
   if (found == context_.parts->end()) {
@@ -243,7 +243,7 @@ Handled Answerer::AnswerAnyDatacenter() {
   here.is_any = true;
   Handled own = Answerer(query_, here, reply_).Answer();
   if (own.outcome != Outcome::kElsewhere) return own;
-  const std::string part = PartOf(question_);
+  const registry::Topic part = PartOf(question_);
   // Who has no server to ask cannot know of all.
   bool all_known =
       context_.others->catalogs.complete && context_.freshness == registry::Freshness::kFresh;
@@ -273,7 +273,7 @@ Handled Answerer::AnswerAnyDatacenter() {
 }
 
 std::optional<Handled> Answerer::LookForPart() {
-  const std::string part = PartOf(question_);
+  const registry::Topic part = PartOf(question_);
   if (!Lacks(part)) {
     if (part_freshness_ != registry::Freshness::kExpired) return std::nullopt;
     return Refuse(Rcode::kServFail,
@@ -376,7 +376,7 @@ Handled Answerer::NeedsPart() {
 }
 
 Handled Answerer::NeedsPartOr(std::span<const std::string> next_datacenters) {
-  const std::string& part = needed_part_->part;
+  const registry::Topic& part = needed_part_->part;
   for (const std::string& name : next_datacenters) {
     const auto* const known = context_.others->catalogs.Find(name);
     if (known == nullptr || (known->parts != nullptr && known->parts->contains(part))) continue;

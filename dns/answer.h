@@ -22,6 +22,7 @@
 #include "registry/freshness.h"
 #include "registry/remote_catalogs.h"
 #include "registry/snapshot.h"
+#include "registry/topic.h"
 
 namespace pharos::dns {
 
@@ -43,7 +44,8 @@ struct OtherDatacenters {
 
 // A part of another datacenter's catalog that an answer is made from and that is not there.
 struct NeededPart {
-  std::string datacenter, part;
+  std::string datacenter;
+  registry::Topic part;
   friend bool operator==(const NeededPart&, const NeededPart&) = default;
 };
 

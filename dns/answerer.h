@@ -17,6 +17,7 @@
 #include "dns/name_question.h"
 #include "dns/reply_writer.h"
 #include "dns/reverse_name.h"
+#include "registry/topic.h"
 
 namespace pharos::dns {
 
@@ -74,16 +75,16 @@ class Answerer {
   // Where the snapshot is one of parts: what becomes of the question when its part is not there.
   std::optional<Handled> LookForPart();
   // Whether the part is missing in the snapshot, so that nothing can be said before it is there.
-  bool Lacks(const std::string& part);
+  bool Lacks(const registry::Topic& part);
   // What does not go by the agent's token for questions (context_.rights is there): a prepared
   // query with one of its own, and everything while that token does not exist. nullopt: it does.
   std::optional<Handled> AnswerByRights();
   // By what the viewer sees of all that there is.
   Handled AnswerFromWhole(const registry::Snapshot& whole, const acl::Authorizer& viewer);
   // Whether the part was asked for, and cannot be had.
-  bool IsUnavailable(const std::string& datacenter, const std::string& part) const;
+  bool IsUnavailable(const std::string& datacenter, const registry::Topic& part) const;
   // The part that the question is answered from; empty: none.
-  std::string PartOf(const NameQuestion& question) const;
+  registry::Topic PartOf(const NameQuestion& question) const;
 
   // explain.cc: each says one step. Called only where explains().
   bool explains() const { return context_.explanation != nullptr; }

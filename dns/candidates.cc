@@ -80,7 +80,7 @@ Answerer::Found Answerer::FindService(const NameQuestion& name) {
 
 Answerer::Found Answerer::FindIngress(const NameQuestion& name) {
   for (const std::string& gateway : registry::IngressGateways(snapshot_, name.name)) {
-    if (Lacks(registry::ServicePart(gateway))) return {};
+    if (Lacks(registry::Topic::Service(gateway))) return {};
   }
   std::vector<const Instance*> instances = registry::IngressInstances(snapshot_, name.name);
   if (instances.empty()) return {};
@@ -109,9 +109,10 @@ absl::StatusOr<registry::ResolvedQuery> Answerer::ResolveQueryIn(const registry:
 namespace {
 
 // The part of a catalog that a prepared query chooses from.
-std::string PartOfSelection(const catalog::v1::PreparedQuery::Selection& selection) {
+registry::Topic PartOfSelection(const catalog::v1::PreparedQuery::Selection& selection) {
   const std::string service = registry::LowerCase(selection.service());
-  return selection.connect() ? registry::ConnectPart(service) : registry::ServicePart(service);
+  return selection.connect() ? registry::Topic::Connect(service)
+                             : registry::Topic::Service(service);
 }
 
 }  // namespace
@@ -138,7 +139,7 @@ std::optional<Handled> Answerer::FailOver() {
   if (!resolved.ok()) return std::nullopt;
   const auto& selection = resolved->definition().service();
   const registry::RemoteCatalogs& catalogs = context_.others->catalogs;
-  const std::string part = PartOfSelection(selection);
+  const registry::Topic part = PartOfSelection(selection);
   const AnswerContext* const home = context_.home;
   const std::vector<std::string> order = FailOverOrder(selection.failover());
   for (size_t i = 0; i < order.size(); ++i) {

@@ -229,7 +229,7 @@ bool Answerer::IsElsewhere(const NameQuestion& target) {
   if (target.form == NameForm::kNode && snapshot_.FindNode(target.name) != nullptr) return false;
   // It may be wanted already for another name.
   std::unique_ptr<NeededPart> wanted = std::move(needed_part_);
-  const std::string part = PartOf(target);
+  const registry::Topic part = PartOf(target);
   const bool lacks = Lacks(part);
   needed_part_ = std::move(wanted);
   return lacks || part_freshness_ == registry::Freshness::kExpired;

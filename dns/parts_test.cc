@@ -18,6 +18,7 @@ namespace {
 
 using registry::Freshness;
 using registry::RemoteCatalogs;
+using registry::Topic;
 using testing::ElementsAre;
 using testing::StartsWith;
 using testing::UnorderedElementsAre;
@@ -32,7 +33,7 @@ class Parts : public testing::Test {
   // A catalog in which `web` is at the address, and the parts of it that are there; `further` is
   // done to it, too.
   static RemoteCatalogs::Datacenter Of(const std::string& datacenter, const std::string& address,
-                                       const std::vector<std::string>& parts,
+                                       const std::vector<Topic>& parts,
                                        const std::vector<catalog::v1::Command>& further = {}) {
     registry::Catalog catalog(datacenter);
     catalog::v1::Command command;
@@ -48,7 +49,7 @@ class Parts : public testing::Test {
       EXPECT_TRUE(catalog.Apply(++index, each).ok());
     }
     auto uses = std::make_shared<registry::PartUses>();
-    for (const std::string& part : parts) {
+    for (const Topic& part : parts) {
       uses->emplace(part, std::make_shared<registry::PartUse>());
     }
     return {.snapshot = catalog.MakeSnapshot(), .parts = uses};
@@ -102,21 +103,21 @@ class Parts : public testing::Test {
 
 TEST_F(Parts, OfAnotherDatacenterAreAskedForFirst) {
   Know("dc2", Of("dc2", "10.2.0.1", {}));
-  EXPECT_EQ(Needed("web.service.dc2.consul."), (NeededPart{"dc2", "sweb"}));
-  EXPECT_EQ(Needed("alpha.node.dc2.consul."), (NeededPart{"dc2", "nalpha"}));
-  EXPECT_EQ(Needed("web.connect.dc2.consul."), (NeededPart{"dc2", "mweb"}));
-  catalogs_.datacenters["dc2"] = Of("dc2", "10.2.0.1", {"sweb"});
+  EXPECT_EQ(Needed("web.service.dc2.consul."), (NeededPart{"dc2", Topic::Service("web")}));
+  EXPECT_EQ(Needed("alpha.node.dc2.consul."), (NeededPart{"dc2", Topic::Node("alpha")}));
+  EXPECT_EQ(Needed("web.connect.dc2.consul."), (NeededPart{"dc2", Topic::Connect("web")}));
+  catalogs_.datacenters["dc2"] = Of("dc2", "10.2.0.1", {Topic::Service("web")});
   EXPECT_THAT(Ask("web.service.dc2.consul.").answer,
               ElementsAre("web.service.dc2.consul. 0 IN A 10.2.0.1"));
   EXPECT_THAT(Ask("web.service.dc3.consul.").Status(), StartsWith("NXDOMAIN"));
-  unavailable_ = {{"dc2", "nalpha"}};
+  unavailable_ = {{"dc2", Topic::Node("alpha")}};
   EXPECT_THAT(Ask("alpha.node.dc2.consul.").Status(), StartsWith("SERVFAIL"));
 }
 
 TEST_F(Parts, HostNamesLeadFromOneDatacenterToAnother) {
   // Without a datacenter, the agent's own is meant.
   own_ = Of("dc1", "10.1.1.1", {}).snapshot;
-  Know("dc2", Of("dc2", "web.service.consul", {"sweb"}));
+  Know("dc2", Of("dc2", "web.service.consul", {Topic::Service("web")}));
   EXPECT_THAT(Ask("web.service.dc2.consul.").answer,
               ElementsAre("web.service.consul. 0 IN A 10.1.1.1",
                           "web.service.dc2.consul. 0 IN CNAME web.service.consul."));
@@ -126,21 +127,21 @@ TEST_F(Parts, HostNamesLeadFromOneDatacenterToAnother) {
   own_ = Of("dc1", "web.service.dc2.consul", {}).snapshot;
   catalogs_.datacenters["dc2"] = Of("dc2", "web.service.dc3.consul", {});
   Know("dc3", Of("dc3", "10.3.0.1", {}));
-  EXPECT_EQ(Needed("web.service.consul."), (NeededPart{"dc2", "sweb"}));
-  catalogs_.datacenters["dc2"] = Of("dc2", "web.service.dc3.consul", {"sweb"});
-  EXPECT_EQ(Needed("web.service.consul."), (NeededPart{"dc3", "sweb"}));
-  catalogs_.datacenters["dc3"] = Of("dc3", "10.3.0.1", {"sweb"});
+  EXPECT_EQ(Needed("web.service.consul."), (NeededPart{"dc2", Topic::Service("web")}));
+  catalogs_.datacenters["dc2"] = Of("dc2", "web.service.dc3.consul", {Topic::Service("web")});
+  EXPECT_EQ(Needed("web.service.consul."), (NeededPart{"dc3", Topic::Service("web")}));
+  catalogs_.datacenters["dc3"] = Of("dc3", "10.3.0.1", {Topic::Service("web")});
   EXPECT_THAT(Ask("web.service.consul.").answer,
               ElementsAre("web.service.consul. 0 IN CNAME web.service.dc2.consul.",
                           "web.service.dc2.consul. 0 IN CNAME web.service.dc3.consul.",
                           "web.service.dc3.consul. 0 IN A 10.3.0.1"));
   // What cannot be had leaves the chain where it is, and so does a circle.
   catalogs_.datacenters["dc3"] = Of("dc3", "10.3.0.1", {});
-  unavailable_ = {{"dc3", "sweb"}};
+  unavailable_ = {{"dc3", Topic::Service("web")}};
   EXPECT_THAT(Ask("web.service.consul.").answer,
               ElementsAre("web.service.consul. 0 IN CNAME web.service.dc2.consul.",
                           "web.service.dc2.consul. 0 IN CNAME web.service.dc3.consul."));
-  catalogs_.datacenters["dc2"] = Of("dc2", "web.service.consul", {"sweb"});
+  catalogs_.datacenters["dc2"] = Of("dc2", "web.service.consul", {Topic::Service("web")});
   EXPECT_THAT(Ask("web.service.consul.").answer,
               ElementsAre("web.service.consul. 0 IN CNAME web.service.dc2.consul.",
                           "web.service.dc2.consul. 0 IN CNAME web.service.consul."));
@@ -148,13 +149,13 @@ TEST_F(Parts, HostNamesLeadFromOneDatacenterToAnother) {
 
 TEST_F(Parts, HostNamesOfOtherServicesAreAskedForToo) {
   on_demand_ = true;
-  Know("dc1", Of("dc1", "db.service.consul", {"sweb"}));
-  EXPECT_EQ(Needed("web.service.consul."), (NeededPart{"dc1", "sdb"}));
-  unavailable_ = {{"dc1", "sdb"}};
+  Know("dc1", Of("dc1", "db.service.consul", {Topic::Service("web")}));
+  EXPECT_EQ(Needed("web.service.consul."), (NeededPart{"dc1", Topic::Service("db")}));
+  unavailable_ = {{"dc1", Topic::Service("db")}};
   EXPECT_THAT(Ask("web.service.consul.").answer,
               ElementsAre("web.service.consul. 0 IN CNAME db.service.consul."));
   // The node of an instance is there with it.
-  catalogs_.datacenters["dc1"] = Of("dc1", "alpha.node.consul", {"sweb"});
+  catalogs_.datacenters["dc1"] = Of("dc1", "alpha.node.consul", {Topic::Service("web")});
   EXPECT_THAT(Ask("web.service.consul.").answer,
               ElementsAre("alpha.node.consul. 0 IN A 10.0.0.1",
                           "web.service.consul. 0 IN CNAME alpha.node.consul."));
@@ -180,16 +181,16 @@ TEST_F(Parts, AReverseNameIsBelievedAsFarAsTheCatalogIs) {
 
 TEST_F(Parts, OfTheOwnDatacenterAreAskedForWhereItHasNoMore) {
   on_demand_ = true;
-  EXPECT_EQ(Needed("web.service.consul."), (NeededPart{"dc1", "sweb"}));
-  Know("dc1", Of("dc1", "10.1.0.9", {"sweb", "snone"}));
+  EXPECT_EQ(Needed("web.service.consul."), (NeededPart{"dc1", Topic::Service("web")}));
+  Know("dc1", Of("dc1", "10.1.0.9", {Topic::Service("web"), Topic::Service("none")}));
   EXPECT_THAT(Ask("web.service.consul.").answer,
               ElementsAre("web.service.consul. 0 IN A 10.1.0.9"));
   EXPECT_THAT(Ask("none.service.consul.").Status(), StartsWith("NXDOMAIN"));
-  EXPECT_EQ(Needed("alpha.node.dc1.consul."), (NeededPart{"dc1", "nalpha"}));
-  EXPECT_EQ(Needed("consul."), (NeededPart{"dc1", "sconsul"}))
+  EXPECT_EQ(Needed("alpha.node.dc1.consul."), (NeededPart{"dc1", Topic::Node("alpha")}));
+  EXPECT_EQ(Needed("consul."), (NeededPart{"dc1", Topic::Service("consul")}))
       << "its servers are its name servers";
-  EXPECT_EQ(Needed("web.ingress.consul."), (NeededPart{"dc1", "I"}));
-  unavailable_ = {{"dc1", "sother"}};
+  EXPECT_EQ(Needed("web.ingress.consul."), (NeededPart{"dc1", Topic::Ingress()}));
+  unavailable_ = {{"dc1", Topic::Service("other")}};
   EXPECT_THAT(Ask("other.service.consul.").Status(), StartsWith("SERVFAIL"));
   freshness_ = Freshness::kExpired;
   EXPECT_THAT(Ask("web.service.consul.").Status(), StartsWith("SERVFAIL"));
@@ -220,12 +221,15 @@ std::vector<catalog::v1::Command> Gateways() {
 
 TEST_F(Parts, IngressGatewaysTakeThePartThatSaysWhichAndThoseOfTheirServices) {
   Know("dc2", Of("dc2", "10.2.0.1", {}, Gateways()));
-  EXPECT_EQ(Needed("web.ingress.dc2.consul."), (NeededPart{"dc2", "I"}));
-  catalogs_.datacenters["dc2"] = Of("dc2", "10.2.0.1", {"I"}, Gateways());
-  EXPECT_EQ(Needed("web.ingress.dc2.consul."), (NeededPart{"dc2", "sedge"}));
-  catalogs_.datacenters["dc2"] = Of("dc2", "10.2.0.1", {"I", "sedge"}, Gateways());
-  EXPECT_EQ(Needed("web.ingress.dc2.consul."), (NeededPart{"dc2", "sall"}));
-  catalogs_.datacenters["dc2"] = Of("dc2", "10.2.0.1", {"I", "sedge", "sall"}, Gateways());
+  EXPECT_EQ(Needed("web.ingress.dc2.consul."), (NeededPart{"dc2", Topic::Ingress()}));
+  catalogs_.datacenters["dc2"] = Of("dc2", "10.2.0.1", {Topic::Ingress()}, Gateways());
+  EXPECT_EQ(Needed("web.ingress.dc2.consul."), (NeededPart{"dc2", Topic::Service("edge")}));
+  catalogs_.datacenters["dc2"] =
+      Of("dc2", "10.2.0.1", {Topic::Ingress(), Topic::Service("edge")}, Gateways());
+  EXPECT_EQ(Needed("web.ingress.dc2.consul."), (NeededPart{"dc2", Topic::Service("all")}));
+  catalogs_.datacenters["dc2"] =
+      Of("dc2", "10.2.0.1", {Topic::Ingress(), Topic::Service("edge"), Topic::Service("all")},
+         Gateways());
   EXPECT_THAT(Ask("web.ingress.dc2.consul.").answer,
               UnorderedElementsAre("web.ingress.dc2.consul. 0 IN A 10.2.0.7",
                                    "web.ingress.dc2.consul. 0 IN A 10.2.0.8"));
@@ -251,15 +255,15 @@ std::vector<catalog::v1::Command> QueryWithFailover(const std::vector<std::strin
 TEST_F(Parts, AQueryOfAnotherDatacenterFailsOverFromThere) {
   const std::string name = "web-anywhere.query.dc2.consul.";
   const auto query = QueryWithFailover({"dc2", "dc3", "dc1"}, 0);
-  Know("dc2", Of("dc2", "10.2.0.1", {"Q", "sweb"}, query));
+  Know("dc2", Of("dc2", "10.2.0.1", {Topic::Queries(), Topic::Service("web")}, query));
   Know("dc3", Of("dc3", "10.3.0.1", {}));
   EXPECT_THAT(Ask(name).answer, ElementsAre(name + " 0 IN A 10.2.0.1"));
-  catalogs_.datacenters["dc2"] = Of("dc2", "", {"Q", "sweb"}, query);
-  EXPECT_EQ(Needed(name), (NeededPart{"dc3", "sweb"}));
-  catalogs_.datacenters["dc3"] = Of("dc3", "10.3.0.1", {"sweb"});
+  catalogs_.datacenters["dc2"] = Of("dc2", "", {Topic::Queries(), Topic::Service("web")}, query);
+  EXPECT_EQ(Needed(name), (NeededPart{"dc3", Topic::Service("web")}));
+  catalogs_.datacenters["dc3"] = Of("dc3", "10.3.0.1", {Topic::Service("web")});
   EXPECT_THAT(Ask(name).answer, ElementsAre(name + " 0 IN A 10.3.0.1"));
   // From there, this datacenter is another one.
-  catalogs_.datacenters["dc3"] = Of("dc3", "", {"sweb"});
+  catalogs_.datacenters["dc3"] = Of("dc3", "", {Topic::Service("web")});
   EXPECT_THAT(Ask(name).answer, ElementsAre(name + " 0 IN A 10.1.0.1"));
   EXPECT_THAT(Ask(name, RrType::kSrv).answer,
               ElementsAre(name + " 0 IN SRV 1 1 0 0a010001.addr.dc1.consul."));
@@ -267,20 +271,20 @@ TEST_F(Parts, AQueryOfAnotherDatacenterFailsOverFromThere) {
   EXPECT_THAT(Ask(name).Status(), StartsWith("NXDOMAIN"));
   // Wherever it is answered from, names without a datacenter are this one's.
   own_ = Of("dc1", "10.1.0.1", {}).snapshot;
-  catalogs_.datacenters["dc3"] = Of("dc3", "web.service.consul", {"sweb"});
+  catalogs_.datacenters["dc3"] = Of("dc3", "web.service.consul", {Topic::Service("web")});
   EXPECT_THAT(Ask(name).answer, ElementsAre(name + " 0 IN CNAME web.service.consul.",
                                             "web.service.consul. 0 IN A 10.1.0.1"));
-  catalogs_.datacenters["dc3"] = Of("dc3", "", {"sweb"});
+  catalogs_.datacenters["dc3"] = Of("dc3", "", {Topic::Service("web")});
   own_ = Of("dc1", "web.service.dc4.consul", {}).snapshot;
-  Know("dc4", Of("dc4", "10.4.0.1", {"sweb"}));
+  Know("dc4", Of("dc4", "10.4.0.1", {Topic::Service("web")}));
   EXPECT_THAT(Ask(name).answer, ElementsAre(name + " 0 IN CNAME web.service.dc4.consul.",
                                             "web.service.dc4.consul. 0 IN A 10.4.0.1"));
 }
 
 TEST_F(Parts, TheNearestToWhoAsksForAQueryOfAnotherDatacenterIsThisOne) {
   const std::string name = "web-anywhere.query.dc2.consul.";
-  Know("dc2", Of("dc2", "", {"Q", "sweb"}, QueryWithFailover({}, 1)));
-  Know("dc3", Of("dc3", "10.3.0.1", {"sweb"}));
+  Know("dc2", Of("dc2", "", {Topic::Queries(), Topic::Service("web")}, QueryWithFailover({}, 1)));
+  Know("dc3", Of("dc3", "10.3.0.1", {Topic::Service("web")}));
   EXPECT_THAT(Ask(name).answer, ElementsAre(name + " 0 IN A 10.1.0.1"));
   own_ = Of("dc1", "", {}).snapshot;
   EXPECT_THAT(Ask(name).Status(), StartsWith("NXDOMAIN")) << "one is to be tried, and no more";
@@ -289,17 +293,17 @@ TEST_F(Parts, TheNearestToWhoAsksForAQueryOfAnotherDatacenterIsThisOne) {
 TEST_F(Parts, OfDatacentersThatAreTriedInTurnAllAreAskedForAtOnce) {
   own_ = Of("dc1", "", {}, QueryWithFailover({"dc2", "dc3", "dc9", "dc4"}, 0)).snapshot;
   Know("dc2", Of("dc2", "10.2.0.1", {}));
-  Know("dc3", Of("dc3", "", {"sweb"}));
+  Know("dc3", Of("dc3", "", {Topic::Service("web")}));
   Know("dc4", Of("dc4", "10.4.0.1", {}));
   Handled handled = Handle("web-anywhere.query.consul.", RrType::kA);
   ASSERT_EQ(handled.outcome, Outcome::kNeedsPart);
-  EXPECT_EQ(*handled.part, (NeededPart{"dc2", "sweb"}));
-  EXPECT_THAT(handled.next_parts, ElementsAre(NeededPart{"dc4", "sweb"}));
+  EXPECT_EQ(*handled.part, (NeededPart{"dc2", Topic::Service("web")}));
+  EXPECT_THAT(handled.next_parts, ElementsAre(NeededPart{"dc4", Topic::Service("web")}));
   config_.any_datacenter = true;
   handled = Handle("web.service.any.consul.", RrType::kA);
   ASSERT_EQ(handled.outcome, Outcome::kNeedsPart);
-  EXPECT_EQ(*handled.part, (NeededPart{"dc2", "sweb"}));
-  EXPECT_THAT(handled.next_parts, ElementsAre(NeededPart{"dc4", "sweb"}));
+  EXPECT_EQ(*handled.part, (NeededPart{"dc2", Topic::Service("web")}));
+  EXPECT_THAT(handled.next_parts, ElementsAre(NeededPart{"dc4", Topic::Service("web")}));
 }
 
 TEST_F(Parts, AnyDatacenterIsTheNearestThatHasInstances) {
@@ -309,32 +313,32 @@ TEST_F(Parts, AnyDatacenterIsTheNearestThatHasInstances) {
   EXPECT_THAT(Ask("web.service.any.consul.").answer,
               ElementsAre("web.service.any.consul. 0 IN A 10.1.0.1"));
   own_ = Of("dc1", "", {}).snapshot;
-  Know("dc2", Of("dc2", "", {"sweb"}));
+  Know("dc2", Of("dc2", "", {Topic::Service("web")}));
   Know("dc3", Of("dc3", "10.3.0.1", {}));
-  Know("dc4", Of("dc4", "10.4.0.1", {"sweb"}));
-  EXPECT_EQ(Needed("web.service.any.consul."), (NeededPart{"dc3", "sweb"}))
+  Know("dc4", Of("dc4", "10.4.0.1", {Topic::Service("web")}));
+  EXPECT_EQ(Needed("web.service.any.consul."), (NeededPart{"dc3", Topic::Service("web")}))
       << "the next that may have some, and none beyond";
-  catalogs_.datacenters["dc3"] = Of("dc3", "10.3.0.1", {"sweb"});
+  catalogs_.datacenters["dc3"] = Of("dc3", "10.3.0.1", {Topic::Service("web")});
   EXPECT_THAT(Ask("web.service.any.consul.").answer,
               ElementsAre("web.service.any.consul. 0 IN A 10.3.0.1"));
   EXPECT_THAT(Ask("web.service.any.consul.", RrType::kSrv).answer,
               ElementsAre("web.service.any.consul. 0 IN SRV 1 1 0 0a030001.addr.dc3.consul."));
   // One that is cut off is passed over as long as another has some.
   catalogs_.datacenters["dc3"] = {};
-  unavailable_ = {{"dc3", "sweb"}};
+  unavailable_ = {{"dc3", Topic::Service("web")}};
   EXPECT_THAT(Ask("web.service.any.consul.").answer,
               ElementsAre("web.service.any.consul. 0 IN A 10.4.0.1"));
-  catalogs_.datacenters["dc4"] = Of("dc4", "", {"sweb"});
+  catalogs_.datacenters["dc4"] = Of("dc4", "", {Topic::Service("web")});
   EXPECT_THAT(Ask("web.service.any.consul.").Status(), StartsWith("SERVFAIL"))
       << "the one cut off may have some";
-  catalogs_.datacenters["dc3"] = Of("dc3", "", {"sweb"});
+  catalogs_.datacenters["dc3"] = Of("dc3", "", {Topic::Service("web")});
   EXPECT_THAT(Ask("web.service.any.consul.").Status(), StartsWith("NXDOMAIN"));
   // Who may not know of all datacenters cannot say that none has any.
   catalogs_.complete = false;
   EXPECT_THAT(Ask("web.service.any.consul.").Status(), StartsWith("SERVFAIL"));
   catalogs_.complete = true;
   // A datacenter of that name is that datacenter.
-  Know("any", Of("any", "10.7.0.1", {"sweb"}));
+  Know("any", Of("any", "10.7.0.1", {Topic::Service("web")}));
   EXPECT_THAT(Ask("web.service.any.consul.").answer,
               ElementsAre("web.service.any.consul. 0 IN A 10.7.0.1"));
 }

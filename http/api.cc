@@ -147,7 +147,7 @@ void Api::WithStatus(std::function<void(cluster::ConsensusStatus)> then,
 }
 
 void Api::WhenReadable(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
-                       const std::vector<std::string>& topics, std::function<void()> then) {
+                       const std::vector<Topic>& topics, std::function<void()> then) {
   cluster::CatalogAccess& catalog = context_.catalog;
   const absl::Duration age = catalog.has_leader() ? absl::ZeroDuration() : catalog.last_contact();
   const bool too_old =
@@ -206,7 +206,7 @@ void Api::AddRead(const std::string& path, Right right, MakeReading make) {
                 options->access = exchange->access();
                 absl::StatusOr<Reading> reading = make(request, *options, argument);
                 if (!reading.ok()) return exchange->Respond(ErrorResponse(reading.status()));
-                const std::vector<std::string> topics = reading->topics;
+                const std::vector<Topic> topics = reading->topics;
                 WhenReadable(exchange, *options, topics,
                              [this, exchange, options = *options, reading = *std::move(reading)] {
                                Answer(exchange, options, reading);

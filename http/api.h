@@ -22,6 +22,7 @@
 #include "http/watchers.h"
 #include "proto/catalog.pb.h"
 #include "proto/peer.pb.h"
+#include "registry/topic.h"
 
 namespace pharos::cluster {
 class PartCache;
@@ -97,9 +98,9 @@ class Api : public ThreadHandler {
   void WithStatus(std::function<void(cluster::ConsensusStatus)> then,
                   cluster::CatalogAccess::View view = cluster::CatalogAccess::View::kOwn);
   // Calls `then` on this thread once the catalog has what the read wants to know of the topics
-  // (cluster/topics.h), and is as new as it wants, maybe at once; else answers with the error.
+  // (registry/topic.h), and is as new as it wants, maybe at once; else answers with the error.
   void WhenReadable(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
-                    const std::vector<std::string>& topics, std::function<void()> then);
+                    const std::vector<Topic>& topics, std::function<void()> then);
 
   // Adds a route for reads of the catalog: `make` says what one request reads, by its options and
   // its argument.

@@ -24,7 +24,7 @@ constexpr size_t kNodeIdOctets = 36;  // A UUID in text.
 
 absl::StatusOr<Reading> ReadNodes(Api& api, const ReadOptions& options) {
   ASSIGN_OR_RETURN(const auto filter, ParseReadFilter(options.filter, kNodeSchema));
-  return Reading{.topics = {NodesTopic()},
+  return Reading{.topics = {Topic::Nodes()},
                  .index = [](const Snapshot& snapshot) { return snapshot.nodes_index(); },
                  .write =
                      [&api, filter, near = options.near, scope = ReadScope(options)](
@@ -64,8 +64,8 @@ absl::StatusOr<Reading> ReadServices(const Request&, const ReadOptions& options,
   // What nodes are like decides only when it is asked for.
   const bool by_node = !options.node_meta.empty() || filter != nullptr;
   Reading reading;
-  reading.topics = {ServicesTopic()};
-  if (by_node) reading.topics.push_back(NodesTopic());
+  reading.topics = {Topic::Services()};
+  if (by_node) reading.topics.push_back(Topic::Nodes());
   reading.index = [by_node](const Snapshot& snapshot) {
     return by_node ? std::max(snapshot.services_index(), snapshot.nodes_index())
                    : snapshot.services_index();
@@ -95,8 +95,8 @@ absl::StatusOr<Reading> ReadService(Api& api, const ReadOptions& options, const 
   if (!connect) CountServiceQuery(api, AskedIn::kCatalog, name, options);
   const std::string lower_name = registry::LowerCase(name);
   return Reading{
-      .topics = connect ? std::vector<std::string>{ConnectTopic(lower_name), ServicesTopic()}
-                        : std::vector<std::string>{ServiceTopic(lower_name)},
+      .topics = connect ? std::vector<Topic>{Topic::Connect(lower_name), Topic::Services()}
+                        : std::vector<Topic>{Topic::Service(lower_name)},
       .index =
           [lower_name, connect](const Snapshot& snapshot) {
             return connect ? snapshot.ConnectIndex(lower_name) : snapshot.ServiceIndex(lower_name);
@@ -154,11 +154,11 @@ Api::MakeReading ReadNode(ServicesAs as) {
               const std::string& name) -> absl::StatusOr<Reading> {
     if (name.empty()) return absl::InvalidArgumentError("Missing node name");
     ASSIGN_OR_RETURN(const auto filter, ParseReadFilter(options.filter, kServiceSchema));
-    std::vector<std::string> topics = {NodeTopic(registry::LowerCase(name)), NodesTopic()};
+    std::vector<Topic> topics = {Topic::Node(registry::LowerCase(name)), Topic::Nodes()};
     // What is on a node is told by its name only; of an ID, that of any is waited for.
     if (name.size() == kNodeIdOctets) {
-      topics.push_back(ServicesTopic());
-      topics.push_back(ChecksTopic());
+      topics.push_back(Topic::Services());
+      topics.push_back(Topic::Checks());
     }
     return Reading{.topics = std::move(topics),
                    .index =

@@ -46,7 +46,7 @@ absl::StatusOr<Reading> ReadEntries(const Request&, const ReadOptions& options,
                                     const std::string& argument) {
   const auto index = [](const Snapshot& snapshot) { return snapshot.ingress_index(); };
   if (std::find(kOtherKinds.begin(), kOtherKinds.end(), argument) != kOtherKinds.end()) {
-    return Reading{.topics = {IngressTopic()},
+    return Reading{.topics = {Topic::Ingress()},
                    .index = index,
                    .write = [](const Snapshot&, JsonWriter& json) -> absl::Status {
                      json.BeginArray();
@@ -57,7 +57,7 @@ absl::StatusOr<Reading> ReadEntries(const Request&, const ReadOptions& options,
   const absl::StatusOr<std::string> name = NameOf(argument);
   if (!name.ok()) return name.status();
   return Reading{
-      .topics = {IngressTopic()},
+      .topics = {Topic::Ingress()},
       .index = index,
       .write = [name = *name, access = options.access](const Snapshot& snapshot,
                                                        JsonWriter& json) -> absl::Status {
@@ -111,7 +111,7 @@ void WriteGatewayServices(const registry::IngressTable::Gateway& gateway, JsonWr
 absl::StatusOr<Reading> ReadGatewayServices(const Request&, const ReadOptions& options,
                                             const std::string& argument) {
   if (argument.empty()) return absl::InvalidArgumentError("Missing gateway name");
-  return Reading{.topics = {IngressTopic()},
+  return Reading{.topics = {Topic::Ingress()},
                  .index = [](const Snapshot& snapshot) { return snapshot.ingress_index(); },
                  .write = [argument, access = options.access](const Snapshot& snapshot,
                                                               JsonWriter& json) -> absl::Status {

@@ -51,7 +51,7 @@ absl::StatusOr<Reading> ReadNodeChecks(const Request&, const ReadOptions& option
   ASSIGN_OR_RETURN(const auto filter, ParseReadFilter(options.filter, kCheckSchema));
   const std::string lower_name = registry::LowerCase(name);
   return Reading{
-      .topics = {NodeTopic(lower_name)},
+      .topics = {Topic::Node(lower_name)},
       .index =
           [lower_name](const Snapshot& snapshot) {
             const NodeEntry* node = snapshot.FindNode(lower_name);
@@ -78,7 +78,7 @@ absl::StatusOr<Reading> ReadServiceChecks(const Api& api, const ReadOptions& opt
   ASSIGN_OR_RETURN(const auto filter, ParseReadFilter(options.filter, kCheckSchema));
   const std::string lower_name = registry::LowerCase(name);
   return Reading{
-      .topics = {ServiceTopic(lower_name)},
+      .topics = {Topic::Service(lower_name)},
       .index = [lower_name](const Snapshot& snapshot) { return snapshot.ServiceIndex(lower_name); },
       .write =
           [&api, filter, lower_name, near = options.near, scope = ReadScope(options)](
@@ -126,16 +126,16 @@ std::vector<const Instance*> InstancesOf(const InstanceQuery& query, const Snaps
 }
 
 // What waits for an answer waits for.
-std::vector<std::string> TopicsOf(const InstanceQuery& query) {
+std::vector<Topic> TopicsOf(const InstanceQuery& query) {
   switch (query.source) {
     case InstanceSource::kConnect:
-      return {ConnectTopic(query.lower_name), ServicesTopic()};
+      return {Topic::Connect(query.lower_name), Topic::Services()};
     case InstanceSource::kIngress:
-      return {IngressTopic(), ServicesTopic(), ChecksTopic(), NodesTopic()};
+      return {Topic::Ingress(), Topic::Services(), Topic::Checks(), Topic::Nodes()};
     case InstanceSource::kService:
       break;
   }
-  return {ServiceTopic(query.lower_name)};
+  return {Topic::Service(query.lower_name)};
 }
 
 uint64_t IndexOf(const InstanceQuery& query, const Snapshot& snapshot) {
@@ -199,7 +199,7 @@ absl::StatusOr<Reading> ReadState(const Api& api, const ReadOptions& options,
                                   const std::string& state) {
   if (state.empty()) return absl::InvalidArgumentError("Missing check state");
   ASSIGN_OR_RETURN(const auto filter, ParseReadFilter(options.filter, kCheckSchema));
-  return Reading{.topics = {ChecksTopic(), NodesTopic()},
+  return Reading{.topics = {Topic::Checks(), Topic::Nodes()},
                  .index =
                      [](const Snapshot& snapshot) {
                        return std::max(snapshot.checks_index(), snapshot.nodes_index());

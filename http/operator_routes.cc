@@ -324,7 +324,7 @@ void AddOperatorRoutes(Api& api) {
   }
   api.AddRead("/v1/operator/usage", kReadOperator,
               [&api](const Request&, const ReadOptions&, const std::string&) {
-                return Reading{.topics = {NodesTopic(), ServicesTopic()},
+                return Reading{.topics = {Topic::Nodes(), Topic::Services()},
                                .index = UsageIndex,
                                .write = [&api](const Snapshot& snapshot, JsonWriter& json) {
                                  WriteUsage(api.context().defaults.datacenter, snapshot, json);

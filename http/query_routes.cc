@@ -26,8 +26,6 @@ using registry::Instance;
 using registry::Snapshot;
 
 constexpr std::string_view kPath = "/v1/query/";
-// What no catalog has anything of.
-constexpr std::string_view kNoTopic;
 constexpr std::string_view kExecute = "/execute";
 constexpr std::string_view kExplain = "/explain";
 
@@ -61,7 +59,7 @@ void WriteTo(const Access& access, const registry::PreparedQuery& query,
 }
 
 Reading ReadQueries(const SharedAccess& access) {
-  return {.topics = {QueriesTopic()},
+  return {.topics = {Topic::Queries()},
           .index = [](const Snapshot& snapshot) { return snapshot.queries_index(); },
           .write =
               [access](const Snapshot& snapshot, JsonWriter& json) {
@@ -79,7 +77,7 @@ Reading ReadQueries(const SharedAccess& access) {
 }
 
 Reading ReadQuery(const SharedAccess& access, const std::string& id) {
-  return {.topics = {QueriesTopic()},
+  return {.topics = {Topic::Queries()},
           .index = [](const Snapshot& snapshot) { return snapshot.queries_index(); },
           .write = [access, id](const Snapshot& snapshot, JsonWriter& json) -> absl::Status {
             const auto* query = snapshot.FindQueryById(registry::LowerCase(id));
@@ -231,7 +229,7 @@ struct FailOver {
   ReadOptions options;
   Reading reading;  // What is answered when nobody has anything.
   Execution execution;
-  std::string part;
+  Topic part;
   catalog::v1::PreparedQuery::Selection selection;
   std::vector<std::string> order;  // Of datacenters.
   size_t at = 0;
@@ -298,8 +296,7 @@ std::shared_ptr<FailOver> MakeFailOver(Api& api, const std::string& name_or_id, 
     if (name != own && has(known, name) && !has(job->order, name)) job->order.push_back(name);
   }
   const std::string service = registry::LowerCase(job->selection.service());
-  job->part =
-      job->selection.connect() ? registry::ConnectPart(service) : registry::ServicePart(service);
+  job->part = job->selection.connect() ? Topic::Connect(service) : Topic::Service(service);
   return job;
 }
 
@@ -354,13 +351,13 @@ void Get(Api& api, const std::shared_ptr<Exchange>& exchange, ReadOptions option
 }
 
 // What a read of a query needs to be there. A query that an old catalog lacks may exist by now.
-std::vector<std::string> TopicsOf(const Api& api, std::string argument) {
+std::vector<Topic> TopicsOf(const Api& api, std::string argument) {
   if (!TakeEnding(kExecute, argument)) TakeEnding(kExplain, argument);
   const Published<Snapshot>::ReadGuard snapshot(api.context().catalog.published());
   const auto resolved = registry::ResolveQuery(*snapshot, argument);
-  if (!resolved.ok()) return {std::string(kNoTopic)};
-  return {QueriesTopic(),
-          ServiceTopic(registry::LowerCase(resolved->definition().service().service()))};
+  if (!resolved.ok()) return {Topic()};
+  return {Topic::Queries(),
+          Topic::Service(registry::LowerCase(resolved->definition().service().service()))};
 }
 
 // Which datacenters a query is for is read from the catalog too, so only once it is new enough.
@@ -368,9 +365,9 @@ void AnswerGet(Api& api, const std::shared_ptr<Exchange>& exchange, const std::s
   const absl::StatusOr<ReadOptions> options =
       ParseReadOptions(exchange->request(), api.context().defaults);
   if (!options.ok()) return exchange->Respond(ErrorResponse(options.status()));
-  const std::vector<std::string> topics =
-      api.context().catalog.knowledge() == cluster::Knowledge::kAll ? std::vector<std::string>()
-                                                                    : TopicsOf(api, argument);
+  const std::vector<Topic> topics = api.context().catalog.knowledge() == cluster::Knowledge::kAll
+                                        ? std::vector<Topic>()
+                                        : TopicsOf(api, argument);
   api.WhenReadable(exchange, *options, topics, [&api, exchange, options = *options, argument] {
     Get(api, exchange, options, argument);
   });

@@ -47,7 +47,7 @@ void Save(Api& api, const Shared& exchange) {
           mailbox, [exchange, response = std::move(response)] { exchange->Respond(response); });
     });
   };
-  api.WhenReadable(exchange, *options, {NodesTopic()}, [&api, save] { api.WithStatus(save); });
+  api.WhenReadable(exchange, *options, {Topic::Nodes()}, [&api, save] { api.WithStatus(save); });
 }
 
 void Restore(Api& api, const Shared& exchange) {

@@ -72,7 +72,7 @@ Watchers::Watchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clo
       clock_(clock),
       cache_marks_(cache_marks),
       random_(seed),
-      feed_(loop, catalog, [this](const std::set<std::string>& topics) { WakeChanged(topics); }),
+      feed_(loop, catalog, [this](const std::set<Topic>& topics) { WakeChanged(topics); }),
       timer_(loop.uv()) {}
 
 void Watchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
@@ -104,7 +104,7 @@ void Watchers::Add(Waiter waiter) {
   const uint64_t id = waiter.id;
   waiter.exchange->ForgetTheRest();
   waiter.exchange->OnGone([this, id] { Remove(id); });
-  for (const std::string& topic : waiter.reading.topics) by_topic_[topic].insert(id);
+  for (const Topic& topic : waiter.reading.topics) by_topic_[topic].insert(id);
   by_deadline_.emplace(waiter.deadline, id);
   waiters_.emplace(id, std::make_unique<Waiter>(std::move(waiter)));
   ++counters_.waiting;
@@ -114,7 +114,7 @@ void Watchers::Add(Waiter waiter) {
 void Watchers::Remove(uint64_t id) {
   const auto found = waiters_.find(id);
   if (found == waiters_.end()) return;
-  for (const std::string& topic : found->second->reading.topics) {
+  for (const Topic& topic : found->second->reading.topics) {
     const auto ids = by_topic_.find(topic);
     ids->second.erase(id);
     if (ids->second.empty()) by_topic_.erase(ids);
@@ -133,9 +133,9 @@ void Watchers::SetTimer() {
   timer_.Once(std::max(left, absl::ZeroDuration()), [this] { WakeExpired(); });
 }
 
-void Watchers::WakeChanged(const std::set<std::string>& topics) {
+void Watchers::WakeChanged(const std::set<Topic>& topics) {
   std::set<uint64_t> ids;
-  for (const std::string& topic : topics) {
+  for (const Topic& topic : topics) {
     const auto found = by_topic_.find(topic);
     if (found != by_topic_.end()) ids.insert(found->second.begin(), found->second.end());
   }

@@ -19,28 +19,21 @@
 #include "base/random.h"
 #include "cluster/catalog_access.h"
 #include "cluster/change_feed.h"
-#include "cluster/topics.h"
 #include "http/cache_marks.h"
 #include "http/exchange.h"
 #include "http/read_options.h"
 #include "registry/snapshot.h"
+#include "registry/topic.h"
 
 namespace pharos::http {
 
-using cluster::ChecksTopic;
-using cluster::ConnectTopic;
-using cluster::IngressTopic;
-using cluster::NodesTopic;
-using cluster::NodeTopic;
-using cluster::QueriesTopic;
-using cluster::ServicesTopic;
-using cluster::ServiceTopic;
+using registry::Topic;
 
 // One read of the catalog: what it waits for and how it is answered. Functions of the snapshot and
 // of what they hold; called on the thread that the request came to, any number of times.
 struct Reading {
   // Any of these changing may change the answer.
-  std::vector<std::string> topics;
+  std::vector<Topic> topics;
   // The index at which the answer last changed.
   std::function<uint64_t(const registry::Snapshot&)> index;
   // The answer as JSON; an error is answered as such (http/errors.h).
@@ -84,7 +77,7 @@ class Watchers {
   };
   using Encoded = absl::flat_hash_map<std::string, EncodedBody>;
 
-  void WakeChanged(const std::set<std::string>& topics);
+  void WakeChanged(const std::set<Topic>& topics);
   void WakeExpired();
   void Add(Waiter waiter);
   void Remove(uint64_t id);
@@ -100,7 +93,7 @@ class Watchers {
   LoopTimer timer_;
   uint64_t next_id_ = 0;
   absl::flat_hash_map<uint64_t, std::unique_ptr<Waiter>> waiters_;
-  absl::flat_hash_map<std::string, absl::flat_hash_set<uint64_t>> by_topic_;
+  absl::flat_hash_map<Topic, absl::flat_hash_set<uint64_t>> by_topic_;
   std::set<std::pair<absl::Time, uint64_t>> by_deadline_;
   WatcherCounters counters_;
 };

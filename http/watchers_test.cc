@@ -39,7 +39,7 @@ class WatchersTest : public testing::Test {
   }
 
   static Reading PortOf(const std::string& service) {
-    return {.topics = {ServiceTopic(service)},
+    return {.topics = {Topic::Service(service)},
             .index = [service](const registry::Snapshot& s) { return s.ServiceIndex(service); },
             .write =
                 [service](const registry::Snapshot& snapshot, JsonWriter& json) {

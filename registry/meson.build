@@ -19,6 +19,7 @@ registry_lib = static_library('registry',
   'selection.cc',
   'serial.cc',
   'snapshot.cc',
+  'topic.cc',
   'acl/replication.cc',
   override_options: library_options + on_the_way,
   include_directories: source_root,
@@ -42,6 +43,7 @@ registry_test = executable('registry_test',
   'prepared_query_test.cc',
   'records_test.cc',
   'serial_test.cc',
+  'topic_test.cc',
   dependencies: [registry, gtest, gmock])
 test('registry', registry_test, protocol: 'gtest')
 

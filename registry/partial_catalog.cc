@@ -83,13 +83,13 @@ void PartialCatalog::Deregister(const std::string& node, const std::string& serv
   Apply(command);
 }
 
-bool PartialCatalog::HasNode(const std::string& except, const std::string& node) const {
+bool PartialCatalog::HasNode(const Topic& except, const std::string& node) const {
   return std::any_of(parts_.begin(), parts_.end(), [&](const auto& part) {
     return part.first != except && part.second.services.contains(node);
   });
 }
 
-bool PartialCatalog::HasService(const std::string& except, const std::string& node,
+bool PartialCatalog::HasService(const Topic& except, const std::string& node,
                                 const std::string& service) const {
   return std::any_of(parts_.begin(), parts_.end(), [&](const auto& part) {
     if (part.first == except) return false;
@@ -104,7 +104,7 @@ bool PartialCatalog::ApplyLocally(const catalog::v1::Command& command) {
     if (!each.has_register_()) return;
     const catalog::v1::Register& change = each.register_();
     const std::string node = LowerCase(change.node().name());
-    Part& part = parts_[WholeNodePart(node)];
+    Part& part = parts_[Topic::WholeNode(node)];
     std::set<std::string>& services = part.services[node];
     for (const auto& service : change.services()) {
       services.insert(service.id().empty() ? service.name() : service.id());
@@ -122,7 +122,7 @@ bool PartialCatalog::AddNode(catalog::v1::ImageNode node, Part& part) {
   catalog::v1::Register& change = *command.mutable_register_();
   // Ids of nodes are of no use here, and two parts may be of different times; but for the node that
   // is compared with what the agent on it has.
-  if (!parts_.contains(WholeNodePart(name))) node.mutable_node()->clear_id();
+  if (!parts_.contains(Topic::WholeNode(name))) node.mutable_node()->clear_id();
   if (translate_) Translate(*node.mutable_node());
   *change.mutable_node() = std::move(*node.mutable_node());
   std::set<std::string> services;
@@ -154,7 +154,7 @@ bool PartialCatalog::AddNode(catalog::v1::ImageNode node, Part& part) {
   return true;
 }
 
-void PartialCatalog::Prune(const std::string& name, const Part& before, const Part& kept) {
+void PartialCatalog::Prune(const Topic& name, const Part& before, const Part& kept) {
   for (const auto& [node, services] : before.services) {
     const auto still = kept.services.find(node);
     if (still == kept.services.end() && !HasNode(name, node)) {
@@ -183,7 +183,7 @@ void PartialCatalog::Prune(const std::string& name, const Part& before, const Pa
   }
 }
 
-size_t PartialCatalog::Set(const std::string& part, const catalog::v1::ImageChunk& records) {
+size_t PartialCatalog::Set(const Topic& part, const catalog::v1::ImageChunk& records) {
   const Part before = parts_[part];
   Part now;
   size_t left_out = 0;
@@ -217,7 +217,7 @@ size_t PartialCatalog::Set(const std::string& part, const catalog::v1::ImageChun
   return left_out;
 }
 
-void PartialCatalog::Remove(const std::string& part) {
+void PartialCatalog::Remove(const Topic& part) {
   const auto found = parts_.find(part);
   if (found == parts_.end()) return;
   const Part before = std::move(found->second);

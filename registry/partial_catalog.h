@@ -12,6 +12,7 @@
 #include "proto/image.pb.h"
 #include "registry/catalog.h"
 #include "registry/snapshot.h"
+#include "registry/topic.h"
 
 namespace pharos::registry {
 
@@ -22,8 +23,8 @@ class PartialCatalog {
 
   // Puts the records of a part in the place of those that it had before. Records that no catalog
   // takes are left out; says how many those were.
-  size_t Set(const std::string& part, const catalog::v1::ImageChunk& records);
-  void Remove(const std::string& part);
+  size_t Set(const Topic& part, const catalog::v1::ImageChunk& records);
+  void Remove(const Topic& part);
   // A change of a node and what is on it that is made here alone, until the part of that whole node
   // is told again; false if no catalog takes it.
   bool ApplyLocally(const catalog::v1::Command& command);
@@ -44,15 +45,14 @@ class PartialCatalog {
   void Deregister(const std::string& node, const std::string& service, const std::string& check);
   bool AddNode(catalog::v1::ImageNode node, Part& part);
   // Takes away what the part had and `kept` has not.
-  void Prune(const std::string& name, const Part& before, const Part& kept);
-  bool HasNode(const std::string& except, const std::string& node) const;
-  bool HasService(const std::string& except, const std::string& node,
-                  const std::string& service) const;
+  void Prune(const Topic& name, const Part& before, const Part& kept);
+  bool HasNode(const Topic& except, const std::string& node) const;
+  bool HasService(const Topic& except, const std::string& node, const std::string& service) const;
 
   const bool translate_;
   Catalog catalog_;
   uint64_t index_ = 1;
-  std::map<std::string, Part> parts_;
+  std::map<Topic, Part> parts_;
   // Of each node (lower case), the services of its checks (empty: its own ones), by their ids.
   std::map<std::string, std::map<std::string, std::string>> checks_;
 };

@@ -50,7 +50,7 @@ TEST(PartialCatalog, HasANodeWithAllThatIsRegisteredOnIt) {
   auto snapshot = whole.MakeSnapshot();
   catalog::v1::ImageChunk node;
   WriteWholeNodePart(*snapshot, "a", node);
-  EXPECT_EQ(partial.Set("wa", node), 0u);
+  EXPECT_EQ(partial.Set(Topic::WholeNode("a"), node), 0u);
   auto seen = partial.MakeSnapshot();
   ASSERT_NE(seen->FindNode("a"), nullptr);
   EXPECT_EQ(seen->FindNode("a")->services.size(), 2u);
@@ -61,7 +61,7 @@ TEST(PartialCatalog, HasANodeWithAllThatIsRegisteredOnIt) {
   seen = partial.MakeSnapshot();
   EXPECT_EQ(InstancesOf(*seen, "web"), "a:1/2 ");
   ASSERT_TRUE(partial.ApplyLocally(Register("a", "ghost", 9, catalog::v1::HEALTH_STATUS_PASSING)));
-  partial.Set("wa", node);
+  partial.Set(Topic::WholeNode("a"), node);
   seen = partial.MakeSnapshot();
   EXPECT_EQ(InstancesOf(*seen, "web"), "a:1/0 ");
   EXPECT_EQ(InstancesOf(*seen, "ghost"), "") << "nobody but this agent has heard of it";
@@ -77,16 +77,16 @@ TEST(PartialCatalog, HasWhatItsPartsSayAndLetsGoOfWhatTheySayNoMore) {
   catalog::v1::ImageChunk web, db;
   WriteServicePart(*snapshot, "web", web);
   WriteServicePart(*snapshot, "db", db);
-  EXPECT_EQ(partial.Set("sweb", web), 0u);
-  EXPECT_EQ(partial.Set("sdb", db), 0u);
+  EXPECT_EQ(partial.Set(Topic::Service("web"), web), 0u);
+  EXPECT_EQ(partial.Set(Topic::Service("db"), db), 0u);
   auto seen = partial.MakeSnapshot();
   EXPECT_EQ(InstancesOf(*seen, "web"), "a:1/0 ");
   EXPECT_EQ(seen->datacenter(), "dc2");
-  partial.Set("sweb", {});
+  partial.Set(Topic::Service("web"), {});
   seen = partial.MakeSnapshot();
   EXPECT_EQ(InstancesOf(*seen, "web"), "");
   EXPECT_EQ(InstancesOf(*seen, "db"), "a:2/0 ");
-  partial.Remove("sdb");
+  partial.Remove(Topic::Service("db"));
   seen = partial.MakeSnapshot();
   EXPECT_EQ(seen->node_count(), 0u);
   EXPECT_GT(seen->index(), 0u);
@@ -106,7 +106,7 @@ TEST(PartialCatalog, HasTheIngressGatewaysThatItWasToldOfLast) {
   const auto tell = [&] {
     catalog::v1::ImageChunk part;
     WriteIngressPart(*whole.MakeSnapshot(), part);
-    EXPECT_EQ(partial.Set(IngressPart(), part), 0u);
+    EXPECT_EQ(partial.Set(Topic::Ingress(), part), 0u);
     return partial.MakeSnapshot();
   };
   ASSERT_TRUE(whole.Apply(1, gateway("edge", "web")).ok());
@@ -122,7 +122,7 @@ TEST(PartialCatalog, HasTheIngressGatewaysThatItWasToldOfLast) {
   const auto seen = tell();
   EXPECT_TRUE(IngressGateways(*seen, "web").empty());
   EXPECT_EQ(IngressGateways(*seen, "api"), (std::vector<std::string>{"edge"}));
-  partial.Remove(IngressPart());
+  partial.Remove(Topic::Ingress());
   EXPECT_TRUE(IngressGateways(*partial.MakeSnapshot(), "api").empty());
 }
 
@@ -144,7 +144,7 @@ TEST(PartialCatalog, TranslatesToWhatIsReachedFromOutside) {
   WriteServicePart(*snapshot, "web", web);
   for (const bool translate : {false, true}) {
     PartialCatalog partial("dc2", translate);
-    partial.Set("sweb", web);
+    partial.Set(Topic::Service("web"), web);
     auto seen = partial.MakeSnapshot();
     const ServiceEntry* entry = seen->FindService("web");
     ASSERT_NE(entry, nullptr);
@@ -186,7 +186,7 @@ TEST(PartialCatalog, IsAsTheWholeAfterEveryChange) {
     for (const std::string& name : services) {
       catalog::v1::ImageChunk part;
       WriteServicePart(*snapshot, name, part);
-      EXPECT_EQ(partial.Set("s" + name, part), 0u);
+      EXPECT_EQ(partial.Set(Topic::Service(name), part), 0u);
     }
     auto seen = partial.MakeSnapshot();
     for (const std::string& name : services) {

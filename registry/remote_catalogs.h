@@ -12,6 +12,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "registry/freshness.h"
 #include "registry/snapshot.h"
+#include "registry/topic.h"
 
 namespace pharos::registry {
 
@@ -21,24 +22,7 @@ struct PartUse {
   std::atomic<int64_t> used_unix_s{0};
   std::atomic<Freshness> freshness{Freshness::kFresh};
 };
-// The parts that are told one by one, each by a text: a service, a service in the mesh, a node
-// alone, a node with all that is registered on it (names in lower case), all prepared queries, or
-// which services all ingress gateways let in.
-inline std::string ServicePart(std::string_view lower_name) {
-  return "s" + std::string(lower_name);
-}
-inline std::string ConnectPart(std::string_view lower_name) {
-  return "m" + std::string(lower_name);
-}
-inline std::string NodePart(std::string_view lower_name) { return "n" + std::string(lower_name); }
-inline std::string WholeNodePart(std::string_view lower_name) {
-  return "w" + std::string(lower_name);
-}
-inline std::string QueriesPart() { return "Q"; }
-inline std::string IngressPart() { return "I"; }
-
-// By part.
-using PartUses = absl::flat_hash_map<std::string, std::shared_ptr<PartUse>>;
+using PartUses = absl::flat_hash_map<Topic, std::shared_ptr<PartUse>>;
 
 // Published as a whole (base/published.h); made and freed on one thread. Shared are those parts of
 // it that did not change from one to the next.

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "cluster/topics.h"
+#include "registry/topic.h"
 #include "rpc/access.h"
 #include "rpc/instances.h"
 #include "rpc/unary_call.h"
@@ -35,7 +35,7 @@ const registry::HealthCheck* AgentCheckOf(const registry::NodeEntry& node) {
     answer->Fail(access.status());
     return answer.get();
   }
-  WhenThere(context_, {cluster::NodesTopic()},
+  WhenThere(context_, {registry::Topic::Nodes()},
             [this, access = *access, answer, response](const absl::Status& there) {
               if (!there.ok()) return answer->Fail(there);
               answer->Answer([&] { FillMembers(*access, *response); });

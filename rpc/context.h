@@ -10,6 +10,7 @@
 #include "base/loop_mailbox.h"
 #include "cluster/catalog_access.h"
 #include "registry/acl/access_control.h"
+#include "registry/topic.h"
 #include "rpc/counters.h"
 #include "rpc/registrar.h"
 #include "rpc/streams.h"
@@ -36,7 +37,7 @@ struct Context {
 
 // Calls `then` once what the topics are about is there: at once and on this thread where it is
 // already, else on the thread `grpc`, and not at all when the server has ended by then.
-void WhenThere(const Context& context, const std::vector<std::string>& topics,
+void WhenThere(const Context& context, const std::vector<registry::Topic>& topics,
                cluster::CatalogAccess::StatusDone then);
 
 }  // namespace pharos::rpc

@@ -9,8 +9,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
-#include "cluster/topics.h"
 #include "registry/records.h"
+#include "registry/topic.h"
 #include "rpc/errors.h"
 #include "rpc/unary_call.h"
 
@@ -104,7 +104,7 @@ absl::Status DiscoveryService::Fill(const SharedAccess& access,
 }
 
 template <typename Request, typename Response>
-void DiscoveryService::AnswerWhenThere(const std::string& topic,
+void DiscoveryService::AnswerWhenThere(const registry::Topic& topic,
                                        const ::grpc::CallbackServerContext& call,
                                        const Request& request, Response* response,
                                        const std::shared_ptr<UnaryCall>& answer) {
@@ -126,7 +126,7 @@ void DiscoveryService::AnswerWhenThere(const std::string& topic,
   ++context_.counters.calls;
   const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
   const std::string service = registry::LowerCase(request->selector().service());
-  AnswerWhenThere(cluster::ServiceTopic(service), *call, *request, response, answer);
+  AnswerWhenThere(registry::Topic::Service(service), *call, *request, response, answer);
   return answer.get();
 }
 
@@ -135,7 +135,7 @@ void DiscoveryService::AnswerWhenThere(const std::string& topic,
     discovery::v1::ListServicesResponse* response) {
   ++context_.counters.calls;
   const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  AnswerWhenThere(cluster::ServicesTopic(), *call, *request, response, answer);
+  AnswerWhenThere(registry::Topic::Services(), *call, *request, response, answer);
   return answer.get();
 }
 

@@ -6,6 +6,7 @@
 #include "absl/base/thread_annotations.h"
 #include "base/random.h"
 #include "proto/discovery.grpc.pb.h"
+#include "registry/topic.h"
 #include "rpc/access.h"
 #include "rpc/context.h"
 #include "rpc/unary_call.h"
@@ -40,7 +41,7 @@ class DiscoveryService final : public DiscoveryBase {
  private:
   // Answers once what the topic is about is there.
   template <typename Request, typename Response>
-  void AnswerWhenThere(const std::string& topic, const ::grpc::CallbackServerContext& call,
+  void AnswerWhenThere(const registry::Topic& topic, const ::grpc::CallbackServerContext& call,
                        const Request& request, Response* response,
                        const std::shared_ptr<UnaryCall>& answer);
   absl::Status Fill(const SharedAccess& access, const discovery::v1::LookupRequest& request,

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "cluster/topics.h"
 #include "registry/records.h"
+#include "registry/topic.h"
 #include "rpc/access.h"
 #include "rpc/errors.h"
 #include "rpc/sending_stream.h"
@@ -47,9 +47,9 @@ class HealthStream final : public SendingStream<::grpc::ServerWriteReactor<Healt
  private:
   void Opened() override {
     if (!access_.ok()) return End(access_.status());
-    std::vector<std::string> topics;
-    if (!IsOwn(name_)) topics.push_back(cluster::ServiceTopic(registry::LowerCase(name_)));
-    Follow(topics, [this](const std::set<std::string>&) { SendNext(); });
+    std::vector<registry::Topic> topics;
+    if (!IsOwn(name_)) topics.push_back(registry::Topic::Service(registry::LowerCase(name_)));
+    Follow(topics, [this](const std::set<registry::Topic>&) { SendNext(); });
   }
   void SendNext() override {
     if (!may_send()) return;
@@ -74,8 +74,8 @@ class HealthStream final : public SendingStream<::grpc::ServerWriteReactor<Healt
   ++context_.counters.calls;
   const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
   const std::string& name = request->service();
-  std::vector<std::string> topics;
-  if (!IsOwn(name)) topics.push_back(cluster::ServiceTopic(registry::LowerCase(name)));
+  std::vector<registry::Topic> topics;
+  if (!IsOwn(name)) topics.push_back(registry::Topic::Service(registry::LowerCase(name)));
   const absl::StatusOr<SharedAccess> access = AccessOf(context_, *call);
   if (!access.ok()) {
     answer->Fail(access.status());

@@ -7,7 +7,7 @@
 
 namespace pharos::rpc {
 
-void WhenThere(const Context& context, const std::vector<std::string>& topics,
+void WhenThere(const Context& context, const std::vector<registry::Topic>& topics,
                cluster::CatalogAccess::StatusDone then) {
   context.catalog.Fetch(topics, [mailbox = context.mailbox, caller = std::this_thread::get_id(),
                                  then = std::move(then)](const absl::Status& there) {
@@ -18,11 +18,11 @@ void WhenThere(const Context& context, const std::vector<std::string>& topics,
 
 TopicHub::TopicHub(Loop& loop, cluster::CatalogAccess& catalog)
     : catalog_(catalog),
-      feed_(loop, catalog, [this](const std::set<std::string>& topics) { OnChange(topics); }) {}
+      feed_(loop, catalog, [this](const std::set<registry::Topic>& topics) { OnChange(topics); }) {}
 
-uint64_t TopicHub::Add(std::vector<std::string> topics, Wake wake) {
+uint64_t TopicHub::Add(std::vector<registry::Topic> topics, Wake wake) {
   const uint64_t id = ++last_id_;
-  for (const std::string& topic : topics) by_topic_[topic].insert(id);
+  for (const registry::Topic& topic : topics) by_topic_[topic].insert(id);
   feed_.Want(true);
   std::shared_ptr<void> held = catalog_.KeepFetched(topics);
   waiters_.emplace(id, Waiter{std::move(topics), std::move(wake), std::move(held)});
@@ -32,7 +32,7 @@ uint64_t TopicHub::Add(std::vector<std::string> topics, Wake wake) {
 void TopicHub::Remove(uint64_t id) {
   const auto found = waiters_.find(id);
   if (found == waiters_.end()) return;
-  for (const std::string& topic : found->second.topics) {
+  for (const registry::Topic& topic : found->second.topics) {
     const auto ids = by_topic_.find(topic);
     ids->second.erase(id);
     if (ids->second.empty()) by_topic_.erase(ids);
@@ -41,9 +41,9 @@ void TopicHub::Remove(uint64_t id) {
   if (waiters_.empty()) feed_.Want(false);
 }
 
-void TopicHub::OnChange(const std::set<std::string>& topics) {
+void TopicHub::OnChange(const std::set<registry::Topic>& topics) {
   std::set<uint64_t> ids;
-  for (const std::string& topic : topics) {
+  for (const registry::Topic& topic : topics) {
     const auto found = by_topic_.find(topic);
     if (found != by_topic_.end()) ids.insert(found->second.begin(), found->second.end());
   }

@@ -3,14 +3,13 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/topics.h"
 #include "registry/records.h"
+#include "registry/topic.h"
 #include "rpc/access.h"
 
 namespace pharos::rpc {
 namespace {
 
-constexpr char kServiceTopicLetter = 's';
 // Tag and length of an item in its message.
 constexpr size_t kItemHeadOctets = 4;
 
@@ -59,7 +58,7 @@ class FullSet {
   return ::grpc::ByteBuffer(&slice, 1);
 }
 
-bool View::Refresh(const registry::Snapshot& snapshot, const std::set<std::string>* topics) {
+bool View::Refresh(const registry::Snapshot& snapshot, const std::set<registry::Topic>* topics) {
   index_ = std::max<uint64_t>(IndexIn(snapshot), 1);
   std::optional<::grpc::ByteBuffer> step = Update(snapshot, version_ == 0 ? nullptr : topics);
   if (version_ == 0) {
@@ -100,8 +99,8 @@ const std::vector<::grpc::ByteBuffer>& View::Full(const registry::Snapshot& snap
 
 ::grpc::ByteBuffer View::Unchanged() const { return EncodeUnchanged(); }
 
-std::vector<std::string> InstancesView::Topics() const {
-  return {cluster::ServiceTopic(query_.lower_service)};
+std::vector<registry::Topic> InstancesView::Topics() const {
+  return {registry::Topic::Service(query_.lower_service)};
 }
 
 uint64_t InstancesView::IndexIn(const registry::Snapshot& snapshot) const {
@@ -109,7 +108,7 @@ uint64_t InstancesView::IndexIn(const registry::Snapshot& snapshot) const {
 }
 
 std::optional<::grpc::ByteBuffer> InstancesView::Update(const registry::Snapshot& snapshot,
-                                                        const std::set<std::string>*) {
+                                                        const std::set<registry::Topic>*) {
   discovery::v1::WatchResponse changes;
   // A token that is gone sees nothing any more.
   static_cast<void>(query_.scope.access->Refresh(snapshot));
@@ -183,8 +182,8 @@ std::vector<::grpc::ByteBuffer> InstancesView::EncodeFull(
 }
 
 // What changes an instance is a change of a node, a service or a check.
-std::vector<std::string> ServicesView::Topics() const {
-  return {cluster::ServicesTopic(), cluster::ChecksTopic(), cluster::NodesTopic()};
+std::vector<registry::Topic> ServicesView::Topics() const {
+  return {registry::Topic::Services(), registry::Topic::Checks(), registry::Topic::Nodes()};
 }
 
 uint64_t ServicesView::IndexIn(const registry::Snapshot& snapshot) const {
@@ -207,13 +206,13 @@ void ServicesView::UpdateOne(const std::string& name, const registry::ServiceEnt
 }
 
 std::optional<::grpc::ByteBuffer> ServicesView::Update(const registry::Snapshot& snapshot,
-                                                       const std::set<std::string>* topics) {
+                                                       const std::set<registry::Topic>* topics) {
   discovery::v1::WatchServicesResponse changes;
   static_cast<void>(access_->Refresh(snapshot));
   if (topics != nullptr) {
-    for (const std::string& topic : *topics) {
-      if (topic.front() != kServiceTopicLetter) continue;
-      const std::string name = topic.substr(1);
+    for (const registry::Topic& topic : *topics) {
+      if (topic.kind() != registry::Topic::Kind::kService) continue;
+      const std::string name(topic.name());
       UpdateOne(name, FindVisible(*access_, snapshot, name), changes);
     }
   } else {

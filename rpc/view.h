@@ -17,6 +17,7 @@
 #include "http/access.h"
 #include "proto/discovery.pb.h"
 #include "registry/snapshot.h"
+#include "registry/topic.h"
 #include "rpc/instances.h"
 
 namespace pharos::rpc {
@@ -34,11 +35,11 @@ class View {
   virtual ~View() = default;
 
   // What a change must concern to change the set.
-  virtual std::vector<std::string> Topics() const = 0;
+  virtual std::vector<registry::Topic> Topics() const = 0;
 
   // Brings the view up to the snapshot; `topics` are those of what was published since it last was,
   // null when they are not known. Returns whether a new version was made.
-  bool Refresh(const registry::Snapshot& snapshot, const std::set<std::string>* topics);
+  bool Refresh(const registry::Snapshot& snapshot, const std::set<registry::Topic>* topics);
 
   // Counts the changes of the set, from 1.
   uint64_t version() const { return version_; }
@@ -57,7 +58,7 @@ class View {
  protected:
   // Finds what changed and encodes it; nullopt where nothing did.
   virtual std::optional<::grpc::ByteBuffer> Update(const registry::Snapshot& snapshot,
-                                                   const std::set<std::string>* topics) = 0;
+                                                   const std::set<registry::Topic>* topics) = 0;
   virtual std::vector<::grpc::ByteBuffer> EncodeFull(const registry::Snapshot& snapshot) const = 0;
   virtual ::grpc::ByteBuffer EncodeUnchanged() const = 0;
   // Of the set's last change.
@@ -85,12 +86,12 @@ class View {
 class InstancesView final : public View {
  public:
   InstancesView(uint64_t epoch, InstanceQuery query) : View(epoch), query_(std::move(query)) {}
-  std::vector<std::string> Topics() const override;
+  std::vector<registry::Topic> Topics() const override;
   bool FullIsRead() const override { return true; }
 
  protected:
   std::optional<::grpc::ByteBuffer> Update(const registry::Snapshot& snapshot,
-                                           const std::set<std::string>* topics) override;
+                                           const std::set<registry::Topic>* topics) override;
   std::vector<::grpc::ByteBuffer> EncodeFull(const registry::Snapshot& snapshot) const override;
   ::grpc::ByteBuffer EncodeUnchanged() const override;
   uint64_t IndexIn(const registry::Snapshot& snapshot) const override;
@@ -112,12 +113,12 @@ class ServicesView final : public View {
   // `access` is that of all who follow it.
   ServicesView(uint64_t epoch, std::string lower_prefix, std::shared_ptr<http::Access> access)
       : View(epoch), lower_prefix_(std::move(lower_prefix)), access_(std::move(access)) {}
-  std::vector<std::string> Topics() const override;
+  std::vector<registry::Topic> Topics() const override;
   bool FullIsRead() const override { return false; }
 
  protected:
   std::optional<::grpc::ByteBuffer> Update(const registry::Snapshot& snapshot,
-                                           const std::set<std::string>* topics) override;
+                                           const std::set<registry::Topic>* topics) override;
   std::vector<::grpc::ByteBuffer> EncodeFull(const registry::Snapshot& snapshot) const override;
   ::grpc::ByteBuffer EncodeUnchanged() const override;
   uint64_t IndexIn(const registry::Snapshot& snapshot) const override;

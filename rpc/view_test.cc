@@ -196,7 +196,8 @@ TEST_F(ViewTest, FollowsServices) {
   ServicesView view(5, "w", http::Access::Everything());
   view.Refresh(*snapshot_, nullptr);
   Set("alpha", "w1", 1);
-  const std::set<std::string> topics = {"S", "sweb"};
+  const std::set<registry::Topic> topics = {registry::Topic::Services(),
+                                            registry::Topic::Service("web")};
   EXPECT_TRUE(view.Refresh(*snapshot_, &topics));
   auto step = Decode<WatchServicesResponse>(*view.StepFrom(1));
   ASSERT_EQ(step.changed_size(), 1);

@@ -29,9 +29,11 @@ absl::Status Watches::Follow(WatchStream& stream, const std::string& key,
     auto followed = std::make_unique<Followed>();
     followed->view = make();
     // Told of changes before it reads, so that none is missed.
-    followed->wake_id = context_.hub.Add(
-        followed->view->Topics(),
-        [this, at = followed.get()](const std::set<std::string>& topics) { Refresh(*at, topics); });
+    followed->wake_id =
+        context_.hub.Add(followed->view->Topics(),
+                         [this, at = followed.get()](const std::set<registry::Topic>& topics) {
+                           Refresh(*at, topics);
+                         });
     found = views_.emplace(key, std::move(followed)).first;
     ++context_.counters.views;
   }
@@ -94,7 +96,7 @@ void Watches::SendNext(WatchStream& stream) {
   stream.Send(view.Full(*snapshot));
 }
 
-void Watches::Refresh(Followed& followed, const std::set<std::string>& topics) {
+void Watches::Refresh(Followed& followed, const std::set<registry::Topic>& topics) {
   {
     const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
     if (followed.view->Refresh(*snapshot, &topics)) ++context_.counters.encoded;

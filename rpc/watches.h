@@ -13,6 +13,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
+#include "registry/topic.h"
 #include "rpc/context.h"
 #include "rpc/view.h"
 
@@ -53,7 +54,7 @@ class Watches {
   };
 
   void Begin(WatchStream& stream, uint64_t resume_index);
-  void Refresh(Followed& followed, const std::set<std::string>& topics);
+  void Refresh(Followed& followed, const std::set<registry::Topic>& topics);
 
   const Context& context_;
   absl::flat_hash_map<std::string, std::unique_ptr<Followed>> views_;

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/log.h"
-#include "cluster/topics.h"
+#include "registry/topic.h"
 #include "rpc/access.h"
 #include "rpc/errors.h"
 #include "rpc/sending_stream.h"
@@ -77,13 +77,14 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
     std::set<std::string> services = session_.Services();
     if (services == services_) return;
     services_ = std::move(services);
-    std::vector<std::string> topics;
-    for (const std::string& service : services_) topics.push_back(cluster::ServiceTopic(service));
-    this->Follow(std::move(topics), [this](const std::set<std::string>& changed) {
+    std::vector<registry::Topic> topics;
+    for (const std::string& service : services_)
+      topics.push_back(registry::Topic::Service(service));
+    this->Follow(std::move(topics), [this](const std::set<registry::Topic>& changed) {
       std::set<std::string> touched;
       std::copy_if(services_.begin(), services_.end(), std::inserter(touched, touched.end()),
                    [&](const std::string& service) {
-                     return changed.contains(cluster::ServiceTopic(service));
+                     return changed.contains(registry::Topic::Service(service));
                    });
       session_.Touch(touched);
       SendNext();

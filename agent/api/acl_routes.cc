@@ -75,7 +75,7 @@ class Routes {
           const auto options = http::ParseReadOptions(exchange->request(), api.context().defaults);
           if (!options.ok()) return exchange->Respond(http::ErrorResponse(options.status()));
           api.WhenReadable(
-              exchange, *options, {http::NodesTopic()},
+              exchange, *options, {registry::Topic::Nodes()},
               [&api, write, exchange, argument] { Answer(api, exchange, write, argument); });
         });
   }

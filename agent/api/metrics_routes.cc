@@ -136,7 +136,7 @@ void AnswerTargets(http::Api& api, const Shared& exchange) {
   if (!options.ok()) return exchange->Respond(http::ErrorResponse(options.status()));
   // Without a leader, those last heard of are better than none.
   options->consistency = http::Consistency::kStale;
-  api.WhenReadable(exchange, *options, {http::ServicesTopic()},
+  api.WhenReadable(exchange, *options, {registry::Topic::Services()},
                    [&api, exchange] { WriteTargets(api, exchange); });
 }
 

@@ -167,7 +167,7 @@ void CatalogSync::RepairLoss() {
 void CatalogSync::Sync(Done done) {
   if (leaving_) return done(Leaving());
   syncing_ = true;
-  const std::string part = registry::WholeNodePart(registry::LowerCase(node_name()));
+  const registry::Topic part = registry::Topic::WholeNode(registry::LowerCase(node_name()));
   parts_.catalog.Fetch(
       {part}, [this, mailbox = mailbox_, done = std::move(done)](const absl::Status& there) {
         LoopMailbox::Post(mailbox, [this, there, done] {

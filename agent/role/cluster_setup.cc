@@ -97,9 +97,9 @@ cluster::PartCacheOptions MakePartCacheOptions(const Config& config) {
   if (IsClient(config)) options.data_dir = config.data_dir;
   if (!IsOnDemand(config)) return options;
   options.own = true;
-  options.own_always.push_back(registry::WholeNodePart(registry::LowerCase(config.node_name)));
+  options.own_always.push_back(registry::Topic::WholeNode(registry::LowerCase(config.node_name)));
   for (const std::string& service : config.cluster.prefetch_services) {
-    options.own_always.push_back(registry::ServicePart(registry::LowerCase(service)));
+    options.own_always.push_back(registry::Topic::Service(registry::LowerCase(service)));
   }
   return options;
 }

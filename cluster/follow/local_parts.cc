@@ -12,25 +12,26 @@
 
 namespace pharos::cluster {
 
-absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot, const std::string& part) {
+absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot,
+                                      const registry::Topic& part) {
   peer::v1::WatchResponse response;
   response.set_index(snapshot.index());
-  const std::string name = part.empty() ? part : part.substr(1);
-  if (part == registry::QueriesPart()) {
+  const std::string_view name = part.name();
+  if (part == registry::Topic::Queries()) {
     registry::WriteQueriesPart(snapshot, *response.mutable_part());
-  } else if (part == registry::IngressPart()) {
+  } else if (part == registry::Topic::Ingress()) {
     registry::WriteIngressPart(snapshot, *response.mutable_part());
-  } else if (!name.empty() && part == registry::ServicePart(name)) {
+  } else if (!name.empty() && part == registry::Topic::Service(name)) {
     registry::WriteServicePart(snapshot, name, *response.mutable_part());
-  } else if (!name.empty() && part == registry::ConnectPart(name)) {
+  } else if (!name.empty() && part == registry::Topic::Connect(name)) {
     registry::WriteConnectPart(snapshot, name, *response.mutable_part());
-  } else if (!name.empty() && part == registry::NodePart(name)) {
+  } else if (!name.empty() && part == registry::Topic::Node(name)) {
     registry::WriteNodePart(snapshot, name, *response.mutable_part());
-  } else if (!name.empty() && part == registry::WholeNodePart(name)) {
+  } else if (!name.empty() && part == registry::Topic::WholeNode(name)) {
     registry::WriteWholeNodePart(snapshot, name, *response.mutable_part());
   } else {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "\"%s\" is no part of a catalog; expected s, m, n or w and a name, Q, or I", part));
+        "\"%s\" is no part of a catalog; expected s, m, n or w and a name, Q, or I", part.text()));
   }
   return std::make_shared<const std::string>(response.SerializeAsString());
 }
@@ -47,7 +48,7 @@ struct LocalParts::Watcher : PartWatcher {
   SharedOctets Next() override { return of->Next(*this); }
 
   LocalParts* of = nullptr;
-  std::string part;
+  registry::Topic part;
   std::function<void()> ready;
   uint64_t seen = 0;
 };
@@ -55,20 +56,20 @@ struct LocalParts::Watcher : PartWatcher {
 bool LocalParts::OnChanges(const registry::Changes& changes) {
   const std::lock_guard lock(mutex_);
   if (parts_.empty()) return false;
-  const auto change = [this](const std::string& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+  const auto change = [this](const registry::Topic& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const auto found = parts_.find(name);
     if (found == parts_.end()) return;
     ++found->second.version;
     changed_.insert(name);
   };
-  for (const std::string& name : changes.service_names) change(registry::ServicePart(name));
-  for (const std::string& name : changes.connect_names) change(registry::ConnectPart(name));
+  for (const std::string& name : changes.service_names) change(registry::Topic::Service(name));
+  for (const std::string& name : changes.connect_names) change(registry::Topic::Connect(name));
   for (const std::string& name : changes.node_names) {
-    change(registry::NodePart(name));
-    change(registry::WholeNodePart(name));
+    change(registry::Topic::Node(name));
+    change(registry::Topic::WholeNode(name));
   }
-  if (changes.queries) change(registry::QueriesPart());
-  if (changes.ingress) change(registry::IngressPart());
+  if (changes.queries) change(registry::Topic::Queries());
+  if (changes.ingress) change(registry::Topic::Ingress());
   return !changed_.empty();
 }
 
@@ -76,7 +77,7 @@ void LocalParts::Wake() {
   std::vector<std::function<void()>> ready;
   {
     const std::lock_guard lock(mutex_);
-    for (const std::string& name : std::exchange(changed_, {})) {
+    for (const registry::Topic& name : std::exchange(changed_, {})) {
       const auto found = parts_.find(name);
       if (found == parts_.end()) continue;
       for (Watcher* const watcher : found->second.watchers) ready.push_back(watcher->ready);
@@ -85,7 +86,7 @@ void LocalParts::Wake() {
   for (const auto& each : ready) each();
 }
 
-absl::StatusOr<std::unique_ptr<PartWatcher>> LocalParts::Watch(const std::string& part,
+absl::StatusOr<std::unique_ptr<PartWatcher>> LocalParts::Watch(const registry::Topic& part,
                                                                std::function<void()> ready) {
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(published_);

@@ -17,11 +17,13 @@
 #include "cluster/follow/part_watcher.h"
 #include "registry/changes.h"
 #include "registry/snapshot.h"
+#include "registry/topic.h"
 
 namespace pharos::cluster {
 
 // The part of a snapshot as a serialized WatchResponse. InvalidArgument for a text that is no part.
-absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot, const std::string& part);
+absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot,
+                                      const registry::Topic& part);
 
 class LocalParts {
  public:
@@ -37,7 +39,7 @@ class LocalParts {
   void Wake();
   // Any thread. `ready` is called on the thread of Wake, also after the watcher has ended.
   // InvalidArgument for a text that is no part, ResourceExhausted at the bound.
-  absl::StatusOr<std::unique_ptr<PartWatcher>> Watch(const std::string& part,
+  absl::StatusOr<std::unique_ptr<PartWatcher>> Watch(const registry::Topic& part,
                                                      std::function<void()> ready);
 
  private:
@@ -52,8 +54,8 @@ class LocalParts {
 
   const Published<registry::Snapshot>& published_;
   std::mutex mutex_;
-  std::map<std::string, Part> parts_ ABSL_GUARDED_BY(mutex_);
-  std::set<std::string> changed_ ABSL_GUARDED_BY(mutex_);
+  std::map<registry::Topic, Part> parts_ ABSL_GUARDED_BY(mutex_);
+  std::set<registry::Topic> changed_ ABSL_GUARDED_BY(mutex_);
   size_t watchers_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

@@ -68,7 +68,8 @@ struct PartCache::Watcher : PartWatcher {
   }
 
   std::shared_ptr<Telling> telling;
-  std::string datacenter, topic;
+  std::string datacenter;
+  registry::Topic topic;
   std::function<void()> ready;
   uint64_t seen = 0;
   bool only_direct = false;
@@ -128,7 +129,8 @@ PartCache::~PartCache() {
 
 // What is asked -----------------------------------------------------------------------------------
 
-void PartCache::Want(const std::string& datacenter, const std::string& topic, const Done& done) {
+void PartCache::Want(const std::string& datacenter, const registry::Topic& topic,
+                     const Done& done) {
   ++counters_.wanted;
   const bool posted = loop_->Post([this, datacenter, topic, done] {
     if (closing_) return done(absl::UnavailableError("the agent is stopping"));
@@ -144,7 +146,7 @@ void PartCache::Want(const std::string& datacenter, const std::string& topic, co
   if (!posted) done(absl::UnavailableError("the agent is stopping"));
 }
 
-PartCache::Part* PartCache::FindOrAdd(const std::string& datacenter, const std::string& topic,
+PartCache::Part* PartCache::FindOrAdd(const std::string& datacenter, const registry::Topic& topic,
                                       absl::Status& why) {
   const auto known = datacenters_.find(datacenter);
   if (known != datacenters_.end()) {
@@ -170,7 +172,7 @@ PartCache::Part* PartCache::FindOrAdd(const std::string& datacenter, const std::
   return &part;
 }
 
-PartCache::Part& PartCache::Add(const std::string& datacenter, const std::string& topic) {
+PartCache::Part& PartCache::Add(const std::string& datacenter, const registry::Topic& topic) {
   ++part_count_;
   counters_.parts = part_count_;
   Datacenter& of = datacenters_[datacenter];
@@ -185,7 +187,7 @@ PartCache::Part& PartCache::Add(const std::string& datacenter, const std::string
   return part;
 }
 
-bool PartCache::IsWatched(const std::string& datacenter, const std::string& topic) {
+bool PartCache::IsWatched(const std::string& datacenter, const registry::Topic& topic) {
   const std::lock_guard lock(telling_->mutex);
   const auto told = telling_->told.find({datacenter, topic});
   return told != telling_->told.end() && !told->second.watchers.empty();
@@ -193,7 +195,7 @@ bool PartCache::IsWatched(const std::string& datacenter, const std::string& topi
 
 PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datacenter& of,
                                             Parts::iterator at) {
-  const std::string& topic = at->first;
+  const registry::Topic& topic = at->first;
   Part& part = at->second;
   for (const Waiter& waiter : std::exchange(part.waiters, {})) {
     waiter.done(absl::NotFoundError("No path to datacenter"));
@@ -248,15 +250,15 @@ bool PartCache::MakeRoom() {
   return part_count_ < options_.parts_max || LetOldestGo();
 }
 
-void PartCache::Open(const std::string& datacenter, const std::string& topic, Part& part) {
+void PartCache::Open(const std::string& datacenter, const registry::Topic& topic, Part& part) {
   part.retry_ms = NowMs() + kRetryMs;
   const std::optional<Path> path = paths_.PathTo(datacenter);
   if (path) return OpenBy(*path, datacenter, topic, part);
   part.retry_ms = NowMs() + kNoPathRetryMs;
 }
 
-void PartCache::OpenBy(const Path& path, const std::string& datacenter, const std::string& topic,
-                       Part& part) {
+void PartCache::OpenBy(const Path& path, const std::string& datacenter,
+                       const registry::Topic& topic, Part& part) {
   part.retry_ms = NowMs() + kRetryMs;
   const std::shared_ptr<ServerConnection> server = servers_.To(path.address);
   if (server == nullptr) return;
@@ -272,7 +274,7 @@ void PartCache::OpenBy(const Path& path, const std::string& datacenter, const st
                     topic](const absl::Status& why) { OnEnded(number, datacenter, topic, why); }});
   stream->connection = server;
   stream->request.set_datacenter(datacenter);
-  stream->request.set_topic(topic);
+  stream->request.set_topic(topic.text());
   if (path.by_neighbour) stream->context->AddMetadata(kOnlyDirect, "1");
   const std::shared_ptr<grpc::ClientContext> call = stream->context;
   const bool begun = stream->Begin([&server](auto* context, auto* request, auto* reactor) {
@@ -286,8 +288,8 @@ void PartCache::OpenBy(const Path& path, const std::string& datacenter, const st
   part.heard_ms = 0;
 }
 
-void PartCache::OnResponse(uint64_t number, const std::string& datacenter, const std::string& topic,
-                           const peer::v1::WatchResponse& response) {
+void PartCache::OnResponse(uint64_t number, const std::string& datacenter,
+                           const registry::Topic& topic, const peer::v1::WatchResponse& response) {
   const auto found = datacenters_.find(datacenter);
   if (closing_ || found == datacenters_.end()) return;
   Datacenter& of = found->second;
@@ -318,12 +320,12 @@ void PartCache::OnResponse(uint64_t number, const std::string& datacenter, const
   if (begins && part.always && !part.stale) caught_up_.Emit();
 }
 
-void PartCache::Take(const std::string& datacenter, const std::string& topic, Datacenter& of,
+void PartCache::Take(const std::string& datacenter, const registry::Topic& topic, Datacenter& of,
                      Part& part, const peer::v1::WatchResponse& response) {
   if (const size_t left_out = of.catalog->Set(topic, response.part()); left_out > 0) {
     PHAROS_LOG(kWarn, "agent.remote",
                "Records of a part of a catalog are left out: datacenter=%s topic=%s count=%d",
-               datacenter, topic, left_out);
+               datacenter, topic.text(), left_out);
   }
   of.snapshot = of.catalog->MakeSnapshot();
   if (options_.own && datacenter == options_.datacenter) PublishOwn(of);
@@ -338,8 +340,8 @@ void PartCache::Take(const std::string& datacenter, const std::string& topic, Da
   }
 }
 
-void PartCache::OnEnded(uint64_t number, const std::string& datacenter, const std::string& topic,
-                        const absl::Status& why) {
+void PartCache::OnEnded(uint64_t number, const std::string& datacenter,
+                        const registry::Topic& topic, const absl::Status& why) {
   const auto found = datacenters_.find(datacenter);
   if (found == datacenters_.end()) return;
   const auto at = found->second.parts.find(topic);
@@ -350,7 +352,7 @@ void PartCache::OnEnded(uint64_t number, const std::string& datacenter, const st
   ++counters_.failed;
   PHAROS_LOG(kDebug, "agent.remote",
              "A part of a catalog is not told any more: datacenter=%s topic=%s: %s", datacenter,
-             topic, std::string(why.message()));
+             topic.text(), std::string(why.message()));
   SetUnreached(datacenter, part.path, why);
   // NotFound means: the server works but has no path. Only a neighbour is passed over for that.
   if (!absl::IsNotFound(why) || part.path.by_neighbour) {
@@ -381,7 +383,7 @@ std::map<std::string, std::string> PartCache::Unreached(const std::string& datac
   return found == unreached_.end() ? std::map<std::string, std::string>() : found->second;
 }
 
-void PartCache::FindBetterPath(const std::string& datacenter, const std::string& topic,
+void PartCache::FindBetterPath(const std::string& datacenter, const registry::Topic& topic,
                                Part& part) {
   const uint64_t now = NowMs();
   std::optional<Path> other;
@@ -457,7 +459,7 @@ void PartCache::SetFreshness(const std::string& datacenter, Datacenter& of) {
 }
 
 void PartCache::AddWatched() {
-  std::vector<std::pair<std::string, std::string>> lacking;
+  std::vector<std::pair<std::string, registry::Topic>> lacking;
   {
     const std::lock_guard lock(telling_->mutex);
     for (const auto& [key, told] : telling_->told) {
@@ -515,7 +517,7 @@ void PartCache::Tick() {
                     [&name = name](const auto& each) { return each.first == name; });
     ExpireWaiters(name, of);
     for (auto at = of.parts.begin(); at != of.parts.end();) {
-      const std::string& topic = at->first;
+      const registry::Topic& topic = at->first;
       Part& part = at->second;
       if (part.stream != nullptr) {
         FindBetterPath(name, topic, part);
@@ -623,7 +625,7 @@ void PartCache::LoadKept() {
       PHAROS_LOG(kInfo, "agent.remote", "Loaded the kept parts of catalogs: count=%d", part_count_);
     }
   }
-  for (const std::string& topic : options_.own_always) {
+  for (const registry::Topic& topic : options_.own_always) {
     Datacenter& of = datacenters_[options_.datacenter];
     const auto found = of.parts.find(topic);
     Part& part = found == of.parts.end() ? Add(options_.datacenter, topic) : found->second;
@@ -645,12 +647,13 @@ void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
       !response.ParseFromString(kept.response())) {
     return;
   }
-  Part& part = Add(kept.datacenter(), kept.topic());
+  const registry::Topic topic(kept.topic());
+  Part& part = Add(kept.datacenter(), topic);
   part.stale = true;
   part.age_ms = std::max<int64_t>(1, absl::ToUnixMillis(clock_.Now()) - kept.fresh_unix_ms());
   part.since_ms = NowMs();
-  Take(kept.datacenter(), kept.topic(), datacenters_[kept.datacenter()], part, response);
-  Tell(kept.datacenter(), kept.topic(), true, response);
+  Take(kept.datacenter(), topic, datacenters_[kept.datacenter()], part, response);
+  Tell(kept.datacenter(), topic, true, response);
 }
 
 void PartCache::Keep(bool last) {
@@ -666,7 +669,7 @@ void PartCache::Keep(bool last) {
       const std::lock_guard lock(telling_->mutex);
       const auto told = telling_->told.find({name, topic});
       if (told == telling_->told.end() || told->second.response == nullptr) continue;
-      parts.push_back({name, topic, fresh_unix_ms, told->second.response});
+      parts.push_back({name, topic.text(), fresh_unix_ms, told->second.response});
     }
   }
   keeping_ = true;
@@ -683,7 +686,7 @@ void PartCache::Keep(bool last) {
 
 // Who passes it on --------------------------------------------------------------------------------
 
-void PartCache::Tell(const std::string& datacenter, const std::string& topic, bool direct,
+void PartCache::Tell(const std::string& datacenter, const registry::Topic& topic, bool direct,
                      const peer::v1::WatchResponse& response) {
   auto octets = std::make_shared<const std::string>(response.SerializeAsString());
   std::vector<std::function<void()>> ready;
@@ -699,7 +702,7 @@ void PartCache::Tell(const std::string& datacenter, const std::string& topic, bo
 }
 
 // Who watches the part by way of this agent is told how old it is.
-void PartCache::TellAge(const std::string& datacenter, const std::string& topic, Part& part) {
+void PartCache::TellAge(const std::string& datacenter, const registry::Topic& topic, Part& part) {
   part.told_ms = NowMs();
   peer::v1::WatchResponse response;
   {
@@ -714,7 +717,7 @@ void PartCache::TellAge(const std::string& datacenter, const std::string& topic,
 }
 
 std::unique_ptr<PartWatcher> PartCache::Watch(const std::string& datacenter,
-                                              const std::string& topic, bool only_direct,
+                                              const registry::Topic& topic, bool only_direct,
                                               std::function<void()> ready) {
   auto watcher = std::make_unique<Watcher>();
   watcher->telling = telling_;

@@ -32,6 +32,7 @@
 #include "proto/peer.pb.h"
 #include "registry/partial_catalog.h"
 #include "registry/remote_catalogs.h"
+#include "registry/topic.h"
 
 namespace pharos::cluster {
 
@@ -52,7 +53,7 @@ struct PartCacheOptions {
   size_t octets_max = size_t{64} << 20;
   // Of its own datacenter, too, the agent has no more than parts; these ones at all times.
   bool own = false;
-  std::vector<std::string> own_always;
+  std::vector<registry::Topic> own_always;
   std::string data_dir;  // Where parts are kept; empty: nowhere.
 };
 
@@ -93,13 +94,13 @@ class PartCache {
   // for one that cannot be reached within `wait`, and at once for as long as it stays so;
   // ResourceExhausted when all that is kept is watched.
   using Done = std::function<void(const absl::Status&)>;
-  void Want(const std::string& datacenter, const std::string& topic, const Done& done);
+  void Want(const std::string& datacenter, const registry::Topic& topic, const Done& done);
 
   // For who passes a part on: what it is now, and `ready` whenever it is another.
   // `ready` is called on the thread `remote`, also after the watcher has ended, which may be after
   // this has. With `only_direct` the part is told while it comes from that datacenter itself; when
   // it no longer does, that is told as a stale part, once.
-  std::unique_ptr<PartWatcher> Watch(const std::string& datacenter, const std::string& topic,
+  std::unique_ptr<PartWatcher> Watch(const std::string& datacenter, const registry::Topic& topic,
                                      bool only_direct, std::function<void()> ready);
 
   // With `own`: what is there of the own datacenter, as a catalog; how far that may be believed;
@@ -152,7 +153,7 @@ class PartCache {
     uint64_t told_ms = 0;
     uint64_t heard_ms = 0;  // 0: the present stream has said nothing yet.
   };
-  using Parts = std::map<std::string, Part>;
+  using Parts = std::map<registry::Topic, Part>;
   struct Datacenter {
     std::unique_ptr<registry::PartialCatalog> catalog;
     std::shared_ptr<const registry::Snapshot> snapshot;
@@ -173,7 +174,7 @@ class PartCache {
   };
   struct Telling {
     std::mutex mutex;
-    std::map<std::pair<std::string, std::string>, Told> told ABSL_GUARDED_BY(mutex);
+    std::map<std::pair<std::string, registry::Topic>, Told> told ABSL_GUARDED_BY(mutex);
   };
 
   PartCache(PartCacheOptions options, PathFinder& paths, const Clock& clock);
@@ -188,33 +189,33 @@ class PartCache {
   // Parts that somebody watches and that are not there, as there was no room or no path for them.
   void AddWatched();
   bool IsComplete() const;
-  Part* FindOrAdd(const std::string& datacenter, const std::string& topic, absl::Status& why);
-  Part& Add(const std::string& datacenter, const std::string& topic);
+  Part* FindOrAdd(const std::string& datacenter, const registry::Topic& topic, absl::Status& why);
+  Part& Add(const std::string& datacenter, const registry::Topic& topic);
   // Takes records in the place of those that the part had.
-  void Take(const std::string& datacenter, const std::string& topic, Datacenter& of, Part& part,
+  void Take(const std::string& datacenter, const registry::Topic& topic, Datacenter& of, Part& part,
             const peer::v1::WatchResponse& response);
-  bool IsWatched(const std::string& datacenter, const std::string& topic);
+  bool IsWatched(const std::string& datacenter, const registry::Topic& topic);
   Parts::iterator LetGo(const std::string& datacenter, Datacenter& of, Parts::iterator part);
   // The part that was used longest ago, of those that nobody needs; false: all are needed.
   bool LetOldestGo();
   // Lets parts go until one more has room; false: those that are left are needed.
   bool MakeRoom();
-  void Open(const std::string& datacenter, const std::string& topic, Part& part);
-  void OpenBy(const Path& path, const std::string& datacenter, const std::string& topic,
+  void Open(const std::string& datacenter, const registry::Topic& topic, Part& part);
+  void OpenBy(const Path& path, const std::string& datacenter, const registry::Topic& topic,
               Part& part);
   // Goes over to another path where the present one tells nothing, or nothing new; and from a
   // neighbour's back to an own one.
-  void FindBetterPath(const std::string& datacenter, const std::string& topic, Part& part);
+  void FindBetterPath(const std::string& datacenter, const registry::Topic& topic, Part& part);
   // Answers those who have waited for long enough, and all once the datacenter is lost.
   void ExpireWaiters(const std::string& datacenter, Datacenter& of);
   void ConnectEarly();
-  void OnResponse(uint64_t number, const std::string& datacenter, const std::string& topic,
+  void OnResponse(uint64_t number, const std::string& datacenter, const registry::Topic& topic,
                   const peer::v1::WatchResponse& response);
-  void OnEnded(uint64_t number, const std::string& datacenter, const std::string& topic,
+  void OnEnded(uint64_t number, const std::string& datacenter, const registry::Topic& topic,
                const absl::Status& why);
-  void Tell(const std::string& datacenter, const std::string& topic, bool direct,
+  void Tell(const std::string& datacenter, const registry::Topic& topic, bool direct,
             const peer::v1::WatchResponse& response);
-  void TellAge(const std::string& datacenter, const std::string& topic, Part& part);
+  void TellAge(const std::string& datacenter, const registry::Topic& topic, Part& part);
   // Of each part, and of all together.
   void SetFreshness(const std::string& datacenter, Datacenter& of);
   void Publish();

@@ -48,7 +48,7 @@ absl::StatusOr<ListQuery> ReadQuery(const Request& request,
 constexpr std::array<std::string_view, 1> kStatusSort = {"status"};
 
 // What may change any list of the whole catalog.
-std::vector<std::string> AllTopics() { return {ServicesTopic(), ChecksTopic(), NodesTopic()}; }
+std::vector<Topic> AllTopics() { return {Topic::Services(), Topic::Checks(), Topic::Nodes()}; }
 uint64_t AllIndex(const Snapshot& snapshot) {
   return std::max({snapshot.services_index(), snapshot.checks_index(), snapshot.nodes_index()});
 }
@@ -106,7 +106,7 @@ absl::StatusOr<Reading> ReadInstances(const UiSources& sources, const Request& r
                     WriteInstanceRows(source, of, query, json);
                   });
   if (!of.service.empty()) {
-    reading.topics = {ServiceTopic(of.service)};
+    reading.topics = {Topic::Service(of.service)};
     reading.index = [name = of.service](const Snapshot& snapshot) {
       return snapshot.ServiceIndex(name);
     };

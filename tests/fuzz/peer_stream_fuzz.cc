@@ -34,7 +34,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     } else {
       peer::WatchResponse response;
       if (response.ParseFromArray(data + 3, octets)) {
-        const std::string part(1, static_cast<char>('a' + kind % 4));
+        const pharos::registry::Topic part(std::string(1, static_cast<char>('a' + kind % 4)));
         plain.Set(part, response.part());
         translated.Set(part, response.part());
         CHECK(plain.MakeSnapshot()->index() > 0);
