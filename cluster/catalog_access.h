@@ -29,6 +29,8 @@
 
 namespace pharos::cluster {
 
+class ServerAdmin;
+
 // Counted since the start; any thread may read them.
 struct ConsensusCounters {
   std::atomic<uint64_t> proposals{0}, refused{0}, publications{0}, inbox_dropped{0};
@@ -109,21 +111,6 @@ class CatalogAccess {
   // leader") when nobody could say for `rpc_hold_timeout` (7 s).
   virtual void WhenReadable(ReadMode mode, StatusDone done) = 0;
 
-  // The whole catalog as it is now, as parts of an image (cluster/raft/image_file.h). `done` is
-  // called on a thread of its own.
-  struct Backup {
-    uint64_t index = 0;
-    std::vector<std::string> parts;
-  };
-  virtual void TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) = 0;
-  // Puts the catalog of an image in the place of the present one, on all servers.
-  // FailedPrecondition or DataLoss, and nothing is changed, for what is no image or a damaged one.
-  virtual void RestoreBackup(std::string image, StatusDone done) = 0;
-  // How the leader looks after the servers; Aborted when it was changed at another index than
-  // `check_index`, where that is given.
-  virtual void SetAutopilot(const AutopilotOptions& options, std::optional<uint64_t> check_index,
-                            StatusDone done) = 0;
-
   // Calls `observer` on the catalog's thread after each publication that changed something, before
   // those who proposed the changes are answered. From any thread.
   using Observer = std::function<void(const registry::Changes&)>;
@@ -135,12 +122,10 @@ class CatalogAccess {
 
   // From any thread, without waiting.
   virtual Knowledge knowledge() const = 0;
-  // Has what concerns the topics (registry/topic.h) in what is
-  // published, and calls `done`: at once and on this thread where it is so already, as it is from
-  // the first word of a leader on, but for agents that keep what they are asked for. Whoever reads
-  // what is published comes by here, so that "not known yet" is never told as "there is none". From
-  // any thread. FailedPrecondition for a topic of which such an agent never has all, Unavailable
-  // when nobody can tell.
+  // Makes the published snapshot contain these topics, then calls `done`; if it has them already,
+  // at once and on this thread. Every reader comes by here, so "not known yet" is never told as
+  // "there is none". From any thread. Unavailable if no server can tell; FailedPrecondition if an
+  // on-demand agent is asked for a whole list.
   virtual void Fetch(const std::vector<registry::Topic>& topics, StatusDone done);
   // Keeps them there for as long as what is returned is held.
   virtual std::shared_ptr<void> KeepFetched(const std::vector<registry::Topic>& topics);
@@ -162,9 +147,8 @@ class CatalogAccess {
   // Waits for that; not from the catalog's thread.
   virtual ConsensusStatus status() = 0;
 
-  // Asks the leader, whichever it is, for a change of the servers. From any thread; `done` on the
-  // catalog's thread. Unavailable without a leader, NotFound for who is no member.
-  virtual void ChangeMembership(peer::v1::MembershipRequest request, StatusDone done) = 0;
+  // Null: this agent is no server.
+  virtual ServerAdmin* admin() { return nullptr; }
 
  protected:
   ConsensusCounters counters_;

@@ -19,7 +19,7 @@ void RemoveFirst(ServerCatalog& catalog, const std::set<std::string>& node_ids,
     PHAROS_LOG(kInfo, "agent.server", "removing server that left: server=%s", server.server.name());
     peer::v1::MembershipRequest request;
     request.set_remove(server.id);
-    catalog.ChangeMembership(
+    catalog.membership().Change(
         std::move(request), [name = server.server.name()](const absl::Status& removed) {
           if (removed.ok()) return;
           PHAROS_LOG(kWarn, "agent.server", "A server that left cannot be removed: server=%s: %s",

@@ -51,25 +51,8 @@ void OnDemandCatalog::WhenReadable(ReadMode mode, StatusDone done) {
   replica_->WhenReadable(mode, std::move(done));
 }
 
-void OnDemandCatalog::TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) {
-  replica_->TakeBackup(std::move(done));
-}
-
-void OnDemandCatalog::RestoreBackup(std::string image, StatusDone done) {
-  replica_->RestoreBackup(std::move(image), std::move(done));
-}
-
-void OnDemandCatalog::SetAutopilot(const AutopilotOptions& options,
-                                   std::optional<uint64_t> check_index, StatusDone done) {
-  replica_->SetAutopilot(options, check_index, std::move(done));
-}
-
 void OnDemandCatalog::WithStatus(View view, std::function<void(ConsensusStatus)> done) {
   replica_->WithStatus(view, std::move(done));
-}
-
-void OnDemandCatalog::ChangeMembership(peer::v1::MembershipRequest request, StatusDone done) {
-  replica_->ChangeMembership(std::move(request), std::move(done));
 }
 
 void OnDemandCatalog::Fetch(const std::vector<registry::Topic>& topics, StatusDone done) {

@@ -25,10 +25,6 @@ class OnDemandCatalog : public CatalogAccess {
   void Propose(catalog::v1::Command command, Author author, Done done) override;
   bool IsReadable(ReadMode mode) const override { return replica_->IsReadable(mode); }
   void WhenReadable(ReadMode mode, StatusDone done) override;
-  void TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) override;
-  void RestoreBackup(std::string image, StatusDone done) override;
-  void SetAutopilot(const AutopilotOptions& options, std::optional<uint64_t> check_index,
-                    StatusDone done) override;
   Subscription Subscribe(Observer observer) override {
     return parts_->Subscribe(std::move(observer));
   }
@@ -47,7 +43,6 @@ class OnDemandCatalog : public CatalogAccess {
   absl::Duration last_contact() const override { return replica_->last_contact(); }
   void WithStatus(View view, std::function<void(ConsensusStatus)> done) override;
   ConsensusStatus status() override { return replica_->status(); }
-  void ChangeMembership(peer::v1::MembershipRequest request, StatusDone done) override;
 
  private:
   const std::string datacenter_;

@@ -34,10 +34,6 @@ constexpr uint64_t kCallSlackMs = 1'000;
 
 absl::Status NoLeader() { return absl::UnavailableError("No cluster leader"); }
 absl::Status Stopping() { return absl::UnavailableError("the agent is stopping"); }
-absl::Status NoServer() {
-  return absl::FailedPreconditionError(
-      "this agent is in client mode; ask a server for what only servers do");
-}
 
 absl::Status FromProto(const peer::v1::Status& status) {
   return {static_cast<absl::StatusCode>(status.code()), status.message()};
@@ -751,23 +747,6 @@ ConsensusStatus ReplicaCatalog::status() {
   ConsensusStatus status;
   loop_->PostAndWait([&] { status = MakeStatus(); });
   return status;
-}
-
-void ReplicaCatalog::TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) {
-  keep_loop_->Post([done = std::move(done)] { done(NoServer()); });
-}
-
-void ReplicaCatalog::RestoreBackup(std::string, StatusDone done) {
-  loop_->Post([done = std::move(done)] { done(NoServer()); });
-}
-
-void ReplicaCatalog::SetAutopilot(const AutopilotOptions&, std::optional<uint64_t>,
-                                  StatusDone done) {
-  loop_->Post([done = std::move(done)] { done(NoServer()); });
-}
-
-void ReplicaCatalog::ChangeMembership(peer::v1::MembershipRequest, StatusDone done) {
-  loop_->Post([done = std::move(done)] { done(NoServer()); });
 }
 
 }  // namespace pharos::cluster

@@ -112,10 +112,6 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   void Propose(catalog::v1::Command command, Author author, Done done) override;
   bool IsReadable(ReadMode mode) const override { return mode == ReadMode::kStale; }
   void WhenReadable(ReadMode mode, StatusDone done) override;
-  void TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) override;
-  void RestoreBackup(std::string image, StatusDone done) override;
-  void SetAutopilot(const AutopilotOptions& options, std::optional<uint64_t> check_index,
-                    StatusDone done) override;
   Subscription Subscribe(Observer observer) override {
     return published_changes_.Add(std::move(observer));
   }
@@ -127,7 +123,6 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   absl::Duration last_contact() const override;
   void WithStatus(View view, std::function<void(ConsensusStatus)> done) override;
   ConsensusStatus status() override;
-  void ChangeMembership(peer::v1::MembershipRequest request, StatusDone done) override;
   const ReplicaCounters* replica_counters() const override { return &replica_counters_; }
 
  private:

@@ -15,16 +15,12 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "cluster/raft/memory_disk.h"
-#include "cluster/raft/restored_image.h"
 
 namespace pharos::cluster {
 namespace {
 
 constexpr absl::Duration kLastSnapshotMax = absl::Seconds(10);
-constexpr size_t kRestorePartOctets = size_t{1} << 20;
-constexpr absl::Duration kSeekInterval = absl::Milliseconds(250);
 constexpr uint64_t kPulseMs = 1000;
-constexpr uint64_t kWatchPoolMs = 1000;
 // So long after it heard of the leader last, what a server has is called stale.
 constexpr absl::Duration kStaleAfter = absl::Seconds(10);
 // Of messages that the raft thread has not read yet.
@@ -70,7 +66,6 @@ ServerCatalog::ServerCatalog(ServerCatalogOptions options, const Clock& clock,
     : options_(std::move(options)),
       clock_(clock),
       directory_(std::move(directory)),
-      backup_loop_(std::make_unique<Loop>("backup")),
       loop_(std::make_unique<Loop>("raft")),
       proposals_(*loop_, clock_, counters_, [this] { Drain(); }) {}
 
@@ -108,13 +103,8 @@ absl::Status ServerCatalog::StartNode() {
       node_->Tick();
       if (engine_started_) UpdateGauges();
     });
-    if (joining_->Decide(NowMs(), OwnState()) != Joining::Verdict::kWait) {
-      started = StartEngine(options_.bootstrap);
-    }
-    if (client_ == nullptr || !started.ok()) return;
-    seeker_ = std::make_unique<LoopTimer>(loop_->uv());
-    seeker_->Every(kSeekInterval, [this] { Seek(); });
-    Seek();
+    if (membership_->MayStartAtOnce()) started = StartEngine(options_.bootstrap);
+    if (started.ok()) membership_->StartSeeking();
   });
   return started;
 }
@@ -155,14 +145,32 @@ absl::Status ServerCatalog::MakeNode() {
   RaftNodeHost& host = *this;
   node_ = std::make_unique<RaftNode>(options, *disk_, host);
   published_ = &node_->state_machine().published();
+  if (!options_.listen.empty() && !options_.alone) RETURN_IF_ERROR(MakeClient());
+  membership_ = MakeMembership();
+  admin_ = std::make_unique<ServerAdmin>(*loop_, *node_, *membership_, clock_);
   if (!options_.listen.empty()) desk_ = MakeDesk();
-  if (directory_ != nullptr) {
-    for (const peer::v1::Server& peer : directory_->LoadPeers()) node_->Learn(peer, false);
-  }
-  joining_ = std::make_unique<Joining>(options.self, options_.join, options_.bootstrap);
-  if (options_.listen.empty() || options_.alone) return absl::OkStatus();
+  return absl::OkStatus();
+}
+
+std::unique_ptr<Membership> ServerCatalog::MakeMembership() {
+  const auto start = [this](bool bootstrap) {
+    const absl::Status started = StartEngine(bootstrap);
+    if (!started.ok()) OnFatal(std::string(started.message()));
+  };
+  return std::make_unique<Membership>(
+      Membership::Parts{
+          .loop = *loop_,
+          .node = *node_,
+          .claims = claims_,
+          .directory = directory_.get(),
+          .client = client_.get(),
+          .engine = {.is_started = [this] { return engine_started_; }, .start = start}},
+      options_.join, options_.bootstrap);
+}
+
+absl::Status ServerCatalog::MakeClient() {
   PeerClientOptions client;
-  client.self = options.self;
+  client.self = node_->self();
   client.tls = options_.tls;
   client.on_lost = [this](uint64_t id) { loop_->Post([this, id] { node_->PeerLost(id); }); };
   // Whatever comes to the loop, Settle follows it.
@@ -179,11 +187,12 @@ std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
       .freshness = freshness_,
       .make_image =
           [this](CatalogStream::ImageDone done) {
-            TakeImage(registry::Secrets::kDigests, [done = std::move(done)](
-                                                       absl::StatusOr<Backup> backup) {
-              if (!backup.ok()) return done(backup.status());
-              done(CatalogStream::Image{.index = backup->index, .parts = std::move(backup->parts)});
-            });
+            admin_->TakeImage(registry::Secrets::kDigests,
+                              [done = std::move(done)](absl::StatusOr<ServerAdmin::Backup> backup) {
+                                if (!backup.ok()) return done(backup.status());
+                                done(CatalogStream::Image{.index = backup->index,
+                                                          .parts = std::move(backup->parts)});
+                              });
           },
       .read_index =
           [this](ReadMode mode, std::function<void(absl::StatusOr<uint64_t>)> done) {
@@ -231,79 +240,10 @@ absl::Status ServerCatalog::StartEngine(bool bootstrap) {
   return ExplainDamage(directory_.get(), begun);
 }
 
-Joining::Own ServerCatalog::OwnState() const {
-  Joining::Own own;
-  own.started = engine_started_;
-  own.has_state = node_->engine().has_configuration();
-  for (const RaftServer& server : node_->engine().configuration()) {
-    own.is_member = own.is_member || server.id == raft_id_;
-  }
-  if (directory_ != nullptr) own.cluster_id = directory_->cluster_id();
-  own.leader = node_->engine().leader();
-  own.known = node_->known_servers();
-  return own;
-}
-
-void ServerCatalog::Seek() {
-  if (leaving_) return;  // Whoever is asked takes who asks in.
-  const Joining::Own own = OwnState();
-  for (const Joining::Ask& ask : joining_->Due(NowMs(), own)) {
-    peer::v1::IntroduceRequest request;
-    *request.mutable_from() = node_->self();
-    request.set_cluster_id(own.cluster_id);
-    request.set_claim(ask.claim);
-    client_->Introduce(
-        ask.address, std::move(request),
-        [this, address = ask.address](const absl::StatusOr<peer::v1::IntroduceResponse>& answer) {
-          if (!answer.ok()) return;
-          loop_->Post([this, address, answer = *answer] {
-            joining_->OnAnswer(NowMs(), address, answer);
-            const std::string own_cluster = OwnState().cluster_id;
-            if (!answer.cluster_id().empty() && !own_cluster.empty() &&
-                answer.cluster_id() != own_cluster) {
-              PHAROS_LOG(kError, "agent.server",
-                         "The server at %s is of another cluster: its id is %s, ours is %s",
-                         address, answer.cluster_id(), own_cluster);
-              return;
-            }
-            if (answer.self().raft_id() != raft_id_) node_->Learn(answer.self(), true);
-            for (const peer::v1::Server& server : answer.servers()) node_->Learn(server, false);
-          });
-        });
-  }
-  KeepPeers();
-  const Joining::Verdict verdict = joining_->Decide(NowMs(), own);
-  if (verdict == Joining::Verdict::kWait) return;
-  const bool bootstrap = verdict == Joining::Verdict::kBootstrap;
-  if (bootstrap)
-    PHAROS_LOG(kInfo, "agent.server", "Found expected number of peers, attempting bootstrap");
-  if (const absl::Status started = StartEngine(bootstrap); !started.ok()) {
-    OnFatal(std::string(started.message()));
-  }
-}
-
-void ServerCatalog::KeepPeers() {
-  const std::vector<peer::v1::Server> peers = node_->known_servers();
-  std::map<uint64_t, std::string> addresses;
-  std::string text;
-  for (const peer::v1::Server& peer : peers) {
-    addresses[peer.raft_id()] = peer.address();
-    text += peer.SerializeAsString();
-  }
-  for (const RaftServer& server : node_->engine().configuration()) addresses[server.id];
-  client_->KeepOnly(addresses);
-  if (directory_ == nullptr || text == kept_peers_) return;
-  kept_peers_ = text;
-  if (const absl::Status saved = directory_->SavePeers(peers); !saved.ok()) {
-    PHAROS_LOG(kWarn, "agent.server", "The known servers are not kept: %s",
-               std::string(saved.message()));
-  }
-}
-
 void ServerCatalog::StopNode() {
   // Ends what runs on gRPC's threads while this thread can still do what they wait for.
   service_.reset();
-  backup_loop_->Stop();
+  if (admin_ != nullptr) admin_->Stop();
   // So that the next start has the whole catalog before it has a leader.
   if (directory_ != nullptr && engine_started_) {
     const absl::Time deadline = absl::Now() + kLastSnapshotMax;
@@ -323,7 +263,7 @@ void ServerCatalog::StopNode() {
     if (node_ == nullptr) return closed.count_down();
     Drain();
     ticker_.reset();
-    seeker_.reset();
+    if (membership_ != nullptr) membership_->Stop();
     if (engine_started_) {
       uv_prepare_stop(&prepare_);
       uv_check_stop(&check_);
@@ -421,38 +361,6 @@ void ServerCatalog::Pulse() {
   desk_->Tell(std::move(pulse));
 }
 
-PoolView ServerCatalog::pool_view() const {
-  return {.self = raft_id_,
-          .has =
-              [this](const peer::v1::Server& server) {
-                return claims_.Lives(server.name(), server.node_id());
-              },
-          .anybody = claims_.living_count() > 1};
-}
-
-void ServerCatalog::WatchPool() {
-  const uint64_t now = NowMs();
-  if (now - pool_watched_ms_ < kWatchPoolMs) return;
-  pool_watched_ms_ = now;
-  const AutopilotState state = node_->autopilot_state();
-  const PoolWatch::Step step = pool_watch_.Watch(now, state, pool_view());
-  for (const std::string& error : step.errors) PHAROS_LOG(kError, "agent.server", "%s", error);
-  if (!node_->is_ready()) return;
-  peer::v1::MembershipRequest request;
-  if (step.hand_to != 0) {
-    request.set_transfer_to(step.hand_to);
-  } else if (const uint64_t replaced = FindReplaced(state); replaced != 0) {
-    PHAROS_LOG(kInfo, "agent.server",
-               "another server has the place of one that was lost: server=%s",
-               node_->FindServer(replaced).value_or(peer::v1::Server()).name());
-    request.set_remove(replaced);
-  } else {
-    return;
-  }
-  // What cannot be done just now is tried again.
-  node_->ChangeMembership(std::move(request), [](const absl::Status&) {});
-}
-
 void ServerCatalog::OnApplied(uint64_t index, Octets entry) {
   if (desk_ != nullptr) desk_->OnApplied(index, entry);
 }
@@ -465,7 +373,7 @@ void ServerCatalog::OnRestored(uint64_t index) {
 
 void ServerCatalog::UpdateGauges() {
   Pulse();
-  WatchPool();
+  membership_->WatchPool();
   // Others may have gone on without this server.
   if (freshness_ == registry::Freshness::kFresh && last_contact() > kStaleAfter) {
     freshness_ = registry::Freshness::kStale;
@@ -480,8 +388,8 @@ void ServerCatalog::UpdateGauges() {
   counters_.snapshot_index = engine.snapshot_index();
   uint64_t voters = 0;
   AutopilotState autopilot = node_->autopilot_state();
-  JudgePool(pool_view(), autopilot);
-  sees_pool_ = !IsOutsider(autopilot, pool_view());
+  JudgePool(membership_->pool_view(), autopilot);
+  sees_pool_ = !IsOutsider(autopilot, membership_->pool_view());
   for (const AutopilotServer& server : autopilot.servers) {
     if (server.role == RaftRole::kVoter) ++voters;
   }
@@ -550,7 +458,7 @@ ConsensusStatus ServerCatalog::MakeStatus() const {
   status.state = engine.state();
   status.last_contact = node_->last_contact();
   status.autopilot = node_->autopilot_state();
-  JudgePool(pool_view(), status.autopilot);
+  JudgePool(membership_->pool_view(), status.autopilot);
   status.cluster_id = node_->state_machine().cluster_id();
   status.autopilot_options = node_->autopilot();
   status.autopilot_create_index = node_->state_machine().autopilot().create_index();
@@ -564,7 +472,7 @@ void ServerCatalog::WithStatus(View view, std::function<void(ConsensusStatus)> d
     node_->AskAutopilot([this, done](AutopilotState state) {
       ConsensusStatus status = MakeStatus();
       status.autopilot = std::move(state);
-      JudgePool(pool_view(), status.autopilot);
+      JudgePool(membership_->pool_view(), status.autopilot);
       done(std::move(status));
     });
   });
@@ -574,162 +482,6 @@ ConsensusStatus ServerCatalog::status() {
   ConsensusStatus status;
   loop_->PostAndWait([&] { status = MakeStatus(); });
   return status;
-}
-
-void ServerCatalog::ChangeMembership(peer::v1::MembershipRequest request, StatusDone done) {
-  loop_->Post([this, request = std::move(request), done = std::move(done)]() mutable {
-    const AutopilotState state = node_->autopilot_state();
-    const PoolView pool = pool_view();
-    const uint64_t to = request.transfer_to();
-    const std::optional<peer::v1::Server> server = node_->FindServer(to);
-    if (to != 0 && to != raft_id_ && server && !pool.has(*server) && !IsOutsider(state, pool)) {
-      return done(absl::FailedPreconditionError(absl::StrFormat(
-          "server %s at %s is missing from the gossip pool and could not see who is alive, so it "
-          "cannot lead; its log says why, and its gossip key (encrypt) is the first thing to see "
-          "to",
-          server->name(), server->address())));
-    }
-    if (request.has_transfer_to() && to == 0) request.set_transfer_to(FindSuccessor(state, pool));
-    node_->ChangeMembership(request, done);
-  });
-}
-
-void ServerCatalog::TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) {
-  TakeImage(registry::Secrets::kPlain, std::move(done));
-}
-
-void ServerCatalog::TakeImage(registry::Secrets secrets,
-                              std::function<void(absl::StatusOr<Backup>)> done) {
-  loop_->Post([this, secrets, done = std::move(done)] {
-    auto make = node_->MakeImage(absl::ToUnixMillis(clock_.Now()), secrets);
-    backup_loop_->Post([make = std::move(make), index = node_->state_machine().last_index(), done] {
-      done(Backup{.index = index, .parts = make()});
-    });
-  });
-}
-
-void ServerCatalog::RestoreBackup(std::string image, StatusDone done) {
-  auto shared = std::make_shared<const std::string>(std::move(image));
-  backup_loop_->Post([this, shared, done = std::move(done)] {
-    const auto checked = StateMachine::Check(AsOctets(*shared));
-    if (!checked.ok()) return done(checked.status());
-    Published<registry::Snapshot>::Pin present;
-    {
-      const Published<registry::Snapshot>::ReadGuard guard(published());
-      present = Published<registry::Snapshot>::Pin(guard);
-    }
-    absl::StatusOr<std::string> raised =
-        RaiseSerial(*shared, *present, absl::ToUnixSeconds(clock_.Now()));
-    if (!raised.ok()) return done(raised.status());
-    RestorePart(std::make_shared<const std::string>(*std::move(raised)), checked->log_version,
-                NewUuid(), 0, done);
-  });
-}
-
-// One part after the other; the last makes the whole effective.
-void ServerCatalog::RestorePart(std::shared_ptr<const std::string> image, uint32_t log_version,
-                                std::string id, size_t offset, StatusDone done) {
-  log::v1::Entry entry;
-  log::v1::RestorePart& part = *entry.mutable_restore();
-  const size_t octets = std::min(kRestorePartOctets, image->size() - offset);
-  part.set_id(id);
-  part.set_number(static_cast<uint32_t>(offset / kRestorePartOctets));
-  part.set_data(image->data() + offset, octets);
-  part.set_last(offset + octets == image->size());
-  const bool last = part.last();
-  ProposeEntry(
-      std::move(entry),
-      [this, image = std::move(image), log_version, id = std::move(id), next = offset + octets,
-       last, done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
-        if (!outcome.ok() || last) return done(outcome.status());
-        RestorePart(image, log_version, id, next, done);
-      },
-      log_version);
-}
-
-void ServerCatalog::ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_version) {
-  auto shared = std::make_shared<log::v1::Entry>(std::move(entry));
-  loop_->Post([this, shared, log_version, done = std::move(done)] {
-    node_->Propose(
-        {.command = {}, .entry = std::move(*shared), .done = done, .log_version = log_version});
-  });
-}
-
-void ServerCatalog::SetAutopilot(const AutopilotOptions& options,
-                                 std::optional<uint64_t> check_index, StatusDone done) {
-  log::v1::Entry entry;
-  log::v1::SetAutopilot& change = *entry.mutable_set_autopilot();
-  *change.mutable_autopilot() = ToProto(options);
-  change.set_check(check_index.has_value());
-  change.set_check_index(check_index.value_or(0));
-  ProposeEntry(std::move(entry), [done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
-    done(outcome.status());
-  });
-}
-
-absl::Status ServerCatalog::Leave(absl::Duration timeout) {
-  const absl::Time deadline = absl::Now() + timeout;
-  absl::Status outcome = absl::UnavailableError("No cluster leader");
-  while (absl::Now() < deadline) {
-    // What to do next, asked again until nothing is left.
-    enum class Next { kNothing, kWait, kTransfer, kRemove } next = Next::kNothing;
-    loop_->PostAndWait([&] {
-      leaving_ = true;
-      const Joining::Own own = OwnState();
-      const RaftEngine& engine = node_->engine();
-      if (!own.is_member || engine.configuration().size() < 2) return;
-      next = engine.is_leader() ? Next::kTransfer : own.leader != 0 ? Next::kRemove : Next::kWait;
-    });
-    if (next == Next::kNothing) return absl::OkStatus();
-    if (next == Next::kWait) {
-      absl::SleepFor(absl::Milliseconds(50));
-      continue;
-    }
-    peer::v1::MembershipRequest request;
-    if (next == Next::kTransfer) {
-      request.set_transfer_to(0);
-    } else {
-      request.set_remove(raft_id_);
-    }
-    std::latch finished(1);
-    ChangeMembership(std::move(request), [&](const absl::Status& status) {
-      outcome = status;
-      finished.count_down();
-    });
-    finished.wait();
-    // The removal of a server is not told to it: it hears of nothing any more.
-    if (next == Next::kRemove && outcome.ok()) return outcome;
-    if (!outcome.ok()) absl::SleepFor(absl::Milliseconds(100));
-  }
-  return outcome;
-}
-
-void ServerCatalog::Learn(const peer::v1::Server& server, bool alive) {
-  loop_->Post([this, server, alive] {
-    if (server.raft_id() != 0) return node_->Learn(server, alive);
-    // Gossip knows only where it is. Who is there says so itself, and is then asked like all
-    // others.
-    const std::vector<peer::v1::Server> known = node_->known_servers();
-    const bool is_known = std::any_of(known.begin(), known.end(), [&](const auto& each) {
-      return each.address() == server.address();
-    });
-    if (!alive || is_known || client_ == nullptr || leaving_) return;
-    peer::v1::IntroduceRequest request;
-    *request.mutable_from() = node_->self();
-    request.set_cluster_id(OwnState().cluster_id);
-    client_->Introduce(server.address(), std::move(request),
-                       [this](const absl::StatusOr<peer::v1::IntroduceResponse>& answer) {
-                         if (!answer.ok()) return;
-                         loop_->Post([this, answer = *answer] {
-                           const std::string ours = OwnState().cluster_id;
-                           const bool fits = answer.cluster_id().empty() || ours.empty() ||
-                                             answer.cluster_id() == ours;
-                           if (fits && answer.self().raft_id() != raft_id_) {
-                             node_->Learn(answer.self(), true);
-                           }
-                         });
-                       });
-  });
 }
 
 bool ServerCatalog::SendTo(uint64_t to, peer::v1::Message message) {
@@ -844,14 +596,8 @@ void ServerCatalog::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, Ra
 void ServerCatalog::OnIntroduce(peer::v1::IntroduceRequest request,
                                 std::function<void(peer::v1::IntroduceResponse)> done) {
   if (options_.alone) return done({});
-  const bool posted = loop_->Post([this, request = std::move(request), done] {
-    const Joining::Own own = OwnState();
-    const bool fits = request.cluster_id().empty() || own.cluster_id.empty() ||
-                      request.cluster_id() == own.cluster_id;
-    const bool here = request.from().datacenter() == options_.datacenter;
-    if (fits && here && request.from().raft_id() != raft_id_) node_->Learn(request.from(), true);
-    done(joining_->Answer(NowMs(), own, request));
-  });
+  const bool posted = loop_->Post(
+      [this, request = std::move(request), done] { done(membership_->Answer(request)); });
   if (!posted) done({});
 }
 

@@ -21,15 +21,15 @@
 #include "base/loop.h"
 #include "cluster/agent_desk.h"
 #include "cluster/catalog_access.h"
+#include "cluster/membership.h"
 #include "cluster/node_claims.h"
 #include "cluster/peer/peer_client.h"
 #include "cluster/peer/peer_service.h"
-#include "cluster/pool_watch.h"
 #include "cluster/proposal_queue.h"
 #include "cluster/raft/data_directory.h"
-#include "cluster/raft/joining.h"
 #include "cluster/raft/raft_node.h"
 #include "cluster/raft/state_machine.h"
+#include "cluster/server_admin.h"
 #include "proto/catalog.pb.h"
 #include "registry/acl/access_control.h"
 #include "registry/freshness.h"
@@ -81,10 +81,6 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   void Propose(catalog::v1::Command command, Author author, Done done) override;
   bool IsReadable(ReadMode mode) const override;
   void WhenReadable(ReadMode mode, StatusDone done) override;
-  void TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) override;
-  void RestoreBackup(std::string image, StatusDone done) override;
-  void SetAutopilot(const AutopilotOptions& options, std::optional<uint64_t> check_index,
-                    StatusDone done) override;
   Subscription Subscribe(Observer observer) override {
     return published_changes_.Add(std::move(observer));
   }
@@ -97,7 +93,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   absl::Duration last_contact() const override;
   void WithStatus(View view, std::function<void(ConsensusStatus)> done) override;
   ConsensusStatus status() override;
-  void ChangeMembership(peer::v1::MembershipRequest request, StatusDone done) override;
+  ServerAdmin* admin() override { return admin_.get(); }
   const CatalogStreamCounters* stream_counters() const override {
     return desk_ == nullptr ? nullptr : &desk_->counters();
   }
@@ -107,12 +103,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   Subscription ServeRemote(PartCache& remote);
   Subscription ServeHttp(AgentDesk::HttpHandler handler);
 
-  // Takes this server out of the cluster, for good or until it joins again: another leads, if it
-  // did, and it is no member any more. Waits for that, for at most `timeout`; not from the raft
-  // thread. Alone, it stays.
-  absl::Status Leave(absl::Duration timeout);
-  // Tells of a server that was heard of (by gossip), and whether it is alive. From any thread.
-  void Learn(const peer::v1::Server& server, bool alive);
+  Membership& membership() { return *membership_; }
   // Tells what becomes of a member of the datacenter's pool. From any thread.
   void OnMember(const gossip::MemberEvent& event) { claims_.OnMember(event, clock_.Now()); }
   // While it leads: whether it is in the pool that the other servers are in, and so can tell who is
@@ -148,27 +139,17 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
                    std::function<void(peer::v1::IntroduceResponse)> done) override;
 
   absl::Status MakeNode();
+  absl::Status MakeClient();
+  std::unique_ptr<Membership> MakeMembership();
   std::unique_ptr<AgentDesk> MakeDesk();
   // Starts it, once it is known how: alone, with others, or with what the disk has.
   absl::Status StartEngine(bool bootstrap);
-  Joining::Own OwnState() const;
-  // Looks for other servers, and sees whether that was enough to begin.
-  void Seek();
   void ReadInbox();
   absl::Status AdoptCluster(const std::string& cluster_id);
-  void KeepPeers();
   ConsensusStatus MakeStatus() const;
-
-  void ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_version = 1);
-  void TakeImage(registry::Secrets secrets, std::function<void(absl::StatusOr<Backup>)> done);
-  void RestorePart(std::shared_ptr<const std::string> image, uint32_t log_version, std::string id,
-                   size_t offset, StatusDone done);
 
   // Gives the node what is queued, but for what its author may not do.
   void Drain();
-  PoolView pool_view() const;
-  // Every second: looks after servers that are not in the pool, or took the place of another.
-  void WatchPool();
   void Settle();
   // Finds out whether what it has is as new as the leader had it since the start.
   void CatchUp();
@@ -196,19 +177,13 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
 
   // Of the raft thread.
   bool engine_started_ = false;
-  bool leaving_ = false;
   uint64_t last_leader_ = 0;
   bool catching_up_ = false;
   std::atomic<bool> caught_up_{false};   // With the leader, at any time since the start.
   std::atomic<bool> kept_whole_{false};  // The disk had the catalog as it was when this ended.
   registry::SharedFreshness freshness_{registry::Freshness::kAbsent};
   NodeClaims claims_;
-  PoolWatch pool_watch_;
-  uint64_t pool_watched_ms_ = 0;
-  std::unique_ptr<Joining> joining_;
   std::unique_ptr<PeerClient> client_;
-  std::unique_ptr<LoopTimer> seeker_;
-  std::string kept_peers_;
   std::unique_ptr<RaftDisk> disk_;
   std::unique_ptr<RaftNode> node_;
   const Published<registry::Snapshot>* published_ = nullptr;
@@ -217,8 +192,9 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   uv_check_t check_{};
   std::unique_ptr<LoopTimer> ticker_;
   std::thread elsewhere_;
-  std::unique_ptr<Loop> backup_loop_;  // Makes and checks backups, which takes a while.
-  std::unique_ptr<AgentDesk> desk_;    // Null where no other agent is served.
+  std::unique_ptr<Membership> membership_;
+  std::unique_ptr<ServerAdmin> admin_;
+  std::unique_ptr<AgentDesk> desk_;  // Null where no other agent is served.
   uint64_t pulsed_ms_ = 0;
   std::unique_ptr<Loop> loop_;
   ProposalQueue proposals_;

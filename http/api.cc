@@ -39,7 +39,7 @@ void Api::Handle(std::shared_ptr<Exchange> exchange) {
       AnsweredElsewhere(exchange->request(), context_.defaults.datacenter, context_.answers);
   if (!datacenter || IsKeptHere(exchange->request(), *datacenter)) return router_.Route(exchange);
   if (!router_.Admits(exchange)) return;
-  // Who asks has said what addresses it wants, whatever those who answer want.
+  // This agent's `translate_wan_addrs` decides, not the answering agent's.
   const bool translate = context_.defaults.translate && *datacenter != context_.defaults.datacenter;
   peer::v1::HttpRequest message =
       ToMessage(exchange->request(), *std::move(datacenter), context_.node_name);
@@ -194,6 +194,14 @@ void Api::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& o
           watchers_.Answer(exchange, now, reading);
         });
       });
+}
+
+void Api::AddAdmin(Method method, const std::string& path, Right right, AdminHandler handler) {
+  router_.Add(method, path, right,
+              [this, handler](const std::shared_ptr<Exchange>& exchange, const std::string&) {
+                if (context_.catalog.admin() != nullptr) return handler(*this, exchange);
+                exchange->Respond(TextResponse(500, "This agent is a client; ask a server"));
+              });
 }
 
 void Api::AddRead(const std::string& path, Right right, MakeReading make) {

@@ -107,6 +107,10 @@ class Api : public ThreadHandler {
   using MakeReading = std::function<absl::StatusOr<Reading>(
       const Request& request, const ReadOptions& options, const std::string& argument)>;
   void AddRead(const std::string& path, Right right, MakeReading make);
+  // Adds a route whose handler uses CatalogAccess::admin(). An agent without one sends the request
+  // to a server (http/forward.h) or refuses it.
+  using AdminHandler = void (*)(Api&, const std::shared_ptr<Exchange>&);
+  void AddAdmin(Method method, const std::string& path, Right right, AdminHandler handler);
 
  private:
   // As Router::Gate.

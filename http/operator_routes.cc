@@ -8,6 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "base/go_duration.h"
 #include "base/status_macros.h"
+#include "cluster/server_admin.h"
 #include "http/api.h"
 #include "http/errors.h"
 #include "http/json_body.h"
@@ -204,7 +205,7 @@ void PutAutopilot(Api& api, const Shared& exchange) {
     }
     check = index;
   }
-  api.context().catalog.SetAutopilot(
+  api.context().catalog.admin()->SetAutopilot(
       *options, check, [mailbox = api.mailbox(), exchange](const absl::Status& status) {
         LoopMailbox::Post(mailbox, [exchange, status] {
           if (!status.ok() && !absl::IsAborted(status)) {
@@ -234,7 +235,7 @@ absl::Status NotFoundMember(const std::string& id, const std::string& address) {
 
 void ChangeMembership(Api& api, const Shared& exchange, peer::v1::MembershipRequest request,
                       Response done) {
-  api.context().catalog.ChangeMembership(
+  api.context().catalog.admin()->membership().Change(
       std::move(request),
       [mailbox = api.mailbox(), exchange, done = std::move(done)](const absl::Status& status) {
         LoopMailbox::Post(mailbox, [exchange, done, status] {
@@ -313,14 +314,10 @@ void AddOperatorRoutes(Api& api) {
         WriteState(status, api.context().clock.Now(), json);
       },
       false);
-  router.Add(Method::kPut, "/v1/operator/autopilot/configuration", kWriteOperator,
-             [&api](const Shared& exchange, const std::string&) { PutAutopilot(api, exchange); });
-  router.Add(Method::kDelete, "/v1/operator/raft/peer", kWriteOperator,
-             [&api](const Shared& exchange, const std::string&) { RemovePeer(api, exchange); });
+  api.AddAdmin(Method::kPut, "/v1/operator/autopilot/configuration", kWriteOperator, PutAutopilot);
+  api.AddAdmin(Method::kDelete, "/v1/operator/raft/peer", kWriteOperator, RemovePeer);
   for (const Method method : {Method::kPost, Method::kPut}) {
-    router.Add(
-        method, "/v1/operator/raft/transfer-leader", kWriteOperator,
-        [&api](const Shared& exchange, const std::string&) { TransferLeader(api, exchange); });
+    api.AddAdmin(method, "/v1/operator/raft/transfer-leader", kWriteOperator, TransferLeader);
   }
   api.AddRead("/v1/operator/usage", kReadOperator,
               [&api](const Request&, const ReadOptions&, const std::string&) {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "cluster/server_admin.h"
 #include "http/api.h"
 #include "http/errors.h"
 #include "http/shapes.h"
@@ -30,8 +31,8 @@ void Save(Api& api, const Shared& exchange) {
   if (!options.ok()) return exchange->Respond(ErrorResponse(options.status()));
   const auto save = [&api, exchange](const cluster::ConsensusStatus& status) {
     auto& catalog = api.context().catalog;
-    catalog.TakeBackup([mailbox = api.mailbox(), exchange, &catalog,
-                        status](const absl::StatusOr<cluster::CatalogAccess::Backup>& backup) {
+    catalog.admin()->TakeBackup([mailbox = api.mailbox(), exchange, &catalog, status](
+                                    const absl::StatusOr<cluster::ServerAdmin::Backup>& backup) {
       Response response = backup.ok() ? Response() : ErrorResponse(backup.status());
       if (backup.ok()) {
         response.status = 200;
@@ -57,7 +58,7 @@ void Restore(Api& api, const Shared& exchange) {
         500,
         absl::StrCat("failed to read snapshot file: ", std::string(image.status().message()))));
   }
-  api.context().catalog.RestoreBackup(
+  api.context().catalog.admin()->RestoreBackup(
       *std::move(image), [mailbox = api.mailbox(), exchange](const absl::Status& status) {
         LoopMailbox::Post(mailbox, [exchange, status] {
           exchange->Respond(status.ok() ? EmptyResponse(200)
@@ -69,10 +70,8 @@ void Restore(Api& api, const Shared& exchange) {
 }  // namespace
 
 void AddSnapshotRoutes(Api& api) {
-  api.router().Add(Method::kGet, kSnapshotPath, kWriteAcl,
-                   [&api](const Shared& exchange, const std::string&) { Save(api, exchange); });
-  api.router().Add(Method::kPut, kSnapshotPath, kWriteAcl,
-                   [&api](const Shared& exchange, const std::string&) { Restore(api, exchange); });
+  api.AddAdmin(Method::kGet, kSnapshotPath, kWriteAcl, Save);
+  api.AddAdmin(Method::kPut, kSnapshotPath, kWriteAcl, Restore);
 }
 
 }  // namespace pharos::http

@@ -99,9 +99,7 @@ void ServerRole::OnServers(const std::vector<PoolServer>& servers) {
       continue;
     }
     if (each.node_id != node_id_) neighbours.push_back(each.address);
-    peer::v1::Server server;
-    server.set_address(each.address);
-    catalog_->Learn(server, true);
+    catalog_->membership().Learn(each.address);
   }
   wan_paths_.SetNeighbours(neighbours);
   cluster::RemoveDeparted(*catalog_, std::move(departed));
@@ -143,7 +141,7 @@ Subscription ServerRole::Answer(const http::ApiContext& context,
 void ServerRole::Leave(absl::Duration timeout) {
   if (!in_cluster_) return;
   PHAROS_LOG(kInfo, "agent.server", "server starting leave");
-  if (const absl::Status left = catalog_->Leave(timeout); !left.ok()) {
+  if (const absl::Status left = catalog_->membership().Leave(timeout); !left.ok()) {
     PHAROS_LOG(kError, "agent.server", "This server could not leave the cluster: %s",
                std::string(left.message()));
   }

@@ -1,0 +1,234 @@
+#include "cluster/membership.h"
+
+#include <algorithm>
+#include <latch>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
+#include "base/log.h"
+#include "base/monotonic.h"
+
+namespace pharos::cluster {
+namespace {
+
+constexpr absl::Duration kSeekInterval = absl::Milliseconds(250);
+constexpr uint64_t kWatchPoolMs = 1000;
+
+// A server of no cluster yet may become a member of any.
+bool MayBeOneCluster(const std::string& ours, const std::string& theirs) {
+  return ours.empty() || theirs.empty() || ours == theirs;
+}
+
+}  // namespace
+
+Membership::Membership(Parts parts, std::vector<std::string> join, bool bootstrap)
+    : loop_(parts.loop),
+      node_(parts.node),
+      claims_(parts.claims),
+      directory_(parts.directory),
+      client_(parts.client),
+      engine_(std::move(parts.engine)),
+      raft_id_(node_.self().raft_id()),
+      joining_(node_.self(), std::move(join), bootstrap) {
+  if (directory_ == nullptr) return;
+  for (const peer::v1::Server& peer : directory_->LoadPeers()) node_.Learn(peer, false);
+}
+
+bool Membership::MayStartAtOnce() const {
+  return joining_.Decide(NowMs(), OwnState()) != Joining::Verdict::kWait;
+}
+
+void Membership::StartSeeking() {
+  if (client_ == nullptr) return;
+  seeker_ = std::make_unique<LoopTimer>(loop_.uv());
+  seeker_->Every(kSeekInterval, [this] { Seek(); });
+  Seek();
+}
+
+void Membership::Stop() {
+  seeker_.reset();
+  client_ = nullptr;
+}
+
+void Membership::Introduce(const Joining::Ask& ask, OnAnswer on_answer) {
+  peer::v1::IntroduceRequest request;
+  *request.mutable_from() = node_.self();
+  request.set_cluster_id(OwnState().cluster_id);
+  request.set_claim(ask.claim);
+  client_->Introduce(ask.address, std::move(request),
+                     [this, on_answer = std::move(on_answer)](
+                         const absl::StatusOr<peer::v1::IntroduceResponse>& answer) {
+                       if (answer.ok())
+                         loop_.Post([on_answer, answer = *answer] { on_answer(answer); });
+                     });
+}
+
+peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest& request) {
+  const Joining::Own own = OwnState();
+  const bool fits = MayBeOneCluster(own.cluster_id, request.cluster_id()) &&
+                    request.from().datacenter() == node_.self().datacenter();
+  if (fits && request.from().raft_id() != raft_id_) node_.Learn(request.from(), true);
+  return joining_.Answer(NowMs(), own, request);
+}
+
+void Membership::Learn(const std::string& address) {
+  loop_.Post([this, address] {
+    const std::vector<peer::v1::Server> known = node_.known_servers();
+    const bool is_known = std::any_of(known.begin(), known.end(),
+                                      [&](const auto& each) { return each.address() == address; });
+    if (is_known || client_ == nullptr || leaving_) return;
+    Introduce({.address = address}, [this](const peer::v1::IntroduceResponse& answer) {
+      const bool fits = MayBeOneCluster(OwnState().cluster_id, answer.cluster_id());
+      if (fits && answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
+    });
+  });
+}
+
+Joining::Own Membership::OwnState() const {
+  Joining::Own own;
+  own.started = engine_.is_started();
+  own.has_state = node_.engine().has_configuration();
+  for (const RaftServer& server : node_.engine().configuration()) {
+    own.is_member = own.is_member || server.id == raft_id_;
+  }
+  if (directory_ != nullptr) own.cluster_id = directory_->cluster_id();
+  own.leader = node_.engine().leader();
+  own.known = node_.known_servers();
+  return own;
+}
+
+void Membership::Seek() {
+  if (leaving_) return;  // A server that is asked would take this one in again.
+  const Joining::Own own = OwnState();
+  for (const Joining::Ask& ask : joining_.Due(NowMs(), own)) {
+    Introduce(ask, [this, address = ask.address](const peer::v1::IntroduceResponse& answer) {
+      joining_.OnAnswer(NowMs(), address, answer);
+      const std::string own_cluster = OwnState().cluster_id;
+      if (!MayBeOneCluster(own_cluster, answer.cluster_id())) {
+        PHAROS_LOG(kError, "agent.server",
+                   "The server at %s is of another cluster: its id is %s, ours is %s", address,
+                   answer.cluster_id(), own_cluster);
+        return;
+      }
+      if (answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
+      for (const peer::v1::Server& server : answer.servers()) node_.Learn(server, false);
+    });
+  }
+  KeepPeers();
+  const Joining::Verdict verdict = joining_.Decide(NowMs(), own);
+  if (verdict == Joining::Verdict::kWait) return;
+  const bool bootstrap = verdict == Joining::Verdict::kBootstrap;
+  if (bootstrap)
+    PHAROS_LOG(kInfo, "agent.server", "Found expected number of peers, attempting bootstrap");
+  engine_.start(bootstrap);
+}
+
+void Membership::KeepPeers() {
+  const std::vector<peer::v1::Server> peers = node_.known_servers();
+  std::map<uint64_t, std::string> addresses;
+  std::string text;
+  for (const peer::v1::Server& peer : peers) {
+    addresses[peer.raft_id()] = peer.address();
+    text += peer.SerializeAsString();
+  }
+  for (const RaftServer& server : node_.engine().configuration()) addresses[server.id];
+  client_->KeepOnly(addresses);
+  if (directory_ == nullptr || text == kept_peers_) return;
+  kept_peers_ = text;
+  if (const absl::Status saved = directory_->SavePeers(peers); !saved.ok()) {
+    PHAROS_LOG(kWarn, "agent.server", "The known servers are not kept: %s",
+               std::string(saved.message()));
+  }
+}
+
+PoolView Membership::pool_view() const {
+  return {.self = raft_id_,
+          .has =
+              [this](const peer::v1::Server& server) {
+                return claims_.Lives(server.name(), server.node_id());
+              },
+          .anybody = claims_.living_count() > 1};
+}
+
+void Membership::WatchPool() {
+  const uint64_t now = NowMs();
+  if (now - pool_watched_ms_ < kWatchPoolMs) return;
+  pool_watched_ms_ = now;
+  const AutopilotState state = node_.autopilot_state();
+  const PoolWatch::Step step = pool_watch_.Watch(now, state, pool_view());
+  for (const std::string& error : step.errors) PHAROS_LOG(kError, "agent.server", "%s", error);
+  if (!node_.is_ready()) return;
+  peer::v1::MembershipRequest request;
+  if (step.hand_to != 0) {
+    request.set_transfer_to(step.hand_to);
+  } else if (const uint64_t replaced = FindReplaced(state); replaced != 0) {
+    PHAROS_LOG(kInfo, "agent.server",
+               "another server has the place of one that was lost: server=%s",
+               node_.FindServer(replaced).value_or(peer::v1::Server()).name());
+    request.set_remove(replaced);
+  } else {
+    return;
+  }
+  // What cannot be done just now is tried again.
+  node_.ChangeMembership(std::move(request), [](const absl::Status&) {});
+}
+
+void Membership::Change(peer::v1::MembershipRequest request, StatusDone done) {
+  loop_.Post([this, request = std::move(request), done = std::move(done)]() mutable {
+    const AutopilotState state = node_.autopilot_state();
+    const PoolView pool = pool_view();
+    const uint64_t to = request.transfer_to();
+    const std::optional<peer::v1::Server> server = node_.FindServer(to);
+    if (to != 0 && to != raft_id_ && server && !pool.has(*server) && !IsOutsider(state, pool)) {
+      return done(absl::FailedPreconditionError(absl::StrFormat(
+          "server %s at %s is missing from the gossip pool and could not see who is alive, so it "
+          "cannot lead; its log says why, and its gossip key (encrypt) is the first thing to see "
+          "to",
+          server->name(), server->address())));
+    }
+    if (request.has_transfer_to() && to == 0) request.set_transfer_to(FindSuccessor(state, pool));
+    node_.ChangeMembership(request, done);
+  });
+}
+
+absl::Status Membership::Leave(absl::Duration timeout) {
+  const absl::Time deadline = absl::Now() + timeout;
+  absl::Status outcome = absl::UnavailableError("No cluster leader");
+  while (absl::Now() < deadline) {
+    // What to do next, asked again until nothing is left.
+    enum class Next { kNothing, kWait, kTransfer, kRemove } next = Next::kNothing;
+    loop_.PostAndWait([&] {
+      leaving_ = true;
+      const Joining::Own own = OwnState();
+      const RaftEngine& engine = node_.engine();
+      if (!own.is_member || engine.configuration().size() < 2) return;
+      next = engine.is_leader() ? Next::kTransfer : own.leader != 0 ? Next::kRemove : Next::kWait;
+    });
+    if (next == Next::kNothing) return absl::OkStatus();
+    if (next == Next::kWait) {
+      absl::SleepFor(absl::Milliseconds(50));
+      continue;
+    }
+    peer::v1::MembershipRequest request;
+    if (next == Next::kTransfer) {
+      request.set_transfer_to(0);
+    } else {
+      request.set_remove(raft_id_);
+    }
+    std::latch finished(1);
+    Change(std::move(request), [&](const absl::Status& status) {
+      outcome = status;
+      finished.count_down();
+    });
+    finished.wait();
+    // The removal of a server is not told to it: it hears of nothing any more.
+    if (next == Next::kRemove && outcome.ok()) return outcome;
+    if (!outcome.ok()) absl::SleepFor(absl::Milliseconds(100));
+  }
+  return outcome;
+}
+
+}  // namespace pharos::cluster

@@ -1,0 +1,62 @@
+// What operators ask of a server and of no other agent: backups, autopilot's settings, and changes
+// of the servers.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "base/clock.h"
+#include "base/loop.h"
+#include "cluster/membership.h"
+#include "cluster/raft/autopilot.h"
+#include "cluster/raft/raft_node.h"
+
+namespace pharos::cluster {
+
+// From any thread. `done` is called on the raft thread or on the thread `backup`.
+class ServerAdmin {
+ public:
+  using StatusDone = std::function<void(absl::Status)>;
+  // The whole catalog, as the parts of an image (cluster/raft/image_file.h).
+  struct Backup {
+    uint64_t index = 0;
+    std::vector<std::string> parts;
+  };
+
+  // Borrows all four; `loop` is the raft thread's. Starts the thread `backup`.
+  ServerAdmin(Loop& loop, RaftNode& node, Membership& membership, const Clock& clock)
+      : loop_(loop), node_(node), membership_(membership), clock_(clock) {}
+  // Ends the thread `backup`. Call it while the raft thread still runs.
+  void Stop() { backup_loop_.Stop(); }
+
+  // With the secrets of tokens, and with as much of them as `secrets` says.
+  void TakeBackup(std::function<void(absl::StatusOr<Backup>)> done);
+  void TakeImage(registry::Secrets secrets, std::function<void(absl::StatusOr<Backup>)> done);
+  // Replaces the catalog on all servers. If the image is damaged or foreign: DataLoss or
+  // FailedPrecondition, and nothing changes.
+  void RestoreBackup(std::string image, StatusDone done);
+  // If `check_index` is given and the settings were last changed at another index: Aborted.
+  void SetAutopilot(const AutopilotOptions& options, std::optional<uint64_t> check_index,
+                    StatusDone done);
+  Membership& membership() { return membership_; }
+
+ private:
+  using Done = std::function<void(absl::StatusOr<uint64_t>)>;
+
+  void ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_version = 1);
+  void RestorePart(std::shared_ptr<const std::string> image, uint32_t log_version, std::string id,
+                   size_t offset, StatusDone done);
+
+  Loop& loop_;
+  RaftNode& node_;
+  Membership& membership_;
+  const Clock& clock_;
+  Loop backup_loop_{"backup"};  // Makes and checks backups, which takes a while.
+};
+
+}  // namespace pharos::cluster
