@@ -7,9 +7,9 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "base/go_duration.h"
 #include "base/json_writer.h"
 #include "base/status_macros.h"
+#include "http/check_body.h"
 #include "http/json_body.h"
 #include "http/mesh_body.h"
 #include "http/read_shape.h"
@@ -105,100 +105,6 @@ absl::Status ReadServiceBody(const json& value, catalog::v1::Service& service) {
   return absl::OkStatus();
 }
 
-// How others may run a check, in the form that clients read: what is not given is left out.
-struct CheckDefinition {
-  std::string http, method, body, tcp, udp, grpc, h2ping, os_service, tls_server_name;
-  std::vector<std::pair<std::string, std::vector<std::string>>> header;
-  bool tls_skip_verify = false, grpc_use_tls = false, tcp_use_tls = false;
-  bool h2ping_use_tls = false, disable_redirects = false;
-  absl::Duration interval, timeout, deregister_after;
-};
-
-absl::StatusOr<CheckDefinition> ReadDefinition(const json& value) {
-  CheckDefinition definition;
-  RETURN_IF_ERROR(ObjectReader(value, "HealthCheckDefinition")
-                      .String("HTTP", definition.http)
-                      .String("Method", definition.method)
-                      .String("Body", definition.body)
-                      .PairsOfLists("Header", definition.header)
-                      .Bool("TLSSkipVerify", definition.tls_skip_verify)
-                      .String("TCP", definition.tcp)
-                      .Bool("TCPUseTLS", definition.tcp_use_tls)
-                      .String("UDP", definition.udp)
-                      .String("GRPC", definition.grpc)
-                      .Bool("GRPCUseTLS", definition.grpc_use_tls)
-                      .String("H2PING", definition.h2ping)
-                      .Bool("H2PingUseTLS", definition.h2ping_use_tls)
-                      .String("OSService", definition.os_service)
-                      .String("TLSServerName", definition.tls_server_name)
-                      .Bool("DisableRedirects", definition.disable_redirects)
-                      .Duration("Interval", definition.interval)
-                      .Duration("Timeout", definition.timeout)
-                      .Duration("DeregisterCriticalServiceAfter", definition.deregister_after)
-                      .Ignore("IntervalDuration")
-                      .Ignore("TimeoutDuration")
-                      .Ignore("DeregisterCriticalServiceAfterDuration")
-                      .Ignore("SessionName")
-                      .Ignore("Status")
-                      .Finish());
-  return definition;
-}
-
-std::string DefinitionJson(const CheckDefinition& definition) {
-  JsonWriter writer;
-  const auto text = [&writer](std::string_view name, const std::string& value) {
-    if (!value.empty()) writer.Field(name, value);
-  };
-  const auto duration = [&writer](std::string_view name, absl::Duration value) {
-    if (value != absl::ZeroDuration()) writer.Field(name, FormatGoDuration(value));
-  };
-  writer.BeginObject();
-  duration("Interval", definition.interval);
-  duration("Timeout", definition.timeout);
-  duration("DeregisterCriticalServiceAfter", definition.deregister_after);
-  text("HTTP", definition.http);
-  if (!definition.header.empty()) {
-    writer.Key("Header");
-    writer.BeginObject();
-    for (const auto& [name, values] : definition.header) {
-      writer.Key(name);
-      writer.BeginArray();
-      for (const std::string& value : values) writer.String(value);
-      writer.EndArray();
-    }
-    writer.EndObject();
-  }
-  text("Method", definition.method);
-  text("Body", definition.body);
-  const auto flag = [&writer](std::string_view name, bool value) {
-    if (value) writer.BoolField(name, true);
-  };
-  flag("DisableRedirects", definition.disable_redirects);
-  text("TLSServerName", definition.tls_server_name);
-  flag("TLSSkipVerify", definition.tls_skip_verify);
-  text("TCP", definition.tcp);
-  flag("TCPUseTLS", definition.tcp_use_tls);
-  text("UDP", definition.udp);
-  text("GRPC", definition.grpc);
-  flag("GRPCUseTLS", definition.grpc_use_tls);
-  text("H2PING", definition.h2ping);
-  flag("H2PingUseTLS", definition.h2ping_use_tls);
-  text("OSService", definition.os_service);
-  writer.EndObject();
-  const std::string written = writer.Take();
-  return written == "{}" ? "" : written;
-}
-
-std::string_view TypeOf(const CheckDefinition& definition) {
-  if (!definition.http.empty()) return "http";
-  if (!definition.tcp.empty()) return "tcp";
-  if (!definition.udp.empty()) return "udp";
-  if (!definition.grpc.empty()) return "grpc";
-  if (!definition.h2ping.empty()) return "h2ping";
-  if (!definition.os_service.empty()) return "os_service";
-  return "";
-}
-
 // Any word may be a status; one that is neither passing nor critical counts as a warning.
 catalog::v1::HealthStatus ParseStatus(std::string_view status) {
   if (status == "passing") return catalog::v1::HEALTH_STATUS_PASSING;
@@ -237,9 +143,9 @@ absl::Status ReadCheck(const json& value, const std::string& node,
       .String("Interval", *check.mutable_interval())
       .String("Timeout", *check.mutable_timeout())
       .With("Definition", [&check](const json& given) {
-        ASSIGN_OR_RETURN(const CheckDefinition definition, ReadDefinition(given));
-        check.set_definition(DefinitionJson(definition));
-        if (check.type().empty()) check.set_type(std::string(TypeOf(definition)));
+        ASSIGN_OR_RETURN(const registry::CheckDefinition definition, ReadCatalogDefinition(given));
+        check.set_definition(CatalogDefinitionJson(definition));
+        if (check.type().empty()) check.set_type(registry::TypeWordOf(definition));
         return absl::OkStatus();
       });
   for (const char* unused : {"ServiceName", "ServiceTags", "Namespace", "Partition", "PeerName",

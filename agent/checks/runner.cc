@@ -13,6 +13,7 @@
 
 namespace pharos::agent {
 
+using registry::CheckRun;
 using registry::Health;
 
 namespace {
@@ -20,16 +21,9 @@ namespace {
 constexpr absl::Duration kTimeoutDefault = absl::Seconds(10);
 constexpr absl::Duration kCommandTimeoutDefault = absl::Seconds(30);
 
-bool IsTimed(CheckType type) { return type != CheckType::kTtl && type != CheckType::kAlias; }
-
-// Of types that run a command, here or in a container.
-bool RunsCommand(CheckType type) {
-  return type == CheckType::kScript || type == CheckType::kDocker || type == CheckType::kOsService;
-}
-
-absl::Duration TimeoutOf(const CheckDefinition& definition, CheckType type) {
+absl::Duration TimeoutOf(const CheckDefinition& definition, CheckRun run) {
   if (definition.timeout > absl::ZeroDuration()) return definition.timeout;
-  return RunsCommand(type) ? kCommandTimeoutDefault : kTimeoutDefault;
+  return run == CheckRun::kRequest ? kTimeoutDefault : kCommandTimeoutDefault;
 }
 
 // What a TTL check was told, as Consul cuts it.
@@ -44,11 +38,12 @@ std::string CutTtlOutput(std::string output, size_t octets_max) {
 }  // namespace
 
 struct CheckRunner::Check {
-  Check(const CheckDefinition& from, CheckType its_type, uv_loop_t* loop)
-      : definition(from), type(its_type), thresholds(from), timer(loop) {}
+  Check(const CheckDefinition& from, const registry::CheckKind& kind, uv_loop_t* loop)
+      : definition(from), type(kind.type), run(kind.run), thresholds(from), timer(loop) {}
 
   const CheckDefinition definition;
   const CheckType type;
+  const CheckRun run;
   absl::Duration interval, timeout;
   size_t output_octets_max = 0;
   Thresholds thresholds;
@@ -85,16 +80,16 @@ CheckRunner::~CheckRunner() = default;
 
 absl::Status CheckRunner::Set(const CheckDefinition& definition, Health initial,
                               absl::Time ttl_deadline) {
-  const std::optional<CheckType> type = TypeOf(definition);
-  if (!type) return absl::InvalidArgumentError("Invalid check: TTL must be > 0 for TTL checks");
-  if (IsTimed(*type) && definition.interval <= absl::ZeroDuration()) {
+  const registry::CheckKind* const kind = registry::KindOf(definition);
+  if (!kind) return absl::InvalidArgumentError("Invalid check: TTL must be > 0 for TTL checks");
+  if (kind->run != CheckRun::kNothing && definition.interval <= absl::ZeroDuration()) {
     return absl::InvalidArgumentError(
         "Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks");
   }
   const auto found = checks_.find(definition.id);
   if (found != checks_.end() && found->second->definition == definition) return absl::OkStatus();
   Remove(definition.id);
-  auto check = std::make_unique<Check>(definition, *type, loop_.uv());
+  auto check = std::make_unique<Check>(definition, *kind, loop_.uv());
   check->status = initial;
   check->output_octets_max = definition.output_octets_max > 0
                                  ? static_cast<size_t>(definition.output_octets_max)
@@ -118,15 +113,14 @@ void CheckRunner::Schedule(Check& check, absl::Time ttl_deadline) {
     check.timer.Once(check.ttl_deadline - now, [this, &check] { ExpireTtl(check); });
     return;
   }
-  check.timeout = TimeoutOf(check.definition, check.type);
+  check.timeout = TimeoutOf(check.definition, check.run);
   check.interval = std::max(check.definition.interval, options_.interval_min);
   if (check.interval != check.definition.interval) {
     PHAROS_LOG(kWarn, "agent.checks",
                "check has interval below minimum: check=%s minimum_interval=%s",
                check.definition.id, FormatGoDuration(options_.interval_min));
   }
-  const bool is_process = check.type == CheckType::kScript || check.type == CheckType::kOsService;
-  check.pool = is_process ? &processes_ : &network_;
+  check.pool = check.run == CheckRun::kProcess ? &processes_ : &network_;
   const double part = static_cast<double>(random_.Below(1'000'000)) / 1'000'000;
   check.timer.Once(part * check.interval, [this, &check] { WaitForTurn(check); });
 }

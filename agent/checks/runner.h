@@ -14,7 +14,6 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "agent/checks/check_type.h"
 #include "agent/checks/children.h"
 #include "agent/checks/curl_multi.h"
 #include "agent/checks/options.h"
@@ -24,6 +23,7 @@
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/random.h"
+#include "registry/check_definition.h"
 #include "registry/types.h"
 
 namespace pharos::agent {
@@ -43,7 +43,7 @@ struct AliasResult {
 
 struct RunnerCounts {
   // [CheckType][registry::Health]: checks by what was last reported, or set as `initial`.
-  std::array<std::array<size_t, 3>, kCheckTypes> checks{};
+  std::array<std::array<size_t, 3>, registry::kCheckTypes> checks{};
   uint64_t runs = 0;      // Begun, since the start.
   uint64_t timeouts = 0;  // Of them, those that took too long.
   size_t running = 0;     // Now.

@@ -12,6 +12,7 @@
 #include "base/json_writer.h"
 #include "base/status_macros.h"
 #include "base/url.h"
+#include "http/check_body.h"
 
 namespace pharos::agent {
 namespace {
@@ -26,60 +27,6 @@ void WriteStrings(std::string_view name, const std::vector<std::string>& values,
   json.BeginArray();
   for (const std::string& value : values) json.String(value);
   json.EndArray();
-}
-
-void WriteDuration(std::string_view name, absl::Duration value, JsonWriter& json) {
-  if (value != absl::ZeroDuration()) json.IntField(name, absl::ToInt64Nanoseconds(value));
-}
-
-void WriteNumber(std::string_view name, int value, JsonWriter& json) {
-  if (value != 0) json.IntField(name, value);
-}
-
-void WriteFlag(std::string_view name, bool value, JsonWriter& json) {
-  if (value) json.BoolField(name, true);
-}
-
-void WriteCheck(const CheckDefinition& check, JsonWriter& json) {
-  json.BeginObject();
-  WriteText("CheckID", check.id, json);
-  WriteText("Name", check.name, json);
-  WriteText("Notes", check.notes, json);
-  WriteText("Status", check.status, json);
-  WriteStrings("Args", check.args, json);
-  WriteText("HTTP", check.http, json);
-  WriteText("Method", check.method, json);
-  WriteText("Body", check.body, json);
-  if (!check.header.empty()) {
-    json.Key("Header");
-    json.BeginObject();
-    for (const auto& [name, values] : check.header) WriteStrings(name, values, json);
-    json.EndObject();
-  }
-  WriteText("TCP", check.tcp, json);
-  WriteFlag("TCPUseTLS", check.tcp_use_tls, json);
-  WriteText("UDP", check.udp, json);
-  WriteText("GRPC", check.grpc, json);
-  WriteFlag("GRPCUseTLS", check.grpc_use_tls, json);
-  WriteText("H2PING", check.h2ping, json);
-  json.BoolField("H2PingUseTLS", check.h2ping_use_tls);
-  WriteText("OSService", check.os_service, json);
-  WriteText("DockerContainerID", check.docker_container_id, json);
-  WriteText("Shell", check.shell, json);
-  WriteText("AliasNode", check.alias_node, json);
-  WriteText("AliasService", check.alias_service, json);
-  WriteDuration("TTL", check.ttl, json);
-  WriteDuration("Interval", check.interval, json);
-  WriteDuration("Timeout", check.timeout, json);
-  WriteDuration("DeregisterCriticalServiceAfter", check.deregister_critical_service_after, json);
-  WriteFlag("TLSSkipVerify", check.tls_skip_verify, json);
-  WriteText("TLSServerName", check.tls_server_name, json);
-  WriteFlag("DisableRedirects", check.disable_redirects, json);
-  WriteNumber("SuccessBeforePassing", check.success_before_passing, json);
-  WriteNumber("FailuresBeforeWarning", check.failures_before_warning, json);
-  WriteNumber("FailuresBeforeCritical", check.failures_before_critical, json);
-  WriteNumber("OutputMaxSize", check.output_octets_max, json);
-  json.EndObject();
 }
 
 // The body of /v1/agent/service/register.
@@ -135,7 +82,12 @@ std::string BodyOf(const ServiceDefinition& service) {
   }
   json.Key("Checks");
   json.BeginArray();
-  for (const CheckDefinition& check : service.checks) WriteCheck(check, json);
+  for (CheckDefinition check : service.checks) {
+    // Within a service, a check has the service's.
+    check.service_id.clear();
+    check.token.clear();
+    json.Raw(http::CheckDefinitionJson(check));
+  }
   json.EndArray();
   json.EndObject();
   return json.Take();

@@ -14,6 +14,7 @@
 #include "agent/config/names.h"
 #include "agent/config/sidecar.h"
 #include "agent/config/value_json.h"
+#include "base/overloaded.h"
 #include "http/mesh_body.h"
 
 namespace pharos::agent {
@@ -68,42 +69,15 @@ void PassUnusedParts(FieldReader& fields, std::string_view what,
 
 // False if there are fields that no check has.
 bool ReadCheckFields(FieldReader& fields, CheckDefinition& check, DefinitionNotes& notes) {
-  fields.Text("id", check.id);
-  fields.Text("check_id", check.id);
-  fields.Text("name", check.name);
-  fields.Text("notes", check.notes);
-  fields.Text("service_id", check.service_id);
-  fields.Text("status", check.status);
-  fields.Text("token", check.token);
-  fields.TextList("args", check.args);
-  fields.TextList("script_args", check.args);
-  fields.Text("http", check.http);
-  fields.Text("method", check.method);
-  fields.Text("body", check.body);
-  fields.TextListMap("header", check.header);
-  fields.Text("tcp", check.tcp);
-  fields.Bool("tcp_use_tls", check.tcp_use_tls);
-  fields.Text("udp", check.udp);
-  fields.Text("grpc", check.grpc);
-  fields.Bool("grpc_use_tls", check.grpc_use_tls);
-  fields.Text("h2ping", check.h2ping);
-  fields.Bool("h2ping_use_tls", check.h2ping_use_tls);
-  fields.Text("os_service", check.os_service);
-  fields.Text("docker_container_id", check.docker_container_id);
-  fields.Text("shell", check.shell);
-  fields.Text("alias_node", check.alias_node);
-  fields.Text("alias_service", check.alias_service);
-  fields.Duration("ttl", check.ttl);
-  fields.Duration("interval", check.interval);
-  fields.Duration("timeout", check.timeout);
-  fields.Duration("deregister_critical_service_after", check.deregister_critical_service_after);
-  fields.Bool("tls_skip_verify", check.tls_skip_verify);
-  fields.Bool("disable_redirects", check.disable_redirects);
-  fields.Text("tls_server_name", check.tls_server_name);
-  fields.Int("success_before_passing", check.success_before_passing, 0, kIntMax);
-  fields.Int("failures_before_warning", check.failures_before_warning, 0, kIntMax);
-  fields.Int("failures_before_critical", check.failures_before_critical, 0, kIntMax);
-  fields.Int("output_max_size", check.output_octets_max, 0, kIntMax);
+  using Key = std::string_view;
+  const Overloaded read{
+      [&](Key, Key key, std::string& value) { fields.Text(key, value); },
+      [&](Key, Key key, bool& value) { fields.Bool(key, value); },
+      [&](Key, Key key, int& value) { fields.Int(key, value, 0, kIntMax); },
+      [&](Key, Key key, absl::Duration& value) { fields.Duration(key, value); },
+      [&](Key, Key key, std::vector<std::string>& value) { fields.TextList(key, value); },
+      [&](Key, Key key, registry::CheckHeader& value) { fields.TextListMap(key, value); }};
+  registry::VisitFieldsToRead(check, read);
   PassUnusedParts(fields, "check", {"namespace", "partition"}, notes);
   return fields.ReportUnknown();
 }
@@ -335,9 +309,9 @@ std::vector<CheckDefinition> ReadChecks(const Value* checks, bool scripts_enable
 
 std::string_view WhyNotACheck(const CheckDefinition& check) {
   const bool is_alias = !check.alias_node.empty() || !check.alias_service.empty();
-  const bool is_timed = !check.args.empty() || !check.http.empty() || !check.tcp.empty() ||
-                        !check.udp.empty() || !check.grpc.empty() || !check.h2ping.empty() ||
-                        !check.os_service.empty() || !check.docker_container_id.empty();
+  const bool is_timed = std::ranges::any_of(registry::kCheckKinds, [&check](const auto& kind) {
+    return kind.run != registry::CheckRun::kNothing && kind.fits(check);
+  });
   const std::string& status = check.status;
   if (!status.empty() && status != "passing" && status != "warning" && status != "critical") {
     return "Status for checks must 'passing', 'warning', 'critical'";

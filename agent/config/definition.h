@@ -10,35 +10,15 @@
 #include "absl/time/time.h"
 #include "agent/config/problems.h"
 #include "agent/config/value.h"
+#include "registry/check_definition.h"
 #include "registry/types.h"
 
 namespace pharos::agent {
 
 using TextPairs = std::vector<std::pair<std::string, std::string>>;
 
-struct CheckDefinition {
-  std::string id;  // Never empty: the name, or for a service's check `service:ID` with `:N` for the
-                   // N-th of several.
-  std::string name;
-  std::string notes;
-  std::string service_id;  // Empty: a check of the node.
-  std::string status;      // passing, warning, critical, or empty (then critical).
-  std::string token;
-  std::vector<std::string> args;  // A script, with its arguments.
-  std::string http, method, body;
-  std::vector<std::pair<std::string, std::vector<std::string>>> header;
-  std::string tcp, udp, grpc, h2ping, os_service;
-  bool tcp_use_tls = false, grpc_use_tls = false, h2ping_use_tls = true;
-  std::string docker_container_id, shell;
-  std::string alias_node, alias_service;
-  absl::Duration ttl, interval, timeout;  // Zero: not given.
-  absl::Duration deregister_critical_service_after;
-  bool tls_skip_verify = false, disable_redirects = false;
-  std::string tls_server_name;
-  int success_before_passing = 0, failures_before_warning = 0, failures_before_critical = 0;
-  int output_octets_max = 0;  // `output_max_size`; 0: the agent's check_output_max_size.
-  friend bool operator==(const CheckDefinition&, const CheckDefinition&) = default;
-};
+using registry::CheckDefinition;
+using registry::CheckType;
 
 struct TaggedAddressDefinition {
   std::string tag, address;

@@ -1,7 +1,6 @@
 #include "agent/local/body.h"
 
 #include <cstdint>
-#include <limits>
 #include <nlohmann/json.hpp>
 #include <utility>
 #include <vector>
@@ -12,8 +11,8 @@
 #include "absl/strings/str_format.h"
 #include "agent/local/sidecars.h"
 #include "base/ip_address.h"
-#include "base/json_writer.h"
 #include "base/status_macros.h"
+#include "http/check_body.h"
 #include "http/json_body.h"
 #include "http/mesh_body.h"
 
@@ -35,12 +34,6 @@ absl::Status CheckPort(std::string_view what, int64_t port) {
       absl::StrFormat("%s is %d; expected a port from 0 to 65535", what, port));
 }
 
-absl::StatusOr<int> NotNegative(std::string_view name, int64_t value) {
-  if (value >= 0 && value <= std::numeric_limits<int>::max()) return static_cast<int>(value);
-  return absl::InvalidArgumentError(
-      absl::StrFormat("%s is %d; expected a number from 0 up", name, value));
-}
-
 absl::Status CheckRunnable(const CheckDefinition& check, bool scripts_enabled) {
   const std::string_view why_not = WhyNotACheck(check);
   if (!why_not.empty()) {
@@ -50,58 +43,6 @@ absl::Status CheckRunnable(const CheckDefinition& check, bool scripts_enabled) {
     return absl::InternalError(absl::string_view(kScriptsDisabled.data(), kScriptsDisabled.size()));
   }
   return absl::OkStatus();
-}
-
-absl::StatusOr<CheckDefinition> ReadCheck(const json& value) {
-  CheckDefinition check;
-  int64_t success = 0, warning = 0, critical = 0, output_octets = 0;
-  ObjectReader reader(value, "CheckDefinition");
-  reader.String("ID", check.id)
-      .String("CheckID", check.id)
-      .String("Name", check.name)
-      .String("Notes", check.notes)
-      .String("ServiceID", check.service_id)
-      .String("Status", check.status)
-      .String("Token", check.token)
-      .Strings("Args", check.args)
-      .Strings("ScriptArgs", check.args)
-      .String("HTTP", check.http)
-      .String("Method", check.method)
-      .String("Body", check.body)
-      .PairsOfLists("Header", check.header)
-      .String("TCP", check.tcp)
-      .Bool("TCPUseTLS", check.tcp_use_tls)
-      .String("UDP", check.udp)
-      .String("GRPC", check.grpc)
-      .Bool("GRPCUseTLS", check.grpc_use_tls)
-      .String("H2PING", check.h2ping)
-      .Bool("H2PingUseTLS", check.h2ping_use_tls)
-      .String("OSService", check.os_service)
-      .String("DockerContainerID", check.docker_container_id)
-      .String("Shell", check.shell)
-      .String("AliasNode", check.alias_node)
-      .String("AliasService", check.alias_service)
-      .Duration("TTL", check.ttl)
-      .Duration("Interval", check.interval)
-      .Duration("Timeout", check.timeout)
-      .Duration("DeregisterCriticalServiceAfter", check.deregister_critical_service_after)
-      .Bool("TLSSkipVerify", check.tls_skip_verify)
-      .String("TLSServerName", check.tls_server_name)
-      .Bool("DisableRedirects", check.disable_redirects)
-      .Int("SuccessBeforePassing", success)
-      .Int("FailuresBeforeWarning", warning)
-      .Int("FailuresBeforeCritical", critical)
-      .Int("OutputMaxSize", output_octets);
-  for (const char* unused :
-       {"Namespace", "Partition", "EnterpriseMeta", "ProxyGRPC", "ProxyHTTP", "ExposedPort"}) {
-    reader.Ignore(unused);
-  }
-  RETURN_IF_ERROR(reader.Finish());
-  ASSIGN_OR_RETURN(check.success_before_passing, NotNegative("SuccessBeforePassing", success));
-  ASSIGN_OR_RETURN(check.failures_before_warning, NotNegative("FailuresBeforeWarning", warning));
-  ASSIGN_OR_RETURN(check.failures_before_critical, NotNegative("FailuresBeforeCritical", critical));
-  ASSIGN_OR_RETURN(check.output_octets_max, NotNegative("OutputMaxSize", output_octets));
-  return check;
 }
 
 absl::Status ReadTaggedAddress(const std::string& tag, const json& value,
@@ -173,7 +114,7 @@ absl::StatusOr<ServiceDefinition> ParseServiceBody(std::string_view body, bool s
   ServiceDefinition service;
   int64_t port = 0;
   const auto read_check = [&service](const json& given) {
-    ASSIGN_OR_RETURN(CheckDefinition check, ReadCheck(given));
+    ASSIGN_OR_RETURN(CheckDefinition check, http::ReadCheckDefinition(given));
     service.checks.push_back(std::move(check));
     return absl::OkStatus();
   };
@@ -231,7 +172,7 @@ absl::StatusOr<ServiceDefinition> ParseServiceBody(std::string_view body, bool s
 
 absl::StatusOr<CheckDefinition> ParseCheckBody(std::string_view body, bool scripts_enabled) {
   ASSIGN_OR_RETURN(const json value, http::ParseJsonBody(body));
-  ASSIGN_OR_RETURN(CheckDefinition check, ReadCheck(value));
+  ASSIGN_OR_RETURN(CheckDefinition check, http::ReadCheckDefinition(value));
   if (check.name.empty()) return absl::InvalidArgumentError("Missing check name");
   if (check.id.empty()) check.id = check.name;
   const std::string& status = check.status;
@@ -240,66 +181,6 @@ absl::StatusOr<CheckDefinition> ParseCheckBody(std::string_view body, bool scrip
   }
   RETURN_IF_ERROR(CheckRunnable(check, scripts_enabled));
   return check;
-}
-
-std::string CheckBody(const CheckDefinition& check) {
-  JsonWriter writer;
-  writer.BeginObject();
-  const auto text = [&writer](std::string_view name, const std::string& value) {
-    if (!value.empty()) writer.Field(name, value);
-  };
-  const auto flag = [&writer](std::string_view name, bool value) { writer.BoolField(name, value); };
-  const auto number = [&writer](std::string_view name, int64_t value) {
-    if (value != 0) writer.IntField(name, value);
-  };
-  const auto duration = [&number](std::string_view name, absl::Duration value) {
-    number(name, absl::ToInt64Nanoseconds(value));
-  };
-  const auto texts = [&writer](std::string_view name, const std::vector<std::string>& values) {
-    writer.Key(name);
-    writer.BeginArray();
-    for (const std::string& value : values) writer.String(value);
-    writer.EndArray();
-  };
-  text("CheckID", check.id);
-  text("Name", check.name);
-  text("Notes", check.notes);
-  text("ServiceID", check.service_id);
-  text("Status", check.status);
-  text("Token", check.token);
-  texts("Args", check.args);
-  text("HTTP", check.http);
-  text("Method", check.method);
-  text("Body", check.body);
-  writer.Key("Header");
-  writer.BeginObject();
-  for (const auto& [name, values] : check.header) texts(name, values);
-  writer.EndObject();
-  text("TCP", check.tcp);
-  flag("TCPUseTLS", check.tcp_use_tls);
-  text("UDP", check.udp);
-  text("GRPC", check.grpc);
-  flag("GRPCUseTLS", check.grpc_use_tls);
-  text("H2PING", check.h2ping);
-  flag("H2PingUseTLS", check.h2ping_use_tls);
-  text("OSService", check.os_service);
-  text("DockerContainerID", check.docker_container_id);
-  text("Shell", check.shell);
-  text("AliasNode", check.alias_node);
-  text("AliasService", check.alias_service);
-  duration("TTL", check.ttl);
-  duration("Interval", check.interval);
-  duration("Timeout", check.timeout);
-  duration("DeregisterCriticalServiceAfter", check.deregister_critical_service_after);
-  flag("TLSSkipVerify", check.tls_skip_verify);
-  text("TLSServerName", check.tls_server_name);
-  flag("DisableRedirects", check.disable_redirects);
-  number("SuccessBeforePassing", check.success_before_passing);
-  number("FailuresBeforeWarning", check.failures_before_warning);
-  number("FailuresBeforeCritical", check.failures_before_critical);
-  number("OutputMaxSize", check.output_octets_max);
-  writer.EndObject();
-  return writer.Take();
 }
 
 std::optional<std::string> WithoutChecks(std::string_view service_body) {

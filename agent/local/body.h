@@ -17,8 +17,6 @@ namespace pharos::agent {
 absl::StatusOr<ServiceDefinition> ParseServiceBody(std::string_view body, bool scripts_enabled);
 absl::StatusOr<CheckDefinition> ParseCheckBody(std::string_view body, bool scripts_enabled);
 
-// A check in the form that ParseCheckBody takes.
-std::string CheckBody(const CheckDefinition& check);
 // The body of a service without its checks; nullopt: it has none.
 std::optional<std::string> WithoutChecks(std::string_view service_body);
 // The body with the token that its registration goes by (empty: none), whatever it said itself.

@@ -2,6 +2,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include "http/check_body.h"
 
 namespace pharos::agent {
 namespace {
@@ -115,9 +116,9 @@ TEST(CheckBody, SaysAllThatACheckIs) {
   for (const char* body : kBodies) {
     const auto check = ParseCheckBody(body, true);
     ASSERT_TRUE(check.ok()) << check.status();
-    const auto again = ParseCheckBody(CheckBody(*check), true);
+    const auto again = ParseCheckBody(http::CheckDefinitionJson(*check), true);
     ASSERT_TRUE(again.ok()) << again.status();
-    EXPECT_TRUE(*again == *check) << CheckBody(*check);
+    EXPECT_TRUE(*again == *check) << http::CheckDefinitionJson(*check);
   }
 }
 

@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "http/check_body.h"
 #include "http/shapes.h"
 #include "registry/check_output.h"
 #include "registry/records.h"
@@ -389,8 +390,7 @@ void LocalAgent::AddCheck(const CheckDefinition& definition, Source source) {
   const auto before = state_.checks.find(id);
   LocalCheck check;
   check.source = source;
-  const std::optional<CheckType> type = TypeOf(definition);
-  check.type = type ? std::string(TypeWord(*type)) : "";
+  check.type = registry::TypeWordOf(definition);
   check.status = InitialStatus(definition);
   absl::Time ttl_deadline = absl::InfinitePast();
   if (before != state_.checks.end()) {
@@ -456,7 +456,8 @@ absl::Status LocalAgent::KeepUnnamedChecks(const ServiceDefinition& definition,
     const std::string& id = check->definition.id;
     const bool stays = check->source == Source::kApi && check->type != "maintenance" &&
                        !named.contains(id) && !store_.Find(Kept::kCheck, id);
-    if (stays) RETURN_IF_ERROR(store_.Put(Kept::kCheck, id, CheckBody(check->definition)));
+    if (stays)
+      RETURN_IF_ERROR(store_.Put(Kept::kCheck, id, http::CheckDefinitionJson(check->definition)));
   }
   return absl::OkStatus();
 }
@@ -470,7 +471,8 @@ absl::Status LocalAgent::KeepServiceWithout(const LocalCheck& check) {
   // The others are kept by themselves from now on.
   for (const LocalCheck* other : state_.ChecksOf(service_id)) {
     if (other == &check || other->source != Source::kApi || other->type == "maintenance") continue;
-    RETURN_IF_ERROR(store_.Put(Kept::kCheck, other->definition.id, CheckBody(other->definition)));
+    RETURN_IF_ERROR(store_.Put(Kept::kCheck, other->definition.id,
+                               http::CheckDefinitionJson(other->definition)));
   }
   return store_.Put(Kept::kService, service_id, *body);
 }

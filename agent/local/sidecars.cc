@@ -8,9 +8,9 @@
 #include "absl/strings/str_format.h"
 #include "agent/config/sidecar.h"
 #include "agent/local/body.h"
-#include "base/go_duration.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "http/check_body.h"
 
 namespace pharos::agent {
 namespace {
@@ -53,13 +53,7 @@ const json* FindSidecar(const json& body) {
 json ChecksBody(const std::vector<CheckDefinition>& checks) {
   json list = json::array();
   for (const CheckDefinition& check : checks) {
-    json one = {{"CheckID", check.id}, {"Name", check.name}};
-    if (!check.tcp.empty()) {
-      one["TCP"] = check.tcp;
-      one["Interval"] = FormatGoDuration(check.interval);
-    }
-    if (!check.alias_service.empty()) one["AliasService"] = check.alias_service;
-    list.push_back(std::move(one));
+    list.push_back(json::parse(http::CheckDefinitionJson(check)));
   }
   return list;
 }

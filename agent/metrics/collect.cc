@@ -11,7 +11,6 @@
 #include <string>
 
 #include "absl/strings/ascii.h"
-#include "agent/checks/check_type.h"
 #include "agent/local/leases.h"
 #include "agent/version.h"
 #include "dns/uv_resolver.h"
@@ -19,6 +18,7 @@
 #include "http/api.h"
 #include "http/server_thread.h"
 #include "http/shapes.h"
+#include "registry/check_definition.h"
 
 namespace pharos::agent {
 namespace {
@@ -585,12 +585,13 @@ void CollectLocal(const LocalAgent& local, absl::Time now, Families& families) {
                      local.access()->unknown_tokens());
   }
   const RunnerCounts counts = local.check_counts();
-  for (size_t type = 0; type < kCheckTypes; ++type) {
+  for (const registry::CheckKind& kind : registry::kCheckKinds) {
+    const auto type = static_cast<size_t>(kind.type);
     for (size_t status = 0; status < 3; ++status) {
       families.Gauge(
           "pharos_checks", "Health checks of this agent, by type and status.",
           static_cast<double>(counts.checks[type][status]),
-          {{"type", std::string(TypeWord(static_cast<CheckType>(type)))},
+          {{"type", std::string(kind.word)},
            {"status", std::string(http::HealthName(static_cast<registry::Health>(status)))}});
     }
   }
