@@ -33,7 +33,7 @@ void WriteStrings(std::string_view name, const std::vector<std::string>& values,
 std::string BodyOf(const ServiceDefinition& service) {
   JsonWriter json;
   json.BeginObject();
-  json.Field("ID", service.id);
+  if (!service.is_sidecar) json.Field("ID", service.id);  // The agent names sidecars.
   json.Field("Name", service.name);
   WriteStrings("Tags", service.tags, json);
   WriteText("Address", service.address, json);
@@ -61,16 +61,20 @@ std::string BodyOf(const ServiceDefinition& service) {
   WriteText("Kind", service.kind, json);
   WriteText("SocketPath", service.socket_path, json);
   WriteText("Token", service.token, json);
-  if (!service.proxy_destination.empty()) {
+  if (!service.proxy.empty()) {
+    json.RawField("Proxy", service.proxy);
+  } else if (!service.proxy_destination.empty()) {
     json.Key("Proxy");
     json.BeginObject();
     json.Field("DestinationServiceName", service.proxy_destination);
     json.EndObject();
   }
-  if (service.connect_native) {
+  if (service.connect_native || !service.sidecar.empty()) {
     json.Key("Connect");
     json.BeginObject();
-    json.BoolField("Native", true);
+    json.BoolField("Native", service.connect_native);
+    for (const ServiceDefinition& each : service.sidecar)
+      json.RawField("SidecarService", BodyOf(each));
     json.EndObject();
   }
   if (!service.locality.region.empty()) {

@@ -75,8 +75,8 @@ std::string SidecarBody(const std::string& service_body, const ServiceDefinition
   for (const auto& [key, value] : sidecar.meta) meta[key] = value;
   SetMember(kept, "Meta", std::move(meta));
   SetMember(kept, "Proxy", json::parse(sidecar.proxy));
-  const bool has_checks = FindMember(&kept, "Check") || FindMember(&kept, "Checks");
-  if (!has_checks) SetMember(kept, "Checks", ChecksBody(sidecar.checks));
+  SetMember(kept, "Check", nullptr);
+  SetMember(kept, "Checks", ChecksBody(sidecar.checks));
   return kept.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 

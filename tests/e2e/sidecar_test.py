@@ -1,5 +1,6 @@
 """The proxy that `connect { sidecar_service {} }` registers beside a service."""
 import pathlib
+import subprocess
 import sys
 import unittest
 
@@ -92,6 +93,27 @@ class Sidecar(unittest.TestCase):
         agent.stop()
         agent.__enter__()
         self.assertEqual(agent.ports_of_services(), {"b": 7})
+
+    def test_the_command_line_registers_what_the_agent_makes_of_the_same_file(self):
+        agent = self.start(definitions={"web.hcl": """
+            service { name = "web" port = 80 connect { sidecar_service {
+                proxy { upstreams { destination_name = "db" local_bind_port = 5000 } } } } }
+            service { name = "db-proxy" kind = "connect-proxy" port = 81
+                proxy { destination_service_name = "db" config { protocol = "tcp" } } }"""})
+
+        def registered():
+            return agent.client.get("agent/services").json, sorted(agent.client.get("agent/checks").json)
+
+        wanted = registered()
+        path = (agent.folder / "conf.d" / "web.hcl").rename(agent.folder / "web.hcl")
+        self.assertEqual(agent.client.put("agent/reload").status, 200)
+        self.assertEqual(registered(), ({}, []))
+        subprocess.run([lib.PHAROS, "services", "register", f"-http-addr=127.0.0.1:{agent.ports['http']}", path],
+                       check=True)
+        self.assertEqual(registered(), wanted)
+        agent.stop()
+        agent.__enter__()
+        self.assertEqual(registered(), wanted)
 
     def test_what_no_sidecar_can_have(self):
         agent = self.start()
