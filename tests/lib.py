@@ -17,8 +17,6 @@ import time
 import unittest
 import urllib.request
 
-import wire
-
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 BUILD = pathlib.Path(os.environ.get("PHAROS_BUILD", ROOT / "build"))
 PHAROS = pathlib.Path(os.environ.get("PHAROS", BUILD / "agent" / "pharos"))

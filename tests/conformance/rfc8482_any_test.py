@@ -5,8 +5,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import catalog
 import lib
-import wire
-from wire import Head, ask, opt, query
+from wire import ask, query
 
 
 class Any(catalog.CatalogTest):

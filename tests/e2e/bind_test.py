@@ -7,42 +7,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import behind
 import lib
 import namespace
+from resolvers import Bind
 
 namespace.enter()  # A static-stub's servers have port 53.
-
-
-class Bind(behind.Resolver):
-    """Knows the root's keys and cannot fetch the root's signatures, so that every name it is not
-    told to trust is SERVFAIL. `options` is more for its options."""
-
-    program = "named"
-    agent_address, between_agents = r"127\.0\.0\.1 port PORT;", " "
-
-    def __init__(self, zone, outside, options=""):
-        super().__init__(zone, outside)
-        self.options = options
-
-    def arguments(self, config_path):
-        return ["-g", "-n", "1", "-c", config_path]
-
-    def config(self):
-        return f"""
-options {{
-  directory "{self.folder}";
-  listen-on port {self.port} {{ 127.0.0.1; }};
-  listen-on-v6 {{ none; }};
-  pid-file none;
-  lock-file none;
-  session-keyfile none;
-  dnssec-validation auto;
-  forward only;
-  forwarders {{ 127.0.0.1 port {self.outside}; }};
-  validate-except {{ "consul"; "10.in-addr.arpa"; "example.com"; }};
-  {self.options}
-}};
-controls {{ }};
-{self.zone}
-"""
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):

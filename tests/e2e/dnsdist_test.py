@@ -6,24 +6,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import behind
 import lib
-
-
-class Dnsdist(behind.Resolver):
-    """It follows no names itself, so the agent needs recursors."""
-
-    program = "dnsdist"
-    agent_address, between_agents = "^newServer.*:PORT'.*$", "\n"
-
-    def arguments(self, config_path):
-        return ["--supervised", "--disable-syslog", "-C", config_path]
-
-    def config(self):
-        return f"""
-setLocal('127.0.0.1:{self.port}')
-setSecurityPollSuffix('')
-newServer({{ address = '127.0.0.1:{self.outside}', checkName = 'db.example.com.' }})
-{self.zone}
-"""
+from resolvers import Dnsdist
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):

@@ -1,5 +1,4 @@
 """Debian's dnsmasq in front of the agent."""
-import getpass
 import pathlib
 import sys
 import unittest
@@ -7,29 +6,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import behind
 import lib
-
-
-class Dnsmasq(behind.Resolver):
-    program = "dnsmasq"
-    agent_address, between_agents = r"^server=.*#PORT$", "\n"
-
-    def arguments(self, config_path):
-        return ["--keep-in-foreground", f"--conf-file={config_path}"]
-
-    def config(self):
-        return f"""
-listen-address=127.0.0.1
-bind-interfaces
-port={self.port}
-user={getpass.getuser()}
-pid-file=
-log-facility=-
-log-queries
-no-hosts
-no-resolv
-server=127.0.0.1#{self.outside}
-{self.zone}
-"""
+from resolvers import Dnsmasq
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):

@@ -2,7 +2,6 @@
 import pathlib
 import socket
 import sys
-import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import http_client

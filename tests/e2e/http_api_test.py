@@ -5,7 +5,6 @@ import json
 import pathlib
 import sys
 import time
-import unittest
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))

@@ -6,7 +6,6 @@ import signal
 import socket
 import sys
 import tempfile
-import unittest
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))

@@ -4,7 +4,6 @@ import pathlib
 import re
 import sys
 import threading
-import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import http_client

@@ -6,50 +6,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import behind
 import lib
-
-
-class Unbound(behind.Resolver):
-    """Knows the root's keys and cannot fetch the root's signatures, so that every name it is not
-    told to trust is SERVFAIL. `server` is more for its server clause."""
-
-    program = "unbound"
-    agent_address, between_agents = r"^ *forward-addr: .*@PORT$", "\n"
-
-    def __init__(self, zone, outside, server=""):
-        super().__init__(zone, outside)
-        self.server = server
-
-    def arguments(self, config_path):
-        return ["-d", "-p", "-c", config_path]
-
-    def config(self):
-        return f"""
-server:
-  interface: 127.0.0.1
-  port: {self.port}
-  access-control: 127.0.0.0/8 allow
-  do-daemonize: no
-  do-ip6: no
-  username: ""
-  chroot: ""
-  directory: "{self.folder}"
-  pidfile: ""
-  use-syslog: no
-  logfile: ""
-  verbosity: 2
-  num-threads: 1
-  module-config: "validator iterator"
-  trust-anchor-file: "/usr/share/dns/root.key"
-  domain-insecure: "example.com."
-  qname-minimisation: yes
-  {self.server}
-remote-control:
-  control-enable: no
-forward-zone:
-  name: "."
-  forward-addr: 127.0.0.1@{self.outside}
-{self.zone}
-"""
+from resolvers import Unbound
 
 
 # Strict minimisation takes NXDOMAIN at a name for all below it (RFC 8020), and 0x20 asks in mixed

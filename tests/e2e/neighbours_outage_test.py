@@ -1,0 +1,79 @@
+"""All servers are killed and come back one by one, while the neighbours of a node's agent go on, each
+configured as the manual has it."""
+import json
+import pathlib
+import sys
+import unittest
+import urllib.request
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import askers
+import behind
+import consumers
+import lib
+import namespace
+import resolvers
+import servers
+
+namespace.enter()
+
+WEB, BALANCER, PROMETHEUS = 8080, 8081, 9090
+
+
+def fetch(port, path):
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/{path}", timeout=10) as reply:
+        return reply.read()
+
+
+class Outage(unittest.TestCase):
+    def start_forwarders(self, port):
+        outside = self.enterContext(behind.Outside()).port
+        recipes = {resolvers.Bind: behind.recipe("BIND", port)[0],
+                   resolvers.Unbound: behind.recipe("unbound", port)[0],
+                   resolvers.Dnsmasq: behind.recipe("dnsmasq", port)[0],
+                   resolvers.KnotResolver: behind.recipe("Knot Resolver", port)[0],
+                   resolvers.Recursor: behind.recipe("PowerDNS Recursor", port)}
+        started = [self.enterContext(kind(recipe, outside)) for kind, recipe in recipes.items()]
+        return {each.program: lambda each=each:
+                lib.dig(each.port, "web.service.consul", seconds=10).rdata() == ["127.0.0.1"] for each in started}
+
+    def start_haproxy(self, folder, port):
+        (folder / "page").write_text("web")
+        self.enterContext(askers.running(sys.executable, "-m", "http.server", "-b", "127.0.0.1", str(WEB), cwd=folder))
+        (folder / "haproxy.cfg").write_text(
+            "defaults\n mode http\n timeout connect 5s\n timeout client 10s\n timeout server 10s\n"
+            f"frontend in\n bind 127.0.0.1:{BALANCER}\n default_backend web\n" +
+            consumers.recipe("HAProxy", {"8600": str(port)}))
+        self.enterContext(askers.running("/usr/sbin/haproxy", "-db", "-f", folder / "haproxy.cfg"))
+        return lambda: fetch(BALANCER, "page") == b"web"
+
+    def start_prometheus(self, folder, port):
+        (folder / "prometheus.yml").write_text(consumers.recipe("Prometheus", {"8500": str(port), "10s": "1s"}))
+        self.enterContext(askers.running(
+            "prometheus", f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/series",
+            f"--web.listen-address=127.0.0.1:{PROMETHEUS}"))
+        return lambda: any(target["discoveredLabels"]["__meta_consul_service"] == "web" for target in
+                           json.loads(fetch(PROMETHEUS, "api/v1/targets"))["data"]["activeTargets"])
+
+    def test_no_name_and_no_target_is_lost(self):
+        cluster = self.enterContext(servers.Datacenter(3, 2, config={"gossip_lan": {"profile": "lan"}}))
+        asked, other = cluster.clients
+        self.assertEqual(other.ask("PUT", "/v1/agent/service/register", {"Name": "web", "Port": WEB})[0], 200)
+        cluster.wait(lambda: asked.dig("web.service.consul").rdata(), "the service is known")
+        folder = pathlib.Path(cluster.folder)
+        neighbours = self.enterContext(askers.Askers({
+            **self.start_forwarders(asked.ports["dns"]),
+            "haproxy": self.start_haproxy(folder, asked.ports["dns"]),
+            "prometheus": self.start_prometheus(folder, asked.ports["http"])}))
+        for server in cluster:
+            server.kill()
+        self.assertEqual(neighbours.failures_of(40), [], "without servers")
+        for server in cluster:
+            server.start()
+            cluster.wait(lambda: lib.answers(server.ports["dns"]), "it has started")
+            self.assertEqual(neighbours.failures_of(30), [], f"{server.name} is back")
+        cluster.wait(lambda: cluster.follows(asked), "the agent follows a server again")
+        self.assertEqual(neighbours.failures_of(40), [], "with all servers")
+
+
+lib.main()
