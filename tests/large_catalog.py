@@ -11,6 +11,15 @@ SERVICES, INSTANCES, SERVICES_PER_NODE = 5000, 20, 50
 DOWN = (17, 3100)
 PARTLY = tuple(range(400, 5000, 460))
 FILLED_SECONDS = 120
+FAILURE = "HTTP GET http://10.1.0.1:8080/health: 503 Service Unavailable"
+
+
+def check_body(service, instance, status, output=FAILURE):
+    """The registration that gives the check of an instance this status."""
+    node, name = f"node-{service // SERVICES_PER_NODE}-{instance}", f"svc-{service}"
+    return {"Node": node, "SkipNodeUpdate": True, "Check": {
+        "Node": node, "CheckID": f"service:{name}", "Name": "alive", "ServiceID": name, "Status": status,
+        "Output": output}}
 
 
 class Agent(lib.Agent):
@@ -55,12 +64,9 @@ class Agent(lib.Agent):
             self.process.wait()
             raise
 
-    def tell(self, service, instance, status, output="HTTP GET http://10.1.0.1:8080/health: 503 Service Unavailable"):
+    def tell(self, service, instance, status, output=FAILURE):
         """Has the check of an instance say something else."""
-        node, name = f"node-{service // SERVICES_PER_NODE}-{instance}", f"svc-{service}"
-        body = {"Node": node, "SkipNodeUpdate": True, "Check": {
-            "Node": node, "CheckID": f"service:{name}", "Name": "alive", "ServiceID": name, "Status": status,
-            "Output": output}}
+        body = check_body(service, instance, status, output)
         request = urllib.request.Request(f"{self.url}/v1/catalog/register", json.dumps(body).encode(), method="PUT")
         with urllib.request.urlopen(request, timeout=30) as reply:
             reply.read()

@@ -60,19 +60,18 @@ class Secondary:
     def start(self):
         with open(self.folder / "log", "ab") as log:
             self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=subprocess.STDOUT, cwd=self.folder)
+                                            stderr=subprocess.STDOUT, cwd=self.folder, start_new_session=True)
         return self
 
     def stop(self):
         if self.process is None:
             return
-        self.process.send_signal(signal.SIGCONT)
-        self.process.kill()
+        self.signal(signal.SIGKILL)
         self.process.wait()
         self.process = None
 
     def signal(self, number):
-        self.process.send_signal(number)
+        os.killpg(self.process.pid, number)  # NSD is several processes.
 
     def log(self, lines=30):
         text = (self.folder / "log").read_text(errors="replace")
@@ -111,6 +110,7 @@ controls {{ }};
 zone "{self.zone}" {{
   type secondary;
   file "zone";
+  max-records-per-type 0;
   primaries {{ 127.0.0.1 port {self.primary}{f' key {KEY[0]}' if self.key else ''}; }};
 }};
 """

@@ -1,5 +1,6 @@
 #include "agent/config/build_zone.h"
 
+#include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -8,6 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "agent/config/problems.h"
+#include "agent/config/value_json.h"
+#include "agent/version.h"
+#include "base/siphash.h"
 
 namespace pharos::agent {
 namespace {
@@ -115,6 +119,15 @@ void BuildUpdate(const Settings& settings, const std::string& own_domain,
   update.domain = *domain;
 }
 
+std::string DigestOfZoneSettings(const Value& settings) {
+  const Value* const given = settings.Find("dns_config");
+  nlohmann::json dns = given == nullptr ? nlohmann::json::object() : ToJson(*given);
+  for (const char* with_secrets : {"zone_transfer", "zone_update", "cookie_secret"})
+    dns.erase(with_secrets);
+  const std::string text = dns.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  return absl::StrFormat("%s %016x\n", kVersion, SipHash24({}, AsOctets(text)));
+}
+
 }  // namespace
 
 ZoneConfig BuildZone(const Settings& settings, const std::string& own_domain) {
@@ -127,7 +140,10 @@ ZoneConfig BuildZone(const Settings& settings, const std::string& own_domain) {
 ZoneConfig ZoneConfigOf(const LoadedConfig& loaded) {
   const SourceNames names;
   Problems problems(names);
-  return BuildZone(Settings(loaded.settings, names, problems), loaded.config.dns.domain);
+  ZoneConfig config =
+      BuildZone(Settings(loaded.settings, names, problems), loaded.config.dns.domain);
+  config.settings_digest = DigestOfZoneSettings(loaded.settings);
+  return config;
 }
 
 }  // namespace pharos::agent

@@ -36,6 +36,8 @@ struct ZoneUpdateConfig {
 struct ZoneConfig {
   ZoneTransferConfig transfer;
   ZoneUpdateConfig update;
+  // Differs whenever the same catalog may make other records. Set by ZoneConfigOf.
+  std::string settings_digest;
 };
 
 // Reads the keys; `own_domain` is the domain that we answer for. What is wrong goes to the problems

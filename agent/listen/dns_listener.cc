@@ -50,11 +50,11 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   answers = Complete(std::move(answers));
   VisibleCatalog* const visible = sources_->visible;
   if (!sources_->on_demand) {
-    zones_ = std::make_unique<ZonePublisher>(sources_->catalog, sources_->clock, options.addresses,
-                                             [visible, whole = sources_->whole.catalog] {
-                                               return visible == nullptr ||
-                                                      visible->source().catalog == whole;
-                                             });
+    zones_ = std::make_unique<ZonePublisher>(
+        sources_->catalog, sources_->clock, config.data_dir, options.addresses,
+        [visible, whole = sources_->whole.catalog] {
+          return visible == nullptr || visible->source().catalog == whole;
+        });
     zones_->Set(ZoneConfigOf(loaded), answers);
   }
   SetAnswerConfig(std::make_shared<const dns::AnswerConfig>(std::move(answers)));

@@ -103,7 +103,10 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
  public:
   // On the main thread, as the destructor.
   OnLoop(ZonePublisher& owner, const ZoneConfig& config, const dns::AnswerConfig& answers)
-      : owner_(owner), update_(config.update), loop_("zone") {
+      : owner_(owner),
+        update_(config.update),
+        settings_digest_(config.settings_digest),
+        loop_("zone") {
     loop_.PostAndWait([&] { Start(config, answers); });
     subscription_ = owner_.catalog_.Subscribe([this, mailbox = mailbox_](const registry::Changes&) {
       if (changed_.exchange(true, std::memory_order_relaxed)) return;
@@ -167,6 +170,9 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
     }
     if (history_ != nullptr) {
       std::shared_ptr<const dns::ZoneVersion> version = history_->Advance(*pin);
+      if (version != nullptr && !owner_.settings_.HandOut(settings_digest_, newest_ == nullptr)) {
+        history_->DistrustLast();
+      }
       // It may have been withdrawn meanwhile.
       if (version == nullptr && owner_.store_->serial() == 0) version = newest_;
       if (version != nullptr) {
@@ -221,6 +227,12 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
       found = std::make_unique<Datagrams>(
           loop_.uv(), from, [this](const SocketAddress& source, Octets message) {
             notifier_->OnMessage(source, message, owner_.clock_.Now());
+            if (notifier_->counts().refused > figures_.notify.refused) {
+              PHAROS_LOG(kWarn, "agent.zone",
+                         "A secondary refuses NOTIFY, so it hears of changes late; let it accept "
+                         "NOTIFY from this server: secondary=%s",
+                         source.ToString());
+            }
             TellNotify();
           });
     }
@@ -301,6 +313,7 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
 
   ZonePublisher& owner_;
   const ZoneUpdateConfig update_;
+  const std::string settings_digest_;
   ZoneFigures figures_;
   std::atomic<bool> changed_{false};  // Set on the catalog's thread.
   std::shared_ptr<LoopMailbox> mailbox_;
@@ -322,12 +335,14 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
 };
 
 ZonePublisher::ZonePublisher(cluster::CatalogAccess& catalog, const Clock& clock,
-                             std::vector<SocketAddress> listening, std::function<bool()> may_tell)
+                             const std::string& data_dir, std::vector<SocketAddress> listening,
+                             std::function<bool()> may_tell)
     : catalog_(catalog),
       clock_(clock),
       listening_(std::move(listening)),
       may_tell_(std::move(may_tell)),
-      store_(std::make_shared<dns::ZoneStore>()) {}
+      store_(std::make_shared<dns::ZoneStore>()),
+      settings_(data_dir) {}
 
 ZonePublisher::~ZonePublisher() = default;
 

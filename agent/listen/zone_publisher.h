@@ -12,6 +12,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "agent/config/build_zone.h"
+#include "agent/listen/zone_settings.h"
 #include "base/clock.h"
 #include "base/ip_address.h"
 #include "cluster/catalog_access.h"
@@ -39,7 +40,7 @@ class ZonePublisher {
   // What is borrowed outlives this. `listening` is where DNS is answered, which secondaries know us
   // by. `may_tell`, which any thread may call: whether questions see the whole catalog. While they
   // do not, nobody gets a zone.
-  ZonePublisher(cluster::CatalogAccess& catalog, const Clock& clock,
+  ZonePublisher(cluster::CatalogAccess& catalog, const Clock& clock, const std::string& data_dir,
                 std::vector<SocketAddress> listening, std::function<bool()> may_tell);
   ~ZonePublisher();
   ZonePublisher(const ZonePublisher&) = delete;
@@ -63,6 +64,7 @@ class ZonePublisher {
   const std::vector<SocketAddress> listening_;
   const std::function<bool()> may_tell_;
   const std::shared_ptr<dns::ZoneStore> store_;
+  ZoneSettings settings_;  // Of the thread `zone`.
   std::unique_ptr<OnLoop> on_loop_;
   mutable std::mutex mutex_;
   ZoneFigures figures_ ABSL_GUARDED_BY(mutex_);

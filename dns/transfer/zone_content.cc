@@ -14,6 +14,8 @@ namespace {
 
 constexpr size_t kReplyOctets = size_t{256} * 1024;
 constexpr size_t kReplyOctetsMax = size_t{64} << 20;
+// A compressed owner, type, class, TTL and length.
+constexpr size_t kOctetsBeforeRdata = 12;
 constexpr size_t kSrvTargetOffset = 6;
 const std::vector<ExternalAnswer> kNothingResolved;
 
@@ -59,10 +61,19 @@ void KeepCnameAlone(ZoneRecords& records) {
   }
 }
 
+// `records` are sorted, so every server keeps the same ones.
+void KeepWhatFits(ZoneRecords& records) {
+  std::map<RrType, size_t> octets;
+  std::erase_if(records, [&octets](const ZoneRecord& each) {
+    return (octets[each.type] += kOctetsBeforeRdata + each.rdata.size()) > kZoneRrsetOctetsMax;
+  });
+}
+
 size_t OctetsOf(const std::vector<OwnedRecords>& names) {
   size_t octets = 0;
   for (const OwnedRecords& name : names) {
-    for (const ZoneRecord& record : *name.records) octets += 12 + record.rdata.size();
+    for (const ZoneRecord& record : *name.records)
+      octets += kOctetsBeforeRdata + record.rdata.size();
     octets += name.labels.size();
   }
   return octets;
@@ -352,6 +363,7 @@ std::shared_ptr<const ZoneRecords> ZoneContent::Ask(const std::string& labels,
   std::ranges::sort(*records);
   records->erase(std::unique(records->begin(), records->end()), records->end());
   KeepCnameAlone(*records);
+  KeepWhatFits(*records);
   return records;
 }
 

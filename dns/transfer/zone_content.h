@@ -24,6 +24,9 @@ namespace pharos::dns {
 // No record of a zone lives longer in caches, whatever the TTLs of answers are: a secondary cannot
 // choose another instance for the next client, so that a wrong one must be forgotten soon.
 inline constexpr uint32_t kZoneTtlMaxS = 5;
+// What the records of one name and type may take in a message; further ones are left out. No reply
+// could hold them, and BIND refuses the whole zone for one RRset beyond 64 KiB.
+inline constexpr size_t kZoneRrsetOctetsMax = 60'000;
 
 struct ZoneRecord {
   RrType type = RrType::kA;

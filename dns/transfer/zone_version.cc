@@ -51,7 +51,10 @@ std::shared_ptr<const ZoneVersion> ZoneHistory::Advance(const registry::Snapshot
   const auto serial = static_cast<uint32_t>(registry::SerialOf(snapshot));
   if (serial_ == serial) return nullptr;
   ZoneChange change = content_.Update(snapshot);
-  if (serial_) {
+  if (std::exchange(distrusted_, false)) {
+    changes_.clear();
+    changes_octets_ = 0;
+  } else if (serial_) {
     const size_t octets = change.octets();
     changes_.push_back(std::make_shared<const SerialChange>(
         SerialChange{*serial_, serial, std::move(change), octets}));

@@ -55,6 +55,9 @@ class ZoneHistory {
 
   // The zone that the snapshot says; null when its serial number is that of the last one.
   std::shared_ptr<const ZoneVersion> Advance(const registry::Snapshot& snapshot);
+  // Secondaries may have other records under the last serial number: no changes lead on from it, so
+  // they get the next version whole.
+  void DistrustLast() { distrusted_ = true; }
 
  private:
   AnswerConfig config_;
@@ -62,6 +65,7 @@ class ZoneHistory {
   std::vector<std::shared_ptr<const SerialChange>> changes_;
   size_t changes_octets_ = 0;
   std::optional<uint32_t> serial_;
+  bool distrusted_ = false;
 };
 
 // The newest version, for whoever answers. Any thread.

@@ -214,19 +214,23 @@ TEST_F(ZoneTest, ChangesLeadToTheSameZone) {
   EXPECT_EQ(WithoutSoa(Transfer(RrType::kIxfr, first)), secondary);
 }
 
-TEST_F(ZoneTest, AServiceMayBeLargerThanAnyMessage) {
+TEST_F(ZoneTest, OfAHugeServiceItHasWhatOneReplyHolds) {
   constexpr int kInstances = 5000;  // 65,535 octets have room for 4,090 addresses.
   LoadBig("big", kInstances);
   const std::shared_ptr<const ZoneVersion> version = Advance();
-  std::map<RrType, int> counts;
+  std::map<RrType, size_t> octets;
   for (const auto& part : version->parts) {
     if (part == nullptr) continue;
     for (const OwnedRecords& name : part->names) {
       if (name.labels != std::string("\3big\7service", 12)) continue;
-      for (const ZoneRecord& record : *name.records) ++counts[record.type];
+      for (const ZoneRecord& record : *name.records)
+        octets[record.type] += 12 + record.rdata.size();
     }
   }
-  EXPECT_EQ(counts, (std::map<RrType, int>{{RrType::kA, kInstances}, {RrType::kSrv, kInstances}}));
+  for (const RrType type : {RrType::kA, RrType::kSrv}) {
+    EXPECT_LE(octets[type], kZoneRrsetOctetsMax);
+    EXPECT_GT(octets[type], kZoneRrsetOctetsMax - 100);
+  }
   const std::vector<uint8_t> request = MakeQuery("consul.", RrType::kAxfr);
   ASSERT_EQ(HandleRaw(request, Transport::kTcp).outcome, Outcome::kTransfer);
   TransferAnswer answer =

@@ -1,4 +1,5 @@
 """The registry as a zone of Debian's name servers: transfers, and updates of a primary."""
+import json
 import pathlib
 import signal
 import sys
@@ -102,6 +103,47 @@ class WithoutKey(Secondaries):
         self.register("late", "n3", "10.0.0.13")
         self.wait_for("late.service.consul", "10.0.0.13", 15)
         self.assertGreater(self.serial(), before)
+        self.check_equal()
+
+    def test_other_settings_reach_them_with_the_next_change(self):
+        def restart():
+            self.server.kill()
+            self.server.start()
+            self.cluster.wait_ready()
+
+        def reload():
+            self.assertEqual(self.server.ask("PUT", "/v1/agent/reload")[0], 200)
+
+        self.wait_for("first.service.consul", "10.0.0.1", START_SECONDS)
+        path = self.server.folder / "config.json"
+        for ttl, take_on in (2, reload), (3, restart):
+            self.check_equal()
+            config = json.loads(path.read_text())
+            config["dns_config"]["service_ttl"] = {"*": f"{ttl}s"}
+            path.write_text(json.dumps(config))
+            take_on()
+            until(lambda: ("first.service.consul.", str(ttl), "A", "10.0.0.1") in
+                  secondaries.transfer(self.server.ports["dns"])[0], "the zone has the new TTL", SOON_SECONDS)
+            self.register(f"web{ttl}", "n1", "10.0.0.11")
+            self.wait_for(f"web{ttl}.service.consul", "10.0.0.11", START_SECONDS)
+        self.check_equal()
+
+    def test_names_and_addresses_as_people_have_them_hold_no_zone_up(self):
+        for i, (node, service, address, tag) in enumerate([
+                ("db_1.example.com", "my_api", "", "v1.2"), ("UPPER", "Mixed-Case", "fd00::1", "Blue"),
+                ("n" * 70, "long", "", "t" * 70), ("a b", "with blank", "", "*"),
+                ("n", "hosted", "db.example.com", "urlprefix-/a strip=/a"), ("m", "hosted", "10.0.0.5", "tcp"),
+                ("o", "only-hosted", "DB.Example.COM", "traefik.http.routers.a.rule=Host(`a.example`)"),
+                ("p", "only-hosted", "db.example.com", "größe")]):
+            body = {"Node": node, "Address": f"10.0.2.{i}", "NodeMeta": {"long": "v" * 500, "said": 'a "b"; c'},
+                    "Service": {"Service": service, "Port": 80, "Address": address, "Tags": [tag]}}
+            self.assertEqual(self.server.ask("PUT", "/v1/catalog/register", body)[0], 200)
+        self.register("web", "n1", "10.0.0.11")
+        self.wait_for("web.service.consul", "10.0.0.11", START_SECONDS)
+        self.check_equal()
+        self.assertEqual(self.server.ask("PUT", "/v1/catalog/deregister", {"Node": "o"})[0], 200)
+        self.register("web", "n2", "10.0.0.12")
+        self.wait_for("web.service.consul", "10.0.0.12", START_SECONDS)
         self.check_equal()
 
 
