@@ -1,9 +1,10 @@
 // Answers a fixed set of queries so often that callgrind can count what one costs:
 //
-//   instructions KIND BATCH ROUNDS
+//   instructions KIND BATCH ROUNDS [acl]
 //
 // hands BATCH queries of a KIND at a time to a worker with a catalog of 1,000 services of three
 // instances, as a UDP listener does, ROUNDS times. Everything that is to be counted is in Measured.
+// With `acl`, access control is on, and the catalog is what the token for questions sees.
 #include <cstdlib>
 #include <iostream>
 #include <memory>
@@ -15,6 +16,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/published.h"
+#include "dns/shared_resolver.h"
 #include "dns/worker.h"
 #include "registry/catalog.h"
 
@@ -23,15 +25,6 @@ namespace {
 
 constexpr int kServices = 1000;
 constexpr int kInstances = 3;
-
-// Names outside are not asked about here.
-class NoResolver : public Resolver {
- public:
-  void Resolve(const UpstreamQuestion& /*question*/, absl::Time /*now*/, Done done) override {
-    done({});
-  }
-  void Close(std::function<void()> closed) override { closed(); }
-};
 
 struct Kind {
   std::string_view name, pattern;
@@ -44,6 +37,7 @@ constexpr Kind kKinds[] = {
     {"srv", "svc-%d.service.consul.", RrType::kSrv, true},
     {"nxdomain", "none-%d.service.consul.", RrType::kA, false},
     {"nodata", "svc-%d.service.consul.", RrType::kAaaa, false},
+    {"cached", "host-%d.example.com.", RrType::kA, true},
 };
 
 std::unique_ptr<registry::Catalog> MakeCatalog() {
@@ -64,10 +58,23 @@ std::unique_ptr<registry::Catalog> MakeCatalog() {
   return catalog;
 }
 
+Name NameOf(const Kind& kind, int i) {
+  std::string text(kind.pattern);
+  return *Name::FromText(text.replace(text.find("%d"), 2, std::to_string(i)));
+}
+
+void FillCache(const Kind& kind, UvResolver& resolver) {
+  for (int i = 0; i < kServices; ++i) {
+    UpstreamAnswer answer;
+    answer.rcode = Rcode::kNoError;
+    answer.answer = {{.owner = NameOf(kind, i), .ttl_s = 3600, .rdata = {192, 0, 2, 1}}};
+    resolver.cache().Insert({.qname = NameOf(kind, i)}, answer, resolver.Now());
+  }
+}
+
 std::vector<uint8_t> MakeRequest(const Kind& kind, int i) {
   std::vector<uint8_t> request = {0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, kind.edns};
-  std::string text(kind.pattern);
-  const Name name = *Name::FromText(text.replace(text.find("%d"), 2, std::to_string(i)));
+  const Name name = NameOf(kind, i);
   request.insert(request.end(), name.wire().begin(), name.wire().end());
   for (const uint16_t value : {static_cast<uint16_t>(kind.type), uint16_t{1}}) {
     request.push_back(static_cast<uint8_t>(value >> 8));
@@ -79,9 +86,8 @@ std::vector<uint8_t> MakeRequest(const Kind& kind, int i) {
 
 // Not inlined: callgrind finds it by its name.
 __attribute__((noinline)) size_t Measured(QueryHandler& handler, std::span<const Octets> requests,
-                                          MutableOctets reply) {
+                                          const ReplyPath& path, MutableOctets reply) {
   size_t octets = 0;
-  const ReplyPath path;
   handler.BeginBatch();
   handler.LookAhead(requests);
   for (size_t i = 0; i < requests.size(); ++i) {
@@ -93,14 +99,29 @@ __attribute__((noinline)) size_t Measured(QueryHandler& handler, std::span<const
   return octets;
 }
 
-int Run(const Kind& kind, size_t batch, int rounds) {
+int Run(const Kind& kind, size_t batch, int rounds, bool with_acl) {
   const std::unique_ptr<registry::Catalog> catalog = MakeCatalog();
   const Published<registry::Snapshot> published(catalog->MakeSnapshot());
   auto config = std::make_shared<AnswerConfig>();
   config->zones.push_back(*Zone::Make("consul.", "dc1"));
   config->datacenter = "dc1";
-  const ManualClock clock;
-  Worker worker(published, std::make_unique<NoResolver>(), clock, config, 1);
+  ManualClock clock;
+  config->recursion_available = kind.name == "cached";
+  SharedResolver resolver({}, 2);  // Without recursors: it has only its cache.
+  resolver.Run([&kind](UvResolver& its) { FillCache(kind, its); });
+  Loop loop("dns");
+  auto client = std::make_unique<ResolverClient>(resolver, loop);
+  const CacheCounters& cache = client->cache_counters();
+  Worker worker(published, std::move(client), clock, config, 1);
+  acl::AccessOptions options;
+  options.enabled = true;
+  const acl::AccessControl access(options);
+  const std::atomic<bool> has_token = true;
+  const registry::SharedFreshness fresh = registry::Freshness::kFresh;
+  const QuestionRights rights{access, clock, has_token, published, fresh};
+  if (with_acl) worker.SetRights(&rights);
+  ReplyPath path;
+  path.client.ip = IpAddress::V4({127, 0, 0, 1});
   std::vector<std::vector<uint8_t>> requests;
   requests.reserve(kServices);
   for (int i = 0; i < kServices; ++i) requests.push_back(MakeRequest(kind, i));
@@ -110,8 +131,11 @@ int Run(const Kind& kind, size_t batch, int rounds) {
   size_t octets = 0;
   for (int round = 0; round < rounds; ++round) {
     for (Octets& view : views) view = requests[next++ % requests.size()];
-    octets += Measured(worker, views, reply);
+    // Else the thread would repeat its replies of this second, and not read the cache.
+    if (config->recursion_available) clock.Advance(absl::Seconds(1));
+    octets += Measured(worker, views, path, reply);
   }
+  CHECK(cache.hits.value() == (config->recursion_available ? next : 0));
   std::cout << octets << " octets\n";
   return octets > 0 ? 0 : 1;
 }
@@ -120,13 +144,15 @@ int Run(const Kind& kind, size_t batch, int rounds) {
 }  // namespace pharos::dns
 
 int main(int argc, char** argv) {
-  if (argc == 4) {
+  const bool with_acl = argc == 5 && std::string_view(argv[4]) == "acl";
+  if (argc == 4 || with_acl) {
     for (const auto& kind : pharos::dns::kKinds) {
       if (kind.name == argv[1]) {
-        return pharos::dns::Run(kind, static_cast<size_t>(std::atoi(argv[2])), std::atoi(argv[3]));
+        return pharos::dns::Run(kind, static_cast<size_t>(std::atoi(argv[2])), std::atoi(argv[3]),
+                                with_acl);
       }
     }
   }
-  std::cerr << "usage: instructions KIND BATCH ROUNDS\n";
+  std::cerr << "usage: instructions KIND BATCH ROUNDS [acl]\n";
   return 2;
 }
