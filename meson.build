@@ -23,6 +23,8 @@ endif
 # GCC 12 sees overlaps in std::string that cannot be (its bug 105651), and only from -O3 on.
 if cpp.get_id() == 'gcc'
   add_project_arguments('-Wno-restrict', language: 'cpp')
+  # It also takes the sources of a unity build for headers.
+  add_project_arguments('-Wno-subobject-linkage', language: 'cpp')
 endif
 source_root = include_directories('.')
 
@@ -35,10 +37,7 @@ endif
 
 # The libraries are compiled several files at a time, as most of a unit's time goes into headers. So a name in
 # an anonymous namespace is there once in a folder.
-library_options = []
-if cpp.get_id() == 'clang' and get_option('b_sanitize') == 'none'
-  library_options = ['unity=on', 'unity_size=8']
-endif
+library_options = ['unity=on', 'unity_size=8']
 
 # Half of a unit's time is reading other projects' headers. Clang does it once for all units; GCC gains
 # nothing by that. Whether a unit includes what it uses is seen where GCC builds, as for a release.
