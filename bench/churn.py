@@ -28,6 +28,8 @@ import subprocess
 import sys
 import time
 import urllib.request
+from collections.abc import Callable, Iterable
+from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
@@ -45,27 +47,28 @@ class Registrations:
     """Registers at a rate (0: not at all) for `seconds`, beginning with the block, which ends no
     sooner; `told` is then what bench/registrations says of it."""
 
-    def __init__(self, build, port, rate, seconds):
-        self._command = [*pin(LOAD_CORE), build / "bench/registrations/registrations",
-                         f"127.0.0.1:{port}", str(rate), "64", str(seconds)]
+    def __init__(self, build: pathlib.Path, port: int, rate: int, seconds: float) -> None:
+        self._command: rivals.Command = [
+            *pin(LOAD_CORE), build / "bench/registrations/registrations",
+            f"127.0.0.1:{port}", str(rate), "64", str(seconds)]
         self._rate = rate
-        self.told = {"registered": 0, "refused": 0, "unanswered": 0, "per_second": 0}
+        self.told: dict[str, float] = {"registered": 0, "refused": 0, "unanswered": 0, "per_second": 0}
 
-    def __enter__(self):
+    def __enter__(self) -> "Registrations":
         if self._rate:
             self._process = subprocess.Popen(self._command, stdout=subprocess.PIPE, text=True)
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         if self._rate:
             self.told = json.loads(self._process.communicate()[0])
 
-    def check(self):
+    def check(self) -> None:
         if self.told["refused"] + self.told["unanswered"] > 0:
             sys.exit(f"not every registration was taken: {self.told}")
 
 
-def fill(port):
+def fill(port: int) -> None:
     """The services that are asked for."""
     with socket.create_connection(("127.0.0.1", port)) as connection:
         for j in range(INSTANCES):
@@ -79,7 +82,8 @@ def fill(port):
                     sys.exit(f"svc-{i} was refused")
 
 
-def load(build, port, seconds, *options, judged=True):
+def load(build: pathlib.Path, port: int, seconds: float, *options: str,
+         judged: bool = True) -> dict[str, Any]:
     run = subprocess.run([*pin(LOAD_CORE), build / "bench/load/load", "-server",
                           f"127.0.0.1:{port}", "-seconds", str(seconds), *options],
                          stdout=subprocess.PIPE, text=True, check=False)
@@ -88,7 +92,7 @@ def load(build, port, seconds, *options, judged=True):
     return json.loads(run.stdout)
 
 
-def acknowledgements(http_port, dns_port, count):
+def acknowledgements(http_port: int, dns_port: int, count: int) -> list[float]:
     """Milliseconds until each registration was acknowledged, sorted; each must then be in DNS."""
     took = []
     with socket.create_connection(("127.0.0.1", http_port)) as connection:
@@ -107,7 +111,7 @@ def acknowledgements(http_port, dns_port, count):
                 reply = connection.recv(65536)
                 took.append((time.perf_counter() - began) * 1000)
                 if b" 200 " not in reply:
-                    sys.exit(f"a registration was refused: {reply}")
+                    sys.exit(f"a registration was refused: {reply!r}")
                 qname = b"".join(bytes([len(part)]) + part.encode()
                                  for part in (name, "service", "consul"))
                 asker.send(b"\0\1\1\0\0\1\0\0\0\0\0\0" + qname + b"\0\0\1\0\1")
@@ -116,7 +120,7 @@ def acknowledgements(http_port, dns_port, count):
     return sorted(took)
 
 
-def counters(http_port, *names):
+def counters(http_port: int, *names: str) -> dict[str, float]:
     with urllib.request.urlopen(f"http://127.0.0.1:{http_port}/v1/agent/metrics?format=prometheus",
                                 timeout=10) as reply:
         text = reply.read().decode()
@@ -124,7 +128,7 @@ def counters(http_port, *names):
                       if line.startswith(name)) for name in names}
 
 
-def soak(arguments, server, ports):
+def soak(arguments: argparse.Namespace, server: rivals.Running, ports: dict[str, int]) -> None:
     """All at once, for as long as told."""
     place = pathlib.Path(f"/tmp/pharos-soak-{random.randrange(1 << 30)}")
     with place.open("w") as queries:
@@ -133,7 +137,7 @@ def soak(arguments, server, ports):
             if i % 10 == 0:
                 queries.write(f"host-{i % rivals.OUTSIDE_NAMES}.example A 0 1\n")
     began = time.monotonic()
-    total = {"sent": 0, "answered": 0, "lost": 0, "wrong": 0}
+    total: dict[str, Any] = {"sent": 0, "answered": 0, "lost": 0, "wrong": 0}
     memory = []
     try:
         with Registrations(arguments.build, ports["http"], 1000, arguments.soak) as registrations:
@@ -154,9 +158,10 @@ def soak(arguments, server, ports):
     print(json.dumps(total, indent=1))
 
 
-def sample(arguments, server, ports, rate):
+def sample(arguments: argparse.Namespace, server: rivals.Running, ports: dict[str, int],
+           rate: int) -> dict[str, float]:
     """One measurement under `rate` registrations a second: figures by name."""
-    def load_seconds():
+    def load_seconds() -> float:
         used = resource.getrusage(resource.RUSAGE_CHILDREN)
         return used.ru_utime + used.ru_stime
 
@@ -178,9 +183,9 @@ def sample(arguments, server, ports, rate):
             "reached": registrations.told["per_second"], "p99": calm["latency_us"]["p99"]}
 
 
-def report(seen):
+def report(seen: dict[int, list[dict[str, float]]]) -> None:
     """A row for each rate, of the better quartile of its samples."""
-    def at(rate, name, best=min):
+    def at(rate: int, name: str, best: Callable[[Iterable[float]], float] = min) -> float:
         values = sorted((each[name] for each in seen[rate]), reverse=best is max)
         return values[len(values) // 4]
 
@@ -188,7 +193,7 @@ def report(seen):
           f"{'us a lookup':>12} {'us a registration':>18} {'core holds/s':>13} {'of rest':>8} "
           f"{'p99 us at 5k':>13}")
 
-    def core_holds(rate):
+    def core_holds(rate: int) -> float:
         registrations = rate * at(rate, "registration_us") / 1e6 if rate else 0
         return (1 - registrations) / at(rate, "lookup_us") * 1e6
 
@@ -200,7 +205,7 @@ def report(seen):
               f"{core_holds(rate):13.0f} {core_holds(rate) / core_holds(0):8.3f} {at(rate, 'p99'):13.0f}")
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(usage=__doc__.removeprefix("Usage: "), allow_abbrev=False)
     parser.add_argument("-follower", action="store_true")
     parser.add_argument("-seconds", type=float, default=2)
@@ -223,7 +228,7 @@ def main():
         if arguments.soak:
             return soak(arguments, server, ports)
         rates = [0, *map(int, arguments.rates.split(","))]
-        seen = {rate: [] for rate in rates}
+        seen: dict[int, list[dict[str, float]]] = {rate: [] for rate in rates}
         for _ in range(arguments.samples):
             for rate in rates:
                 seen[rate].append(sample(arguments, server, ports, rate))

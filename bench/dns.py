@@ -12,13 +12,14 @@ read them.
 import argparse
 import contextlib
 import json
-import os
 import pathlib
 import random
 import re
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator, Sequence
+from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
@@ -43,8 +44,9 @@ class Row:
     """A load: what the servers have, the options of bench/load, what the replies must have (which
     the echo's have not), who takes part, and for names that are forwarded, their TTL."""
 
-    def __init__(self, catalog, options, expected=(), servers=USUAL_SERVERS, mixed=False,
-                 outside_ttl_s=None):
+    def __init__(self, catalog: rivals.Catalog, options: Sequence[str], expected: Sequence[str] = (),
+                 servers: Sequence[str] = USUAL_SERVERS, mixed: bool = False,
+                 outside_ttl_s: int | None = None) -> None:
         self.catalog, self.options, self.expected = catalog, list(options), list(expected)
         self.servers, self.mixed, self.outside_ttl_s = servers, mixed, outside_ttl_s
 
@@ -85,7 +87,7 @@ LARGE = {
 }
 
 
-def mixed_queries(names, seed=1):
+def mixed_queries(names: int, seed: int = 1) -> Iterator[tuple[str, str]]:
     """Lines for bench/load: 80 % A, 15 % SRV, 5 % of names that do not exist."""
     chance = random.Random(seed)
     for _ in range(20_000):
@@ -98,7 +100,8 @@ def mixed_queries(names, seed=1):
             yield f"none-{i}.service.consul A 3 0\n", f"none-{i}.service.consul A\n"
 
 
-def sample(build, server, seconds, options):
+def sample(build: pathlib.Path, server: rivals.Running, seconds: float,
+           options: Sequence[str]) -> dict[str, float]:
     """One run of the load."""
     cpu, user = server.total(cpu_seconds), server.total(user_seconds)
     load = (ask_by_tcp if options[0] == "tcp" else ask)(build, server.port, seconds, options)
@@ -109,7 +112,7 @@ def sample(build, server, seconds, options):
             "p99_us": load["latency_us"]["p99"], "lost": load["lost"]}
 
 
-def ask(build, port, seconds, options):
+def ask(build: pathlib.Path, port: int, seconds: float, options: Sequence[str]) -> dict[str, Any]:
     """What bench/load says."""
     run = subprocess.run([*pin(1), build / "bench/load/load", "-server", f"127.0.0.1:{port}",
                           "-seconds", str(seconds), *options],
@@ -119,7 +122,7 @@ def ask(build, port, seconds, options):
     return json.loads(run.stdout)
 
 
-def ask_by_tcp(_build, port, seconds, _options):
+def ask_by_tcp(_build: pathlib.Path, port: int, seconds: float, _options: Sequence[str]) -> dict[str, Any]:
     """What dnsperf says of connections that are kept open and pipelined."""
     with tempfile.NamedTemporaryFile("w", suffix=".queries") as queries:
         queries.writelines(f"svc-{i}.service.consul A\n" for i in range(USUAL[0]))
@@ -128,19 +131,21 @@ def ask_by_tcp(_build, port, seconds, _options):
                               "-d", queries.name, "-c", "8", "-q", "128", "-l", str(max(1, round(seconds)))],
                              stdout=subprocess.PIPE, text=True, check=False)
 
-    def figure(text):
-        return float(re.search(text + r":\s+([0-9.]+)", run.stdout)[1])
+    def figure(text: str) -> float:
+        found = re.search(text + r":\s+([0-9.]+)", run.stdout)
+        assert found, run.stdout
+        return float(found[1])
     return {"answered": figure("Queries completed"), "lost": figure("Queries lost"),
             "answered_per_second": figure("Queries per second"),
             "latency_us": {"p50": figure(r"Average Latency \(s\)") * 1e6, "p99": 0}}
 
 
-def best(values, quantile=0.25):
+def best(values: Sequence[float], quantile: float = 0.25) -> float:
     """Disturbances only ever add, so the truth is at the low end; the least of all may be a fluke."""
     return sorted(values)[int(len(values) * quantile)]
 
 
-def summary(samples):
+def summary(samples: Sequence[dict[str, float]]) -> dict[str, float]:
     return {"cpu_us": best([s["cpu_us"] for s in samples]),
             "user_ns": best([s["user_ns"] for s in samples]),
             "per_second": -best([-s["per_second"] for s in samples]),
@@ -149,7 +154,7 @@ def summary(samples):
             "lost": sum(s["lost"] for s in samples)}
 
 
-def measure(row, arguments, wanted):
+def measure(row: Row, arguments: argparse.Namespace, wanted: set[str]) -> dict[str, dict[str, Any]]:
     """Samples of all servers in turns, so that what disturbs the machine disturbs all of them."""
     build = arguments.build
     with contextlib.ExitStack() as stack:
@@ -161,31 +166,33 @@ def measure(row, arguments, wanted):
             (place / "plain").write_text("".join(plain for _, plain in lines))
             echoed = ["-file", str(place / "plain")]
         servers = {}
-        upstream, makers = None, rivals.SERVERS
+        upstream = None
         if row.outside_ttl_s is not None:
             upstream = stack.enter_context(rivals.outside(pin(1), row.outside_ttl_s))
-            makers = rivals.FORWARDERS
         for name in row.servers:
-            if name in wanted and name in makers:
-                servers[name] = stack.enter_context(
-                    makers[name](build, pin(0), upstream or row.catalog))
+            if name not in wanted:
+                continue
+            if upstream is None and name in rivals.SERVERS:
+                servers[name] = stack.enter_context(rivals.SERVERS[name](build, pin(0), row.catalog))
+            elif upstream is not None and name in rivals.FORWARDERS:
+                servers[name] = stack.enter_context(rivals.FORWARDERS[name](build, pin(0), upstream))
         # The same server under another name: how far apart two figures of one thing are.
         first = next(iter(servers))
         servers[f"{first} again"] = servers[first]
-        samples = {name: [] for name in servers}
+        samples: dict[str, list[dict[str, float]]] = {name: [] for name in servers}
         for _ in range(arguments.samples):
             for name, server in servers.items():
                 judged = ["-file", str(place / "judged")] if row.mixed else row.expected
                 extra = echoed if name.startswith("echo") else judged
                 samples[name].append(sample(build, server, arguments.seconds, row.options + extra))
-        result = {name: summary(samples[name]) for name in samples}
+        result: dict[str, dict[str, Any]] = {name: summary(samples[name]) for name in samples}
         for name, server in servers.items():
             result[name]["resident_mb"] = server.total(resident_megabytes)
             result[name]["samples"] = samples[name]
-        return result
+    return result
 
 
-def show(name, result):
+def show(name: str, result: dict[str, dict[str, Any]]) -> None:
     first, agent = next(iter(result)), result.get("agent")
     echo = result[first]["cpu_us"]
     print(f"\n{name}\n{'':12} {'CPU us':>8} {'x ' + first:>7} {'user ns':>8} {'queries/s':>10} "
@@ -197,7 +204,7 @@ def show(name, result):
               f"{row['resident_mb']:7.0f}", flush=True)
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(usage=__doc__.removeprefix("Usage: "), allow_abbrev=False)
     parser.add_argument("-samples", type=int, default=9)
     parser.add_argument("-seconds", type=float, default=1)

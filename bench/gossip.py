@@ -21,6 +21,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 PHAROS = pathlib.Path(os.environ.get("PHAROS", ROOT / "build-release/agent/pharos"))
@@ -29,15 +30,17 @@ TICK = os.sysconf("SC_CLK_TCK")
 
 
 class Node:
-    def __init__(self, kind, number, folder):
+    def __init__(self, kind: str, number: int, folder: pathlib.Path) -> None:
         self.kind, self.number = kind, number
         self.name = f"n{number}"
         self.port = 20000 + 10 * number
         self.folder = folder / self.name
         self.folder.mkdir(exist_ok=True)
-        self.process, self.log, self.offset, self.lives = None, None, 0, 0
+        self.process: subprocess.Popen[bytes] | None = None
+        self.log: pathlib.Path | None = None
+        self.offset, self.lives = 0, 0
 
-    def start(self, join=None):
+    def start(self, join: "Node | None" = None) -> None:
         self.lives += 1
         self.log = self.folder / f"log-{self.lives}"
         self.offset = 0
@@ -58,26 +61,30 @@ class Node:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
                                             stderr=log)
 
-    def news(self):
+    def news(self) -> str:
         """What was logged since the last time."""
+        assert self.log
         with open(self.log, "rb") as log:
             log.seek(self.offset)
             text = log.read()
         self.offset += len(text)
         return text.decode(errors="replace")
 
-    def kill(self):
+    def kill(self) -> None:
+        assert self.process
         self.process.send_signal(signal.SIGKILL)
         self.process.wait()
 
-    def cpu_seconds(self):
+    def cpu_seconds(self) -> float:
+        assert self.process
         fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / TICK
 
 
-def wait_for(nodes, event, name, seconds=120):
+def wait_for(nodes: Sequence[Node], event: str, name: str, seconds: float = 120) -> list[float]:
     """When each of the nodes logged the event, as seconds from now, sorted."""
-    begin, seen = time.monotonic(), {}
+    begin = time.monotonic()
+    seen: dict[str, float] = {}
     while len(seen) < len(nodes):
         for node in nodes:
             if node.name not in seen and f"{event}: {name} " in node.news():
@@ -88,7 +95,7 @@ def wait_for(nodes, event, name, seconds=120):
     return sorted(seen.values())
 
 
-def loopback():
+def loopback() -> tuple[int, int]:
     for line in pathlib.Path("/proc/net/dev").read_text().splitlines():
         if line.strip().startswith("lo:"):
             fields = line.split(":")[1].split()
@@ -96,7 +103,7 @@ def loopback():
     raise SystemExit("no loopback")
 
 
-def measure(kind, count, trials, idle_seconds, folder):
+def measure(kind: str, count: int, trials: int, idle_seconds: float, folder: pathlib.Path) -> None:
     nodes = [Node(kind, number, folder) for number in range(count)]
     try:
         nodes[0].start()
@@ -107,10 +114,10 @@ def measure(kind, count, trials, idle_seconds, folder):
             joins.append(wait_for(nodes[:number], "EventMemberJoin", node.name)[-1])
         time.sleep(8)
         packets, octets = loopback()
-        cpu = [node.cpu_seconds() for node in nodes]
+        cpu_before = [node.cpu_seconds() for node in nodes]
         time.sleep(idle_seconds)
         packets, octets = (after - before for after, before in zip(loopback(), (packets, octets)))
-        cpu = sum(node.cpu_seconds() for node in nodes) - sum(cpu)
+        cpu = sum(node.cpu_seconds() for node in nodes) - sum(cpu_before)
         first, last = [], []
         for trial in range(trials):
             victim = nodes[1 + trial % (count - 1)]
@@ -136,8 +143,9 @@ def measure(kind, count, trials, idle_seconds, folder):
                 node.kill()
 
 
-def stall(nodes, seconds):
+def stall(nodes: Sequence[Node], seconds: float) -> str:
     """Stops and continues the first node; which one that was."""
+    assert nodes[0].process
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         nodes[0].process.send_signal(signal.SIGSTOP)
@@ -147,7 +155,7 @@ def stall(nodes, seconds):
     return nodes[0].name
 
 
-def keep_busy(nodes, seconds):
+def keep_busy(nodes: Sequence[Node], seconds: float) -> None:
     del nodes
     loops = [subprocess.Popen([sys.executable, "-c", "while True: pass"]) for _ in range(16)]
     try:
@@ -158,7 +166,7 @@ def keep_busy(nodes, seconds):
             loop.wait()
 
 
-def disturb(kind, count, seconds, folder):
+def disturb(kind: str, count: int, seconds: float, folder: pathlib.Path) -> None:
     nodes = [Node(kind, number, folder) for number in range(count)]
     try:
         nodes[0].start()
@@ -191,7 +199,7 @@ def disturb(kind, count, seconds, folder):
                 node.kill()
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("-n", default="3,10")
     parser.add_argument("-t", type=int, default=9)

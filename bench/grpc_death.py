@@ -9,8 +9,10 @@ import pathlib
 import signal
 import socket
 import struct
+import subprocess
 import sys
 import time
+from collections.abc import Callable, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
@@ -24,24 +26,25 @@ import grpc_test
 import lib
 
 PAUSE_SECONDS = 0.0005
+End = Callable[[subprocess.Popen[str]], None]
 
 
 class Asker:
     """Asks one name by UDP."""
 
-    def __init__(self, port, name):
+    def __init__(self, port: int, name: str) -> None:
         labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
         self.query = b"\0\1\0\0\0\1\0\0\0\0\0\0" + labels + b"\0\0\1\0\1"
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.settimeout(1)
         self.socket.connect(("127.0.0.1", port))
 
-    def answers(self):
+    def answers(self) -> int:
         self.socket.send(self.query)
         return struct.unpack(">H", self.socket.recv(4096)[6:8])[0]
 
 
-def rounds(agent, name, count, options, end):
+def rounds(agent: lib.Agent, name: str, count: int, options: Sequence[str], end: End) -> list[float]:
     """Seconds from `end(holder)` until the name is gone, of each round."""
     asker = Asker(agent.dns_port, f"{name}.service.consul")
     took = []
@@ -57,14 +60,15 @@ def rounds(agent, name, count, options, end):
     return sorted(took)
 
 
-def release(process):
+def release(process: subprocess.Popen[str]) -> None:
+    assert process.stdin
     process.stdin.write("release\n")
     process.stdin.flush()
 
 
-def main():
+def main() -> None:
     count = int(sys.argv[1]) if len(sys.argv) > 1 else 100
-    ways = [
+    ways: list[tuple[str, str, End]] = [
         ("killed (SIGKILL)", "killed", lambda process: process.kill()),
         ("released", "released", release),
         ("silent (SIGSTOP)", "silent", lambda process: process.send_signal(signal.SIGSTOP)),

@@ -12,6 +12,7 @@ answer changes (N samples, 500). See bench/README.md.
 import argparse
 import asyncio
 import contextlib
+import http.client
 import json
 import os
 import pathlib
@@ -23,6 +24,8 @@ import sys
 import tempfile
 import time
 import urllib.request
+from collections.abc import Mapping
+from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
@@ -39,13 +42,13 @@ CONFIG = {"limits": {"http_max_conns_per_client": 0}, "log_level": "warn"}
 
 
 class Agent(lib.Agent):
-    def put(self, path, body=None):
+    def put(self, path: str, body: dict[str, Any] | None = None) -> bytes:
         request = urllib.request.Request(f"http://127.0.0.1:{self.ports['http']}{path}",
                                          json.dumps(body).encode() if body else b"", method="PUT")
         with urllib.request.urlopen(request, timeout=10) as reply:
             return reply.read()
 
-    def get(self, path):
+    def get(self, path: str) -> tuple[http.client.HTTPResponse, bytes]:
         with urllib.request.urlopen(f"http://127.0.0.1:{self.ports['http']}{path}",
                                     timeout=10) as reply:
             return reply, reply.read()
@@ -56,7 +59,7 @@ class Nginx:
 
     name = "nginx"
 
-    def __init__(self, answers):
+    def __init__(self, answers: Mapping[str, bytes]) -> None:
         self._folder = tempfile.TemporaryDirectory(prefix="pharos-bench-")
         folder = pathlib.Path(self._folder.name)
         folder.chmod(0o755)
@@ -77,19 +80,19 @@ class Nginx:
             ["nginx", "-c", folder / "nginx.conf", "-p", folder], stderr=subprocess.DEVNULL,
             env={**os.environ, "PATH": os.environ["PATH"] + ":/usr/sbin"})
 
-    def pids(self):
+    def pids(self) -> list[int]:
         children = pathlib.Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
         return [self.process.pid, *map(int, children.read_text().split())]
 
-    def __enter__(self):
+    def __enter__(self) -> "Nginx":
         wire.until("nginx listens", self.listens)
         return self
 
-    def listens(self):
+    def listens(self) -> bool:
         with socket.socket() as probe:
             return probe.connect_ex(("127.0.0.1", self.port)) == 0
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.process.terminate()
         self.process.wait(timeout=lib.STOP_SECONDS)
         self._folder.cleanup()
@@ -98,21 +101,21 @@ class Nginx:
 class Asked:
     """An agent, ours or Consul's, as one of those that are measured."""
 
-    def __init__(self, name, agent):
+    def __init__(self, name: str, agent: Agent) -> None:
         self.name, self.agent, self.port = name, agent, agent.ports["http"]
 
-    def pids(self):
+    def pids(self) -> list[int]:
         return [self.agent.process.pid]
 
 
-def register(agent, service, node):
+def register(agent: Agent, service: str, node: str) -> None:
     agent.put("/v1/catalog/register", {
         "Node": node, "Address": "10.0.0.1",
         "Service": {"Service": service, "Port": 80, "Tags": ["v1", "blue"], "Meta": {"v": "1"}},
         "Check": {"Name": "alive", "Status": "passing", "ServiceID": service}})
 
 
-def fill(agent):
+def fill(agent: Agent) -> dict[str, bytes]:
     """Returns {path: answer} of what is to be read."""
     wire.until("it leads", lambda: agent.get("/v1/status/leader")[1] != b'""')
     answers = {}
@@ -124,23 +127,25 @@ def fill(agent):
     return answers
 
 
-def sample(server, path, seconds):
+def sample(server: Asked | Nginx, path: str, seconds: int) -> tuple[float, float]:
     """(CPU us a request, requests a second) of `seconds` under wrk."""
     before = sum(measure.cpu_seconds(pid) for pid in server.pids())
     report = subprocess.run(
         [*measure.pin(1), "wrk", "-t1", "-c16", f"-d{seconds}s",
          f"http://127.0.0.1:{server.port}{path}"], capture_output=True, text=True, check=True).stdout
     spent = sum(measure.cpu_seconds(pid) for pid in server.pids()) - before
-    requests = int(re.search(r"(\d+) requests in", report)[1])
+    found = re.search(r"(\d+) requests in", report)
+    assert found, report
+    requests = int(found[1])
     if "Non-2xx" in report or not requests:
         sys.exit(f"wrk got errors from {server.name}:\n{report}")
     return spent / requests * 1e6, requests / seconds
 
 
-def reads(agent, options):
+def reads(agent: Agent, options: argparse.Namespace) -> None:
     with contextlib.ExitStack() as stack:
         answers = fill(agent)
-        servers = [Asked("pharos", agent), stack.enter_context(Nginx(answers))]
+        servers: list[Asked | Nginx] = [Asked("pharos", agent), stack.enter_context(Nginx(answers))]
         if consul := shutil.which("consul"):
             rival = stack.enter_context(Agent(CONFIG, binary=consul))
             fill(rival)
@@ -148,23 +153,23 @@ def reads(agent, options):
         print(f"{'instances':>9} {'octets':>8} {'server':>8} {'requests/s':>11} {'CPU us':>8} "
               f"{'of nginx':>8}")
         for path, body in answers.items():
-            taken = {server.name: [] for server in servers}
+            taken: dict[str, list[tuple[float, float]]] = {server.name: [] for server in servers}
             for _ in range(options.rounds):
                 for server in servers:
                     taken[server.name].append(sample(server, path, options.seconds))
             quartile = {name: sorted(each)[len(each) // 4] for name, each in taken.items()}
             for name, (cpu_us, rate) in quartile.items():
-                print(f"{re.search('-([0-9]+)', path)[1]:>9} {len(body):8} {name:>8} {rate:11,.0f} "
+                print(f"{re.findall('-([0-9]+)', path)[0]:>9} {len(body):8} {name:>8} {rate:11,.0f} "
                       f"{cpu_us:8.1f} {cpu_us / quartile['nginx'][0]:8.2f}", flush=True)
 
 
-async def hold(port, path):
+async def hold(port: int, path: str) -> tuple[asyncio.Task[bytes], asyncio.StreamWriter]:
     reader, writer = await asyncio.open_connection("127.0.0.1", port, limit=1024)
     writer.write(f"GET {path} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
     return asyncio.create_task(reader.read(1)), writer
 
 
-async def watch(agent, count):
+async def watch(agent: Agent, count: int) -> None:
     for i in range(WATCHED_SERVICES):
         register(agent, f"watched-{i}", "watched")
     last = agent.get(f"/v1/health/service/watched-{WATCHED_SERVICES - 1}")[0]
@@ -202,7 +207,7 @@ async def watch(agent, count):
         sys.exit("unrelated writes woke those who wait")
 
 
-def check_to_dns(agent, samples):
+def check_to_dns(agent: Agent, samples: int) -> None:
     agent.put("/v1/agent/service/register", {"Name": "told", "Port": 1, "Check": {"TTL": "1h"}})
     times = []
     question = wire.query("told.service.consul", "SRV")
@@ -221,7 +226,7 @@ def check_to_dns(agent, samples):
           f"median {times[len(times) // 2]:.2f} ms, p99 {times[len(times) * 99 // 100]:.2f} ms")
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("-seconds", type=int, default=2)
     parser.add_argument("-rounds", type=int, default=5)

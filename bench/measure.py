@@ -4,12 +4,12 @@ import os
 import pathlib
 
 
-def pin(core):
+def pin(core: int) -> list[str]:
     """Words that run what follows on one core, where there is one to spare."""
     return ["taskset", "-c", str(core)] if len(os.sched_getaffinity(0)) > core else []
 
 
-def family(pid):
+def family(pid: int) -> list[int]:
     """The process and all below it."""
     pids, at = [pid], 0
     while at < len(pids):
@@ -20,7 +20,7 @@ def family(pid):
     return pids
 
 
-def cpu_seconds(pid, threads=""):
+def cpu_seconds(pid: int, threads: str = "") -> float:
     """Spent by all threads, or those whose name begins so, user and system, by the scheduler's own
     nanosecond count."""
     total = 0
@@ -31,7 +31,7 @@ def cpu_seconds(pid, threads=""):
     return total / 1e9
 
 
-def user_seconds(pid):
+def user_seconds(pid: int) -> float:
     """Of them, those in user mode, by the kernel's ticks."""
     with contextlib.suppress(OSError):
         stat = pathlib.Path(f"/proc/{pid}/stat").read_text()
@@ -39,7 +39,7 @@ def user_seconds(pid):
     return 0
 
 
-def resident_megabytes(pid):
+def resident_megabytes(pid: int) -> float:
     with contextlib.suppress(OSError):
         for line in pathlib.Path(f"/proc/{pid}/status").read_text().splitlines():
             if line.startswith("VmRSS:"):

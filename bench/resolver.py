@@ -15,6 +15,7 @@ import socket
 import sys
 import time
 import urllib.request
+from collections.abc import Iterator, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
@@ -29,7 +30,7 @@ CLIENTS = 8
 
 
 @contextlib.contextmanager
-def dead():
+def dead() -> Iterator[int]:
     """A recursor that reads and says nothing."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
         silent.bind(("127.0.0.1", 0))
@@ -37,7 +38,7 @@ def dead():
 
 
 @contextlib.contextmanager
-def agent(build, recursors):
+def agent(build: pathlib.Path, recursors: Sequence[int]) -> Iterator[dict[str, int]]:
     with rivals.folder() as place:
         config, ports = rivals.write_agent_config(
             place, threads=THREADS, recursors=[f"127.0.0.1:{port}" for port in recursors])
@@ -48,7 +49,7 @@ def agent(build, recursors):
 
 
 @contextlib.contextmanager
-def unbound(_build, recursors):
+def unbound(_build: pathlib.Path, recursors: Sequence[int]) -> Iterator[dict[str, int]]:
     [port] = lib.free_ports(1)
     addresses = "".join(f"  forward-addr: 127.0.0.1@{each}\n" for each in recursors)
     with rivals.folder() as place:
@@ -72,7 +73,7 @@ forward-zone:
 
 
 @contextlib.contextmanager
-def dnsmasq(_build, recursors):
+def dnsmasq(_build: pathlib.Path, recursors: Sequence[int]) -> Iterator[dict[str, int]]:
     [port] = lib.free_ports(1)
     with rivals.folder() as place:
         command = ["/usr/sbin/dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--no-hosts",
@@ -83,7 +84,7 @@ def dnsmasq(_build, recursors):
             yield {"dns": port}
 
 
-def look_up(port, name):
+def look_up(port: int, name: str) -> float:
     """The seconds until the answer; as many as a client waits where none comes."""
     began = time.monotonic()
     with wire.udp(port) as asker:
@@ -94,12 +95,12 @@ def look_up(port, name):
     return time.monotonic() - began
 
 
-def look_up_all(port, names):
+def look_up_all(port: int, names: Sequence[str]) -> list[float]:
     with concurrent.futures.ThreadPoolExecutor(CLIENTS) as pool:
         return sorted(pool.map(lambda name: look_up(port, name), names))
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(usage=__doc__.removeprefix("Usage: "), allow_abbrev=False)
     parser.add_argument("-lookups", type=int, default=1000)
     parser.add_argument("-build", type=pathlib.Path, default=ROOT / "build-release")

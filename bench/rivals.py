@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import lib
 import measure
@@ -20,23 +21,29 @@ READY_SECONDS = 600
 # For glibc: all memory of malloc in one heap, which the kernel is asked to put in pages of 2 MiB.
 HUGE_PAGES = "glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1"
 
+Catalog = tuple[int, int]
+Command = Sequence[str | pathlib.Path]
+
 
 class Running:
     """A server that answers: its process and its UDP and TCP port on 127.0.0.1."""
 
-    def __init__(self, pid, port):
+    def __init__(self, pid: int, port: int) -> None:
         self.pid, self.port = pid, port
 
-    def total(self, of):
+    def total(self, of: Callable[[int], float]) -> float:
         """The sum of what `of` (of bench/measure.py) says of the process and all below it."""
         return sum(of(pid) for pid in measure.family(self.pid))
 
 
-def address(i, j):
+Server = contextlib.AbstractContextManager[Running]
+
+
+def address(i: int, j: int) -> str:
     return f"{10 + j}.{i >> 16}.{i >> 8 & 255}.{i & 255}"
 
 
-def zone_records(catalog):
+def zone_records(catalog: Catalog) -> Iterator[tuple[str, str, str]]:
     """The zone as (owner, type, rdata), as the agent answers it."""
     services, instances = catalog
     for i in range(services):
@@ -48,7 +55,7 @@ def zone_records(catalog):
             yield target, "A", ip
 
 
-def write_zone(path, catalog):
+def write_zone(path: pathlib.Path, catalog: Catalog) -> None:
     with path.open("w") as zone:
         zone.write("$TTL 0\nconsul. IN SOA ns.consul. hostmaster.consul. 1 3600 600 86400 0\n"
                    "consul. IN NS ns.consul.\nns.consul. IN A 127.0.0.1\n")
@@ -57,10 +64,11 @@ def write_zone(path, catalog):
 
 
 @contextlib.contextmanager
-def run(command, port, output, ready=lambda: True, **options):
+def run(command: Command, port: int, output: pathlib.Path, ready: Callable[[], bool] = lambda: True,
+        env: Mapping[str, str] | None = None) -> Iterator[Running]:
     """Runs until the block ends."""
     with open(output, "wb") as log:
-        process = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.PIPE, **options)
+        process = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.PIPE, env=env)
         try:
             deadline = time.monotonic() + READY_SECONDS
             while not (ready() and lib.answers(port)):
@@ -78,30 +86,34 @@ def run(command, port, output, ready=lambda: True, **options):
 
 
 @contextlib.contextmanager
-def folder():
+def folder() -> Iterator[pathlib.Path]:
     with tempfile.TemporaryDirectory(prefix="pharos-bench-") as name:
         pathlib.Path(name).chmod(0o755)
         yield pathlib.Path(name)
 
 
 @contextlib.contextmanager
-def echo(build, pin, catalog, *words):
+def echo(build: pathlib.Path, pin: Sequence[str], catalog: Catalog | Running,
+         *words: str) -> Iterator[Running]:
     [port] = lib.free_ports(1)
     with folder() as place, run([*pin, build / "bench/echo/echo", str(port), *words], port,
                                 place / "log") as server:
         yield server
 
 
-def merging_echo(build, pin, catalog):
+def merging_echo(build: pathlib.Path, pin: Sequence[str],
+                 catalog: Catalog) -> Server:
     """The echo that sends replies to one client as one message."""
     return echo(build, pin, catalog, "merge")
 
 
-def write_agent_config(place, threads=1, upstream=None, **more):
+def write_agent_config(place: pathlib.Path, threads: int = 1, upstream: Running | None = None,
+                       **more: object) -> tuple[pathlib.Path, dict[str, int]]:
     """A configuration with free ports, and `more`; all else as it comes: (its file, the ports by name)."""
     ports = dict(zip(["dns", "http", "grpc", "serf_lan", "serf_wan", "server"], lib.free_ports(6)))
-    config = {"node_name": "bench", "bind_addr": "127.0.0.1", "log_level": "WARN", "ports": ports,
-              "dns_config": {"threads": threads}, **more}
+    config: dict[str, object] = {
+        "node_name": "bench", "bind_addr": "127.0.0.1", "log_level": "WARN", "ports": ports,
+        "dns_config": {"threads": threads}, **more}
     if upstream is not None:
         config["recursors"] = [f"127.0.0.1:{upstream.port}"]
     file = place / "agent.json"
@@ -110,25 +122,27 @@ def write_agent_config(place, threads=1, upstream=None, **more):
 
 
 @contextlib.contextmanager
-def agent(build, pin, catalog, threads=1, environment=None):
+def agent(build: pathlib.Path, pin: Sequence[str], catalog: Catalog, threads: int = 1,
+          environment: dict[str, str] | None = None) -> Iterator[Running]:
     """A whole agent, with everything on that is on by default."""
     services, instances = catalog
     with folder() as place:
         config, ports = write_agent_config(place, threads=threads)
         log = place / "log"
         binary = build / "bench/catalog_agent/catalog_agent"
-        command = [*pin, binary, config, str(services), str(instances)]
+        command: Command = [*pin, binary, config, str(services), str(instances)]
         with run(command, ports["dns"], log, ready=lambda: "ready" in log.read_text(),
                  env=os.environ | (environment or {})) as server:
             yield server
 
 
-def agent_in_huge_pages(build, pin, catalog):
+def agent_in_huge_pages(build: pathlib.Path, pin: Sequence[str],
+                        catalog: Catalog) -> Server:
     """The agent as docs/performance.md has it for large catalogs."""
     return agent(build, pin, catalog, environment={"GLIBC_TUNABLES": HUGE_PAGES})
 
 
-def write_knot_config(place, port, zone, file):
+def write_knot_config(place: pathlib.Path, port: int, zone: str, file: str) -> None:
     (place / "knot.conf").write_text(f"""
 server:
   rundir: {place}
@@ -155,18 +169,18 @@ zone:
 
 
 @contextlib.contextmanager
-def knot(build, pin, catalog):
+def knot(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[Running]:
     [port] = lib.free_ports(1)
     with folder() as place:
         write_zone(place / "consul.zone", catalog)
         write_knot_config(place, port, "consul.", "consul.zone")
-        command = [*pin, "/usr/sbin/knotd", "-c", place / "knot.conf"]
+        command: Command = [*pin, "/usr/sbin/knotd", "-c", place / "knot.conf"]
         with run(command, port, place / "log", ready=lambda: loaded(port)) as server:
             yield server
 
 
 @contextlib.contextmanager
-def nsd(build, pin, catalog):
+def nsd(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[Running]:
     [port] = lib.free_ports(1)
     with folder() as place:
         write_zone(place / "consul.zone", catalog)
@@ -190,13 +204,13 @@ zone:
   name: consul.
   zonefile: consul.zone
 """)
-        command = [*pin, "/usr/sbin/nsd", "-d", "-c", place / "nsd.conf"]
+        command: Command = [*pin, "/usr/sbin/nsd", "-d", "-c", place / "nsd.conf"]
         with run(command, port, place / "log", ready=lambda: loaded(port)) as server:
             yield server
 
 
 @contextlib.contextmanager
-def unbound(build, pin, catalog):
+def unbound(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[Running]:
     [port] = lib.free_ports(1)
     with folder() as place:
         with (place / "unbound.conf").open("w") as config:
@@ -218,7 +232,7 @@ def unbound(build, pin, catalog):
             config.writelines(f"  local-data: \"{owner} 0 IN {rtype} {rdata}\"\n"
                               for owner, rtype, rdata in zone_records(catalog))
             config.write("remote-control:\n  control-enable: no\n")
-        command = [*pin, "/usr/sbin/unbound", "-d", "-c", place / "unbound.conf"]
+        command: Command = [*pin, "/usr/sbin/unbound", "-d", "-c", place / "unbound.conf"]
         with run(command, port, place / "log") as server:
             yield server
 
@@ -228,7 +242,7 @@ OUTSIDE_NAMES = 1000
 
 
 @contextlib.contextmanager
-def outside(pin, ttl_s):
+def outside(pin: Sequence[str], ttl_s: int) -> Iterator[Running]:
     """Who answers for OUTSIDE_ZONE, with an address a name: the recursor of those that forward. With
     a TTL of 0 it is asked each time."""
     [port] = lib.free_ports(1)
@@ -240,14 +254,14 @@ def outside(pin, ttl_s):
             zone.writelines(f"host-{i}.example. IN A 192.0.2.{i % 250}\n"
                             for i in range(OUTSIDE_NAMES))
         write_knot_config(place, port, OUTSIDE_ZONE, "example.zone")
-        command = [*pin, "/usr/sbin/knotd", "-c", place / "knot.conf"]
+        command: Command = [*pin, "/usr/sbin/knotd", "-c", place / "knot.conf"]
         with run(command, port, place / "log",
                  ready=lambda: loaded(port, "ns.example")) as server:
             yield server
 
 
 @contextlib.contextmanager
-def forwarding_agent(build, pin, upstream):
+def forwarding_agent(build: pathlib.Path, pin: Sequence[str], upstream: Running) -> Iterator[Running]:
     with folder() as place:
         config, ports = write_agent_config(place, upstream=upstream)
         log = place / "log"
@@ -258,18 +272,20 @@ def forwarding_agent(build, pin, upstream):
 
 
 @contextlib.contextmanager
-def whole_agent(build, pin, upstream):
+def whole_agent(build: pathlib.Path, pin: Sequence[str],
+                upstream: Running) -> Iterator[tuple[Running, dict[str, int]]]:
     """`pharos agent` with one DNS thread, forwarding to `upstream`: (Running, its ports)."""
     with folder() as place:
         config, ports = write_agent_config(place, upstream=upstream)
-        command = [*pin, build / "agent/pharos", "agent", "-dev", "-config-file", config]
+        command: Command = [*pin, build / "agent/pharos", "agent", "-dev", "-config-file", config]
         with run(command, ports["dns"], place / "log",
                  ready=lambda: loaded(ports["dns"], "consul.service.consul")) as server:
             yield server, ports
 
 
 @contextlib.contextmanager
-def following_agent(build, pin, server_port):
+def following_agent(build: pathlib.Path, pin: Sequence[str],
+                    server_port: int) -> Iterator[tuple[Running, dict[str, int]]]:
     """`pharos agent` on a node, which follows the catalog of a server: (Running, its ports)."""
     with folder() as place:
         config, ports = write_agent_config(place, server=False, data_dir=str(place / "data"),
@@ -280,7 +296,7 @@ def following_agent(build, pin, server_port):
 
 
 @contextlib.contextmanager
-def forwarding_unbound(build, pin, upstream):
+def forwarding_unbound(build: pathlib.Path, pin: Sequence[str], upstream: Running) -> Iterator[Running]:
     [port] = lib.free_ports(1)
     with folder() as place:
         (place / "unbound.conf").write_text(f"""server:
@@ -301,13 +317,13 @@ forward-zone:
 remote-control:
   control-enable: no
 """)
-        command = [*pin, "/usr/sbin/unbound", "-d", "-c", place / "unbound.conf"]
+        command: Command = [*pin, "/usr/sbin/unbound", "-d", "-c", place / "unbound.conf"]
         with run(command, port, place / "log") as server:
             yield server
 
 
 @contextlib.contextmanager
-def forwarding_dnsdist(build, pin, upstream):
+def forwarding_dnsdist(build: pathlib.Path, pin: Sequence[str], upstream: Running) -> Iterator[Running]:
     """Without a cache, as Debian configures it."""
     [port] = lib.free_ports(1)
     with folder() as place:
@@ -316,13 +332,13 @@ setLocal("127.0.0.1:{port}")
 newServer("127.0.0.1:{upstream.port}")
 setSecurityPollSuffix("")
 """)
-        command = [*pin, "/usr/bin/dnsdist", "--supervised", "-C", place / "dnsdist.conf"]
+        command: Command = [*pin, "/usr/bin/dnsdist", "--supervised", "-C", place / "dnsdist.conf"]
         with run(command, port, place / "log",
                  ready=lambda: loaded(port, "ns.example")) as server:
             yield server
 
 
-def loaded(port, name="ns.consul"):
+def loaded(port: int, name: str = "ns.consul") -> bool:
     """Whether a name that is in the zone is answered: the server has loaded it."""
     try:
         return lib.dig(port, name, seconds=1).status == "NOERROR"
@@ -330,9 +346,10 @@ def loaded(port, name="ns.consul"):
         return False
 
 
-SERVERS = {"echo": echo, "echo merge": merging_echo, "agent": agent,
-           "agent, huge": agent_in_huge_pages, "knot": knot, "nsd": nsd, "unbound": unbound}
-FORWARDERS = {"echo": echo, "agent": forwarding_agent, "unbound": forwarding_unbound,
-              "dnsdist": forwarding_dnsdist}
+SERVERS: dict[str, Callable[[pathlib.Path, Sequence[str], Catalog], Server]] = {
+    "echo": echo, "echo merge": merging_echo, "agent": agent,
+    "agent, huge": agent_in_huge_pages, "knot": knot, "nsd": nsd, "unbound": unbound}
+FORWARDERS: dict[str, Callable[[pathlib.Path, Sequence[str], Running], Server]] = {
+    "echo": echo, "agent": forwarding_agent, "unbound": forwarding_unbound, "dnsdist": forwarding_dnsdist}
 PROGRAMS = {"knot": "/usr/sbin/knotd", "nsd": "/usr/sbin/nsd", "unbound": "/usr/sbin/unbound",
             "dnsdist": "/usr/bin/dnsdist"}

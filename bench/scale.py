@@ -19,6 +19,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
@@ -42,7 +43,7 @@ ASKED = 1000
 
 
 @contextlib.contextmanager
-def catalog(services, instances):
+def catalog(services: int, instances: int) -> Iterator[tuple[subprocess.Popen[str], str]]:
     """A server with a catalog made up by rule; its process and where agents call it."""
     with tempfile.TemporaryDirectory(prefix="pharos-scale-") as folder:
         dns, server = lib.free_ports(2)
@@ -55,6 +56,7 @@ def catalog(services, instances):
             [BUILD / "bench/catalog_agent/catalog_agent", config, str(services), str(instances)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         try:
+            assert process.stdout
             while process.stdout.readline().strip() != "ready":
                 if process.poll() is not None:
                     raise SystemExit("the server did not start")
@@ -64,19 +66,21 @@ def catalog(services, instances):
             process.wait()
 
 
-def megabytes(pid, key):
+def megabytes(pid: int, key: str) -> float:
     text = pathlib.Path(f"/proc/{pid}/status").read_text()
-    return int(re.search(rf"{key}:\s+(\d+)", text)[1]) / 1024
+    found = re.search(rf"{key}:\s+(\d+)", text)
+    assert found, text
+    return int(found[1]) / 1024
 
 
-def answers(client, name, count):
+def answers(client: servers.Server, name: str, count: int) -> bool:
     """Whether so many addresses are answered over TCP."""
     with contextlib.suppress(OSError):
         return len(wire.addresses(client.ports["dns"], name, seconds=3)) == count
     return False
 
 
-def wait(condition, seconds=300):
+def wait(condition: Callable[[], bool], seconds: float = 300) -> float:
     began = time.monotonic()
     while not condition():
         if time.monotonic() - began > seconds:
@@ -85,14 +89,14 @@ def wait(condition, seconds=300):
     return time.monotonic() - began
 
 
-def make_client(folder, number, server, **more):
+def make_client(folder: str, number: int, server: str, **more: object) -> servers.Server:
     ports = dict(zip(["dns", "http", "server"], lib.free_ports(3)))
     return servers.Server(folder, number, ports, [server], 0, {
         "server": False, "node_name": f"client-{number}", "log_level": "warn",
         "leave_on_terminate": False, **more})
 
 
-def measure_memory():
+def measure_memory() -> None:
     total = options.services * options.instances
     last = f"svc-{options.services - 1}.service.consul"
     with tempfile.TemporaryDirectory(prefix="pharos-scale-") as folder, \
@@ -129,13 +133,14 @@ def measure_memory():
             client.kill()
 
 
-def measure_fanout():
+def measure_fanout() -> None:
     print(f"fanout: {options.streams} followers of one server, on the same cores")
     for rate in map(int, options.rates.split(",")):
         with catalog(1000, 3) as (process, server):
             load = subprocess.Popen(
                 [BUILD / "bench/followers/followers", server, str(options.streams), "100", str(rate),
                  str(options.seconds)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+            assert load.stdin and load.stdout
             opened = load.stdout.readline().strip()
             if not opened:
                 raise SystemExit("the followers ended")
@@ -147,7 +152,9 @@ def measure_fanout():
             cpu, took = measure.cpu_seconds(process.pid) - cpu, time.monotonic() - began
             load.kill()
             load.wait()
-            count = int(re.search(r"changes: (\d+)", said)[1])
+            found = re.search(r"changes: (\d+)", said)
+            assert found, said
+            count = int(found[1])
             print(f"  {rate}/s: {opened}; server {rss:.0f} MB; {said}; server's CPU {cpu / took:.2f} "
                   f"cores, {cpu * 1e6 / max(1, count * options.streams):.2f} us a change and follower")
 

@@ -72,7 +72,7 @@ end
 """
 
 
-def wrk(url, script, clients, seconds):
+def wrk(url: str, script: str, clients: int, seconds: float) -> tuple[float, int, int]:
     """Requests a second, and the microseconds of half and of 99 % of them."""
     seconds = max(1, round(seconds))  # wrk takes whole ones.
     with tempfile.NamedTemporaryFile("w", suffix=".lua") as file:
@@ -80,8 +80,9 @@ def wrk(url, script, clients, seconds):
         file.flush()
         out = subprocess.run(["wrk", "-t1", f"-c{clients}", f"-d{seconds}s", "-s", file.name, url],
                              stdout=subprocess.PIPE, text=True, check=True).stdout
-    count, duration_us, p50, p99, errors = map(int, re.search(
-        r"RESULT (\d+) (\d+) (\d+) (\d+) (\d+)", out).groups())
+    found = re.search(r"RESULT (\d+) (\d+) (\d+) (\d+) (\d+)", out)
+    assert found, out
+    count, duration_us, p50, p99, errors = map(int, found.groups())
     if errors:
         print(f"  {errors} errors at {url}")
     return count * 1e6 / duration_us, p50, p99
@@ -90,7 +91,7 @@ def wrk(url, script, clients, seconds):
 class Etcd:
     """Three members, for use in `with`."""
 
-    def __enter__(self):
+    def __enter__(self) -> "Etcd":
         self._folder = tempfile.TemporaryDirectory(prefix="etcd-")
         ports = lib.free_ports(6)
         self.clients, peers = ports[:3], ports[3:]
@@ -116,14 +117,14 @@ class Etcd:
             time.sleep(0.1)
         raise SystemExit("etcd has no leader")
 
-    def __exit__(self, *unused):
+    def __exit__(self, *unused: object) -> None:
         for process in self.processes:
             process.kill()
             process.wait()
         self._folder.cleanup()
 
 
-def measure_writes():
+def measure_writes() -> None:
     print("writes: clients, per second, us p50, us p99 (medians)")
     etcd = shutil.which("etcd")
     for count in map(int, options.servers.split(",")):
@@ -149,7 +150,7 @@ def measure_writes():
                     print(f"  ratio     {clients:4} {ratio:9.2f}")
 
 
-def measure_failover():
+def measure_failover() -> None:
     gaps = []
     with servers.Servers(3, config=CONFIG) as cluster:
         for i in range(10):
@@ -170,18 +171,18 @@ def measure_failover():
           f"{gaps[-1] * 1000:.0f} ms")
 
 
-def port_by_dns(server, name):
+def port_by_dns(asker: socket.socket, name: str) -> int | None:
     query = (b"\x12\x34\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00" + bytes([len(name)]) +
              name.encode() + b"\x07service\x06consul\x00\x00\x21\x00\x01")
-    server.dns.send(query)
-    answer = server.dns.recv(4096)
+    asker.send(query)
+    answer = asker.recv(4096)
     if answer[7] == 0:
         return None
     at = len(query) + 2 + 2 + 2 + 4 + 2 + 4
     return int.from_bytes(answer[at:at + 2], "big")
 
 
-def measure_visible():
+def measure_visible() -> None:
     with servers.Servers(3, config=CONFIG) as cluster:
         leader = cluster.wait_leader()
         for server in cluster:
@@ -194,7 +195,7 @@ def measure_visible():
             for i in range(300):
                 assert leader.register("seen", i + 1) == 200
                 began = time.monotonic()
-                while port_by_dns(shown, "seen") != i + 1:
+                while port_by_dns(shown.dns, "seen") != i + 1:
                     pass
                 delays.append(time.monotonic() - began)
                 time.sleep(0.01)
@@ -203,12 +204,14 @@ def measure_visible():
                   f"{delays[150] * 1000:.2f} ms, p99 {delays[297] * 1000:.2f} ms")
 
 
-def resident(server):
+def resident(server: servers.Server) -> int:
     text = pathlib.Path(f"/proc/{server.process.pid}/status").read_text()
-    return int(re.search(r"VmRSS:\s+(\d+)", text)[1]) * 1024
+    found = re.search(r"VmRSS:\s+(\d+)", text)
+    assert found, text
+    return int(found[1]) * 1024
 
 
-def measure_large():
+def measure_large() -> None:
     per_node, nodes = 100, options.instances // 100
     with servers.Servers(1, config={**CONFIG, "autopilot": {"server_stabilization_time": "1s"}}) as c:
         server = c[0]
@@ -250,7 +253,7 @@ end
 """
 
 
-def fill(server, nodes, per_node):
+def fill(server: servers.Server, nodes: int, per_node: int) -> None:
     """A registration for each instance, by 256 clients."""
     done, total, clients = 0, nodes * per_node, 256
     while done < total:

@@ -17,6 +17,7 @@ import threading
 import time
 import urllib.parse
 import urllib.request
+from collections.abc import Callable, Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
@@ -40,7 +41,7 @@ TABS, CHANGES_PER_SECOND, ROUNDS = 10, 20, 5
 CHANGED = 2500  # Its instances fail and pass again.
 
 
-def get(agent, path, **parameters):
+def get(agent: large_catalog.Agent, path: str, **parameters: str) -> tuple[str, int]:
     """(the index, the octets) of an answer."""
     separator = "&" if "?" in path else "?"
     url = f"{agent.url}/v1/{path}{separator}{urllib.parse.urlencode({'stale': '1', **parameters})}"
@@ -48,7 +49,7 @@ def get(agent, path, **parameters):
         return reply.headers["X-Consul-Index"], len(reply.read())
 
 
-def changes(agent):
+def changes(agent: large_catalog.Agent) -> Iterator[None]:
     """Makes one change at each step."""
     for turn in itertools.count():
         status = "critical" if turn // large_catalog.INSTANCES % 2 == 0 else "passing"
@@ -56,7 +57,7 @@ def changes(agent):
         yield
 
 
-def measure_lists(agent, samples):
+def measure_lists(agent: large_catalog.Agent, samples: int) -> None:
     step = changes(agent)
     print(f"{'list':20} {'octets':>8} {'median ms':>10} {'p95 ms':>8} {'CPU ms':>8}")
     for name, path in LISTS.items():
@@ -73,11 +74,11 @@ def measure_lists(agent, samples):
 
 
 @contextlib.contextmanager
-def repeated(action, count=1):
+def repeated(action: Callable[[threading.Event], None], count: int = 1) -> Iterator[None]:
     """Has `action(ended)` done again and again by so many threads."""
     ended = threading.Event()
 
-    def run():
+    def run() -> None:
         while not ended.is_set():
             action(ended)
     threads = [threading.Thread(target=run) for _ in range(count)]
@@ -91,7 +92,7 @@ def repeated(action, count=1):
             thread.join()
 
 
-def cost_of_queries(agent, count):
+def cost_of_queries(agent: large_catalog.Agent, count: int) -> float:
     """Microseconds of CPU time a query."""
     question = wire.query("svc-42.service.consul", "A")
     before = measure.cpu_seconds(agent.process.pid, "dns-")
@@ -102,20 +103,20 @@ def cost_of_queries(agent, count):
     return (measure.cpu_seconds(agent.process.pid, "dns-") - before) / count * 1e6
 
 
-def measure_tabs(agent, queries):
+def measure_tabs(agent: large_catalog.Agent, queries: int) -> None:
     step, answers = changes(agent), itertools.count()
 
-    def change(ended):
+    def change(ended: threading.Event) -> None:
         next(step)
         ended.wait(1 / CHANGES_PER_SECOND)
 
-    def tab(ended):
+    def tab(ended: threading.Event) -> None:
         index, _ = get(agent, "ui/services")
         get(agent, "ui/services", index=index, wait="1s")
         next(answers)
         ended.wait(1)  # A tab asks once a second at most.
 
-    costs = {0: [], TABS: []}
+    costs: dict[int, list[float]] = {0: [], TABS: []}
     with repeated(change):
         for _ in range(ROUNDS):
             costs[0].append(cost_of_queries(agent, queries // ROUNDS))
@@ -127,7 +128,7 @@ def measure_tabs(agent, queries):
     print(f"the tabs had {next(answers)} answers")
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("-samples", type=int, default=50)
     parser.add_argument("-queries", type=int, default=50_000)

@@ -8,6 +8,7 @@ Needs Debian's python3-grpcio and stubs, made once in this folder by
 import queue
 import sys
 import time
+from typing import NoReturn
 
 import grpc
 from proto import discovery_pb2, discovery_pb2_grpc
@@ -20,12 +21,13 @@ CHANNEL = [
     ("grpc.http2.max_pings_without_data", 0)]
 
 
-def hold(channel, instance):
+def hold(channel: grpc.Channel, instance: discovery_pb2.InstanceSpec) -> NoReturn:
     """Holds the registration, and comes back whenever the agent does."""
     registration = discovery_pb2_grpc.RegistrationStub(channel)
     lease_id = ""
     while True:
-        requests = queue.Queue()  # The stream stays open while this is not ended by None.
+        # The stream stays open while this is not ended by None.
+        requests: queue.Queue[discovery_pb2.HoldRequest | None] = queue.Queue()
         requests.put(discovery_pb2.HoldRequest(
             open=discovery_pb2.HoldOpen(lease_id=lease_id, instances=[instance])))
         try:

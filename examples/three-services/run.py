@@ -11,6 +11,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+from typing import Any
 
 HERE = pathlib.Path(__file__).resolve().parent
 PHAROS = sys.argv[1] if len(sys.argv) > 1 else str(HERE.parent.parent / "build/agent/pharos")
@@ -18,14 +19,14 @@ PORTS = [int(port) for port in sys.argv[2:]] or [8500, 8600, 9001, 9002, 9003, 9
 HTTP, DNS, WEB, ORDERS, *STOCK = PORTS
 
 
-def definition(name, port):
+def definition(name: str, port: int) -> dict[str, Any]:
     """What a service's own package would put into the agent's configuration folder."""
     return {"service": {
         "name": name, "id": f"{name}-{port}", "address": "127.0.0.1", "port": port,
         "check": {"http": f"http://127.0.0.1:{port}/health", "interval": "1s", "timeout": "1s"}}}
 
 
-def main():
+def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     instances = [("web", WEB, "orders"), ("orders", ORDERS, "stock"),
                  *(("stock", port, None) for port in STOCK)]

@@ -7,6 +7,7 @@ import http.server
 import json
 import sys
 import urllib.request
+from typing import Any
 
 import srv
 
@@ -14,7 +15,7 @@ NAME, PORT = sys.argv[1], int(sys.argv[2])
 NEXT = sys.argv[3] if len(sys.argv) > 3 else None
 
 
-def ask_next():
+def ask_next() -> dict[str, Any] | None:
     for address, port in srv.instances(f"{NEXT}.service.consul"):
         try:
             with urllib.request.urlopen(f"http://{address}:{port}/", timeout=1) as reply:
@@ -25,8 +26,9 @@ def ask_next():
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        status, answer = 200, {"service": NAME, "instance": f"{NAME}-{PORT}"}
+    def do_GET(self) -> None:
+        status = 200
+        answer: dict[str, Any] = {"service": NAME, "instance": f"{NAME}-{PORT}"}
         if self.path == "/" and NEXT:
             answer["then"] = ask_next()
             if answer["then"] is None:
@@ -38,7 +40,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    def log_message(self, *_):
+    def log_message(self, *_: object) -> None:
         pass
 
 

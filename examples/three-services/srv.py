@@ -8,11 +8,11 @@ SRV = 33
 A = 1
 
 
-def _name(name):
+def _name(name: str) -> bytes:
     return b"".join(bytes([len(label)]) + label.encode() for label in name.rstrip(".").split(".")) + b"\0"
 
 
-def _read_name(message, at):
+def _read_name(message: bytes, at: int) -> tuple[str, int]:
     """The name at an offset, and where it ends (RFC 1035 section 4.1.4)."""
     labels, end = [], None
     while message[at]:
@@ -25,9 +25,10 @@ def _read_name(message, at):
     return ".".join(labels).lower(), end or at + 1
 
 
-def instances(name, server=None):
+def instances(name: str, server: str | None = None) -> list[tuple[str, int]]:
     """[(address, port)] of a service's healthy instances, in the order to try them. Empty: none."""
-    host, port = (server or os.environ.get("PHAROS_DNS", "127.0.0.1:8600")).rsplit(":", 1)
+    usual = os.environ.get("PHAROS_DNS", "127.0.0.1:8600")
+    host, port = (server or usual).rsplit(":", 1)
     question = random.randrange(65536)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.settimeout(2)
