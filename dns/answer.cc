@@ -53,7 +53,7 @@ Handled Answerer::Answer() {
                                      context_.freshness == registry::Freshness::kAbsent)) {
     if (std::optional<Handled> answered = AnswerByRights()) return *std::move(answered);
   }
-  // Who has no catalog at all must not say that a name does not exist.
+  // Without a catalog, never answer NXDOMAIN.
   const bool none = snapshot_.index() == 0 && context_.parts == nullptr;
   if (none || context_.freshness == registry::Freshness::kAbsent) {
     return Refuse(Rcode::kServFail, {InfoCode::kNotReady});
@@ -118,6 +118,24 @@ std::optional<Handled> Answerer::AnswerByRights() {
   if (question_.form == NameForm::kApex) return AnswerApex();
   return Refuse(Rcode::kServFail,
                 {InfoCode::kProhibited, "the agent's token for questions does not exist"});
+}
+
+std::shared_ptr<const acl::Authorizer> Answerer::ViewerElsewhere(
+    const registry::Snapshot* queries) const {
+  if (context_.rights == nullptr) return nullptr;
+  const QuestionRights& rights = *context_.rights;
+  const Published<registry::Snapshot>::ReadGuard whole(rights.whole);
+  if (queries != nullptr) {
+    const auto resolved = ResolveQueryIn(*queries, question_.name);
+    if (resolved.ok() && !resolved->definition().token().empty()) {
+      const auto own =
+          rights.access.Resolve(*whole, resolved->definition().token(), rights.clock.Now());
+      if (own.ok()) return *own;
+    }
+  }
+  // Questions are answered from the whole catalog only if their token sees everything.
+  if (&*whole == &snapshot_) return nullptr;
+  return rights.access.ForQuestions(*whole, rights.clock.Now());
 }
 
 Handled Answerer::AnswerFromWhole(const registry::Snapshot& whole, const acl::Authorizer& viewer) {
@@ -195,6 +213,7 @@ Handled Answerer::AnswerFrom(const std::string& datacenter,
   const AnswerConfig* const config = context_.others->ConfigFor(config_, datacenter);
   if (config == nullptr) return Negative(Rcode::kNxDomain);
   const bool asks_query = question_.form == NameForm::kPreparedQuery && query_snapshot == nullptr;
+  const auto viewer = ViewerElsewhere(asks_query ? known.snapshot.get() : nullptr);
   const AnswerContext there{.config = *config,
                             .snapshot = known.snapshot == nullptr ? empty : *known.snapshot,
                             .transport = context_.transport,
@@ -214,6 +233,7 @@ Handled Answerer::AnswerFrom(const std::string& datacenter,
                             .home = context_.home != nullptr ? context_.home : &context_,
                             .depth = context_.depth,
                             .query_snapshot = query_snapshot,
+                            .viewer = viewer != nullptr ? viewer.get() : context_.viewer,
                             .unavailable = context_.unavailable,
                             .explanation = context_.explanation};
   return Answerer(query_, there, reply_).Answer();

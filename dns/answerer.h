@@ -79,6 +79,9 @@ class Answerer {
   // What does not go by the agent's token for questions (context_.rights is there): a prepared
   // query with one of its own, and everything while that token does not exist. nullopt: it does.
   std::optional<Handled> AnswerByRights();
+  // Whose rights count in another datacenter's parts, which nobody has cut down: those of the
+  // prepared query in `queries` (may be null), else the agent's. Null: nothing is hidden.
+  std::shared_ptr<const acl::Authorizer> ViewerElsewhere(const registry::Snapshot* queries) const;
   // By what the viewer sees of all that there is.
   Handled AnswerFromWhole(const registry::Snapshot& whole, const acl::Authorizer& viewer);
   // Whether the part was asked for, and cannot be had.
@@ -130,13 +133,15 @@ class Answerer {
   };
   // For the forms that name instances: kService, kConnect, kIngress and kPreparedQuery.
   Found FindCandidates(const NameQuestion& name);
+  // Takes out the instances that the viewer does not see.
+  void KeepSeen(Found& found);
   Found FindService(const NameQuestion& name);
   Found FindIngress(const NameQuestion& name);
   Found FindPreparedQuery(const NameQuestion& name);
   absl::StatusOr<registry::ResolvedQuery> ResolveQueryName(std::string_view name) const;
   static absl::StatusOr<registry::ResolvedQuery> ResolveQueryIn(const registry::Snapshot& queries,
                                                                 std::string_view name);
-  // Whether the viewer of the prepared query's answer sees the instance.
+  // Whether the viewer, if there is one, sees the instance.
   bool IsSeen(const registry::Instance& instance) const;
   // All of them, by the records made here.
   Candidates Choose(std::vector<const registry::Instance*> instances, uint32_t ttl_s);

@@ -174,6 +174,27 @@ bool Answerer::IsSeen(const Instance& instance) const {
   return context_.viewer == nullptr || acl::Sees(*context_.viewer, instance);
 }
 
+void Answerer::KeepSeen(Found& found) {
+  if (!found.candidates) {
+    // NODATA would tell of a hidden service's tags.
+    const bool hidden =
+        !question_.tag.empty() &&
+        !context_.viewer->May(acl::Resource::kService, acl::Level::kRead, question_.name);
+    if (hidden) found = {};
+    return;
+  }
+  const Candidates all = *found.candidates;
+  std::vector<const Instance*> seen;
+  for (const uint32_t position : all.records->everyone.positions()) {
+    if (IsSeen(all.instances[position])) seen.push_back(&all.instances[position]);
+  }
+  if (seen.size() == all.records->everyone.size()) return;
+  found = {};
+  if (seen.empty()) return;
+  found.candidates = Choose(std::move(seen), all.ttl_s);
+  found.candidates->include = IncludeFor(config_, *found.candidates->records);
+}
+
 Answerer::Found Answerer::FindPreparedQuery(const NameQuestion& name) {
   const auto resolved = ResolveQueryName(name.name);
   if (!resolved.ok()) {

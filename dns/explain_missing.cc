@@ -46,6 +46,11 @@ std::string List(std::vector<std::string> names) {
 }  // namespace
 
 void Answerer::ExplainMissing() const {
+  if (context_.viewer != nullptr && context_.parts != nullptr) {
+    return Tell("access",
+                "that datacenter has no such name, or the agent's token for questions "
+                "(acl.tokens.dns, or default) may not read it");
+  }
   if (question_.form == NameForm::kNode) {
     std::vector<std::string> names;
     snapshot_.ForEachNode([&names](const registry::NodeEntry& entry) {

@@ -46,7 +46,8 @@ const registry::Selection* SelectionFor(const registry::RecordSet& records, RrTy
 }
 
 Handled Answerer::AnswerInstances() {
-  const Found found = FindCandidates(question_);
+  Found found = FindCandidates(question_);
+  if (context_.viewer != nullptr && question_.form != NameForm::kPreparedQuery) KeepSeen(found);
   if (needed_part_ != nullptr) {
     if (!IsUnavailable(needed_part_->datacenter, needed_part_->part)) return NeedsPart();
     return Refuse(Rcode::kServFail,

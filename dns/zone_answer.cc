@@ -151,7 +151,9 @@ Handled Answerer::AnswerNameServer() {
 
 Handled Answerer::AnswerNode() {
   const registry::NodeEntry* entry = snapshot_.FindNode(question_.name);
-  if (entry == nullptr) {
+  if (entry == nullptr ||
+      (context_.viewer != nullptr &&
+       !context_.viewer->May(acl::Resource::kNode, acl::Level::kRead, entry->node->name))) {
     const bool above = snapshot_.HasNodeBelow(question_.name);
     if (explains() && !above) ExplainMissing();
     return Negative(above ? Rcode::kNoError : Rcode::kNxDomain);

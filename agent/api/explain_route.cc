@@ -321,9 +321,8 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
                                : agent.visible->source();
   const Published<registry::Snapshot>::ReadGuard seen(*source.catalog);
   const http::Access& asker = *job.exchange->access();
-  const acl::AccessControl::Result token =
-      agent.access.Resolve(*snapshot, agent.access.own_token(acl::OwnToken::kDns), api.clock.Now());
-  const acl::Authorizer& questions = token.ok() ? **token : *acl::Authorizer::Nothing();
+  const auto token = agent.access.ForQuestions(*snapshot, api.clock.Now());
+  const acl::Authorizer& questions = *token;
   dns::NameQuestion question;
   dns::ParseNameQuestion(query.qname, query.qtype, config, question);
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "registry/acl/sees.h"
 #include "registry/image.h"
 #include "registry/records.h"
 
@@ -20,11 +21,6 @@ catalog::v1::Command DeregisterOf(const std::string& node, const std::string& se
   command.mutable_deregister()->set_service_id(service_id);
   command.mutable_deregister()->set_check_id(check_id);
   return command;
-}
-
-bool SeesAll(const acl::Authorizer& authorizer) {
-  return authorizer.MayAll(acl::Resource::kNode, acl::Level::kRead) &&
-         authorizer.MayAll(acl::Resource::kService, acl::Level::kRead);
 }
 
 }  // namespace
@@ -92,7 +88,7 @@ void VisibleCatalog::Look() {
       found.ok() ? *std::move(found) : acl::Authorizer::Nothing();
   const bool changed = authorizer != authorizer_;
   authorizer_ = std::move(authorizer);
-  if (SeesAll(*authorizer_)) return Choose(whole_);
+  if (acl::SeesAll(*authorizer_)) return Choose(whole_);
   if (changed) Update(nullptr);
   // Without a token it is as if nothing were known: whoever asks is told to ask another agent.
   freshness_ = has_token_ ? whole_.freshness->load() : registry::Freshness::kAbsent;
@@ -115,9 +111,9 @@ void VisibleCatalog::Choose(const Source& source) {
 
 void VisibleCatalog::OnChanges(const registry::Changes& changes) {
   if (changes.acl) Look();
-  if (SeesAll(*authorizer_)) return;
+  if (acl::SeesAll(*authorizer_)) return;
   const std::set<std::string> nodes(changes.node_names.begin(), changes.node_names.end());
-  if (!nodes.empty() || changes.queries) Update(&nodes);
+  if (!nodes.empty() || changes.queries || changes.ingress) Update(&nodes);
 }
 
 void VisibleCatalog::Update(const std::set<std::string>* nodes) {
@@ -138,6 +134,7 @@ void VisibleCatalog::Update(const std::set<std::string>* nodes) {
   }
   for (const std::string& name : *nodes) UpdateNode(from, name);
   UpdateQueries(from);
+  UpdateGateways(from);
   pin.reset();
   published_->Publish(shown_->MakeSnapshot());
 }
@@ -199,6 +196,21 @@ void VisibleCatalog::UpdateQueries(const registry::Snapshot& from) {
     queries_.insert(query.definition.id());
     Apply(command);
   });
+}
+
+// Nor does an ingress gateway: its instances do.
+void VisibleCatalog::UpdateGateways(const registry::Snapshot& from) {
+  if (std::exchange(ingress_index_, from.ingress_index()) == from.ingress_index()) return;
+  catalog::v1::Command command;
+  for (const std::string& name : std::exchange(gateways_, {})) {
+    command.mutable_delete_ingress_gateway()->set_name(name);
+    Apply(command);
+  }
+  for (const auto& [name, gateway] : from.ingress().gateways) {
+    *command.mutable_set_ingress_gateway() = gateway.definition;
+    gateways_.insert(name);
+    Apply(command);
+  }
 }
 
 void VisibleCatalog::Apply(const catalog::v1::Command& command) {

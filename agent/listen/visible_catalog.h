@@ -66,6 +66,7 @@ class VisibleCatalog {
   void Update(const std::set<std::string>* nodes);
   void UpdateNode(const registry::Snapshot& from, const std::string& lower_name);
   void UpdateQueries(const registry::Snapshot& from);
+  void UpdateGateways(const registry::Snapshot& from);
   void Apply(const catalog::v1::Command& command);
   void Choose(const Source& source);
 
@@ -82,6 +83,8 @@ class VisibleCatalog {
   std::map<std::string, Shown> nodes_;  // By lower-case name.
   std::set<std::string> queries_;       // Ids of what is shown
   uint64_t queries_index_ = 0;          // as the whole catalog had it then.
+  std::set<std::string> gateways_;      // The same of ingress gateways.
+  uint64_t ingress_index_ = 0;
   uint64_t index_ = 0;
   std::unique_ptr<Published<registry::Snapshot>> published_;
   registry::SharedFreshness freshness_{registry::Freshness::kAbsent};

@@ -104,6 +104,11 @@ AccessControl::Result AccessControl::ResolveHere(const registry::Snapshot& catal
   return Resolve(catalog, secret, now);
 }
 
+std::shared_ptr<const Authorizer> AccessControl::ForQuestions(const registry::Snapshot& catalog,
+                                                              absl::Time now) const {
+  return Resolve(catalog, own_token(OwnToken::kDns), now).value_or(Authorizer::Nothing());
+}
+
 absl::Status AccessControl::CheckChange(const registry::Snapshot& catalog, const v1::Author& author,
                                         const catalog::v1::Command& change, absl::Time now) const {
   if (!options_.enabled) return absl::OkStatus();

@@ -69,6 +69,9 @@ class AccessControl {
   // The same where this agent itself is asked about, for which its recovery token will do.
   Result ResolveHere(const registry::Snapshot& catalog, std::string_view secret,
                      absl::Time now) const;
+  // The rights of DNS questions; none if the agent's token for them does not exist.
+  std::shared_ptr<const Authorizer> ForQuestions(const registry::Snapshot& catalog,
+                                                 absl::Time now) const;
 
   // Whether the author of a change of the catalog may make it: PermissionDenied says what is
   // missing.

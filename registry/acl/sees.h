@@ -12,4 +12,9 @@ inline bool Sees(const Authorizer& viewer, const registry::Instance& instance) {
          viewer.May(Resource::kService, Level::kRead, instance.service->name.str());
 }
 
+inline bool SeesAll(const Authorizer& authorizer) {
+  return authorizer.MayAll(Resource::kNode, Level::kRead) &&
+         authorizer.MayAll(Resource::kService, Level::kRead);
+}
+
 }  // namespace pharos::acl

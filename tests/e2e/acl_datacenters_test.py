@@ -57,7 +57,8 @@ class SecondaryDatacenter(unittest.TestCase):
         self.one.wait(lambda: json.loads(self.ask(away, "GET", "acl/replication")[1])["Running"],
                       "it says so")
         # What is written there is written in the primary, and comes back.
-        self.make(client, ASKS, 'node_prefix "" { policy = "read" } service "web" { policy = "read" }')
+        self.make(client, ASKS, 'node_prefix "" { policy = "read" } node "vault" { policy = "deny" } '
+                                'service "web" { policy = "read" }')
         self.assertEqual(self.ask(home, "GET", "acl/token/self", ASKS)[0], 200)
         self.wait_status(client, "catalog/nodes", ASKS, 200)
         # One that is marked as local stays where it was made.
@@ -67,8 +68,17 @@ class SecondaryDatacenter(unittest.TestCase):
         self.assertEqual(self.ask(away, "GET", "acl/token/self", secret)[0], 200)
         self.assertEqual(self.ask(home, "GET", "acl/token/self", secret)[0], 403)
 
-        self.assertEqual(self.ask(away, "PUT", "catalog/register", body={
-            "Node": "far", "Address": "10.2.0.1", "Service": {"Service": "web"}})[0], 200)
+        # Questions see of another datacenter what their token does.
+        for node, last, name in ("far", 1, "shop"), ("vault", 2, "web"), ("far", 1, "web"):
+            self.assertEqual(self.ask(away, "PUT", "catalog/register", body={
+                "Node": node, "Address": f"10.2.0.{last}", "Service": {"Service": name}})[0], 200)
+        for agent, name, token in (home, "near", ""), (away, "there", ""), (home, "lent", MANAGER):
+            self.assertEqual(self.ask(agent, "POST", "query", body={"Name": name, "Token": token, "Service": {
+                "Service": "shop", "Failover": {"Datacenters": ["dc2"]}}})[0], 200)
+        for name in "web.service.dc2", "far.node.dc2", "lent.query":
+            self.one.wait(lambda: home.dig(f"{name}.consul", seconds=5).rdata(type="A") == ["10.2.0.1"], name)
+        for name in "shop.service.dc2", "vault.node.dc2", "near.query", "there.query.dc2":
+            self.assertEqual(home.dig(f"{name}.consul", seconds=5).status, "NXDOMAIN", name)
 
         home.kill()
         self.assertEqual(self.ask(client, "GET", "catalog/nodes", ASKS)[0], 200)
