@@ -377,8 +377,10 @@ void CloneToken(http::Api& api, Routes& routes, const Shared& exchange, const st
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     const acl::TokenRecord* const from = snapshot->acl().FindToken(absl::AsciiStrToLower(id));
-    if (from == nullptr) return exchange->Respond(http::ErrorResponse(NotFound()));
+    if (from == nullptr || IsExpired(*from, absl::Now()))
+      return exchange->Respond(http::ErrorResponse(NotFound()));
     *token.mutable_grants() = from->definition.grants();
+    token.set_expires_unix_ms(from->definition.expires_unix_ms());
     token.set_local(from->definition.local());
     token.set_description(from->definition.description());
   }

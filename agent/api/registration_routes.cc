@@ -4,10 +4,12 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/local/body.h"
 #include "agent/local/sidecars.h"
+#include "base/status_macros.h"
 #include "http/errors.h"
 
 namespace pharos::agent {
@@ -76,6 +78,26 @@ absl::Status MayWriteCheck(const Asker& asker, const LocalAgent& local, const st
              : MayWrite(asker, local, found->second.definition.service_id);
 }
 
+// The check that says whether the node lives is the servers', so this agent does not find its id
+// taken.
+absl::Status MayTakeId(const Asker& asker, const LocalAgent& local, const CheckDefinition& check) {
+  return absl::EqualsIgnoreCase(check.id, "serfHealth") ? MayWrite(asker, local, "")
+                                                        : absl::OkStatus();
+}
+
+absl::Status MayRegister(const Asker& asker, const LocalAgent& local,
+                         const registry::Snapshot& catalog, const ServiceDefinition& service) {
+  for (const std::string& name :
+       acl::ServicesWrittenBy(catalog, service.name, service.proxy_destination)) {
+    RETURN_IF_ERROR(MayWriteService(asker, name));
+  }
+  RETURN_IF_ERROR(MayWrite(asker, local, service.id));
+  for (const CheckDefinition& check : service.checks)
+    RETURN_IF_ERROR(MayTakeId(asker, local, check));
+  return service.sidecar.empty() ? absl::OkStatus()
+                                 : MayRegister(asker, local, catalog, service.sidecar[0]);
+}
+
 // Does the work if `may` says so.
 Work IfAllowed(std::function<absl::Status(const LocalAgent&)> may, Work work) {
   return [may = std::move(may), work = std::move(work)](LocalAgent& local, LocalAgent::Done done) {
@@ -95,13 +117,10 @@ void RegisterService(http::Api& api, const AgentApi& agent, const Shared& exchan
   for (ServiceDefinition& sidecar : service->sidecar) sidecar.token = service->token;
   const std::optional<std::string_view> given = request.Parameter("replace-existing-checks");
   const bool replace = given && (given->empty() || *given == "true");
-  const auto may = [asker = exchange->access(), service = *service](const LocalAgent& local) {
-    absl::Status allowed = MayWriteService(asker, service.name);
-    if (allowed.ok()) allowed = MayWrite(asker, local, service.id);
-    for (const ServiceDefinition& sidecar : service.sidecar) {
-      if (allowed.ok()) allowed = MayWriteService(asker, sidecar.name);
-    }
-    return allowed;
+  const auto may = [asker = exchange->access(), &catalog = api.context().catalog,
+                    service = *service](const LocalAgent& local) {
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
+    return MayRegister(asker, local, *snapshot, service);
   };
   Write(api, agent, exchange,
         IfAllowed(
@@ -142,8 +161,9 @@ void RegisterCheck(http::Api& api, const AgentApi& agent, const Shared& exchange
       ParseCheckBody(exchange->request().body, agent.config.enable_script_checks);
   if (!check.ok()) return exchange->Respond(http::ErrorResponse(check.status()));
   check->token = http::TokenOf(exchange->request());
-  const auto may = [asker = exchange->access(), id = check->service_id](const LocalAgent& local) {
-    return MayWrite(asker, local, id);
+  const auto may = [asker = exchange->access(), given = *check](const LocalAgent& local) {
+    RETURN_IF_ERROR(MayTakeId(asker, local, given));
+    return MayWrite(asker, local, given.service_id);
   };
   Write(api, agent, exchange,
         IfAllowed(may,

@@ -1,6 +1,7 @@
 #include "agent/local/registration_tokens.h"
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 
 #include "base/log.h"
@@ -86,27 +87,29 @@ void RegistrationTokens::LeaveOutRefused(const std::string& node_name,
     const LocalService* const local = state_.FindService(service.id());
     if (local == nullptr) continue;  // Of the node itself.
     const std::string token = TokenOf(*local);
-    const bool allowed = may(token, acl::Resource::kService, service.name()) ||
-                         (is_server_ && owns_node && is_there(service.id()));
-    if (!allowed) refuse(service.id(), token);
+    const bool allowed = std::ranges::all_of(
+        acl::ServicesWrittenBy(*snapshot, service.name(), service.proxy_destination()),
+        [&](const std::string& name) { return may(token, acl::Resource::kService, name); });
+    if (!allowed && !(is_server_ && is_there(service.id()))) refuse(service.id(), token);
   }
   auto& services = *change.mutable_services();
   services.erase(std::remove_if(services.begin(), services.end(),
                                 [&](const auto& each) { return refused.contains(each.id()); }),
                  services.end());
+  const auto may_report = [&](const catalog::v1::HealthCheck& check) {
+    const std::string& id = check.service_id();
+    if (id.empty()) return owns_node;
+    const auto has_its_id = [&check](const auto& known) { return known->id == check.id(); };
+    if (owns_node && is_there(id) &&
+        std::any_of(entry->checks.begin(), entry->checks.end(), has_its_id))
+      return true;
+    // Of a service that never came in, nothing can be said.
+    return !refused.contains(id) &&
+           (is_there(id) || std::any_of(services.begin(), services.end(),
+                                        [&id](const auto& service) { return service.id() == id; }));
+  };
   auto& checks = *change.mutable_checks();
-  checks.erase(std::remove_if(checks.begin(), checks.end(),
-                              [&](const catalog::v1::HealthCheck& check) {
-                                if (check.service_id().empty()) return !owns_node;
-                                // Of a service that never came in, nothing can be said.
-                                return refused.contains(check.service_id()) ||
-                                       (!is_there(check.service_id()) &&
-                                        std::none_of(services.begin(), services.end(),
-                                                     [&check](const auto& service) {
-                                                       return service.id() == check.service_id();
-                                                     }));
-                              }),
-               checks.end());
+  checks.erase(std::remove_if(checks.begin(), checks.end(), std::not_fn(may_report)), checks.end());
 }
 
 }  // namespace pharos::agent

@@ -102,6 +102,12 @@ class AccessControl {
   mutable absl::flat_hash_map<std::string, Known> known_ ABSL_GUARDED_BY(mutex_);  // By digest.
 };
 
+// The services that a registration needs service:write on: its own and the one that it is a proxy
+// for (may be empty), each also as the catalog spells it, since DNS ignores letter case.
+std::vector<std::string> ServicesWrittenBy(const registry::Snapshot& catalog,
+                                           const std::string& name,
+                                           const std::string& proxy_destination);
+
 // What a change of the catalog takes: any of `holders` may have each of the rights. `catalog` is
 // what it changes.
 absl::Status CheckRights(const registry::Snapshot& catalog,

@@ -57,14 +57,22 @@ const registry::HealthCheck* FindCheck(const NodeEntry* entry, std::string_view 
   return nullptr;
 }
 
-// To write to a service is to write to all that the catalog takes for the same: names are one
-// whatever their letters' case.
-absl::Status CheckService(const Holders& holders, const Snapshot& catalog,
-                          const std::string& name) {
-  RETURN_IF_ERROR(holders.Check(Resource::kService, name));
-  const registry::ServiceEntry* const known = catalog.FindService(LowerCase(name));
-  if (known == nullptr || known->instances.empty()) return absl::OkStatus();
-  return holders.Check(Resource::kService, (*known->instances.begin())->service->name.str());
+// `before` is the check that has the id now; null: none has.
+absl::Status CheckHealthCheck(const Holders& holders, const std::string& node,
+                              const NodeEntry* entry, const std::string& service_id,
+                              const registry::HealthCheck* before) {
+  const auto check_owner = [&](const std::string& id) {
+    if (id.empty()) return holders.Check(Resource::kNode, node);
+    // A service that is not there yet comes with the check, or the change is refused anyway.
+    const registry::Service* const service = FindService(entry, id);
+    return service == nullptr ? absl::OkStatus()
+                              : holders.Check(Resource::kService, service->name.str());
+  };
+  if (before == nullptr) return check_owner(service_id);
+  const std::string owner(before->service_id.get());
+  // A node's agent reports the results of its checks, also after a service's token has ended.
+  if (!holders.May(Resource::kNode, node)) RETURN_IF_ERROR(check_owner(owner));
+  return absl::EqualsIgnoreCase(owner, service_id) ? absl::OkStatus() : check_owner(service_id);
 }
 
 absl::Status CheckRegister(const Holders& holders, const Snapshot& catalog,
@@ -77,28 +85,19 @@ absl::Status CheckRegister(const Holders& holders, const Snapshot& catalog,
        !SameContent(*entry->node, *registry::MakeNode(change.node(), catalog.datacenter())));
   if (changes_node) RETURN_IF_ERROR(holders.Check(Resource::kNode, node));
   for (const catalog::v1::Service& service : change.services()) {
-    RETURN_IF_ERROR(CheckService(holders, catalog, service.name()));
+    for (const std::string& name :
+         ServicesWrittenBy(catalog, service.name(), service.proxy_destination())) {
+      RETURN_IF_ERROR(holders.Check(Resource::kService, name));
+    }
     const std::string& id = service.id().empty() ? service.name() : service.id();
     if (const registry::Service* const before = FindService(entry, id)) {
       RETURN_IF_ERROR(holders.Check(Resource::kService, before->name.str()));
     }
   }
   for (const catalog::v1::HealthCheck& check : change.checks()) {
-    if (check.service_id().empty()) {
-      RETURN_IF_ERROR(holders.Check(Resource::kNode, node));
-      continue;
-    }
-    const auto given = std::find_if(
-        change.services().begin(), change.services().end(), [&check](const auto& service) {
-          return absl::EqualsIgnoreCase(service.id().empty() ? service.name() : service.id(),
-                                        check.service_id());
-        });
-    if (given != change.services().end()) continue;  // Asked about already.
-    const registry::Service* const service = FindService(entry, check.service_id());
-    // Of a service that is not there it is refused anyway.
-    if (service != nullptr) {
-      RETURN_IF_ERROR(holders.Check(Resource::kService, service->name.str()));
-    }
+    const std::string& id = check.id().empty() ? check.name() : check.id();
+    RETURN_IF_ERROR(
+        CheckHealthCheck(holders, node, entry, check.service_id(), FindCheck(entry, id)));
   }
   return absl::OkStatus();
 }
@@ -158,6 +157,20 @@ absl::Status CheckOne(const Holders& holders, const Snapshot& catalog, const Com
 }
 
 }  // namespace
+
+std::vector<std::string> ServicesWrittenBy(const Snapshot& catalog, const std::string& name,
+                                           const std::string& proxy_destination) {
+  std::vector<std::string> names;
+  const auto add = [&](const std::string& given) {
+    names.push_back(given);
+    const registry::ServiceEntry* const known = catalog.FindService(LowerCase(given));
+    if (known == nullptr || known->instances.empty()) return;
+    names.push_back((*known->instances.begin())->service->name.str());
+  };
+  add(name);
+  if (!proxy_destination.empty()) add(proxy_destination);
+  return names;
+}
 
 absl::Status CheckRights(const Snapshot& catalog,
                          const std::vector<std::shared_ptr<const Authorizer>>& holders,
