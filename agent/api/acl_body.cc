@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <set>
 #include <vector>
 
 #include "absl/strings/ascii.h"
@@ -419,6 +420,30 @@ void WriteToken(const acl::State& state, const acl::TokenRecord& token, Secret s
                 JsonWriter& json) {
   json.BeginObject();
   WriteTokenMembers(state, token, secret, json);
+  json.EndObject();
+}
+
+void WriteExpandedToken(const acl::State& state, const acl::TokenRecord& token, Secret secret,
+                        JsonWriter& json) {
+  const acl::v1::Grants& grants = token.definition.grants();
+  std::set<std::string> policies(grants.policies().begin(), grants.policies().end());
+  json.BeginObject();
+  WriteTokenMembers(state, token, secret, json);
+  json.Key("ExpandedRoles");
+  json.BeginArray();
+  for (const std::string& id : grants.roles()) {
+    const acl::RoleRecord* const role = state.FindRole(id);
+    if (role == nullptr) continue;
+    WriteRole(state, *role, json);
+    for (const std::string& policy : role->definition.grants().policies()) policies.insert(policy);
+  }
+  json.EndArray();
+  json.Key("ExpandedPolicies");
+  json.BeginArray();
+  for (const std::string& id : policies) {
+    if (const auto* policy = state.FindPolicy(id)) WritePolicy(*policy, Detail::kAll, json);
+  }
+  json.EndArray();
   json.EndObject();
 }
 

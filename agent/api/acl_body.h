@@ -31,6 +31,9 @@ void WritePolicy(const acl::PolicyRecord& policy, Detail detail, JsonWriter& jso
 void WriteRole(const acl::State& state, const acl::RoleRecord& role, JsonWriter& json);
 void WriteToken(const acl::State& state, const acl::TokenRecord& token, Secret secret,
                 JsonWriter& json);
+// The same with its roles, and with the rules of its policies and of theirs.
+void WriteExpandedToken(const acl::State& state, const acl::TokenRecord& token, Secret secret,
+                        JsonWriter& json);
 // The same with `ID`, the secret once more, in front: as the answer to a bootstrap has it.
 void WriteFirstToken(const acl::State& state, const acl::TokenRecord& token, JsonWriter& json);
 

@@ -315,7 +315,8 @@ absl::Status WriteTokenById(const acl::State& state, const Exchange& exchange,
   RETURN_IF_ERROR(CheckId(id));
   const acl::TokenRecord* const token = state.FindToken(absl::AsciiStrToLower(id));
   if (token == nullptr || IsExpired(*token, absl::Now())) return NotFound();
-  WriteToken(state, *token, SecretFor(*exchange.access()), json);
+  const auto write = exchange.request().HasParameter("expanded") ? WriteExpandedToken : WriteToken;
+  write(state, *token, SecretFor(*exchange.access()), json);
   return absl::OkStatus();
 }
 

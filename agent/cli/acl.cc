@@ -1,17 +1,20 @@
 // `pharos acl`: tokens, and the policies and roles that say what they allow.
 
+#include <algorithm>
 #include <iostream>
 #include <iterator>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "agent/cli/api_command.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "registry/acl/state.h"
 
 namespace pharos::agent {
 namespace {
@@ -52,11 +55,13 @@ absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
     return absl::InvalidArgumentError(absl::StrFormat(
         "expected the %s that is meant: -id%s", kind.word, &kind == &kToken ? "" : " or -name"));
   }
+  if (&kind == &kToken && id == acl::kAnonymousSecret) return std::string(acl::kAnonymousTokenId);
   ASSIGN_OR_RETURN(const json all, Ask(client, "GET", kind.list));
   std::string found;
   for (const json& each : all) {
     const std::string its = each.value(kind.id_name, "");
-    const bool fits = id.empty() ? each.value("Name", "") == name : its.starts_with(id);
+    const bool fits =
+        each.value("Name", "") == (id.empty() ? name : id) || (!id.empty() && its.starts_with(id));
     if (!fits) continue;
     if (!found.empty()) {
       return absl::InvalidArgumentError(
@@ -69,6 +74,12 @@ absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
         absl::StrFormat("there is no %s \"%s\"", kind.word, id.empty() ? name : id));
   }
   return found;
+}
+
+absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
+                                   const ParsedFlags& parsed) {
+  return FindId(client, kind, std::string(parsed.Last("accessor-id", parsed.Last("id"))),
+                std::string(parsed.Last("name")));
 }
 
 // Text ----------------------------------------------------------------------------------------
@@ -98,6 +109,12 @@ void PrintGrants(const json& object, std::ostream& out) {
   for (const json& each : nodes) {
     out << "   " << each.value("NodeName", "") << " (Datacenter: " << each.value("Datacenter", "")
         << ")\n";
+  }
+  const json templated = object.value("TemplatedPolicies", json::array());
+  if (!templated.empty()) out << "Templated Policies:\n";
+  for (const json& each : templated) {
+    const std::string name = each.value("TemplateVariables", json::object()).value("Name", "");
+    out << "   " << each.value("TemplateName", "") << (name.empty() ? "" : " for " + name) << "\n";
   }
 }
 
@@ -130,9 +147,17 @@ void PrintRole(const json& role, std::ostream& out) {
   PrintGrants(role, out);
 }
 
-void Print(const AclKind& kind, const json& object, std::ostream& out) {
-  if (&kind == &kToken) return PrintToken(object, out);
-  return &kind == &kPolicy ? PrintPolicy(object, out) : PrintRole(object, out);
+void Print(const AclKind& kind, const json& object, const ParsedFlags& parsed, std::ostream& out) {
+  (&kind == &kToken ? PrintToken : &kind == &kPolicy ? PrintPolicy : PrintRole)(object, out);
+  if (parsed.Has("meta")) {
+    out << "Hash:         " << object.value("Hash", "") << "\n"
+        << "Create Index: " << object.value("CreateIndex", uint64_t{0}) << "\n"
+        << "Modify Index: " << object.value("ModifyIndex", uint64_t{0}) << "\n";
+  }
+  for (const json& role : object.value("ExpandedRoles", json::array()))
+    PrintRole(role, out << "\nRole\n");
+  for (const json& policy : object.value("ExpandedPolicies", json::array()))
+    PrintPolicy(policy, out << "\nPolicy\n");
 }
 
 absl::StatusOr<int> Show(const AclKind& kind, const json& answer, const ParsedFlags& parsed,
@@ -144,10 +169,10 @@ absl::StatusOr<int> Show(const AclKind& kind, const json& answer, const ParsedFl
     const char* between = "";
     for (const json& each : answer) {
       out << std::exchange(between, "\n");
-      Print(kind, each, out);
+      Print(kind, each, parsed, out);
     }
   } else {
-    Print(kind, answer, out);
+    Print(kind, answer, parsed, out);
   }
   return kExitOk;
 }
@@ -155,6 +180,8 @@ absl::StatusOr<int> Show(const AclKind& kind, const json& answer, const ParsedFl
 // Options --------------------------------------------------------------------------------------
 
 constexpr Flag kId = {"id", "id", "Its id, or the beginning of it."};
+constexpr Flag kAccessorId = {"accessor-id", "id", "The same as -id."};
+constexpr Flag kAclMeta = {"meta", "", "Also shows its hash and indexes."};
 constexpr Flag kName = {"name", "name", "Its name."};
 constexpr Flag kDescription = {"description", "text", "What it is for."};
 constexpr Flag kGrantFlags[] = {
@@ -163,6 +190,8 @@ constexpr Flag kGrantFlags[] = {
     {"service-identity", "service[:dc1,dc2]",
      "Lets it register this service and find all others; may be repeated."},
     {"node-identity", "node:datacenter", "Lets it be the agent of this node; may be repeated."},
+    {"templated-policy", "name", "A ready policy, such as builtin/service or builtin/dns."},
+    {"var", "name:value", "The name that the templated policy is for."},
 };
 constexpr Flag kRoleFlags[] = {
     {"role-id", "id", "A role that it has; may be repeated."},
@@ -177,21 +206,30 @@ std::vector<Flag> With(std::vector<Flag> flags, std::span<const Flag> more) {
 std::vector<std::string> All(const ParsedFlags& parsed, std::string_view name) {
   std::vector<std::string> values;
   for (const auto& [flag, value] : parsed.values) {
-    if (flag == name) values.push_back(value);
+    if (flag == name || flag == "append-" + std::string(name)) values.push_back(value);
   }
   return values;
 }
 
-absl::Status AddGrants(const ParsedFlags& parsed, json& object) {
-  const auto add = [&](const char* flag, const char* list, const char* member) {
-    for (const std::string& value : All(parsed, flag)) {
-      object[list].push_back({{member, value}});
+absl::Status AddGrants(const ApiClient& client, const ParsedFlags& parsed, json& object) {
+  for (const auto& [kind, list] : {std::pair(&kPolicy, "Policies"), std::pair(&kRole, "Roles")}) {
+    for (const std::string& given : All(parsed, std::string(kind->word) + "-id")) {
+      ASSIGN_OR_RETURN(const std::string id, FindId(client, *kind, given, ""));
+      object[list].push_back({{"ID", id}});
     }
-  };
-  add("policy-id", "Policies", "ID");
-  add("policy-name", "Policies", "Name");
-  add("role-id", "Roles", "ID");
-  add("role-name", "Roles", "Name");
+    for (const std::string& name : All(parsed, std::string(kind->word) + "-name")) {
+      object[list].push_back({{"Name", name}});
+    }
+  }
+  for (const std::string& name : All(parsed, "templated-policy")) {
+    json policy = {{"TemplateName", name}};
+    for (const std::string& value : All(parsed, "var")) {
+      const std::pair<std::string, std::string> parts =
+          absl::StrSplit(value, absl::MaxSplits(':', 1));
+      policy["TemplateVariables"][parts.first] = parts.second;
+    }
+    object["TemplatedPolicies"].push_back(std::move(policy));
+  }
   for (const std::string& value : All(parsed, "service-identity")) {
     const std::vector<std::string> parts = absl::StrSplit(value, absl::MaxSplits(':', 1));
     json identity = {{"ServiceName", parts[0]}};
@@ -216,28 +254,33 @@ void AddText(const ParsedFlags& parsed, std::string_view flag, const char* membe
   if (!values.empty()) object[member] = values.back();
 }
 
+// `-` is standard input.
+absl::StatusOr<std::string> ReadAclInput(const std::string& path) {
+  if (path == "-") return std::string(std::istreambuf_iterator<char>(std::cin), {});
+  return ReadFile(path, kRulesOctetsMax);
+}
+
 // Rules stand in the option itself, in a file (`@FILE`), or on standard input (`-`).
 absl::Status AddRules(const ParsedFlags& parsed, json& policy) {
   const std::vector<std::string> values = All(parsed, "rules");
   if (values.empty()) return absl::OkStatus();
   std::string rules = values.back();
-  if (rules == "-") {
-    rules.assign(std::istreambuf_iterator<char>(std::cin), {});
-  } else if (rules.starts_with('@')) {
-    ASSIGN_OR_RETURN(rules, ReadFile(rules.substr(1), kRulesOctetsMax));
+  if (rules == "-" || rules.starts_with('@')) {
+    ASSIGN_OR_RETURN(rules, ReadAclInput(rules == "-" ? rules : rules.substr(1)));
   }
   policy["Rules"] = std::move(rules);
   return absl::OkStatus();
 }
 
-absl::Status AddMembers(const AclKind& kind, const ParsedFlags& parsed, json& object) {
+absl::Status AddMembers(const ApiClient& client, const AclKind& kind, const ParsedFlags& parsed,
+                        json& object) {
   AddText(parsed, "name", "Name", object);
   AddText(parsed, "description", "Description", object);
   AddText(parsed, "accessor", "AccessorID", object);
   AddText(parsed, "secret", "SecretID", object);
   AddText(parsed, "expires-ttl", "ExpirationTTL", object);
   if (parsed.Has("local")) object["Local"] = true;
-  if (&kind != &kPolicy) return AddGrants(parsed, object);
+  if (&kind != &kPolicy) return AddGrants(client, parsed, object);
   const std::vector<std::string> datacenters = All(parsed, "valid-datacenter");
   if (!datacenters.empty()) object["Datacenters"] = datacenters;
   return AddRules(parsed, object);
@@ -246,8 +289,8 @@ absl::Status AddMembers(const AclKind& kind, const ParsedFlags& parsed, json& ob
 // Commands -------------------------------------------------------------------------------------
 
 int List(const AclKind& kind, Arguments arguments, const Streams& streams) {
-  return RunApiCommand(absl::StrFormat("pharos acl %s list [options]", kind.word), {kFormatFlag},
-                       "Error listing", arguments, streams,
+  return RunApiCommand(absl::StrFormat("pharos acl %s list [options]", kind.word),
+                       {kFormatFlag, kAclMeta}, "Error listing", arguments, streams,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) -> absl::StatusOr<int> {
                          ASSIGN_OR_RETURN(const json all, Ask(client, "GET", kind.list));
@@ -256,19 +299,25 @@ int List(const AclKind& kind, Arguments arguments, const Streams& streams) {
 }
 
 int Read(const AclKind& kind, Arguments arguments, const Streams& streams) {
-  std::vector<Flag> flags = {kFormatFlag, kId};
-  flags.push_back(&kind == &kToken ? Flag{"self", "", "The token that this asks with."} : kName);
+  std::vector<Flag> flags = {kFormatFlag, kAclMeta, kId};
+  flags.push_back(&kind == &kToken ? kAccessorId : kName);
+  if (&kind == &kToken) {
+    flags.push_back({"self", "", "The token that this asks with."});
+    flags.push_back(
+        {"expanded", "", "With -id: also shows its roles and the rules of its policies."});
+  }
   return RunApiCommand(absl::StrFormat("pharos acl %s read [options]", kind.word), flags,
                        "Error reading", arguments, streams,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) -> absl::StatusOr<int> {
                          std::string id = "self";
                          if (!parsed.Has("self")) {
-                           ASSIGN_OR_RETURN(id, FindId(client, kind, std::string(parsed.Last("id")),
-                                                       std::string(parsed.Last("name"))));
+                           ASSIGN_OR_RETURN(id, FindId(client, kind, parsed));
                          }
-                         ASSIGN_OR_RETURN(const json one, Ask(client, "GET", PathOf(kind, id)));
-                         return Show(kind, one, parsed, out);
+                         QueryPairs query;
+                         if (parsed.Has("expanded")) query.emplace_back("expanded", "true");
+                         ASSIGN_OR_RETURN(const ApiReply one, client.Get(PathOf(kind, id), query));
+                         return Show(kind, json::parse(one.body, nullptr, false), parsed, out);
                        });
 }
 
@@ -279,35 +328,50 @@ int Create(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) -> absl::StatusOr<int> {
                          json object = json::object();
-                         RETURN_IF_ERROR(AddMembers(kind, parsed, object));
+                         RETURN_IF_ERROR(AddMembers(client, kind, parsed, object));
                          ASSIGN_OR_RETURN(const json made,
                                           Ask(client, "PUT", PathOf(kind), object));
                          return Show(kind, made, parsed, out);
                        });
 }
 
-// What is not named stays as it is, but for links: those that are given take the place of all.
+// As in Consul: links are added to those of a role, and replace those of a token unless an option
+// says otherwise.
+void KeepLinks(const AclKind& kind, const ParsedFlags& parsed, const json& before, json& given) {
+  constexpr struct {
+    const char *list, *merge, *append;
+  } kLists[] = {{"Policies", "merge-policies", "append-policy"},
+                {"Roles", "merge-roles", "append-role"},
+                {"ServiceIdentities", "merge-service-identities", "append-service"},
+                {"NodeIdentities", "merge-node-identities", "append-node"},
+                {"TemplatedPolicies", "", "append-templated"}};
+  for (const auto& each : kLists) {
+    const bool keeps = &kind == &kRole || parsed.Has(each.merge) ||
+                       std::ranges::any_of(parsed.values, [&each](const auto& flag) {
+                         return flag.first.starts_with(each.append);
+                       });
+    if (!keeps || !given.contains(each.list)) continue;
+    json& links = given[each.list];
+    for (const json& link : before.value(each.list, json::array())) {
+      if (std::find(links.begin(), links.end(), link) == links.end()) links.push_back(link);
+    }
+  }
+}
+
+// Members that no option names stay as they are.
 int Update(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
            const Streams& streams) {
   return RunApiCommand(absl::StrFormat("pharos acl %s update -id ID [options]", kind.word),
                        std::move(flags), "Error updating", arguments, streams,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) -> absl::StatusOr<int> {
-                         ASSIGN_OR_RETURN(const std::string id,
-                                          FindId(client, kind, std::string(parsed.Last("id")), ""));
+                         ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
                          ASSIGN_OR_RETURN(json object, Ask(client, "GET", PathOf(kind, id)));
                          json given = json::object();
-                         RETURN_IF_ERROR(AddMembers(kind, parsed, given));
-                         const std::pair<const char*, const char*> kMerged[] = {
-                             {"merge-policies", "Policies"},
-                             {"merge-roles", "Roles"},
-                             {"merge-service-identities", "ServiceIdentities"},
-                             {"merge-node-identities", "NodeIdentities"}};
-                         for (const auto& [flag, list] : kMerged) {
-                           if (!parsed.Has(flag) || !given.contains(list) || !object.contains(list))
-                             continue;
-                           for (const json& before : object[list]) given[list].push_back(before);
-                         }
+                         RETURN_IF_ERROR(AddMembers(client, kind, parsed, given));
+                         if (parsed.Has("no-merge"))
+                           object = {{"ID", id}, {"Name", object["Name"]}};
+                         KeepLinks(kind, parsed, object, given);
                          object.update(given);
                          object.erase("ExpirationTime");  // Which cannot be changed.
                          ASSIGN_OR_RETURN(const json made,
@@ -318,14 +382,12 @@ int Update(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
 
 int Delete(const AclKind& kind, Arguments arguments, const Streams& streams) {
   std::vector<Flag> flags = {kId};
-  if (&kind != &kToken) flags.push_back(kName);
+  flags.push_back(&kind == &kToken ? kAccessorId : kName);
   return RunApiCommand(absl::StrFormat("pharos acl %s delete [options]", kind.word), flags,
                        "Error deleting", arguments, streams,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) -> absl::StatusOr<int> {
-                         ASSIGN_OR_RETURN(const std::string id,
-                                          FindId(client, kind, std::string(parsed.Last("id")),
-                                                 std::string(parsed.Last("name"))));
+                         ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
                          RETURN_IF_ERROR(Ask(client, "DELETE", PathOf(kind, id)).status());
                          out << absl::StrFormat("The %s \"%s\" is deleted\n", kind.word, id);
                          return kExitOk;
@@ -333,7 +395,7 @@ int Delete(const AclKind& kind, Arguments arguments, const Streams& streams) {
 }
 
 std::vector<Flag> TokenFlags(std::vector<Flag> own) {
-  return With(With(With({kFormatFlag, kDescription}, kGrantFlags), kRoleFlags), own);
+  return With(With(With({kFormatFlag, kAclMeta, kDescription}, kGrantFlags), kRoleFlags), own);
 }
 
 constexpr Flag kPolicyFlags[] = {
@@ -347,21 +409,30 @@ constexpr Flag kMergeFlags[] = {
     {"merge-policies", "", "Adds the policies to those that it has."},
     {"merge-service-identities", "", "The same of service identities."},
     {"merge-node-identities", "", "The same of node identities."},
+    {"merge-roles", "", "The same of roles."},
+    {"append-policy-id", "id", "Adds a policy to those that it has; may be repeated."},
+    {"append-policy-name", "name", "The same by its name."},
+    {"append-role-id", "id", "The same of a role."},
+    {"append-role-name", "name", "The same by its name."},
+    {"append-service-identity", "service[:dc1,dc2]", "The same of a service identity."},
+    {"append-node-identity", "node:datacenter", "The same of a node identity."},
+    {"append-templated-policy", "name", "The same of a templated policy."},
 };
+constexpr Flag kNoMerge = {"no-merge", "", "Keeps only its name and what the options say."};
 
 int CloneToken(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "pharos acl token clone -id ID [options]", {kFormatFlag, kId, kDescription},
-      "Error cloning token", arguments, streams,
-      [](const ApiClient& client, const ParsedFlags& parsed,
-         std::ostream& out) -> absl::StatusOr<int> {
-        ASSIGN_OR_RETURN(const std::string id,
-                         FindId(client, kToken, std::string(parsed.Last("id")), ""));
-        json body = json::object();
-        AddText(parsed, "description", "Description", body);
-        ASSIGN_OR_RETURN(const json made, Ask(client, "PUT", PathOf(kToken, id) + "/clone", body));
-        return Show(kToken, made, parsed, out);
-      });
+  return RunApiCommand("pharos acl token clone -id ID [options]",
+                       {kFormatFlag, kAclMeta, kId, kAccessorId, kDescription},
+                       "Error cloning token", arguments, streams,
+                       [](const ApiClient& client, const ParsedFlags& parsed,
+                          std::ostream& out) -> absl::StatusOr<int> {
+                         ASSIGN_OR_RETURN(const std::string id, FindId(client, kToken, parsed));
+                         json body = json::object();
+                         AddText(parsed, "description", "Description", body);
+                         ASSIGN_OR_RETURN(const json made,
+                                          Ask(client, "PUT", PathOf(kToken, id) + "/clone", body));
+                         return Show(kToken, made, parsed, out);
+                       });
 }
 
 int RunTokens(Arguments arguments, const Streams& streams) {
@@ -383,9 +454,7 @@ int RunTokens(Arguments arguments, const Streams& streams) {
       {"read", "Shows a token", [](Arguments a, const Streams& s) { return Read(kToken, a, s); }},
       {"update", "Changes a token",
        [](Arguments a, const Streams& s) {
-         return Update(
-             kToken,
-             With(TokenFlags({kId, {"merge-roles", "", "The same of roles."}}), kMergeFlags), a, s);
+         return Update(kToken, With(TokenFlags({kId, kAccessorId}), kMergeFlags), a, s);
        }},
   };
   return RunSubcommand("acl token", kCommands, arguments, streams);
@@ -395,7 +464,7 @@ int RunPolicies(Arguments arguments, const Streams& streams) {
   constexpr Command kCommands[] = {
       {"create", "Makes a policy",
        [](Arguments a, const Streams& s) {
-         return Create(kPolicy, With({kFormatFlag}, kPolicyFlags), a, s);
+         return Create(kPolicy, With({kFormatFlag, kAclMeta}, kPolicyFlags), a, s);
        }},
       {"delete", "Deletes a policy",
        [](Arguments a, const Streams& s) { return Delete(kPolicy, a, s); }},
@@ -404,7 +473,7 @@ int RunPolicies(Arguments arguments, const Streams& streams) {
       {"read", "Shows a policy", [](Arguments a, const Streams& s) { return Read(kPolicy, a, s); }},
       {"update", "Changes a policy",
        [](Arguments a, const Streams& s) {
-         return Update(kPolicy, With({kFormatFlag, kId}, kPolicyFlags), a, s);
+         return Update(kPolicy, With({kFormatFlag, kAclMeta, kId, kNoMerge}, kPolicyFlags), a, s);
        }},
   };
   return RunSubcommand("acl policy", kCommands, arguments, streams);
@@ -414,7 +483,8 @@ int RunRoles(Arguments arguments, const Streams& streams) {
   constexpr Command kCommands[] = {
       {"create", "Makes a role",
        [](Arguments a, const Streams& s) {
-         return Create(kRole, With({kFormatFlag, kName, kDescription}, kGrantFlags), a, s);
+         return Create(kRole, With({kFormatFlag, kAclMeta, kName, kDescription}, kGrantFlags), a,
+                       s);
        }},
       {"delete", "Deletes a role",
        [](Arguments a, const Streams& s) { return Delete(kRole, a, s); }},
@@ -423,7 +493,7 @@ int RunRoles(Arguments arguments, const Streams& streams) {
       {"update", "Changes a role",
        [](Arguments a, const Streams& s) {
          return Update(
-             kRole, With(With({kFormatFlag, kId, kName, kDescription}, kGrantFlags), kMergeFlags),
+             kRole, With({kFormatFlag, kAclMeta, kId, kName, kDescription, kNoMerge}, kGrantFlags),
              a, s);
        }},
   };
@@ -431,13 +501,21 @@ int RunRoles(Arguments arguments, const Streams& streams) {
 }
 
 int Bootstrap(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("pharos acl bootstrap [options]", {kFormatFlag}, "Failed ACL bootstrapping",
-                       arguments, streams,
-                       [](const ApiClient& client, const ParsedFlags& parsed,
-                          std::ostream& out) -> absl::StatusOr<int> {
-                         ASSIGN_OR_RETURN(const json made, Ask(client, "PUT", "acl/bootstrap"));
-                         return Show(kToken, made, parsed, out);
-                       });
+  return RunApiCommand(
+      "pharos acl bootstrap [options] [FILE]\n\n  FILE, or - for standard input, has the secret; "
+      "else one is made.",
+      {kFormatFlag, kAclMeta}, "Failed ACL bootstrapping", arguments, streams,
+      [](const ApiClient& client, const ParsedFlags& parsed,
+         std::ostream& out) -> absl::StatusOr<int> {
+        json body;
+        if (!parsed.arguments.empty()) {
+          ASSIGN_OR_RETURN(const std::string secret, ReadAclInput(parsed.arguments[0]));
+          body["BootstrapSecret"] = std::string(absl::StripAsciiWhitespace(secret));
+        }
+        ASSIGN_OR_RETURN(const json made, Ask(client, "PUT", "acl/bootstrap", body));
+        return Show(kToken, made, parsed, out);
+      },
+      Operands::kAnywhere);
 }
 
 int SetAgentToken(Arguments arguments, const Streams& streams) {
