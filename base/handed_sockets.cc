@@ -19,15 +19,13 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "base/file.h"
-#include "base/status_macros.h"
+#include "base/process_arguments.h"
 
 namespace pharos {
 namespace {
 
 constexpr char kVariable[] = "PHAROS_SOCKETS";
 constexpr int kFirstOther = 3;  // Behind standard input, output and error.
-constexpr size_t kArgumentsOctetsMax = size_t{2} << 20;
 
 bool Fits(const Socket& socket, Transport transport, const SocketAddress& address) {
   int type = 0;
@@ -77,9 +75,7 @@ absl::Status HandedSockets::ReplaceProcess() {
   std::error_code failed;
   const std::string link = std::filesystem::read_symlink("/proc/self/exe", failed).string();
   const std::string program(absl::StripSuffix(link, " (deleted)"));
-  ASSIGN_OR_RETURN(const std::string line, ReadFile("/proc/self/cmdline", kArgumentsOctetsMax));
-  std::vector<std::string> arguments =
-      absl::StrSplit(absl::StripSuffix(line, std::string(1, '\0')), '\0');
+  std::vector<std::string> arguments = ProcessArguments();
   std::vector<char*> argv;
   for (std::string& argument : arguments) argv.push_back(argument.data());
   argv.push_back(nullptr);

@@ -7,6 +7,7 @@
 #include "agent/cli/command.h"
 #include "agent/cli/completion.h"
 #include "agent/cli/node_commands.h"
+#include "base/process_arguments.h"
 
 namespace pharos::agent {
 namespace {
@@ -54,7 +55,9 @@ int main(int argc, char** argv) {
     }
     return pharos::agent::kExitOk;
   }
-  const std::vector<std::string_view> arguments(argv + (argc > 0 ? 1 : 0), argv + argc);
+  pharos::TakeProcessArguments(argc, argv);
+  const std::vector<std::string>& all = pharos::ProcessArguments();
+  const std::vector<std::string_view> arguments(all.begin() + (all.empty() ? 0 : 1), all.end());
   return pharos::agent::RunCommandLine(pharos::agent::kCommands, arguments,
                                        {.out = std::cout, .err = std::cerr});
 }

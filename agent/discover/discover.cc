@@ -77,7 +77,8 @@ absl::StatusOr<DiscoverWords> ParseDiscovery(std::string_view text) {
     if (!TakeWord(rest, value)) return Bad(text, "quotes do not end");
     if (value.empty() && !quoted) return Bad(text, absl::StrFormat("\"%s\" has no value", key));
     if (!rest.empty() && rest.front() != ' ') {
-      return Bad(text, absl::StrFormat("the value of \"%s\" goes on behind \"%s\"", key, value));
+      return Bad(text, absl::StrFormat("the value of \"%s\" goes on behind \"%s\"", key,
+                                       IsSecret(key) ? "hidden" : value));
     }
     if (!words.try_emplace(key, value).second) {
       return Bad(text, absl::StrFormat("\"%s\" is given twice", key));
