@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
 #include <utility>
@@ -78,6 +79,15 @@ class OwnExchange : public http::Exchange {
 
 }  // namespace
 
+std::string NewEvents(const std::string& events, const std::string& before) {
+  const nlohmann::json known = nlohmann::json::parse(before, nullptr, false);
+  nlohmann::json fresh = nlohmann::json::array();
+  for (const nlohmann::json& event : nlohmann::json::parse(events, nullptr, false)) {
+    if (std::find(known.begin(), known.end(), event) == known.end()) fresh.push_back(event);
+  }
+  return fresh.dump();
+}
+
 // One of them, on the loop's thread: asks, calls, and asks again when what it called has ended.
 class Watches::Watch {
  public:
@@ -115,6 +125,7 @@ class Watches::Watch {
   LoopTimer timer_;
   std::shared_ptr<OwnExchange> asked_;
   Answer last_;
+  std::string input_;  // For the handler.
   absl::Duration retry_ = kRetryMin;
   std::unique_ptr<Command> command_;
   std::unique_ptr<HttpTransfer> transfer_;
@@ -130,7 +141,7 @@ void Watches::Watch::Ask() {
     request.query.emplace_back("index", absl::StrCat(last_.index));
   }
   asked_ = std::make_shared<OwnExchange>(
-      std::move(request), state_.loop, [this, mailbox = mailbox_](Answer answer) {
+      std::move(request), state_.api.loop(), [this, mailbox = mailbox_](Answer answer) {
         LoopMailbox::Post(
             mailbox, [this, answer = std::move(answer)]() mutable { Take(std::move(answer)); });
       });
@@ -147,6 +158,7 @@ void Watches::Watch::Take(Answer answer) {
   const bool news = first || (moved && answer.body != last_.body);
   // An index that went back is of another history, so the next question begins anew.
   if (answer.index < last_.index) answer.index = 0;
+  input_ = definition_.of_events ? NewEvents(answer.body, last_.body) : answer.body;
   last_ = std::move(answer);
   if (news) return Call();
   Ask();
@@ -164,7 +176,7 @@ void Watches::Watch::Call() { definition_.args.empty() ? CallEndpoint() : CallCo
 void Watches::Watch::CallCommand() {
   command_ = std::make_unique<Command>(state_.loop.uv(), state_.children, kOutputOctetsMax);
   ChildInput input;
-  input.text = last_.body;
+  input.text = input_;
   input.environment = {definition_.by_hash ? "CONSUL_HASH=" + last_.hash
                                            : absl::StrCat("CONSUL_INDEX=", last_.index)};
   const absl::Status started = command_->Start(
@@ -183,7 +195,7 @@ void Watches::Watch::CallEndpoint() {
   HttpRequest request{.url = http.url,
                       .method = http.method,
                       .headers = http.headers,
-                      .body = last_.body,
+                      .body = input_,
                       .tls_skip_verify = http.tls_skip_verify};
   request.headers.emplace_back("Content-Type: application/json");
   request.headers.push_back(definition_.by_hash ? "X-Consul-ContentHash: " + last_.hash

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "agent/checks/children.h"
@@ -47,5 +48,8 @@ class Watches {
   Loop& loop_;
   std::unique_ptr<State> state_;
 };
+
+// Of a JSON list of events, those that the list `before` (may be empty) lacks.
+std::string NewEvents(const std::string& events, const std::string& before);
 
 }  // namespace pharos::agent

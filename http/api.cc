@@ -15,7 +15,8 @@ Distances ApiContext::DistancesFrom(const std::string& near) const {
 }
 
 Api::Api(Loop& loop, const ApiContext& context)
-    : context_(context),
+    : loop_(loop),
+      context_(context),
       mailbox_(std::make_shared<LoopMailbox>(loop)),
       random_(SecureRandomU64()),
       router_(context.router),

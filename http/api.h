@@ -75,6 +75,7 @@ class Api : public ThreadHandler {
   // By another agent, where one is to answer.
   void Handle(std::shared_ptr<Exchange> exchange) override;
 
+  Loop& loop() { return loop_; }
   Router& router() { return router_; }
   Watchers& watchers() { return watchers_; }
   const ApiContext& context() const { return context_; }
@@ -122,6 +123,7 @@ class Api : public ThreadHandler {
   void Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
               const Reading& reading);
 
+  Loop& loop_;
   ApiContext context_;
   std::shared_ptr<LoopMailbox> mailbox_;
   Random random_;

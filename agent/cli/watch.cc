@@ -15,6 +15,7 @@
 #include "absl/strings/str_join.h"
 #include "agent/cli/api_command.h"
 #include "agent/cli/child_command.h"
+#include "agent/watches.h"
 #include "base/status_macros.h"
 #include "base/url.h"
 
@@ -31,6 +32,7 @@ constexpr std::pair<std::string_view, std::string_view> kOptionsOfTypes[] = {
     {"tag", "service"},
     {"passingonly", "service"},
     {"state", "checks"},
+    {"name", "event"},
 };
 
 struct Watched {
@@ -67,9 +69,12 @@ absl::StatusOr<Watched> ReadWatched(const ParsedFlags& parsed) {
     watched.path = "health/checks/" + EncodePathPart(service);
   } else if (type == "checks") {
     watched.path = "health/state/" + EncodePathPart(state.empty() ? "any" : state);
+  } else if (type == "event") {
+    watched.path = "event/list";
+    if (!parsed.Last("name").empty()) watched.query.emplace_back("name", parsed.Last("name"));
   } else {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("-type is \"%s\"; expected services, nodes, service or checks", type));
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "-type is \"%s\"; expected services, nodes, service, checks or event", type));
   }
   return watched;
 }
@@ -105,9 +110,11 @@ absl::StatusOr<int> Watch(const ApiClient& client, const ParsedFlags& parsed, st
     // An index that went back is of another history: begin anew.
     index = now < index ? 0 : now;
     if (reply->body == last) continue;
+    const std::string input =
+        parsed.Last("type") == "event" ? NewEvents(reply->body, last) : reply->body;
     last = reply->body;
     setenv("CONSUL_INDEX", absl::StrCat(now).c_str(), 1);
-    const absl::StatusOr<int> status = RunChildCommand(CommandOf(parsed), last);
+    const absl::StatusOr<int> status = RunChildCommand(CommandOf(parsed), input);
     if (!status.ok()) {
       err << std::string(status.status().message()) << "\n";
     } else if (*status != kExitOk) {
@@ -123,11 +130,12 @@ int RunWatch(Arguments arguments, const Streams& streams) {
       "Usage: pharos watch [options] [COMMAND...]\n\n  Runs COMMAND at each change, with the new "
       "state as JSON on its standard input and its index in CONSUL_INDEX. Without COMMAND it "
       "prints the state once.",
-      {{"type", "type", "services, nodes, service or checks."},
+      {{"type", "type", "services, nodes, service, checks or event."},
        {"service", "name", "The service."},
        {"tag", "tag", "Only instances with the tag; may be repeated."},
        {"passingonly", "", "Only instances that pass all checks."},
        {"state", "state", "Only checks in the state."},
+       {"name", "name", "Only events of the name."},
        {"filter", "expression", "Only what the expression fits."},
        {"shell", "", "Run COMMAND by a shell; so unless =false."}},
       "Error watching", arguments, streams,

@@ -16,14 +16,13 @@ constexpr std::string_view kTypes =
     "connect_leaf";
 
 bool IsOfNoEffect(std::string_view type) {
-  constexpr std::string_view kNoEffect[] = {"key", "keyprefix", "event", "connect_roots",
-                                            "connect_leaf"};
+  constexpr std::string_view kNoEffect[] = {"key", "keyprefix", "connect_roots", "connect_leaf"};
   return std::find(std::begin(kNoEffect), std::end(kNoEffect), type) != std::end(kNoEffect);
 }
 
 // What is watched, by the fields of each type.
 struct Subject {
-  std::string type, service, service_id, state;
+  std::string type, service, service_id, state, name;
   std::vector<std::string> tags;
   bool passing_only = false;
 };
@@ -50,6 +49,10 @@ std::string FillPath(const Subject& subject, WatchDefinition& watch) {
     if (subject.service_id.empty()) return "a watch of type agent_service needs service_id";
     watch.path = "/v1/agent/service/" + EncodePathPart(subject.service_id);
     watch.by_hash = true;
+  } else if (type == "event") {
+    watch.path = "/v1/event/list";
+    if (!subject.name.empty()) watch.query.emplace_back("name", subject.name);
+    watch.of_events = true;
   } else if (!IsOfNoEffect(type)) {
     return absl::StrFormat("type is \"%s\"; expected %s", type, kTypes);
   }
@@ -105,6 +108,7 @@ std::optional<WatchDefinition> ReadWatch(const Value& value, const std::string& 
   fields.Text("type", subject.type);
   fields.Text("service", subject.service);
   fields.Text("service_id", subject.service_id);
+  fields.Text("name", subject.name);
   fields.Text("state", subject.state);
   const Value* tag = fields.Any("tag");
   if (tag != nullptr && tag->is(Value::Kind::kText)) {
@@ -113,7 +117,7 @@ std::optional<WatchDefinition> ReadWatch(const Value& value, const std::string& 
     fields.TextList("tag", subject.tags);
   }
   fields.Bool("passingonly", subject.passing_only);
-  for (const char* name : {"datacenter", "filter"}) {
+  for (const char* name : {"datacenter", "filter", "token"}) {
     std::string text;
     fields.Text(name, text);
     const bool is_datacenter = std::string_view(name) == "datacenter";
@@ -122,8 +126,9 @@ std::optional<WatchDefinition> ReadWatch(const Value& value, const std::string& 
   bool stale = false;
   fields.Bool("stale", stale);
   if (stale) watch.query.emplace_back("stale", "");
-  // Of types that have no effect, and of access control, which there is none of.
-  for (const char* unused : {"token", "token_file", "key", "prefix", "name"}) fields.Any(unused);
+  if (fields.Any("token_file") != nullptr)
+    notes.no_effect_keys.push_back(fields.PathOf("token_file"));
+  for (const char* of_no_effect : {"key", "prefix"}) fields.Any(of_no_effect);
   std::string problem = FillPath(subject, watch);
   if (problem.empty()) problem = ReadHandler(fields, problems, watch);
   fields.ReportUnknown();

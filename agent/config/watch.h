@@ -27,7 +27,8 @@ struct WatchDefinition {
   // The API's path and query whose answer is watched.
   std::string path;
   TextPairs query;
-  bool by_hash = false;  // Its changes are told by a hash rather than an index.
+  bool by_hash = false;    // Its changes are told by a hash rather than an index.
+  bool of_events = false;  // Its handler gets each event once.
   // A command with its arguments, which gets each new answer on its standard input.
   std::vector<std::string> args;
   WatchHttpHandler http;
@@ -36,7 +37,7 @@ struct WatchDefinition {
 
 // Reads the value of `watches` of a checked tree (null: none). What is wrong goes to `problems`:
 // unknown fields, a type that is none, no handler, or two. Types of what this version does not have
-// (key, keyprefix, event, connect_roots, connect_leaf) go to the notes, and nowhere else.
+// (key, keyprefix, connect_roots, connect_leaf) go to the notes, and nowhere else.
 std::vector<WatchDefinition> ReadWatches(const Value* watches, Problems& problems,
                                          DefinitionNotes& notes);
 

@@ -9,6 +9,7 @@ import threading
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import askers
 import http_client
 import lib
 import wire
@@ -59,6 +60,22 @@ class WatchesTest(unittest.TestCase):
             return []
         return [(int(index), json.loads(body)) for index, body in
                 (line.split(" ", 1) for line in file.read_text().splitlines())]
+
+    def test_each_event_is_handed_on_once(self):
+        agent = lib.Agent()
+        files = [agent.folder / "configured", agent.folder / "typed"]
+        agent.write("conf.d/watches.json", {"watches": [
+            {"type": "event", "name": "deploy", "args": ["sh", "-c", SCRIPT, str(files[0])]}]})
+        self.enterContext(agent)
+        self.enterContext(askers.running(lib.PHAROS, "watch", f"-http-addr=127.0.0.1:{agent.ports['http']}",
+                                         "-type=event", "-name=deploy", "-shell=false", "sh", "-c", SCRIPT, files[1]))
+        client, fired = http_client.Client(agent.ports["http"]), []
+        for _ in range(4):
+            client.put("event/fire/other")
+            fired.append(client.put("event/fire/deploy").json["ID"])
+            for file in files:
+                wire.until(f"{file.name} has {fired}", lambda: fired == [
+                    event["ID"] for _, events in self.calls(file) for event in events])
 
     def test_commands_are_called_at_each_change(self):
         agent = lib.Agent()
