@@ -6,6 +6,17 @@
 #include "agent/cli/node_commands.h"
 
 namespace pharos::agent {
+namespace {
+
+// A shell has taken the quotes off `label_selector="app=consul"`.
+std::string WithQuotesBack(const std::string& word) {
+  const size_t value = word.find('=') + 1;
+  const bool needs = value > 0 && word.find('=', value) != std::string::npos &&
+                     word.find_first_of("\" ") == std::string::npos && !IsDiscovery(word);
+  return needs ? word.substr(0, value) + '"' + word.substr(value) + '"' : word;
+}
+
+}  // namespace
 
 int RunDiscover(Arguments arguments, const Streams& streams) {
   ParsedFlags parsed;
@@ -14,6 +25,7 @@ int RunDiscover(Arguments arguments, const Streams& streams) {
       "words, such as provider=aws tag_key=role tag_value=consul.",
       {}, arguments, streams, parsed, Operands::kAnywhere);
   if (done) return *done;
+  for (std::string& word : parsed.arguments) word = WithQuotesBack(word);
   const std::string text = absl::StrJoin(parsed.arguments, " ");
   if (!IsDiscovery(text)) {
     streams.err << "\"" << text << "\" names no provider=... and no exec=...\n";

@@ -60,6 +60,7 @@ class Metadata {
     request.method = method;
     request.url = absl::StrCat(base_, path);
     request.headers = {std::move(header)};
+    request.direct = true;  // A proxy would tell of its own instance.
     request.connect_timeout = request.timeout = kMetadataTakes;
     ASSIGN_OR_RETURN(DiscoverReply reply, SendRequest(request, wanted_));
     if (reply.status == 200) return std::move(reply.body);
@@ -183,7 +184,7 @@ absl::StatusOr<std::vector<std::string>> DiscoverAws(const DiscoverWords& words,
     pugi::xml_document document;
     const bool read =
         static_cast<bool>(document.load_buffer(reply->body.data(), reply->body.size()));
-    if (reply->status != 200 || !read) {
+    if (reply->status != 200 || !read || !document.child("DescribeInstancesResponse")) {
       return Failed("DescribeInstances", absl::UnavailableError(Reason(*reply, document)));
     }
     const pugi::xml_node response = document.child("DescribeInstancesResponse");

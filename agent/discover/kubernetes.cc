@@ -121,7 +121,8 @@ absl::StatusOr<DiscoverRequest> FromKubeconfig(const std::string& path) {
 }
 
 absl::StatusOr<DiscoverRequest> FindServer(const DiscoverWords& words) {
-  std::string path = KubernetesWord(words, "kubeconfig", Environment("KUBECONFIG"));
+  const std::string listed = Environment("KUBECONFIG");  // Of several files, the first counts.
+  std::string path = KubernetesWord(words, "kubeconfig", listed.substr(0, listed.find(':')));
   if (path.empty() && !Environment("KUBERNETES_SERVICE_HOST").empty()) return ForPod();
   if (path.empty()) path = Environment("HOME", "/root") + "/.kube/config";
   return FromKubeconfig(path);
@@ -179,7 +180,12 @@ absl::StatusOr<std::vector<std::string>> DiscoverKubernetes(const DiscoverWords&
     const std::string selector = KubernetesWord(words, key, "");
     if (!selector.empty()) absl::StrAppend(&base, "&", parameter, "=", EncodePathPart(selector));
   }
-  const bool of_host = KubernetesWord(words, "host_network", "false") == "true";
+  bool of_host = false;
+  if (const std::string given = KubernetesWord(words, "host_network", "false");
+      !absl::SimpleAtob(given, &of_host)) {
+    return KubernetesFailed("host_network",
+                            absl::StrFormat("is \"%s\"; expected true or false", given));
+  }
   std::vector<std::string> addresses;
   std::string next;
   for (int page = 0; page < kPodPagesMax; ++page) {

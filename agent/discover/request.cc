@@ -118,6 +118,7 @@ absl::StatusOr<DiscoverReply> SendRequest(const DiscoverRequest& request,
   curl_easy_setopt(easy.get(), CURLOPT_NOPROGRESS, 0L);
   curl_easy_setopt(easy.get(), CURLOPT_XFERINFOFUNCTION, OnProgress);
   curl_easy_setopt(easy.get(), CURLOPT_XFERINFODATA, &wanted);
+  if (request.direct) curl_easy_setopt(easy.get(), CURLOPT_NOPROXY, "*");
   if (!request.body.empty()) {
     curl_easy_setopt(easy.get(), CURLOPT_POSTFIELDSIZE, static_cast<long>(request.body.size()));
     curl_easy_setopt(easy.get(), CURLOPT_POSTFIELDS, request.body.c_str());

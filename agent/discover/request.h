@@ -23,7 +23,8 @@ struct DiscoverRequest {
   std::string sign, credentials;
   // As PEM; empty: those of the system, and none.
   std::string authorities, certificate, key;
-  bool verify = true;  // Whom it talks to.
+  bool verify = true;   // Whom it talks to.
+  bool direct = false;  // Past any proxy that the environment names.
   absl::Duration connect_timeout = absl::Seconds(5);
   absl::Duration timeout = absl::Seconds(20);
 };

@@ -727,7 +727,10 @@ void Pool::RetryJoin() {
     joining_ = false;
     // A list often has the node itself in it, and joining that joins nobody.
     const bool alone = serf_->members().size() <= 1;
-    const bool only_self = joined > 0 && alone && options_.retry_join.size() > 1;
+    // A look-up (`provider=`, `exec=`) may find more next time.
+    const bool may_grow =
+        options_.retry_max == 0 && options_.retry_join[0].find('=') != std::string::npos;
+    const bool only_self = joined > 0 && alone && (options_.retry_join.size() > 1 || may_grow);
     if (joined > 0 && !only_self) {
       join_attempt_ = 0;
       seeking_ = false;

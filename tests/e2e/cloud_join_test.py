@@ -292,6 +292,8 @@ class Joining(CloudTest):
                 "node_name": "second", "server": False, "retry_join": [f"exec=cat {file}"],
                 "retry_interval": "1s"}))
             self.assertNotIn("first", self.members(second))
+            file.write_text(f"127.0.0.1:{second.ports['serf_lan']}\n")
+            self.wait_for(lambda: "only this node answered" in second.log(500), "it finds itself alone")
             # Found later: it is looked up again at each try.
             file.write_text(f"127.0.0.1:{first.ports['serf_lan']}\n")
             self.wait_for(lambda: "first" in self.members(second), "the first agent")
