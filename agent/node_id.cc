@@ -51,6 +51,10 @@ std::string IdOfMachine(const std::string& node_name) {
 
 // Whether a file was cut or emptied by a crash: it holds nothing that a person has written.
 bool IsDamaged(std::string_view text) {
+  constexpr std::string_view kAnyId = "00000000-0000-0000-0000-000000000000";
+  // The beginning of an id, without the line end that an editor would add.
+  if (text.size() < kAnyId.size() && IsUuid(std::string(text).append(kAnyId.substr(text.size()))))
+    return true;
   return std::none_of(text.begin(), text.end(), [](char c) {
     return absl::ascii_isprint(static_cast<unsigned char>(c)) && c != ' ';
   });
@@ -83,7 +87,7 @@ absl::StatusOr<std::string> LoadNodeId(const std::string& given, const std::stri
   absl::StatusOr<std::string> kept = ReadFile(path, kFileOctetsMax);
   if (kept.ok()) {
     std::string text(absl::StripAsciiWhitespace(*kept));
-    if (id.empty() && IsDamaged(text)) {
+    if (id.empty() && IsDamaged(*kept)) {
       id = IdOfLog(data_dir);
       const bool known = !id.empty();
       if (!known) id = NewUuid();

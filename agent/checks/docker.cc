@@ -100,6 +100,9 @@ class DockerProbe : public Probe {
                         .headers = {"User-Agent: " + context_.options.user_agent},
                         .body = body,
                         .unix_socket = context_.options.docker_socket};
+    if (constexpr std::string_view kTcp = "tcp://"; request.unix_socket.starts_with(kTcp)) {
+      request.url = "http://" + std::exchange(request.unix_socket, "").substr(kTcp.size()) + path;
+    }
     if (!body.empty()) request.headers.emplace_back("Content-Type: application/json");
     // The transfer before this one is ending, in whose callback we are: it is kept until then.
     last_transfer_ = std::move(transfer_);

@@ -16,8 +16,8 @@ struct RunnerOptions {
   // PEM files for checks over TLS: the authorities trusted (none: the system's) and the certificate
   // shown (none: none), as enable_agent_tls_for_checks asks.
   std::string ca_file, ca_path, cert_file, key_file;
-  uint64_t seed = 0;  // Of the spread of first runs.
-  std::string docker_socket = "/var/run/docker.sock";
+  uint64_t seed = 0;                                   // Of the spread of first runs.
+  std::string docker_socket = "/var/run/docker.sock";  // Or tcp://HOST:PORT, without TLS.
   // Shorter intervals are raised to this.
   absl::Duration interval_min = absl::Seconds(1);
   // Runs at the same time; what is due beyond that waits its turn.

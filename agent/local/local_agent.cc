@@ -7,6 +7,7 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/strip.h"
 #include "agent/checks/tls.h"
 #include "agent/config/sidecar.h"
 #include "agent/local/body.h"
@@ -80,10 +81,9 @@ RunnerOptions MakeRunnerOptions(const Config& config) {
   }
   options.seed = SecureRandomU64();
   // As Docker's own programs are told where the daemon is.
-  constexpr std::string_view kUnix = "unix://";
   const char* const docker_host = std::getenv("DOCKER_HOST");
-  if (docker_host != nullptr && std::string_view(docker_host).starts_with(kUnix)) {
-    options.docker_socket = docker_host + kUnix.size();
+  if (docker_host != nullptr && *docker_host != '\0') {
+    options.docker_socket = std::string(absl::StripPrefix(docker_host, "unix://"));
   }
   return options;
 }

@@ -61,7 +61,7 @@ class Adder {
 };
 
 struct DnsCounts {
-  uint64_t questions = 0, reverse = 0, forwarded = 0, reverse_forwarded = 0;
+  uint64_t questions = 0, reverse = 0, forwarded = 0, reverse_forwarded = 0, stale = 0;
   Durations durations;
 };
 
@@ -77,6 +77,7 @@ DnsCounts CountDns(dns::Server* dns) {
     counts.reverse += worker.queries_by_type[reverse].value();
     counts.forwarded += worker.forwarded.value();
     counts.reverse_forwarded += worker.reverse_forwarded.value();
+    counts.stale += worker.stale.value();
     counts.durations.Add(worker.latency);
   });
   return counts;
@@ -93,7 +94,7 @@ uint64_t AddDns(dns::Server* dns, const std::string& node_name, Adder& adder) {
                 counts.durations, static_cast<double>(ours), labels);
   adder.Summary("dns.ptr_query", "DNS questions for the name of an address, in milliseconds.",
                 counts.durations, static_cast<double>(counts.reverse), labels);
-  adder.Counter("dns.stale_queries", "DNS answers older than 5 seconds: none.", 0);
+  adder.Counter("dns.stale_queries", "DNS questions while the catalog was stale.", counts.stale);
   return ours;
 }
 

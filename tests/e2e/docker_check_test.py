@@ -11,7 +11,11 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import http_client
 import lib
+import namespace
 import wire
+
+namespace.enter()
+namespace.put_empty_over("/run")  # So that no fault can lead to this machine's own daemon.
 
 
 class Daemon(socketserver.ThreadingMixIn, socketserver.UnixStreamServer):
@@ -71,6 +75,19 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def log_message(self, *unused):
         pass
+
+
+class DaemonOverTcp(unittest.TestCase):
+    def test_is_asked_where_the_environment_says(self):
+        daemon = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        daemon.containers = {"web": 0}
+        threading.Thread(target=daemon.serve_forever, daemon=True).start()
+        self.addCleanup(daemon.shutdown)
+        agent = self.enterContext(lib.Agent(
+            {"enable_script_checks": True, "service": {"name": "web", "check": {
+                "docker_container_id": "web", "args": ["/bin/alive"], "interval": "1s"}}},
+            prefix=["env", f"DOCKER_HOST=tcp://127.0.0.1:{daemon.server_port}"]))
+        lib.until(lambda: agent.dig("web.service.consul").rdata(), "the check passes", 20)
 
 
 class DockerCheck(unittest.TestCase):
