@@ -166,6 +166,21 @@ absl::Status Sign(EVP_PKEY* key, X509* certificate) {
   return X509_sign(certificate, key, EVP_sha256()) > 0 ? absl::OkStatus() : Failed("signing");
 }
 
+// As a peer would: the CA may have expired, or be bound to other domains.
+absl::Status CheckTrusted(X509* issuer, X509* certificate) {
+  const std::unique_ptr<X509_STORE, Free<X509_STORE_free>> store(X509_STORE_new());
+  const std::unique_ptr<X509_STORE_CTX, Free<X509_STORE_CTX_free>> context(X509_STORE_CTX_new());
+  X509_STORE_set_flags(store.get(), X509_V_FLAG_PARTIAL_CHAIN);
+  if (X509_STORE_add_cert(store.get(), issuer) != 1 ||
+      X509_STORE_CTX_init(context.get(), store.get(), certificate, nullptr) != 1) {
+    return Failed("verifying");
+  }
+  if (X509_verify_cert(context.get()) == 1) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrFormat("peers would refuse this certificate of this CA: %s",
+                      X509_verify_cert_error_string(X509_STORE_CTX_get_error(context.get()))));
+}
+
 }  // namespace
 
 absl::Status CheckCertificateName(std::string_view name) {
@@ -228,6 +243,7 @@ absl::StatusOr<CertificateAndKey> CreateCertificate(const CertificateAndKey& aut
   RETURN_IF_ERROR(Add(certificate, issuer.get(), NID_authority_key_identifier, "keyid:always"));
   RETURN_IF_ERROR(AddNames(options, certificate));
   RETURN_IF_ERROR(Sign(issuer_key.get(), certificate));
+  RETURN_IF_ERROR(CheckTrusted(issuer.get(), certificate));
   return ToPem(certificate, key.get());
 }
 

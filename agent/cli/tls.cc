@@ -254,7 +254,9 @@ absl::Status DoAll(const ParsedFlags& parsed, std::ostream& out) {
   if (Exists(name + ".pem")) {
     out << "==> Using " << name << ".pem and " << name << "-key.pem\n";
   } else {
-    RETURN_IF_ERROR(SaveAuthority({}, holder.domain, out));
+    AuthorityOptions lasting;
+    lasting.days = std::max(lasting.days, options.days);
+    RETURN_IF_ERROR(SaveAuthority(lasting, holder.domain, out));
   }
   ASSIGN_OR_RETURN(const CertificateAndKey authority,
                    ReadAuthority(name + ".pem", name + "-key.pem"));
