@@ -76,6 +76,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets) {
       config, ReadUiSettings(loaded_.settings),
       WebInterface::Parts{.catalog = catalog,
                           .clock = clock_,
+                          .access = *access_,
                           .dns_cache = dns_.cache(),
                           .metrics = *metrics_,
                           .answer_config = [this] { return dns_.answer_config(); }});

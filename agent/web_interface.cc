@@ -21,12 +21,19 @@ WebInterface::WebInterface(const Config& config, UiSettings settings, Parts part
       settings_(std::move(settings)),
       parts_(std::move(parts)),
       history_(parts_.catalog, parts_.clock),
-      sources_{.history = history_, .answer_config = parts_.answer_config, .bad_recursors = [this] {
-                 const std::lock_guard lock(mutex_);
-                 std::vector<http::BadRecursor> bad;
-                 for (const auto& [address, recursor] : bad_recursors_) bad.push_back(recursor);
-                 return bad;
-               }} {}
+      sources_{.history = history_,
+               .answer_config = parts_.answer_config,
+               .bad_recursors =
+                   [this] {
+                     const std::lock_guard lock(mutex_);
+                     std::vector<http::BadRecursor> bad;
+                     for (const auto& [address, recursor] : bad_recursors_) bad.push_back(recursor);
+                     return bad;
+                   },
+               .questions =
+                   [this](const registry::Snapshot& snapshot) {
+                     return parts_.access.ForQuestions(snapshot, parts_.clock.Now());
+                   }} {}
 
 std::shared_ptr<dns::NameSample> WebInterface::AddDnsThread() {
   return settings_.count_names ? names_.AddThread() : nullptr;

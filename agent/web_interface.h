@@ -29,6 +29,7 @@ class WebInterface {
   struct Parts {
     cluster::CatalogAccess& catalog;
     const Clock& clock;
+    const acl::AccessControl& access;
     DnsCache& dns_cache;
     Metrics& metrics;
     // Any thread: how DNS answers; null: it is not served.

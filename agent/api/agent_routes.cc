@@ -19,6 +19,7 @@
 #include "agent/api/agent_api.h"
 #include "agent/api/catalog_state.h"
 #include "agent/api/debug_config.h"
+#include "agent/listen/visible_catalog.h"
 #include "agent/local/standing.h"
 #include "agent/version.h"
 #include "base/go_duration.h"
@@ -93,6 +94,7 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
                           : absl::StrCat(absl::ToInt64Seconds(absl::Now() - local.last_sync()))},
       {"services", absl::StrCat(local.state().services.size())},
       {"not_healthy", against}};
+  if (agent.visible != nullptr) all["agent"]["dns_token_error"] = agent.visible->WhyNothingIsSeen();
   all["build"] = {{"prerelease", ""}, {"revision", ""}, {"version", std::string(kApiVersion)}};
   all["catalog"] = {{"state", catalog.word}};
   if (!catalog.is_fresh()) {

@@ -244,7 +244,7 @@ void WriteInstances(const dns::NameQuestion& question, const dns::AnswerConfig& 
                                        : question.tag.empty() ? &service->all
                                                               : service->FindTag(question.tag);
   if (records != nullptr) {
-    const http::InDns in_dns(config, http::SeenService(*service));
+    const http::InDns in_dns(config, http::SeenService(*service), &questions);
     // Those left out are last, and tell more.
     const std::span<const uint32_t> positions = records->everyone.positions();
     for (size_t i = 0; i < std::min(positions.size(), kInstancesMax); ++i) {
@@ -254,7 +254,7 @@ void WriteInstances(const dns::NameQuestion& question, const dns::AnswerConfig& 
       json.BeginObject();
       json.Field("ID", instance.service->id);
       json.Field("Node", instance.node->name);
-      json.BoolField("Taken", in_dns.Has(instance) && acl::Sees(questions, instance));
+      json.BoolField("Taken", in_dns.Has(instance));
       json.Field("Check", worst == nullptr ? "" : worst->id);
       json.Field("Output", worst == nullptr ? "" : http::CauseOf(*worst));
       json.EndObject();

@@ -80,6 +80,12 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
                         "The agent runs, but not for those who ask by DNS.",
                         "pharos info; journalctl -u pharos -n 20"});
   }
+  if (!seen.dns_token_error.empty()) {
+    findings.push_back({true, "dns-token",
+                        absl::StrCat("DNS has no rights: ", seen.dns_token_error),
+                        "No name of a service is answered on this node.",
+                        "pharos acl set-agent-token dns SECRET"});
+  }
   if (!seen.recursors_down.empty()) {
     const bool all = seen.recursors_down.size() >= seen.recursors.size();
     findings.push_back(
@@ -248,7 +254,11 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
   Findings findings;
   const bool down = !seen.agent_error.empty();
   JudgeMachine(seen, down, findings);
-  if (!down) {
+  if (!seen.refusal.empty()) {
+    findings.push_back({false, "token", absl::StrCat("The agent runs, and refuses: ", seen.refusal),
+                        "Without a token that has agent:read, only the machine is examined.",
+                        "pharos doctor -token-file FILE"});
+  } else if (!down) {
     JudgeDns(seen, findings);
     JudgeCluster(seen, findings);
     JudgeAgent(seen, findings);

@@ -42,8 +42,10 @@ struct Evidence {
   bool resolver_asks_us = true;          // The machine's resolver knows the names of the domain.
 
   // The running agent; nothing below is known unless it answers.
-  std::string agent_error;  // Why it does not answer; empty: it does.
-  std::string dns_error;    // The same for DNS.
+  std::string agent_error;      // Why it does not answer; empty: it does.
+  std::string dns_error;        // The same for DNS.
+  std::string refusal;          // It answers, but tells this token nothing.
+  std::string dns_token_error;  // Why its token lets DNS answer no service; empty: it does.
   int64_t open_files = 0, open_files_max = 0;
   bool in_pool = false;        // It has a gossip pool.
   std::string join_error;      // Why nobody was joined.

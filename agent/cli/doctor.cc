@@ -129,16 +129,37 @@ void LookAtDisk(const Config& config, Evidence& seen) {
   seen.free_octets = static_cast<int64_t>(disk.f_bavail) * static_cast<int64_t>(disk.f_frsize);
 }
 
-void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence& seen) {
+ConfigRequest RequestedFiles(const ParsedFlags& parsed) {
   ConfigRequest request;
   for (const auto& [flag, value] : parsed.values) {
     if (flag == "config-dir" || flag == "config-file") request.paths.push_back(value);
   }
-  if (request.paths.empty()) {
-    // An agent that runs without this folder has another configuration, which is fine.
-    if (agent_answers && !std::filesystem::exists(kConfigPath)) return;
-    request.paths.emplace_back(kConfigPath);
-  }
+  if (request.paths.empty()) request.paths.emplace_back(kConfigPath);
+  return request;
+}
+
+// At the address of the configuration, unless an option or the environment names one.
+ApiClient FindAgent(const ApiClient& given, ParsedFlags parsed) {
+  const bool named = !parsed.Last("http-addr").empty() ||
+                     !ReadProcessEnvironment("PHAROS_HTTP_ADDR").empty() ||
+                     !ReadProcessEnvironment("CONSUL_HTTP_ADDR").empty();
+  if (named) return given;
+  const absl::StatusOr<LoadedConfig> loaded = LoadConfig(RequestedFiles(parsed), ReadMachine());
+  if (!loaded.ok() || loaded->config.ports.http <= 0 || loaded->config.addresses.http.empty())
+    return given;
+  const ListenAddress& address = loaded->config.addresses.http.front();
+  const SocketAddress socket{address.ip, static_cast<uint16_t>(loaded->config.ports.http)};
+  parsed.values.emplace_back(
+      "http-addr", address.unix_path.empty() ? socket.ToString() : "unix://" + address.unix_path);
+  const absl::StatusOr<ApiOptions> options = ReadApiOptions(parsed, ReadProcessEnvironment);
+  return options.ok() ? ApiClient(*options) : given;
+}
+
+void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence& seen) {
+  const ConfigRequest request = RequestedFiles(parsed);
+  // An agent that runs without this folder has another configuration, which is fine.
+  if (agent_answers && request.paths[0] == kConfigPath && !std::filesystem::exists(kConfigPath))
+    return;
   seen.config_path = request.paths[0];
   const absl::StatusOr<LoadedConfig> loaded = LoadConfig(request, ReadMachine());
   if (!loaded.ok()) {
@@ -247,14 +268,21 @@ void LookAtVoters(const ApiClient& client, Evidence& seen) {
   }
 }
 
-// What `pharos lookup` says to a question for the cluster's own name.
-std::string WhyNoDns(const Evidence& seen) {
+// Asks for the cluster's own name, where the agent says that it answers.
+void LookAtDns(const json& self, Evidence& seen) {
+  const json urls = self.value("DebugConfig", json::object()).value("DNSAddrs", json::array());
+  if (urls.empty()) return;
+  const std::string url = urls[0];
+  const absl::StatusOr<SocketAddress> address =
+      ParseSocketAddress(url.substr(url.rfind('/') + 1), 0);
+  if (!address.ok()) return;
   std::ostringstream out, err;
-  const std::string port = absl::StrCat("-port=", seen.dns_port);
+  const std::string server = absl::StrCat("-server=", address->ip.ToString());
+  const std::string port = absl::StrCat("-port=", address->port);
   const std::string name = absl::StrCat("consul.service.", seen.domain);
-  const std::string_view arguments[] = {port, "-short", "-timeout=2s", name};
-  if (seen.dns_port <= 0 || RunLookup(arguments, {.out = out, .err = err}) == kExitOk) return "";
-  return std::string(absl::StripAsciiWhitespace(err.str()));
+  const std::string_view arguments[] = {server, port, "-timeout=2s", name};
+  if (RunLookup(arguments, {.out = out, .err = err}) == kExitOk) return;
+  seen.dns_error = std::string(absl::StripAsciiWhitespace(err.str()));
 }
 
 void LookAtChecks(const ApiClient& client, Evidence& seen) {
@@ -299,6 +327,7 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   const json statistics = self.value("Stats", json::object());
   seen.in_pool = !Text(statistics, "serf_lan", "members").empty();
   seen.join_error = Text(statistics, "serf_lan", "join_error");
+  seen.dns_token_error = Text(statistics, "agent", "dns_token_error");
   seen.catalog_why = Text(statistics, "catalog", "why");
   // It has a name, as `items` only refers to it.
   const json troubles = statistics.value("troubles", json::object());
@@ -326,15 +355,19 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
 
 Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
   Evidence seen;
-  const absl::StatusOr<ApiReply> reply = client.Get("agent/self");
-  const json self = reply.ok() ? json::parse(reply->body, nullptr, false) : json();
-  if (!self.is_object()) {
-    seen.agent_error = reply.ok() ? "it is no agent" : std::string(reply.status().message());
+  const absl::StatusOr<ApiReply> reply = client.Ask("GET", "agent/self");
+  const json self =
+      reply.ok() && reply->status == 200 ? json::parse(reply->body, nullptr, false) : json();
+  if (reply.ok() && reply->status == 403) {
+    seen.refusal = reply->body;
+  } else if (!self.is_object()) {
+    seen.agent_error = reply.ok() ? absl::StrFormat("the answer (%d) is no agent's", reply->status)
+                                  : std::string(reply.status().message());
   }
   LookAtConfiguration(parsed, seen.agent_error.empty(), seen);
   if (self.is_object()) {
     LookAtAgent(client, self, seen);
-    seen.dns_error = WhyNoDns(seen);
+    LookAtDns(self, seen);
     LookAtFiles(seen);
   }
   LookAtMachine(seen);
@@ -360,7 +393,7 @@ void PrintJson(const std::vector<Finding>& findings, std::ostream& out) {
 absl::StatusOr<int> Examine(const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
   const absl::StatusOr<bool> as_json = WantsJson(parsed);
   if (!as_json.ok()) return as_json.status();
-  const std::vector<Finding> findings = Diagnose(Look(client, parsed));
+  const std::vector<Finding> findings = Diagnose(Look(FindAgent(client, parsed), parsed));
   const bool critical = !findings.empty() && findings[0].critical;
   if (*as_json) {
     PrintJson(findings, out);

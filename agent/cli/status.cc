@@ -147,8 +147,8 @@ absl::StatusOr<int> Show(const ApiClient& client, const ParsedFlags&, std::ostre
 
   const json statistics = self.value("Stats", json::object());
   const json of_agent = statistics.value("agent", json::object());
-  if (const std::string against = of_agent.value("not_healthy", ""); !against.empty()) {
-    reasons.push_back(against);
+  for (const char* key : {"not_healthy", "dns_token_error"}) {
+    if (const std::string why = of_agent.value(key, ""); !why.empty()) reasons.push_back(why);
   }
   // A server may be the first of its pool; a client has nobody to notice its end.
   const std::string join = statistics.value("serf_lan", json::object()).value("join_error", "");

@@ -70,6 +70,18 @@ VisibleCatalog::Source VisibleCatalog::source() const {
   return source_;
 }
 
+std::string VisibleCatalog::WhyNothingIsSeen() const {
+  const auto has_services = [](const Source& of) {
+    const Published<registry::Snapshot>::ReadGuard snapshot(*of.catalog);
+    bool any = false;
+    snapshot->ForEachService([&any](const registry::ServiceEntry&) { any = true; });
+    return any;
+  };
+  if (has_services(source()) || !has_services(whole_)) return "";
+  return std::string("the agent's token for questions (acl.tokens.dns, or default) ") +
+         (has_token_ ? "may read no service with its node" : "does not exist");
+}
+
 void VisibleCatalog::LookAgain(std::function<void()> done) {
   LoopMailbox::Post(mailbox_, [this, done = std::move(done)] {
     Look();

@@ -44,6 +44,9 @@ class VisibleCatalog {
 
   // From any thread.
   Source source() const;
+  // From any thread: why the token lets questions see no service at all; empty if it does, or there
+  // is none.
+  std::string WhyNothingIsSeen() const;
   // For whoever answers questions.
   const dns::QuestionRights& rights() const { return rights_; }
   // From any thread: looks at the token anew, and calls `done` on the thread once it counts.

@@ -60,7 +60,7 @@ void WriteFound(const RowSource& source, const std::string& text, size_t limit, 
   for (const auto& [key, service] : services.found()) {
     json.BeginObject();
     json.Field("Name", service.name());
-    json.UintField("InDns", InDns(source.config, service).count());
+    json.UintField("InDns", InDns(source.config, service, source.questions).count());
     json.UintField("Registered", service.registered());
     json.EndObject();
   }

@@ -5,14 +5,26 @@
 #include "dns/answer_limits.h"
 
 namespace pharos::http {
+namespace {
 
-InDns::InDns(const dns::AnswerConfig& config, const SeenService& service)
-    : service_(service), include_(dns::IncludeFor(config, service.entry().all)) {
+bool IsOneLabel(std::string_view name) {
+  return name.size() <= dns::kLabelOctetsMax && name.find('.') == std::string_view::npos;
+}
+
+}  // namespace
+
+InDns::InDns(const dns::AnswerConfig& config, const SeenService& service,
+             const acl::Authorizer* questions)
+    : service_(service),
+      questions_(questions),
+      is_label_(IsOneLabel(service.entry().name)),
+      include_(dns::IncludeFor(config, service.entry().all)) {
   const registry::Selection& everyone = service.entry().all.everyone;
   const registry::Selection& srv = service.entry().all.srv;
   const size_t included = everyone.Count(include_);
   // Who has no address has no SRV record, which only those with one target share.
-  const bool all_seen = service.registered() == everyone.size();
+  const bool all_seen =
+      service.registered() == everyone.size() && is_label_ && questions == nullptr;
   if (all_seen && !srv.merged() && srv.Count(include_) == included) {
     count_ = included;
     first_to_look_at_ = included;
@@ -24,9 +36,17 @@ InDns::InDns(const dns::AnswerConfig& config, const SeenService& service)
 }
 
 bool InDns::Has(const registry::Instance& instance) const {
-  if (instance.srv_target == registry::SrvTarget::kNone) return false;
+  if (instance.srv_target == registry::SrvTarget::kNone || !WhyHidden(instance).empty())
+    return false;
   return include_ == registry::Include::kAll || instance.health == registry::Health::kPassing ||
          (include_ == registry::Include::kHealthy && instance.health == registry::Health::kWarning);
+}
+
+std::string_view InDns::WhyHidden(const registry::Instance& instance) const {
+  if (!is_label_) return "DNS cannot ask for a service whose name has a dot or more than 63 octets";
+  if (questions_ == nullptr || acl::Sees(*questions_, instance)) return {};
+  return "The agent's token for DNS (acl.tokens.dns, or default) may not read the service or its "
+         "node";
 }
 
 bool IsMaintenance(const registry::HealthCheck& check) {

@@ -1,23 +1,28 @@
 // Which instances of a service DNS answers with, as the code that answers has it
-// (dns/answer_limits.h): by their health, `only_passing`, `panic_threshold` and their addresses.
+// (dns/answer_limits.h): by their health, `only_passing`, `panic_threshold` and their addresses, by
+// the service's name, and by the agent's token for questions.
 #pragma once
 
 #include <cstddef>
 
 #include "dns/answer_config.h"
 #include "http/ui/seen.h"
+#include "registry/acl/sees.h"
 #include "registry/snapshot.h"
 
 namespace pharos::http {
 
 class InDns {
  public:
-  // Borrows what the service does.
-  InDns(const dns::AnswerConfig& config, const SeenService& service);
+  // Borrows what the service does, and the rights of questions (null: all).
+  InDns(const dns::AnswerConfig& config, const SeenService& service,
+        const acl::Authorizer* questions);
 
   // How many there are of those that are seen; no more than a look at what is ready for DNS.
   size_t count() const { return count_; }
   bool Has(const registry::Instance& instance) const;
+  // Why DNS leaves the instance out whatever its health; empty: it does not.
+  std::string_view WhyHidden(const registry::Instance& instance) const;
   // Visits those that are left out.
   template <typename Visit>
   void ForEachLeftOut(Visit visit) const {
@@ -31,6 +36,8 @@ class InDns {
 
  private:
   SeenService service_;
+  const acl::Authorizer* questions_;
+  bool is_label_;  // The name can be asked for.
   registry::Include include_;
   size_t count_;
   size_t first_to_look_at_;  // All before it in `everyone` are in DNS.

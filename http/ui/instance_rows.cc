@@ -74,7 +74,7 @@ void WriteRow(const RowSource& source, const InstanceRow& row, JsonWriter& json)
   TimeField("Since", source.history.InstanceSince(instance.node->name, service.id), json);
   FailingField(WorstOf(checks), instance.node->name, json);
   // What clients get of the service all the same.
-  json.UintField("ServiceInDns", InDns(source.config, row.service).count());
+  json.UintField("ServiceInDns", InDns(source.config, row.service, source.questions).count());
   json.UintField("ServiceRegistered", row.service.registered());
   json.EndObject();
 }
@@ -89,7 +89,7 @@ void WriteInstanceRows(const RowSource& source, const InstancesOf& of, const Lis
   std::optional<InDns> in_dns;
   ForEachInstance(source, of, [&](const SeenService& service, const registry::Instance& instance) {
     if (!last || &last->entry() != &service.entry()) {
-      in_dns.emplace(source.config, service);
+      in_dns.emplace(source.config, service, source.questions);
     }
     last = service;
     if (!query.words.empty() && !Fits(query.words, source.snapshot, instance)) {
@@ -117,7 +117,7 @@ void WriteInstanceRows(const RowSource& source, const InstancesOf& of, const Lis
       {{"All", all}, {"LeftOut", left_out}, {"Warning", warning}, {"Maintenance", maintenance}},
       page.next, json);
   if (!of.service.empty() && last) {
-    json.UintField("InDns", InDns(source.config, *last).count());
+    json.UintField("InDns", InDns(source.config, *last, source.questions).count());
     json.UintField("Registered", last->registered());
     json.Key("ServiceTags");
     json.BeginArray();

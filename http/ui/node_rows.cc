@@ -79,9 +79,9 @@ void WriteNodes(const RowSource& source, const ListQuery& query, const Distances
                 JsonWriter& json) {
   absl::flat_hash_map<const registry::Node*, size_t> left_out;
   source.ForEachService([&](const SeenService& service) {
-    InDns(source.config, service).ForEachLeftOut([&](const registry::Instance& instance) {
-      ++left_out[instance.node.get()];
-    });
+    InDns(source.config, service, source.questions)
+        .ForEachLeftOut(
+            [&](const registry::Instance& instance) { ++left_out[instance.node.get()]; });
   });
   std::vector<NodeRow> rows;
   size_t all = 0, failed = 0, failing = 0, warning = 0, maintenance = 0;

@@ -123,18 +123,19 @@ void WriteOutputGroups(const RowSource& source, const std::string& service, Json
   std::map<std::string, Group> groups;
   const std::optional<SeenService> entry = source.FindService(service);
   if (entry) {
-    InDns(source.config, *entry).ForEachLeftOut([&](const registry::Instance& instance) {
-      const registry::HealthCheck* check = WorstOf(source.snapshot, instance);
-      if (check == nullptr || IsMaintenance(*check)) return;
-      const std::string output = registry::CauseOf(check->output.get());
-      Group& group = groups[GroupKeyOf(output)];
-      if (group.pieces.empty()) {
-        group.pieces = PiecesOf(output);
-      } else {
-        MarkDifferences(PiecesOf(output), group.pieces);
-      }
-      group.instances.push_back(&instance);
-    });
+    InDns(source.config, *entry, source.questions)
+        .ForEachLeftOut([&](const registry::Instance& instance) {
+          const registry::HealthCheck* check = WorstOf(source.snapshot, instance);
+          if (check == nullptr || IsMaintenance(*check)) return;
+          const std::string output = registry::CauseOf(check->output.get());
+          Group& group = groups[GroupKeyOf(output)];
+          if (group.pieces.empty()) {
+            group.pieces = PiecesOf(output);
+          } else {
+            MarkDifferences(PiecesOf(output), group.pieces);
+          }
+          group.instances.push_back(&instance);
+        });
   }
   std::vector<const Group*> sorted;
   for (const auto& [key, group] : groups) sorted.push_back(&group);

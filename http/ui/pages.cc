@@ -146,28 +146,30 @@ std::string WayUp(std::string_view below) {
 void AddUiPages(Api& api, const UiPage& page) {
   const auto assets = std::make_shared<const std::vector<Asset>>(MakeAssets());
   Router& router = api.router();
-  router.Add(Method::kGet, page.path, Right::None(),
-             [&api, page, assets](const std::shared_ptr<Exchange>& exchange, const std::string&) {
-               const Request& request = exchange->request();
-               if (assets->empty()) return exchange->Respond(TextResponse(404, kNotBuilt));
-               const std::string_view below =
-                   std::string_view(request.path).substr(page.path.size());
-               for (const Asset& asset : *assets) {
-                 if (asset.path == below) {
-                   return exchange->Respond(UnlessKnown(request, asset.response));
-                 }
-               }
-               // An old page asks for files that are gone: it is to load itself anew.
-               if (below.starts_with("assets/")) return exchange->Respond(EmptyResponse(404));
-               std::string html = MakeHtml(page, request, api.context().router);
-               std::string tag = TagOf(html);
-               Response response{.status = 200,
-                                 .content_type = "text/html; charset=utf-8",
-                                 .headers = {},
-                                 .body = std::make_shared<const Body>(std::move(html))};
-               exchange->Respond(
-                   UnlessKnown(request, Guarded(std::move(response), std::move(tag), "no-cache")));
-             });
+  const auto serve = [&api, page, assets](const std::shared_ptr<Exchange>& exchange,
+                                          const std::string&) {
+    const Request& request = exchange->request();
+    if (assets->empty()) return exchange->Respond(TextResponse(404, kNotBuilt));
+    const std::string_view below = std::string_view(request.path).substr(page.path.size());
+    for (const Asset& asset : *assets) {
+      if (asset.path == below) {
+        return exchange->Respond(UnlessKnown(request, asset.response));
+      }
+    }
+    // An old page asks for files that are gone: it is to load itself anew.
+    if (below.starts_with("assets/")) return exchange->Respond(EmptyResponse(404));
+    std::string html = MakeHtml(page, request, api.context().router);
+    std::string tag = TagOf(html);
+    Response response{.status = 200,
+                      .content_type = "text/html; charset=utf-8",
+                      .headers = {},
+                      .body = std::make_shared<const Body>(std::move(html))};
+    exchange->Respond(
+        UnlessKnown(request, Guarded(std::move(response), std::move(tag), "no-cache")));
+  };
+  // Balancers and monitors look by HEAD.
+  for (const Method method : {Method::kGet, Method::kHead})
+    router.Add(method, page.path, Right::None(), serve);
   const std::string name = page.path.substr(1);  // ui/
   router.Add(Method::kGet, "/", Right::None(),
              [name](const std::shared_ptr<Exchange>& exchange, const std::string&) {

@@ -17,7 +17,7 @@ enum class Rank : uint8_t { kNotInDns, kNodeFailed, kPartly, kRecursor, kWarning
 struct Problem {
   Rank rank = Rank::kWarning;
   std::string kind = {}, name = {};
-  size_t in_dns = 0, registered = 0, critical = 0, maintenance = 0, warning = 0;
+  size_t in_dns = 0, registered = 0, critical = 0, maintenance = 0, warning = 0, hidden = 0;
   std::string cause_kind = {}, cause_name = {};  // What takes it along; empty: itself.
   std::string output = {};
   std::vector<std::string> services = {};  // Of a node: what is left out with it.
@@ -54,7 +54,7 @@ FailedNodes FindFailedNodes(const RowSource& source) {
 // What is wrong with a service; nullopt: nothing, or no more than that a node has failed.
 std::optional<Problem> Judge(const RowSource& source, const SeenService& service,
                              FailedNodes& failed_nodes) {
-  const InDns in_dns(source.config, service);
+  const InDns in_dns(source.config, service, source.questions);
   if (in_dns.count() == service.registered() && service.passing() == service.registered()) {
     return std::nullopt;
   }
@@ -66,6 +66,11 @@ std::optional<Problem> Judge(const RowSource& source, const SeenService& service
   std::set<const registry::Node*> nodes;  // Failed ones that have instances of it.
   const registry::Instance* own = nullptr;
   in_dns.ForEachLeftOut([&](const registry::Instance& instance) {
+    if (const std::string_view why = in_dns.WhyHidden(instance); !why.empty()) {
+      ++problem.hidden;
+      problem.output = why;
+      return;
+    }
     const auto node = failed_nodes.find(instance.node.get());
     if (node != failed_nodes.end()) {
       if (nodes.insert(instance.node.get()).second) node->second.services.push_back(problem.name);
@@ -77,10 +82,10 @@ std::optional<Problem> Judge(const RowSource& source, const SeenService& service
       if (node == failed_nodes.end() && own == nullptr) own = &instance;
     }
   });
-  const bool by_nodes_alone = own == nullptr && !nodes.empty();
+  const bool by_nodes_alone = own == nullptr && !nodes.empty() && problem.hidden == 0;
   if (problem.in_dns == 0) {
     problem.rank = Rank::kNotInDns;
-  } else if (problem.critical + problem.maintenance > 0) {
+  } else if (problem.critical + problem.maintenance + problem.hidden > 0) {
     if (by_nodes_alone) return std::nullopt;
     problem.rank = Rank::kPartly;
   }
@@ -90,7 +95,7 @@ std::optional<Problem> Judge(const RowSource& source, const SeenService& service
     problem.output = failed_nodes.at(*nodes.begin()).output;
     return problem;
   }
-  if (own == nullptr) {
+  if (own == nullptr && problem.hidden == 0) {
     // In maintenance, or with warnings: the first that does not pass.
     own = service.FirstFailing();
   }
@@ -110,6 +115,7 @@ void WriteProblem(const Problem& problem, JsonWriter& json) {
   json.UintField("Critical", problem.critical);
   json.UintField("Maintenance", problem.maintenance);
   json.UintField("Warning", problem.warning);
+  json.UintField("Hidden", problem.hidden);
   json.Key("Cause");
   if (problem.cause_kind.empty()) {
     json.Null();

@@ -8,6 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/status_macros.h"
+#include "registry/acl/sees.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -63,9 +64,11 @@ Reading MakeReading(const UiSources& sources, const std::shared_ptr<Access>& acc
             const std::shared_ptr<const dns::AnswerConfig> config = sources.answer_config();
             const bool all =
                 access->SeesAll(acl::Resource::kNode) && access->SeesAll(acl::Resource::kService);
+            const auto questions = sources.questions(snapshot);
             sources.history.With([&](const History& history) {
               write({snapshot, config == nullptr ? kUsual : *config, history,
-                     all ? nullptr : access.get()},
+                     all ? nullptr : access.get(),
+                     acl::SeesAll(*questions) ? nullptr : questions.get()},
                     json);
             });
             return absl::OkStatus();

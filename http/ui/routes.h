@@ -18,6 +18,8 @@ struct UiSources {
   // How DNS answers now; null: this agent does not serve it.
   std::function<std::shared_ptr<const dns::AnswerConfig>()> answer_config;
   std::function<std::vector<BadRecursor>()> bad_recursors;
+  // The rights of DNS questions.
+  std::function<std::shared_ptr<const acl::Authorizer>(const registry::Snapshot&)> questions;
 };
 
 void AddUiRoutes(Api& api, const UiSources& sources);

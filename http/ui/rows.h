@@ -33,7 +33,8 @@ struct RowSource {
   const registry::Snapshot& snapshot;
   const dns::AnswerConfig& config;
   const History& history;
-  const Access* viewer = nullptr;  // Null: who sees everything.
+  const Access* viewer = nullptr;              // Null: who sees everything.
+  const acl::Authorizer* questions = nullptr;  // The rights of DNS; null: all.
 
   // What the viewer sees something of: visit(const SeenService&), visit(const SeenNode&).
   template <typename Visit>

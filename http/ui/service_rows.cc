@@ -25,7 +25,7 @@ struct ServiceRow {
 
 ServiceRow MakeRow(const RowSource& source, const SeenService& service) {
   ServiceRow row{.service = service};
-  const InDns in_dns(source.config, service);
+  const InDns in_dns(source.config, service, source.questions);
   row.in_dns = in_dns.count();
   in_dns.ForEachLeftOut([&](const registry::Instance& instance) {
     const bool rests = StateOf(source.snapshot, instance) == RowState::kMaintenance;

@@ -72,6 +72,7 @@ export interface Problem {
   InDns: number;
   Registered: number;
   Critical: number;
+  Hidden: number;
   Maintenance: number;
   Warning: number;
   Cause: { Kind: string; Name: string } | null;

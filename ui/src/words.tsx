@@ -17,6 +17,7 @@ export function gets(problem: Problem): [string, string, boolean] {
     if (!all) return ['nothing less', 'as nothing is registered on it', false];
     return [`${count(all, 'instance is', 'instances are')} left out`, problem.Services.length ? `of ${list(problem.Services)}` : '', false];
   }
+  if (problem.Hidden) return [`${num(inDns)} of ${num(all)} instances`, `${num(problem.Hidden)} hidden from DNS`, !inDns];
   if (inDns === 0) {
     if (problem.Cause) return ['NXDOMAIN', all === 1 ? `its only instance is on ${problem.Cause.Name}` : `all ${num(all)} instances are on nodes that failed`, true];
     const state = critical === 0 && rests ? 'in maintenance' : rests ? 'critical or in maintenance' : critical ? 'critical' : 'without an address';
