@@ -21,8 +21,6 @@ class Recipe(behind.BehindResolver, unittest.TestCase):
 
 class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
-    # It goes on trying a dead agent, so that many questions wait; all names are found all the same.
-    late_max = 20
 
 
 lib.main()
