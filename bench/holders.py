@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Programs that hold their registration while things go wrong around them.
 
-usage: bench/holders.py PROGRAMS SECONDS
+usage: bench/holders.py PROGRAMS SECONDS [python|node|go|cpp]...
 
 Starts that many programs, each a service of its own, in Python, Node, Go and C++ (the examples of
 docs/grpc.md, as tests/e2e/register_examples_test.py has left them in .cache, and
@@ -20,6 +20,7 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
@@ -35,21 +36,22 @@ LANGUAGES = {
 
 
 class Program:
-    def __init__(self, number, agent):
-        self.language = list(LANGUAGES)[number % len(LANGUAGES)]
+    def __init__(self, number: int, language: str, agent: str) -> None:
+        self.language = language
         self.name = f"{self.language}-{number}"
         self.command = [*LANGUAGES[self.language], self.name, "8080", agent]
         self.missed = self.overdue = 0.0  # The longest times, in seconds.
         self.start()
 
-    def start(self):
+    def start(self) -> None:
         self.process = subprocess.Popen(self.command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
                                         stderr=subprocess.DEVNULL)
         self.alive, self.seen, self.since = True, False, time.monotonic()
 
-    def kill(self):
+    def kill(self) -> None:
         self.process.kill()
         self.process.wait()
+        assert self.process.stdin
         self.process.stdin.close()
         self.alive, self.since = False, time.monotonic()
 
@@ -57,14 +59,15 @@ class Program:
 class Observer(threading.Thread):
     """Asks for one program after the other, and knows when the agent was away."""
 
-    def __init__(self, port, programs):
+    def __init__(self, port: int, programs: list[Program]) -> None:
         super().__init__(daemon=True)
         self.port, self.programs = port, programs
         self.lock = threading.Lock()
-        self.away_since, self.back = None, time.monotonic()  # As we made it so.
+        self.away_since: float | None = None  # As we made it so.
+        self.back = time.monotonic()
         self.away = 0.0
 
-    def named(self, name):
+    def named(self, name: str) -> bool | None:
         """Whether DNS names it; None when it does not answer."""
         query = os.urandom(2) + struct.pack("!5H", 0x100, 1, 0, 0, 0) + b"".join(
             bytes([len(x)]) + x.encode() for x in (name, "service", "consul", "")) + struct.pack(
@@ -78,8 +81,8 @@ class Observer(threading.Thread):
             except OSError:
                 return None
 
-    def run(self):
-        last = {}
+    def run(self) -> None:
+        last: dict[str, float] = {}
         while True:
             for program in self.programs:
                 answer = self.named(program.name)
@@ -101,23 +104,26 @@ class Observer(threading.Thread):
                         program.overdue = max(program.overdue, now - program.since)
 
 
-def main(count, seconds):
+class KeptAgent(lib.Agent):
+    """A server whose data stays from start to start."""
+
+    def command(self) -> list[str]:
+        return [str(self.binary), "agent", "-server", "-bootstrap-expect", "1",
+                "-data-dir", str(self.folder / "data"), "-config-file", str(self.folder / "config.json")]
+
+
+def main(count: int, seconds: float, languages: list[str]) -> None:
     random.seed(count)
-    with lib.Agent() as agent:
-        data = agent.folder / "data"
-        agent.command = lambda: [
-            str(agent.binary), "agent", "-server", "-bootstrap-expect", "1", "-data-dir", str(data),
-            "-config-file", str(agent.folder / "config.json")]
-        agent.stop()
-        agent.__enter__()
-        programs = [Program(i, f"127.0.0.1:{agent.ports['grpc']}") for i in range(count)]
+    with KeptAgent() as agent:
+        programs = [Program(i, languages[i % len(languages)], f"127.0.0.1:{agent.ports['grpc']}")
+                    for i in range(count)]
         observer = Observer(agent.dns_port, programs)
         observer.start()
         while not all(program.seen for program in programs):
             time.sleep(0.5)
         print(f"{count} programs are registered", flush=True)
 
-        def away(what):
+        def away(what: Callable[[], None]) -> None:
             began = time.monotonic()
             with observer.lock:
                 observer.away_since = began
@@ -127,18 +133,18 @@ def main(count, seconds):
                 observer.back = time.monotonic()
                 observer.away = observer.back - began
 
-        def restart(how):
+        def restart(how: signal.Signals) -> None:
             agent.process.send_signal(how)
             agent.process.wait()
             time.sleep(random.uniform(0, 3))
             agent.__enter__()
 
-        def pause():
+        def pause() -> None:
             agent.process.send_signal(signal.SIGSTOP)
             time.sleep(random.uniform(1, 8))
             agent.process.send_signal(signal.SIGCONT)
 
-        def starve():
+        def starve() -> None:
             loops = [subprocess.Popen([sys.executable, "-c", "while True: pass"])
                      for _ in range(8 * (os.cpu_count() or 1))]
             time.sleep(random.uniform(2, 5))
@@ -172,6 +178,6 @@ def main(count, seconds):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
+    if len(sys.argv) < 3 or not set(sys.argv[3:]) <= set(LANGUAGES):
         sys.exit(__doc__)
-    main(int(sys.argv[1]), float(sys.argv[2]))
+    main(int(sys.argv[1]), float(sys.argv[2]), sys.argv[3:] or list(LANGUAGES))

@@ -1,12 +1,14 @@
 // Loads an agent by gRPC and says what that took. usage:
 //
 //   grpc_load AGENT hold LEASES CONNECTIONS
+//   grpc_load AGENT resume LEASES CONNECTIONS
 //   grpc_load AGENT register RATE SECONDS
 //   grpc_load AGENT watch WATCHERS CONNECTIONS
 //
 // `hold` opens leases as fast as they are taken, `register` opens so many a second and ends each at
 // once, `watch` measures how soon all watchers hear of each of 20 changes.
-// Latencies are from the request until the agent's answer (of a watch: until the response).
+// `resume` opens leases, waits until somebody has restarted the agent, and takes all up again at
+// once. Latencies are from the request until the agent's answer (of a watch: until the response).
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/support/client_callback.h>
 #include <sys/resource.h>
@@ -105,7 +107,7 @@ class Agent {
 // A lease of one instance.
 class Lease final : public grpc::ClientBidiReactor<v1::HoldRequest, v1::HoldResponse> {
  public:
-  Lease(const Agent& agent, size_t number, Latencies& held)
+  Lease(const Agent& agent, size_t number, Latencies& held, const std::string& id = "")
       : stub_(v1::Registration::NewStub(agent.channel(number))), held_(held) {
     v1::InstanceSpec& instance = *request_.mutable_open()->add_instances();
     instance.set_service(absl::StrFormat("load-%d", number % kServices));
@@ -113,6 +115,7 @@ class Lease final : public grpc::ClientBidiReactor<v1::HoldRequest, v1::HoldResp
     instance.set_address(
         absl::StrFormat("10.%d.%d.%d", 1 + (number >> 16), (number >> 8) & 255, number & 255));
     instance.set_port(80);
+    request_.mutable_open()->set_lease_id(id);
     stub_->async()->Hold(&context_, this);
     StartWrite(&request_);
     StartRead(&response_);
@@ -121,7 +124,10 @@ class Lease final : public grpc::ClientBidiReactor<v1::HoldRequest, v1::HoldResp
 
   void OnReadDone(bool ok) override {
     if (!ok) return;
-    if (response_.has_opened()) held_.Add(MsSince(begin_));
+    if (response_.has_opened()) {
+      opened_ = response_.opened();
+      held_.Add(MsSince(begin_));
+    }
     StartRead(&response_);
   }
   void OnDone(const grpc::Status& status) override {
@@ -139,6 +145,9 @@ class Lease final : public grpc::ClientBidiReactor<v1::HoldRequest, v1::HoldResp
     ended_.wait(lock, [this] { return done_; });
   }
 
+  // Once it is held.
+  const v1::HoldOpened& opened() const { return opened_; }
+
   inline static std::atomic<int> failures = 0;
 
  private:
@@ -148,6 +157,7 @@ class Lease final : public grpc::ClientBidiReactor<v1::HoldRequest, v1::HoldResp
   grpc::ClientContext context_;
   v1::HoldRequest request_;
   v1::HoldResponse response_;
+  v1::HoldOpened opened_;
   std::mutex mutex_;
   std::condition_variable ended_;
   bool done_ = false;
@@ -195,6 +205,31 @@ class WatcherStream final : public grpc::ClientReadReactor<v1::WatchResponse> {
   std::condition_variable ended_;
   bool done_ = false;
 };
+
+int Resume(const Agent& agent, const std::string& address, int connections, size_t leases) {
+  Latencies held, held_again;
+  std::vector<std::unique_ptr<Lease>> before, after;
+  for (size_t i = 0; i < leases; ++i) before.push_back(std::make_unique<Lease>(agent, i, held));
+  held.WaitFor(leases, std::chrono::seconds(120));
+  std::cout << "now restart the agent" << std::endl;
+  for (const auto& lease : before) lease->WaitUntilDone();
+  if (!Agent(address, 1)
+           .channel(0)
+           ->WaitForConnected(std::chrono::system_clock::now() + std::chrono::minutes(2)))
+    return 1;
+  const Agent again(address, connections);
+  const Clock::time_point begin = Clock::now();
+  for (size_t i = 0; i < leases; ++i) {
+    after.push_back(std::make_unique<Lease>(again, i, held_again, before[i]->opened().lease_id()));
+  }
+  const bool complete = held_again.WaitFor(leases, std::chrono::seconds(120));
+  const auto resumed =
+      std::ranges::count_if(after, [](const auto& lease) { return lease->opened().resumed(); });
+  std::cout << absl::StrFormat("%d of %d resumed in %.0f ms\n", resumed, leases, MsSince(begin));
+  for (const auto& lease : after) lease->Release();
+  for (const auto& lease : after) lease->WaitUntilDone();
+  return complete ? 0 : 1;
+}
 
 int Hold(const Agent& agent, size_t leases) {
   const double memory = agent.Metric("process_resident_memory_bytes");
@@ -282,7 +317,8 @@ int Watch(const Agent& agent, size_t watchers) {
 
 int main(int argc, char** argv) {
   if (argc != 5) {
-    std::cerr << "usage: grpc_load AGENT hold|register|watch COUNT NUMBER (see the source)\n";
+    std::cerr
+        << "usage: grpc_load AGENT hold|resume|register|watch COUNT NUMBER (see the source)\n";
     return 2;
   }
   rlimit files{};
@@ -299,8 +335,9 @@ int main(int argc, char** argv) {
   constexpr int kRegisterConnections = 100;
   const Agent agent(argv[1], mode == "register" ? kRegisterConnections : number);
   if (mode == "hold") return Hold(agent, static_cast<size_t>(count));
+  if (mode == "resume") return Resume(agent, argv[1], number, static_cast<size_t>(count));
   if (mode == "register") return Register(agent, count, number);
   if (mode == "watch") return Watch(agent, static_cast<size_t>(count));
-  std::cerr << "the mode is \"" << mode << "\"; expected hold, register or watch\n";
+  std::cerr << "the mode is \"" << mode << "\"; expected hold, resume, register or watch\n";
   return 2;
 }
