@@ -99,7 +99,8 @@ TEST_F(LoadNodeIdTest, RefusesAFileThatHoldsNoUuidAndLeavesIt) {
 }
 
 TEST_F(LoadNodeIdTest, ReplacesWhatACrashHasLeft) {
-  for (const std::string& left : {std::string(), std::string(37, '\0'), std::string("\n")}) {
+  for (const std::string& left :
+       {std::string(), std::string(37, '\0'), std::string("\n"), std::string("f7a1b1e2-0c")}) {
     Keep(left);
     const std::string id = Load("", data_dir_);
     EXPECT_THAT(id, MatchesRegex(kUuid));

@@ -136,11 +136,18 @@ TEST_F(Tls, SignsOnlyForTheNamesThatTheAuthorityMay) {
   ASSERT_EQ(Run({"ca", "create", "-name-constraint", "-additional-name-constraint=example.com"}), 0)
       << err_;
   ASSERT_EQ(Run({"cert", "create", "-client", "-additional-dnsname=web.example.com"}), 0);
-  ASSERT_EQ(Run({"cert", "create", "-client", "-additional-dnsname=web.example.org"}), 0);
+  EXPECT_EQ(Run({"cert", "create", "-client", "-additional-dnsname=web.example.org"}), 1);
+  EXPECT_THAT(err_, HasSubstr("permitted subtree violation"));
   const std::string ca = "consul-agent-ca.pem";
   EXPECT_EQ(Verify(ca, "dc1-client-consul-0.pem", X509_PURPOSE_SSL_CLIENT), X509_V_OK);
-  EXPECT_EQ(Verify(ca, "dc1-client-consul-1.pem", X509_PURPOSE_SSL_CLIENT),
-            X509_V_ERR_PERMITTED_VIOLATION);
+  EXPECT_FALSE(std::filesystem::exists("dc1-client-consul-1.pem"));
+}
+
+TEST_F(Tls, ANewAuthorityLastsAsLongAsItsCertificates) {
+  ASSERT_EQ(Run({"create", "-days=3650"}), 0) << err_;
+  int days = 0, seconds = 0;
+  ASN1_TIME_diff(&days, &seconds, nullptr, X509_get0_notAfter(Read("consul-agent-ca.pem").get()));
+  EXPECT_GE(days, 3649);
 }
 
 TEST_F(Tls, MakesAllThatAClusterNeedsInOneStep) {

@@ -185,6 +185,7 @@ class Aws(CloudTest):
                 ([(403, error("UnauthorizedOperation", "You are not authorized."))],
                  "UnauthorizedOperation: You are not authorized."),
                 ([(200, page([instance("10.0.0.1")], "1")), (500, "oops")], "status 500"),
+                ([(200, "<html>Log in to this network</html>")], "status 200"),
                 ([(200, "<DescribeInstancesResponse")], "status 200")):
             found = self.discover(*self.WORDS, **self.keys(self.ec2(*pages)))
             self.assertEqual((found.returncode, found.stdout), (1, ""))
@@ -254,7 +255,7 @@ users:
 
     def test_takes_the_hosts_addresses_if_asked(self):
         api = self.api([pod("10.1.0.1", annotations={"consul.hashicorp.com/auto-join-port": "serf"})])
-        found = self.discover("provider=k8s", "host_network=true",
+        found = self.discover("provider=k8s", "host_network=True",
                               "kubeconfig=" + self.kubeconfig(api.url))
         self.assertEqual(found.stdout.split(), ["192.0.2.1:9301"], found.stderr)
 
