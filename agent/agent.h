@@ -28,7 +28,7 @@
 #include "base/clock.h"
 #include "base/handed_sockets.h"
 #include "base/ip_address.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "http/api.h"
 #include "http/server.h"

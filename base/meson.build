@@ -42,7 +42,7 @@ base_test = executable('base_test',
   'published_test.cc',
   'random_test.cc',
   'service_manager_test.cc',
-  'signal_test.cc',
+  'subscription_test.cc',
   'siphash_test.cc',
   'ring_test.cc',
   dependencies: [base, gtest, gmock])

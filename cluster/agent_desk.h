@@ -15,7 +15,7 @@
 #include "absl/status/statusor.h"
 #include "base/loop.h"
 #include "base/octets.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/catalog_stream.h"

@@ -16,7 +16,7 @@
 #include "absl/time/time.h"
 #include "base/counter.h"
 #include "base/published.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/raft/autopilot.h"
 #include "cluster/raft/raft_node.h"

@@ -12,7 +12,7 @@
 #include "absl/base/thread_annotations.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "registry/topic.h"
 

@@ -7,7 +7,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "base/json_writer.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "dns/name.h"
 #include "dns/server.h"
 #include "dns/shared_resolver.h"

@@ -19,7 +19,7 @@
 #include "base/clock.h"
 #include "base/handed_sockets.h"
 #include "base/ip_address.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "cluster/follow/part_cache.h"
 #include "dns/answer_config.h"

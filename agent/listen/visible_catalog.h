@@ -18,7 +18,7 @@
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/published.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "dns/question_rights.h"
 #include "registry/acl/access_control.h"

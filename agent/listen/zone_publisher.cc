@@ -13,7 +13,7 @@
 #include "base/loop_mailbox.h"
 #include "base/published.h"
 #include "base/random.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "dns/types.h"
 #include "dns/upstream_socket.h"
 #include "registry/snapshot.h"

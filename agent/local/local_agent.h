@@ -24,7 +24,7 @@
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "proto/catalog.pb.h"
 #include "registry/acl/access_control.h"

@@ -15,7 +15,7 @@
 #include "agent/metrics/gossip_metrics.h"
 #include "agent/metrics/history.h"
 #include "base/clock.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "dns/server.h"
 #include "dns/shared_resolver.h"

@@ -13,7 +13,7 @@
 #include "agent/local/local_agent.h"
 #include "agent/pool/pools.h"
 #include "base/clock.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "cluster/follow/part_cache.h"
 #include "cluster/replica_catalog.h"

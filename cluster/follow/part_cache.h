@@ -21,7 +21,7 @@
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/published.h"
-#include "base/signal.h"
+#include "base/subscription.h"
 #include "cluster/follow/change_ring.h"
 #include "cluster/follow/http_relay.h"
 #include "cluster/follow/part_watcher.h"

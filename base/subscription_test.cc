@@ -1,4 +1,4 @@
-#include "base/signal.h"
+#include "base/subscription.h"
 
 #include <atomic>
 #include <optional>
