@@ -146,6 +146,9 @@ void ServerThread::Accept(Listener& listener) {
     connection->set_peer(address.ToString());
     client = address.ip;
   }
+  // A thread can close only its own idle connections, so it leaves the other threads their share.
+  const auto share = static_cast<size_t>(options_.connections_max / std::max(options_.threads, 1));
+  if (share > 0 && connections_.size() - refused_.size() > share) CloseLongestIdle();
   ConnectionCounts::Verdict verdict = counts_.Add(client ? &*client : nullptr);
   if (verdict == ConnectionCounts::Verdict::kServerFull && CloseLongestIdle()) {
     verdict = counts_.Add(client ? &*client : nullptr);
