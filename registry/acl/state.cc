@@ -155,7 +155,8 @@ void State::PutRole(Ref<const RoleRecord> role) {
 
 void State::PutToken(Ref<const TokenRecord> token) {
   tokens_by_digest_.Set(token->definition.secret_digest(), token);
-  tokens_.Set(token->definition.accessor_id(), std::move(token));
+  const std::string id = token->definition.accessor_id();
+  tokens_.Set(id, std::move(token));
 }
 
 void State::AddBuiltins(uint64_t index) {
