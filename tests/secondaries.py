@@ -182,6 +182,8 @@ zone:
     storage: "{self.folder}"
     master: pharos
     acl: notify
+    journal-content: none
+    zonefile-sync: 60
 """
 
 

@@ -17,6 +17,7 @@ import secondaries
 namespace.enter()
 
 CHANGES_PER_SECOND, CHANGE_SECONDS = 1000, 10
+CHANGES_PER_REQUEST = 25  # Of one node.
 TRANSFER_SECONDS = 300
 
 
@@ -57,9 +58,12 @@ class LargeZones(unittest.TestCase):
     def test_100000_instances_change_while_a_secondary_is_cut_off(self):
         def failures():
             began = time.monotonic()
-            for i in range(CHANGES_PER_SECOND * CHANGE_SECONDS):
+            for i in range(0, CHANGES_PER_SECOND * CHANGE_SECONDS, CHANGES_PER_REQUEST):
                 time.sleep(max(0, began + i / CHANGES_PER_SECOND - time.monotonic()))
-                yield large_catalog.check_body(i % large_catalog.SERVICES, i // large_catalog.SERVICES, "critical")
+                instance, first = divmod(i, large_catalog.SERVICES)
+                checks = [large_catalog.check_body(first + n, instance, "critical")["Check"]
+                          for n in range(CHANGES_PER_REQUEST)]
+                yield {"Node": checks[0]["Node"], "SkipNodeUpdate": True, "Checks": checks}
 
         self.start(large_catalog.Agent)
         for secondary in self.all:
