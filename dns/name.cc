@@ -1,6 +1,7 @@
 #include "dns/name.h"
 
 #include <algorithm>
+#include <cstring>
 
 #include "absl/strings/str_format.h"
 
@@ -96,7 +97,9 @@ Name Name::Lower() const {
 bool Name::IsAtOrBelow(const Name& ancestor) const {
   if (ancestor.size_ > size_) return false;
   const size_t start = size_ - ancestor.size_;
-  for (size_t i = 0; i < ancestor.size_; ++i) {
+  // Nearly always the case is the same, too.
+  const bool same = std::memcmp(&octets_[start], ancestor.octets_.data(), ancestor.size_) == 0;
+  for (size_t i = 0; !same && i < ancestor.size_; ++i) {
     if (LowerOctet(octets_[start + i]) != LowerOctet(ancestor.octets_[i])) return false;
   }
   // The octets agree; they must also begin at a label.

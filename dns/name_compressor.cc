@@ -8,8 +8,10 @@ namespace {
 constexpr size_t kPointerTargetMax = 0x3fff;
 
 uint16_t HashOf(Octets suffix) {
-  uint32_t hash = 2166136261;  // FNV-1a: short, and only a filter.
-  for (const uint8_t octet : suffix) hash = (hash ^ LowerOctet(octet)) * 16777619;
+  // FNV-1a of the length and the first label: only a filter, and each octet of a name is read once.
+  uint32_t hash = 2166136261 ^ static_cast<uint32_t>(suffix.size() << 8);
+  for (const uint8_t octet : suffix.subspan(1, suffix[0]))
+    hash = (hash ^ LowerOctet(octet)) * 16777619;
   return static_cast<uint16_t>(hash ^ hash >> 16);
 }
 

@@ -633,7 +633,8 @@ void Worker::LogLimiting(const IpAddress& client, absl::Time now) {
              std::exchange(limits_unlogged_, 0));
 }
 
-void Worker::CountType(RrType type) {
+inline void Worker::CountType(RrType type) {
+  if (type == kCountedTypes[0]) return counters_.queries_by_type[0].Add();
   const auto* const found = std::find(kCountedTypes.begin(), kCountedTypes.end(), type);
   counters_.queries_by_type[found - kCountedTypes.begin()].Add();
 }
@@ -649,7 +650,7 @@ void Worker::CountQuery(const Query& query) {
   cookies.Add();
 }
 
-void Worker::CountReply(Octets reply) {
+inline void Worker::CountReply(Octets reply) {
   if (reply.size() < kHeaderOctets) return;
   const uint16_t rcode = LoadU16(&reply[2]) & 0x0f;
   if (rcode < std::size(counters_.replies_by_rcode)) counters_.replies_by_rcode[rcode].Add();
