@@ -20,7 +20,7 @@ export function Services({ route }: { route: Route }) {
   return (
     <>
       <Top title="Services" />
-      <Filter route={route} read={read} hint="Name, or tag:v2, node:app-11, meta.version:3" states={[
+      <Filter route={route} read={read} hint="Name, or tag:v2, node:app-11" states={[
         { name: 'All', status: '', count: states?.All }, { name: 'Do not resolve', status: 'not-in-dns', count: states?.NotInDns }, { name: 'Partly', status: 'partly', count: states?.Partly },
         { name: 'Warning', status: 'warning', count: states?.Warning }, { name: 'Maintenance', status: 'maintenance', count: states?.Maintenance },
       ]} />
