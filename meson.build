@@ -78,6 +78,11 @@ grpc = dependency('grpc++', version: '>= 1.51', include_type: 'system')
 grpc_reflection = cpp.find_library('grpc++_reflection')
 grpc_channelz = cpp.find_library('grpcpp_channelz')
 json = dependency('nlohmann_json', version: '>= 3.11', include_type: 'system')
+if cpp.get_id() == 'gcc'
+  # In a unity build, one file's `using nlohmann::json` is shadowed by another's parameter. Clang still warns of
+  # variables that shadow each other.
+  json = declare_dependency(dependencies: json, compile_args: '-Wno-shadow')
+endif
 ldns = dependency('ldns', version: '>= 1.8', include_type: 'system')
 libuv = dependency('libuv', version: '>= 1.44', include_type: 'system')
 openssl = dependency('openssl', version: '>= 3.0', include_type: 'system')

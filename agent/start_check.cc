@@ -22,6 +22,7 @@ absl::Status CheckCanStart(const Config& config) {
   const rpc::ServerOptions grpc = MakeGrpcOptions(config);
   if (!grpc.tls_addresses.empty()) {
     RETURN_IF_ERROR(cluster::PeerServerCredentials({.ca_file = grpc.tls.ca_file,
+                                                    .ca_path = {},
                                                     .cert_file = grpc.tls.cert_file,
                                                     .key_file = grpc.tls.key_file,
                                                     .verify_incoming = grpc.tls.verify_clients})

@@ -77,6 +77,7 @@ absl::Status HandedSockets::ReplaceProcess() {
   const std::string program(absl::StripSuffix(link, " (deleted)"));
   std::vector<std::string> arguments = ProcessArguments();
   std::vector<char*> argv;
+  argv.reserve(arguments.size() + 1);
   for (std::string& argument : arguments) argv.push_back(argument.data());
   argv.push_back(nullptr);
   std::vector<int> kept;

@@ -15,14 +15,10 @@
 #include "base/status_macros.h"
 #include "base/trouble.h"
 #include "cluster/follow/older_follower.h"
+#include "cluster/peer/peer_grpc.h"
 #include "cluster/peer/peer_stream.h"
 #include "cluster/raft/image_file.h"
 #include "cluster/raft/state_machine.h"
-// What gRPC generates hides functions of its own.
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Woverloaded-virtual"
-#include "proto/peer.grpc.pb.h"
-#pragma GCC diagnostic pop
 
 namespace pharos::cluster {
 namespace {

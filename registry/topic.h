@@ -2,7 +2,6 @@
 // whole catalog fetch parts by topic.
 #pragma once
 
-#include <compare>
 #include <set>
 #include <string>
 #include <string_view>
@@ -54,7 +53,8 @@ class Topic {
   std::string_view name() const { return std::string_view(text_).substr(empty() ? 0 : 1); }
   const std::string& text() const { return text_; }
 
-  friend std::strong_ordering operator<=>(const Topic&, const Topic&) = default;
+  friend bool operator==(const Topic&, const Topic&) = default;
+  friend bool operator<(const Topic& a, const Topic& b) { return a.text_ < b.text_; }
   template <typename Hash>
   friend Hash AbslHashValue(Hash hash, const Topic& topic) {
     return Hash::combine(std::move(hash), topic.text_);

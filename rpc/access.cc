@@ -1,5 +1,7 @@
 #include "rpc/access.h"
 
+#include <grpcpp/server_context.h>
+
 #include <algorithm>
 #include <utility>
 

@@ -78,7 +78,7 @@ bool TlsFailures::IsNews(const std::string& address, const std::string& reason, 
 }
 
 std::string NewestPeer() {
-  const std::unique_ptr<DIR, decltype(&closedir)> open(opendir("/proc/self/fd"), closedir);
+  const std::unique_ptr<DIR, int (*)(DIR*)> open(opendir("/proc/self/fd"), closedir);
   if (open == nullptr) return "";
   // Of several that were heard just now it is the one that has said least: handshakes are short.
   constexpr uint32_t kNowMs = 5;

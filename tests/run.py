@@ -4,7 +4,7 @@
 Runs the test files (*_test.py) of tests/FOLDER, several at a time, each in a network of its own with
 nothing but loopback, so that they neither meet nor see each other's ports. Prints a line for each
 file, with the end of its log if anything failed, and ends with `N passed, N failed`. TEST_JOBS is how
-many run at a time (as many as there are processors), TEST_SECONDS how long a file may take (300).
+many run at a time (two for each processor, as most wait), TEST_SECONDS how long a file may take (300).
 Logs are LOGS/FOLDER-NAME.log. The exit status is 0 if something ran and nothing failed.
 """
 import concurrent.futures
@@ -20,7 +20,7 @@ TESTS = pathlib.Path(__file__).resolve().parent
 COUNT = re.compile(r"(\d+) passed, (\d+) failed")
 LOG_LINES = int(os.environ.get("LOG_LINES", "100"))
 SECONDS = float(os.environ.get("TEST_SECONDS", "300"))
-JOBS = int(os.environ.get("TEST_JOBS", "0")) or os.cpu_count() or 1
+JOBS = int(os.environ.get("TEST_JOBS", "0")) or 2 * (os.cpu_count() or 1)
 
 
 @dataclasses.dataclass

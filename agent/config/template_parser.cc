@@ -162,12 +162,11 @@ class TemplateParser {
       const bool trims_before = rest_.size() > 3 && rest_[2] == '-' && IsBlank(rest_[3]);
       if (trims_after_) TrimLeft(text);
       if (trims_before) TrimRight(text);
-      if (!text.empty()) {
-        nodes.push_back({.kind = TemplateNode::Kind::kText, .text = std::string(text)});
-      }
+      if (!text.empty()) nodes.emplace_back().text = text;
       if (rest_.empty()) return std::string();
-      ASSIGN_OR_RETURN(const std::string action, TakeAction(trims_before));
-      if (action.starts_with("/*")) continue;
+      ASSIGN_OR_RETURN(const std::string_view between, TakeAction(trims_before));
+      if (between.starts_with("/*")) continue;
+      std::string action(between);
       const std::string keyword = action.substr(0, action.find_first_of(" \t\r\n("));
       if (keyword == "end" || keyword == "else") return action;
       RETURN_IF_ERROR(TakeNode(nodes.emplace_back(), action, keyword, depth));
@@ -175,7 +174,7 @@ class TemplateParser {
   }
 
   // What stands between the next braces, without the marks that trim.
-  absl::StatusOr<std::string> TakeAction(bool trims_before) {
+  absl::StatusOr<std::string_view> TakeAction(bool trims_before) {
     const size_t close = rest_.find("}}");
     if (close == std::string_view::npos) {
       return absl::InvalidArgumentError(
@@ -188,7 +187,7 @@ class TemplateParser {
     if (trims_after_) action.remove_suffix(1);
     TrimLeft(action);
     TrimRight(action);
-    return std::string(action);
+    return action;
   }
 
   absl::Status TakeNode(TemplateNode& node, const std::string& action, const std::string& keyword,

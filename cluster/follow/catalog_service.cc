@@ -8,11 +8,7 @@
 #include "absl/base/thread_annotations.h"
 #include "base/status_macros.h"
 #include "cluster/follow/older_follower.h"
-// What gRPC generates hides functions of its own.
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Woverloaded-virtual"
-#include "proto/peer.grpc.pb.h"
-#pragma GCC diagnostic pop
+#include "cluster/peer/peer_grpc.h"
 
 namespace pharos::cluster {
 namespace {

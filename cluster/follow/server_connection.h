@@ -4,11 +4,7 @@
 #include <grpcpp/grpcpp.h>
 
 #include <memory>
-// What gRPC generates hides functions of its own.
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Woverloaded-virtual"
-#include "proto/peer.grpc.pb.h"
-#pragma GCC diagnostic pop
+#include "cluster/peer/peer_grpc.h"
 
 namespace pharos::cluster {
 

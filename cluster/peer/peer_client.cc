@@ -15,7 +15,7 @@
 #include "base/status_macros.h"
 #include "cluster/peer/grpc_status.h"
 #include "cluster/peer/peer_channel.h"
-#include "proto/peer.grpc.pb.h"
+#include "cluster/peer/peer_grpc.h"
 
 namespace pharos::cluster {
 namespace {

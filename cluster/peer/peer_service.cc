@@ -11,11 +11,7 @@
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "cluster/peer/grpc_ports.h"
-// What gRPC generates hides functions of its own.
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Woverloaded-virtual"
-#include "proto/peer.grpc.pb.h"
-#pragma GCC diagnostic pop
+#include "cluster/peer/peer_grpc.h"
 
 namespace pharos::cluster {
 namespace {

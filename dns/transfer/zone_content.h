@@ -32,6 +32,7 @@ struct ZoneRecord {
   RrType type = RrType::kA;
   uint32_t ttl_s = 0;
   std::string rdata;  // Wire form, names uncompressed.
+  // NOLINTNEXTLINE(modernize-use-nullptr): it means the 0 that the compiler compares with.
   friend auto operator<=>(const ZoneRecord&, const ZoneRecord&) = default;
 };
 using ZoneRecords = std::vector<ZoneRecord>;  // Sorted, none twice.

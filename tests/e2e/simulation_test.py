@@ -20,7 +20,7 @@ class Simulation(unittest.TestCase):
         # A server that crashes waits for a grace period, so that a run takes longer than its CPU time.
         parts = 4 * os.cpu_count()
         each = -(-RUNS // parts)
-        started = [subprocess.Popen([lib.BUILD / "tests/sim/sim", "--seed", str(seed + part * each),
+        started = [subprocess.Popen(["nice", lib.BUILD / "tests/sim/sim", "--seed", str(seed + part * each),
                                      "--runs", str(each)], stdout=subprocess.PIPE, text=True)
                    for part in range(parts)]
         for process in started:
