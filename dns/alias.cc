@@ -40,12 +40,14 @@ std::optional<Name> FindOpenAlias(const AnswerConfig& config, const UpstreamQues
   if (!says_so || asks_for_alias || !question.recursion_desired) return std::nullopt;
   const std::optional<Name> end = FindEnd(question.qname, question.qtype, answer.answer);
   if (!end || *end == question.qname) return std::nullopt;
-  if (IsInZones(config, *end)) return end;
-  if (!config.CanForward(*end)) return std::nullopt;
-  const auto* const zone = config.forward_zones.Find(*end);
-  const bool others_know = zone != nullptr && zone != config.forward_zones.Find(question.qname);
   // A server that does not look any further says nothing of the end, not even that there is none.
   const bool was_looked_for = answer.rcode == Rcode::kNxDomain || !answer.authority.empty();
+  const auto* const asked_zone = config.forward_zones.Find(question.qname);
+  // If a recursor leaves one of our names to the client, so do we, as Consul does.
+  if (IsInZones(config, *end)) return was_looked_for || asked_zone != nullptr ? end : std::nullopt;
+  if (!config.CanForward(*end)) return std::nullopt;
+  const auto* const zone = config.forward_zones.Find(*end);
+  const bool others_know = zone != nullptr && zone != asked_zone;
   return others_know || !was_looked_for ? end : std::nullopt;
 }
 

@@ -10,11 +10,12 @@
 namespace pharos::registry {
 namespace {
 
-// What takes the place of an address of one family: the WAN's plain one, which the API gives, where
-// that is of it; else the WAN's of that family, which agents fill with the usual address where
-// nobody says otherwise. None beside a host name.
-std::string Translated(const std::string& of_family, const std::string& plain, bool v4) {
-  if (plain.empty()) return of_family;
+// What takes the place of an address of one family: the WAN's of that family, else the WAN's plain
+// one if it is of that family. Agents fill the first with the `usual` address unless it is given;
+// the plain one, which the API gives, then goes first.
+std::string Translated(const std::string& of_family, const std::string& plain,
+                       const std::string& usual, bool v4) {
+  if (plain.empty() || (!of_family.empty() && of_family != usual)) return of_family;
   const auto ip = IpAddress::Parse(plain);
   if (!ip) return std::string();
   return ip->is_v4() == v4 ? plain : of_family;
@@ -29,7 +30,8 @@ void Translate(catalog::v1::Node& node) {
   const std::string wan = get("wan");
   for (const bool v4 : {true, false}) {
     const char* const lan = v4 ? "lan_ipv4" : "lan_ipv6";
-    const std::string address = Translated(get(v4 ? "wan_ipv4" : "wan_ipv6"), wan, v4);
+    const std::string address =
+        Translated(get(v4 ? "wan_ipv4" : "wan_ipv6"), wan, node.address(), v4);
     if (!address.empty()) {
       tagged[lan] = address;
     } else if (!wan.empty()) {
@@ -48,8 +50,8 @@ void Translate(catalog::v1::Service& service) {
   const catalog::v1::TaggedAddress wan = get("wan");
   for (const bool v4 : {true, false}) {
     const char* const lan = v4 ? "lan_ipv4" : "lan_ipv6";
-    const std::string address =
-        Translated(get(v4 ? "wan_ipv4" : "wan_ipv6").address(), wan.address(), v4);
+    const std::string address = Translated(get(v4 ? "wan_ipv4" : "wan_ipv6").address(),
+                                           wan.address(), service.address(), v4);
     if (!address.empty()) {
       tagged[lan].set_address(address);
     } else if (!wan.address().empty()) {

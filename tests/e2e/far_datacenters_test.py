@@ -163,6 +163,9 @@ class Datacenters(unittest.TestCase):
                          ("198.51.100.1", 8080))
         service = home.get("health/service/web?dc=away")[0]["Service"]
         self.assertEqual((service["Address"], service["Port"]), ("198.51.100.1", 8080))
+        away.register("db", "10.1.0.2", TaggedAddresses={
+            "wan": {"Address": "198.51.100.2"}, "wan_ipv4": {"Address": "198.51.100.3"}})
+        self.wait_addresses(home, "db.service.away.consul", ["198.51.100.3"])
 
 
 if __name__ == "__main__":
