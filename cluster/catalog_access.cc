@@ -35,6 +35,7 @@ void CatalogAccess::Fetch(const std::vector<registry::Topic>& topics, StatusDone
   });
 }
 
+// NOLINTNEXTLINE(performance-unnecessary-value-param): an override keeps it.
 Subscription CatalogAccess::OnCaughtUp(std::function<void()>) { return Subscription(); }
 
 std::shared_ptr<void> CatalogAccess::KeepFetched(const std::vector<registry::Topic>&) {

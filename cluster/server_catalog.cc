@@ -195,7 +195,7 @@ std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
                               });
           },
       .read_index =
-          [this](ReadMode mode, std::function<void(absl::StatusOr<uint64_t>)> done) {
+          [this](ReadMode mode, const std::function<void(absl::StatusOr<uint64_t>)>& done) {
             const auto answer = [this, done](const absl::Status& status) {
               if (!status.ok()) return done(status);
               done(node_->state_machine().last_index());

@@ -1,5 +1,6 @@
 #include "dns/judge.h"
 
+#define HAVE_STDBOOL_H 1  // Or ldns defines bool as a macro.
 #include <ldns/ldns.h>
 
 #include <algorithm>

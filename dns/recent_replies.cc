@@ -100,8 +100,8 @@ RecentReplies::Found RecentReplies::Find(Octets request, int64_t second, uint32_
   if (slot.addresses.count > 1) {
     const Addresses& addresses = slot.addresses;
     const auto begin = reply.begin() + addresses.offset;
-    std::rotate(begin, begin + addresses.record_octets * (turn % addresses.count),
-                begin + addresses.record_octets * addresses.count);
+    std::rotate(begin, begin + ptrdiff_t{addresses.record_octets} * (turn % addresses.count),
+                begin + ptrdiff_t{addresses.record_octets} * addresses.count);
   }
   return {slot.reply_octets, static_cast<RrType>(LoadU16(&request[question_end - 4]))};
 }

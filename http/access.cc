@@ -19,14 +19,14 @@ std::shared_ptr<Access> Access::Nothing() {
 
 absl::Status Access::Refresh(const registry::Snapshot& catalog) {
   if (control_ == nullptr) return absl::OkStatus();
-  acl::AccessControl::Result now = control_->Resolve(catalog, secret_, clock_->Now());
-  authorizer_ = now.ok() ? *std::move(now) : acl::Authorizer::Nothing();
+  const acl::AccessControl::Result now = control_->Resolve(catalog, secret_, clock_->Now());
+  authorizer_ = now.ok() ? *now : acl::Authorizer::Nothing();
   return now.status();
 }
 
 absl::StatusOr<bool> Access::IsCurrent(const registry::Snapshot& catalog) const {
   if (control_ == nullptr) return true;
-  acl::AccessControl::Result now = control_->Resolve(catalog, secret_, clock_->Now());
+  const acl::AccessControl::Result now = control_->Resolve(catalog, secret_, clock_->Now());
   if (!now.ok()) return now.status();
   return *now == authorizer_ || (*now)->IsLike(*authorizer_);
 }

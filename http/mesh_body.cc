@@ -55,6 +55,7 @@ Json Named(const std::array<const char*, kCount>& names, const nlohmann::json& v
   if (!value.is_object()) return named;
   for (const char* const name : names) {
     for (const auto& [key, member] : value.items()) {
+      // NOLINTNEXTLINE(readability-container-size-empty): no JSON string is empty().
       const bool unset = member.is_null() || member == "" || member == 0 || member == false;
       if (!unset && Folded(key) == Folded(name)) named[name] = member;
     }

@@ -169,7 +169,7 @@ void WatchStream::OnWriteDone(bool ok) {
     if (self.finished_) return;
     if (!ok) return self.End(absl::CancelledError("the client is gone"));
     if (self.parts_.empty()) return self.watches_.SendNext(self);
-    const ::grpc::ByteBuffer next = std::move(self.parts_.front());
+    const ::grpc::ByteBuffer next = self.parts_.front();
     self.parts_.pop_front();
     self.Send(next);
   });

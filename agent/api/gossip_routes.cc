@@ -402,8 +402,7 @@ void WhenCoordinatesChange(http::Api& api, const AgentApi& agent, const Shared& 
                        [&api, wait, exchange, answer, read_index, index = options->index] {
                          if (read_index() == index && api.context().clock.Now() < (*wait)->deadline)
                            return;
-                         const Shared asker = exchange;
-                         const auto reply = answer;
+                         const auto [asker, reply] = std::pair(exchange, answer);
                          wait->reset();  // With what this has captured.
                          reply(asker);
                        });

@@ -8,6 +8,7 @@
 #include "base/ip_address.h"
 
 // Last, as it redefines bool, true and false.
+#define HAVE_STDBOOL_H 1  // Or ldns defines bool as a macro.
 #include <ldns/ldns.h>
 
 namespace pharos::agent {

@@ -122,13 +122,13 @@ void RegisterService(http::Api& api, const AgentApi& agent, const Shared& exchan
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
     return MayRegister(asker, local, *snapshot, service);
   };
+  auto kept = WithToken(request.body, service->token);
   Write(api, agent, exchange,
-        IfAllowed(
-            may,
-            [body = WithToken(request.body, service->token), replace, ports = agent.config.ports,
-             service = *std::move(service)](LocalAgent& local, LocalAgent::Done done) {
-              RegisterWithSidecar(local, ports, service, body, replace, std::move(done));
-            }),
+        IfAllowed(may,
+                  [body = std::move(kept), replace, ports = agent.config.ports,
+                   service = *std::move(service)](LocalAgent& local, LocalAgent::Done done) {
+                    RegisterWithSidecar(local, ports, service, body, replace, std::move(done));
+                  }),
         InternalError);
 }
 
@@ -165,10 +165,11 @@ void RegisterCheck(http::Api& api, const AgentApi& agent, const Shared& exchange
     RETURN_IF_ERROR(MayTakeId(asker, local, given));
     return MayWrite(asker, local, given.service_id);
   };
+  auto kept = WithToken(exchange->request().body, check->token);
   Write(api, agent, exchange,
         IfAllowed(may,
-                  [body = WithToken(exchange->request().body, check->token),
-                   check = *std::move(check)](LocalAgent& local, LocalAgent::Done done) {
+                  [body = std::move(kept), check = *std::move(check)](LocalAgent& local,
+                                                                      LocalAgent::Done done) {
                     local.RegisterCheck(check, body, std::move(done));
                   }),
         InternalError);

@@ -73,7 +73,7 @@ void AllowManyFiles() {
 
 // What its disk does not take goes to standard output.
 absl::Status StartLog(LogOptions options) {
-  const absl::Status opened = SetUpLog(options);
+  absl::Status opened = SetUpLog(options);
   if (!absl::IsUnavailable(opened)) return opened;
   options.file.path.clear();
   RETURN_IF_ERROR(SetUpLog(options));

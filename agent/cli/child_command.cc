@@ -21,6 +21,7 @@ constexpr int kPassedOn[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2}
 // that it has started and nobody else.
 int Spawn(const std::vector<std::string>& args, int input_fd, const sigset_t& mask, pid_t& child) {
   std::vector<char*> argv;
+  argv.reserve(args.size() + 1);
   for (const std::string& arg : args) argv.push_back(const_cast<char*>(arg.c_str()));
   argv.push_back(nullptr);
   posix_spawn_file_actions_t actions;

@@ -162,6 +162,7 @@ void JudgeServers(const Evidence& seen, Findings& findings) {
   }
   if (versions.size() > 1) {
     std::vector<std::string> texts;
+    texts.reserve(versions.size());
     for (const auto& [version, count] : versions)
       texts.push_back(absl::StrFormat("%s (%d)", version, count));
     findings.push_back(

@@ -58,7 +58,7 @@ absl::Status WriteConfigText(const std::string& path, const std::string& content
   if (error) return absl::InternalError(absl::StrCat(folder.string(), ": ", error.message()));
   struct stat before {};
   const bool existed = lstat(path.c_str(), &before) == 0 && S_ISREG(before.st_mode);
-  const absl::Status replaced = ReplaceFile(path, content, mode);
+  absl::Status replaced = ReplaceFile(path, content, mode);
   if (replaced.ok()) {
     if (existed && lchown(path.c_str(), before.st_uid, before.st_gid) != 0) {
       return absl::InternalError(absl::StrCat(path, ": ", std::strerror(errno)));

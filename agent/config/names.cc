@@ -23,7 +23,7 @@ std::string WhyNodeNotInDns(std::string_view name) {
   // A question has as many labels as the name.
   for (const std::string& label :
        std::vector<std::string>(absl::StrSplit(absl::string_view(name.data(), name.size()), '.'))) {
-    if (const std::string why = WhyNotDnsLabel(label); !why.empty()) return why;
+    if (std::string why = WhyNotDnsLabel(label); !why.empty()) return why;
   }
   return {};
 }

@@ -19,8 +19,6 @@
 #include "absl/time/clock.h"
 #include "agent/discover/discover.h"
 
-extern char** environ;
-
 namespace pharos::agent {
 namespace {
 

@@ -153,7 +153,7 @@ int PortOf(const json& pod, const std::string& name, bool of_host) {
 std::string AddressOf(const json& pod, bool of_host) {
   const json status = pod.value("status", json::object());
   if (!IsReady(status)) return "";
-  const std::string ip = status.value(of_host ? "hostIP" : "podIP", "");
+  std::string ip = status.value(of_host ? "hostIP" : "podIP", "");
   const json notes = pod.value("metadata", json::object()).value("annotations", json::object());
   for (const std::string_view key : kPortAnnotations) {
     const std::string name = notes.value(std::string(key), "");

@@ -51,7 +51,7 @@ class WanPaths : public PathFinder {
 
  private:
   struct Datacenter {
-    Datacenter(const std::string& node) : servers(node, {}, 0), neighbours(node, {}, 0) {}
+    explicit Datacenter(const std::string& node) : servers(node, {}, 0), neighbours(node, {}, 0) {}
     ServerChoice servers;
     // By what they can do for this datacenter: one may have no way there either.
     ServerChoice neighbours;

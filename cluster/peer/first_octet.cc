@@ -67,8 +67,9 @@ FirstOctet::Waiting FirstOctet::Forget(Waiting& connection) {
   uv_poll_stop(connection.readable);
   uv_close(reinterpret_cast<uv_handle_t*>(connection.readable),
            [](uv_handle_t* handle) { delete reinterpret_cast<uv_poll_t*>(handle); });
+  const Waiting* const place = &connection;
   Waiting taken = std::move(connection);
-  waiting_.remove_if([&connection](const Waiting& each) { return &each == &connection; });
+  waiting_.remove_if([place](const Waiting& each) { return &each == place; });
   return taken;
 }
 

@@ -138,6 +138,7 @@ void WriteOutputGroups(const RowSource& source, const std::string& service, Json
         });
   }
   std::vector<const Group*> sorted;
+  sorted.reserve(groups.size());
   for (const auto& [key, group] : groups) sorted.push_back(&group);
   std::ranges::stable_sort(sorted, [](const Group* a, const Group* b) {
     return a->instances.size() > b->instances.size();
