@@ -1,6 +1,7 @@
 #include "cluster/gossip_catalog.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "absl/strings/str_format.h"
@@ -70,6 +71,12 @@ std::optional<Command> Register(const Member& member, bool alive, const std::str
   return command;
 }
 
+// Of members whose names differ only in case, the highest speaks for the node.
+std::tuple<bool, bool> RankForName(const Member& member, const NodeEntry* entry) {
+  return {member.status == MemberStatus::kAlive,
+          entry != nullptr && entry->node->id == member.Tag("id")};
+}
+
 Command Deregister(const std::string& node) {
   Command command;
   command.mutable_deregister()->set_node(node);
@@ -125,7 +132,12 @@ std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& membe
   living_.clear();
   next_due_ = absl::InfiniteFuture();
   for (const Member& member : members) {
-    if (!known.emplace(registry::LowerCase(member.name), &member).second) continue;
+    const auto [at, is_first] = known.emplace(registry::LowerCase(member.name), &member);
+    if (!is_first) {
+      const NodeEntry* const entry = snapshot.FindNode(at->first);
+      if (RankForName(member, entry) <= RankForName(*at->second, entry)) continue;
+      at->second = &member;
+    }
     if (member.status != MemberStatus::kAlive || member.Tag("id").empty()) continue;
     living_.emplace(member.Tag("id"), &member);
   }

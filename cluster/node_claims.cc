@@ -63,25 +63,32 @@ void NodeClaims::OnMember(const gossip::MemberEvent& event, absl::Time now) {
                      event.kind == gossip::MemberEvent::Kind::kUpdate;
   const std::lock_guard lock(mutex_);
   pool_since_ = std::min(pool_since_, now);
-  if (alive) {
-    living_[LowerCase(member.name)] = {.id = member.Tag("id"), .ip = member.address.ip};
-  } else {
-    living_.erase(LowerCase(member.name));
-  }
+  const std::string key = LowerCase(member.name);
+  std::vector<Holder>& holders = living_[key];
+  std::erase_if(holders, [&member](const Holder& holder) { return holder.name == member.name; });
+  if (alive)
+    holders.push_back({.name = member.name, .id = member.Tag("id"), .ip = member.address.ip});
+  if (holders.empty()) living_.erase(key);
 }
 
-std::optional<NodeClaims::Holder> NodeClaims::FindHolder(const std::string& key) {
+std::optional<NodeClaims::Holder> NodeClaims::FindHolder(const std::string& key,
+                                                         const NodeEntry* entry) {
   const std::lock_guard lock(mutex_);
   const auto found = living_.find(key);
   if (found == living_.end()) return std::nullopt;
-  return found->second;
+  for (const Holder& holder : found->second) {
+    if (entry != nullptr && entry->node->id == holder.id) return holder;
+  }
+  return found->second.front();
 }
 
 bool NodeClaims::Lives(const std::string& name, const std::string& id) const {
   const std::lock_guard lock(mutex_);
   if (pool_since_ == absl::InfiniteFuture()) return true;
   const auto found = living_.find(LowerCase(name));
-  return found != living_.end() && found->second.id == id;
+  return found != living_.end() && std::ranges::any_of(found->second, [&id](const Holder& holder) {
+           return holder.id == id;
+         });
 }
 
 size_t NodeClaims::living_count() const {
@@ -137,7 +144,7 @@ absl::Status NodeClaims::AdmitRegistration(const registry::Snapshot& catalog,
   if (node.id().empty()) return absl::OkStatus();  // By hand, or by the leader itself.
   const std::string key = LowerCase(node.name());
   const NodeEntry* const entry = catalog.FindNode(key);
-  const std::optional<Holder> holder = FindHolder(key);
+  const std::optional<Holder> holder = FindHolder(key, entry);
   if (holder) {
     const std::optional<IpAddress> ip = IpAddress::Parse(node.address());
     // One id at two addresses is a copy of the whole machine.
@@ -178,7 +185,7 @@ std::optional<std::string> NodeClaims::FormerName(const registry::Snapshot& cata
   for (const std::string& name : names->second) {
     const NodeEntry* const entry = name == key ? nullptr : catalog.FindNode(name);
     if (entry == nullptr || entry->node->id != node.id()) continue;
-    const std::optional<Holder> holder = FindHolder(name);
+    const std::optional<Holder> holder = FindHolder(name, entry);
     const bool lives =
         holder ? holder->id == node.id() : !settled_ && has_pool_ && RegistersAlive(*entry);
     if (!lives) {

@@ -69,7 +69,7 @@ class NodeClaims {
 
  private:
   struct Holder {
-    std::string id;
+    std::string name, id;
     IpAddress ip;
   };
 
@@ -80,13 +80,15 @@ class NodeClaims {
   // Whether the machine had another name before: that.
   std::optional<std::string> FormerName(const registry::Snapshot& catalog,
                                         const catalog::v1::Node& node, const std::string& key);
-  // Who has the name (in lower case) in the pool, if that lives.
-  std::optional<Holder> FindHolder(const std::string& key);
+  // Who has the name (in lower case) in the pool, if that lives; of several the one whom the
+  // catalog has as `entry`, which may be null.
+  std::optional<Holder> FindHolder(const std::string& key, const registry::NodeEntry* entry);
   void Index(const registry::Snapshot& catalog);
   void IndexOne(const registry::NodeEntry& entry);
 
   mutable std::mutex mutex_;
-  absl::flat_hash_map<std::string, Holder> living_ ABSL_GUARDED_BY(mutex_);  // By lower-case name.
+  // By lower-case name: "app" and "APP" are two members of the pool and one name in the catalog.
+  absl::flat_hash_map<std::string, std::vector<Holder>> living_ ABSL_GUARDED_BY(mutex_);
   absl::Time pool_since_ ABSL_GUARDED_BY(mutex_) = absl::InfiniteFuture();
 
   // Of the present call.

@@ -65,6 +65,16 @@ class Identity(unittest.TestCase):
         clone.process.wait(20)
         self.assertEqual(self.names("web"), 1)
 
+    def test_nor_does_one_whose_name_differs_in_case_alone(self):
+        self.client("app", "web")
+        self.cluster.wait(lambda: self.names("web"), "web is registered")
+        twin = self.client("APP", "other")
+        self.cluster.wait(lambda: "is reserved by the living node" in twin.log(), "the twin is told")
+        self.assertEqual((self.names("web"), self.names("other")), (1, 0))
+        twin.ask("PUT", "/v1/agent/leave")
+        twin.process.wait(20)
+        self.assertEqual((self.nodes(), self.names("web")), (["app", "dc1-server-0"], 1))
+
     def test_a_renamed_node_is_there_once(self):
         old = self.client("old", "web")
         self.cluster.wait(lambda: self.names("web"), "web is registered")
