@@ -16,7 +16,9 @@ namespace {
 
 constexpr uint32_t kUnknownTtl = UINT32_MAX;
 constexpr uint32_t kMarkerTtlS = 60;
-constexpr size_t kUpdateOctets = size_t{16} * 1024;
+constexpr size_t kUpdateOctets = size_t{32} * 1024;
+// Beside its name and RDATA, with room for the label of a bucket.
+constexpr size_t kRecordFrameOctets = 24;
 constexpr size_t kStepsMax = 128;
 // A bucket's markers must fit one reply: there is room for two million of them.
 constexpr uint64_t kBuckets = 2048;
@@ -25,7 +27,8 @@ constexpr int kRefusalsMax = 24;
 constexpr std::string_view kIndexLabel = "_pharos";
 constexpr uint16_t kUpdateFlags = static_cast<uint16_t>(kOpcodeUpdate) << 11;
 constexpr size_t kTextOctetsMax = 255;
-constexpr uint16_t kNxRrset = 8;  // RFC 2136 section 2.2: a prerequisite is not met.
+// RFC 2136 section 2.2: an RRset exists that ought not to, and the other way round.
+constexpr uint16_t kYxRrset = 7, kNxRrset = 8;
 
 std::string Label(std::string_view text) {
   std::string label(1, static_cast<char>(text.size()));
@@ -164,6 +167,7 @@ void ZoneUpdater::Forget() {
   to_do_.clear();
   refused_.clear();
   buckets_.clear();
+  to_read_.clear();
   steps_max_ = kStepsMax;
   refusals_ = 0;
 }
@@ -174,8 +178,8 @@ std::optional<std::vector<uint8_t>> ZoneUpdater::TakeMessage(absl::Time now) {
   if (awaiting_ || now < due_) return std::nullopt;
   std::vector<uint8_t> message;
   if (phase_ == Phase::kReadBuckets && buckets_.empty()) FinishReading();
-  if (phase_ == Phase::kWrite) {
-    message = MakeUpdate();
+  if (phase_ == Phase::kWrite && to_read_.empty()) {
+    ChooseSteps();
     if (steps_.empty()) phase_ = Phase::kReadSerial;
   }
   switch (phase_) {
@@ -187,6 +191,9 @@ std::optional<std::vector<uint8_t>> ZoneUpdater::TakeMessage(absl::Time now) {
       message = MakeQuestion(BucketLabel(buckets_.back()) + domain_labels_, RrType::kTxt);
       break;
     case Phase::kWrite:
+      message = to_read_.empty()
+                    ? MakeUpdate()
+                    : MakeQuestion(to_read_.back().first + domain_labels_, to_read_.back().second);
       break;
     case Phase::kReadSerial:
     case Phase::kWatch:
@@ -220,65 +227,94 @@ std::vector<uint8_t> ZoneUpdater::MakeQuestion(const std::string& labels, RrType
   return message;
 }
 
-// RFC 2136 section 3.4.2: to add what is there, or to delete what is not, changes nothing, so an
-// update whose reply was lost may be sent again.
-std::vector<uint8_t> ZoneUpdater::MakeUpdate() {
+// To add a record that somebody else has written would make it ours to delete, and a CNAME takes
+// the place of the one that is there.
+bool ZoneUpdater::IsTaken(const MarkedRecord& record) const {
+  const auto theirs = foreign_.find(RrsetKey(record.labels, record.type));
+  if (theirs == foreign_.end() || theirs->second.empty()) return false;
+  return record.type == RrType::kCname || std::ranges::count(theirs->second, record.rdata) > 0;
+}
+
+void ZoneUpdater::ChooseSteps() {
   steps_.clear();
+  unread_.clear();
+  if (foreign_.size() > 2 * wanted_.size() + kStepsMax) foreign_.clear();
   std::vector<MarkedRecord> done;
-  std::vector<uint8_t> message = MakeQuestion({}, RrType::kSoa);
-  StoreU16(&message[2], kUpdateFlags);
-  if (!known_.empty()) {
-    // Where the index is gone, somebody has emptied the zone: RFC 2136 section 2.4.1.
-    StoreU16(&message[6], 1);
-    Put(message, AsOctets(Label(kIndexLabel) + domain_labels_));
-    PutU16(message, 0xc000 | kHeaderOctets);
-    PutU16(message, static_cast<uint16_t>(RrType::kTxt));
-    PutU16(message, static_cast<uint16_t>(RrClass::kAny));
-    message.resize(message.size() + 6);
-  }
-  size_t count = 0;
-  const auto put = [&](const std::string& labels, RrType type, std::optional<uint32_t> ttl_s,
-                       const std::string& rdata) {
-    Put(message, AsOctets(labels));
-    PutU16(message, 0xc000 | kHeaderOctets);
-    PutU16(message, static_cast<uint16_t>(type));
-    PutU16(message, static_cast<uint16_t>(ttl_s ? RrClass::kIn : RrClass::kNone));
-    PutU16(message, ttl_s.value_or(0) >> 16);
-    PutU16(message, ttl_s.value_or(0) & 0xffff);
-    PutU16(message, rdata.size());
-    Put(message, AsOctets(rdata));
-    ++count;
-  };
+  size_t octets = 0;
   for (const MarkedRecord& record : to_do_) {
-    if (steps_.size() >= steps_max_ || message.size() >= kUpdateOctets) break;
+    if (steps_.size() >= steps_max_ || octets >= kUpdateOctets) break;
     const auto wanted = wanted_.find(record);
     const auto known = known_.find(record);
     const bool add = wanted != wanted_.end() && !refused_.contains(record) &&
-                     (known == known_.end() || known->second != wanted->second);
+                     (known == known_.end() ? !IsTaken(record) : known->second != wanted->second);
     const bool remove = wanted == wanted_.end() && known != known_.end();
     if (!add && !remove) {
       done.push_back(record);
       continue;
     }
-    const std::optional<uint32_t> ttl_s = add ? std::optional(wanted->second) : std::nullopt;
-    const std::optional<uint32_t> marker_ttl_s = add ? std::optional(kMarkerTtlS) : std::nullopt;
-    const std::string bucket = BucketOf(record);
-    put(record.labels + domain_labels_, record.type, ttl_s, record.rdata);
-    put(BucketLabel(bucket) + domain_labels_, RrType::kTxt, marker_ttl_s,
-        TextRdata(record.ToMarker()));
-    if (add) {
-      put(Label(kIndexLabel) + domain_labels_, RrType::kTxt, kMarkerTtlS, TextRdata(bucket));
-    }
-    steps_.push_back({record, ttl_s});
+    RrsetKey rrset(record.labels, record.type);
+    if (known == known_.end() && !foreign_.contains(rrset)) unread_.insert(std::move(rrset));
+    steps_.push_back({record, add ? std::optional(wanted->second) : std::nullopt});
+    // At most: a prerequisite, the record, its marker, and the marker's bucket in the index.
+    octets += 4 * (record.labels.size() + domain_labels_.size() + record.rdata.size() +
+                   kRecordFrameOctets);
   }
   for (const MarkedRecord& record : done) to_do_.erase(record);
-  StoreU16(&message[8], static_cast<uint16_t>(count));
+}
+
+// RFC 2136 section 3.4.2: to add what is there, or to delete what is not, changes nothing, so an
+// update whose reply was lost may be sent again.
+std::vector<uint8_t> ZoneUpdater::MakeUpdate() {
+  std::vector<uint8_t> message = MakeQuestion({}, RrType::kSoa);
+  StoreU16(&message[2], kUpdateFlags);
+  uint16_t count = 0;
+  const auto put = [&](const std::string& labels, RrType type, RrClass rr_class, uint32_t ttl_s,
+                       const std::string& rdata) {
+    Put(message, AsOctets(labels + domain_labels_));
+    PutU16(message, 0xc000 | kHeaderOctets);
+    PutU16(message, static_cast<uint16_t>(type));
+    PutU16(message, static_cast<uint16_t>(rr_class));
+    PutU16(message, ttl_s >> 16);
+    PutU16(message, ttl_s & 0xffff);
+    PutU16(message, rdata.size());
+    Put(message, AsOctets(rdata));
+    ++count;
+  };
+  // Where the index is gone, somebody has emptied the zone: section 2.4.1.
+  if (!known_.empty()) put(Label(kIndexLabel), RrType::kTxt, RrClass::kAny, 0, {});
+  // Most RRsets are new, and need not be read first: section 2.4.3.
+  for (const auto& [labels, type] : unread_) put(labels, type, RrClass::kNone, 0, {});
+  StoreU16(&message[6], std::exchange(count, uint16_t{0}));
+  for (const auto& [record, ttl_s] : steps_) {
+    const RrClass rr_class = ttl_s ? RrClass::kIn : RrClass::kNone;
+    const std::string bucket = BucketOf(record);
+    put(record.labels, record.type, rr_class, ttl_s.value_or(0), record.rdata);
+    put(BucketLabel(bucket), RrType::kTxt, rr_class, ttl_s ? kMarkerTtlS : 0,
+        TextRdata(record.ToMarker()));
+    if (ttl_s) put(Label(kIndexLabel), RrType::kTxt, rr_class, kMarkerTtlS, TextRdata(bucket));
+  }
+  StoreU16(&message[8], count);
   return message;
+}
+
+void ZoneUpdater::OnRrset(Octets reply) {
+  const RrsetKey rrset = std::move(to_read_.back());
+  to_read_.pop_back();
+  std::vector<std::string>& theirs = foreign_[rrset];
+  ForEachAnswer(reply, [&](RrType type, size_t begin, Octets rdata) {
+    if (type != rrset.second) return;
+    MarkedRecord record{rrset.first, type, std::string(AsText(rdata))};
+    if (Name target; type == RrType::kCname && ReadName(reply, begin, target)) {
+      record.rdata = AsText(target.wire());  // Without compression.
+    }
+    if (!known_.contains(record)) theirs.push_back(std::move(record.rdata));
+  });
 }
 
 void ZoneUpdater::FinishReading() {
   if (repaired_ == absl::InfinitePast()) repaired_ = read_;
   phase_ = Phase::kWrite;
+  foreign_.clear();
   to_do_.clear();
   for (const auto& [record, ttl_s] : known_) to_do_.insert(record);
   for (const auto& [record, ttl_s] : wanted_) to_do_.insert(record);
@@ -298,7 +334,7 @@ void ZoneUpdater::OnReply(Octets reply, absl::Time now) {
   }
   awaiting_ = false;
   due_ = absl::InfinitePast();
-  if (phase_ == Phase::kWrite) return OnWritten(rcode, now);
+  if (phase_ == Phase::kWrite) return to_read_.empty() ? OnWritten(rcode, now) : OnRrset(reply);
   const bool readable = rcode == static_cast<uint16_t>(Rcode::kNoError) ||
                         rcode == static_cast<uint16_t>(Rcode::kNxDomain);
   if (!readable) {
@@ -359,6 +395,7 @@ void ZoneUpdater::OnSerial(Octets reply, absl::Time now) {
 void ZoneUpdater::OnWritten(uint16_t rcode, absl::Time now) {
   if (rcode == static_cast<uint16_t>(Rcode::kNoError)) {
     ++counts_.updates;
+    for (const RrsetKey& rrset : unread_) foreign_.try_emplace(rrset);
     for (const Step& step : steps_) {
       if (step.ttl_s) {
         known_[step.record] = *step.ttl_s;
@@ -373,6 +410,7 @@ void ZoneUpdater::OnWritten(uint16_t rcode, absl::Time now) {
     retry_ = kRetryInterval;
     return;
   }
+  if (rcode == kYxRrset && !unread_.empty()) return to_read_.assign(unread_.begin(), unread_.end());
   if (rcode == kNxRrset) {
     ++counts_.repairs;
     repaired_ = now;

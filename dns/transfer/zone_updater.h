@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
@@ -88,13 +89,17 @@ class ZoneUpdater {
 
  private:
   enum class Phase : uint8_t { kReadIndex, kReadBuckets, kWrite, kReadSerial, kWatch };
+  using RrsetKey = std::pair<std::string, RrType>;  // With labels as a MarkedRecord has them.
   struct Step {
     MarkedRecord record;
     std::optional<uint32_t> ttl_s;  // nullopt: removed.
   };
 
   std::vector<uint8_t> MakeQuestion(const std::string& labels, RrType type);
+  bool IsTaken(const MarkedRecord& record) const;
+  void ChooseSteps();
   std::vector<uint8_t> MakeUpdate();
+  void OnRrset(Octets reply);
   void OnTexts(Octets reply);
   void OnSerial(Octets reply, absl::Time now);
   void OnWritten(uint16_t rcode, absl::Time now);
@@ -124,6 +129,10 @@ class ZoneUpdater {
   size_t steps_max_;                           // Fewer after a refusal, to find whose it is.
   int refusals_ = 0;                           // One after the other.
   std::vector<std::string> buckets_;           // To be read, the last first.
+  // The RDATA without a marker, of the RRsets that were read or made since the markers were read.
+  absl::flat_hash_map<RrsetKey, std::vector<std::string>> foreign_;
+  absl::flat_hash_set<RrsetKey> unread_;  // What the update under way takes not to exist.
+  std::vector<RrsetKey> to_read_;         // Before the next update, the last first.
   Counts counts_;
 };
 

@@ -88,7 +88,7 @@ class Primary {
         const bool there = std::ranges::any_of(records, [&](const Record& each) {
           return std::get<0>(each) == owner.ToText() && std::get<1>(each) == type;
         });
-        if (!there) return 8;
+        if (there == (rr_class == RrClass::kNone)) return there ? 7 : 8;
       } else if (rr_class == RrClass::kNone) {
         next.erase(record);
       } else {
@@ -160,6 +160,30 @@ TEST_F(ZoneUpdaterTest, WritesWhatIsWantedAndLeavesTheRest) {
   const uint32_t serial = primary_.serial;
   Pass(updater_, absl::Minutes(30));
   EXPECT_EQ(primary_.serial, serial) << "there was nothing to do";
+}
+
+TEST_F(ZoneUpdaterTest, ARecordThatSomebodyElseWroteFirstOutlivesTheInstance) {
+  primary_.records.insert({"web.svc.example.com.", RrType::kA, std::string("\x0a\0\0\1", 4)});
+  const std::vector<OwnedRecords> web = Names({{"web", 1}, {"web", 2}});
+  updater_.Change({.removed = {}, .added = web});
+  Run(updater_);
+  ZoneUpdater next(zone_, domain_, std::nullopt, 2);
+  next.Change({.removed = {}, .added = web});
+  Run(next);
+  EXPECT_EQ(primary_.Addresses().size(), 2U);
+  next.Change({.removed = web, .added = {}});
+  Run(next);
+  EXPECT_THAT(primary_.Addresses(), ElementsAre("web.svc.example.com. 1"));
+}
+
+TEST_F(ZoneUpdaterTest, LeavesTheAliasOfSomebodyElse) {
+  const Primary::Record theirs{"db.svc.example.com.", RrType::kCname, Labels("theirs.test") + '\0'};
+  primary_.records.insert(theirs);
+  const ZoneRecords ours{{RrType::kCname, 0, Labels("ours.test") + '\0'}};
+  updater_.Change(
+      {.removed = {}, .added = {{Labels("db"), std::make_shared<const ZoneRecords>(ours)}}});
+  Run(updater_);
+  EXPECT_THAT(primary_.records, ElementsAre(theirs));
 }
 
 TEST_F(ZoneUpdaterTest, AnotherServerGoesOnWhereOneStopped) {
