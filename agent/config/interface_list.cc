@@ -356,8 +356,8 @@ absl::StatusOr<InterfaceList> FilterInterfaces(const InterfaceList& list, std::s
                                                std::string_view argument, bool include) {
   const std::string name = absl::AsciiStrToLower(std::string(selector));
   std::vector<Wanted> alternatives;
-  const auto add = [&](absl::StatusOr<Wanted> wanted) {
-    if (wanted.ok()) alternatives.push_back(*std::move(wanted));
+  const auto add = [&](const absl::StatusOr<Wanted>& wanted) {
+    if (wanted.ok()) alternatives.push_back(*wanted);
     return wanted.status();
   };
   if (name == "address" || name == "name") {

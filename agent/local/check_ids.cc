@@ -21,7 +21,7 @@ std::string SeparateCheckId(const CheckDefinition& check) {
 
 std::string FreeCheckId(const CheckDefinition& check,
                         const std::function<const std::string*(const std::string&)>& owner_of) {
-  const std::string own = SeparateCheckId(check);
+  std::string own = SeparateCheckId(check);
   const std::string* const after = owner_of(own);
   if (after != nullptr && *after == check.service_id) return own;
   const std::string* const before = owner_of(check.id);

@@ -50,7 +50,7 @@ class Leases {
   // For how long a report of health, and any change of a large lease, may be known to this process
   // only.
   static constexpr absl::Duration kKeepDelay = absl::Seconds(1);
-  static constexpr size_t kKeptAtOnceOctetsMax = 64 * 1024;
+  static constexpr size_t kKeptAtOnceOctetsMax = size_t{64} * 1024;
   // What is left to a holder whose stream ends because a file has taken one of its instances.
   static constexpr absl::Duration kReturnDelay = absl::Seconds(2);
 

@@ -68,7 +68,7 @@ absl::Status Validate(const catalog::v1::Register& change, std::string_view what
                       std::string_view id) {
   catalog::v1::Command command;
   *command.mutable_register_() = change;
-  const absl::Status valid = registry::ValidateCommand(command);
+  absl::Status valid = registry::ValidateCommand(command);
   if (valid.ok()) return valid;
   return absl::InvalidArgumentError(
       absl::StrFormat("%s \"%s\": %s", what, id, std::string(valid.message())));
