@@ -117,6 +117,7 @@ void ReplicaCatalog::LoadKept() {
     return;
   }
   fresh_at_ = *stamp;
+  kept_age_ms_ = std::max<int64_t>(0, absl::ToInt64Milliseconds(clock_.Now() - fresh_at_));
   kept_index_ = follower_->index();
   knowledge_ = Knowledge::kWhatItHas;
   replica_counters_.has_catalog = 1;
@@ -390,12 +391,13 @@ void ReplicaCatalog::SetFreshness() {
   if (before == freshness) return;
   if (freshness == Freshness::kFresh) {
     PHAROS_LOG(kInfo, "agent.client", "The catalog is as new as the servers' again");
+  } else if (fresh_at_ == absl::InfinitePast()) {
+    PHAROS_LOG(kInfo, "agent.client",
+               "The catalog is served once a server with a leader confirms it");
   } else {
     PHAROS_LOG(kWarn, "agent.client",
                "The catalog is stale: no server with a leader is reached. It is %s and %s",
-               fresh_at_ == absl::InfinitePast()
-                   ? "of unknown age"
-                   : absl::FormatDuration(clock_.Now() - fresh_at_) + " old",
+               absl::FormatDuration(clock_.Now() - fresh_at_) + " old",
                freshness == Freshness::kStale ? "goes on being served"
                                               : "is not served any more (dns_config.max_stale)");
   }
@@ -673,8 +675,10 @@ ReplicaCatalog::Reach ReplicaCatalog::reach() const {
 absl::Duration ReplicaCatalog::last_contact() const {
   const uint64_t now = NowMs();
   const uint64_t contact = contact_ms_.load(std::memory_order_relaxed);
-  return absl::Milliseconds(
-      static_cast<int64_t>(now - std::min(now, contact == 0 ? started_ms_ : contact)));
+  if (contact == 0)
+    return absl::Milliseconds(static_cast<int64_t>(now - started_ms_)) +
+           absl::Milliseconds(kept_age_ms_.load());
+  return absl::Milliseconds(static_cast<int64_t>(now - std::min(now, contact)));
 }
 
 // The copy on disk ------------------------------------------------------------------------------

@@ -183,6 +183,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   const ReplicaOptions options_;
   const Clock& clock_;
   const uint64_t started_ms_;
+  std::atomic<int64_t> kept_age_ms_ = 0;  // Of the copy on disk, at the start.
   ReplicaCounters replica_counters_;
   registry::SharedFreshness freshness_{registry::Freshness::kFresh};
   std::atomic<Knowledge> knowledge_{Knowledge::kNothing};

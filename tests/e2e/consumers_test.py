@@ -1,8 +1,10 @@
 """What balancers, monitoring and schedulers see of the catalog while agents come and go."""
 import concurrent.futures
 import json
+import os
 import pathlib
 import sys
+import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
@@ -79,6 +81,13 @@ class Consumers(unittest.TestCase):
             self.assertEqual(agent.ask("GET", "/v1/health/service/web")[0], 500)
             targets = agent.get("/v1/prometheus/sd")
             self.assertIn("10.0.0.1:1", [each["targets"][0] for each in targets])
+            # The copy is no younger for a restart.
+            agent.stop()
+            for kept in (agent.folder / "data" / "replica").iterdir():
+                os.utime(kept, (time.time() - 3600,) * 2)
+            agent.start()
+            dc.wait(lambda: agent.leader() == "", "the agent answers again")
+            self.assertGreaterEqual(int(agent.ask("GET", cached)[1]["age"]), 3600)
             # One that never heard of any server has no copy.
             for kept in (fresh.folder / "data" / "replica").iterdir():
                 kept.unlink()
