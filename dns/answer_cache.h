@@ -25,7 +25,7 @@ inline constexpr absl::Duration kPositiveLifetimeMax = absl::Hours(24);
 inline constexpr absl::Duration kNegativeLifetimeMax = absl::Hours(3);
 // What is not there by the word of an upstream that stands in for another may be there by that
 // one's.
-inline constexpr absl::Duration kStandInDenialMax = absl::Seconds(30);
+inline constexpr absl::Duration kStandInDenialMax = absl::Seconds(2);
 // How long a failure is remembered, so that a name whose servers are down is not asked for by each
 // client in turn (RFC 9520 section 3.2: 1 second to 5 minutes, 5 seconds recommended).
 inline constexpr absl::Duration kFailureLifetime = absl::Seconds(5);

@@ -18,6 +18,8 @@ enum class RecursorStrategy : uint8_t {
 struct ForwardZone {
   Name domain;
   std::vector<Upstream> upstreams;
+  // It has upstreams, in a file that names none yet: its names fail, and are not denied.
+  bool awaits_file = false;
 };
 
 }  // namespace pharos::dns

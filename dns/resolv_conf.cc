@@ -64,6 +64,13 @@ std::vector<Upstream> ExpandFiles(std::span<const Upstream> upstreams, const IsO
       add(server);
       taken += (taken.empty() ? "" : " ") + server.ToString();
     }
+    if (taken.empty()) {
+      PHAROS_LOG(kWarn, "agent.dns",
+                 "A file of recursors is missing, unreadable, or has no nameserver line other than "
+                 "this agent; it is read again when it changes: path=%s",
+                 upstream.file);
+      continue;
+    }
     PHAROS_LOG(kInfo, "agent.dns", "Recursors named by a file: path=%s servers=\"%s\"",
                upstream.file, taken);
   }

@@ -49,7 +49,9 @@ ResolverOptions SharedResolver::Expand() {
   ResolverOptions expanded = options_;
   expanded.upstreams = ExpandFiles(options_.upstreams, options_.is_own, last_);
   for (ForwardZone& zone : expanded.forward_zones) {
+    if (zone.upstreams.empty()) continue;
     zone.upstreams = ExpandFiles(zone.upstreams, options_.is_own, last_);
+    zone.awaits_file = zone.upstreams.empty();
   }
   return expanded;
 }

@@ -28,15 +28,17 @@ void UpstreamList::Set(std::span<const Upstream> recursors, std::span<const Forw
     return group;
   };
   recursors_ = make_group(recursors);
-  SuffixMap<Group> groups;
-  for (const ForwardZone& zone : zones) groups.Set(zone.domain, make_group(zone.upstreams));
+  SuffixMap<Zone> groups;
+  for (const ForwardZone& zone : zones) {
+    groups.Set(zone.domain, Zone{make_group(zone.upstreams), zone.awaits_file});
+  }
   zones_ = std::move(groups);
   all_ = std::move(all);
 }
 
 const UpstreamList::Group& UpstreamList::GroupOf(const Name& qname) const {
-  const Group* zone = zones_.Find(qname);
-  return zone != nullptr ? *zone : recursors_;
+  const Zone* zone = zones_.Find(qname);
+  return zone != nullptr ? zone->group : recursors_;
 }
 
 bool UpstreamList::AsksTheSame(const UpstreamList& other, const Name& qname) const {
@@ -61,7 +63,10 @@ std::vector<UpstreamHandle> UpstreamList::Plan(const Name& qname, absl::Time now
 
 bool UpstreamList::IsOursAlone(const Name& qname, absl::Time now) const {
   const Group& group = GroupOf(qname);
-  if (group.empty()) return zones_.Find(qname) != nullptr;
+  if (group.empty()) {
+    const Zone* zone = zones_.Find(qname);
+    return zone != nullptr && !zone->awaits_file;
+  }
   return std::ranges::all_of(
       group, [&](const UpstreamHandle& upstream) { return upstream->LoopsFor(qname, now); });
 }

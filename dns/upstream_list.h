@@ -53,11 +53,15 @@ class UpstreamList {
 
  private:
   using Group = std::vector<UpstreamHandle>;
+  struct Zone {
+    Group group;
+    bool awaits_file = false;
+  };
   const Group& GroupOf(const Name& qname) const;
 
   std::vector<UpstreamHandle> all_;
   Group recursors_;
-  SuffixMap<Group> zones_;
+  SuffixMap<Zone> zones_;
   RecursorStrategy strategy_ = RecursorStrategy::kSequential;
   Random random_;
 };

@@ -316,7 +316,11 @@ def by_a_file():
             wire.until(f"server {last} is asked", lambda: (
                 agent.dig(name).rdata() == [f"192.0.2.{last}"]))
 
-        with lib.Agent({"recursors": [f"file:{path}"], "ports": {"dns": 53}}) as agent:
+        with lib.Agent({"recursors": [f"file:{path}"], "ports": {"dns": 53},
+                        "forward_zones": {"corp.example.com": [f"file:{path}.vpn"]}}) as agent:
+            assert "A file of recursors is missing" in agent.log(1000)
+            # A denial would be kept by clients after the file has come.
+            assert agent.dig("wiki.corp.example.com").status == "SERVFAIL"
             path.write_text("nameserver 127.0.0.1\nnameserver 127.0.0.2\n")
             wait_for(agent, 1)
             path.with_name("new").write_text("search example.com\nnameserver 127.0.0.3\n")
