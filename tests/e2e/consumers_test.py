@@ -89,7 +89,7 @@ class Consumers(unittest.TestCase):
             dc.wait(lambda: agent.leader() == "", "the agent answers again")
             self.assertGreaterEqual(int(agent.ask("GET", cached)[1]["age"]), 3600)
             # One that never heard of any server has no copy.
-            for kept in (fresh.folder / "data" / "replica").iterdir():
+            for kept in fresh.folder.glob("data/replica/*"):
                 kept.unlink()
             fresh.start()
             dc.wait(lambda: fresh.leader() == "", "the other agent answers")
