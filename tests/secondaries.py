@@ -218,6 +218,7 @@ local-address=127.0.0.1
 local-port={self.port}
 socket-dir={self.folder}
 secondary=yes
+dname-processing=yes
 allow-notify-from=127.0.0.0/8
 allow-axfr-ips=127.0.0.0/8
 xfr-cycle-interval=5

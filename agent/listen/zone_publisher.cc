@@ -291,11 +291,17 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
   void OnMessage(uint64_t exchange, const SocketAddress& source, MutableOctets message) override {
     static_cast<void>(source);
     if (exchange != exchange_id_) return;
-    const uint64_t before = updater_->counts().failures;
+    const auto before = updater_->counts();
     updater_->OnReply(message, owner_.clock_.Now());
-    if (updater_->counts().failures > before) {
+    const bool writes = updater_->counts().updates > before.updates;
+    if (updater_->counts().refused_records > before.refused_records) {
+      PHAROS_LOG(kWarn, "agent.zone",
+                 "The primary refuses a record, which is left out; its log says why (the key's "
+                 "policy, a limit): server=%s",
+                 update_.server->ToString());
+    } else if (updater_->counts().failures > before.failures) {
       LogFailure("the answer is an error, or not signed as it should be");
-    } else if (std::exchange(failing_, false)) {
+    } else if (writes && std::exchange(failing_, false)) {
       PHAROS_LOG(kInfo, "agent.zone", "Zone update works again: server=%s",
                  update_.server->ToString());
     }

@@ -20,8 +20,10 @@ constexpr size_t kUpdateOctets = size_t{32} * 1024;
 // Beside its name and RDATA, with room for the label of a bucket.
 constexpr size_t kRecordFrameOctets = 24;
 constexpr size_t kStepsMax = 128;
-// A bucket's markers must fit one reply: there is room for two million of them.
-constexpr uint64_t kBuckets = 2048;
+// BIND takes 100 records of one name and type by default, so the index is a tree: `_pharos` lists
+// groups, `_pharos-GG` their buckets, `_pharos-GGBB` has markers. That is room for 250,000.
+constexpr uint64_t kFanOut = 64;
+constexpr size_t kGroupDigits = 2, kBucketDigits = 4;
 // After so many refusals in a row it is not the records that are refused.
 constexpr int kRefusalsMax = 24;
 constexpr std::string_view kIndexLabel = "_pharos";
@@ -58,7 +60,8 @@ std::string BucketOf(const MarkedRecord& record) {
   for (const char c : record.ToMarker()) {
     hash = (hash ^ static_cast<uint8_t>(c)) * 0x100000001b3;
   }
-  return absl::StrFormat("%03x", (hash ^ (hash >> 32)) % kBuckets);
+  hash ^= hash >> 32;
+  return absl::StrFormat("%02x%02x", hash / kFanOut % kFanOut, hash % kFanOut);
 }
 std::string BucketLabel(std::string_view bucket) {
   return Label(std::string(kIndexLabel) + "-" + std::string(bucket));
@@ -242,7 +245,14 @@ void ZoneUpdater::ChooseSteps() {
   std::vector<MarkedRecord> done;
   size_t octets = 0;
   for (const MarkedRecord& record : to_do_) {
-    if (steps_.size() >= steps_max_ || octets >= kUpdateOctets) break;
+    if (steps_.size() >= steps_max_ || octets >= kUpdateOctets) {
+      // A name changes in one update, unless it fills one alone.
+      const auto of_name = [&record](const Step& step) {
+        return step.record.labels == record.labels;
+      };
+      if (!of_name(steps_.front())) std::erase_if(steps_, of_name);
+      break;
+    }
     const auto wanted = wanted_.find(record);
     const auto known = known_.find(record);
     const bool add = wanted != wanted_.end() && !refused_.contains(record) &&
@@ -255,11 +265,13 @@ void ZoneUpdater::ChooseSteps() {
     RrsetKey rrset(record.labels, record.type);
     if (known == known_.end() && !foreign_.contains(rrset)) unread_.insert(std::move(rrset));
     steps_.push_back({record, add ? std::optional(wanted->second) : std::nullopt});
-    // At most: a prerequisite, the record, its marker, and the marker's bucket in the index.
-    octets += 4 * (record.labels.size() + domain_labels_.size() + record.rdata.size() +
+    // At most: a prerequisite, the record, its marker, and two entries of the index.
+    octets += 5 * (record.labels.size() + domain_labels_.size() + record.rdata.size() +
                    kRecordFrameOctets);
   }
   for (const MarkedRecord& record : done) to_do_.erase(record);
+  // Removals first: beside a CNAME a primary ignores what is added (RFC 2136 section 3.4.2.2).
+  std::partition(steps_.begin(), steps_.end(), [](const Step& step) { return !step.ttl_s; });
 }
 
 // RFC 2136 section 3.4.2: to add what is there, or to delete what is not, changes nothing, so an
@@ -291,7 +303,10 @@ std::vector<uint8_t> ZoneUpdater::MakeUpdate() {
     put(record.labels, record.type, rr_class, ttl_s.value_or(0), record.rdata);
     put(BucketLabel(bucket), RrType::kTxt, rr_class, ttl_s ? kMarkerTtlS : 0,
         TextRdata(record.ToMarker()));
-    if (ttl_s) put(Label(kIndexLabel), RrType::kTxt, rr_class, kMarkerTtlS, TextRdata(bucket));
+    if (!ttl_s) continue;
+    const std::string group = bucket.substr(0, kGroupDigits);
+    put(BucketLabel(group), RrType::kTxt, rr_class, kMarkerTtlS, TextRdata(bucket));
+    put(Label(kIndexLabel), RrType::kTxt, rr_class, kMarkerTtlS, TextRdata(group));
   }
   StoreU16(&message[8], count);
   return message;
@@ -347,20 +362,22 @@ void ZoneUpdater::OnReply(Octets reply, absl::Time now) {
 }
 
 void ZoneUpdater::OnTexts(Octets reply) {
-  const bool is_index = phase_ == Phase::kReadIndex;
-  if (is_index) {
+  std::string read;  // The digits of a group or a bucket; none for the root.
+  if (phase_ == Phase::kReadIndex) {
     known_.clear();
     buckets_.clear();
   } else {
+    read = std::move(buckets_.back());
     buckets_.pop_back();
   }
   ForEachAnswer(reply, [&](RrType type, size_t, Octets rdata) {
     if (type != RrType::kTxt) return;
     const std::string text = JoinTexts(rdata);
-    if (is_index) {
+    if (read.size() < kBucketDigits) {
       // Anybody may have written there.
-      const bool is_bucket = text.size() == 3 && std::ranges::all_of(text, absl::ascii_isxdigit);
-      if (is_bucket) buckets_.push_back(text);
+      const bool is_below = text.size() == read.size() + kGroupDigits && text.starts_with(read) &&
+                            std::ranges::all_of(text, absl::ascii_isxdigit);
+      if (is_below) buckets_.push_back(text);
     } else if (std::optional<MarkedRecord> record = MarkedRecord::FromMarker(text)) {
       known_.emplace(*std::move(record), kUnknownTtl);
     }

@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -38,7 +39,7 @@ struct MarkedRecord {
   // Text for a TXT record, and back; nullopt for what is no marker.
   std::string ToMarker() const;
   static std::optional<MarkedRecord> FromMarker(std::string_view text);
-  friend bool operator==(const MarkedRecord&, const MarkedRecord&) = default;
+  friend auto operator<=>(const MarkedRecord&, const MarkedRecord&) = default;
   template <typename H>
   friend H AbslHashValue(H h, const MarkedRecord& record) {
     return H::combine(std::move(h), record.labels, record.type, record.rdata);
@@ -123,12 +124,12 @@ class ZoneUpdater {
   absl::flat_hash_map<MarkedRecord, uint32_t> wanted_;  // With their TTL.
   // What has a marker, with the TTL that was written; kUnknownTtl where that was not by us.
   absl::flat_hash_map<MarkedRecord, uint32_t> known_;
-  absl::flat_hash_set<MarkedRecord> to_do_;
+  std::set<MarkedRecord> to_do_;               // Name by name.
   absl::flat_hash_set<MarkedRecord> refused_;  // Not tried again before they are wanted anew.
   std::vector<Step> steps_;                    // Of the update under way.
   size_t steps_max_;                           // Fewer after a refusal, to find whose it is.
   int refusals_ = 0;                           // One after the other.
-  std::vector<std::string> buckets_;           // To be read, the last first.
+  std::vector<std::string> buckets_;           // And groups, to be read, the last first.
   // The RDATA without a marker, of the RRsets that were read or made since the markers were read.
   absl::flat_hash_map<RrsetKey, std::vector<std::string>> foreign_;
   absl::flat_hash_set<RrsetKey> unread_;  // What the update under way takes not to exist.

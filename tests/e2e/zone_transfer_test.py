@@ -259,5 +259,22 @@ class Updates(unittest.TestCase):
         has("www", "192.0.2.80")
         has("mail", "192.0.2.25")
 
+    def test_an_address_becomes_an_alias_and_back(self):
+        port, = lib.free_ports(1)
+        primary = self.enterContext(secondaries.Primary(0, port, True, "example.com"))
+        server = self.enterContext(servers.Servers(1, config={"dns_config": {"zone_update": {
+            "server": f"127.0.0.1:{port}", "zone": "example.com", "key": KEY_TEXT}}}))[0]
+        # More than one update holds, and more markers than BIND takes at one name.
+        names = [f"db{i}" for i in range(100)]
+        for address, rtype in (("10.0.0.1", "A"), ("a.test", "CNAME"), ("b.test", "CNAME"),
+                               ("10.0.0.2", "A")):
+            for name in names:
+                self.assertEqual(server.ask("PUT", "/v1/catalog/register", {
+                    "Node": "n", "Address": address, "Service": {"Service": name}})[0], 200)
+            wanted = {(f"{name}.service.example.com.", rtype, address) for name in names}
+            until(lambda: wanted <= {(owner, kind, rdata.rstrip(".")) for owner, _, kind, rdata in
+                                     secondaries.transfer(port, "example.com")[0]},
+                  f"all have {address}", 30)
+
 
 lib.main()
