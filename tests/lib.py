@@ -4,9 +4,12 @@ A test file is a unittest file that ends with `lib.main()`. Nothing but Python's
 needed, and dig.
 """
 import collections
+import errno
+import itertools
 import json
 import os
 import pathlib
+import random
 import re
 import signal
 import socket
@@ -102,21 +105,25 @@ def dig(port, name, type="A", *options, server="127.0.0.1", seconds=3):
     return Reply(run.stdout)
 
 
+# Below the kernel's range for outgoing connections, which would take the port of an agent that has not
+# started yet or is being restarted.
+_PORTS = itertools.cycle(random.SystemRandom().sample(range(22000, 31000), 9000))
+
+
 def free_ports(count):
-    """Ports free on loopback for both UDP and TCP; all are held until all are found."""
-    held, ports = [], []
+    """Ports free on loopback for both UDP and TCP, none of which this process was given lately."""
+    ports = []
     while len(ports) < count:
-        tcp = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-        udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        held += [tcp, udp]
-        tcp.bind(("127.0.0.1", 0))
-        try:
-            udp.bind(tcp.getsockname())
-        except OSError:
-            continue
-        ports.append(tcp.getsockname()[1])
-    for each in held:
-        each.close()
+        port = next(_PORTS)
+        with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
+            try:
+                tcp.bind(("127.0.0.1", port))
+                udp.bind(("127.0.0.1", port))
+            except OSError as error:
+                if error.errno != errno.EADDRINUSE:
+                    raise
+                continue
+        ports.append(port)
     return ports
 
 
