@@ -404,7 +404,7 @@ absl::Status Setup::TakeStep(int step) {
   RETURN_IF_ERROR(ReplaceFile(path, SecureSettings(*secrets_, folder_, step)));
   RETURN_IF_ERROR(GiveToAgent(path));
   out_ << "==> Wrote " << path << "\n==> Restarting the agent; DNS questions wait\n" << std::flush;
-  const absl::Status restarted = Client().Put("agent/reload", {{"restart", "1"}});
+  absl::Status restarted = Client().Put("agent/reload", {{"restart", "1"}});
   if (!restarted.ok()) {
     // It goes on as it was, and so does the file.
     RETURN_IF_ERROR(before.ok() ? ReplaceFile(path, *before) : RemoveFile(path));
