@@ -10,6 +10,7 @@ started again, and the agent is killed, stopped for a while, and left without a 
 long DNS missed a program that lived, beyond the time that the agent was away, and how long it named one
 that was dead. Run it in a network of its own.
 """
+import atexit
 import os
 import pathlib
 import random
@@ -39,7 +40,8 @@ class Program:
     def __init__(self, number: int, language: str, agent: str) -> None:
         self.language = language
         self.name = f"{self.language}-{number}"
-        self.command = [*LANGUAGES[self.language], self.name, "8080", agent]
+        # A service manager gives the agent a share of the processors that a thousand others do not thin out.
+        self.command = ["nice", "-n", "15", *LANGUAGES[self.language], self.name, "8080", agent]
         self.missed = self.overdue = 0.0  # The longest times, in seconds.
         self.start()
 
@@ -114,9 +116,11 @@ class KeptAgent(lib.Agent):
 
 def main(count: int, seconds: float, languages: list[str]) -> None:
     random.seed(count)
-    with KeptAgent() as agent:
+    lib.READY_SECONDS = lib.STOP_SECONDS = 60
+    with KeptAgent({"log_level": "INFO"}) as agent:
         programs = [Program(i, languages[i % len(languages)], f"127.0.0.1:{agent.ports['grpc']}")
                     for i in range(count)]
+        atexit.register(lambda: [program.kill() for program in programs])
         observer = Observer(agent.dns_port, programs)
         observer.start()
         while not all(program.seen for program in programs):
@@ -166,15 +170,14 @@ def main(count: int, seconds: float, languages: list[str]) -> None:
             troubles[turn % len(troubles)]()
             turn += 1
             time.sleep(14)  # After a start, what was held waits 10 s for its holder.
+            print(f"turn {turn}: last away for {observer.away:.1f} s; missed {max(p.missed for p in programs):.2f} s, "
+                  f"overdue {max(p.overdue for p in programs):.2f} s so far", flush=True)
         for language in LANGUAGES:
             own = [program for program in programs if program.language == language]
             if own:
                 print(f"{language}: {len(own)} programs; missed while alive for at most "
                       f"{max(p.missed for p in own):.2f} s, named while dead for at most "
                       f"{max(p.overdue for p in own):.2f} s")
-        for program in programs:
-            program.process.kill()
-            program.process.wait()
 
 
 if __name__ == "__main__":
