@@ -120,7 +120,8 @@ def main(count: int, seconds: float, languages: list[str]) -> None:
     with KeptAgent({"log_level": "INFO"}) as agent:
         programs = [Program(i, languages[i % len(languages)], f"127.0.0.1:{agent.ports['grpc']}")
                     for i in range(count)]
-        atexit.register(lambda: [program.kill() for program in programs])
+        for program in programs:
+            atexit.register(program.kill)
         observer = Observer(agent.dns_port, programs)
         observer.start()
         while not all(program.seen for program in programs):

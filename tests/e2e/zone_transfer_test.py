@@ -261,7 +261,7 @@ class Updates(unittest.TestCase):
 
     def test_an_address_becomes_an_alias_and_back(self):
         port, = lib.free_ports(1)
-        primary = self.enterContext(secondaries.Primary(0, port, True, "example.com"))
+        self.enterContext(secondaries.Primary(0, port, True, "example.com"))
         server = self.enterContext(servers.Servers(1, config={"dns_config": {"zone_update": {
             "server": f"127.0.0.1:{port}", "zone": "example.com", "key": KEY_TEXT}}}))[0]
         # More than one update holds, and more markers than BIND takes at one name.
