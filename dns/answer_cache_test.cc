@@ -293,7 +293,7 @@ TEST_F(AnswerCacheTest, WhatStandInsSaidEndsWithTheOutage) {
   };
   insert();
   EXPECT_EQ(Find(www_, absl::Seconds(100)), CacheResult::kHit);
-  EXPECT_EQ(Find(denied, absl::Seconds(1)), CacheResult::kHit);
+  EXPECT_EQ(Find(denied, absl::Seconds(1)), CacheResult::kPopular) << "served, and renewed";
   EXPECT_EQ(Find(denied, kStandInDenialMax), CacheResult::kMiss);
   EXPECT_EQ(Find(Ask("failed.example."), absl::Seconds(1)), CacheResult::kFailed);
   InsertAddress(Ask("own.example."), 300);
