@@ -37,6 +37,11 @@ def start(test, package):
     return nodes
 
 
+def wait_for_voters(node):
+    node.wait_for(lambda: node.run("pharos operator raft list-peers", check=False).stdout.count(
+        " true ") == 3, "three voters", 60)
+
+
 class ThreeMachines(unittest.TestCase):
     maxDiff = None
 
@@ -46,6 +51,8 @@ class ThreeMachines(unittest.TestCase):
         self.assertGreaterEqual(len(blocks), 8)
         said = {}
         for whom, commands in blocks:
+            if "list-peers" in commands:
+                wait_for_voters(nodes[0])
             for name, node in zip(NAMES, nodes):
                 if whom in (name, "each"):
                     # As in a shell that stays open: where a block has gone, the next one begins.
@@ -75,9 +82,7 @@ class ThreeMachines(unittest.TestCase):
         play = "cd ansible && ansible-playbook -c local -i inventory.ini site.yml --limit 10.0.0.{}"
         with concurrent.futures.ThreadPoolExecutor() as pool:
             list(pool.map(lambda each: each[1].run(play.format(each[0])), enumerate(nodes, 1)))
-        first = nodes[0]
-        first.wait_for(lambda: first.run("pharos operator raft list-peers", check=False).stdout.count(
-            " true ") == 3, "three voters", 60)
+        wait_for_voters(nodes[0])
         for number, node in enumerate(nodes, 1):
             self.assertIn("10.0.0.", node.run("getent hosts consul.service.consul").stdout)
             self.assertRegex(node.run(play.format(number)).stdout, r"changed=0 .* failed=0")
