@@ -298,8 +298,13 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
                remote_->address);
   }
   if (const absl::Status taken = follower_->Take(response); !taken.ok()) {
-    PHAROS_LOG(kError, "agent.client", "What the server at %s sends cannot be taken: %s",
-               remote_->address, std::string(taken.message()));
+    if (follower_->has_changes_here() && response.image().empty()) {
+      PHAROS_LOG(kInfo, "agent.client",
+                 "The copy was changed while no server led: fetching the whole catalog");
+    } else {
+      PHAROS_LOG(kError, "agent.client", "What the server at %s sends cannot be taken: %s",
+                 remote_->address, std::string(taken.message()));
+    }
     choice_.OnFailed(remote_->address, now);
     ++replica_counters_.failures;
     LeaveServer();
