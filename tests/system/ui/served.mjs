@@ -2,7 +2,7 @@
 // The web interface at each address of PLACES (JSON), which tests/system/ui_served_test.py sets up: an agent
 // that is no server, directly and behind a proxy. SERVER_PID is one of two servers, without which none leads.
 import assert from 'node:assert/strict';
-import { finish, heading, page, pictures, test } from './browser.mjs';
+import { browser, finish, heading, page, pictures, test } from './browser.mjs';
 
 const places = JSON.parse(process.env.PLACES);
 
@@ -30,6 +30,22 @@ for (const [name, place] of Object.entries({
     await heading('desk-tool: its only instance is in DNS');
   });
 }
+
+await test('a change in the second in which a page was opened reaches all its parts', async () => {
+  const tab = await browser.newPage(), second = Math.floor(Date.now() / 1000) * 1000;
+  const rest = (enable) => tab.request.put(`${places.client}/v1/agent/service/maintenance/desk-tool?enable=${enable}`);
+  try {
+    await tab.clock.setFixedTime(second);
+    await tab.goto(`${places.client}/ui/dc1/services/desk-tool/instances/desk/desk-tool`);
+    await tab.getByRole('cell', { name: 'gossip', exact: true }).waitFor();
+    await tab.clock.setFixedTime(second + 500);
+    await rest(true);
+    await tab.getByRole('button', { name: 'End maintenance…' }).waitFor({ timeout: 15_000 });
+  } finally {
+    await rest(false);
+    await tab.close();
+  }
+});
 
 await test('an instance of another agent has the command to be run there', async () => {
   await page.goto(`${places.client}/ui/dc1/services/web/instances/server/web`);

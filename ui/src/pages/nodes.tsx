@@ -50,7 +50,7 @@ export function Nodes({ route }: { route: Route }) {
 export function Node({ route }: { route: Route }) {
   const name = route.parts[0] ?? '';
   const read = useRead<Instances>('v1/ui/instances', { ...listQuery(route), node: name }, { held: true });
-  const at = read.at ? Math.floor(read.at.getTime() / 1000) : 0;
+  const at = read.at?.getTime();
   const about = useRead<PageOf<NodeRow>>('v1/ui/nodes', { dc: dcOf(route.dc), stale: '1', filter: `node:"${name}"`, limit: 1, at }, { every: 30 });
   const checks = useRead<Check[]>(`v1/health/node/${encodeURIComponent(name)}`, { dc: dcOf(route.dc), stale: '1', filter: 'ServiceID == ""', at }, { every: 30 });
   const [leaving, setLeaving] = useState(false), mayRemove = useMay('operator', 'write') && agent.MayWrite;

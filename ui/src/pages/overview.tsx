@@ -53,7 +53,7 @@ function FirstSteps() {
 
 export function LastChanges({ dc, seen }: { dc: string; seen?: Date }) {
   // Read anew whenever the problems have come anew.
-  const read = useRead<Changes>('v1/ui/changes', { dc: dcOf(dc), limit: 6, stale: '1', at: seen ? Math.floor(seen.getTime() / 1000) : 0 }, { every: 10 });
+  const read = useRead<Changes>('v1/ui/changes', { dc: dcOf(dc), limit: 6, stale: '1', at: seen?.getTime() }, { every: 10 });
   const changes = read.data;
   return (
     <Section title="Last changes" right={<a href={to(dc, ['changes'])}>All changes</a>}>

@@ -18,7 +18,7 @@ const shownReply = 8;
 function Answer({ route, name, tags, seen }: { route: Route; name: string; tags: string[]; seen?: Date }) {
   const [tag, setTag] = useState(''), [type, setType] = useState('A');
   const asked = nameOf(name, route.dc, tag);
-  const read = useRead<Explained>('v1/dns/explain', { name: asked, type, at: seen ? Math.floor(seen.getTime() / 1000) : 0 }, {});
+  const read = useRead<Explained>('v1/dns/explain', { name: asked, type, at: seen?.getTime() }, {});
   const explained = read.data;
   const records = (explained?.Reply ?? '').replace(/\t+/g, '  ').split('\n').filter((line) => line && !line.startsWith(';') && line.toLowerCase().startsWith(asked.toLowerCase()));
   const topics = ['catalog', 'panic', 'failover', 'order', 'ttl', 'limit', 'chain', 'reply'];
@@ -47,8 +47,8 @@ function Answer({ route, name, tags, seen }: { route: Route; name: string; tags:
   );
 }
 
-function Groups({ route, name, seen }: { route: Route; name: string; seen?: Date }) {
-  const read = useRead<Group[]>('v1/ui/instances', { dc: dcOf(route.dc), service: name, group: 'output', stale: '1', at: seen ? Math.floor(seen.getTime() / 10_000) : 0 });
+function Groups({ route, name }: { route: Route; name: string }) {
+  const read = useRead<Group[]>('v1/ui/instances', { dc: dcOf(route.dc), service: name, group: 'output', stale: '1' }, { every: 10 });
   if (!read.data?.length) return null;
   return (
     <Section title="Why instances are left out" note="outputs that differ only in numbers and addresses count as one">
@@ -75,7 +75,7 @@ function Groups({ route, name, seen }: { route: Route; name: string; seen?: Date
 function Open({ route, row, seen }: { route: Route; row: InstanceRow; seen?: Date }) {
   const quote = (text: string) => JSON.stringify(text);
   const read = useRead<HealthEntry[]>(`v1/health/service/${encodeURIComponent(row.Service)}`, {
-    dc: dcOf(route.dc), stale: '1', filter: `Service.ID == ${quote(row.ID)} and Node.Node == ${quote(row.Node)}`, at: seen ? Math.floor(seen.getTime() / 1000) : 0,
+    dc: dcOf(route.dc), stale: '1', filter: `Service.ID == ${quote(row.ID)} and Node.Node == ${quote(row.Node)}`, at: seen?.getTime(),
   });
   const entry = read.data?.[0];
   const [doing, setDoing] = useState<'rest' | 'leave' | ''>('');
@@ -188,7 +188,7 @@ export function Service({ route }: { route: Route }) {
         title={!read.data ? name : all === 1 ? `${name}: its only instance is ${inDns ? 'in DNS' : 'left out of DNS'}` : inDns === all ? `${name}: all ${num(all)} instances are in DNS` : `${name}: ${num(inDns)} of ${num(all)} instances are in DNS`}>
         {left > 0 && !route.query.get('filter') && `${rests ? `${num(left - rests)} are critical, ${num(rests)} in maintenance` : `${num(left)} ${left === 1 ? 'is' : 'are'} critical`}${newest ? `. The last change was ${age(newest)} ago` : ''}.`}
       </Top>
-      {left >= 10 && <Groups route={route} name={name} seen={read.at} />}
+      {left >= 10 && <Groups route={route} name={name} />}
       <Answer route={route} name={name} tags={read.data?.ServiceTags ?? []} seen={read.at} />
       <Section title="Instances">
         <Filter route={route} read={read} hint="Instance, node, address, or tag:v4" states={[
