@@ -5,8 +5,9 @@
 
 int main() {
   pharos::Registration self({}, {{.service = "hello", .port = 8080}});
+  if (!self.Wait(std::chrono::seconds(5)).ok()) return 1;
   const pharos::Watcher others({}, "hello");
-  if (!self.Wait(std::chrono::seconds(5)).ok() || !others.Wait(std::chrono::seconds(5))) return 1;
+  if (!others.Wait(std::chrono::seconds(5))) return 1;
   for (const auto& other : others.instances())
     std::cout << other.address << ":" << other.port << "\n";
 }  // Here it leaves: nobody finds it any more.

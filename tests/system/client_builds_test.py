@@ -32,7 +32,8 @@ class ClientBuilds(unittest.TestCase):
     def try_it(self, program):
         # The agent's gRPC port is the one that programs ask unless told otherwise.
         with lib.Agent({"ports": {"grpc": 8502}}) as agent:
-            self.assertEqual(run(program), "127.0.0.1:8080\n")
+            for _ in range(20):  # Its registration and its watch must not race.
+                self.assertEqual(run(program), "127.0.0.1:8080\n")
             self.assertEqual(agent.dig("hello.service.consul").status, "NXDOMAIN")
 
     def test_with_the_package(self):
