@@ -678,17 +678,26 @@ void Swim::ForgetTheDead(absl::Time now) {
   }
 }
 
+// News is handed out a few times only. So that a small pool does not spend those on members that
+// are gone, the living come first; the others, and those for whom nothing is left, get a copy of
+// the round's first packet.
 void Swim::Gossip(absl::Time now) {
-  const auto targets =
+  auto targets =
       Choose(static_cast<size_t>(options_.profile.gossip_nodes), [&](const SwimNode& node) {
         if (&node == self_) return false;
         return IsUp(node) || (node.status == NodeStatus::kDead &&
                               now - node.status_since <= options_.profile.gossip_to_the_dead);
       });
   const size_t room = kPacketOctets - kCompoundHeadOctets - options_.overhead_octets();
+  const auto lives = [](const SwimNode* node) { return node->status == NodeStatus::kAlive; };
+  std::partition(targets.begin(), targets.end(), lives);
+  if (targets.empty()) return;
+  const std::vector<std::string> first = TakeBroadcasts(room);
+  if (first.empty()) return;
   for (const SwimNode* node : targets) {
-    std::vector<std::string> messages = TakeBroadcasts(room);
-    if (messages.empty()) return;
+    std::vector<std::string> messages;
+    if (node != targets.front() && lives(node)) messages = TakeBroadcasts(room);
+    if (messages.empty()) messages = first;
     Send(node->address, std::move(messages), node->versions.protocol_max >= kVersionOfCrc);
   }
 }

@@ -99,6 +99,25 @@ TEST(SwimSim, AFailureInALargerPoolIsFoundAsSoon) {
   EXPECT_LE(absl::ToDoubleSeconds((all - sum) / kRuns), 1.5);
 }
 
+// News is sent a few times only, and must not be spent on those who cannot hear it.
+TEST(SwimSim, SurvivorsOfHalfThePoolTellEachOther) {
+  for (const Profile& profile : {Profile::Local(), Profile::Lan()}) {
+    for (uint64_t seed = 1; seed <= 200; ++seed) {
+      SwimSim sim({.nodes = 4, .profile = profile, .seed = seed});
+      sim.Introduce();
+      sim.RunFor(absl::Seconds(5));
+      const absl::Time died = sim.now();
+      sim.Kill(2);
+      sim.Kill(3);
+      ASSERT_TRUE(sim.RunUntil([&] { return sim.Converged(); }, absl::Minutes(1))) << seed;
+      for (const size_t victim : {2, 3}) {
+        const auto times = DetectionTimes(sim, victim, died);
+        ASSERT_LE(times.back() - times.front(), absl::Seconds(1)) << seed;
+      }
+    }
+  }
+}
+
 TEST(SwimSim, LossMakesNobodyDead) {
   for (uint64_t seed = 1; seed <= 3; ++seed) {
     SwimSim sim({.nodes = 40, .seed = seed, .loss = 0.1});
