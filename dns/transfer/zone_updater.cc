@@ -349,7 +349,7 @@ void ZoneUpdater::OnReply(Octets reply, absl::Time now) {
   }
   awaiting_ = false;
   due_ = absl::InfinitePast();
-  if (phase_ == Phase::kWrite) return to_read_.empty() ? OnWritten(rcode, now) : OnRrset(reply);
+  if (phase_ == Phase::kWrite && to_read_.empty()) return OnWritten(rcode, now);
   const bool readable = rcode == static_cast<uint16_t>(Rcode::kNoError) ||
                         rcode == static_cast<uint16_t>(Rcode::kNxDomain);
   if (!readable) {
@@ -358,6 +358,7 @@ void ZoneUpdater::OnReply(Octets reply, absl::Time now) {
   }
   retry_ = kRetryInterval;
   if (phase_ == Phase::kReadIndex || phase_ == Phase::kReadBuckets) return OnTexts(reply);
+  if (phase_ == Phase::kWrite) return OnRrset(reply);
   OnSerial(reply, now);
 }
 

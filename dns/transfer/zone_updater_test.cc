@@ -33,6 +33,10 @@ class Primary {
       reply[3] = Update(request, offset);
       return reply;
     }
+    if (name.ToText() == unreadable) {
+      reply[3] = static_cast<uint8_t>(Rcode::kServFail);
+      return reply;
+    }
     uint16_t count = 0;
     const auto add = [&](const std::string& rdata) {
       reply.insert(reply.end(),
@@ -65,7 +69,8 @@ class Primary {
 
   std::set<Record> records;
   uint32_t serial = 1;
-  std::string refused;  // An owner it does not take.
+  std::string refused;     // An owner it does not take.
+  std::string unreadable;  // An owner that it answers with SERVFAIL.
   size_t largest = 0;
 
  private:
@@ -173,6 +178,20 @@ TEST_F(ZoneUpdaterTest, ARecordThatSomebodyElseWroteFirstOutlivesTheInstance) {
   EXPECT_EQ(primary_.Addresses().size(), 2U);
   next.Change({.removed = web, .added = {}});
   Run(next);
+  EXPECT_THAT(primary_.Addresses(), ElementsAre("web.svc.example.com. 1"));
+}
+
+TEST_F(ZoneUpdaterTest, ANameThatCannotBeReadIsNotTakenForEmpty) {
+  primary_.records.insert({"web.svc.example.com.", RrType::kA, std::string("\x0a\0\0\1", 4)});
+  primary_.unreadable = "web.svc.example.com.";
+  const std::vector<OwnedRecords> web = Names({{"web", 1}, {"web", 2}});
+  updater_.Change({.removed = {}, .added = web});
+  Run(updater_);
+  primary_.unreadable.clear();
+  Pass(updater_, absl::Minutes(1));
+  EXPECT_EQ(primary_.Addresses().size(), 2U);
+  updater_.Change({.removed = web, .added = {}});
+  Run(updater_);
   EXPECT_THAT(primary_.Addresses(), ElementsAre("web.svc.example.com. 1"));
 }
 
