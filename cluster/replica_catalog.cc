@@ -498,13 +498,9 @@ void ReplicaCatalog::PumpWrites() {
     SetDeadline(call->context, deadline_ms);
     call->remote->stub->async()->Write(
         &call->context, &call->request, &call->result, [this, call](const grpc::Status& status) {
-          loop_->Post([this, call, status = FromGrpc(status)] {
+          loop_->Post([this, call, status] {
             --writes_;
-            if (status.ok()) {
-              OnWritten(std::move(call->batch), std::move(call->result));
-            } else {
-              OnWritten(std::move(call->batch), status);
-            }
+            OnWritten(std::move(call->batch), ReplyOf(status, std::move(call->result)));
             Settle();
           });
           calls_.End(&call->context);
@@ -640,13 +636,9 @@ void ReplicaCatalog::PumpReads() {
     call->remote->stub->async()->ReadIndex(
         &call->context, &call->request, &call->result,
         [this, call, consistent](const grpc::Status& status) {
-          loop_->Post([this, call, consistent, status = FromGrpc(status)] {
+          loop_->Post([this, call, consistent, status] {
             asking_[consistent] = false;
-            if (status.ok()) {
-              OnReadIndex(std::move(call->reads), std::move(call->result));
-            } else {
-              OnReadIndex(std::move(call->reads), status);
-            }
+            OnReadIndex(std::move(call->reads), ReplyOf(status, std::move(call->result)));
             // What failed is tried again by the next tick.
             AnswerVisible();
           });

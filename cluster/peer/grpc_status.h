@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/ascii.h"
 #include "grpcpp/support/status.h"
 
@@ -14,6 +15,13 @@ namespace pharos::cluster {
 // The codes are the same numbers.
 inline absl::Status FromGrpc(const grpc::Status& status) {
   return {static_cast<absl::StatusCode>(status.error_code()), status.error_message()};
+}
+
+// The reply of a call, or why there is none.
+template <typename Reply>
+absl::StatusOr<Reply> ReplyOf(const grpc::Status& status, Reply reply) {
+  if (!status.ok()) return FromGrpc(status);
+  return reply;
 }
 
 // What is behind a failure to reach a server, for people: `connection refused`. gRPC tells what led
@@ -25,7 +33,8 @@ inline std::string LastCause(const absl::Status& status) {
       {"certificate verify failed", "has a certificate that no CA of ours has signed (ca_file)"},
       {"unknown ca", "does not take our certificate: its CAs (ca_file) have not signed it"},
       {"certificate required", "wants a certificate of ours (cert_file, key_file)"},
-      {"Socket closed", "ends the connection; it may want TLS (verify_outgoing)"},
+      // As the cause of a failure to connect. By itself it is the end of a connection that stood.
+      {": Socket closed", "ends the connection; it may want TLS (verify_outgoing)"},
   };
   const std::string text(status.message());
   for (const auto& [said, words] : kInWords) {

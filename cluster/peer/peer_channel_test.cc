@@ -46,6 +46,10 @@ TEST(LastCause, IsWhatAnOperatorCanActOn) {
       {"Tls handshake failed: SSL_ERROR_SSL: error:0A000086:SSL routines::certificate verify "
        "failed",
        "has a certificate that no CA of ours has signed (ca_file)"},
+      {"failed to connect to all addresses; last error: UNAVAILABLE: ipv4:10.0.0.1:8300: Socket "
+       "closed",
+       "ends the connection; it may want TLS (verify_outgoing)"},
+      {"Socket closed", "socket closed"},
       {"no answer", "no answer"},
   };
   for (const auto& row : kRows) {
