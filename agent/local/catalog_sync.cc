@@ -34,6 +34,11 @@ void SayWhoAsks(const catalog::v1::Node& self, catalog::v1::Command& command) {
   who.set_skip_node_update(true);
 }
 
+// Not the want of a leader, nor a server that went away in the middle.
+bool IsRefusal(const absl::Status& failure) {
+  return !absl::IsUnavailable(failure) && !absl::IsUnknown(failure);
+}
+
 // Lines of the log for a change that a server has acknowledged.
 std::vector<std::string> SyncedLines(const catalog::v1::Command& command) {
   std::vector<std::string> lines;
@@ -59,12 +64,14 @@ CatalogSync::CatalogSync(const Parts& parts, std::shared_ptr<LoopMailbox> mailbo
       random_(SecureRandomU64()),
       backoff_(kRetryMin),
       sync_timer_(parts.loop.uv()),
-      repair_timer_(parts.loop.uv()) {}
+      repair_timer_(parts.loop.uv()),
+      held_timer_(parts.loop.uv()) {}
 
 void CatalogSync::Leave() {
   leaving_ = true;
   sync_timer_.Cancel();
   repair_timer_.Cancel();
+  held_timer_.Cancel();
 }
 
 void CatalogSync::Propose(catalog::v1::Command command, Done done, std::string synced) {
@@ -86,8 +93,13 @@ void CatalogSync::OnProposed(uint64_t number, const absl::Status& status, const 
   if (status.ok()) {
     if (!synced.empty()) WriteLog(LogLevel::kInfo, "agent", synced);
   } else {
-    PHAROS_LOG(kError, "agent", "The catalog refused a change, which is tried again: %s",
-               std::string(status.message()));
+    if (IsRefusal(status)) {
+      PHAROS_LOG(kError, "agent", "The catalog refused a change, which is tried again: %s",
+                 std::string(status.message()));
+    } else {
+      PHAROS_LOG(kWarn, "agent", "No server acknowledged a change, which is tried again: %s",
+                 std::string(status.message()));
+    }
     ++failures_;
     error_ = std::string(status.message());
     out_of_step_ = true;
@@ -141,9 +153,32 @@ CatalogSync::Loss CatalogSync::FindLoss() const {
   return all ? Loss::kNone : Loss::kPart;
 }
 
+void CatalogSync::OnEntryChanged() {
+  RepairLoss();
+  if (leaving_ || std::exchange(held_look_due_, true)) return;
+  held_timer_.Once(kRetryMin, [this] { RepairHeld(); });
+}
+
+void CatalogSync::RepairHeld() {
+  // While a change of ours is under way, the catalog rightly differs.
+  if (!is_quiet()) return held_timer_.Once(kRetryMin, [this] { RepairHeld(); });
+  held_look_due_ = false;
+  std::optional<std::string> id;
+  {
+    const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
+    const registry::NodeEntry* entry = snapshot->FindNode(registry::LowerCase(node_name()));
+    if (entry != nullptr) id = FindChangedHeld(*entry, parts_.state, held_seen_index_);
+    held_seen_index_ = snapshot->index();
+  }
+  if (!id) return;
+  PHAROS_LOG(kInfo, "agent",
+             "The catalog differs from what a program holds here: registering it again: service=%s",
+             *id);
+  Sync([](const absl::Status&) {});
+}
+
 void CatalogSync::RepairLoss() {
-  const bool quiet = proposed_ == answered_ && !syncing_ && !out_of_step_ && !repairing_;
-  if (!quiet || leaving_) return;
+  if (!is_quiet() || leaving_) return;
   const Loss loss = FindLoss();
   if (loss == Loss::kNone) return;
   // Without the node at once, but ever more slowly where somebody takes it away again and again.
@@ -206,7 +241,7 @@ void CatalogSync::Compare(Done done) {
 void CatalogSync::OnCompared(const absl::Status& status, const std::vector<std::string>& synced) {
   syncing_ = false;
   if (!status.ok()) {
-    if (!absl::IsUnavailable(status)) {
+    if (IsRefusal(status)) {
       PHAROS_LOG(kError, "agent", "The catalog refuses the services and checks of this agent: %s",
                  std::string(status.message()));
     }

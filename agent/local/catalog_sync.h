@@ -56,8 +56,8 @@ class CatalogSync {
   // The same, without being waited for, after about `delay`.
   void SyncIn(absl::Duration delay);
   // The node's entry has changed: syncs soon if it lacks something, as others have taken it away,
-  // or another catalog has come.
-  void RepairLoss();
+  // or another catalog has come; or if others have written over what a lease holds.
+  void OnEntryChanged();
   // Tells the catalog nothing any more, as this node goes from it.
   void Leave();
   bool leaving() const { return leaving_; }
@@ -80,7 +80,12 @@ class CatalogSync {
   void Compare(Done done);
   void OnCompared(const absl::Status& status, const std::vector<std::string>& synced);
   void FoundInStep();
+  bool is_quiet() const {
+    return proposed_ == answered_ && !syncing_ && !out_of_step_ && !repairing_;
+  }
   Loss FindLoss() const;
+  void RepairLoss();
+  void RepairHeld();
 
   const Parts parts_;
   const std::shared_ptr<LoopMailbox> mailbox_;
@@ -95,13 +100,15 @@ class CatalogSync {
   bool syncing_ = false;    // The outcome of a comparison is awaited.
   bool repairing_ = false;  // One is about to begin, for what the catalog lacks.
   bool leaving_ = false;
+  bool held_look_due_ = false;    // `held_timer_` runs.
+  uint64_t held_seen_index_ = 0;  // Of the catalog when RepairHeld last looked.
   absl::Time last_repair_ = absl::InfinitePast();
   absl::Duration repair_delay_;
   absl::Duration backoff_;
   absl::Time last_ = absl::InfinitePast();
   uint64_t failures_ = 0;
   std::string error_;
-  LoopTimer sync_timer_, repair_timer_;
+  LoopTimer sync_timer_, repair_timer_, held_timer_;
 };
 
 // The answer to changes while the node is leaving.

@@ -186,7 +186,7 @@ void LocalAgent::Open() {
       [this, name = registry::LowerCase(node_name())](const registry::Changes& changes) {
         if (std::find(changes.node_names.begin(), changes.node_names.end(), name) !=
             changes.node_names.end()) {
-          LoopMailbox::Post(mailbox_, [this] { sync_->RepairLoss(); });
+          LoopMailbox::Post(mailbox_, [this] { sync_->OnEntryChanged(); });
         }
         if (alias_checks_.load() == 0 || !changes.checks) return;
         LoopMailbox::Post(mailbox_, [this] { runner_->AliasesChanged(); });

@@ -237,4 +237,28 @@ std::optional<catalog::v1::Command> MakeSync(const registry::NodeEntry* entry,
   return command;
 }
 
+std::optional<std::string> FindChangedHeld(const registry::NodeEntry& entry,
+                                           const LocalState& state, uint64_t index) {
+  // By way of the lease's check, which is found in whatever case the id was written.
+  const auto lease_of = [&state](const std::string& check_id) {
+    const LocalCheck* const check = state.FindCheckLike(check_id);
+    return check != nullptr && check->source == Source::kLease ? check : nullptr;
+  };
+  for (const auto& there : entry.services) {
+    if (there->modify_index <= index) continue;
+    const LocalCheck* const lease = lease_of(LeaseCheckId(there->id.str()));
+    const LocalService* const held =
+        lease == nullptr ? nullptr : state.FindService(lease->definition.service_id);
+    if (held != nullptr && !IsThere(there.get(), MakeServiceRecord(held->definition))) {
+      return held->definition.id;
+    }
+  }
+  for (const auto& there : entry.checks) {
+    if (there->modify_index <= index) continue;
+    const LocalCheck* const lease = lease_of(there->id);
+    if (lease != nullptr && lease->status != there->status) return lease->definition.service_id;
+  }
+  return std::nullopt;
+}
+
 }  // namespace pharos::agent

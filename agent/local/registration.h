@@ -1,6 +1,7 @@
 // What this node puts into the catalog: itself, and what is registered at its agent.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 
@@ -38,5 +39,10 @@ catalog::v1::Register MakeRegistration(const catalog::v1::Register& node, const 
 // nullopt when nothing differs.
 std::optional<catalog::v1::Command> MakeSync(const registry::NodeEntry* entry,
                                              const catalog::v1::Register& wanted);
+
+// The id of an instance that a lease holds, and whose record or health in `entry` was written after
+// `index` and is not as in `state`.
+std::optional<std::string> FindChangedHeld(const registry::NodeEntry& entry,
+                                           const LocalState& state, uint64_t index);
 
 }  // namespace pharos::agent

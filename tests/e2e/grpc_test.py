@@ -18,6 +18,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import grpc_client
 
 grpc_client.use_debian_python()
+import http_client
 import lib
 
 import grpc
@@ -322,6 +323,18 @@ class Holds(GrpcTest):
                 self.assertIn(b"held by a program", refused.exception.read())
                 refused.exception.close()
             self.assertEqual(addresses(self.agent, "taken"), ["127.0.0.9"])
+
+    def test_what_is_written_over_it_in_the_catalog_is_undone(self):
+        client = http_client.Client(self.agent.ports["http"])
+        with Holder(self.port, "owned:o1:80") as holder:
+            holder.wait_until_held()
+            lease, = client.get("health/checks/owned").json
+            for change in ({"Service": {"ID": "o1", "Service": "owned", "Address": "10.6.6.6"}},
+                           {"Check": {**lease, "Status": "critical"}}):
+                self.assertEqual(client.put("catalog/register", {
+                    "Node": "agent-1", "SkipNodeUpdate": True, **change}).status, 200)
+                # Not by the comparison of every minute.
+                wait_until(lambda: addresses(self.agent, "owned") == ["127.0.0.9"], seconds=20)
 
     def test_a_lease_has_one_stream(self):
         with Holder(self.port, "single:s1:80") as holder:
