@@ -7,6 +7,9 @@
 namespace pharos {
 
 std::string EncodePathPart(std::string_view text) {
+  // As they are, these would be steps in the path (RFC 3986 section 5.2.4).
+  if (text == ".") return "%2E";
+  if (text == "..") return "%2E%2E";
   std::string encoded;
   for (const char c : text) {
     const auto octet = static_cast<unsigned char>(c);

@@ -1,9 +1,14 @@
 #include "agent/cli/api_command.h"
 
+#include <sys/ioctl.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <iostream>
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 
 namespace pharos::agent {
@@ -83,6 +88,30 @@ std::string FormatProse(const std::vector<std::vector<std::string>>& rows) {
     }
   }
   return FormatTable(lines);
+}
+
+void PrintTable(const std::vector<std::vector<std::string>>& rows, std::ostream& out) {
+  const std::string table = FormatTable(rows);
+  winsize terminal{};
+  const bool at_terminal = &out == &std::cout && ioctl(STDOUT_FILENO, TIOCGWINSZ, &terminal) == 0;
+  const size_t columns = terminal.ws_col == 0 ? kColumns : terminal.ws_col;
+  size_t width = 0;
+  for (const absl::string_view line : absl::StrSplit(table, '\n')) {
+    width = std::max(width, line.size());
+  }
+  if (!at_terminal || width <= columns || rows.size() < 2) {
+    out << table;
+    return;
+  }
+  for (size_t row = 1; row < rows.size(); ++row) {
+    std::vector<std::vector<std::string>> block;
+    for (size_t i = 0; i < std::min(rows[0].size(), rows[row].size()); ++i) {
+      // A list may be broken behind its commas.
+      block.push_back(
+          {rows[0][i] + ":", absl::StrReplaceAll(rows[row][i], {{", ", ", "}, {",", ", "}})});
+    }
+    out << (row > 1 ? "\n" : "") << FormatProse(block);
+  }
 }
 
 int RunSubcommand(std::string_view name, std::span<const Command> commands, Arguments arguments,

@@ -34,6 +34,10 @@ std::string FormatTable(const std::vector<std::vector<std::string>>& rows);
 // 80 columns, and goes on below itself. A longer word stays whole.
 std::string FormatProse(const std::vector<std::vector<std::string>>& rows);
 
+// Writes a table whose first row is its heading. A terminal that is too narrow for it gets each row
+// as a block of `Heading: value` lines; pipes and files always get columns.
+void PrintTable(const std::vector<std::vector<std::string>>& rows, std::ostream& out);
+
 // Picks one of the subcommands of `name`; without one, or with an unknown one, prints them.
 int RunSubcommand(std::string_view name, std::span<const Command> commands, Arguments arguments,
                   const Streams& streams);

@@ -77,7 +77,7 @@ absl::StatusOr<int> ListNodes(const ApiClient& client, const ParsedFlags& parsed
   std::vector<std::string> head = {"Node", "ID", "Address", "DC"};
   if (detailed) head.insert(head.end(), {"TaggedAddresses", "Meta"});
   rows.insert(rows.begin(), head);
-  out << FormatTable(rows);
+  PrintTable(rows, out);
   return kExitOk;
 }
 

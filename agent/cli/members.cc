@@ -98,7 +98,7 @@ absl::StatusOr<int> ListMembers(const ApiClient& client, const ParsedFlags& pars
                                 ? std::vector<std::string>{"Node", "Address", "Status", "Tags"}
                                 : std::vector<std::string>{"Node", "Address", "Status", "Type",
                                                            "Build", "Protocol", "DC", "Segment"});
-  out << FormatTable(rows);
+  PrintTable(rows, out);
   return kExitOk;
 }
 

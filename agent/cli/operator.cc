@@ -30,7 +30,7 @@ absl::StatusOr<int> ListPeers(const ApiClient& client, const ParsedFlags&, std::
                     server.value("ProtocolVersion", ""),
                     absl::StrFormat("%d", server.value("LastIndex", uint64_t{0}))});
   }
-  out << FormatTable(rows);
+  PrintTable(rows, out);
   return kExitOk;
 }
 
@@ -155,7 +155,7 @@ absl::StatusOr<int> ShowState(const ApiClient& client, const ParsedFlags& parsed
                     server.value("LastContact", ""),
                     absl::StrFormat("%d", server.value("LastIndex", uint64_t{0}))});
   }
-  out << FormatTable(rows);
+  PrintTable(rows, out);
   return kExitOk;
 }
 

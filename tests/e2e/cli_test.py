@@ -1,10 +1,12 @@
 """The commands that ask a running agent, with their output and exit status."""
+import contextlib
 import os
 import pathlib
 import signal
 import subprocess
 import sys
 import tempfile
+import termios
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
@@ -53,6 +55,37 @@ class Commands(lib.AgentTest):
         self.assertIn("cat\n", self.run_ok("catalog", "services"))
         self.assertRegex(self.run_ok("catalog", "services", "-tags"), r"(?m)^cat +v1,v2$")
         self.assertEqual(pharos("catalog").returncode, 127)
+
+    def test_ids_that_look_like_paths_can_be_removed(self):
+        for name in ".", "..", "a/../b", "a//b":
+            self.run_ok("services", "register", "-name=dots", f"-id={name}")
+            self.assertIn(name, self.client.get("agent/services").json)
+            self.run_ok("services", "deregister", f"-id={name}")
+            self.assertNotIn(name, self.client.get("agent/services").json)
+
+    def at_terminal(self, columns, *args):
+        screen, terminal = os.openpty()
+        termios.tcsetwinsize(terminal, (24, columns))
+        subprocess.run([lib.PHAROS, *args, f"-http-addr={self.address}"], stdout=terminal,
+                       timeout=SECONDS, check=True)
+        os.close(terminal)
+        shown = b""
+        with open(screen, "rb", buffering=0) as output, contextlib.suppress(OSError):  # EIO ends it.
+            while more := output.read(4096):
+                shown += more
+        return shown.decode().splitlines()
+
+    def test_wide_tables_fit_the_terminal(self):
+        node_id = self.client.get("agent/self").json["Config"]["NodeID"]
+        for args in (("members", "-detailed"), ("catalog", "nodes", "-detailed"),
+                     ("operator", "raft", "list-peers")):
+            with self.subTest(args):
+                narrow = self.at_terminal(80, *args)
+                self.assertLessEqual(max(map(len, narrow)), 80)
+                self.assertEqual(narrow[0].split(), ["Node:", "agent-1"])
+                self.assertIn(node_id, "\n".join(narrow))
+                for wide in self.at_terminal(1000, *args), self.run_ok(*args).splitlines():
+                    self.assertRegex(wide[0], r"^Node .* Address ")
 
     def test_services_of_files(self):
         self.agent.write("redis.hcl", '''service {
