@@ -229,6 +229,48 @@ class Answers(ResolverTest):
         self.assertNotIn("ad", agent.dig(WWW, "A", "+noadflag").flags)
 
 
+class Mishaps(ResolverTest):
+    """What a recursor says on a bad day must not outlast that day."""
+
+    def test_an_alias_without_its_address_is_not_kept_for_its_ttl(self):
+        server = upstream.Upstream()
+        agent = self.start(server)
+        alias = wire.record("shop.example.com", "CNAME", 3600, wire.name("cdn.example.net"))
+        server.add("shop.example.com", "A", alias)
+        self.assertEqual(agent.dig("shop.example.com").rdata(type="A"), [])
+        server.add("shop.example.com", "A", alias, a("cdn.example.net", 7))
+        wire.until("the address", lambda: agent.dig("shop.example.com").rdata(type="A"), seconds=20)
+
+    def test_a_failure_hides_neither_the_old_answer_nor_the_new_one(self):
+        server = upstream.Upstream()
+        agent = self.start(server)
+        server.add(WWW, "A", a(WWW, 1, ttl=1))
+        agent.dig(WWW)
+        server.rcode = wire.SERVFAIL
+        wire.until("the old answer", lambda: "Stale Answer" in agent.dig(WWW).text)
+        server.add(WWW, "A", a(WWW, 2))
+        server.rcode = None
+        wire.until("the new one", lambda: agent.dig(WWW).rdata() == ["192.0.2.2"], seconds=90)
+
+    def test_a_long_chain_with_odd_names_is_the_same_from_the_cache(self):
+        server = upstream.Upstream()
+        agent = self.start(server)
+        names = ["far.example.com", *(f"{i}/26_*.example.net" for i in range(14))]
+        server.add(names[0], "A", *(wire.record(name, "CNAME", 300, wire.name(target))
+                                    for name, target in zip(names, names[1:])), a(names[-1], 7))
+        for options in (), (), ("+noedns",):
+            self.assertEqual(agent.dig(names[0], "A", *options).types("answer"), ["CNAME"] * 14 + ["A"])
+        self.assertLessEqual(len(wire.ask(agent.dns_port, wire.query(names[0]))), 512)
+
+    def test_a_service_behind_many_aliases_has_its_address_without_edns(self):
+        server = upstream.Upstream()
+        agent = self.start(server, service={"name": "db", "address": "0.example.net"})
+        server.add("0.example.net", "A", *(
+            wire.record(f"{i}.example.net", "CNAME", 300, wire.name(f"{i + 1}.example.net"))
+            for i in range(4)), a("4.example.net", 7))
+        wire.until("the address", lambda: agent.dig("db.service.consul", "A", "+noedns").rdata(type="A"))
+
+
 class Aliases(ResolverTest):
     """The recursors know no more than the alias; where it leads, the agent knows."""
 
