@@ -375,7 +375,9 @@ absl::StatusOr<acl::v1::Token> ParseTokenBody(const std::string& body, absl::Tim
   absl::AsciiStrToLower(token.mutable_accessor_id());
   if (token.secret() == http::kHidden) token.clear_secret();  // Read by who may not see it.
   RETURN_IF_ERROR(CheckUuid("AccessorID", token.accessor_id()));
-  RETURN_IF_ERROR(CheckUuid("SecretID", token.secret()));
+  const bool anonymous =
+      token.accessor_id() == acl::kAnonymousTokenId && token.secret() == acl::kAnonymousSecret;
+  if (!anonymous) RETURN_IF_ERROR(CheckUuid("SecretID", token.secret()));
   ASSIGN_OR_RETURN(const int64_t expires, ReadExpiry(expiry, now));
   token.set_expires_unix_ms(expires);
   return token;

@@ -118,6 +118,18 @@ class Clients(unittest.TestCase):
         for path in (f"token/{token['AccessorID']}", f"role/{role['ID']}", f"policy/{policy['ID']}"):
             self.assertIs(manage("DELETE", f"/v1/acl/{path}"), True)
 
+    def test_what_is_built_in_may_be_sent_back(self):
+        """Terraform and Consul's own program give the anonymous token its rights this way."""
+        manage = self.secured.manage
+        manage("PUT", "/v1/acl/policy", POLICY)
+        for path in ("/v1/acl/policy/00000000-0000-0000-0000-000000000001",
+                     "/v1/acl/token/00000000-0000-0000-0000-000000000002"):
+            read = manage("PUT", path, manage("GET", path))
+        manage("PUT", path, {**read, "Policies": [{"ID": "", "Name": "web"}]})
+        self.assertEqual(len(self.secured.ask("GET", "/v1/catalog/nodes")[1]), 1)
+        for other in {"SecretID": "anonymous"}, read:
+            self.assertEqual(self.secured.ask("PUT", "/v1/acl/token", self.secured.manager, other)[0], 400)
+
     def test_what_terraform_sends(self):
         """Its provider reads each object after it has made it, and looks for a text in what is gone."""
         manage, ask, manager = self.secured.manage, self.secured.ask, self.secured.manager
