@@ -38,8 +38,7 @@ class SecondaryDatacenter(unittest.TestCase):
 
     def wait_status(self, agent, path, token, status):
         self.one.wait(lambda: self.ask(agent, "GET", path, token)[0] == status,
-                      f"{path} is answered {status} at {agent.name}: "
-                      f"{self.ask(agent, 'GET', path, token)}")
+                      f"{path} is answered {status} at {agent.name}")
 
     def make(self, agent, secret, rules):
         name = f"for-{secret[-2:]}"
