@@ -179,7 +179,10 @@ Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& po
   WriteCoordinate(pools.coordinate, json);
   json.Key("Member");
   if (pools.self) {
-    WriteMember(*pools.self, json);
+    // Nomad looks for the version of the API here, too.
+    gossip::Member self = *pools.self;
+    self.tags["build"] = std::string(kApiVersion) + ":";
+    WriteMember(self, json);
   } else {
     json.Null();
   }

@@ -305,6 +305,7 @@ class Api(lib.AgentTest):
             self.assertIsInstance(found["DebugConfig"][key], kind, key)
         # Clients take what is before the plus sign for the version of Consul.
         self.assertRegex(found["Config"]["Version"], r"^1\.8\.7\+pharos\.\d+\.\d+\.\d+$")
+        self.assertEqual(found["Member"]["Tags"]["build"], found["Config"]["Version"] + ":")
         members = self.client.get("agent/members").json
         self.assertEqual([member["Name"] for member in members], ["agent-1"])
 
