@@ -91,11 +91,14 @@ void VisibleCatalog::LookAgain(std::function<void()> done) {
 
 void VisibleCatalog::Look() {
   acl::AccessControl::Result found = absl::InternalError("");
+  bool knows_tokens = false;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
     found = access_.Resolve(*snapshot, access_.own_token(acl::OwnToken::kDns), clock_.Now());
+    knows_tokens = snapshot->acl().index() != 0;
   }
   has_token_ = found.ok();
+  const bool was_missing = std::exchange(token_missing_, knows_tokens && !has_token_);
   std::shared_ptr<const acl::Authorizer> authorizer =
       found.ok() ? *std::move(found) : acl::Authorizer::Nothing();
   const bool changed = authorizer != authorizer_;
@@ -104,7 +107,9 @@ void VisibleCatalog::Look() {
   if (changed) Update(nullptr);
   // Without a token it is as if nothing were known: whoever asks is told to ask another agent.
   freshness_ = has_token_ ? whole_.freshness->load() : registry::Freshness::kAbsent;
-  if (changed && !has_token_) {
+  if (changed && !has_token_ && !knows_tokens) {
+    PHAROS_LOG(kInfo, "agent.dns", "DNS waits for its token: this agent knows of no tokens yet");
+  } else if (token_missing_ && !was_missing) {
     PHAROS_LOG(kError, "agent.dns",
                "DNS answers no name of the catalog: its token (acl.tokens.dns, or default) does "
                "not exist");

@@ -82,6 +82,7 @@ class VisibleCatalog {
 
   // Of the thread.
   std::shared_ptr<const acl::Authorizer> authorizer_;  // Null: nobody has looked yet.
+  bool token_missing_ = false;                         // The catalog has tokens, and not ours.
   std::unique_ptr<registry::Catalog> shown_;
   std::map<std::string, Shown> nodes_;  // By lower-case name.
   std::set<std::string> queries_;       // Ids of what is shown
