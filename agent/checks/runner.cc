@@ -45,6 +45,7 @@ struct CheckRunner::Check {
   const CheckType type;
   const CheckRun run;
   absl::Duration interval, timeout;
+  absl::Duration pause;  // After the next run.
   size_t output_octets_max = 0;
   Thresholds thresholds;
   Health status = Health::kCritical;
@@ -121,8 +122,21 @@ void CheckRunner::Schedule(Check& check, absl::Time ttl_deadline) {
                check.definition.id, FormatGoDuration(options_.interval_min));
   }
   check.pool = check.run == CheckRun::kProcess ? &processes_ : &network_;
-  const double part = static_cast<double>(random_.Below(1'000'000)) / 1'000'000;
-  check.timer.Once(part * check.interval, [this, &check] { WaitForTurn(check); });
+  check.pause = check.interval;
+  check.timer.Once(RandomPart(check.interval), [this, &check] { WaitForTurn(check); });
+}
+
+absl::Duration CheckRunner::RandomPart(absl::Duration whole) {
+  return whole * (static_cast<double>(random_.Below(1'000'000)) / 1'000'000);
+}
+
+void CheckRunner::RunNow(std::string_view id) {
+  const auto found = checks_.find(std::string(id));
+  if (found == checks_.end()) return;
+  Check& check = *found->second;
+  if (check.pool == nullptr || check.probe != nullptr || check.waiting) return;
+  check.pause = RandomPart(check.interval);
+  check.timer.Once(absl::ZeroDuration(), [this, &check] { WaitForTurn(check); });
 }
 
 void CheckRunner::SetTlsFiles(const TlsClientFiles& files) {
@@ -214,7 +228,8 @@ void CheckRunner::TakeTimeout(Check& check) {
 // `report` may remove the check: nothing may follow.
 void CheckRunner::Complete(Check& check, ProbeResult result) {
   EndRun(check);
-  check.timer.Once(check.interval, [this, &check] { WaitForTurn(check); });
+  check.timer.Once(std::exchange(check.pause, check.interval),
+                   [this, &check] { WaitForTurn(check); });
   const std::optional<Health> moved = check.thresholds.Take(result.status);
   if (moved) {
     Tell(check, *moved, std::move(result.output));

@@ -76,6 +76,9 @@ class CheckRunner {
   // InvalidArgument, in Consul's words: a check of no kind, a timed one without an interval.
   absl::Status Set(const CheckDefinition& definition, registry::Health initial,
                    absl::Time ttl_deadline = absl::InfinitePast());
+  // Runs a timed check as soon as its pool has room, and then within one interval, so that checks
+  // stay spread. Nothing for any other id.
+  void RunNow(std::string_view id);
   // What checks show and trust over TLS from their next run on, in place of that in the options.
   void SetTlsFiles(const TlsClientFiles& files);
   // Ends the check, its run too; nothing if there is none.
@@ -103,6 +106,7 @@ class CheckRunner {
   };
 
   void Schedule(Check& check, absl::Time ttl_deadline);
+  absl::Duration RandomPart(absl::Duration whole);
   void WaitForTurn(Check& check);
   void StartWaiting(Pool& pool);
   void Begin(Check& check);

@@ -133,7 +133,7 @@ absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
   }
   agent->loop_->PostAndWait([&] { agent->Open(); });
   agent->Reload(config);
-  agent->loop_->PostAndWait([&] { agent->goes_on_ = false; });
+  agent->loop_->PostAndWait([&] { agent->starting_ = false; });
   // It may have missed something while this agent was cut off.
   agent->caught_up_ = catalog.OnCaughtUp([&agent = *agent] { agent.SyncSoon(); });
   return agent;
@@ -393,6 +393,7 @@ void LocalAgent::AddCheck(const CheckDefinition& definition, Source source) {
   check.type = registry::TypeWordOf(definition);
   check.status = InitialStatus(definition);
   absl::Time ttl_deadline = absl::InfinitePast();
+  bool was_healthy = false;  // In this agent's last life.
   if (before != state_.checks.end()) {
     // As AddService.
     if (source == Source::kConfig) LogLeft("The request for check", id, RemoveKept(before->second));
@@ -408,8 +409,12 @@ void LocalAgent::AddCheck(const CheckDefinition& definition, Source source) {
       check.output = kept->output;
       ttl_deadline = kept->deadline;
     }
-  } else if (goes_on_) {
-    GoOn(id, check);
+  } else if (const auto known = starting_ ? FindInCatalog(id) : std::nullopt) {
+    if (goes_on_) {
+      check.status = known->status;
+      check.output = known->output.get();
+    }
+    was_healthy = known->status != registry::Health::kCritical;
   }
   if (check.status == registry::Health::kCritical) check.critical_since = clock_.Now();
   alias_checks_ += check.type == "alias" ? 1 : 0;
@@ -420,17 +425,17 @@ void LocalAgent::AddCheck(const CheckDefinition& definition, Source source) {
   if (!started.ok()) {
     PHAROS_LOG(kError, "agent", "Check \"%s\" is not run: %s", id, std::string(started.message()));
   }
+  if (was_healthy && initial == registry::Health::kCritical) runner_->RunNow(id);
 }
 
-void LocalAgent::GoOn(const std::string& id, LocalCheck& check) const {
+std::optional<registry::HealthCheck> LocalAgent::FindInCatalog(const std::string& check_id) const {
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   const registry::NodeEntry* const node = snapshot->FindNode(registry::LowerCase(node_name()));
-  if (node == nullptr) return;
+  if (node == nullptr) return std::nullopt;
   for (const auto& known : node->checks) {
-    if (known->id != id) continue;
-    check.status = known->status;
-    check.output = known->output.get();
+    if (known->id == check_id) return *known;
   }
+  return std::nullopt;
 }
 
 void LocalAgent::AddMaintenance(const std::string& service_id, const std::string& reason) {

@@ -145,8 +145,8 @@ class LocalAgent {
   absl::Status TakeCheckIds(ServiceDefinition& service) const;
   void AddService(ServiceDefinition definition, Source source);
   void AddCheck(const CheckDefinition& definition, Source source);
-  // Of a check that the catalog has already, when the program was only started anew.
-  void GoOn(const std::string& id, LocalCheck& check) const;
+  // A check of this node as the catalog has it.
+  std::optional<registry::HealthCheck> FindInCatalog(const std::string& check_id) const;
   void AddMaintenance(const std::string& service_id, const std::string& reason);
   absl::Status RemoveKept(const LocalCheck& check);
   // A service is kept as it was requested, with its checks. These keep it as it is when it is
@@ -174,6 +174,7 @@ class LocalAgent {
   cluster::CatalogAccess& catalog_;
   const Clock& clock_;
   const acl::AccessControl* const access_;  // Null: everybody may register everything.
+  bool starting_ = true;
   bool goes_on_ = false;
   const bool keeps_nothing_;  // -dev
   const bool remote_scripts_;

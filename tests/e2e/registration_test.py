@@ -4,6 +4,7 @@ import hashlib
 import json
 import pathlib
 import signal
+import socket
 import sys
 import unittest
 
@@ -57,6 +58,29 @@ class Kept(unittest.TestCase):
         self.assertEqual(checks["_service_maintenance:web-4"]["Notes"], "why")
         self.assertEqual(agent.dig("web.service.consul", "SRV").rdata(),
                          ["1 1 8003 agent-1.node.dc1.consul."])
+
+    def test_a_healthy_service_does_not_wait_for_its_interval_after_a_restart(self):
+        agent = KeptAgent()
+        self.addCleanup(agent.__exit__)
+        agent.__enter__()
+        service = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        for interval in "1s", "10h":  # The second registration keeps the first one's result.
+            agent.client.put("agent/service/register", {"Name": "web", "Check": {
+                "TCP": f"127.0.0.1:{service.getsockname()[1]}", "Interval": interval}})
+            wire.until("it passes", lambda: agent.dig("web.service.consul").rdata())
+        agent.kill()
+        agent.__enter__()
+        wire.until("it has run", lambda: agent.client.get("agent/checks").json["service:web"]["Output"])
+        wire.until("it passes again", lambda: agent.dig("web.service.consul").rdata())
+
+    def test_a_token_for_dns_is_missed_only_once_there_are_tokens(self):
+        first, other = (f"{digit * 8}-2222-3333-4444-555555555555" for digit in "12")
+        with KeptAgent({"acl": {"enabled": True, "default_policy": "deny", "tokens": {
+                "initial_management": first, "agent": first, "dns": first}}}) as agent:
+            wire.until("DNS answers", lambda: agent.dig("consul.service.consul").rdata())
+            self.assertNotIn("DNS answers no name", agent.log_path.read_text())
+            agent.client.put(f"agent/token/dns?token={first}", {"Token": other})
+            wire.until("it is said", lambda: "DNS answers no name" in agent.log_path.read_text())
 
     def test_files_are_laid_over_what_was_registered(self):
         agent = KeptAgent()
