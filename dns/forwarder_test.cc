@@ -337,7 +337,9 @@ TEST(Forwarder, GoesFromUpstreamToUpstreamUntilOneAnswers) {
     SCOPED_TRACE(row.shows);
     Simulation simulation(row.upstreams);
     const auto result = simulation.AskAndRun(kWww);
-    if (!row.want_sent.empty()) EXPECT_EQ(simulation.TakeSent(), row.want_sent);
+    if (!row.want_sent.empty()) {
+      EXPECT_EQ(simulation.TakeSent(), row.want_sent);
+    }
     ASSERT_TRUE(result.answer.has_value());
     EXPECT_EQ(result.answer->rcode, row.want);
     EXPECT_EQ(result.when - kStart, absl::Milliseconds(row.want_ms));

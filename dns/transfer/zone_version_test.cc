@@ -152,7 +152,9 @@ TEST_F(ZoneTest, HasNothingBesideACname) {
     types[words[0]].insert(words[3]);
   }
   for (const auto& [owner, all] : types) {
-    if (all.contains("CNAME")) EXPECT_EQ(all.size(), 1U) << owner;
+    if (all.contains("CNAME")) {
+      EXPECT_EQ(all.size(), 1U) << owner;
+    }
   }
 }
 
