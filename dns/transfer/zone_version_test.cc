@@ -8,6 +8,7 @@
 #include <set>
 
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_split.h"
 #include "dns/answer_test_world.h"
 #include "dns/transfer/transfer.h"
 #include "dns/transfer/zone_messages.h"
