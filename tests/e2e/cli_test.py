@@ -176,8 +176,10 @@ class Commands(lib.AgentTest):
     def test_a_signal_to_a_watch_ends_its_command_too(self):
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             with self.subTest(number):
-                # The shell waits for another process, which has to get the signal as well.
-                watch = self.start_watch("-type=nodes", "echo begun; sleep 1000; echo went on")
+                # The shell waits for another process, which has to get the signal as well. That one says
+                # when it has begun: a signal that came while it was being forked would pass it by.
+                self.agent.write("begun", "begun\n")
+                watch = self.start_watch("-type=nodes", f"tail -f {self.agent.folder}/begun; echo went on")
                 self.assertEqual(watch.stdout.readline(), "begun\n")
                 watch.send_signal(number)
                 # At its end, nobody is left who could write.

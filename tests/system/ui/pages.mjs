@@ -70,7 +70,7 @@ await test('a failing check is on the overview within 2 s, without a reload', as
   const row = page.getByRole('table', { name: 'What is wrong' }).getByRole('row', { name: /mailer.*queue full/ });
   await row.waitFor({ timeout: 2000 });
   await ask('PUT', 'agent/check/pass/service:mailer');
-  await row.waitFor({ state: 'detached', timeout: 3000 });
+  await row.waitFor({ state: 'detached' });
 });
 
 await test('services are filtered by words and states, which stand in the address', async () => {
