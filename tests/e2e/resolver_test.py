@@ -336,9 +336,8 @@ class Changes(ResolverTest):
 
         front.change = forward
         self.assertEqual(agent.dig("2.0.0.10.in-addr.arpa", "PTR", seconds=8).status, "NXDOMAIN")
-        asked = front.asked()
         self.assertEqual(agent.dig("3.0.0.10.in-addr.arpa", "PTR", seconds=8).status, "NXDOMAIN")
-        self.assertEqual(front.asked(), asked, "it is known by then")
+        self.assertEqual(front.asked("3.0.0.10.in-addr.arpa"), 0, "it is known by then")
 
 
 def by_a_file():
