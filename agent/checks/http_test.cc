@@ -246,7 +246,9 @@ TEST(HttpCheck, TrustsWhomItIsToldToFromThenOn) {
   CheckDefinition check;
   check.http = "https://" + server.address() + "/";
   EXPECT_EQ(runner.RunOnce(check).status, Health::kCritical);
-  runner.Do([&](CheckRunner& its) { its.SetTlsFiles({.ca_file = certificate.certificate_file}); });
+  TlsClientFiles files;
+  files.ca_file = certificate.certificate_file;
+  runner.Do([&](CheckRunner& its) { its.SetTlsFiles(files); });
   EXPECT_EQ(runner.RunOnce(check).status, Health::kPassing);
 }
 

@@ -62,13 +62,20 @@ TEST(SecureSettings, RefuseInTheLastStepAlone) {
 }
 
 TEST(SecureSettings, LeaveAloneWhatWasThere) {
-  const json settings = json::parse(SecureSettings({.node = "a"}, "/etc/x", 1));
+  NodeSecrets secrets;
+  secrets.node = "a";
+  const json settings = json::parse(SecureSettings(secrets, "/etc/x", 1));
   EXPECT_FALSE(settings.contains("tls") || settings.contains("acl") ||
                settings.contains("encrypt"));
 }
 
 TEST(NodeSecrets, AreReadAsTheyWereWritten) {
-  const NodeSecrets secrets = {.node = "a\"b", .gossip_key = "", .tls = true, .agent_token = "t"};
+  const NodeSecrets secrets = {.node = "a\"b",
+                               .gossip_key = "",
+                               .tls = true,
+                               .agent_token = "t",
+                               .default_token = "",
+                               .recovery_token = ""};
   const auto read = ReadNodeSecrets(WriteNodeSecrets(secrets));
   ASSERT_TRUE(read.ok());
   EXPECT_EQ(read->node, "a\"b");
