@@ -309,9 +309,8 @@ int CountMaskBits(const sockaddr* mask, bool v4) {
   // The kernel leaves the family of a mask empty at times.
   storage.ss_family = v4 ? AF_INET : AF_INET6;
   int bits = 0;
-  for (const uint8_t octet : SocketAddress::FromSockaddr(storage).ip.octets()) {
-    bits += std::popcount(octet);
-  }
+  const IpAddress address = SocketAddress::FromSockaddr(storage).ip;
+  for (const uint8_t octet : address.octets()) bits += std::popcount(octet);
   return bits;
 }
 
