@@ -250,8 +250,8 @@ TEST_F(XdsSessionTest, KeepsTheSumOfWeightsWithin32Bits) {
       catalog::v1::Service& service = *change.add_services();
       service.set_name("orders");
       service.set_id(std::to_string(i));
-      service.set_address("10.1." + std::to_string(i % 2) + ".1");
-      service.set_port(i / 2 + 1);
+      service.set_address("10.1." + std::to_string(node) + ".1");
+      service.set_port(i % 264 + 1);
       service.mutable_weights()->set_passing(65'535);
       service.mutable_weights()->set_warning(1);
     }

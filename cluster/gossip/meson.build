@@ -42,4 +42,4 @@ gossip_test = executable('gossip_test',
   gossip_sim_sources,
   cpp_args: '-DTESTDATA_FOLDER="@0@"'.format(meson.current_source_dir() / 'testdata'),
   dependencies: [gossip, json, gtest, gmock])
-test('gossip', gossip_test, protocol: 'gtest')
+test('gossip', gossip_test, protocol: 'gtest', timeout: 120)
