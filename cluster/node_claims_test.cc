@@ -13,7 +13,6 @@ using gossip::MemberEvent;
 using testing::AllOf;
 using testing::ElementsAre;
 using testing::HasSubstr;
-using testing::IsEmpty;
 
 constexpr const char* kOne = "11111111-1111-1111-1111-111111111111";
 constexpr const char* kTwo = "22222222-2222-2222-2222-222222222222";
@@ -52,7 +51,7 @@ class NodeClaimsTest : public testing::Test {
   absl::Status Apply(Command command) {
     const std::unique_ptr<const registry::Snapshot> before = catalog_.MakeSnapshot();
     if (absl::Status may = claims_.Admit(*before, now_, command); !may.ok()) return may;
-    const absl::Status applied = catalog_.Apply(++index_, command);
+    absl::Status applied = catalog_.Apply(++index_, command);
     const std::unique_ptr<const registry::Snapshot> after = catalog_.MakeSnapshot();
     claims_.OnPublished(*after, catalog_.changes());
     return applied;

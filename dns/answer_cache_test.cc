@@ -325,6 +325,7 @@ TEST_F(AnswerCacheTest, IsReadWhileItIsWritten) {
   std::atomic<bool> stop{false};
   std::atomic<int> wrong{0};
   std::vector<std::thread> readers;
+  readers.reserve(3);
   for (int thread = 0; thread < 3; ++thread) {
     readers.emplace_back([&, thread] {
       CacheCounters counters;

@@ -46,7 +46,7 @@ TEST(DomainsThatMayLoop, AreAFewAboveTheName) {
   EXPECT_EQ(domains("svc."), "");
   EXPECT_EQ(domains("."), "");
   std::string address = "d.f.ip6.arpa.";
-  for (int i = 0; i < 30; ++i) address = "0." + address;
+  for (int i = 0; i < 30; ++i) address.insert(0, "0.");
   EXPECT_TRUE(domains(address).starts_with("d.f.ip6.arpa. ")) << domains(address);
 }
 

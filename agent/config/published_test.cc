@@ -17,6 +17,7 @@ namespace {
 
 using testing::HasSubstr;
 
+// NOLINTNEXTLINE(misc-unused-using-decls): the linter does not see a literal as a use.
 using std::string_literals::operator""s;
 
 Machine FakeMachine() {
@@ -36,7 +37,7 @@ absl::StatusOr<LoadedConfig> LoadFile(const std::string& name, const std::string
   std::ofstream(folder + "/" + name, std::ios::binary) << text;
   ConfigRequest request;
   request.paths = {folder};
-  const auto loaded = LoadConfig(request, FakeMachine());
+  auto loaded = LoadConfig(request, FakeMachine());
   std::filesystem::remove_all(folder);
   return loaded;
 }
@@ -212,6 +213,7 @@ TEST(PublishedConfigurations, AreRefusedWithWhatHelps) {
        R"({"data_dir":"d","recursor":"8.8.8.8","statsd_addr":"127.0.0.1:8125",
 "http_api_response_headers":{"Access-Control-Allow-Origin":"*"},"atlas_token":"x",
 "advertise_addrs":{"serf_lan":"10.0.2.15:8301"},"retry_join_ec2":{"tag_key":"role"}})",
+       // NOLINTNEXTLINE(bugprone-suspicious-missing-comma): long messages take two lines.
        {"old.json:1:17: recursor was removed in Consul 1.0; use recursors, a list: recursors = "
         "[\"10.0.0.2\"]",
         "old.json:1:38: statsd_addr was removed in Consul 1.0; use telemetry.statsd_address",

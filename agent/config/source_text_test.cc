@@ -5,6 +5,7 @@
 namespace pharos::agent {
 namespace {
 
+// NOLINTNEXTLINE(misc-unused-using-decls): the linter does not see a literal as a use.
 using std::string_literals::operator""s;
 
 TEST(DecodeSourceText, TakesWhatEditorsAndShellsWrite) {

@@ -39,6 +39,7 @@ struct MarkedRecord {
   // Text for a TXT record, and back; nullopt for what is no marker.
   std::string ToMarker() const;
   static std::optional<MarkedRecord> FromMarker(std::string_view text);
+  // NOLINTNEXTLINE(modernize-use-nullptr): it means the 0 that the compiler compares with.
   friend auto operator<=>(const MarkedRecord&, const MarkedRecord&) = default;
   template <typename H>
   friend H AbslHashValue(H h, const MarkedRecord& record) {

@@ -15,7 +15,6 @@ namespace pharos::dns {
 namespace {
 
 using ::testing::ElementsAre;
-using ::testing::IsEmpty;
 
 class Primary {
  public:
@@ -116,6 +115,7 @@ class ZoneUpdaterTest : public testing::Test {
   static std::vector<OwnedRecords> Names(
       const std::vector<std::pair<std::string, char>>& addresses) {
     std::vector<OwnedRecords> names;
+    names.reserve(addresses.size());
     for (const auto& [name, last] : addresses) {
       names.push_back({Labels(name), std::make_shared<const ZoneRecords>(ZoneRecords{
                                          {RrType::kA, 0, std::string("\x0a\0\0", 3) + last}})});
@@ -255,6 +255,7 @@ TEST_F(ZoneUpdaterTest, CatchesUpAfterItWasCutOff) {
 
 TEST_F(ZoneUpdaterTest, OneNameThatIsRefusedKeepsNoOtherOut) {
   std::vector<std::pair<std::string, char>> many;
+  many.reserve(300);
   for (int i = 0; i < 300; ++i) many.emplace_back("n" + std::to_string(i), 1);
   primary_.refused = "n77.svc.example.com.";
   updater_.Change({.removed = {}, .added = Names(many)});

@@ -17,7 +17,6 @@ namespace pharos::dns {
 namespace {
 
 using ::testing::Contains;
-using ::testing::IsEmpty;
 using ::testing::Not;
 using ::testing::StartsWith;
 
