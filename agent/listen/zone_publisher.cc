@@ -273,38 +273,40 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
     owner_.Tell(figures_);
   }
 
-  void Fail(std::string_view why) {
+  void Fail(std::string why) {
     exchange_.reset();
-    const uint64_t before = updater_->counts().failures;
-    updater_->OnFailure(owner_.clock_.Now());
-    if (updater_->counts().failures > before) LogFailure(why);
+    updater_->OnFailure(std::move(why), owner_.clock_.Now());
+    LogFailure();
     Update();
   }
 
-  void LogFailure(std::string_view why) {
-    if (std::exchange(failing_, true)) return;
-    PHAROS_LOG(kWarn, "agent.zone",
-               "Zone update fails, and is tried again: server=%s reason=\"%s\"",
-               update_.server->ToString(), std::string(why));
+  void LogFailure() {
+    if (logged_failure_ == updater_->failure()) return;
+    logged_failure_ = updater_->failure();
+    if (logged_failure_.empty()) {
+      PHAROS_LOG(kInfo, "agent.zone", "Zone update works again: server=%s",
+                 update_.server->ToString());
+    } else {
+      PHAROS_LOG(kWarn, "agent.zone",
+                 "Zone update fails, and is tried again: server=%s reason=\"%s\"",
+                 update_.server->ToString(), logged_failure_);
+    }
   }
 
   void OnMessage(uint64_t exchange, const SocketAddress& source, MutableOctets message) override {
     static_cast<void>(source);
     if (exchange != exchange_id_) return;
-    const auto before = updater_->counts();
-    updater_->OnReply(message, owner_.clock_.Now());
-    const bool writes = updater_->counts().updates > before.updates;
-    if (updater_->counts().refused_records > before.refused_records) {
+    const uint64_t refused = updater_->counts().refused_records;
+    const absl::Time now = owner_.clock_.Now();
+    updater_->OnReply(message, now);
+    if (updater_->counts().refused_records > refused && now >= refusal_logged_ + absl::Minutes(1)) {
+      refusal_logged_ = now;
       PHAROS_LOG(kWarn, "agent.zone",
-                 "The primary refuses a record, which is left out; its log says why (the key's "
-                 "policy, a limit): server=%s",
-                 update_.server->ToString());
-    } else if (updater_->counts().failures > before.failures) {
-      LogFailure("the answer is an error, or not signed as it should be");
-    } else if (writes && std::exchange(failing_, false)) {
-      PHAROS_LOG(kInfo, "agent.zone", "Zone update works again: server=%s",
-                 update_.server->ToString());
+                 "The primary refuses a record, which is left out; its log says why (check-names, "
+                 "the key's policy, a limit): server=%s %s refused_before=%d",
+                 update_.server->ToString(), updater_->last_refusal(), refused);
     }
+    LogFailure();
     // Not from within the socket's own call.
     LoopMailbox::Post(mailbox_, [this] {
       exchange_.reset();
@@ -332,7 +334,9 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
   std::map<std::string, std::unique_ptr<Datagrams>> datagrams_;  // By the address they leave from.
   std::unique_ptr<dns::ZoneContent> content_;                    // Null: no primary is written to.
   std::unique_ptr<dns::ZoneUpdater> updater_;                    // As well.
-  bool wrote_ = false, failing_ = false;
+  bool wrote_ = false;
+  std::string logged_failure_;
+  absl::Time refusal_logged_ = absl::InfinitePast();
   dns::UpstreamSocket::Owned exchange_;
   uint64_t exchange_id_ = 0;
   std::vector<uint8_t> read_buffer_ = std::vector<uint8_t>(size_t{64} * 1024);

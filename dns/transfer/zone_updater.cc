@@ -7,7 +7,9 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "dns/query_log_line.h"
 #include "dns/transfer/put_octets.h"
 #include "dns/types.h"
 
@@ -24,8 +26,8 @@ constexpr size_t kStepsMax = 128;
 // groups, `_pharos-GG` their buckets, `_pharos-GGBB` has markers. That is room for 250,000.
 constexpr uint64_t kFanOut = 64;
 constexpr size_t kGroupDigits = 2, kBucketDigits = 4;
-// After so many refusals in a row it is not the records that are refused.
-constexpr int kRefusalsMax = 24;
+// After so many refusals it is in doubt again whether it is the records that are refused.
+constexpr int kRefusalsPerProbe = 64;
 constexpr std::string_view kIndexLabel = "_pharos";
 constexpr uint16_t kUpdateFlags = static_cast<uint16_t>(kOpcodeUpdate) << 11;
 constexpr size_t kTextOctetsMax = 255;
@@ -94,6 +96,22 @@ void ForEachAnswer(Octets message, const std::function<void(RrType, size_t, Octe
 
 std::string LabelsBelow(const Name& name, const Name& ancestor) {
   return std::string(AsText(name.Lower().wire().first(name.size() - ancestor.size())));
+}
+
+std::string AnswerText(uint16_t rcode) {
+  const auto said = static_cast<Rcode>(rcode);
+  return said == kRcodeNotAuth ? "NOTAUTH" : RcodeName(said);
+}
+
+// Why a primary answers so to an update that any zone can take.
+std::string WhyNoUpdates(uint16_t rcode) {
+  const char* cause = "its log says why";
+  if (static_cast<Rcode>(rcode) == kRcodeNotAuth) {
+    cause = "it is not the primary of zone_update.zone, which must be the top of a zone";
+  } else if (static_cast<Rcode>(rcode) == Rcode::kRefused) {
+    cause = "the zone is frozen, or the key may not write TXT records below the domain";
+  }
+  return absl::StrCat("updates are answered ", AnswerText(rcode), ": ", cause);
 }
 
 template <typename Visit>
@@ -172,7 +190,8 @@ void ZoneUpdater::Forget() {
   buckets_.clear();
   to_read_.clear();
   steps_max_ = kStepsMax;
-  refusals_ = 0;
+  request_ = Request::kUpdate;
+  trusted_refusals_ = 0;
 }
 
 absl::Time ZoneUpdater::next_due() const { return awaiting_ ? absl::InfiniteFuture() : due_; }
@@ -181,7 +200,7 @@ std::optional<std::vector<uint8_t>> ZoneUpdater::TakeMessage(absl::Time now) {
   if (awaiting_ || now < due_) return std::nullopt;
   std::vector<uint8_t> message;
   if (phase_ == Phase::kReadBuckets && buckets_.empty()) FinishReading();
-  if (phase_ == Phase::kWrite && to_read_.empty()) {
+  if (phase_ == Phase::kWrite && request_ == Request::kUpdate) {
     ChooseSteps();
     if (steps_.empty()) phase_ = Phase::kReadSerial;
   }
@@ -194,7 +213,7 @@ std::optional<std::vector<uint8_t>> ZoneUpdater::TakeMessage(absl::Time now) {
       message = MakeQuestion(BucketLabel(buckets_.back()) + domain_labels_, RrType::kTxt);
       break;
     case Phase::kWrite:
-      message = to_read_.empty()
+      message = request_ != Request::kReadRrset
                     ? MakeUpdate()
                     : MakeQuestion(to_read_.back().first + domain_labels_, to_read_.back().second);
       break;
@@ -292,6 +311,19 @@ std::vector<uint8_t> ZoneUpdater::MakeUpdate() {
     Put(message, AsOctets(rdata));
     ++count;
   };
+  if (request_ == Request::kTestRrset) {
+    put(to_read_.back().first, to_read_.back().second, RrClass::kNone, 0, {});
+    StoreU16(&message[6], count);
+    return message;
+  }
+  if (request_ == Request::kProbe) {
+    // It changes something, or a primary that cannot write its journal would take it.
+    const std::string label = BucketLabel("probe");
+    put(label, RrType::kTxt, RrClass::kAny, 0, {});
+    put(label, RrType::kTxt, RrClass::kIn, kMarkerTtlS, TextRdata(absl::StrCat(random_.Next())));
+    StoreU16(&message[8], count);
+    return message;
+  }
   // Where the index is gone, somebody has emptied the zone: section 2.4.1.
   if (!known_.empty()) put(Label(kIndexLabel), RrType::kTxt, RrClass::kAny, 0, {});
   // Most RRsets are new, and need not be read first: section 2.4.3.
@@ -312,9 +344,22 @@ std::vector<uint8_t> ZoneUpdater::MakeUpdate() {
   return message;
 }
 
+void ZoneUpdater::OnProbed(uint16_t rcode, absl::Time now) {
+  if (rcode != static_cast<uint16_t>(Rcode::kNoError)) return Fail(WhyNoUpdates(rcode), now);
+  trusted_refusals_ = kRefusalsPerProbe;
+  request_ = Request::kUpdate;
+}
+
+void ZoneUpdater::OnRrsetTested(uint16_t rcode, absl::Time now) {
+  if (rcode == static_cast<uint16_t>(Rcode::kNoError)) return OnRrset({});
+  if (rcode != kYxRrset) return Fail(WhyNoUpdates(rcode), now);
+  request_ = Request::kReadRrset;
+}
+
 void ZoneUpdater::OnRrset(Octets reply) {
   const RrsetKey rrset = std::move(to_read_.back());
   to_read_.pop_back();
+  request_ = to_read_.empty() ? Request::kUpdate : Request::kTestRrset;
   std::vector<std::string>& theirs = foreign_[rrset];
   ForEachAnswer(reply, [&](RrType type, size_t begin, Octets rdata) {
     if (type != rrset.second) return;
@@ -328,6 +373,8 @@ void ZoneUpdater::OnRrset(Octets reply) {
 
 void ZoneUpdater::FinishReading() {
   if (repaired_ == absl::InfinitePast()) repaired_ = read_;
+  // Not with each repair: two writers of one zone would keep each other at it by their probes.
+  if (read_ >= first_refused_ + kAuditInterval / 2) refused_.clear();
   phase_ = Phase::kWrite;
   foreign_.clear();
   to_do_.clear();
@@ -335,28 +382,41 @@ void ZoneUpdater::FinishReading() {
   for (const auto& [record, ttl_s] : wanted_) to_do_.insert(record);
 }
 
+std::string ZoneUpdater::WhyNotProven(Octets reply, absl::Time now) {
+  if (!context_) return {};
+  const FoundTsig found = FindTsig(reply);
+  if (!found.record) {
+    return absl::StrCat("the answer, ", AnswerText(LoadU16(&reply[2]) & 0x0f), ", is not signed");
+  }
+  const TsigError error = found.record->error != 0 ? static_cast<TsigError>(found.record->error)
+                                                   : context_->Check(reply, *found.record, now);
+  if (error == TsigError::kNone) return {};
+  if (error == TsigError::kBadTime) return "BADTIME: the clocks are more than five minutes apart";
+  if (error == TsigError::kBadKey) {
+    return "BADKEY: the primary has no key with the name and algorithm of zone_update.key";
+  }
+  return "BADSIG: the primary has another secret than zone_update.key";
+}
+
 void ZoneUpdater::OnReply(Octets reply, absl::Time now) {
-  if (!awaiting_) return;
+  if (!std::exchange(awaiting_, false)) return;
   const bool ours = reply.size() >= kHeaderOctets && LoadU16(reply.data()) == id_ &&
                     (LoadU16(&reply[2]) & kFlagQr) != 0;
-  if (!ours) return OnFailure(now);
+  if (!ours) return Fail("what came back is no answer to the request", now);
+  if (std::string why = WhyNotProven(reply, now); !why.empty()) return Fail(std::move(why), now);
   const uint16_t rcode = LoadU16(&reply[2]) & 0x0f;
-  if (context_) {
-    const FoundTsig found = FindTsig(reply);
-    const bool proven =
-        found.record && context_->Check(reply, *found.record, now) == TsigError::kNone;
-    if (!proven) return OnFailure(now);
-  }
-  awaiting_ = false;
   due_ = absl::InfinitePast();
-  if (phase_ == Phase::kWrite && to_read_.empty()) return OnWritten(rcode, now);
+  if (phase_ == Phase::kWrite) {
+    if (request_ == Request::kUpdate) return OnWritten(rcode, now);
+    if (request_ == Request::kProbe) return OnProbed(rcode, now);
+    if (request_ == Request::kTestRrset) return OnRrsetTested(rcode, now);
+  }
   const bool readable = rcode == static_cast<uint16_t>(Rcode::kNoError) ||
                         rcode == static_cast<uint16_t>(Rcode::kNxDomain);
   if (!readable) {
-    awaiting_ = true;
-    return OnFailure(now);
+    return Fail(
+        absl::StrCat("questions about ", zone_.ToText(), " are answered ", AnswerText(rcode)), now);
   }
-  retry_ = kRetryInterval;
   if (phase_ == Phase::kReadIndex || phase_ == Phase::kReadBuckets) return OnTexts(reply);
   if (phase_ == Phase::kWrite) return OnRrset(reply);
   OnSerial(reply, now);
@@ -392,12 +452,12 @@ void ZoneUpdater::OnSerial(Octets reply, absl::Time now) {
     if (type != RrType::kSoa || rdata.size() < 20) return;
     serial = LoadU32(&reply[begin + rdata.size() - 20]);
   });
-  if (!serial) {
-    awaiting_ = true;
-    return OnFailure(now);
-  }
+  if (!serial) return Fail(absl::StrCat(zone_.ToText(), " has no SOA record there"), now);
+  retry_ = kRetryInterval;
+  failure_.clear();
+  trusted_refusals_ = 0;
   const bool touched = phase_ == Phase::kWatch && serial_ && *serial_ != *serial;
-  const bool audit = phase_ == Phase::kWatch && now >= repaired_ + kAuditInterval;
+  const bool audit = now >= repaired_ + kAuditInterval;
   if (audit || (touched && now >= repaired_ + kRepairInterval)) {
     // Somebody has changed the zone, and perhaps what is ours: all is looked at and written again.
     counts_.repairs += touched ? 1 : 0;
@@ -424,36 +484,47 @@ void ZoneUpdater::OnWritten(uint16_t rcode, absl::Time now) {
       }
     }
     steps_max_ = std::min(2 * steps_max_, kStepsMax);
-    refusals_ = 0;
-    retry_ = kRetryInterval;
     return;
   }
-  if (rcode == kYxRrset && !unread_.empty()) return to_read_.assign(unread_.begin(), unread_.end());
+  if (rcode == kYxRrset && !unread_.empty()) {
+    request_ = Request::kTestRrset;
+    return to_read_.assign(unread_.begin(), unread_.end());
+  }
   if (rcode == kNxRrset) {
     ++counts_.repairs;
     repaired_ = now;
     phase_ = Phase::kReadIndex;
     return;
   }
-  if (++refusals_ > kRefusalsMax) {
-    refusals_ = 0;
-    refused_.clear();
-    awaiting_ = true;
-    return OnFailure(now);
+  if (trusted_refusals_ == 0) {
+    request_ = Request::kProbe;
+    return;
   }
+  --trusted_refusals_;
   // All is refused for one record that the primary does not take, so fewer are tried.
   if (steps_.size() > 1) {
     steps_max_ = steps_.size() / 2;
     return;
   }
+  const MarkedRecord& record = steps_.front().record;
+  const std::optional<Name> owner =
+      Name::FromWire(AsOctets(record.labels + std::string(AsText(domain_.wire()))));
+  last_refusal_ =
+      absl::StrFormat("name=%s type=%s answer=%s", owner ? owner->ToText() : "(too long)",
+                      TypeName(record.type), AnswerText(rcode));
   ++counts_.refused_records;
-  refused_.insert(steps_.front().record);
-  known_.erase(steps_.front().record);
-  to_do_.erase(steps_.front().record);
+  if (refused_.empty()) first_refused_ = now;
+  refused_.insert(record);
+  known_.erase(record);
+  to_do_.erase(record);
 }
 
-void ZoneUpdater::OnFailure(absl::Time now) {
-  if (!awaiting_) return;
+void ZoneUpdater::OnFailure(std::string why, absl::Time now) {
+  if (awaiting_) Fail(std::move(why), now);
+}
+
+void ZoneUpdater::Fail(std::string why, absl::Time now) {
+  failure_ = std::move(why);
   ++counts_.failures;
   const absl::Duration retry = retry_;
   Forget();

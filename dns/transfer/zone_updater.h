@@ -54,7 +54,7 @@ class ZoneUpdater {
   static constexpr absl::Duration kWatchInterval = absl::Seconds(2);
   static constexpr absl::Duration kRepairInterval = absl::Seconds(10);
   // How often all is looked at whatever the serial number says: a change just before one of ours
-  // does not show in that.
+  // does not show in that. Records that were refused are then tried again.
   static constexpr absl::Duration kAuditInterval = absl::Minutes(10);
   // After a failure; doubles up to the second.
   static constexpr absl::Duration kRetryInterval = absl::Seconds(1);
@@ -83,14 +83,25 @@ class ZoneUpdater {
   absl::Time next_due() const;
   // What became of the last message.
   void OnReply(Octets reply, absl::Time now);
-  void OnFailure(absl::Time now);
+  void OnFailure(std::string why, absl::Time now);
 
   const Counts& counts() const { return counts_; }
+  // For the log: why the last try failed, empty once one has gone through; and the record that the
+  // primary refused last, with its answer.
+  const std::string& failure() const { return failure_; }
+  const std::string& last_refusal() const { return last_refusal_; }
   // Records that are still to be written or removed.
   size_t backlog() const { return to_do_.size(); }
 
  private:
   enum class Phase : uint8_t { kReadIndex, kReadBuckets, kWrite, kReadSerial, kWatch };
+  // The messages of Phase::kWrite.
+  enum class Request : uint8_t {
+    kUpdate,
+    kProbe,      // Whether the primary takes any update, after it has refused one.
+    kTestRrset,  // Whether it exists: a question would be answered from a wildcard too.
+    kReadRrset,
+  };
   using RrsetKey = std::pair<std::string, RrType>;  // With labels as a MarkedRecord has them.
   struct Step {
     MarkedRecord record;
@@ -101,6 +112,10 @@ class ZoneUpdater {
   bool IsTaken(const MarkedRecord& record) const;
   void ChooseSteps();
   std::vector<uint8_t> MakeUpdate();
+  std::string WhyNotProven(Octets reply, absl::Time now);
+  void OnRrsetTested(uint16_t rcode, absl::Time now);
+  void OnProbed(uint16_t rcode, absl::Time now);
+  void Fail(std::string why, absl::Time now);
   void OnRrset(Octets reply);
   void OnTexts(Octets reply);
   void OnSerial(Octets reply, absl::Time now);
@@ -113,29 +128,32 @@ class ZoneUpdater {
   const std::optional<TsigKey> key_;
   Random random_;
   Phase phase_ = Phase::kReadIndex;
+  Request request_ = Request::kUpdate;
   bool awaiting_ = false;
   uint16_t id_ = 0;
   std::optional<TsigContext> context_;
   absl::Time due_ = absl::InfinitePast();
   absl::Duration retry_ = kRetryInterval;
   absl::Time repaired_ = absl::InfinitePast();
-  absl::Time read_ = absl::InfinitePast();  // When the markers last were.
-  std::optional<uint32_t> serial_;          // Of the zone when we had last written.
+  absl::Time read_ = absl::InfinitePast();           // When the markers last were.
+  absl::Time first_refused_ = absl::InfinitePast();  // Of `refused_`.
+  std::optional<uint32_t> serial_;                   // Of the zone when we had last written.
 
   absl::flat_hash_map<MarkedRecord, uint32_t> wanted_;  // With their TTL.
   // What has a marker, with the TTL that was written; kUnknownTtl where that was not by us.
   absl::flat_hash_map<MarkedRecord, uint32_t> known_;
   std::set<MarkedRecord> to_do_;               // Name by name.
-  absl::flat_hash_set<MarkedRecord> refused_;  // Not tried again before they are wanted anew.
+  absl::flat_hash_set<MarkedRecord> refused_;  // Until they are wanted anew, or an audit.
   std::vector<Step> steps_;                    // Of the update under way.
   size_t steps_max_;                           // Fewer after a refusal, to find whose it is.
-  int refusals_ = 0;                           // One after the other.
+  int trusted_refusals_ = 0;                   // Until the next probe.
   std::vector<std::string> buckets_;           // And groups, to be read, the last first.
   // The RDATA without a marker, of the RRsets that were read or made since the markers were read.
   absl::flat_hash_map<RrsetKey, std::vector<std::string>> foreign_;
   absl::flat_hash_set<RrsetKey> unread_;  // What the update under way takes not to exist.
   std::vector<RrsetKey> to_read_;         // Before the next update, the last first.
   Counts counts_;
+  std::string failure_, last_refusal_;
 };
 
 }  // namespace pharos::dns

@@ -129,7 +129,7 @@ class ZoneUpdaterTest : public testing::Test {
       const std::optional<std::vector<uint8_t>> message = updater.TakeMessage(now_);
       if (!message) return;
       if (cut_off_) {
-        updater.OnFailure(now_);
+        updater.OnFailure("cut off", now_);
       } else {
         updater.OnReply(primary_.Answer(*message), now_);
       }
@@ -264,6 +264,21 @@ TEST_F(ZoneUpdaterTest, OneNameThatIsRefusedKeepsNoOtherOut) {
   EXPECT_EQ(updater_.counts().refused_records, 1U);
   EXPECT_LT(primary_.largest, 32U * 1024);
   EXPECT_EQ(updater_.backlog(), 0U);
+}
+
+TEST_F(ZoneUpdaterTest, WhatWasRefusedIsTriedAgainWhileOtherNamesChangeAllTheTime) {
+  primary_.refused = "web.svc.example.com.";
+  updater_.Change({.removed = {}, .added = Names({{"web", 1}})});
+  Run(updater_);
+  primary_.refused.clear();
+  const std::vector<OwnedRecords> db = Names({{"db", 2}});
+  for (const absl::Time end = now_ + 2 * ZoneUpdater::kAuditInterval; now_ < end;) {
+    updater_.Change({.removed = {}, .added = db});
+    Pass(updater_, absl::Seconds(1));
+    updater_.Change({.removed = db, .added = {}});
+    Pass(updater_, absl::Seconds(1));
+  }
+  EXPECT_THAT(primary_.Addresses(), ElementsAre("web.svc.example.com. 1"));
 }
 
 TEST(Marker, SaysWhatItMarks) {

@@ -277,4 +277,64 @@ class Updates(unittest.TestCase):
                   f"all have {address}", 30)
 
 
+class PrimariesAsPeopleHaveThem(unittest.TestCase):
+    def setUp(self):
+        self.primary = self.enterContext(secondaries.Primary(0, None, True, "example.com"))
+        until(self.primary.serial, "the primary answers", START_SECONDS)
+
+    def server(self, **update):
+        return self.enterContext(servers.Servers(1, config={"dns_config": {"zone_update": {
+            "server": f"127.0.0.1:{self.primary.port}", "zone": "example.com", "key": KEY_TEXT, **update}}}))[0]
+
+    def register(self, server, service, node, address):
+        body = {"Node": node, "Address": address, "Service": {"Service": service, "Port": 80}}
+        self.assertEqual(server.ask("PUT", "/v1/catalog/register", body)[0], 200)
+
+    def wait_for(self, service, rdata):
+        until(lambda: rdata in self.primary.dig(f"{service}.service.example.com").rdata(), service, 40)
+
+    def restart_primary(self, old, new):
+        self.primary.stop()
+        path = self.primary.folder / "config"
+        path.write_text(path.read_text().replace(old, new))
+        self.primary.start()
+
+    def test_names_that_check_names_refuses_keep_no_others_out(self):
+        server = self.server()
+        for i in range(1, 81):
+            self.register(server, "my_api", f"n{i}", f"10.0.0.{i}")
+        self.register(server, "warehouse", "z", "10.1.0.1")
+        self.wait_for("warehouse", "10.1.0.1")
+        self.assertIn("name=my_api.service.example.com. type=A answer=REFUSED", server.log())
+        self.restart_primary("type primary;", "type primary; check-names ignore;")
+        server.kill()
+        server.start()
+        self.wait_for("my_api", "10.0.0.80")
+
+    def test_updates_that_are_allowed_only_later(self):
+        self.restart_primary("allow-update { key", "allow-update { !key")
+        server = self.server()
+        self.register(server, "web", "n", "10.0.0.1")
+        until(lambda: "updates are answered REFUSED" in server.log(), "the log says why", START_SECONDS)
+        path = self.primary.folder / "config"
+        path.write_text(path.read_text().replace("!key", "key"))
+        self.primary.signal(signal.SIGHUP)
+        self.wait_for("web", "10.0.0.1")
+        self.assertNotIn("refuses a record", server.log())
+
+    def test_a_wildcard_is_not_taken_for_a_record_of_somebody_else(self):
+        self.primary.update("update add *.service.example.com 60 CNAME mail.example.com",
+                            "update add n.node.example.com 60 CNAME mail.example.com")
+        self.register(self.server(), "db", "n", "db.test")
+        self.wait_for("db", "db.test.")
+        self.assertIn("mail.example.com.", self.primary.dig("n.node.example.com").rdata())
+
+    def test_the_log_names_the_mistake(self):
+        for mistake, said in (({"key": "xfr:d3Jvbmc="}, "BADSIG"), ({"key": "other:d3Jvbmc="}, "BADKEY"),
+                              ({"zone": "svc.example.com"}, "must be the top of a zone"),
+                              ({"zone": "example.org"}, "questions about example.org. are answered REFUSED")):
+            server = self.server(**mistake)
+            until(lambda: said in server.log(), said, START_SECONDS)
+
+
 lib.main()
