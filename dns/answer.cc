@@ -354,6 +354,9 @@ bool Answerer::KnowsDatacenter() const {
 // A reverse name we know is answered from the catalog, whatever its health; any other is for the
 // recursors. Without them we stand for the whole reverse tree, as nobody else can be asked.
 Handled Answerer::AnswerReverse() {
+  if (query_.qtype == RrType::kAxfr || query_.qtype == RrType::kIxfr) {
+    return Refuse(Rcode::kRefused, {InfoCode::kNotSupported, "reverse zones are not transferred"});
+  }
   const auto may_forward = [this] {
     return context_.may_resolve && config_.CanForward(query_.qname);
   };

@@ -76,7 +76,8 @@ class Negative(catalog.CatalogTest):
         soa = wire.record("consul", "SOA", 0, bytes(22))
         axfr = wire.header() + wire.name("consul") + struct.pack("!HH", 252, 1)
         ixfr = (wire.header(authority=1) + wire.name("consul") + struct.pack("!HH", 251, 1) + soa)
-        for message in axfr, ixfr:
+        reverse = wire.header() + wire.name("10.in-addr.arpa") + struct.pack("!HH", 252, 1)
+        for message in axfr, ixfr, reverse:
             reply = wire.ask(self.server.dns_port, message)
             with wire.Tcp(self.server.dns_port) as tcp:
                 tcp.send(message)
