@@ -126,7 +126,8 @@ std::vector<std::string> Answerer::FailOverOrder(const QueryFailover& failover) 
   std::erase(nearest, config_.datacenter);
   const size_t wanted = static_cast<size_t>(std::max(failover.nearest_n(), 0));
   nearest.resize(std::min(nearest.size(), wanted));
-  for (const std::string& name : failover.datacenters()) {
+  for (const std::string& given : failover.datacenters()) {
+    const std::string name = registry::LowerCase(given);
     if (std::find(nearest.begin(), nearest.end(), name) == nearest.end()) nearest.push_back(name);
   }
   return nearest;

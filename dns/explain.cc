@@ -116,7 +116,10 @@ void Answerer::ExplainForm() const {
   if (!question_.datacenter.empty()) {
     absl::StrAppendFormat(&text, ", in datacenter \"%s\"", question_.datacenter);
   }
-  Tell("name", std::move(text));
+  // A name of another datacenter is read here and there.
+  if (std::ranges::count(context_.explanation->steps(), text, &Explanation::Step::text) == 0) {
+    Tell("name", std::move(text));
+  }
   const bool outside = question_.form == NameForm::kOutside;
   if (outside || question_.form == NameForm::kNone) return ExplainZone();
   if (question_.zone != nullptr && !KnowsDatacenter()) ExplainDatacenter();

@@ -292,7 +292,8 @@ std::shared_ptr<FailOver> MakeFailOver(Api& api, const std::string& name_or_id, 
   const auto has = [](const std::vector<std::string>& names, const std::string& name) {
     return std::find(names.begin(), names.end(), name) != names.end();
   };
-  for (const std::string& name : rules.datacenters()) {
+  for (const std::string& given : rules.datacenters()) {
+    const std::string name = registry::LowerCase(given);
     if (name != own && has(known, name) && !has(job->order, name)) job->order.push_back(name);
   }
   const std::string service = registry::LowerCase(job->selection.service());

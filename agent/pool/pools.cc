@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "agent/discover/discover.h"
@@ -79,6 +80,13 @@ PoolOptions MakeOptions(const Config& config, const PoolConfig& pool, const std:
   return options;
 }
 
+// A server is `NODE.DATACENTER` there, on the port that its tags name, if they name one.
+bool IsOfWanPool(const std::string& name, uint16_t port, const Tags& tags) {
+  const auto dc = tags.find("dc"), wan_port = tags.find("wan_join_port");
+  return dc != tags.end() && absl::EndsWithIgnoreCase(name, "." + dc->second) &&
+         (wan_port == tags.end() || wan_port->second == absl::StrCat(port));
+}
+
 }  // namespace
 
 PoolOptions MakeLanOptions(const Config& config, const std::string& node_id) {
@@ -100,6 +108,13 @@ PoolOptions MakeLanOptions(const Config& config, const std::string& node_id) {
     return absl::StrCat("it is of the datacenter \"", dc == tags.end() ? "" : dc->second,
                         "\"; expected \"", datacenter, "\"");
   };
+  options.serf.why_of_other_pool = [port](const std::string& name, uint16_t its_port,
+                                          const Tags& tags) -> std::string {
+    // A node's own name may end in the datacenter too: only the port tells.
+    const bool is_wan_port = its_port != port && tags.contains("wan_join_port");
+    if (!is_wan_port || !IsOfWanPool(name, its_port, tags)) return {};
+    return absl::StrCat("port ", its_port, " is that of the WAN pool; expected its ports.serf_lan");
+  };
   return options;
 }
 
@@ -116,6 +131,11 @@ PoolOptions MakeWanOptions(const Config& config, const std::string& node_id) {
     int number = 0;
     const bool server = port_tag != tags.end() && absl::SimpleAtoi(port_tag->second, &number);
     return server ? std::string() : std::string("it is no server, and only those are in this pool");
+  };
+  options.serf.why_of_other_pool = [](const std::string& name, uint16_t its_port,
+                                      const Tags& tags) -> std::string {
+    if (!tags.contains("port") || IsOfWanPool(name, its_port, tags)) return {};
+    return absl::StrCat("port ", its_port, " is that of a LAN pool; expected its ports.serf_wan");
   };
   return options;
 }

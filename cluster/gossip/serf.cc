@@ -158,7 +158,13 @@ void Serf::Emit(MemberEvent::Kind kind, const Member& member) {
 
 // What membership tells.
 
+std::string Serf::WhyOfOtherPool(const Alive& claim) const {
+  if (!options_.why_of_other_pool) return {};
+  return options_.why_of_other_pool(claim.node, claim.port, ParseTags(claim.meta));
+}
+
 std::string Serf::WhyNotAdmitted(const Alive& claim) {
+  if (std::string why = WhyOfOtherPool(claim); !why.empty()) return why;
   const auto known = members_.find(claim.node);
   if (known == members_.end() && members_.size() >= kMembersMax) {
     ++counters_.members_refused;
@@ -169,17 +175,23 @@ std::string Serf::WhyNotAdmitted(const Alive& claim) {
 }
 
 std::string Serf::WhyNotMerged(std::span<const NodeState> nodes) {
+  std::string refusal;
+  bool any_admitted = false;
   for (const NodeState& node : nodes) {
     if (static_cast<NodeStatus>(node.state) != NodeStatus::kAlive) continue;
-    const std::string why = WhyNotAdmitted({.incarnation = node.incarnation,
-                                            .node = node.name,
-                                            .address = node.address,
-                                            .port = node.port,
-                                            .meta = node.meta,
-                                            .versions = node.versions});
-    if (!why.empty()) return absl::StrFormat("member %s: %s", node.name, why);
+    const Alive claim{.incarnation = node.incarnation,
+                      .node = node.name,
+                      .address = node.address,
+                      .port = node.port,
+                      .meta = node.meta,
+                      .versions = node.versions};
+    const std::string why = WhyNotAdmitted(claim);
+    any_admitted |= why.empty();
+    if (why.empty()) continue;
+    refusal = absl::StrFormat("member %s: %s", node.name, why);
+    if (WhyOfOtherPool(claim).empty()) return refusal;
   }
-  return {};
+  return any_admitted ? std::string() : refusal;
 }
 
 bool Serf::IsSameNode(const SwimNode& known, const Alive& claim) {

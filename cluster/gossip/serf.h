@@ -87,6 +87,11 @@ struct SerfOptions {
   std::function<size_t()> overhead_octets = [] { return size_t{0}; };
   // Why a node with such tags may not be here; empty if it may.
   std::function<std::string(const std::string& name, const Tags& tags)> why_not_admitted = {};
+  // Why a member that gossips on `port` belongs to another pool of the same agents; empty if it
+  // does not. It is not admitted, but a join fails only if the other side has no other members:
+  // pools that were once mixed up can still be joined.
+  std::function<std::string(const std::string& name, uint16_t port, const Tags& tags)>
+      why_of_other_pool = {};
   // One name and one id (by tag) at a new address is the node moved; one id with two names is two
   // nodes.
   std::string id_tag = "id";
@@ -194,6 +199,7 @@ class Serf final : public SwimDelegate {
   };
 
   // Of SwimDelegate.
+  std::string WhyOfOtherPool(const Alive& claim) const;
   std::string WhyNotAdmitted(const Alive& claim) override;
   std::string WhyNotMerged(std::span<const NodeState> nodes) override;
   bool IsSameNode(const SwimNode& known, const Alive& claim) override;

@@ -351,6 +351,18 @@ TEST(Serf, TheLaterOfTwoWithOneNameLosesIt) {
   EXPECT_EQ(net.serf(0).members().at("n2").address, Net::AddressOf(2));
 }
 
+TEST(Serf, APoolWithAMemberOfAnotherIsJoinedWithoutIt) {
+  Net net(2);
+  const size_t strict =
+      net.Add({.why_of_other_pool = [](const std::string& name, uint16_t, const Tags&) {
+        return name == "n1" ? "it is of the WAN pool" : "";
+      }});
+  net.Join(strict, 0);
+  net.Run(absl::Seconds(1));
+  EXPECT_TRUE(net.serf(strict).members().contains("n0"));
+  EXPECT_FALSE(net.serf(strict).members().contains("n1"));
+}
+
 TEST(Serf, WhoIsNotAdmittedIsNotJoined) {
   Net net(1);
   const size_t strict = net.Add({.why_not_admitted = [](const std::string&, const Tags& tags) {

@@ -150,6 +150,32 @@ class Datacenters(unittest.TestCase):
         two = self.server("two", "127.0.1.2", retry_join_wan=["127.0.0.2"], retry_interval_wan="30s")
         meet(one, two)
 
+    def test_names_with_dots_and_capitals(self):
+        home = self.server("ceph-1.example.fr", "127.0.0.2", "home")
+        away = self.server("Ceph-2.eu-west", "127.0.1.2", "EU-West", retry_join_wan=["127.0.0.2"])
+        wait(lambda: home.datacenters() == ["home", "eu-west"], "the datacenters meet")
+        away.register("pay", "10.1.0.1")
+        self.wait_addresses(home, "pay.service.EU-WEST.consul", ["10.1.0.1"])
+        self.assertEqual(home.ask("POST", "query", {"Name": "pay", "Service": {
+            "Service": "pay", "Failover": {"Datacenters": ["unknown", "EU-West"]}}})[0], 200)
+        self.assertEqual(home.addresses("pay.query.consul"), ["10.1.0.1"])
+        self.assertEqual(home.get("query/pay/execute")["Datacenter"], "eu-west")
+        self.assertEqual(home.command("explain", "pay.service.eu-west.consul")[1].count("is a service"), 1)
+
+    def test_a_join_at_the_port_of_the_other_pool_mixes_nothing_up(self):
+        # A node's name may look like one of the WAN pool.
+        one, two = self.server("one", "127.0.0.2", "home"), self.server("two.home", "127.0.0.3", "home")
+        meet(one, two)
+        for words, right in (["-wan", "127.0.0.3:8301"], "serf_wan"), (["127.0.0.3:8302"], "serf_lan"):
+            status, said = one.command("join", *words)
+            self.assertEqual(status, 1, said)
+            self.assertIn(f"expected its ports.{right}", said)
+        for agent in one, two:
+            for path, name in ("agent/members", agent.name), ("agent/members?wan=1", f"{agent.name}.home"):
+                self.assertEqual([member["Name"] for member in agent.get(path)], [name])
+        client = self.cluster.start("client.home", "127.0.0.10", datacenter="home", retry_join=["127.0.0.3"])
+        self.wait_addresses(client, "client.home.node.consul", ["127.0.0.10"])
+
     def test_wan_addresses_are_the_same_in_dns_and_api(self):
         home = self.server("home", "127.0.0.2", translate_wan_addrs=True)
         away = self.server("away", "127.0.1.2", retry_join_wan=["127.0.0.2"])
