@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <optional>
 
 #include "absl/container/flat_hash_map.h"
@@ -106,6 +107,23 @@ void BuildAddresses(const Settings& settings, const Machine& machine, Config& co
   }
 }
 
+// Whoever comes from Consul expects IPv4 there too. It is not added: an API would open where its
+// operator has not asked for it.
+void WarnOfIpv6Alone(const Config& config, BuildNotes& notes) {
+  std::vector<IpAddress> http;
+  for (const ListenAddress& at : config.addresses.http) {
+    if (at.unix_path.empty()) http.push_back(at.ip);
+  }
+  const auto is_alone = [](const std::vector<IpAddress>& all) {
+    return std::ranges::any_of(all, &IpAddress::IsUnspecified) &&
+           std::ranges::none_of(all, &IpAddress::is_v4);
+  };
+  if (!is_alone(http) && !is_alone(config.addresses.dns)) return;
+  notes.warnings.emplace_back(
+      "\"::\" in client_addr or addresses is IPv6 alone, so clients of 127.0.0.1 are refused; "
+      "write \"0.0.0.0 ::\" or \"127.0.0.1 ::\"");
+}
+
 void BuildPorts(const Settings& settings, Config& config) {
   Ports& ports = config.ports;
   if (config.server) ports.grpc_tls = kGrpcTlsServerPort;
@@ -123,7 +141,15 @@ void BuildPorts(const Settings& settings, Config& config) {
 
 // The address other machines reach this one at when none was given and it binds to all it has.
 IpAddress DetectAdvertiseAddress(const Settings& settings, const Machine& machine,
-                                 BuildNotes& notes) {
+                                 const IpAddress& bind, BuildNotes& notes) {
+  if (bind.is_v6()) {
+    for (const InterfaceList& list :
+         {PublicInterfaces(machine.interfaces), PrivateInterfaces(machine.interfaces)}) {
+      for (const InterfaceAddress& candidate : list) {
+        if (candidate.address.is_v6()) return candidate.address;
+      }
+    }
+  }
   const std::vector<IpAddress> candidates = PrivateV4Addresses(machine.interfaces);
   if (candidates.size() == 1) return candidates[0];
   if (candidates.size() > 1) {
@@ -148,11 +174,16 @@ void BuildAdvertised(const Settings& settings, const Machine& machine, Config& c
   ReadIp(settings, "bind_addr", machine, config.bind_addr);
   if (!ReadIp(settings, "advertise_addr", machine, config.advertise_addr)) {
     config.advertise_addr = config.bind_addr.IsUnspecified()
-                                ? DetectAdvertiseAddress(settings, machine, notes)
+                                ? DetectAdvertiseAddress(settings, machine, config.bind_addr, notes)
                                 : config.bind_addr;
   }
   config.advertise_addr_wan = config.advertise_addr;
   ReadIp(settings, "advertise_addr_wan", machine, config.advertise_addr_wan);
+  // A socket has one family: "all addresses" are those of the one that the others are told.
+  const bool v4 = config.advertise_addr.is_v4();
+  if (config.bind_addr.IsUnspecified() && v4 == config.advertise_addr_wan.is_v4()) {
+    config.bind_addr = *IpAddress::Parse(v4 ? "0.0.0.0" : "::");
+  }
   for (const auto& [path, address] :
        {std::pair<std::string_view, IpAddress>{"advertise_addr", config.advertise_addr},
         std::pair<std::string_view, IpAddress>{"advertise_addr_wan", config.advertise_addr_wan}}) {
@@ -261,6 +292,7 @@ void CheckClashes(const Settings& settings, const Config& config) {
 void BuildNetwork(const Settings& settings, const Machine& machine, Config& config,
                   BuildNotes& notes) {
   BuildAddresses(settings, machine, config);
+  WarnOfIpv6Alone(config, notes);
   BuildPorts(settings, config);
   BuildAdvertised(settings, machine, config, notes);
   BuildTaggedAddresses(settings, machine, config);

@@ -542,6 +542,9 @@ TEST(LoadConfig, WarnsOfWhatWorksOnlyPartly) {
        "Valid lengths are between 1 and 63 bytes."},
       {"half a certificate", "ports { https = 8501 } cert_file = \"c\"",
        "-hcl:2:17: ports.https is 8501 but key_file is not set: HTTPS is not started"},
+      {"all addresses, of IPv6 alone", "client_addr = \"[::]\"",
+       "\"::\" in client_addr or addresses is IPv6 alone, so clients of 127.0.0.1 are refused; "
+       "write \"0.0.0.0 ::\" or \"127.0.0.1 ::\""},
       {"two servers", "server = true bootstrap_expect = 2",
        "A cluster with 2 servers will provide no failure tolerance."},
   };
