@@ -98,6 +98,13 @@ std::string LabelsBelow(const Name& name, const Name& ancestor) {
   return std::string(AsText(name.Lower().wire().first(name.size() - ancestor.size())));
 }
 
+// Those of which somebody else's records can keep one of `type` from a name. PowerDNS may take a
+// CNAME beside addresses, and then hides them.
+std::vector<RrType> TypesInTheWay(RrType type) {
+  if (type == RrType::kCname) return {type, RrType::kA, RrType::kAaaa};
+  return {type};
+}
+
 std::string AnswerText(uint16_t rcode) {
   const auto said = static_cast<Rcode>(rcode);
   return said == kRcodeNotAuth ? "NOTAUTH" : RcodeName(said);
@@ -250,11 +257,13 @@ std::vector<uint8_t> ZoneUpdater::MakeQuestion(const std::string& labels, RrType
 }
 
 // To add a record that somebody else has written would make it ours to delete, and a CNAME takes
-// the place of the one that is there.
+// the place of what is there.
 bool ZoneUpdater::IsTaken(const MarkedRecord& record) const {
-  const auto theirs = foreign_.find(RrsetKey(record.labels, record.type));
-  if (theirs == foreign_.end() || theirs->second.empty()) return false;
-  return record.type == RrType::kCname || std::ranges::count(theirs->second, record.rdata) > 0;
+  return std::ranges::any_of(TypesInTheWay(record.type), [&](RrType type) {
+    const auto theirs = foreign_.find(RrsetKey(record.labels, type));
+    if (theirs == foreign_.end() || theirs->second.empty()) return false;
+    return record.type == RrType::kCname || std::ranges::count(theirs->second, record.rdata) > 0;
+  });
 }
 
 void ZoneUpdater::ChooseSteps() {
@@ -281,11 +290,15 @@ void ZoneUpdater::ChooseSteps() {
       done.push_back(record);
       continue;
     }
-    RrsetKey rrset(record.labels, record.type);
-    if (known == known_.end() && !foreign_.contains(rrset)) unread_.insert(std::move(rrset));
+    if (known == known_.end()) {
+      for (const RrType type : TypesInTheWay(record.type)) {
+        RrsetKey rrset(record.labels, type);
+        if (!foreign_.contains(rrset)) unread_.insert(std::move(rrset));
+      }
+    }
     steps_.push_back({record, add ? std::optional(wanted->second) : std::nullopt});
-    // At most: a prerequisite, the record, its marker, and two entries of the index.
-    octets += 5 * (record.labels.size() + domain_labels_.size() + record.rdata.size() +
+    // At most: three prerequisites, the record, its marker, and two entries of the index.
+    octets += 7 * (record.labels.size() + domain_labels_.size() + record.rdata.size() +
                    kRecordFrameOctets);
   }
   for (const MarkedRecord& record : done) to_do_.erase(record);

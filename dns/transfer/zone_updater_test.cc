@@ -205,6 +205,16 @@ TEST_F(ZoneUpdaterTest, LeavesTheAliasOfSomebodyElse) {
   EXPECT_THAT(primary_.records, ElementsAre(theirs));
 }
 
+TEST_F(ZoneUpdaterTest, PutsNoAliasBesideTheAddressOfSomebodyElse) {
+  const Primary::Record theirs{"db.svc.example.com.", RrType::kA, "...."};
+  primary_.records.insert(theirs);
+  const ZoneRecords ours{{RrType::kCname, 0, Labels("ours.test") + '\0'}};
+  updater_.Change(
+      {.removed = {}, .added = {{Labels("db"), std::make_shared<const ZoneRecords>(ours)}}});
+  Run(updater_);
+  EXPECT_THAT(primary_.records, ElementsAre(theirs));
+}
+
 TEST_F(ZoneUpdaterTest, AnotherServerGoesOnWhereOneStopped) {
   updater_.Change({.removed = {}, .added = Names({{"old", 1}, {"kept", 2}})});
   Run(updater_);
