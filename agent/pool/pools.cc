@@ -95,6 +95,14 @@ PoolOptions MakeLanOptions(const Config& config, const std::string& node_id) {
   options.bind = {config.gossip.lan.bind, port};
   options.advertise = {config.advertise_addr, port};
   options.default_port = port;
+  // Servers that can elect a leader; a client needs any.
+  const int needed =
+      !config.server || config.bootstrap ? 1 : std::max(config.bootstrap_expect / 2 + 1, 2);
+  options.lacks_members = [needed](const gossip::Serf& serf) {
+    return std::ranges::count_if(serf.members(), [](const auto& each) {
+             return each.second.status == gossip::MemberStatus::kAlive && IsServer(each.second);
+           }) < needed;
+  };
   options.serf.name = config.node_name;
   options.serf.tags = MakeTags(config, node_id);
   options.serf.why_not_admitted = [datacenter = config.datacenter](const std::string&,

@@ -714,9 +714,25 @@ void Pool::Rejoin(std::vector<std::pair<std::string, std::string>> candidates) {
 }
 
 void Pool::JoinAgain() {
-  if (joining_ || options_.retry_join.empty() || serf_->alive_count() > 1) return;
-  retry_timer_->Cancel();
-  RetryJoin();
+  if (joining_ || options_.retry_join.empty()) return;
+  if (serf_->alive_count() <= 1) {
+    retry_timer_->Cancel();
+    RetryJoin();
+  } else if (join_attempt_ == 0) {
+    JoinWhileLacking(absl::ZeroDuration());
+  }
+}
+
+void Pool::JoinWhileLacking(absl::Duration wait) {
+  retry_timer_->Once(wait, [this, wait] {
+    if (serf_->leaving()) return;
+    if (!options_.lacks_members(*serf_)) return JoinWhileLacking(kFirstRetry);
+    joining_ = true;
+    JoinListed(options_.retry_join, [this, wait](int, const auto&) {
+      joining_ = false;
+      JoinWhileLacking(std::max(std::min(2 * wait, options_.retry_interval), kFirstRetry));
+    });
+  });
 }
 
 void Pool::RetryJoin() {
@@ -737,7 +753,7 @@ void Pool::RetryJoin() {
       join_error_.clear();
       PHAROS_LOG(kInfo, options_.log_component, "Join completed. Synced with %d initial agents",
                  joined);
-      return;
+      return JoinWhileLacking(kFirstRetry);
     }
     if (options_.retry_max > 0 && join_attempt_ >= options_.retry_max) {
       return events_.failed(absl::UnavailableError(absl::StrFormat(

@@ -48,6 +48,9 @@ struct PoolOptions {
   Discover discover;  // Empty: there are addresses only.
   absl::Duration retry_interval = absl::Seconds(30);
   int retry_max = 0;  // 0: for ever.
+  // Whether those that this node needs are missing. While they are, `retry_join` is repeated after
+  // it has worked: it may have led to others who seek, or name new machines by now.
+  std::function<bool(const Serf&)> lacks_members = [](const Serf&) { return false; };
 };
 
 // Called on the thread `gossip`.
@@ -106,7 +109,7 @@ class Pool {
   const std::string& join_error() const { return join_error_; }
   // Whether somebody is known who may be in the pool, and nobody was joined yet.
   bool seeks_others() const;
-  // Tries those of retry_join at once, if nobody else is in the pool.
+  // Tries those of retry_join at once, if nobody else is in the pool or it lacks members.
   void JoinAgain();
   // Of the clock that the pool runs by, which never jumps.
   static absl::Time Now();
@@ -153,6 +156,7 @@ class Pool {
   void FinishAddress(const std::shared_ptr<JoinJob>& job);
   void StartJoins();
   void RetryJoin();
+  void JoinWhileLacking(absl::Duration wait);
   // Now that somebody was joined with it.
   void KeepKeyring();
   void Rejoin(std::vector<std::pair<std::string, std::string>> candidates);

@@ -1,0 +1,44 @@
+"""A join that has worked and has led to no server is not the last one."""
+import pathlib
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import clusters
+import lib
+import namespace
+from clusters import SERVER, wait
+
+
+class RetryJoin(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(clusters.Clusters())
+
+    def clients(self, join):
+        clients = [self.cluster.start(f"app-{i}", f"127.0.0.{i}", retry_join=join, services=[{"name": "web"}])
+                   for i in (10, 11)]
+        wait(lambda: all("Join completed" in each.log() for each in clients), "both have joined")
+
+    def check_found(self, server):
+        wait(lambda: {"app-10", "app-11"} <= {each["Name"] for each in server.get("agent/members") or []},
+             "both are in the server's pool", 40)
+        wait(lambda: server.addresses("web.service.consul") == ["127.0.0.10", "127.0.0.11"], "their services", 40)
+
+    def test_clients_that_find_each_other_before_the_server_starts(self):
+        self.clients(["127.0.0.2", "127.0.0.10", "127.0.0.11"])
+        self.check_found(self.cluster.start("server", "127.0.0.2", **SERVER))
+
+    def test_the_servers_are_replaced_by_others_that_the_look_up_finds(self):
+        found = pathlib.Path(self.cluster.path, "servers")
+        found.write_text("127.0.0.2")
+        old = self.cluster.start("old", "127.0.0.2", **SERVER)
+        self.clients([f"exec=cat {found}"])
+        self.check_found(old)
+        old.kill()
+        found.write_text("127.0.0.3")
+        self.check_found(self.cluster.start("new", "127.0.0.3", **SERVER))
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    lib.main()
