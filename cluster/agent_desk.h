@@ -54,7 +54,9 @@ class AgentDesk : private CatalogEvents {
 
   // What happens to the catalog; on its thread.
   void SetClusterId(const std::string& cluster_id) { stream_.SetClusterId(cluster_id); }
-  void OnApplied(uint64_t index, Octets entry) { stream_.OnApplied(index, entry); }
+  void OnApplied(uint64_t index, Octets entry, uint64_t previous_fingerprint) {
+    stream_.OnApplied(index, entry, previous_fingerprint);
+  }
   void OnRestored(uint64_t index) { stream_.OnRestored(index); }
   void OnPublished(const registry::Changes& changes);
   // How the server stands, but for what is known of other datacenters, which is added.

@@ -6,7 +6,9 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/log.h"
 #include "base/monotonic.h"
@@ -16,6 +18,10 @@ namespace {
 
 constexpr absl::Duration kSeekInterval = absl::Milliseconds(250);
 constexpr uint64_t kWatchPoolMs = 1000;
+// Servers seldom start at the same moment.
+constexpr uint64_t kFirstWarningMs = 10'000, kNextWarningMs = 60'000;
+// Servers that the pool has and the cluster has not are asked every two seconds.
+constexpr uint64_t kOtherClusterForgottenMs = 7000;
 
 // A server of no cluster yet may become a member of any.
 bool MayBeOneCluster(const std::string& ours, const std::string& theirs) {
@@ -43,6 +49,7 @@ bool Membership::MayStartAtOnce() const {
 
 void Membership::StartSeeking() {
   if (client_ == nullptr) return;
+  warn_at_ms_ = NowMs() + kFirstWarningMs;
   seeker_ = std::make_unique<LoopTimer>(loop_.uv());
   seeker_->Every(kSeekInterval, [this] { Seek(); });
   Seek();
@@ -83,8 +90,22 @@ void Membership::Learn(const std::string& address) {
     Introduce({.address = address}, [this](const peer::v1::IntroduceResponse& answer) {
       const bool fits = MayBeOneCluster(OwnState().cluster_id, answer.cluster_id());
       if (fits && answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
+      if (fits) return;
+      of_other_clusters_[absl::StrCat(answer.self().name(), " at ", answer.self().address())] =
+          NowMs();
+      PHAROS_LOG(kError, "agent.server",
+                 "Services are missing, as %s. Stop the servers of one cluster, empty their "
+                 "data_dir, and start them without bootstrap or bootstrap_expect = 1",
+                 DescribeOtherClusters());
     });
   });
+}
+
+std::string Membership::DescribeOtherClusters() const {
+  if (of_other_clusters_.empty()) return {};
+  return "the gossip pool has servers of another cluster: " +
+         absl::StrJoin(of_other_clusters_, ", ",
+                       [](std::string* out, const auto& each) { out->append(each.first); });
 }
 
 Joining::Own Membership::OwnState() const {
@@ -118,6 +139,11 @@ void Membership::Seek() {
     });
   }
   KeepPeers();
+  if (NowMs() >= warn_at_ms_) {
+    warn_at_ms_ = NowMs() + kNextWarningMs;
+    const std::string why = WhyNoCluster();
+    if (!why.empty()) PHAROS_LOG(kWarn, "agent.server", "No server leads, as %s", why);
+  }
   const Joining::Verdict verdict = joining_.Decide(NowMs(), own);
   if (verdict == Joining::Verdict::kWait) return;
   const bool bootstrap = verdict == Joining::Verdict::kBootstrap;
@@ -125,6 +151,8 @@ void Membership::Seek() {
     PHAROS_LOG(kInfo, "agent.server", "Found expected number of peers, attempting bootstrap");
   engine_.start(bootstrap);
 }
+
+std::string Membership::WhyNoCluster() const { return joining_.WhyNoCluster(NowMs(), OwnState()); }
 
 void Membership::KeepPeers() {
   const std::vector<peer::v1::Server> peers = node_.known_servers();
@@ -157,6 +185,8 @@ void Membership::WatchPool() {
   const uint64_t now = NowMs();
   if (now - pool_watched_ms_ < kWatchPoolMs) return;
   pool_watched_ms_ = now;
+  std::erase_if(of_other_clusters_,
+                [now](const auto& each) { return now - each.second > kOtherClusterForgottenMs; });
   const AutopilotState state = node_.autopilot_state();
   const PoolWatch::Step step = pool_watch_.Watch(now, state, pool_view());
   for (const std::string& error : step.errors) PHAROS_LOG(kError, "agent.server", "%s", error);

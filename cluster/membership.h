@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -48,8 +49,12 @@ class Membership {
   void Stop();
   // The answer to a server that looks for others.
   peer::v1::IntroduceResponse Answer(const peer::v1::IntroduceRequest& request);
+  // As Joining::WhyNoCluster.
+  std::string WhyNoCluster() const;
   // Which servers the gossip pool has.
   PoolView pool_view() const;
+  // Servers in that pool which have a catalog of their own, in words for operators; empty: none.
+  std::string DescribeOtherClusters() const;
   // Call it at least once a second. Deals with servers that are outside the pool or were replaced.
   void WatchPool();
 
@@ -81,6 +86,9 @@ class Membership {
   Joining joining_;
   PoolWatch pool_watch_;
   uint64_t pool_watched_ms_ = 0;
+  uint64_t warn_at_ms_ = 0;  // That there is no cluster yet.
+  // `NAME at ADDRESS` of such servers, with when each last answered. No more than the pool has.
+  std::map<std::string, uint64_t> of_other_clusters_;
   bool leaving_ = false;
   std::string kept_peers_;  // As they are on disk.
   std::unique_ptr<LoopTimer> seeker_;

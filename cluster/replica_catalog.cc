@@ -297,7 +297,9 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
     PHAROS_LOG(kInfo, "agent.client", "Following the catalog of a server: address=%s",
                remote_->address);
   }
+  const bool had_diverged = follower_->has_diverged();
   if (const absl::Status taken = follower_->Take(response); !taken.ok()) {
+    if (!had_diverged && follower_->has_diverged()) return FollowAnew(taken);
     if (follower_->has_changes_here() && response.image().empty()) {
       PHAROS_LOG(kInfo, "agent.client",
                  "The copy was changed while no server led: fetching the whole catalog");
@@ -310,6 +312,7 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
     LeaveServer();
     return Settle();
   }
+  if (had_diverged && !follower_->has_diverged()) kept_index_ = 0;
   // Reading an image takes a while.
   heard_ms_ = NowMs();
   choice_.OnGood(remote_->address);
@@ -340,8 +343,12 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
   const bool has_catalog = follower_->has_catalog() || options_.pulses_only;
   const bool is_led = now - leader_heard_ms_ < kLeaderlessMs;
   if (!is_led && std::exchange(following_, false)) cut_off_ms_ = now;
-  const bool in_step = is_led && has_catalog && !follower_->has_changes_here() &&
-                       HasSeen(follower_->pulse().index());
+  // Whether this server lags or all have lost entries, the leader's index tells.
+  if (is_led && response.has_pulse() && response.pulse().index() < follower_->begun_at()) {
+    WhenReadable(ReadMode::kConsistent, [](const absl::Status&) {});
+  }
+  const bool in_step = is_led && has_catalog && !follower_->has_diverged() &&
+                       !follower_->has_changes_here() && HasSeen(follower_->pulse().index());
   has_leader_ = has_catalog && follower_->pulse().leader().raft_id() != 0;
   if (in_step) {
     replica_counters_.has_catalog = 1;
@@ -355,6 +362,13 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
   if (knows_all) knowledge_ = Knowledge::kAll;
   if (took_image) GiveMemoryBack();
   if (begins) caught_up_.Emit();
+}
+
+void ReplicaCatalog::FollowAnew(const absl::Status& why) {
+  PHAROS_LOG(kWarn, "agent.client", "The copy of the catalog is given up: %s",
+             std::string(why.message()));
+  LeaveServer();
+  Settle();
 }
 
 void ReplicaCatalog::OnStreamEnded(uint64_t number, const absl::Status& why) {
@@ -612,6 +626,7 @@ void ReplicaCatalog::PumpReads() {
       peer::v1::ReadIndexRequest request;
       peer::v1::ReadIndexResult result;
       std::vector<WaitingRead> reads;
+      uint64_t stream = 0;
     };
     auto call = std::make_shared<Call>();
     uint64_t deadline_ms = 0;
@@ -629,6 +644,7 @@ void ReplicaCatalog::PumpReads() {
       return;
     }
     call->remote = remote_;
+    call->stream = streams_;
     call->request.set_consistent(consistent);
     SetDeadline(call->context, deadline_ms);
     asking_[consistent] = true;
@@ -638,6 +654,11 @@ void ReplicaCatalog::PumpReads() {
         [this, call, consistent](const grpc::Status& status) {
           loop_->Post([this, call, consistent, status] {
             asking_[consistent] = false;
+            const bool is_leaders = consistent && status.ok() && call->result.status().code() == 0;
+            if (is_leaders && call->stream == streams_ && is_following() &&
+                call->result.index() < follower_->begun_at()) {
+              FollowAnew(follower_->Diverge());
+            }
             OnReadIndex(std::move(call->reads), ReplyOf(status, std::move(call->result)));
             // What failed is tried again by the next tick.
             AnswerVisible();
@@ -732,6 +753,7 @@ ConsensusStatus ReplicaCatalog::MakeStatus() const {
   }
   status.applied_index = status.commit_index = status.last_index = follower_->index();
   status.last_contact = last_contact();
+  status.why_no_cluster = follower_->pulse().why_no_cluster();
   status.cluster_id = follower_->cluster_id();
   return status;
 }

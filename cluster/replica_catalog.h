@@ -161,6 +161,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   // The server that is followed was tried in vain.
   void AddUnreached(std::string_view why);
   void OnResponse(uint64_t number, const peer::v1::FollowResponse& response);
+  void FollowAnew(const absl::Status& why);
   void OnStreamEnded(uint64_t number, const absl::Status& why);
   void Publish();
   void AnswerVisible();

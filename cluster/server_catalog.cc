@@ -101,6 +101,7 @@ absl::Status ServerCatalog::StartNode() {
     ticker_ = std::make_unique<LoopTimer>(loop_->uv());
     ticker_->Every(absl::Milliseconds(options_.heartbeat_ms), [this] {
       node_->Tick();
+      Pulse();
       if (engine_started_) UpdateGauges();
     });
     if (membership_->MayStartAtOnce()) started = StartEngine(options_.bootstrap);
@@ -352,6 +353,8 @@ void ServerCatalog::Pulse() {
   const ConsensusStatus status = MakeStatus();
   peer::v1::Pulse pulse;
   pulse.set_index(node_->state_machine().last_index());
+  pulse.set_fingerprint(node_->state_machine().fingerprint());
+  pulse.set_why_no_cluster(status.why_no_cluster);
   *pulse.mutable_leader() = status.leader;
   pulse.set_last_contact_ms(absl::ToInt64Milliseconds(status.last_contact));
   pulse.set_behind(knowledge() != Knowledge::kAll);
@@ -362,7 +365,8 @@ void ServerCatalog::Pulse() {
 }
 
 void ServerCatalog::OnApplied(uint64_t index, Octets entry) {
-  if (desk_ != nullptr) desk_->OnApplied(index, entry);
+  if (desk_ == nullptr) return;
+  desk_->OnApplied(index, entry, node_->state_machine().previous_fingerprint());
 }
 
 void ServerCatalog::OnRestored(uint64_t index) {
@@ -372,7 +376,6 @@ void ServerCatalog::OnRestored(uint64_t index) {
 }
 
 void ServerCatalog::UpdateGauges() {
-  Pulse();
   membership_->WatchPool();
   // Others may have gone on without this server.
   if (freshness_ == registry::Freshness::kFresh && last_contact() > kStaleAfter) {
@@ -460,6 +463,8 @@ ConsensusStatus ServerCatalog::MakeStatus() const {
   status.autopilot = node_->autopilot_state();
   JudgePool(membership_->pool_view(), status.autopilot);
   status.cluster_id = node_->state_machine().cluster_id();
+  status.why_no_cluster = membership_->WhyNoCluster();
+  status.other_clusters = membership_->DescribeOtherClusters();
   status.autopilot_options = node_->autopilot();
   status.autopilot_create_index = node_->state_machine().autopilot().create_index();
   status.autopilot_modify_index = node_->state_machine().autopilot().modify_index();

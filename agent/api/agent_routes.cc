@@ -97,6 +97,7 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
   if (agent.visible != nullptr) all["agent"]["dns_token_error"] = agent.visible->WhyNothingIsSeen();
   all["build"] = {{"prerelease", ""}, {"revision", ""}, {"version", std::string(kApiVersion)}};
   all["catalog"] = {{"state", catalog.word}};
+  if (!raft.other_clusters.empty()) all["catalog"]["other_clusters"] = raft.other_clusters;
   if (!catalog.is_fresh()) {
     all["catalog"]["why"] = catalog.why;
     all["catalog"]["age_s"] = catalog.age == absl::InfiniteDuration()

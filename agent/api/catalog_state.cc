@@ -26,32 +26,42 @@ std::string WordOf(Freshness freshness) {
   return "expired";
 }
 
-std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach) {
+// To be put behind "no server leads".
+std::string WhyNoCluster(cluster::CatalogAccess& catalog) {
+  const std::string why = catalog.status().why_no_cluster;
+  return why.empty() ? why : "; " + why;
+}
+
+std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach,
+                          cluster::CatalogAccess& catalog) {
   if (reach.unreached.empty()) return "no server is known: none of retry_join has answered";
   const bool leaderless = std::ranges::any_of(reach.unreached, [](const auto& server) {
     return server.second == cluster::ReplicaCatalog::kKnowsNoLeader;
   });
   return absl::StrCat(leaderless ? "no server leads: " : "no server is reached: ",
-                      absl::StrJoin(reach.unreached, ", ", absl::PairFormatter(" ")));
+                      absl::StrJoin(reach.unreached, ", ", absl::PairFormatter(" ")),
+                      leaderless ? WhyNoCluster(catalog) : "");
 }
 
 }  // namespace
 
-CatalogState ReadCatalogState(const AgentApi& agent, const cluster::CatalogAccess& catalog) {
+CatalogState ReadCatalogState(const AgentApi& agent, cluster::CatalogAccess& catalog) {
   Freshness freshness = agent.freshness == nullptr ? Freshness::kFresh : agent.freshness->load();
   if (agent.replica == nullptr) {
     if (freshness == Freshness::kFresh) return {.word = WordOf(freshness), .age = {}, .why = {}};
     return {
         .word = WordOf(freshness),
         .age = freshness == Freshness::kAbsent ? absl::InfiniteDuration() : catalog.last_contact(),
-        .why = catalog.has_leader() ? "this server has not caught up yet" : "no server leads"};
+        .why = catalog.has_leader() ? "this server has not caught up yet"
+                                    : "no server leads" + WhyNoCluster(catalog)};
   }
   const cluster::ReplicaCatalog::Reach reach = agent.replica->reach();
   // A client that never had a catalog calls it fresh: there is nothing that could be old.
   if (reach.fresh_at == absl::InfinitePast()) freshness = Freshness::kAbsent;
   if (freshness == Freshness::kFresh) return {.word = WordOf(freshness), .age = {}, .why = {}};
-  return {
-      .word = WordOf(freshness), .age = absl::Now() - reach.fresh_at, .why = WhyNotReached(reach)};
+  return {.word = WordOf(freshness),
+          .age = absl::Now() - reach.fresh_at,
+          .why = WhyNotReached(reach, catalog)};
 }
 
 }  // namespace pharos::agent

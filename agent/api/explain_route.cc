@@ -155,6 +155,7 @@ struct Job {
   std::vector<dns::NeededPart> unavailable;
   int rounds = 0;
   CatalogState catalog;
+  std::string other_clusters;     // As in ConsensusStatus.
   std::vector<std::string> lost;  // Servers that the pool holds for dead.
   std::string node, standing;     // This node, and what the catalog has against it; empty: nothing.
   // Services that are registered here, by name in lower case: their ids; and why the catalog may
@@ -269,6 +270,7 @@ std::vector<std::string> LabelsOf(const std::string& name) {
 
 // What is wrong with this node, or with what is registered on it.
 void TellNode(const Job& job, const registry::Snapshot& catalog, dns::Explanation& explanation) {
+  if (!job.other_clusters.empty()) explanation.Add("servers", job.other_clusters);
   if (!job.standing.empty()) {
     return explanation.Add(
         "this node",
@@ -472,6 +474,7 @@ void AnswerExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<
 }
 
 std::vector<std::string> LostServers(const std::vector<gossip::Member>& members) {
+  std::string other_clusters;  // As in ConsensusStatus.
   std::vector<std::string> lost;
   for (const gossip::Member& member : members) {
     if (member.status != gossip::MemberStatus::kFailed || !IsServer(member)) continue;
@@ -498,6 +501,7 @@ void BeginExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<J
     const std::string stats = agent.dns_cache.Stats(JsonWriter());
     // Nobody else looks at it before it is posted back.
     job->node = registry::LowerCase(agent.local.node_name());
+    job->other_clusters = api.context().catalog.status().other_clusters;
     job->sync_error = agent.local.sync_error();
     for (const auto& [id, service] : agent.local.state().services) {
       job->here[registry::LowerCase(service.definition.name)] = id;

@@ -100,6 +100,8 @@ void ShowCluster(const json& self, const json& leader, const json& members, std:
       reasons.push_back(absl::StrFormat("servers that are gone: %s", absl::StrJoin(lost, ", ")));
     }
   }
+  const std::string others = Statistic(self, "catalog", "other_clusters");
+  if (!others.empty()) reasons.push_back(others);
   const bool in_pools = !Statistic(self, "serf_lan", "members").empty();
   if (in_pools && alive == 0) {
     reasons.emplace_back(

@@ -15,7 +15,8 @@ peer::v1::FollowRequest CatalogFollower::Begin() {
   peer::v1::FollowRequest request;
   request.set_datacenter(datacenter_);
   request.set_node(node_);
-  if (!has_catalog_) return request;
+  begun_at_ = diverged_ ? 0 : index();
+  if (begun_at_ == 0) return request;
   request.set_cluster_id(state_.cluster_id());
   request.set_at_least(state_.last_index());
   if (!changed_here_ && !broken_) request.set_index(state_.last_index());
@@ -27,9 +28,26 @@ absl::Status CatalogFollower::Take(const peer::v1::FollowResponse& response) {
   for (const peer::v1::Change& change : response.changes()) {
     if (taken.ok()) taken = TakeChange(change);
   }
+  if (taken.ok() && begun_at_ == index() && response.pulse().index() == begun_at_) {
+    taken = CheckFingerprint(response.pulse().fingerprint());
+  }
   broken_ = !taken.ok();
   if (response.has_pulse()) pulse_ = response.pulse();
   return taken;
+}
+
+absl::Status CatalogFollower::Diverge() {
+  diverged_ = true;
+  begun_at_ = 0;
+  return absl::DataLossError(absl::StrFormat(
+      "the servers do not have entry %d of this agent's copy: they were restored from older disks, "
+      "recovered or set up anew. Their whole catalog is fetched",
+      index()));
+}
+
+absl::Status CatalogFollower::CheckFingerprint(uint64_t theirs) {
+  const uint64_t ours = state_.fingerprint();
+  return ours == 0 || theirs == 0 || ours == theirs ? absl::OkStatus() : Diverge();
 }
 
 absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response) {
@@ -46,7 +64,8 @@ absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response
     RETURN_IF_ERROR(state_.Restore(AsOctets(image)));
     ++counters_.images;
     has_catalog_ = true;
-    changed_here_ = broken_ = false;
+    changed_here_ = broken_ = diverged_ = false;
+    begun_at_ = 0;
   }
   return absl::OkStatus();
 }
@@ -56,6 +75,7 @@ absl::Status CatalogFollower::TakeChange(const peer::v1::Change& change) {
     return absl::DataLossError("the server sends changes of a catalog that it has not sent");
   }
   if (change.index() <= state_.last_index()) return absl::OkStatus();
+  RETURN_IF_ERROR(CheckFingerprint(change.previous_fingerprint()));
   counters_.octets += change.entry().size();
   ASSIGN_OR_RETURN(const log::v1::Entry entry, DecodeEntry(AsOctets(change.entry())));
   // What a command comes to is who proposed it told, and nothing to us.

@@ -46,6 +46,13 @@ class CatalogFollower {
   // was, and the next Begin asks for the whole.
   absl::Status Take(const peer::v1::FollowResponse& response);
 
+  // The index that Begin named, until a whole catalog has come; else 0.
+  uint64_t begun_at() const { return begun_at_; }
+  // The catalog has entries that the servers have lost: until their whole has come, Begin asks for
+  // that, however old. Take finds it out by fingerprints. Returns DataLoss, in words for the log.
+  absl::Status Diverge();
+  bool has_diverged() const { return diverged_; }
+
   // The catalog of an image that was kept.
   absl::Status Load(Octets image);
   // Changes made here alone, as nobody is there who would do it for all. The next Begin asks for
@@ -64,12 +71,15 @@ class CatalogFollower {
 
  private:
   absl::Status TakeParts(const peer::v1::FollowResponse& response);
+  absl::Status CheckFingerprint(uint64_t theirs);
   absl::Status TakeChange(const peer::v1::Change& change);
 
   const std::string datacenter_, node_;
   StateMachine state_;
   bool has_catalog_ = false;
   bool changed_here_ = false;
+  bool diverged_ = false;
+  uint64_t begun_at_ = 0;
   bool broken_ = false;  // The whole is needed.
   std::string image_;    // As far as it came.
   peer::v1::Pulse pulse_;

@@ -31,9 +31,9 @@ void CatalogStream::SetClusterId(const std::string& cluster_id) {
   cluster_id_ = cluster_id;
 }
 
-void CatalogStream::OnApplied(uint64_t index, Octets entry) {
+void CatalogStream::OnApplied(uint64_t index, Octets entry, uint64_t previous_fingerprint) {
   const std::lock_guard lock(mutex_);
-  ring_.Add(index, entry);
+  ring_.Add(index, entry, previous_fingerprint);
   counters_.ring_octets = ring_.octets();
   counters_.ring_changes = ring_.size();
 }

@@ -70,7 +70,7 @@ class CatalogStream {
 
   // On the raft thread.
   void SetClusterId(const std::string& cluster_id);
-  void OnApplied(uint64_t index, Octets entry);
+  void OnApplied(uint64_t index, Octets entry, uint64_t previous_fingerprint = 0);
   // The catalog is another one, of which no change is known.
   void OnRestored(uint64_t index);
   // Sent to everybody with what is next.

@@ -60,7 +60,7 @@ class Server {
     ASSERT_TRUE(state.Apply(index, entry).ok());
     state.Publish();
     const std::string octets = EncodeEntry(entry);
-    stream.OnApplied(index, AsOctets(octets));
+    stream.OnApplied(index, AsOctets(octets), state.previous_fingerprint());
     stream.Wake();
   }
   void MakeImage() {
@@ -159,6 +159,31 @@ TEST(CatalogStream, AFollowerThatComesBackGoesOnWhereItWas) {
   EXPECT_EQ(client.Image(), ImageOf(server));
   EXPECT_EQ(client.follower.counters().images, 1u);
   EXPECT_EQ(server.stream.counters().resumed, 1u);
+}
+
+TEST(CatalogStream, AnotherEntryAtTheSameIndexShowsInAPulse) {
+  Server before, after;
+  before.Apply(RegisterEntry("lost", 1));
+  log::v1::Entry other = RegisterEntry("new", 1);
+  other.mutable_commands(0)->set_time_unix_ms(1);
+  after.Apply(other);
+  Client client;
+  const auto follow = [&client](Server& server) {
+    client.Connect(server);
+    client.Run();
+    server.MakeImage();
+    client.Run();
+  };
+  follow(before);
+  client.Connect(after);
+  peer::v1::FollowResponse response;
+  response.mutable_pulse()->set_index(after.index);
+  EXPECT_TRUE(client.follower.Take(response).ok()) << "an older server names no fingerprint";
+  response.mutable_pulse()->set_fingerprint(after.state.fingerprint());
+  EXPECT_TRUE(absl::IsDataLoss(client.follower.Take(response)));
+  follow(after);
+  EXPECT_EQ(client.Image(), ImageOf(after));
+  EXPECT_FALSE(client.follower.has_diverged());
 }
 
 TEST(CatalogStream, AServerThatIsBehindTellsNothingUntilItHasCaughtUp) {

@@ -13,10 +13,11 @@ void ChangeRing::Reset(uint64_t index) {
   floor_ = index;
 }
 
-void ChangeRing::Add(uint64_t index, Octets entry) {
+void ChangeRing::Add(uint64_t index, Octets entry, uint64_t previous_fingerprint) {
   peer::v1::FollowResponse response;
   peer::v1::Change& change = *response.add_changes();
   change.set_index(index);
+  change.set_previous_fingerprint(previous_fingerprint);
   change.set_entry(entry.data(), entry.size());
   auto octets = std::make_shared<const std::string>(response.SerializeAsString());
   octets_ += octets->size();

@@ -25,7 +25,7 @@ class ChangeRing {
   // Holds nothing; whoever is at `index` misses nothing.
   void Reset(uint64_t index);
   // The next entry; `index` is above all before.
-  void Add(uint64_t index, Octets entry);
+  void Add(uint64_t index, Octets entry, uint64_t previous_fingerprint = 0);
 
   // Whether all entries behind `index` are here. So it is for an index that is still to come, as of
   // a follower that another server told more than this one knows.

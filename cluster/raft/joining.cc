@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include "absl/strings/str_format.h"
 
 namespace pharos::cluster {
 namespace {
@@ -69,6 +70,32 @@ Joining::Verdict Joining::Decide(uint64_t now_ms, const Own& own) const {
   }
   const bool enough = IsFirst(now_ms) && words >= self_.bootstrap_expect() - 1;
   return enough && !GaveWord(now_ms) ? Verdict::kBootstrap : Verdict::kWait;
+}
+
+std::string Joining::WhyNoCluster(uint64_t now_ms, const Own& own) const {
+  if (own.has_state || !own.cluster_id.empty() || bootstrap_) return {};
+  const int expected = self_.bootstrap_expect();
+  int found = 1;
+  std::string names = self_.name(), differing;
+  for (const auto& [id, heard] : heard_) {
+    if (!IsFresh(now_ms, heard)) continue;
+    if (heard.in_cluster) return {};
+    if (heard.server.bootstrap_expect() == expected) {
+      ++found;
+      names += ", " + heard.server.name();
+    } else {
+      absl::StrAppendFormat(&differing, "; %s has bootstrap_expect = %d", heard.server.name(),
+                            heard.server.bootstrap_expect());
+    }
+  }
+  if (expected == 0) {
+    return absl::StrFormat("no cluster has begun: bootstrap_expect is not set on %s%s", names,
+                           differing);
+  }
+  if (found >= expected) return {};
+  return absl::StrFormat(
+      "no cluster has begun: bootstrap_expect = %d servers are waited for, and found are %s%s",
+      expected, names, differing);
 }
 
 peer::v1::IntroduceResponse Joining::Answer(uint64_t now_ms, const Own& own,

@@ -51,6 +51,18 @@ void HideSecrets(catalog::v1::Command& command) {
   }
 }
 
+// The same in every version, and with and without secrets.
+uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry) {
+  const int64_t time = entry.commands().empty() ? 0 : entry.commands(0).time_unix_ms();
+  uint64_t mixed = 0;
+  for (const uint64_t part :
+       {index, entry.proposer(), entry.batch(), static_cast<uint64_t>(time)}) {
+    mixed = (mixed ^ part) * 0x9e3779b97f4a7c15;
+    mixed ^= mixed >> 32;
+  }
+  return mixed;
+}
+
 }  // namespace
 
 uint32_t LogVersionOf(const catalog::v1::Command& command) { return HasSecrets(command) ? 2 : 1; }
@@ -116,7 +128,10 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
       return absl::FailedPreconditionError(absl::StrFormat(kUpgrade, index));
     }
   }
-  last_index_ = std::max(last_index_, index);
+  if (index > last_index_) {
+    last_index_ = index;
+    previous_fingerprint_ = std::exchange(fingerprint_, FingerprintOf(index, entry));
+  }
   if (!entry.cluster_id().empty() && cluster_id_.empty()) cluster_id_ = entry.cluster_id();
   std::vector<absl::Status> outcomes;
   outcomes.reserve(static_cast<size_t>(entry.commands_size()));
@@ -178,6 +193,7 @@ std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
   log::v1::ImageInfo info;
   info.set_cluster_id(cluster_id_);
   info.set_index(last_index_);
+  info.set_fingerprint(fingerprint_);
   info.set_term(term);
   info.set_time_unix_ms(time_unix_ms);
   *info.mutable_autopilot() = autopilot_;
@@ -218,6 +234,8 @@ absl::Status StateMachine::Restore(Octets image) {
   ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX));
   cluster_id_ = read.info.cluster_id();
   last_index_ = std::max<uint64_t>(read.info.index(), 1);
+  fingerprint_ = read.info.fingerprint();
+  previous_fingerprint_ = 0;
   autopilot_ = read.info.autopilot();
   restore_.assign(read.info.restore().begin(), read.info.restore().end());
   Replace(std::move(read.catalog));

@@ -75,6 +75,10 @@ class StateMachine {
 
   // The newest index that was applied; 1 before any.
   uint64_t last_index() const { return last_index_; }
+  // Of the newest entry and of the one before it; 0: not known. They tell two entries of one index
+  // apart, which there are after servers were set back to older disks or recovered.
+  uint64_t fingerprint() const { return fingerprint_; }
+  uint64_t previous_fingerprint() const { return previous_fingerprint_; }
   // Of the cluster whose log this is; empty until its first entry was applied.
   const std::string& cluster_id() const { return cluster_id_; }
   // Its modify_index is 0 until it was set.
@@ -95,6 +99,7 @@ class StateMachine {
   std::unique_ptr<registry::Catalog> catalog_;
   // The empty catalog is that of index 1: clients take 0 for no index at all.
   uint64_t last_index_ = 1;
+  uint64_t fingerprint_ = 0, previous_fingerprint_ = 0;
   std::string cluster_id_;
   log::v1::Autopilot autopilot_;
   std::vector<log::v1::RestorePart> restore_;  // Parts that came so far.

@@ -2,6 +2,7 @@
 where the name fails, names the cause, in words that docs/troubleshooting.md goes on from."""
 import base64
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -99,6 +100,34 @@ class Servers(Broken):
                            "server-3 at 127.0.0.3", "server-4 at 127.0.0.4")
         first.kill()
         self.explained(app, "new.service.consul", "no server is reached:", "127.0.0.2:8300")
+
+    def test_the_first_election_is_never_held(self):
+        def start(i, expected):
+            return self.cluster.start(f"server-{i}", f"127.0.0.{i}", server=True, bootstrap_expect=expected,
+                                      retry_join=["127.0.0.2"])
+
+        first, _, app = start(2, 3), start(3, 3), self.client(follows=False)
+        for agent in first, app:
+            self.explained(agent, "web.service.consul", "no cluster has begun", "= 3", "server-2", "server-3")
+        third = start(4, 0)
+        self.explained(first, "web.service.consul", "no cluster has begun", "server-4 has bootstrap_expect = 0")
+        self.explained(third, "web.service.consul", "no cluster has begun", "is not set on server-4")
+        wait(lambda: "no cluster has begun" in first.log(), "the log says so")
+        third.kill()
+        third.start(bootstrap_expect=3)
+        wait(lambda: app.addresses("consul.service.consul"), "it is mended", 60)
+
+    def test_two_that_began_alone_are_joined(self):
+        one = self.server("one")
+        two = self.server("two", "127.0.0.3", retry_join=["127.0.0.2"], services=[{"name": "web"}])
+        for agent, other in (one, "two at 127.0.0.3:8300"), (two, "one at 127.0.0.2:8300"):
+            self.explained(agent, "web.service.consul", "servers of another cluster", other)
+            self.assertIn(other, agent.command("status")[1])
+            wait(lambda: other in agent.log(), "the log names it")
+        two.kill()
+        shutil.rmtree(two.folder / "data")
+        two.start(bootstrap_expect=2)
+        wait(lambda: one.addresses("web.service.consul") and one.command("status")[0] == 0, "it is mended", 60)
 
     def test_servers_that_an_agent_does_not_get_to(self):
         with tempfile.TemporaryDirectory() as folder:
