@@ -83,9 +83,11 @@ void Watchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptio
     // From here on changes are told, so none can come between reading the index and waiting.
     feed_.Want(true);
   }
+  uint64_t read_index = 0;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-    if (options.index == 0 || reading.index(*snapshot) > options.index) {
+    if (options.index > 0) read_index = reading.index(*snapshot);
+    if (options.index == 0 || read_index > options.index) {
       Encoded encoded;
       return Respond(*exchange, reading, options, *snapshot, encoded);
     }
@@ -96,6 +98,7 @@ void Watchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptio
        .reading = std::move(reading),
        .style = options,
        .index = options.index,
+       .read_index = read_index,
        .deadline = clock_.Now() + options.wait + absl::Milliseconds(random_.Below(jitter_ms)),
        .id = next_id_++});
 }
@@ -145,7 +148,8 @@ void Watchers::WakeChanged(const std::set<Topic>& topics) {
     const auto found = waiters_.find(id);
     if (found == waiters_.end()) continue;
     const Waiter& waiter = *found->second;
-    if (waiter.reading.index(*snapshot) <= waiter.index) continue;
+    const uint64_t index = waiter.reading.index(*snapshot);
+    if (index >= waiter.read_index && index <= waiter.index) continue;
     ++counters_.woken;
     const Waiter woken = waiter;
     Remove(id);

@@ -55,7 +55,8 @@ class Watchers {
   Watchers(const Watchers&) = delete;
   Watchers& operator=(const Watchers&) = delete;
 
-  // Answers at once, or when the reading's index is above options.index, or when the wait is over.
+  // Answers at once, or when the reading's index is above options.index or has gone back (the
+  // catalog is of another history), or when the wait is over.
   void Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
               Reading reading);
 
@@ -66,7 +67,8 @@ class Watchers {
     std::shared_ptr<Exchange> exchange;
     Reading reading;
     ReadStyle style;
-    uint64_t index;  // What the client has.
+    uint64_t index;       // What the client has.
+    uint64_t read_index;  // The reading's when the wait began.
     absl::Time deadline;
     uint64_t id;
   };

@@ -22,6 +22,8 @@ constexpr uint64_t kAliveMs = 10'000;
 constexpr uint64_t kAutopilotMs = 500;
 // Until a change is tried again for which the disks had no room.
 constexpr uint64_t kFullDisksMs = 10'000;
+// No answer is overtaken by others for so long.
+constexpr uint64_t kLostEntriesMs = 3'000;
 constexpr uint64_t kViewMs = 2'000;
 // A leader that asks counts as led by for so much of the election time since a follower's word.
 constexpr uint32_t kLeaseParts = 2;
@@ -728,6 +730,7 @@ void RaftNode::Receive(uint64_t from, Message message) {
         contacts_[from].last_index =
             std::max(contacts_[from].last_index, engine_.match_index(from));
         contacts_[from].term = message.raft().term();
+        NoticeLostEntries(from, message.raft().append_entries_result());
       }
       break;
     case Message::kWrite:
@@ -768,6 +771,32 @@ void RaftNode::Receive(uint64_t from, Message message) {
     case Message::MESSAGE_NOT_SET:
       break;  // Of a newer version, which does without an answer.
   }
+}
+
+// A leader never sends again what a server has acknowledged. The next leader knows nothing of that.
+void RaftNode::NoticeLostEntries(uint64_t from, const peer::v1::AppendEntriesResult& result) {
+  uint64_t& since_ms = contacts_[from].denies_since_ms;
+  const uint64_t acknowledged = engine_.match_index(from);
+  if (result.rejected() == 0 || result.last_log_index() >= acknowledged) {
+    since_ms = 0;
+    return;
+  }
+  if (since_ms == 0) since_ms = Now();
+  if (Now() - since_ms < kLostEntriesMs) return;
+  since_ms = 0;
+  const std::vector<AutopilotServer> servers = autopilot_state().servers;
+  const auto next = std::ranges::find_if(servers, [&](const AutopilotServer& server) {
+    return server.role == RaftRole::kVoter && server.healthy && !server.leader &&
+           server.id != from && contacts_[server.id].denies_since_ms == 0;
+  });
+  const bool handed =
+      next != servers.end() && engine_.Transfer(next->id, [](const absl::Status&) {}).ok();
+  PHAROS_LOG(
+      kError, "agent.server",
+      "A server has lost entries that it had, as with an older disk: server=%s had=%d has=%d. "
+      "It gets them after the next election; %s",
+      FindServer(from).value_or(peer::v1::Server()).name(), acknowledged, result.last_log_index(),
+      handed ? "the lead is handed over" : "restart this server");
 }
 
 bool RaftNode::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info,

@@ -228,6 +228,7 @@ class RaftNode : private RaftEngineHost {
   void Hint();
   void Expire();
   void RunAutopilot();
+  void NoticeLostEntries(uint64_t from, const peer::v1::AppendEntriesResult& result);
   void DoChange(const peer::v1::MembershipRequest& request, const ReadDone& done);
 
   void OnWrite(uint64_t from, peer::v1::WriteRequest request);
@@ -287,6 +288,7 @@ class RaftNode : private RaftEngineHost {
     uint64_t heard_ms = 0;
     uint64_t last_index = 0;
     uint64_t term = 0;
+    uint64_t denies_since_ms = 0;  // That it has entries which it has acknowledged; 0: it does not.
   };
   std::map<uint64_t, Contact> contacts_;  // Of other servers, while we lead.
   std::map<uint64_t, uint64_t> stable_since_ms_;

@@ -1,7 +1,8 @@
-"""A server comes back with the disk of an earlier day, as from the snapshot of a virtual machine. Its clients
-have a newer catalog than it has, and must give that up."""
+"""A server comes back with the disk of an earlier day, as from the snapshot of a virtual machine. Other
+servers give it what it lacks; clients of the only server give up their newer catalog."""
 import pathlib
 import shutil
+import subprocess
 import sys
 import unittest
 
@@ -12,23 +13,48 @@ import namespace
 from clusters import SERVER, wait
 
 
-class OlderDisk(unittest.TestCase):
+def save_disk(server):
+    server.kill()
+    shutil.copytree(server.folder / "data", server.folder / "backup")
+
+
+def restore_disk(server):
+    server.kill()
+    shutil.rmtree(server.folder / "data")
+    (server.folder / "backup").rename(server.folder / "data")
+
+
+class OneOfThree(unittest.TestCase):
+    def test_it_gets_again_what_it_had_acknowledged(self):
+        cluster = self.enterContext(clusters.Clusters())
+        three = [cluster.start(f"server-{i}", f"127.0.0.{i}", server=True, bootstrap_expect=3,
+                               retry_join=["127.0.0.2"]) for i in (2, 3, 4)]
+        wait(lambda: sum(each["Voter"] for each in
+                         (three[0].get("operator/raft/configuration") or {})["Servers"]) == 3, "three voters", 60)
+        leader = wait(lambda: three[0].get("status/leader"), "one leads")
+        server = next(each for each in three if leader != f"{each.address}:8300")
+        save_disk(server)
+        server.start()
+        for i in range(20):
+            node = {"Node": f"node-{i}", "Address": "10.0.0.1"}
+            wait(lambda: server.ask("PUT", "catalog/register", node)[0] == 200, "it is taken")
+        restore_disk(server)
+        server.start()
+        wait(lambda: server.addresses("node-19.node.consul"), "it has caught up", 60)
+
+
+class TheOnlyServer(unittest.TestCase):
     def setUp(self):
         cluster = self.enterContext(clusters.Clusters())
         self.server = cluster.add("server", "127.0.0.2", **SERVER)
         self.start_server()
         self.add_nodes("kept", 1)
-        self.server.kill()
-        data, backup = self.server.folder / "data", self.server.folder / "backup"
-        shutil.copytree(data, backup)
+        save_disk(self.server)
         self.start_server()
         self.client = cluster.start("app", "127.0.0.10", retry_join=["127.0.0.2"], services=[{"name": "web"}])
         self.add_nodes("lost", 40)
         for name in "lost-39.node.consul", "web.service.consul":
             wait(lambda: self.client.addresses(name), name)
-        self.server.kill()
-        shutil.rmtree(data)
-        backup.rename(data)
 
     def start_server(self):
         self.server.start()
@@ -46,13 +72,21 @@ class OlderDisk(unittest.TestCase):
         wait(lambda: self.server.addresses("web.service.consul"), "the client's service")
 
     def test_its_log_is_shorter_than_the_clients(self):
+        seen = self.client.folder / "nodes"
+        watch = subprocess.Popen([lib.PHAROS, "watch", "-http-addr=127.0.0.10:8500", "-type=nodes", f"cat >{seen}"])
+        self.addCleanup(watch.wait)
+        self.addCleanup(watch.kill)
+        wait(lambda: "lost-39" in seen.read_text(), "the watch waits")
+        restore_disk(self.server)
         self.start_server()
         self.add_nodes("new", 1)
         self.check_in_step()
+        wait(lambda: "new-0" in seen.read_text(), "the watch is told")
 
     def test_its_log_has_grown_past_the_copy_on_a_clients_disk(self):
         self.client.process.terminate()
         self.client.process.wait()
+        restore_disk(self.server)
         self.start_server()
         self.add_nodes("new", 80)
         self.client.start()
