@@ -64,8 +64,8 @@ struct ConsensusStatus {
   absl::Duration last_contact;
   AutopilotState autopilot;
   std::string cluster_id;
-  std::string why_no_cluster;  // Joining::WhyNoCluster, of this server or the one last followed.
-  std::string other_clusters;  // Membership::DescribeOtherClusters; only a server knows.
+  std::string why_no_election;  // Joining::WhyNoElection, of this server or the one last followed.
+  std::string other_clusters;   // Membership::DescribeOtherClusters; only a server knows.
   AutopilotOptions autopilot_options;
   uint64_t autopilot_create_index = 0, autopilot_modify_index = 0;
 };

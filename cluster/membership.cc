@@ -1,6 +1,7 @@
 #include "cluster/membership.h"
 
 #include <algorithm>
+#include <future>
 #include <latch>
 #include <map>
 #include <optional>
@@ -40,7 +41,28 @@ Membership::Membership(Parts parts, std::vector<std::string> join, bool bootstra
       raft_id_(node_.self().raft_id()),
       joining_(node_.self(), std::move(join), bootstrap) {
   if (directory_ == nullptr) return;
-  for (const peer::v1::Server& peer : directory_->LoadPeers()) node_.Learn(peer, false);
+  for (const peer::v1::Server& peer : directory_->LoadPeers()) {
+    if (peer.raft_id() == raft_id_) last_address_ = peer.address();
+    node_.Learn(peer, false);
+  }
+}
+
+absl::Status Membership::CheckIsNoCopy() {
+  if (client_ == nullptr || last_address_.empty() || last_address_ == node_.self().address()) {
+    return absl::OkStatus();
+  }
+  const auto there = std::make_shared<std::promise<peer::v1::Server>>();
+  std::future<peer::v1::Server> answered = there->get_future();
+  client_->Introduce(last_address_, {},
+                     [there](const absl::StatusOr<peer::v1::IntroduceResponse>& answer) {
+                       there->set_value(answer.ok() ? answer->self() : peer::v1::Server());
+                     });
+  const peer::v1::Server other = answered.get();
+  if (other.raft_id() != raft_id_) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrFormat(
+      "data_dir is a copy of that of the server %s, which runs at %s; both would vote as one. "
+      "Empty it, and this server joins as a new one",
+      other.name(), last_address_));
 }
 
 bool Membership::MayStartAtOnce() const {
@@ -74,6 +96,7 @@ void Membership::Introduce(const Joining::Ask& ask, OnAnswer on_answer) {
 }
 
 peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest& request) {
+  if (leaving_) return {};  // Or who asks would take this server in again.
   const Joining::Own own = OwnState();
   const bool fits = MayBeOneCluster(own.cluster_id, request.cluster_id()) &&
                     request.from().datacenter() == node_.self().datacenter();
@@ -94,8 +117,8 @@ void Membership::Learn(const std::string& address) {
       of_other_clusters_[absl::StrCat(answer.self().name(), " at ", answer.self().address())] =
           NowMs();
       PHAROS_LOG(kError, "agent.server",
-                 "Services are missing, as %s. Stop the servers of one cluster, empty their "
-                 "data_dir, and start them without bootstrap or bootstrap_expect = 1",
+                 "Services may be missing, as %s. If both are meant to be one, see \"another "
+                 "cluster\" in the manual's page on troubleshooting",
                  DescribeOtherClusters());
     });
   });
@@ -141,7 +164,7 @@ void Membership::Seek() {
   KeepPeers();
   if (NowMs() >= warn_at_ms_) {
     warn_at_ms_ = NowMs() + kNextWarningMs;
-    const std::string why = WhyNoCluster();
+    const std::string why = WhyNoElection();
     if (!why.empty()) PHAROS_LOG(kWarn, "agent.server", "No server leads, as %s", why);
   }
   const Joining::Verdict verdict = joining_.Decide(NowMs(), own);
@@ -152,7 +175,9 @@ void Membership::Seek() {
   engine_.start(bootstrap);
 }
 
-std::string Membership::WhyNoCluster() const { return joining_.WhyNoCluster(NowMs(), OwnState()); }
+std::string Membership::WhyNoElection() const {
+  return joining_.WhyNoElection(NowMs(), OwnState());
+}
 
 void Membership::KeepPeers() {
   const std::vector<peer::v1::Server> peers = node_.known_servers();
@@ -255,7 +280,10 @@ absl::Status Membership::Leave(absl::Duration timeout) {
     });
     finished.wait();
     // The removal of a server is not told to it: it hears of nothing any more.
-    if (next == Next::kRemove && outcome.ok()) return outcome;
+    if (next == Next::kRemove && (outcome.ok() || absl::IsNotFound(outcome))) {
+      loop_.PostAndWait([this] { node_.Retire(); });
+      return absl::OkStatus();
+    }
     if (!outcome.ok()) absl::SleepFor(absl::Milliseconds(100));
   }
   return outcome;

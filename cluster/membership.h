@@ -42,6 +42,9 @@ class Membership {
   // `join` and `bootstrap` are Joining's.
   Membership(Parts parts, std::vector<std::string> join, bool bootstrap);
 
+  // FailedPrecondition if a server with this one's Raft id runs where this one last did. If the
+  // address has changed, waits up to two seconds. From another thread, before this server listens.
+  absl::Status CheckIsNoCopy();
   // Whether the engine may start before any other server has answered.
   bool MayStartAtOnce() const;
   // Looks for other servers until Stop.
@@ -49,8 +52,8 @@ class Membership {
   void Stop();
   // The answer to a server that looks for others.
   peer::v1::IntroduceResponse Answer(const peer::v1::IntroduceRequest& request);
-  // As Joining::WhyNoCluster.
-  std::string WhyNoCluster() const;
+  // As Joining::WhyNoElection.
+  std::string WhyNoElection() const;
   // Which servers the gossip pool has.
   PoolView pool_view() const;
   // Servers in that pool which have a catalog of their own, in words for operators; empty: none.
@@ -86,11 +89,12 @@ class Membership {
   Joining joining_;
   PoolWatch pool_watch_;
   uint64_t pool_watched_ms_ = 0;
-  uint64_t warn_at_ms_ = 0;  // That there is no cluster yet.
+  uint64_t warn_at_ms_ = 0;  // Of WhyNoElection.
   // `NAME at ADDRESS` of such servers, with when each last answered. No more than the pool has.
   std::map<std::string, uint64_t> of_other_clusters_;
   bool leaving_ = false;
-  std::string kept_peers_;  // As they are on disk.
+  std::string last_address_;  // Of this server, before the start.
+  std::string kept_peers_;    // As they are on disk.
   std::unique_ptr<LoopTimer> seeker_;
 };
 

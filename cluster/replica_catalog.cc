@@ -753,7 +753,7 @@ ConsensusStatus ReplicaCatalog::MakeStatus() const {
   }
   status.applied_index = status.commit_index = status.last_index = follower_->index();
   status.last_contact = last_contact();
-  status.why_no_cluster = follower_->pulse().why_no_cluster();
+  status.why_no_election = follower_->pulse().why_no_election();
   status.cluster_id = follower_->cluster_id();
   return status;
 }

@@ -81,6 +81,7 @@ absl::Status ServerCatalog::StartNode() {
   absl::Status started;
   loop_->PostAndWait([&] { started = MakeNode(); });
   RETURN_IF_ERROR(started);
+  RETURN_IF_ERROR(membership_->CheckIsNoCopy());
   if (!options_.listen.empty()) {
     std::vector<std::unique_ptr<grpc::Service>> others;
     others.push_back(desk_->MakeService());
@@ -354,7 +355,7 @@ void ServerCatalog::Pulse() {
   peer::v1::Pulse pulse;
   pulse.set_index(node_->state_machine().last_index());
   pulse.set_fingerprint(node_->state_machine().fingerprint());
-  pulse.set_why_no_cluster(status.why_no_cluster);
+  pulse.set_why_no_election(status.why_no_election);
   *pulse.mutable_leader() = status.leader;
   pulse.set_last_contact_ms(absl::ToInt64Milliseconds(status.last_contact));
   pulse.set_behind(knowledge() != Knowledge::kAll);
@@ -463,7 +464,7 @@ ConsensusStatus ServerCatalog::MakeStatus() const {
   status.autopilot = node_->autopilot_state();
   JudgePool(membership_->pool_view(), status.autopilot);
   status.cluster_id = node_->state_machine().cluster_id();
-  status.why_no_cluster = membership_->WhyNoCluster();
+  status.why_no_election = membership_->WhyNoElection();
   status.other_clusters = membership_->DescribeOtherClusters();
   status.autopilot_options = node_->autopilot();
   status.autopilot_create_index = node_->state_machine().autopilot().create_index();

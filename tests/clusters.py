@@ -113,6 +113,15 @@ class Clusters:
     def start(self, name, address, prefix=(), **config):
         return self.add(name, address, prefix, **config).start()
 
+    def start_three_servers(self):
+        """At 127.0.0.2 to 4; returns them once all vote."""
+        addresses = [f"127.0.0.{i}" for i in (2, 3, 4)]
+        three = [self.start(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=addresses)
+                 for address in addresses]
+        wait(lambda: sum(each["Voter"] for each in
+                         (three[0].get("operator/raft/configuration") or {})["Servers"]) == 3, "three voters", 60)
+        return three
+
 
 def wait(condition, what, seconds=SECONDS):
     """What the condition says once it is true."""

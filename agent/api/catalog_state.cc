@@ -27,8 +27,8 @@ std::string WordOf(Freshness freshness) {
 }
 
 // To be put behind "no server leads".
-std::string WhyNoCluster(cluster::CatalogAccess& catalog) {
-  const std::string why = catalog.status().why_no_cluster;
+std::string WhyNoElection(cluster::CatalogAccess& catalog) {
+  const std::string why = catalog.status().why_no_election;
   return why.empty() ? why : "; " + why;
 }
 
@@ -40,7 +40,7 @@ std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach,
   });
   return absl::StrCat(leaderless ? "no server leads: " : "no server is reached: ",
                       absl::StrJoin(reach.unreached, ", ", absl::PairFormatter(" ")),
-                      leaderless ? WhyNoCluster(catalog) : "");
+                      leaderless ? WhyNoElection(catalog) : "");
 }
 
 }  // namespace
@@ -53,7 +53,7 @@ CatalogState ReadCatalogState(const AgentApi& agent, cluster::CatalogAccess& cat
         .word = WordOf(freshness),
         .age = freshness == Freshness::kAbsent ? absl::InfiniteDuration() : catalog.last_contact(),
         .why = catalog.has_leader() ? "this server has not caught up yet"
-                                    : "no server leads" + WhyNoCluster(catalog)};
+                                    : "no server leads" + WhyNoElection(catalog)};
   }
   const cluster::ReplicaCatalog::Reach reach = agent.replica->reach();
   // A client that never had a catalog calls it fresh: there is nothing that could be old.

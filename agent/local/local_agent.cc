@@ -182,15 +182,15 @@ void LocalAgent::Open() {
   leases_ = std::make_unique<Leases>(*this, store_, *loop_, SecureRandomU64());
   LoadKeptServices();
   leases_->Restore();
-  subscription_ = catalog_.Subscribe(
-      [this, name = registry::LowerCase(node_name())](const registry::Changes& changes) {
-        if (std::find(changes.node_names.begin(), changes.node_names.end(), name) !=
-            changes.node_names.end()) {
-          LoopMailbox::Post(mailbox_, [this] { sync_->OnEntryChanged(); });
-        }
-        if (alias_checks_.load() == 0 || !changes.checks) return;
-        LoopMailbox::Post(mailbox_, [this] { runner_->AliasesChanged(); });
-      });
+  subscription_ = catalog_.Subscribe([this, name = registry::LowerCase(node_name())](
+                                         const registry::Changes& changes) {
+    // What access control has kept out, it may let in now.
+    if (changes.acl || std::ranges::find(changes.node_names, name) != changes.node_names.end()) {
+      LoopMailbox::Post(mailbox_, [this] { sync_->OnEntryChanged(); });
+    }
+    if (alias_checks_.load() == 0 || !changes.checks) return;
+    LoopMailbox::Post(mailbox_, [this] { runner_->AliasesChanged(); });
+  });
 }
 
 void LocalAgent::Close() {

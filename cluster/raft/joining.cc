@@ -72,14 +72,24 @@ Joining::Verdict Joining::Decide(uint64_t now_ms, const Own& own) const {
   return enough && !GaveWord(now_ms) ? Verdict::kBootstrap : Verdict::kWait;
 }
 
-std::string Joining::WhyNoCluster(uint64_t now_ms, const Own& own) const {
-  if (own.has_state || !own.cluster_id.empty() || bootstrap_) return {};
+std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
+  if (own.leader != 0) return {};
+  std::string empty = own.has_state ? "" : self_.name();
+  bool has_begun = own.has_state || !own.cluster_id.empty() || bootstrap_;
+  for (const auto& [id, heard] : heard_) {
+    if (now_ms - heard.at_ms >= kAskMemberMs + kFreshMs) continue;
+    has_begun |= heard.in_cluster;
+    if (heard.blank) empty += (empty.empty() ? "" : ", ") + heard.server.name();
+  }
+  if (has_begun) {
+    return empty.empty() ? empty
+                         : "servers without data cannot vote until a leader adds them: " + empty;
+  }
   const int expected = self_.bootstrap_expect();
   int found = 1;
   std::string names = self_.name(), differing;
   for (const auto& [id, heard] : heard_) {
     if (!IsFresh(now_ms, heard)) continue;
-    if (heard.in_cluster) return {};
     if (heard.server.bootstrap_expect() == expected) {
       ++found;
       names += ", " + heard.server.name();

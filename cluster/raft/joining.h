@@ -52,8 +52,9 @@ class Joining {
   void OnAnswer(uint64_t now_ms, const std::string& address,
                 const peer::v1::IntroduceResponse& answer);
   Verdict Decide(uint64_t now_ms, const Own& own) const;
-  // What keeps the first election from being held, for operators; empty once there is a cluster.
-  std::string WhyNoCluster(uint64_t now_ms, const Own& own) const;
+  // Why the servers that run elect no leader, for operators: too few for a first election, or some
+  // have no data. Else empty.
+  std::string WhyNoElection(uint64_t now_ms, const Own& own) const;
   // The answer to another server that asks.
   peer::v1::IntroduceResponse Answer(uint64_t now_ms, const Own& own,
                                      const peer::v1::IntroduceRequest& request);

@@ -808,6 +808,7 @@ bool RaftNode::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& i
 }
 
 void RaftNode::Send(uint64_t to, peer::v1::Raft raft) {
+  if (retired_) return;
   if (raft.has_append_entries()) {
     commit_sent_[to] = std::max(commit_sent_[to], raft.append_entries().leader_commit());
   }
@@ -950,7 +951,14 @@ absl::Duration RaftNode::last_contact() const {
 
 void RaftNode::Learn(const peer::v1::Server& server, bool alive) {
   if (server.raft_id() == 0) return;
-  if (!known_.contains(server.raft_id()) && known_.size() >= kKnownServersMax) return;
+  if (!known_.contains(server.raft_id()) && known_.size() >= kKnownServersMax) {
+    if (!alive) return;
+    // Servers that were replaced over the years make room.
+    known_.erase(std::ranges::min_element(known_, {}, [this](const auto& each) {
+      return std::pair(each.first == engine_.id() || members_.contains(each.first),
+                       each.second.alive_ms);
+    }));
+  }
   Known& known = known_[server.raft_id()];
   // What is only told of by others does not take the place of what the server said itself.
   if (alive || known.server.raft_id() == 0) known.server = server;
@@ -1041,14 +1049,24 @@ void RaftNode::OnAutopilotResult(const peer::v1::AutopilotResult& result) {
   done(std::move(state));
 }
 
+// On every server, as any may lead next: who was removed is no candidate until it is heard of anew.
+void RaftNode::NoticeRemovals() {
+  std::set<uint64_t> members;
+  for (const RaftServer& server : engine_.configuration()) members.insert(server.id);
+  for (const uint64_t id : std::exchange(members_, members)) {
+    const auto known = known_.find(id);
+    if (!members.contains(id) && known != known_.end()) known->second.alive_ms = 0;
+  }
+}
+
 void RaftNode::RunAutopilot() {
   const uint64_t now = Now();
-  if (!is_ready() || now < autopilot_ms_ + kAutopilotMs) return;
+  if (now < autopilot_ms_ + kAutopilotMs) return;
+  NoticeRemovals();
+  if (!is_ready()) return;
   autopilot_ms_ = now;
   const AutopilotState state = autopilot_state();
-  std::set<uint64_t> members;
   for (const AutopilotServer& server : state.servers) {
-    members.insert(server.id);
     if (!server.healthy) {
       stable_since_ms_.erase(server.id);
     } else {
@@ -1058,7 +1076,7 @@ void RaftNode::RunAutopilot() {
   if (engine_.change_pending() || engine_.transferring()) return;
   std::vector<uint64_t> candidates;
   for (const auto& [id, known] : known_) {
-    if (!members.contains(id) && known.alive_ms != 0 && now - known.alive_ms < kAliveMs) {
+    if (!members_.contains(id) && known.alive_ms != 0 && now - known.alive_ms < kAliveMs) {
       candidates.push_back(id);
     }
   }
@@ -1119,7 +1137,8 @@ void RaftNode::DoChange(const peer::v1::MembershipRequest& request, const ReadDo
         return done(absl::NotFoundError(absl::StrFormat(
             "id \"%d\" was not found in the Raft configuration", request.remove())));
       }
-      known_.erase(request.remove());
+      // It stays known: the answer may be for itself.
+      members_.insert(request.remove());
       started = engine_.Remove(request.remove(), done);
       break;
     }

@@ -125,6 +125,9 @@ class RaftNode : private RaftEngineHost {
   // them. `alive` says whether it was heard of just now.
   void Learn(const peer::v1::Server& server, bool alive);
   std::vector<peer::v1::Server> known_servers() const;
+  // This server has left, and its engine is not told so: from now on it sends nothing, which a
+  // leader would take for the wish to come back.
+  void Retire() { retired_ = true; }
   // FailedPrecondition that names a server which cannot read such changes in the log.
   absl::Status CheckAllRead(uint32_t log_version) const;
   std::optional<peer::v1::Server> FindServer(uint64_t raft_id) const;
@@ -227,6 +230,7 @@ class RaftNode : private RaftEngineHost {
   void FinishRounds();
   void Hint();
   void Expire();
+  void NoticeRemovals();
   void RunAutopilot();
   void NoticeLostEntries(uint64_t from, const peer::v1::AppendEntriesResult& result);
   void DoChange(const peer::v1::MembershipRequest& request, const ReadDone& done);
@@ -301,6 +305,8 @@ class RaftNode : private RaftEngineHost {
     uint64_t alive_ms = 0;  // 0: never heard of as alive.
   };
   std::map<uint64_t, Known> known_;
+  std::set<uint64_t> members_;  // As NoticeRemovals saw them last.
+  bool retired_ = false;
 };
 
 // A server as its Raft address says it, and back: name, node id and network address.

@@ -86,18 +86,18 @@ class TheNameOrWhatItStandsFor(Broken):
 
 class Servers(Broken):
     def test_the_majority_is_gone_then_all_are(self):
-        first, second, third = (
-            self.cluster.start(f"server-{i}", f"127.0.0.{i}", server=True, bootstrap_expect=3,
-                               retry_join=["127.0.0.2", "127.0.0.3", "127.0.0.4"])
-            for i in (2, 3, 4))
-        wait(lambda: sum(server["Voter"] for server in (
-            first.get("operator/raft/configuration") or {"Servers": []})["Servers"]) == 3, "three voters")
+        first, second, third = self.cluster.start_three_servers()
         app = self.client()
         second.kill()
         third.kill()
         for agent in first, app:
             self.explained(agent, "new.service.consul", "no server leads",
                            "server-3 at 127.0.0.3", "server-4 at 127.0.0.4")
+        shutil.rmtree(second.folder / "data")
+        second.start()
+        for agent in second, first:
+            self.explained(agent, "new.service.consul", "servers without data", "adds them: server-3")
+        second.kill()
         first.kill()
         self.explained(app, "new.service.consul", "no server is reached:", "127.0.0.2:8300")
 

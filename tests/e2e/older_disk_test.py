@@ -27,10 +27,7 @@ def restore_disk(server):
 class OneOfThree(unittest.TestCase):
     def test_it_gets_again_what_it_had_acknowledged(self):
         cluster = self.enterContext(clusters.Clusters())
-        three = [cluster.start(f"server-{i}", f"127.0.0.{i}", server=True, bootstrap_expect=3,
-                               retry_join=["127.0.0.2"]) for i in (2, 3, 4)]
-        wait(lambda: sum(each["Voter"] for each in
-                         (three[0].get("operator/raft/configuration") or {})["Servers"]) == 3, "three voters", 60)
+        three = cluster.start_three_servers()
         leader = wait(lambda: three[0].get("status/leader"), "one leads")
         server = next(each for each in three if leader != f"{each.address}:8300")
         save_disk(server)

@@ -1,0 +1,58 @@
+"""Servers in a gossip pool leave, come back, move and are cloned."""
+import json
+import pathlib
+import shutil
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import clusters
+import lib
+import namespace
+from clusters import SERVER, wait
+
+
+class ServerChanges(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(clusters.Clusters())
+
+    def check_cluster(self, *servers):
+        peers = sorted(f"{each.address}:8300" for each in servers)
+        for each in servers:
+            wait(lambda: sorted(each.get("status/peers") or []) == peers, f"{each.name} has {peers}", 60)
+            wait(lambda: each.ask("PUT", "catalog/register", {"Node": "n", "Address": "10.0.0.1"})[0] == 200,
+                 "a change is taken")
+
+    def test_two_of_three_leave_in_turn_and_come_back(self):
+        first, second, last = self.cluster.start_three_servers()
+        for each in first, second:
+            self.assertEqual(each.command("leave")[0], 0)
+        for each in first, second:
+            each.process.wait()
+            self.assertNotIn("could not leave", each.log())
+        self.check_cluster(last)
+        self.check_cluster(first.start(), second.start(), last)
+
+    def test_a_copy_of_a_disk_starts_only_when_its_server_is_gone(self):
+        first, second, original = self.cluster.start_three_servers()
+        original.kill()
+        copy = self.cluster.add("copy", "127.0.0.5", server=True, bootstrap_expect=3, retry_join=["127.0.0.2"])
+        shutil.copytree(original.folder / "data", copy.folder / "data")
+        self.check_cluster(first, second, original.start())
+        self.assertEqual(copy.start().process.wait(clusters.SECONDS), 1)
+        self.assertIn("a copy of that of the server server-4, which runs at 127.0.0.4:8300", copy.log())
+        original.kill()
+        self.check_cluster(first, second, copy.start())
+
+    def test_one_more_joins_after_hundreds_were_replaced(self):
+        old = self.cluster.start("old", "127.0.0.2", **SERVER)
+        self.check_cluster(old)
+        old.kill()
+        (old.folder / "data/raft/peers.json").write_text(json.dumps({"servers": [
+            {"raft_id": str(i), "name": f"gone-{i}", "address": "127.0.0.9:8300"} for i in range(1, 256)]}))
+        self.check_cluster(old.start(), self.cluster.start("new", "127.0.0.3", server=True, retry_join=["127.0.0.2"]))
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    lib.main()
