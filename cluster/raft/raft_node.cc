@@ -1122,6 +1122,20 @@ void RaftNode::RunAutopilot() {
              server.address(), started.ok() ? "" : ": " + std::string(started.message()));
 }
 
+bool RaftNode::HasMajorityWithout(uint64_t id) const {
+  int voters = 0, living = 0;
+  for (const AutopilotServer& server : autopilot_state().servers) {
+    if (server.id == id || server.role != RaftRole::kVoter) continue;
+    ++voters;
+    // Until a server has answered this leader, its last contact is the election.
+    const bool answers =
+        server.last_term != 0 &&
+        server.last_contact < absl::Milliseconds(options_.engine.election_timeout_ms);
+    if (server.leader || answers) ++living;
+  }
+  return living > voters / 2;
+}
+
 void RaftNode::DoChange(const peer::v1::MembershipRequest& request, const ReadDone& done) {
   absl::Status started;
   switch (request.change_case()) {
@@ -1136,6 +1150,11 @@ void RaftNode::DoChange(const peer::v1::MembershipRequest& request, const ReadDo
       if (!member) {
         return done(absl::NotFoundError(absl::StrFormat(
             "id \"%d\" was not found in the Raft configuration", request.remove())));
+      }
+      // It would count at once and never be committed, nor be undone by that server's return.
+      if (!HasMajorityWithout(request.remove())) {
+        return done(absl::FailedPreconditionError(
+            "without that server no majority of the voters answers; remove the dead ones first"));
       }
       // It stays known: the answer may be for itself.
       members_.insert(request.remove());

@@ -231,6 +231,7 @@ class RaftNode : private RaftEngineHost {
   void Hint();
   void Expire();
   void NoticeRemovals();
+  bool HasMajorityWithout(uint64_t id) const;
   void RunAutopilot();
   void NoticeLostEntries(uint64_t from, const peer::v1::AppendEntriesResult& result);
   void DoChange(const peer::v1::MembershipRequest& request, const ReadDone& done);

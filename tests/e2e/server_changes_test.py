@@ -33,6 +33,18 @@ class ServerChanges(unittest.TestCase):
         self.check_cluster(last)
         self.check_cluster(first.start(), second.start(), last)
 
+    def test_one_that_leaves_while_another_is_dead_can_bring_the_majority_back(self):
+        first, second, dead = self.cluster.start_three_servers()
+        self.assertEqual(first.command("operator", "autopilot", "set-config", "-cleanup-dead-servers=false")[0], 0)
+        dead.kill()
+        wait(lambda: "failed" in first.command("members")[1], "it is missed", 60)
+        first.command("leave")
+        first.process.wait()
+        self.assertIn("remove the dead ones first", first.log())
+        first.start()
+        wait(lambda: second.ask("PUT", "catalog/register", {"Node": "n", "Address": "10.0.0.1"})[0] == 200,
+             "a change is taken", 60)
+
     def test_a_copy_of_a_disk_starts_only_when_its_server_is_gone(self):
         first, second, original = self.cluster.start_three_servers()
         original.kill()
