@@ -141,7 +141,8 @@ Texts PoolStatistics(const gossip::Pool& pool) {
           {"failed", absl::StrCat(count(gossip::MemberStatus::kFailed))},
           {"health_score", absl::StrCat(serf.swim().health_score())},
           {"intent_queue", absl::StrCat(serf.intents_queued())},
-          {"join_error", pool.join_error()},
+          // It may have found the pool in another way.
+          {"join_error", pool.serf().alive_count() > 1 ? "" : pool.join_error()},
           {"left", absl::StrCat(count(gossip::MemberStatus::kLeft))},
           {"member_time", absl::StrCat(serf.clock())},
           {"members", absl::StrCat(serf.members().size())},

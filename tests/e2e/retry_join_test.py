@@ -38,6 +38,13 @@ class RetryJoin(unittest.TestCase):
         found.write_text("127.0.0.3")
         self.check_found(self.cluster.start("new", "127.0.0.3", **SERVER))
 
+    def test_a_client_in_the_pool_is_healthy_though_its_list_is_out_of_date(self):
+        self.cluster.start("server", "127.0.0.2", **SERVER)
+        app = self.cluster.start("app", "127.0.0.10", retry_join=["127.0.0.99"])
+        wait(lambda: "in no gossip pool" in app.command("status")[1], "it is alone")
+        wait(lambda: app.command("join", "127.0.0.2")[0] == 0, "it joins")
+        wait(lambda: app.command("status")[0] == 0, "it is healthy")
+
 
 if __name__ == "__main__":
     namespace.enter()
