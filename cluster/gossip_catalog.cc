@@ -257,6 +257,9 @@ GossipCatalog::GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources
       if (led_ && !led) Reconcile();
     });
   });
+  on_replaced_ = catalog_.Subscribe([this, mailbox = mailbox_](const registry::Changes& changes) {
+    if (changes.replaced) LoopMailbox::Post(mailbox, [this] { Reconcile(); });
+  });
 }
 
 GossipCatalog::~GossipCatalog() {

@@ -123,6 +123,7 @@ class GossipCatalog {
   bool led_ = false;      // When that timer looked last.
   bool reading_ = false;  // Members are being read; once more after that if `again_`.
   bool again_ = false;
+  Subscription on_replaced_;
 };
 
 }  // namespace pharos::cluster

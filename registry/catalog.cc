@@ -761,7 +761,8 @@ void Catalog::Supersede(const Snapshot& before) {
 }
 
 std::unique_ptr<const Snapshot> Catalog::MakeSnapshot() {
-  const uint64_t since = std::exchange(superseded_, false) ? 0 : changes_.index;
+  const bool replaced = std::exchange(superseded_, false);
+  const uint64_t since = replaced ? 0 : changes_.index;
   changes_ = {.index = head_.index_,
               .nodes = head_.nodes_index_ > since,
               .services = head_.services_index_ > since,
@@ -771,7 +772,8 @@ std::unique_ptr<const Snapshot> Catalog::MakeSnapshot() {
               .connect_names = NamesOf(unpublished_.connect),
               .queries = head_.queries_index_ > since,
               .ingress = head_.ingress_index_ > since,
-              .acl = head_.acl_.index() > since};
+              .acl = head_.acl_.index() > since,
+              .replaced = replaced};
   std::ranges::sort(changes_.node_names);
   for (const std::string& name : changes_.service_names) {
     FinishService(name, unpublished_.services[name]);

@@ -19,9 +19,10 @@ struct Changes {
   std::vector<std::string> service_names;
   // The same for the services of a mesh, whose instances are proxies and native ones.
   std::vector<std::string> connect_names;
-  bool queries = false;  // Prepared queries.
-  bool ingress = false;  // Ingress gateways of a mesh.
-  bool acl = false;      // Tokens, policies or roles.
+  bool queries = false;   // Prepared queries.
+  bool ingress = false;   // Ingress gateways of a mesh.
+  bool acl = false;       // Tokens, policies or roles.
+  bool replaced = false;  // The whole catalog, as by a restored backup.
 };
 
 }  // namespace pharos::registry

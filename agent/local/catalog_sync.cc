@@ -65,13 +65,13 @@ CatalogSync::CatalogSync(const Parts& parts, std::shared_ptr<LoopMailbox> mailbo
       backoff_(kRetryMin),
       sync_timer_(parts.loop.uv()),
       repair_timer_(parts.loop.uv()),
-      held_timer_(parts.loop.uv()) {}
+      look_timer_(parts.loop.uv()) {}
 
 void CatalogSync::Leave() {
   leaving_ = true;
   sync_timer_.Cancel();
   repair_timer_.Cancel();
-  held_timer_.Cancel();
+  look_timer_.Cancel();
 }
 
 void CatalogSync::Propose(catalog::v1::Command command, Done done, std::string synced) {
@@ -155,14 +155,20 @@ CatalogSync::Loss CatalogSync::FindLoss() const {
 
 void CatalogSync::OnEntryChanged() {
   RepairLoss();
-  if (leaving_ || std::exchange(held_look_due_, true)) return;
-  held_timer_.Once(kRetryMin, [this] { RepairHeld(); });
+  if (leaving_ || std::exchange(look_due_, true)) return;
+  look_timer_.Once(kRetryMin, [this] { RepairOverwritten(); });
 }
 
-void CatalogSync::RepairHeld() {
+void CatalogSync::OnCatalogReplaced() {
+  replaced_ = true;
+  OnEntryChanged();
+}
+
+void CatalogSync::RepairOverwritten() {
   // While a change of ours is under way, the catalog rightly differs.
-  if (!is_quiet()) return held_timer_.Once(kRetryMin, [this] { RepairHeld(); });
-  held_look_due_ = false;
+  if (!is_quiet()) return look_timer_.Once(kRetryMin, [this] { RepairOverwritten(); });
+  look_due_ = false;
+  if (replaced_) return Sync([](const absl::Status&) {});
   std::optional<std::string> id;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
@@ -216,6 +222,7 @@ void CatalogSync::Sync(Done done) {
 }
 
 void CatalogSync::Compare(Done done) {
+  replaced_ = false;
   std::optional<catalog::v1::Command> command;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());

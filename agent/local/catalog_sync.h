@@ -56,8 +56,10 @@ class CatalogSync {
   // The same, without being waited for, after about `delay`.
   void SyncIn(absl::Duration delay);
   // The node's entry has changed: syncs soon if it lacks something, as others have taken it away,
-  // or another catalog has come; or if others have written over what a lease holds.
+  // or if others have written over what a lease holds.
   void OnEntryChanged();
+  // Another catalog has come, which may have anything of this node: syncs soon.
+  void OnCatalogReplaced();
   // Tells the catalog nothing any more, as this node goes from it.
   void Leave();
   bool leaving() const { return leaving_; }
@@ -85,7 +87,7 @@ class CatalogSync {
   }
   Loss FindLoss() const;
   void RepairLoss();
-  void RepairHeld();
+  void RepairOverwritten();
 
   const Parts parts_;
   const std::shared_ptr<LoopMailbox> mailbox_;
@@ -100,15 +102,16 @@ class CatalogSync {
   bool syncing_ = false;    // The outcome of a comparison is awaited.
   bool repairing_ = false;  // One is about to begin, for what the catalog lacks.
   bool leaving_ = false;
-  bool held_look_due_ = false;    // `held_timer_` runs.
-  uint64_t held_seen_index_ = 0;  // Of the catalog when RepairHeld last looked.
+  bool replaced_ = false;         // The catalog, since it was last compared.
+  bool look_due_ = false;         // `look_timer_` runs.
+  uint64_t held_seen_index_ = 0;  // Of the catalog when RepairOverwritten last looked.
   absl::Time last_repair_ = absl::InfinitePast();
   absl::Duration repair_delay_;
   absl::Duration backoff_;
   absl::Time last_ = absl::InfinitePast();
   uint64_t failures_ = 0;
   std::string error_;
-  LoopTimer sync_timer_, repair_timer_, held_timer_;
+  LoopTimer sync_timer_, repair_timer_, look_timer_;
 };
 
 // The answer to changes while the node is leaving.

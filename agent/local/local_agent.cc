@@ -184,6 +184,7 @@ void LocalAgent::Open() {
   leases_->Restore();
   subscription_ = catalog_.Subscribe([this, name = registry::LowerCase(node_name())](
                                          const registry::Changes& changes) {
+    if (changes.replaced) LoopMailbox::Post(mailbox_, [this] { sync_->OnCatalogReplaced(); });
     // What access control has kept out, it may let in now.
     if (changes.acl || std::ranges::find(changes.node_names, name) != changes.node_names.end()) {
       LoopMailbox::Post(mailbox_, [this] { sync_->OnEntryChanged(); });

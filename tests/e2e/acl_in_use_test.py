@@ -63,6 +63,15 @@ class AtAClient(unittest.TestCase):
             self.assertEqual(self.put(f"agent/{path}"), 200)
             self.wait_for(self.server, "web.service", status)
 
+    def test_a_service_of_a_file_comes_as_soon_as_its_token_is_made(self):
+        secret = "5ec5ec5e-0000-4000-8000-0000000000bb"
+        path = self.client.folder / "config.json"
+        path.write_text(json.dumps({**json.loads(path.read_text()), "services": [{"name": "web", "token": secret}]}))
+        self.assertEqual(self.put("agent/reload"), 200)
+        lib.until(lambda: "blocked by ACLs" in self.client.log(), "it is kept out", SECONDS)
+        self.acl("token", "create", "-secret", secret, "-service-identity", "web")
+        self.wait_for(self.server, "web.service", "NOERROR")
+
     def test_a_token_reaches_no_service_that_it_is_denied(self):
         secret = self.token('service_prefix "" { policy = "write" } service "db" { policy = "deny" }')["SecretID"]
         node = {"Node": "ext", "Address": "10.0.0.1"}

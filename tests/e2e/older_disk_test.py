@@ -90,6 +90,22 @@ class TheOnlyServer(unittest.TestCase):
         self.check_in_step()
 
 
+class Snapshot(unittest.TestCase):
+    def test_what_has_ended_since_it_was_saved_soon_leaves_dns_again(self):
+        cluster = self.enterContext(clusters.Clusters())
+        server = cluster.start("server", "127.0.0.2", **SERVER)
+        app, gone = (cluster.start(name, f"127.0.0.{i}", retry_join=["127.0.0.2"], services=[
+            {"name": "web", "check": {"ttl": "1h", "status": "passing"}}]) for name, i in (("app", 10), ("gone", 11)))
+        wait(lambda: len(server.addresses("web.service.consul")) == 2, "both instances")
+        backup = f"{cluster.path}/backup"
+        self.assertEqual(server.command("snapshot", "save", backup)[0], 0)
+        self.assertEqual(app.ask("PUT", "agent/check/fail/service:web")[0], 200)
+        self.assertEqual(gone.command("leave")[0], 0)
+        gone.process.wait()
+        self.assertEqual(server.command("snapshot", "restore", backup)[0], 0)
+        wait(lambda: server.dig("web.service.consul").status == "NXDOMAIN", "neither is answered", 35)
+
+
 if __name__ == "__main__":
     namespace.enter()
     lib.main()
