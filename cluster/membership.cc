@@ -21,8 +21,7 @@ constexpr absl::Duration kSeekInterval = absl::Milliseconds(250);
 constexpr uint64_t kWatchPoolMs = 1000;
 // Servers seldom start at the same moment.
 constexpr uint64_t kFirstWarningMs = 10'000, kNextWarningMs = 60'000;
-// Servers that the pool has and the cluster has not are asked every two seconds.
-constexpr uint64_t kOtherClusterForgottenMs = 7000;
+constexpr uint64_t kOtherClusterForgottenMs = Joining::kAskMemberMs + Joining::kFreshMs;
 
 // A server of no cluster yet may become a member of any.
 bool MayBeOneCluster(const std::string& ours, const std::string& theirs) {
@@ -113,15 +112,24 @@ void Membership::Learn(const std::string& address) {
     Introduce({.address = address}, [this](const peer::v1::IntroduceResponse& answer) {
       const bool fits = MayBeOneCluster(OwnState().cluster_id, answer.cluster_id());
       if (fits && answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
-      if (fits) return;
-      of_other_clusters_[absl::StrCat(answer.self().name(), " at ", answer.self().address())] =
-          NowMs();
-      PHAROS_LOG(kError, "agent.server",
-                 "Services may be missing, as %s. If both are meant to be one, see \"another "
-                 "cluster\" in the manual's page on troubleshooting",
-                 DescribeOtherClusters());
+      NoticeCluster(answer);
     });
   });
+}
+
+void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
+  const std::string who = absl::StrCat(answer.self().name(), " at ", answer.self().address());
+  const PoolView pool = pool_view();
+  if (MayBeOneCluster(OwnState().cluster_id, answer.cluster_id()) || !pool.anybody ||
+      !pool.has(answer.self())) {
+    of_other_clusters_.erase(who);
+    return;
+  }
+  of_other_clusters_[who] = NowMs();
+  PHAROS_LOG(kError, "agent.server",
+             "Services may be missing, as %s. See \"another cluster\" in the manual's page on "
+             "troubleshooting",
+             DescribeOtherClusters());
 }
 
 std::string Membership::DescribeOtherClusters() const {
@@ -150,6 +158,7 @@ void Membership::Seek() {
   for (const Joining::Ask& ask : joining_.Due(NowMs(), own)) {
     Introduce(ask, [this, address = ask.address](const peer::v1::IntroduceResponse& answer) {
       joining_.OnAnswer(NowMs(), address, answer);
+      NoticeCluster(answer);
       const std::string own_cluster = OwnState().cluster_id;
       if (!MayBeOneCluster(own_cluster, answer.cluster_id())) {
         PHAROS_LOG(kError, "agent.server",

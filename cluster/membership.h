@@ -77,6 +77,7 @@ class Membership {
   void Seek();
   // If the server answers, calls `on_answer` on the raft thread.
   void Introduce(const Joining::Ask& ask, OnAnswer on_answer);
+  void NoticeCluster(const peer::v1::IntroduceResponse& answer);
   void KeepPeers();
 
   Loop& loop_;

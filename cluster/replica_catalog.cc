@@ -181,7 +181,9 @@ void ReplicaCatalog::Tick() {
     ++replica_counters_.failures;
     LeaveServer();
   }
-  if (is_following() && now - led_ms_ > kLeaderlessMaxMs) {
+  // A server without a catalog is not worth the wait for an election.
+  const uint64_t patience_ms = follower_->pulse().index() > 1 ? kLeaderlessMaxMs : kSilentMs;
+  if (is_following() && now - led_ms_ > patience_ms) {
     PHAROS_LOG(kWarn, "agent.client", "The server at %s knows no leader; another is looked for",
                remote_->address);
     choice_.OnFailed(remote_->address, now);

@@ -474,7 +474,6 @@ void AnswerExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<
 }
 
 std::vector<std::string> LostServers(const std::vector<gossip::Member>& members) {
-  std::string other_clusters;  // As in ConsensusStatus.
   std::vector<std::string> lost;
   for (const gossip::Member& member : members) {
     if (member.status != gossip::MemberStatus::kFailed || !IsServer(member)) continue;

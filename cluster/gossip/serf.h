@@ -198,8 +198,9 @@ class Serf final : public SwimDelegate {
     absl::Time deadline;
   };
 
-  // Of SwimDelegate.
   std::string WhyOfOtherPool(const Alive& claim) const;
+
+  // Of SwimDelegate.
   std::string WhyNotAdmitted(const Alive& claim) override;
   std::string WhyNotMerged(std::span<const NodeState> nodes) override;
   bool IsSameNode(const SwimNode& known, const Alive& claim) override;

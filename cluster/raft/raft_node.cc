@@ -783,20 +783,22 @@ void RaftNode::NoticeLostEntries(uint64_t from, const peer::v1::AppendEntriesRes
   }
   if (since_ms == 0) since_ms = Now();
   if (Now() - since_ms < kLostEntriesMs) return;
-  since_ms = 0;
+  since_ms = Now();
   const std::vector<AutopilotServer> servers = autopilot_state().servers;
   const auto next = std::ranges::find_if(servers, [&](const AutopilotServer& server) {
     return server.role == RaftRole::kVoter && server.healthy && !server.leader &&
-           server.id != from && contacts_[server.id].denies_since_ms == 0;
+           contacts_[server.id].denies_since_ms == 0;
   });
   const bool handed =
       next != servers.end() && engine_.Transfer(next->id, [](const absl::Status&) {}).ok();
   PHAROS_LOG(
       kError, "agent.server",
       "A server has lost entries that it had, as with an older disk: server=%s had=%d has=%d. "
-      "It gets them after the next election; %s",
+      "%s",
       FindServer(from).value_or(peer::v1::Server()).name(), acknowledged, result.last_log_index(),
-      handed ? "the lead is handed over" : "restart this server");
+      handed ? "The lead is handed over, and the next leader sends them"
+             : "Only the leader may have them: save a snapshot from it with -stale before it "
+               "restarts");
 }
 
 bool RaftNode::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info,

@@ -125,8 +125,8 @@ class RaftNode : private RaftEngineHost {
   // them. `alive` says whether it was heard of just now.
   void Learn(const peer::v1::Server& server, bool alive);
   std::vector<peer::v1::Server> known_servers() const;
-  // This server has left, and its engine is not told so: from now on it sends nothing, which a
-  // leader would take for the wish to come back.
+  // This server has left, and its engine is not told so: from now on it sends no Raft messages,
+  // which a leader would take for the wish to come back.
   void Retire() { retired_ = true; }
   // FailedPrecondition that names a server which cannot read such changes in the log.
   absl::Status CheckAllRead(uint32_t log_version) const;

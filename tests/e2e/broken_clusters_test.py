@@ -117,6 +117,13 @@ class Servers(Broken):
         third.start(bootstrap_expect=3)
         wait(lambda: app.addresses("consul.service.consul"), "it is mended", 60)
 
+    def test_a_member_is_installed_anew_and_begins_alone(self):
+        first, _, third = self.cluster.start_three_servers()
+        third.kill()
+        shutil.rmtree(third.folder / "data")
+        third.start(bootstrap_expect=1)
+        wait(lambda: "another cluster: server-4 at" in first.command("status")[1], "it is named", 60)
+
     def test_two_that_began_alone_are_joined(self):
         one = self.server("one")
         two = self.server("two", "127.0.0.3", retry_join=["127.0.0.2"], services=[{"name": "web"}])
