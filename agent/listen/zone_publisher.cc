@@ -181,6 +181,7 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
         figures_.records = version->record_count;
         figures_.changes_kept = version->changes.size();
         ++figures_.versions;
+        if (owner_.store_->serial() == 0) notifier_->RepeatOnce();
         notifier_->Announce(version->soa_rdata, last_version_);
         owner_.store_->Publish(std::move(version));
         Notify();

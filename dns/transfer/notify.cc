@@ -85,6 +85,10 @@ void Notifier::Announce(const std::string& soa_rdata, absl::Time now) {
   }
 }
 
+void Notifier::RepeatOnce() {
+  for (Target& target : targets_) target.repeat = true;
+}
+
 std::vector<Notifier::Outgoing> Notifier::TakeDue(absl::Time now) {
   std::vector<Outgoing> due;
   for (Target& target : targets_) {
@@ -131,8 +135,9 @@ void Notifier::OnMessage(const SocketAddress& from, Octets message, absl::Time n
       continue;
     }
     ++counts_.answered;
-    target.waiting = false;
-    target.due = absl::InfiniteFuture();
+    target.id.reset();
+    target.waiting = std::exchange(target.repeat, false);
+    target.due = target.waiting ? now + kFirstInterval : absl::InfiniteFuture();
   }
 }
 

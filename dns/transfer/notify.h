@@ -47,6 +47,9 @@ class Notifier {
 
   // There is a newer zone; `soa_rdata` is its SOA record's.
   void Announce(const std::string& soa_rdata, absl::Time now);
+  // Transfers have failed until now, so each secondary is told once more after it has answered:
+  // BIND answers a NOTIFY that comes during a failing transfer, and then waits for its own timer.
+  void RepeatOnce();
   // What is to be sent now.
   std::vector<Outgoing> TakeDue(absl::Time now);
   // When something next is; InfiniteFuture while everybody knows.
@@ -59,6 +62,7 @@ class Notifier {
   struct Target {
     NotifyTarget target;
     bool waiting = false;
+    bool repeat = false;
     std::optional<uint16_t> id;  // Of what was sent last, if that is about the newest zone.
     absl::Duration interval;
     absl::Time due = absl::InfiniteFuture();

@@ -57,6 +57,18 @@ TEST_F(NotifyTest, TellsUntilAnswered) {
   EXPECT_EQ(notifier_.counts().answered, 2U);
 }
 
+TEST_F(NotifyTest, AfterFailedTransfersWhoHasAnsweredIsToldOnceMore) {
+  notifier_.RepeatOnce();
+  notifier_.Announce("soa", kNow);
+  for (const absl::Time now : {kNow, kNow + absl::Seconds(1)}) {
+    const std::vector<Notifier::Outgoing> sent = notifier_.TakeDue(now);
+    ASSERT_EQ(sent.size(), 2U);
+    for (const Notifier::Outgoing& each : sent)
+      notifier_.OnMessage(each.to, Answer(each.message), now);
+  }
+  EXPECT_EQ(notifier_.next_due(), absl::InfiniteFuture());
+}
+
 TEST_F(NotifyTest, WhoWasAwayIsToldOfTheNextChangeAtOnce) {
   notifier_.Announce("soa", kNow);
   absl::Time now = kNow;
