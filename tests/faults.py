@@ -461,6 +461,10 @@ def main():
             agent.start()
         fleet.troubled_until = float("inf")
         check_healed(fleet)
+        # A killed client starts from its copy on disk, which is written some time after a change.
+        for agent in fleet.of(1, False) + fleet.of(2, False):
+            until(lambda agent=agent: b"fixed" in (agent.folder / "data/replica/catalog").read_bytes(),
+                  f"{agent.name} has kept `fixed`")
         faults = Faults(fleet)
         with Asker(fleet) as asker:
             end = time.monotonic() + seconds
