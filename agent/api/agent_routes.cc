@@ -142,7 +142,7 @@ Texts PoolStatistics(const gossip::Pool& pool) {
           {"health_score", absl::StrCat(serf.swim().health_score())},
           {"intent_queue", absl::StrCat(serf.intents_queued())},
           // It may have found the pool in another way.
-          {"join_error", pool.serf().alive_count() > 1 ? "" : pool.join_error()},
+          {"join_error", serf.alive_count() > 1 ? "" : pool.join_error()},
           {"left", absl::StrCat(count(gossip::MemberStatus::kLeft))},
           {"member_time", absl::StrCat(serf.clock())},
           {"members", absl::StrCat(serf.members().size())},
@@ -287,7 +287,8 @@ void AnswerSelf(http::Api& api, const AgentApi& agent, const Shared& exchange) {
       AnswerFromLocal(api, agent, exchange,
                       [&api, &agent, pools, status,
                        json = api.MakeJson(exchange->request())](LocalAgent& local) {
-                        const CatalogState catalog = ReadCatalogState(agent, api.context().catalog);
+                        const CatalogState catalog =
+                            ReadCatalogState(agent, api.context().catalog, status);
                         std::string against;
                         {
                           const Published<registry::Snapshot>::ReadGuard snapshot(

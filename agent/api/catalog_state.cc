@@ -27,25 +27,25 @@ std::string WordOf(Freshness freshness) {
 }
 
 // To be put behind "no server leads".
-std::string WhyNoElection(cluster::CatalogAccess& catalog) {
-  const std::string why = catalog.status().why_no_election;
-  return why.empty() ? why : "; " + why;
+std::string WhyNoElection(const cluster::ConsensusStatus& status) {
+  return status.why_no_election.empty() ? "" : "; " + status.why_no_election;
 }
 
 std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach,
-                          cluster::CatalogAccess& catalog) {
+                          const cluster::ConsensusStatus& status) {
   if (reach.unreached.empty()) return "no server is known: none of retry_join has answered";
   const bool leaderless = std::ranges::any_of(reach.unreached, [](const auto& server) {
     return server.second == cluster::ReplicaCatalog::kKnowsNoLeader;
   });
   return absl::StrCat(leaderless ? "no server leads: " : "no server is reached: ",
                       absl::StrJoin(reach.unreached, ", ", absl::PairFormatter(" ")),
-                      leaderless ? WhyNoElection(catalog) : "");
+                      leaderless ? WhyNoElection(status) : "");
 }
 
 }  // namespace
 
-CatalogState ReadCatalogState(const AgentApi& agent, cluster::CatalogAccess& catalog) {
+CatalogState ReadCatalogState(const AgentApi& agent, const cluster::CatalogAccess& catalog,
+                              const cluster::ConsensusStatus& status) {
   Freshness freshness = agent.freshness == nullptr ? Freshness::kFresh : agent.freshness->load();
   if (agent.replica == nullptr) {
     if (freshness == Freshness::kFresh) return {.word = WordOf(freshness), .age = {}, .why = {}};
@@ -53,7 +53,7 @@ CatalogState ReadCatalogState(const AgentApi& agent, cluster::CatalogAccess& cat
         .word = WordOf(freshness),
         .age = freshness == Freshness::kAbsent ? absl::InfiniteDuration() : catalog.last_contact(),
         .why = catalog.has_leader() ? "this server has not caught up yet"
-                                    : "no server leads" + WhyNoElection(catalog)};
+                                    : "no server leads" + WhyNoElection(status)};
   }
   const cluster::ReplicaCatalog::Reach reach = agent.replica->reach();
   // A client that never had a catalog calls it fresh: there is nothing that could be old.
@@ -61,7 +61,7 @@ CatalogState ReadCatalogState(const AgentApi& agent, cluster::CatalogAccess& cat
   if (freshness == Freshness::kFresh) return {.word = WordOf(freshness), .age = {}, .why = {}};
   return {.word = WordOf(freshness),
           .age = absl::Now() - reach.fresh_at,
-          .why = WhyNotReached(reach, catalog)};
+          .why = WhyNotReached(reach, status)};
 }
 
 }  // namespace pharos::agent

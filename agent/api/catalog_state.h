@@ -19,6 +19,7 @@ struct CatalogState {
 };
 
 // Waits for the catalog's thread; so not from there, nor from an HTTP thread.
-CatalogState ReadCatalogState(const AgentApi& agent, cluster::CatalogAccess& catalog);
+CatalogState ReadCatalogState(const AgentApi& agent, const cluster::CatalogAccess& catalog,
+                              const cluster::ConsensusStatus& status);
 
 }  // namespace pharos::agent

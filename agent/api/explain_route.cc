@@ -496,11 +496,12 @@ void AddLostServers(http::Api& api, const AgentApi& agent, const std::shared_ptr
 // thread `checks` does the waiting for the threads that know.
 void BeginExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<Job>& job) {
   agent.local.loop().Post([&api, &agent, job, mailbox = api.mailbox()] {
-    const CatalogState catalog = ReadCatalogState(agent, api.context().catalog);
+    const cluster::ConsensusStatus status = api.context().catalog.status();
+    const CatalogState catalog = ReadCatalogState(agent, api.context().catalog, status);
     const std::string stats = agent.dns_cache.Stats(JsonWriter());
     // Nobody else looks at it before it is posted back.
     job->node = registry::LowerCase(agent.local.node_name());
-    job->other_clusters = api.context().catalog.status().other_clusters;
+    job->other_clusters = status.other_clusters;
     job->sync_error = agent.local.sync_error();
     for (const auto& [id, service] : agent.local.state().services) {
       job->here[registry::LowerCase(service.definition.name)] = id;
