@@ -122,6 +122,10 @@ class ZoneUpdaterTest : public testing::Test {
     }
     return names;
   }
+  static OwnedRecords Alias(const std::string& name, const std::string& target) {
+    const ZoneRecords records{{RrType::kCname, 0, Labels(target) + '\0'}};
+    return {Labels(name), std::make_shared<const ZoneRecords>(records)};
+  }
 
   // Sends and answers until the updater waits for the time to pass.
   void Run(ZoneUpdater& updater) {
@@ -198,9 +202,7 @@ TEST_F(ZoneUpdaterTest, ANameThatCannotBeReadIsNotTakenForEmpty) {
 TEST_F(ZoneUpdaterTest, LeavesTheAliasOfSomebodyElse) {
   const Primary::Record theirs{"db.svc.example.com.", RrType::kCname, Labels("theirs.test") + '\0'};
   primary_.records.insert(theirs);
-  const ZoneRecords ours{{RrType::kCname, 0, Labels("ours.test") + '\0'}};
-  updater_.Change(
-      {.removed = {}, .added = {{Labels("db"), std::make_shared<const ZoneRecords>(ours)}}});
+  updater_.Change({.removed = {}, .added = {Alias("db", "ours.test")}});
   Run(updater_);
   EXPECT_THAT(primary_.records, ElementsAre(theirs));
 }
@@ -208,9 +210,7 @@ TEST_F(ZoneUpdaterTest, LeavesTheAliasOfSomebodyElse) {
 TEST_F(ZoneUpdaterTest, PutsNoAliasBesideTheAddressOfSomebodyElse) {
   const Primary::Record theirs{"db.svc.example.com.", RrType::kA, "...."};
   primary_.records.insert(theirs);
-  const ZoneRecords ours{{RrType::kCname, 0, Labels("ours.test") + '\0'}};
-  updater_.Change(
-      {.removed = {}, .added = {{Labels("db"), std::make_shared<const ZoneRecords>(ours)}}});
+  updater_.Change({.removed = {}, .added = {Alias("db", "ours.test")}});
   Run(updater_);
   EXPECT_THAT(primary_.records, ElementsAre(theirs));
 }

@@ -13,10 +13,6 @@ from clusters import PORTS, SERVER, wait
 IPV6 = "fd00::2"
 
 
-def setUpModule():
-    subprocess.run(["ip", "address", "add", f"{IPV6}/128", "dev", "lo", "nodad"], check=True)
-
-
 class AllAddresses(unittest.TestCase):
     def check_reached_at(self, address, **config):
         with clusters.Clusters() as cluster:
@@ -40,4 +36,5 @@ class AllAddresses(unittest.TestCase):
 
 if __name__ == "__main__":
     namespace.enter()
+    subprocess.run(["ip", "address", "add", f"{IPV6}/128", "dev", "lo", "nodad"], check=True)
     lib.main()

@@ -21,6 +21,12 @@ SOON_SECONDS = 10  # Far below the time after which a secondary asks unbidden.
 START_SECONDS = 30
 
 
+def register(server, service, node, address):
+    body = {"Node": node, "Address": address, "Service": {"Service": service, "Port": 80}}
+    status, _, said = server.ask("PUT", "/v1/catalog/register", body)
+    assert status == 200, said
+
+
 class OneServer(servers.Servers):
     """A server with its data on disk, and the secondaries' ports among those it tells."""
 
@@ -53,10 +59,6 @@ class Secondaries(unittest.TestCase):
                     print(secondary.log())
                     raise
 
-    def register(self, service, node, address):
-        body = {"Node": node, "Address": address, "Service": {"Service": service, "Port": 80}}
-        self.assertEqual(self.server.ask("PUT", "/v1/catalog/register", body)[0], 200)
-
     def check_equal(self, seconds=SOON_SECONDS + 10):
         """That every secondary has just what the server has."""
         options = ["-y", KEY_TEXT] if self.key else []
@@ -74,7 +76,7 @@ class Secondaries(unittest.TestCase):
 class WithoutKey(Secondaries):
     def test_follow_and_go_on_alone(self):
         self.wait_for("first.service.consul", "10.0.0.1", START_SECONDS)
-        self.register("web", "n1", "10.0.0.11")
+        register(self.server, "web", "n1", "10.0.0.11")
         self.wait_for("web.service.consul", "10.0.0.11", SOON_SECONDS)
         srv = "1 1 80 n1.node.dc1.consul."
         for secondary in self.all:
@@ -86,9 +88,9 @@ class WithoutKey(Secondaries):
         away = self.all[0]
         away.signal(signal.SIGSTOP)
         for i in range(50):
-            self.register("web", f"m{i}", f"10.0.1.{i}")
+            register(self.server, "web", f"m{i}", f"10.0.1.{i}")
         self.server.ask("PUT", "/v1/catalog/deregister", {"Node": "n1"})
-        self.register("api", "n2", "10.0.0.12")
+        register(self.server, "api", "n2", "10.0.0.12")
         self.wait_for("api.service.consul", "10.0.0.12", SOON_SECONDS, self.all[1:])
         away.signal(signal.SIGCONT)
         self.wait_for("api.service.consul", "10.0.0.12", 15)
@@ -100,7 +102,7 @@ class WithoutKey(Secondaries):
             self.assertEqual(secondary.dig("api.service.consul").rdata(), ["10.0.0.12"])
         self.server.start()
         self.cluster.wait_ready()
-        self.register("late", "n3", "10.0.0.13")
+        register(self.server, "late", "n3", "10.0.0.13")
         self.wait_for("late.service.consul", "10.0.0.13", 15)
         self.assertGreater(self.serial(), before)
         self.check_equal()
@@ -124,7 +126,7 @@ class WithoutKey(Secondaries):
             take_on()
             until(lambda: ("first.service.consul.", str(ttl), "A", "10.0.0.1") in
                   secondaries.transfer(self.server.ports["dns"])[0], "the zone has the new TTL", SOON_SECONDS)
-            self.register(f"web{ttl}", "n1", "10.0.0.11")
+            register(self.server, f"web{ttl}", "n1", "10.0.0.11")
             self.wait_for(f"web{ttl}.service.consul", "10.0.0.11", START_SECONDS)
         self.check_equal()
 
@@ -138,11 +140,11 @@ class WithoutKey(Secondaries):
             body = {"Node": node, "Address": f"10.0.2.{i}", "NodeMeta": {"long": "v" * 500, "said": 'a "b"; c'},
                     "Service": {"Service": service, "Port": 80, "Address": address, "Tags": [tag]}}
             self.assertEqual(self.server.ask("PUT", "/v1/catalog/register", body)[0], 200)
-        self.register("web", "n1", "10.0.0.11")
+        register(self.server, "web", "n1", "10.0.0.11")
         self.wait_for("web.service.consul", "10.0.0.11", START_SECONDS)
         self.check_equal()
         self.assertEqual(self.server.ask("PUT", "/v1/catalog/deregister", {"Node": "o"})[0], 200)
-        self.register("web", "n2", "10.0.0.12")
+        register(self.server, "web", "n2", "10.0.0.12")
         self.wait_for("web.service.consul", "10.0.0.12", START_SECONDS)
         self.check_equal()
 
@@ -153,7 +155,7 @@ class WithKey(Secondaries):
 
     def test_only_who_signs_has_the_zone(self):
         self.wait_for("first.service.consul", "10.0.0.1", START_SECONDS)
-        self.register("web", "n1", "10.0.0.11")
+        register(self.server, "web", "n1", "10.0.0.11")
         self.wait_for("web.service.consul", "10.0.0.11", SOON_SECONDS)
         self.check_equal()
         with self.assertRaises(AssertionError):
@@ -286,10 +288,6 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
         return self.enterContext(servers.Servers(1, config={"dns_config": {"zone_update": {
             "server": f"127.0.0.1:{self.primary.port}", "zone": "example.com", "key": KEY_TEXT, **update}}}))[0]
 
-    def register(self, server, service, node, address):
-        body = {"Node": node, "Address": address, "Service": {"Service": service, "Port": 80}}
-        self.assertEqual(server.ask("PUT", "/v1/catalog/register", body)[0], 200)
-
     def wait_for(self, service, rdata):
         until(lambda: rdata in self.primary.dig(f"{service}.service.example.com").rdata(), service, 40)
 
@@ -302,8 +300,8 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
     def test_names_that_check_names_refuses_keep_no_others_out(self):
         server = self.server()
         for i in range(1, 81):
-            self.register(server, "my_api", f"n{i}", f"10.0.0.{i}")
-        self.register(server, "warehouse", "z", "10.1.0.1")
+            register(server, "my_api", f"n{i}", f"10.0.0.{i}")
+        register(server, "warehouse", "z", "10.1.0.1")
         self.wait_for("warehouse", "10.1.0.1")
         self.assertIn("name=my_api.service.example.com. type=A answer=REFUSED", server.log())
         self.restart_primary("type primary;", "type primary; check-names ignore;")
@@ -314,7 +312,7 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
     def test_updates_that_are_allowed_only_later(self):
         self.restart_primary("allow-update { key", "allow-update { !key")
         server = self.server()
-        self.register(server, "web", "n", "10.0.0.1")
+        register(server, "web", "n", "10.0.0.1")
         until(lambda: "updates are answered REFUSED" in server.log(), "the log says why", START_SECONDS)
         path = self.primary.folder / "config"
         path.write_text(path.read_text().replace("!key", "key"))
@@ -325,7 +323,7 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
     def test_a_wildcard_is_not_taken_for_a_record_of_somebody_else(self):
         self.primary.update("update add *.service.example.com 60 CNAME mail.example.com",
                             "update add n.node.example.com 60 CNAME mail.example.com")
-        self.register(self.server(), "db", "n", "db.test")
+        register(self.server(), "db", "n", "db.test")
         self.wait_for("db", "db.test.")
         self.assertIn("mail.example.com.", self.primary.dig("n.node.example.com").rdata())
 
