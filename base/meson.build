@@ -45,5 +45,6 @@ base_test = executable('base_test',
   'subscription_test.cc',
   'siphash_test.cc',
   'ring_test.cc',
+  'utf8_test.cc',
   dependencies: [base, gtest, gmock])
 test('base', base_test, protocol: 'gtest')

@@ -48,4 +48,18 @@ size_t FindInvalidUtf8(std::string_view text) {
   return at;
 }
 
+std::string ToUtf8(std::string_view text, size_t bytes_max) {
+  if (text.size() <= bytes_max && IsUtf8(text)) return std::string(text);
+  constexpr std::string_view kReplacement = "\xEF\xBF\xBD";
+  std::string repaired;
+  while (!text.empty()) {
+    const size_t length = Utf8Length(text);
+    const std::string_view character = length == 0 ? kReplacement : text.substr(0, length);
+    if (repaired.size() + character.size() > bytes_max) break;
+    repaired += character;
+    text.remove_prefix(length == 0 ? 1 : length);
+  }
+  return repaired;
+}
+
 }  // namespace pharos

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <string>
 #include <string_view>
 
 namespace pharos {
@@ -11,5 +12,11 @@ size_t Utf8Length(std::string_view text);
 
 // The offset of the first octet that does not belong to well-formed UTF-8; text.size() if all do.
 size_t FindInvalidUtf8(std::string_view text);
+
+inline bool IsUtf8(std::string_view text) { return FindInvalidUtf8(text) == text.size(); }
+
+// `text` with U+FFFD in place of each byte that is not part of well-formed UTF-8, as JSON and
+// Protocol Buffers require. Characters beyond `bytes_max` bytes of the result are dropped whole.
+std::string ToUtf8(std::string_view text, size_t bytes_max = std::string::npos);
 
 }  // namespace pharos

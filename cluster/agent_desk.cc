@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/utf8.h"
 #include "cluster/follow/part_cache.h"
 
 namespace pharos::cluster {
@@ -21,7 +22,10 @@ void AgentDesk::Tell(peer::v1::Pulse pulse) {
   {
     const std::lock_guard lock(mutex_);
     if (remote_ != nullptr) {
-      for (const std::string& name : remote_->paths().Datacenters()) pulse.add_datacenters(name);
+      for (const std::string& name : remote_->paths().Datacenters()) {
+        // Names come from gossip. One that is not UTF-8 would make the message unreadable.
+        if (IsUtf8(name)) pulse.add_datacenters(name);
+      }
       pulse.set_complete(remote_->is_complete());
     }
   }
@@ -117,7 +121,7 @@ void AgentDesk::OnClientWrite(peer::v1::WriteRequest request,
             const std::lock_guard lock(collected->mutex);
             auto& to = *collected->result.mutable_outcomes(i);
             to.mutable_status()->set_code(outcome.status().raw_code());
-            to.mutable_status()->set_message(std::string(outcome.status().message()));
+            to.mutable_status()->set_message(ToUtf8(std::string(outcome.status().message())));
             if (outcome.ok()) to.set_index(*outcome);
             if (--collected->missing > 0) return;
             result = std::move(collected->result);

@@ -2,8 +2,10 @@
 
 #include <uv.h>
 
+#include <string>
 #include <utility>
 
+#include "base/utf8.h"
 #include "registry/command.h"
 
 namespace pharos::cluster {
@@ -15,9 +17,15 @@ ProposalQueue::ProposalQueue(Loop& loop, const Clock& clock, ConsensusCounters& 
 void ProposalQueue::Add(catalog::v1::Command command, CatalogAccess::Author author,
                         CatalogAccess::Done done) {
   command.set_time_unix_ms(absl::ToUnixMillis(clock_.Now()));
-  if (absl::Status valid = registry::ValidateCommand(command); !valid.ok()) {
+  if (absl::Status valid = registry::PrepareCommand(command); !valid.ok()) {
     loop_.Post([done = std::move(done), valid] { done(valid); });
     return;
+  }
+  if (author) {
+    // Secrets come from HTTP headers, and share a message to the server with other proposals.
+    for (std::string& secret : *author->mutable_secrets()) {
+      if (!IsUtf8(secret)) secret = ToUtf8(secret);
+    }
   }
   std::unique_lock lock(mutex_);
   absl::Status refused;

@@ -70,6 +70,22 @@ TEST_F(ProposalQueueTest, OneTooManyIsRefusedUntilAnotherHasItsOutcome) {
   EXPECT_EQ(taken.size(), ProposalQueue::kProposalsMax + 1);
 }
 
+TEST_F(ProposalQueueTest, PassesOnNothingThatCouldNotBeParsed) {
+  const auto done = [this](const absl::StatusOr<uint64_t>& outcome) {
+    outcomes.push_back(outcome);
+  };
+  acl::v1::Author author;
+  author.add_secrets("f\xFCr");
+  queue.Add(Deregister("f\xFCr"), std::nullopt, done);
+  queue.Add(Deregister("alpha"), author, done);
+  loop.PostAndWait([] {});
+  ASSERT_EQ(outcomes.size(), 1u);
+  EXPECT_EQ(outcomes[0].status(),
+            absl::InvalidArgumentError("deregister.node is \"f\\xfcr\"; expected valid UTF-8"));
+  ASSERT_EQ(taken.size(), 1u);
+  EXPECT_EQ(taken[0].author.value_or(acl::v1::Author()).secrets(0), "f\uFFFDr");
+}
+
 TEST_F(ProposalQueueTest, ClosedItTakesNoMoreAndKeepsWhatItHas) {
   loop.PostAndWait([this] {
     queue.Add(Deregister("before"), std::nullopt, [](const absl::StatusOr<uint64_t>&) {});

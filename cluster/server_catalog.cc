@@ -14,6 +14,7 @@
 #include "base/monotonic.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/utf8.h"
 #include "cluster/raft/memory_disk.h"
 
 namespace pharos::cluster {
@@ -355,7 +356,7 @@ void ServerCatalog::Pulse() {
   peer::v1::Pulse pulse;
   pulse.set_index(node_->state_machine().last_index());
   pulse.set_fingerprint(node_->state_machine().fingerprint());
-  pulse.set_why_no_election(status.why_no_election);
+  pulse.set_why_no_election(ToUtf8(status.why_no_election));
   *pulse.mutable_leader() = status.leader;
   pulse.set_last_contact_ms(absl::ToInt64Milliseconds(status.last_contact));
   pulse.set_behind(knowledge() != Knowledge::kAll);

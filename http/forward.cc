@@ -6,6 +6,8 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/str_format.h"
+#include "base/utf8.h"
 #include "http/errors.h"
 
 namespace pharos::http {
@@ -20,11 +22,25 @@ Method MethodOf(const std::string& name) {
   return Method::kOther;
 }
 
+// The strings of a forwarded message must be UTF-8, and those of HTTP need not be (RFC 9110 section
+// 5.5). A path is still percent-encoded, so encoding the remaining bytes loses nothing.
+std::string EncodeNonAscii(std::string_view path) {
+  std::string encoded;
+  for (const char byte : path) {
+    if (absl::ascii_isascii(static_cast<unsigned char>(byte))) {
+      encoded += byte;
+    } else {
+      absl::StrAppendFormat(&encoded, "%%%02X", static_cast<unsigned char>(byte));
+    }
+  }
+  return encoded;
+}
+
 void CopyPairs(const TextPairs& pairs, google::protobuf::RepeatedPtrField<peer::v1::HttpPair>& to) {
   for (const auto& [name, value] : pairs) {
     peer::v1::HttpPair& pair = *to.Add();
-    pair.set_name(name);
-    pair.set_value(value);
+    pair.set_name(ToUtf8(name));
+    pair.set_value(ToUtf8(value));
   }
 }
 
@@ -126,7 +142,7 @@ peer::v1::HttpRequest ToMessage(const Request& request, std::string datacenter,
   peer::v1::HttpRequest message;
   message.set_datacenter(std::move(datacenter));
   message.set_method(std::string(request.method_name));
-  message.set_path(request.path);
+  message.set_path(IsUtf8(request.path) ? request.path : EncodeNonAscii(request.path));
   CopyPairs(request.query, *message.mutable_parameters());
   for (peer::v1::HttpPair& pair : *message.mutable_parameters()) {
     if (pair.name() == "near" && pair.value() == "_agent") pair.set_value(node_name);

@@ -5,6 +5,8 @@
 
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
+#include "base/utf8.h"
+#include "registry/message_text.h"
 #include "registry/prepared_query.h"
 
 namespace pharos::registry {
@@ -12,10 +14,9 @@ namespace {
 
 using catalog::v1::Command;
 
-// Octets of names, ids and addresses; of a tag; of check output and notes.
+// Octets of names, ids and addresses; of a tag.
 constexpr size_t kNameOctetsMax = 512;
 constexpr size_t kTagOctetsMax = 512;
-constexpr size_t kTextOctetsMax = size_t{64} * 1024;
 constexpr int kTagsMax = 1024;
 constexpr int kMetaPairsMax = 64;
 constexpr size_t kMetaKeyOctetsMax = 128;
@@ -28,7 +29,7 @@ constexpr int kBatchMax = 1 << 20;
 absl::Status Invalid(std::string_view field, std::string_view given, std::string_view expected) {
   // What was given may be long or hostile; its beginning is enough to find it.
   return absl::InvalidArgumentError(
-      absl::StrFormat("%s is \"%s\"; expected %s", field, given.substr(0, 64), expected));
+      absl::StrFormat("%s is \"%s\"; expected %s", field, ToUtf8(given, 64), expected));
 }
 
 absl::Status CheckText(std::string_view field, std::string_view value, size_t octets_max) {
@@ -231,6 +232,11 @@ absl::Status ValidateCommand(const Command& command) {
   }
   for (const Command& single : command.batch().commands()) RETURN_IF_ERROR(CheckOne(single));
   return absl::OkStatus();
+}
+
+absl::Status PrepareCommand(Command& command) {
+  RETURN_IF_ERROR(RepairText(command));
+  return ValidateCommand(command);
 }
 
 }  // namespace pharos::registry

@@ -1,14 +1,23 @@
-// Every rule of what may be written to the catalog, in one place. A proposer calls ValidateCommand
-// before it proposes, so that a bad request is refused with words for its author; Catalog::Apply
-// calls it again, so that a bad log entry cannot harm.
+// Every rule of what may be written to the catalog, in one place. Every proposal passes
+// PrepareCommand, so that a bad request is refused with words for its author; Catalog::Apply calls
+// ValidateCommand again, so that a bad log entry cannot harm.
 #pragma once
+
+#include <cstddef>
 
 #include "absl/status/status.h"
 #include "proto/catalog.pb.h"
 
 namespace pharos::registry {
 
+// The limit for a check's output, notes and definition.
+inline constexpr size_t kTextOctetsMax = size_t{64} * 1024;
+
 // OK, or InvalidArgument that says which field was given what, and what was expected.
 absl::Status ValidateCommand(const catalog::v1::Command& command);
+
+// Repairs free text that is not UTF-8, refuses identifiers that are not (registry/message_text.h),
+// and validates the result. A command that passes can be read back from the log.
+absl::Status PrepareCommand(catalog::v1::Command& command);
 
 }  // namespace pharos::registry

@@ -3,6 +3,7 @@
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/utf8.h"
 
 namespace pharos::rpc {
 namespace {
@@ -53,7 +54,7 @@ absl::Status WithRetry(absl::Status status, absl::Duration delay) {
 google::rpc::Status ToMessage(const absl::Status& status) {
   google::rpc::Status message;
   message.set_code(static_cast<int>(status.code()));
-  message.set_message(std::string(status.message()));
+  message.set_message(ToUtf8(std::string(status.message())));
   status.ForEachPayload([&message](absl::string_view type, const absl::Cord& value) {
     google::protobuf::Any& detail = *message.add_details();
     detail.set_type_url(std::string(type));

@@ -1,7 +1,6 @@
 #include "agent/checks/output.h"
 
 #include "absl/strings/str_format.h"
-#include "base/utf8.h"
 
 namespace pharos::agent {
 
@@ -19,17 +18,6 @@ std::string OutputTail::Text() const {
   if (end.size() > octets_max_) end.remove_prefix(end.size() - octets_max_);
   if (octets_seen_ <= octets_max_) return std::string(end);
   return absl::StrFormat("Captured %d of %d bytes\n...\n%s", end.size(), octets_seen_, end);
-}
-
-std::string ToUtf8(std::string_view text) {
-  std::string clean;
-  while (true) {
-    const size_t invalid = FindInvalidUtf8(text);
-    clean += text.substr(0, invalid);
-    if (invalid == text.size()) return clean;
-    clean += "\xEF\xBF\xBD";
-    text.remove_prefix(invalid + 1);
-  }
 }
 
 }  // namespace pharos::agent

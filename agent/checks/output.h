@@ -1,4 +1,4 @@
-// What a check printed or answered, kept within bounds and fit for JSON.
+// What a check printed or answered, kept within bounds.
 #pragma once
 
 #include <cstddef>
@@ -22,9 +22,5 @@ class OutputTail {
   uint64_t octets_seen_ = 0;
   std::string kept_;  // Up to twice octets_max_, so that dropping from its front is rare.
 };
-
-// The text with each octet that is not part of well-formed UTF-8 as U+FFFD, as a JSON string and a
-// protobuf string must be UTF-8 and a script may print anything.
-std::string ToUtf8(std::string_view text);
 
 }  // namespace pharos::agent

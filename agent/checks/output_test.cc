@@ -24,13 +24,5 @@ TEST(OutputTail, KeepsTheEndAndSaysWhatWasDropped) {
   }
 }
 
-TEST(ToUtf8, ReplacesWhatIsNotUtf8) {
-  EXPECT_EQ(ToUtf8("gr\xC3\xBC\xC3\x9F dich"), "gr\xC3\xBC\xC3\x9F dich");
-  EXPECT_EQ(ToUtf8("a\xFF"
-                   "b\xC3"),
-            "a\xEF\xBF\xBD"
-            "b\xEF\xBF\xBD");
-}
-
 }  // namespace
 }  // namespace pharos::agent

@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/go_duration.h"
 #include "base/log.h"
+#include "base/utf8.h"
 
 namespace pharos::agent {
 

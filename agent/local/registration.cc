@@ -10,6 +10,7 @@
 #include "agent/version.h"
 #include "base/go_duration.h"
 #include "base/status_macros.h"
+#include "base/utf8.h"
 #include "registry/command.h"
 #include "registry/make_records.h"
 #include "registry/records.h"
@@ -68,10 +69,10 @@ absl::Status Validate(const catalog::v1::Register& change, std::string_view what
                       std::string_view id) {
   catalog::v1::Command command;
   *command.mutable_register_() = change;
-  absl::Status valid = registry::ValidateCommand(command);
+  absl::Status valid = registry::PrepareCommand(command);
   if (valid.ok()) return valid;
   return absl::InvalidArgumentError(
-      absl::StrFormat("%s \"%s\": %s", what, id, std::string(valid.message())));
+      absl::StrFormat("%s \"%s\": %s", what, ToUtf8(id), std::string(valid.message())));
 }
 
 // Copies to `missing` what of `wanted` is not in `there`, and takes what is wanted out of `there`.
@@ -98,7 +99,7 @@ catalog::v1::Register MakeNodeRegistration(const Config& config, const std::stri
   }
   // Clients of Consul compare a node's metadata with this entry in it.
   (*node.mutable_meta())["consul-network-segment"] = "";
-  for (const auto& [key, value] : config.node_meta) (*node.mutable_meta())[key] = value;
+  for (const auto& [key, value] : config.node_meta) (*node.mutable_meta())[key] = ToUtf8(value);
   SetLocality(config.locality, *node.mutable_locality());
   if (config.server) {
     catalog::v1::Service& server = *change.add_services();
@@ -148,7 +149,8 @@ catalog::v1::HealthCheck MakeCheckRecord(const LocalCheck& local) {
   check.set_name(definition.name);
   check.set_notes(definition.notes);
   check.set_status(ToMessage(local.status));
-  check.set_output(local.output);
+  // Repairing output can triple its size, and one check over the limit would block the whole sync.
+  check.set_output(ToUtf8(local.output, registry::kTextOctetsMax));
   check.set_service_id(definition.service_id);
   check.set_type(local.type);
   check.set_interval(DurationText(definition.interval));

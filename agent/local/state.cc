@@ -1,5 +1,7 @@
 #include "agent/local/state.h"
 
+#include "base/utf8.h"
+#include "registry/command.h"
 #include "registry/records.h"
 
 namespace pharos::agent {
@@ -67,7 +69,7 @@ LocalCheck MakeMaintenanceCheck(const std::string& service_id, const std::string
   check.definition.id = MaintenanceCheckId(service_id);
   check.definition.name = service_id.empty() ? "Node Maintenance Mode" : "Service Maintenance Mode";
   check.definition.service_id = service_id;
-  check.definition.notes = !reason.empty()      ? reason
+  check.definition.notes = !reason.empty()      ? ToUtf8(reason, registry::kTextOctetsMax)
                            : service_id.empty() ? kNodeReason
                                                 : kServiceReason;
   check.type = "maintenance";

@@ -10,6 +10,7 @@
 #include "base/monotonic.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
+#include "base/utf8.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/kept_parts.h"
 #include "cluster/follow/server_choice.h"
@@ -274,7 +275,8 @@ void PartCache::OpenBy(const Path& path, const std::string& datacenter,
                     topic](const absl::Status& why) { OnEnded(number, datacenter, topic, why); }});
   stream->connection = server;
   stream->request.set_datacenter(datacenter);
-  stream->request.set_topic(topic.text());
+  // A DNS query may name any bytes. Catalogs have no such names, so the lookup finds nothing.
+  stream->request.set_topic(ToUtf8(topic.text()));
   if (path.by_neighbour) stream->context->AddMetadata(kOnlyDirect, "1");
   const std::shared_ptr<grpc::ClientContext> call = stream->context;
   const bool begun = stream->Begin([&server](auto* context, auto* request, auto* reactor) {
@@ -664,7 +666,8 @@ void PartCache::Keep(bool last) {
   const int64_t now_unix_ms = absl::ToUnixMillis(clock_.Now());
   for (const auto& [name, of] : datacenters_) {
     for (const auto& [topic, part] : of.parts) {
-      if (!part.there) continue;
+      // A topic that is not UTF-8 would make the whole file unreadable.
+      if (!part.there || !IsUtf8(topic.text())) continue;
       const int64_t fresh_unix_ms = now_unix_ms - AgeMs(part, now);
       const std::lock_guard lock(telling_->mutex);
       const auto told = telling_->told.find({name, topic});

@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/utf8.h"
 
 namespace pharos::cluster {
 namespace {
@@ -41,7 +42,7 @@ absl::Status Stopping() {
 peer::v1::Status ToProto(const absl::Status& status) {
   peer::v1::Status proto;
   proto.set_code(static_cast<int>(status.code()));
-  proto.set_message(std::string(status.message()));
+  proto.set_message(ToUtf8(std::string(status.message())));
   return proto;
 }
 absl::Status FromProto(const peer::v1::Status& status) {
@@ -240,6 +241,13 @@ uint64_t RaftNode::HoldDeadline() const {
 
 void RaftNode::Propose(Proposal proposal, bool from_peer) {
   if (closing_) return proposal.done(Stopping());
+  // A command that another server forwards has been parsed, but may be of a newer version.
+  if (!proposal.entry && !IsKnown(proposal.command)) {
+    return proposal.done(absl::FailedPreconditionError(absl::StrFormat(
+        "Server \"%s\" does not know this kind of change. Upgrade all servers first; nothing was "
+        "changed",
+        options_.self.name())));
+  }
   if (proposals_.size() >= kProposalsMax) {
     ++counters_.refused;
     return proposal.done(absl::ResourceExhaustedError(
@@ -488,13 +496,16 @@ void RaftNode::NoticeLeader() {
 }
 
 void RaftNode::Apply(uint64_t index, Octets octets) {
-  const absl::StatusOr<log::v1::Entry> entry = DecodeEntry(octets);
+  bool repaired = false;
+  const absl::StatusOr<log::v1::Entry> entry = DecodeEntry(octets, &repaired);
   if (!entry.ok()) host_.OnFatal(std::string(entry.status().message()));
   const bool had_cluster_id = !state_machine_.cluster_id().empty();
   const absl::StatusOr<std::vector<absl::Status>> outcomes = state_machine_.Apply(index, *entry);
   if (!outcomes.ok()) host_.OnFatal(std::string(outcomes.status().message()));
-  const std::optional<std::string> hidden = WithoutSecrets(*entry);
-  host_.OnApplied(index, hidden ? AsOctets(*hidden) : octets);
+  std::optional<std::string> for_clients = WithoutSecrets(*entry);
+  // Client agents of earlier versions cannot parse the original.
+  if (repaired && !for_clients) for_clients = EncodeEntry(*entry);
+  host_.OnApplied(index, for_clients ? AsOctets(*for_clients) : octets);
   if (entry->restore().last()) host_.OnRestored(index);
   if (!had_cluster_id && !state_machine_.cluster_id().empty()) {
     host_.OnClusterId(state_machine_.cluster_id());

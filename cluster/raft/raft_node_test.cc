@@ -206,6 +206,17 @@ TEST(RaftNode, NothingIsPutIntoTheLogThatAServerCannotRead) {
   EXPECT_TRUE(propose().ok());
 }
 
+TEST(RaftNode, AForwardedCommandOfAnUnknownKindStaysOutOfTheLog) {
+  Trio trio;
+  RaftNode& leader = trio.node(trio.leader());
+  const uint64_t entries = leader.counters().entries;
+  peer::v1::Message message;
+  message.mutable_write()->add_commands()->set_time_unix_ms(1);
+  leader.Receive(trio.follower(), message);
+  trio.Beat();
+  EXPECT_EQ(leader.counters().entries, entries);
+}
+
 TEST(RaftNode, AChangeThatNobodyCanBeHandedIsRefusedAfterTheHoldTimeAndNotDone) {
   Trio trio;
   const uint64_t asked = trio.follower(), dead = trio.leader();

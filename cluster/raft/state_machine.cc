@@ -1,13 +1,16 @@
 #include "cluster/raft/state_machine.h"
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/log.h"
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 #include "registry/image.h"
+#include "registry/message_text.h"
 
 namespace pharos::cluster {
 namespace {
@@ -22,11 +25,6 @@ constexpr char kUpgrade[] =
     "the log holds a change at index %d that this version of Pharos does not know; it was made by "
     "a "
     "newer one. Upgrade this server";
-
-bool IsKnown(const catalog::v1::Command& command) {
-  if (command.change_case() == catalog::v1::Command::CHANGE_NOT_SET) return false;
-  return std::all_of(command.batch().commands().begin(), command.batch().commands().end(), IsKnown);
-}
 
 bool HasSecrets(const catalog::v1::Command& command) {
   return command.has_acl() || std::any_of(command.batch().commands().begin(),
@@ -63,7 +61,35 @@ uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry) {
   return mixed;
 }
 
+// Earlier versions committed commands with strings that are not UTF-8, and then could not parse the
+// entry. Each command gets what a proposal gets today: free text is repaired, and a command with an
+// invalid identifier changes nothing. The result depends on the bytes alone, so all agents agree.
+absl::StatusOr<log::v1::Entry> DecodeWithInvalidText(std::string_view bytes) {
+  const absl::Status damaged = absl::DataLossError("an entry of the log cannot be read");
+  log::v1::Entry entry;
+  if (!registry::MergeWithInvalidText(bytes, entry)) return damaged;
+  for (catalog::v1::Command& command : *entry.mutable_commands()) {
+    const absl::Status repaired = registry::RepairText(command);
+    if (repaired.ok()) continue;
+    if (!IsKnown(command)) {
+      command.clear_change();  // Still unknown, so applying it stops the server.
+      continue;
+    }
+    PHAROS_LOG(kWarn, "agent.raft", "Skipped an invalid command in the log: %s",
+               std::string(repaired.message()));
+    // An empty batch keeps the command's time, and so the entry's fingerprint.
+    command.mutable_batch()->Clear();
+  }
+  if (!registry::RepairText(entry).ok()) return damaged;
+  return entry;
+}
+
 }  // namespace
+
+bool IsKnown(const catalog::v1::Command& command) {
+  if (command.change_case() == catalog::v1::Command::CHANGE_NOT_SET) return false;
+  return std::all_of(command.batch().commands().begin(), command.batch().commands().end(), IsKnown);
+}
 
 uint32_t LogVersionOf(const catalog::v1::Command& command) { return HasSecrets(command) ? 2 : 1; }
 
@@ -95,7 +121,7 @@ std::string EncodeEntry(const log::v1::Entry& entry) {
   return octets;
 }
 
-absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets) {
+absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired) {
   if (octets.size() < kEntryHeaderOctets) return absl::DataLossError("an entry is cut short");
   const uint32_t magic = LoadU32(octets.data());
   if (magic != kEntryMagic) {
@@ -111,9 +137,11 @@ absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets) {
     return absl::DataLossError("an entry of the log is shorter than it says");
   }
   log::v1::Entry entry;
-  if (!entry.ParseFromArray(octets.data() + kEntryHeaderOctets, static_cast<int>(size))) {
-    return absl::DataLossError("an entry of the log cannot be read");
-  }
+  const std::string_view bytes(reinterpret_cast<const char*>(octets.data()) + kEntryHeaderOctets,
+                               size);
+  const bool parsed = entry.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
+  if (repaired != nullptr) *repaired = !parsed;
+  if (!parsed) return DecodeWithInvalidText(bytes);
   return entry;
 }
 

@@ -27,8 +27,13 @@ namespace pharos::cluster {
 // of 8. At most kEntryOctetsMax.
 inline constexpr size_t kEntryOctetsMax = size_t{64} << 20;
 std::string EncodeEntry(const log::v1::Entry& entry);
-// FailedPrecondition for an entry of a newer version of Pharos, DataLoss for what is none.
-absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets);
+// FailedPrecondition for an entry of a newer version of Pharos, DataLoss for what is none. Strings
+// that are not UTF-8, which earlier versions wrote, are repaired or their command is emptied;
+// `repaired` says whether that was needed.
+absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired = nullptr);
+
+// False for a kind of command that a newer version has added.
+bool IsKnown(const catalog::v1::Command& command);
 
 // The newest kind of change that this version reads in the log, and the kind of a command
 // (proto/peer.proto, log_version).

@@ -54,6 +54,46 @@ TEST(StateMachine, RefusesACommandItDoesNotKnowAndAppliesNothingOfItsEntry) {
   EXPECT_EQ(snapshot->FindService("web"), nullptr);
 }
 
+TEST(Entry, WithInvalidStringsIsAppliedExceptForCommandsWithInvalidIdentifiers) {
+  log::v1::Entry entry = RegisterService("f\xFCr");
+  entry.mutable_commands(0)->set_time_unix_ms(77);
+  entry.MergeFrom(RegisterService("web"));
+  catalog::v1::HealthCheck& check = *entry.mutable_commands(1)->mutable_register_()->add_checks();
+  check.set_id("maintenance");
+  check.set_notes("f\xFCr");
+  bool repaired = false;
+  const auto decoded = DecodeEntry(AsOctets(EncodeEntry(entry)), &repaired);
+  ASSERT_TRUE(decoded.ok()) << decoded.status();
+  EXPECT_TRUE(repaired);
+  EXPECT_EQ(decoded->commands(0).time_unix_ms(), 77);
+  EXPECT_EQ(decoded->commands(1).register_().checks(0).notes(), "f\uFFFDr");
+
+  // A client agent gets the repaired entry, which earlier versions can parse.
+  const auto passed_on = DecodeEntry(AsOctets(EncodeEntry(*decoded)), &repaired);
+  EXPECT_FALSE(repaired);
+  StateMachine server("dc1"), client("dc1");
+  ASSERT_TRUE(server.Apply(2, *decoded).ok());
+  ASSERT_TRUE(client.Apply(2, *passed_on).ok());
+  EXPECT_EQ(server.fingerprint(), client.fingerprint());
+  for (StateMachine* each : {&server, &client}) {
+    each->Publish();
+    const Published<registry::Snapshot>::ReadGuard snapshot(each->published());
+    ASSERT_NE(snapshot->FindService("web"), nullptr);
+    EXPECT_EQ(snapshot->FindNode("alpha")->services.size(), 1u);
+  }
+}
+
+TEST(Entry, WithInvalidStringsStillStopsAServerThatDoesNotKnowACommand) {
+  log::v1::Entry beside = RegisterService("f\xFCr"), in_one_batch;
+  beside.add_commands()->set_time_unix_ms(1);  // Of a kind that a newer version has added.
+  *in_one_batch.add_commands()->mutable_batch()->mutable_commands() = beside.commands();
+  for (const log::v1::Entry& entry : {beside, in_one_batch}) {
+    const auto decoded = DecodeEntry(AsOctets(EncodeEntry(entry)));
+    ASSERT_TRUE(decoded.ok()) << decoded.status();
+    EXPECT_TRUE(absl::IsFailedPrecondition(StateMachine("dc1").Apply(2, *decoded).status()));
+  }
+}
+
 TEST(StateMachine, AnImageTakesAllOfItToAnother) {
   StateMachine machine("dc1");
   log::v1::Entry first;

@@ -1,0 +1,139 @@
+"""Bytes that are not UTF-8 never make the Raft log, or a message between agents, unreadable."""
+import pathlib
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import lib
+import servers
+import wire
+
+ROOT_TOKEN = "8f3b2a1c-0000-4000-8000-000000000001"
+REPAIRED = "f\ufffdr"
+
+
+def send(agent, method, target, token=ROOT_TOKEN.encode(), header=b"Accept: */*"):
+    """The status and body for a request whose target and header go out byte for byte."""
+    with socket.create_connection(("127.0.0.1", agent.ports["http"]), timeout=12) as connection:
+        connection.sendall(b"%s %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
+                           b"X-Consul-Token: %s\r\n%s\r\n\r\n" % (method, target, token, header))
+        head, _, body = connection.makefile("rb").read().partition(b"\r\n\r\n")
+    return int(head.split()[1]), body.decode(errors="replace")
+
+
+def notes(agent, node):
+    return {check["CheckID"]: check["Notes"]
+            for check in agent.get(f"/v1/health/node/{node}?stale&token={ROOT_TOKEN}")}
+
+
+def segment_crc(data):
+    crc = 0
+    for byte in data:
+        crc ^= byte << 24
+        for _ in range(8):
+            crc = (crc << 1 ^ (0x04c11db7 if crc >> 31 else 0)) & 0xffffffff
+    return crc
+
+
+def replace_in_log(server, old, new):
+    """Rewrites the entries in libraft's open segments. Returns how often `old` was found."""
+    found = 0
+    for path in server.folder.glob("data/raft/log/open-*"):
+        segment = bytearray(path.read_bytes())
+        at = 8
+        while count := int.from_bytes(segment[at + 8:at + 16], "little"):
+            begin = at + 16 + 16 * count
+            end = begin + sum(size for (size,) in struct.iter_unpack("<12xI", segment[at + 16:begin]))
+            found += segment[begin:end].count(old)
+            segment[begin:end] = segment[begin:end].replace(old, new)
+            struct.pack_into("<I", segment, at + 4, segment_crc(segment[begin:end]))
+            at = end
+        path.write_bytes(segment)
+    return found
+
+
+class InvalidText(unittest.TestCase):
+    def test_identifiers_are_refused_and_free_text_is_repaired_at_every_kind_of_agent(self):
+        acl = {"acl": {"enabled": True, "default_policy": "deny",
+                       "tokens": {"initial_management": ROOT_TOKEN, "agent": ROOT_TOKEN,
+                                  "default": ROOT_TOKEN}}}
+        for config, client_config in (acl, None), (None, {"catalog_replica": "on-demand"}):
+            with self.subTest(client_config=client_config), servers.Datacenter(
+                    1, 1, config=config, client_config=client_config) as dc:
+                server, client = dc.servers[0], dc.clients[0]
+                for agent in server, client:
+                    self.check_requests(dc, agent)
+                client.kill()
+                server.kill()
+                server.start()
+                client.start()
+                dc.wait(lambda: dc.follows(client), "both start again")
+                for agent in server, client:
+                    dc.wait(lambda agent=agent: notes(client, agent.name)["_node_maintenance"]
+                            == REPAIRED, "the reason outlasts the restart")
+
+    def check_requests(self, dc, agent):
+        for target in (b"/v1/query/f%FCr", b"/v1/query/f\xfcr",
+                       b"/v1/config/ingress-gateway/f%FCr"):
+            status, body = send(agent, b"DELETE", target)
+            self.assertEqual(status, 400, body)
+            self.assertIn('is "f\\xfcr"; expected valid UTF-8', body)
+        self.assertEqual(send(agent, b"DELETE", b"/v1/query/%FC", token=b"")[0], 400)
+        self.assertIn(send(agent, b"DELETE", b"/v1/config/ingress-gateway/a", token=b"\xfc")[0],
+                      (200, 403))
+        self.assertEqual(send(agent, b"GET", b"/v1/operator/raft/configuration?x=%FC",
+                              header=b"User-Agent: f\xfcr")[0], 200)
+        self.assertEqual(agent.dig("f\\252r.service.consul").status, "NXDOMAIN")
+
+        self.assertEqual(agent.ask("PUT", "/v1/agent/service/register", {
+            "Name": "web", "Check": {"CheckID": "beat", "TTL": "1h", "OutputMaxSize": 65536}})[0], 200)
+        # Repaired, these two exceed the catalog's limit.
+        long = b"%FC" * 30000
+        for target in (b"/v1/agent/check/pass/beat?note=" + long,
+                       b"/v1/agent/service/maintenance/web?enable=true&reason=" + long,
+                       b"/v1/agent/maintenance?enable=true&reason=f%FCr"):
+            self.assertEqual(send(agent, b"PUT", target), (200, ""))
+        found = notes(dc.servers[0], agent.name)
+        self.assertEqual(found["_node_maintenance"], REPAIRED)
+        self.assertEqual(set(found["_service_maintenance:web"]), {"\ufffd"})
+        self.assertIn("beat", [check["CheckID"] for check in dc.servers[0].get(
+            "/v1/health/state/passing") if check["Node"] == agent.name])
+
+    def test_an_agent_with_an_invalid_node_name_says_so(self):
+        with tempfile.TemporaryDirectory() as folder:
+            done = subprocess.run([lib.PHAROS, "agent", "-bind=127.0.0.1", f"-data-dir={folder}",
+                                   b"-node=f\xfcr"], capture_output=True, timeout=20, check=False)
+        self.assertEqual(done.returncode, 1)
+        self.assertIn(b"expected valid UTF-8", done.stdout + done.stderr)
+
+    def test_a_log_that_already_has_such_entries_opens_alike_on_all_agents(self):
+        with servers.Datacenter(3, 1) as dc:
+            leader, client = dc.wait_leader(), dc.clients[0]
+            client.kill()
+            for name, note in ("before", ""), ("f#%r", ""), ("noted", "f#%r"), ("after", ""):
+                self.assertEqual(leader.ask("PUT", "/v1/catalog/register", {
+                    "Node": name, "Address": "10.0.0.1", "Service": {"Service": "web"},
+                    "Check": {"Name": "c", "Notes": note, "Status": "passing"}})[0], 200)
+            for server in dc.servers:
+                dc.wait(lambda server=server: wire.addresses(server.ports["dns"], "after.node.consul"),
+                        "every server has the entries")
+            for server in dc.servers:
+                server.kill()
+                self.assertEqual(replace_in_log(server, b"f#%r", b"f\xfc\xfcr"), 2)
+            for agent in dc.servers + dc.clients:
+                agent.start()
+            for agent in dc.servers + dc.clients:
+                dc.wait(lambda agent=agent: sorted(
+                    each["Node"] for each in agent.get("/v1/catalog/service/web?stale"))
+                    == ["after", "before", "noted"], "all but the invalid node")
+                self.assertEqual(notes(agent, "noted")["c"], "f\ufffd\ufffdr")
+            self.assertEqual(dc.wait_leader().register("later", 80), 200)
+            self.assertIn("Skipped an invalid command in the log", leader.log())
+
+
+if __name__ == "__main__":
+    lib.main()
