@@ -50,6 +50,7 @@ func main() {
 	}
 	// With gRPC's own settings a program may be back minutes after its agent.
 	connection, err := grpc.Dial(agent, grpc.WithInsecure(),
+		grpc.WithNoProxy(), // A proxy in the environment does not lead to the agent.
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2,
 				MaxDelay: time.Second},

@@ -12,6 +12,7 @@ const { Registration } = grpc.loadPackageDefinition(proto).pharos.discovery.v1;
 const client = new Registration(agent, grpc.credentials.createInsecure(), {
   "grpc.initial_reconnect_backoff_ms": 100, "grpc.max_reconnect_backoff_ms": 1000,
   "grpc.keepalive_time_ms": 10000, "grpc.keepalive_timeout_ms": 20000,
+  "grpc.enable_http_proxy": 0,  // A proxy in the environment does not lead to the agent.
 });
 let leaseId = "";
 

@@ -18,7 +18,8 @@ CHANNEL = [
     ("grpc.initial_reconnect_backoff_ms", 100), ("grpc.max_reconnect_backoff_ms", 1000),
     ("grpc.min_reconnect_backoff_ms", 2000),  # For one try to connect.
     ("grpc.keepalive_time_ms", 10000), ("grpc.keepalive_timeout_ms", 20000),
-    ("grpc.http2.max_pings_without_data", 0)]
+    ("grpc.http2.max_pings_without_data", 0),
+    ("grpc.enable_http_proxy", 0)]  # A proxy in the environment does not lead to the agent.
 
 
 def hold(channel: grpc.Channel, instance: discovery_pb2.InstanceSpec) -> NoReturn:

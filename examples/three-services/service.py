@@ -13,12 +13,14 @@ import srv
 
 NAME, PORT = sys.argv[1], int(sys.argv[2])
 NEXT = sys.argv[3] if len(sys.argv) > 3 else None
+# A proxy in the environment does not lead to the other services.
+DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def ask_next() -> dict[str, Any] | None:
     for address, port in srv.instances(f"{NEXT}.service.consul"):
         try:
-            with urllib.request.urlopen(f"http://{address}:{port}/", timeout=1) as reply:
+            with DIRECT.open(f"http://{address}:{port}/", timeout=1) as reply:
                 return json.load(reply)
         except OSError:
             continue  # It died since its last check: the next one.

@@ -19,6 +19,8 @@ import npm_client
 # Packages, which scripts/test has fetched, and what is compiled are kept from run to run.
 FOLDER = npm_client.EXAMPLES
 LANGUAGES = ["Python", "Node", "Go"]
+# Set for the programs themselves: nothing listens there, so one that uses it never registers.
+DEAD_PROXY = "http_proxy=http://127.0.0.1:9 https_proxy=http://127.0.0.1:9 no_proxy= NO_PROXY="
 
 
 def commands(language):
@@ -39,7 +41,7 @@ class Program:
         script = commands(language).replace(" orders 8080", f" {language.lower()} 8080 {agent}")
         *before, last = script.strip().split("\n")
         self.process = subprocess.Popen(
-            ["bash", "-ec", "\n".join([*before, "exec " + last])], cwd=FOLDER,
+            ["bash", "-ec", "\n".join([*before, f"export {DEAD_PROXY}", "exec " + last])], cwd=FOLDER,
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, start_new_session=True,
             env={**os.environ, "npm_config_audit": "false", "npm_config_fund": "false"})
 

@@ -1,5 +1,6 @@
 """The example in examples/three-services, as its README tells it."""
 import json
+import os
 import pathlib
 import re
 import subprocess
@@ -18,7 +19,9 @@ RUN = lib.ROOT / "examples" / "three-services" / "run.py"
 class ThreeServices(unittest.TestCase):
     def setUp(self):
         self.ports = lib.free_ports(6)
-        self.run = subprocess.Popen([RUN, lib.PHAROS, *map(str, self.ports)], text=True,
+        # Nothing listens there, so whatever uses the proxy fails.
+        proxy = {"http_proxy": "http://127.0.0.1:9", "no_proxy": "", "NO_PROXY": ""}
+        self.run = subprocess.Popen([RUN, lib.PHAROS, *map(str, self.ports)], text=True, env=os.environ | proxy,
                                     stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.addCleanup(self.stop)
         self.processes = {}
