@@ -2,15 +2,17 @@
 """Usage: bench/dns.py [-samples N] [-seconds S] [-only WORD,...] [-servers NAME,...] [-build FOLDER]
                     [-out FILE] [-large]
 
-Compares the CPU time that a query costs the agent with what it costs a bare UDP echo, Knot DNS, NSD
-and unbound, which have the same names. All get the same load in turns, a sample of S (1) seconds
-each, N (9) times, in a network namespace of their own: servers on core 0, the load on core 1.
+Compares the CPU time that a query costs the agent with what it costs a bare UDP echo, Knot DNS, NSD,
+unbound and dnsdist, which have the same names. All get the same load in turns, a sample of S (1)
+seconds each, N (9) times, in a network namespace of their own: servers on core 0, the load on core 1.
+The first rows are real clients' traffic from 2,000 source ports; `-only real` measures only these.
 -only measures the rows whose name has one of the words in it, -large adds the rows of 100,000 and a
 million names. Prints tables, and writes FILE (build-release/dns.json). bench/README.md says how to
 read them.
 """
 import argparse
 import contextlib
+import dataclasses
 import json
 import pathlib
 import random
@@ -18,14 +20,17 @@ import re
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
 sys.path.insert(0, str(ROOT / "bench"))
-import namespace  # noqa: E402  (needs the path above)
+import mix_servers  # noqa: E402  (needs the path above)
+import namespace  # noqa: E402
 import rivals  # noqa: E402
+import traffic  # noqa: E402
+import wire  # noqa: E402
 from measure import cpu_seconds, pin, resident_megabytes, user_seconds  # noqa: E402
 
 USUAL = (1000, 3)
@@ -51,7 +56,24 @@ class Row:
         self.servers, self.mixed, self.outside_ttl_s = servers, mixed, outside_ttl_s
 
 
-ROWS = {
+@dataclasses.dataclass
+class RealRow:
+    """Real clients' traffic (bench/traffic.py) for the servers of bench/mix_servers.py."""
+    mix: traffic.Mix
+    servers: Sequence[str]
+    cached: bool = True
+
+
+# Blocks of a mix that are replayed over and over: enough to ask for each service some ten times.
+REAL_BLOCKS = 200
+REAL_LOAD = ["-sockets", str(traffic.SOURCE_PORTS), "-window", "128"]
+UNCACHED: traffic.Mix = [(1, lambda n: [(traffic.Query(traffic.external(n), "A", wire.NOERROR, 1),)])]
+
+ROWS: dict[str, Row | RealRow] = {
+    "real: node": RealRow(traffic.MIXES["node"], tuple(mix_servers.SERVERS)),
+    "real: forwarder": RealRow(traffic.MIXES["forwarder"], ("echo", "agent", "knot", "nsd")),
+    "real: pod": RealRow(traffic.MIXES["pod"], tuple(mix_servers.SERVERS)),
+    "real: uncached": RealRow(UNCACHED, ("echo", "agent", "dnsdist"), cached=False),
     "A": Row(USUAL, PLAIN, ["-rcode", "0", "-answers", "3"]),
     "mixed": Row(USUAL, [], mixed=True),
     "SRV": Row(USUAL, [*PLAIN[:2], "-type", "SRV", "-edns", "1232"], ["-rcode", "0", "-answers", "3"]),
@@ -154,8 +176,57 @@ def summary(samples: Sequence[dict[str, float]]) -> dict[str, float]:
             "lost": sum(s["lost"] for s in samples)}
 
 
+def compare(loads: Mapping[str, tuple[rivals.Running, Sequence[str]]],
+            arguments: argparse.Namespace) -> dict[str, dict[str, Any]]:
+    """Samples of all servers in turns, so that what disturbs the machine disturbs all of them.
+    `loads` has each server with its options of bench/load."""
+    # The same server under another name: how far apart two figures of one thing are.
+    first = next(iter(loads))
+    loads = {**loads, f"{first} again": loads[first]}
+    samples: dict[str, list[dict[str, float]]] = {name: [] for name in loads}
+    for _ in range(arguments.samples):
+        for name, (server, options) in loads.items():
+            samples[name].append(sample(arguments.build, server, arguments.seconds, options))
+    return {name: {**summary(samples[name]), "resident_mb": server.total(resident_megabytes), "samples": samples[name]}
+            for name, (server, _) in loads.items()}
+
+
+def write_replay(path: pathlib.Path, groups: Iterable[traffic.Group], cookie: bytes, checked: bool) -> list[str]:
+    """Returns the options of bench/load that replay the groups."""
+    def word(query: traffic.Query) -> str:
+        return query.message(cookie).hex() + (f":{query.rcode}:{query.answers}" if checked else "")
+    path.write_text("".join(" ".join(map(word, group)) + "\n" for group in groups))
+    return ["-replay", str(path)]
+
+
+def measure_real(row: RealRow, arguments: argparse.Namespace, wanted: set[str]) -> dict[str, dict[str, Any]]:
+    every_group = traffic.every_group(row.mix)
+    # Uncached names go in turn, so that none is in flight twice: a server would forward it only once.
+    groups = list(traffic.draw(row.mix, REAL_BLOCKS, seed=1)) if row.cached else every_group
+    cookies = any(query.cookie for group in every_group for query in group)
+    with contextlib.ExitStack() as stack:
+        place = stack.enter_context(rivals.folder())
+        upstream = stack.enter_context(mix_servers.upstream(pin(1), row.cached))
+        setup = mix_servers.Setup(arguments.build, pin(0), upstream, cookies, row.cached)
+        loads = {}
+        for name in (name for name in row.servers if name in wanted):
+            server = stack.enter_context(mix_servers.SERVERS[name](setup))
+            checked = name != "echo"
+            cookie = traffic.fetch_cookie(server.port) if cookies and checked else bytes(24)
+            warm_up = write_replay(place / name, every_group, cookie, checked)
+            ask(arguments.build, server.port, 60,
+                [*warm_up, "-sockets", "16", "-count", str(2 * sum(map(len, every_group)))])
+            loads[name] = server, [*write_replay(place / name, groups, cookie, checked), *REAL_LOAD]
+        upstream_before = upstream.total(cpu_seconds)
+        result = compare(loads, arguments)
+        # Idle, it uses a few milliseconds. A server that misses its cache would be measured unfairly.
+        upstream_s = upstream.total(cpu_seconds) - upstream_before
+        if row.cached and upstream_s > 0.01 * arguments.samples * max(arguments.seconds, 1) * len(loads):
+            sys.exit(f"the recursor used {upstream_s:.2f} s of CPU time; expected all answers to be cached")
+    return result
+
+
 def measure(row: Row, arguments: argparse.Namespace, wanted: set[str]) -> dict[str, dict[str, Any]]:
-    """Samples of all servers in turns, so that what disturbs the machine disturbs all of them."""
     build = arguments.build
     with contextlib.ExitStack() as stack:
         place = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pharos-bench-")))
@@ -176,19 +247,9 @@ def measure(row: Row, arguments: argparse.Namespace, wanted: set[str]) -> dict[s
                 servers[name] = stack.enter_context(rivals.SERVERS[name](build, pin(0), row.catalog))
             elif upstream is not None and name in rivals.FORWARDERS:
                 servers[name] = stack.enter_context(rivals.FORWARDERS[name](build, pin(0), upstream))
-        # The same server under another name: how far apart two figures of one thing are.
-        first = next(iter(servers))
-        servers[f"{first} again"] = servers[first]
-        samples: dict[str, list[dict[str, float]]] = {name: [] for name in servers}
-        for _ in range(arguments.samples):
-            for name, server in servers.items():
-                judged = ["-file", str(place / "judged")] if row.mixed else row.expected
-                extra = echoed if name.startswith("echo") else judged
-                samples[name].append(sample(build, server, arguments.seconds, row.options + extra))
-        result: dict[str, dict[str, Any]] = {name: summary(samples[name]) for name in samples}
-        for name, server in servers.items():
-            result[name]["resident_mb"] = server.total(resident_megabytes)
-            result[name]["samples"] = samples[name]
+        judged = ["-file", str(place / "judged")] if row.mixed else row.expected
+        result = compare({name: (server, row.options + (echoed if name.startswith("echo") else judged))
+                          for name, server in servers.items()}, arguments)
     return result
 
 
@@ -228,7 +289,8 @@ def main() -> None:
     namespace.enter()
     results = {}
     for name, row in chosen.items():
-        results[name] = measure(row, arguments, wanted)
+        results[name] = (measure_real(row, arguments, wanted) if isinstance(row, RealRow)
+                         else measure(row, arguments, wanted))
         show(name, results[name])
     out = arguments.out or arguments.build / "dns.json"
     out.write_text(json.dumps(results, indent=1) + "\n")

@@ -55,9 +55,9 @@ def zone_records(catalog: Catalog) -> Iterator[tuple[str, str, str]]:
             yield target, "A", ip
 
 
-def write_zone(path: pathlib.Path, catalog: Catalog) -> None:
+def write_zone(path: pathlib.Path, catalog: Catalog, ttl_s: int = 0) -> None:
     with path.open("w") as zone:
-        zone.write("$TTL 0\nconsul. IN SOA ns.consul. hostmaster.consul. 1 3600 600 86400 0\n"
+        zone.write(f"$TTL {ttl_s}\nconsul. IN SOA ns.consul. hostmaster.consul. 1 3600 600 86400 {ttl_s}\n"
                    "consul. IN NS ns.consul.\nns.consul. IN A 127.0.0.1\n")
         zone.writelines(f"{owner} IN {rtype} {rdata}\n"
                         for owner, rtype, rdata in zone_records(catalog))
@@ -123,11 +123,11 @@ def write_agent_config(place: pathlib.Path, threads: int = 1, upstream: Running 
 
 @contextlib.contextmanager
 def agent(build: pathlib.Path, pin: Sequence[str], catalog: Catalog, threads: int = 1,
-          environment: dict[str, str] | None = None) -> Iterator[Running]:
+          environment: dict[str, str] | None = None, upstream: Running | None = None) -> Iterator[Running]:
     """A whole agent, with everything on that is on by default."""
     services, instances = catalog
     with folder() as place:
-        config, ports = write_agent_config(place, threads=threads)
+        config, ports = write_agent_config(place, threads=threads, upstream=upstream)
         log = place / "log"
         binary = build / "bench/catalog_agent/catalog_agent"
         command: Command = [*pin, binary, config, str(services), str(instances)]
@@ -142,7 +142,8 @@ def agent_in_huge_pages(build: pathlib.Path, pin: Sequence[str],
     return agent(build, pin, catalog, environment={"GLIBC_TUNABLES": HUGE_PAGES})
 
 
-def write_knot_config(place: pathlib.Path, port: int, zone: str, file: str) -> None:
+def write_knot_config(place: pathlib.Path, port: int, zones: Mapping[str, str], cookies: bool = False) -> None:
+    """`zones` are the files by domain."""
     (place / "knot.conf").write_text(f"""
 server:
   rundir: {place}
@@ -162,10 +163,9 @@ template:
     semantic-checks: off
     zonefile-sync: -1
     journal-content: none
+    {"global-module: mod-cookies" if cookies else ""}
 zone:
-  - domain: {zone}
-    file: {file}
-""")
+""" + "".join(f"  - domain: {zone}\n    file: {file}\n" for zone, file in zones.items()))
 
 
 @contextlib.contextmanager
@@ -173,18 +173,15 @@ def knot(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[
     [port] = lib.free_ports(1)
     with folder() as place:
         write_zone(place / "consul.zone", catalog)
-        write_knot_config(place, port, "consul.", "consul.zone")
+        write_knot_config(place, port, {"consul.": "consul.zone"})
         command: Command = [*pin, "/usr/sbin/knotd", "-c", place / "knot.conf"]
         with run(command, port, place / "log", ready=lambda: loaded(port)) as server:
             yield server
 
 
-@contextlib.contextmanager
-def nsd(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[Running]:
-    [port] = lib.free_ports(1)
-    with folder() as place:
-        write_zone(place / "consul.zone", catalog)
-        (place / "nsd.conf").write_text(f"""
+def write_nsd_config(place: pathlib.Path, port: int, zones: Mapping[str, str], cookies: bool = False) -> None:
+    """Without rate limit, and without the NS records that the agent does not add either."""
+    (place / "nsd.conf").write_text(f"""
 server:
   server-count: 1
   ip-address: 127.0.0.1@{port}
@@ -198,12 +195,21 @@ server:
   database: ""
   verbosity: 0
   tcp-count: 1000
+  rrl-ratelimit: 0
+  rrl-whitelist-ratelimit: 0
+  minimal-responses: yes
+  answer-cookie: {"yes" if cookies else "no"}
 remote-control:
   control-enable: no
-zone:
-  name: consul.
-  zonefile: consul.zone
-""")
+""" + "".join(f'zone:\n  name: "{zone}"\n  zonefile: {file}\n' for zone, file in zones.items()))
+
+
+@contextlib.contextmanager
+def nsd(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[Running]:
+    [port] = lib.free_ports(1)
+    with folder() as place:
+        write_zone(place / "consul.zone", catalog)
+        write_nsd_config(place, port, {"consul.": "consul.zone"})
         command: Command = [*pin, "/usr/sbin/nsd", "-d", "-c", place / "nsd.conf"]
         with run(command, port, place / "log", ready=lambda: loaded(port)) as server:
             yield server
@@ -253,7 +259,7 @@ def outside(pin: Sequence[str], ttl_s: int) -> Iterator[Running]:
                        "example. IN NS ns.example.\nns.example. IN A 127.0.0.1\n")
             zone.writelines(f"host-{i}.example. IN A 192.0.2.{i % 250}\n"
                             for i in range(OUTSIDE_NAMES))
-        write_knot_config(place, port, OUTSIDE_ZONE, "example.zone")
+        write_knot_config(place, port, {OUTSIDE_ZONE: "example.zone"})
         command: Command = [*pin, "/usr/sbin/knotd", "-c", place / "knot.conf"]
         with run(command, port, place / "log",
                  ready=lambda: loaded(port, "ns.example")) as server:
@@ -310,6 +316,9 @@ def forwarding_unbound(build: pathlib.Path, pin: Sequence[str], upstream: Runnin
   use-syslog: no
   do-daemonize: no
   do-not-query-localhost: no
+  msg-cache-size: 64m
+  rrset-cache-size: 64m
+  so-rcvbuf: 4m
   module-config: "iterator"
 forward-zone:
   name: "."
@@ -323,14 +332,17 @@ remote-control:
 
 
 @contextlib.contextmanager
-def forwarding_dnsdist(build: pathlib.Path, pin: Sequence[str], upstream: Running) -> Iterator[Running]:
-    """Without a cache, as Debian configures it."""
+def forwarding_dnsdist(build: pathlib.Path, pin: Sequence[str], upstream: Running,
+                       cache: bool = False) -> Iterator[Running]:
+    """It receives and sends in batches, as the agent does."""
     [port] = lib.free_ports(1)
     with folder() as place:
         (place / "dnsdist.conf").write_text(f"""
 setLocal("127.0.0.1:{port}")
 newServer("127.0.0.1:{upstream.port}")
 setSecurityPollSuffix("")
+setUDPMultipleMessagesVectorSize(64)
+{'getPool(""):setCache(newPacketCache(200000))' if cache else ""}
 """)
         command: Command = [*pin, "/usr/bin/dnsdist", "--supervised", "-C", place / "dnsdist.conf"]
         with run(command, port, place / "log",

@@ -1,9 +1,12 @@
 // The load generator's command: see kUsage in options.cc.
 #include <cstdio>
+#include <fstream>
 #include <string>
 #include <string_view>
 
 #include "absl/strings/str_format.h"
+#include "base/status_macros.h"
+#include "bench/load/replay.h"
 #include "bench/load/run.h"
 
 namespace pharos::load {
@@ -33,6 +36,16 @@ int Fail(const absl::Status& status) {
   return 1;
 }
 
+absl::StatusOr<Outcome> RunOrReplay(const Options& options) {
+  if (options.replay.empty()) {
+    ASSIGN_OR_RETURN(const std::vector<Question> questions, MakeQuestions(options));
+    return Run(options, questions);
+  }
+  std::ifstream file(options.replay);
+  ASSIGN_OR_RETURN(const std::vector<Group> groups, ReadGroups(file));
+  return Replay(options, groups);
+}
+
 int Main(int argc, char** argv) {
   if (argc == 2 && (std::string_view(argv[1]) == "-help" || std::string_view(argv[1]) == "-h")) {
     std::fputs(kUsage, stdout);
@@ -40,9 +53,7 @@ int Main(int argc, char** argv) {
   }
   const absl::StatusOr<Options> options = ParseOptions(argc, argv);
   if (!options.ok()) return Fail(options.status());
-  const absl::StatusOr<std::vector<Question>> questions = MakeQuestions(*options);
-  if (!questions.ok()) return Fail(questions.status());
-  const absl::StatusOr<Outcome> outcome = Run(*options, *questions);
+  const absl::StatusOr<Outcome> outcome = RunOrReplay(*options);
   if (!outcome.ok()) return Fail(outcome.status());
   PrintJson(*outcome);
   return outcome->answered > 0 && outcome->wrong() == 0 ? 0 : 1;

@@ -35,7 +35,7 @@ TEST(ParseOptions, SaysWhatIsWrong) {
     std::vector<const char*> words;
     const char* want;
   } kRows[] = {
-      {{"-sockets", "0"}, "-sockets is \"0\"; expected a whole number from 1 to 1024"},
+      {{"-sockets", "0"}, "-sockets is \"0\"; expected a whole number from 1 to 16384"},
       {{"-sockets", "1.5"}, "expected a whole number"},
       {{"-rate", "fast"}, "-rate is \"fast\"; expected a number"},
       {{"-rate"}, "-rate is given no value"},

@@ -22,6 +22,8 @@ const char kUsage[] =
     "  -pattern TEXT       svc-%d.service.consul; %d counts the names from 0\n"
     "  -names N            1000\n"
     "  -type TYPE          A, the pattern's query type\n"
+    "  -replay PATH        messages to send in order, each line from the next socket: one or two\n"
+    "                      words HEX[:RCODE:ANCOUNT]; -window then counts over all sockets\n"
     "  -sockets N          8\n"
     "  -window N           16, queries under way on a socket\n"
     "  -burst N            1; a socket sends again once it may send so many at a time\n"
@@ -90,8 +92,10 @@ std::map<std::string_view, Number> NumbersOf(Options& options) {
 }
 
 absl::Status Set(std::string_view name, std::string_view value, Options& options) {
-  const std::map<std::string_view, std::string*> texts = {
-      {"file", &options.file}, {"pattern", &options.pattern}, {"type", &options.type}};
+  const std::map<std::string_view, std::string*> texts = {{"file", &options.file},
+                                                          {"replay", &options.replay},
+                                                          {"pattern", &options.pattern},
+                                                          {"type", &options.type}};
   if (const auto text = texts.find(name); text != texts.end()) {
     *text->second = std::string(value);
     return absl::OkStatus();

@@ -11,7 +11,7 @@
 
 namespace pharos::load {
 
-inline constexpr size_t kSocketsMax = 1024;
+inline constexpr size_t kSocketsMax = 16'384;
 // A socket's window: half the message ids, so that a late reply never has the id of a new query.
 inline constexpr size_t kWindowMax = 32'768;
 
@@ -23,6 +23,7 @@ struct Options {
   std::string pattern = "svc-%d.service.consul";
   size_t names = 1'000;
   std::string type = "A";
+  std::string replay;  // Instead of these: a file for bench/load/replay.h.
   size_t sockets = 8;
   size_t window = 16;  // Queries under way on a socket.
   // A socket whose window was full sends again once there is room for so many; at most the window.

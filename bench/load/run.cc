@@ -294,25 +294,7 @@ class Generator {
       ++outcome_.stray;
       return;
     }
-    ++outcome_.answered;
-    outcome_.reply_octets += reply.size();
-    outcome_.latency.Add(now_ns - query->sent_ns);
-    switch (Judge(questions_[query->question], reply)) {
-      case Verdict::kRight:
-        break;
-      case Verdict::kMalformed:
-        ++outcome_.malformed;
-        break;
-      case Verdict::kWrongQuestion:
-        ++outcome_.wrong_question;
-        break;
-      case Verdict::kWrongRcode:
-        ++outcome_.wrong_rcode;
-        break;
-      case Verdict::kWrongAnswers:
-        ++outcome_.wrong_answers;
-        break;
-    }
+    outcome_.AddReply(questions_[query->question], reply, now_ns - query->sent_ns);
   }
 
   // Sleeps until a reply comes, the next query is due, or a millisecond passed.
@@ -343,6 +325,28 @@ class Generator {
 };
 
 }  // namespace
+
+void Outcome::AddReply(const Question& question, Octets reply, int64_t waited_ns) {
+  ++answered;
+  reply_octets += reply.size();
+  latency.Add(waited_ns);
+  switch (Judge(question, reply)) {
+    case Verdict::kRight:
+      break;
+    case Verdict::kMalformed:
+      ++malformed;
+      break;
+    case Verdict::kWrongQuestion:
+      ++wrong_question;
+      break;
+    case Verdict::kWrongRcode:
+      ++wrong_rcode;
+      break;
+    case Verdict::kWrongAnswers:
+      ++wrong_answers;
+      break;
+  }
+}
 
 absl::StatusOr<Outcome> Run(const Options& options, const std::vector<Question>& questions) {
   // Too large for a stack.

@@ -28,6 +28,8 @@ struct Outcome {
   // queue because the server is slow counts as the server's.
   LatencyHistogram latency;
 
+  // Counts and checks the reply to `question`.
+  void AddReply(const Question& question, Octets reply, int64_t waited_ns);
   uint64_t wrong() const { return malformed + wrong_question + wrong_rcode + wrong_answers; }
 };
 

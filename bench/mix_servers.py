@@ -1,0 +1,79 @@
+"""The servers that bench/dns.py compares on the traffic mixes, each with one thread and every name of
+the mix in memory: Knot DNS and NSD have the external names as a zone beside ours, and unbound and
+dnsdist have ours in their caches beside the external ones. Each is a context manager that yields a
+rivals.Running.
+"""
+import contextlib
+import dataclasses
+import pathlib
+from collections.abc import Callable, Iterator, Sequence
+
+import lib
+import rivals
+import traffic
+
+CATALOG = (traffic.NAMES, traffic.INSTANCES)
+# Nothing expires, or is refreshed, while a row is measured.
+CACHED_TTL_S = 86400
+
+
+@dataclasses.dataclass
+class Setup:
+    build: pathlib.Path
+    pin: Sequence[str]
+    # The recursor of those that forward.
+    upstream: rivals.Running
+    # Whether clients send cookies. Only then do Knot DNS and NSD have them on, which costs time.
+    cookies: bool
+    # Whether answers may be cached. If not, dnsdist has no cache to look in.
+    cached: bool
+
+
+def write_root_zone(path: pathlib.Path, ttl_s: int) -> None:
+    """One zone has it all, so search expansions are NXDOMAIN."""
+    with path.open("w") as zone:
+        zone.write(f"$TTL {ttl_s}\n. IN SOA ns.example. hostmaster.example. 1 3600 600 86400 {ttl_s}\n"
+                   ". IN NS ns.example.\nns.example. IN A 127.0.0.1\n")
+        zone.writelines(f"{traffic.external(i)}. IN A 192.0.2.{i % 250}\n" for i in range(traffic.NAMES))
+
+
+@contextlib.contextmanager
+def knot_with_zones(pin: Sequence[str], own_ttl_s: int, external_ttl_s: int, cookies: bool) -> Iterator[rivals.Running]:
+    [port] = lib.free_ports(1)
+    with rivals.folder() as place:
+        rivals.write_zone(place / "consul.zone", CATALOG, own_ttl_s)
+        write_root_zone(place / "root.zone", external_ttl_s)
+        rivals.write_knot_config(place, port, {"consul.": "consul.zone", ".": "root.zone"}, cookies)
+        with rivals.run([*pin, rivals.PROGRAMS["knot"], "-c", place / "knot.conf"], port, place / "log",
+                        ready=lambda: has_both_zones(port)) as server:
+            yield server
+
+
+def has_both_zones(port: int) -> bool:
+    return rivals.loaded(port) and rivals.loaded(port, "ns.example")
+
+
+def upstream(pin: Sequence[str], cached: bool) -> rivals.Server:
+    return knot_with_zones(pin, CACHED_TTL_S, CACHED_TTL_S if cached else 0, cookies=False)
+
+
+@contextlib.contextmanager
+def nsd(setup: Setup) -> Iterator[rivals.Running]:
+    [port] = lib.free_ports(1)
+    with rivals.folder() as place:
+        rivals.write_zone(place / "consul.zone", CATALOG)
+        write_root_zone(place / "root.zone", CACHED_TTL_S)
+        rivals.write_nsd_config(place, port, {"consul.": "consul.zone", ".": "root.zone"}, setup.cookies)
+        with rivals.run([*setup.pin, rivals.PROGRAMS["nsd"], "-d", "-c", place / "nsd.conf"], port, place / "log",
+                        ready=lambda: has_both_zones(port)) as server:
+            yield server
+
+
+SERVERS: dict[str, Callable[[Setup], rivals.Server]] = {
+    "echo": lambda setup: rivals.echo(setup.build, setup.pin, CATALOG),
+    "agent": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, upstream=setup.upstream),
+    "knot": lambda setup: knot_with_zones(setup.pin, 0, CACHED_TTL_S, setup.cookies),
+    "nsd": nsd,
+    "unbound": lambda setup: rivals.forwarding_unbound(setup.build, setup.pin, setup.upstream),
+    "dnsdist": lambda setup: rivals.forwarding_dnsdist(setup.build, setup.pin, setup.upstream, setup.cached),
+}
