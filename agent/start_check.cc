@@ -1,5 +1,14 @@
 #include "agent/start_check.h"
 
+#include <unistd.h>
+
+#include <cerrno>
+#include <set>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+#include "absl/strings/str_format.h"
 #include "agent/listen/dns_setup.h"
 #include "agent/listen/grpc_setup.h"
 #include "agent/listen/http_setup.h"
@@ -11,26 +20,109 @@
 
 namespace pharos::agent {
 
-absl::Status CheckCanStart(const Config& config) {
-  RETURN_IF_ERROR(ValidateRegistration(config));
-  const dns::ServerOptions dns = MakeServerOptions(config);
-  if (!dns.addresses.empty()) {
-    RETURN_IF_ERROR(MakeAnswerConfig(config).status());
-    RETURN_IF_ERROR(CheckUpstreams(MakeResolverOptions(config), dns.addresses, LocalAddresses()));
+namespace {
+
+// Takes the files that cannot be read here out of what is checked.
+class UnreadableFiles {
+ public:
+  // `tolerate`: false leaves all files in, so that they fail their checks.
+  explicit UnreadableFiles(bool tolerate) : tolerate_(tolerate) {}
+
+  // Clears the path, and returns true, if it cannot be read.
+  bool Drop(std::string_view key, std::string& path) {
+    if (!tolerate_ || path.empty() || access(path.c_str(), R_OK) == 0) return false;
+    const std::string reason = std::generic_category().message(errno);
+    if (paths_.insert(path).second) {
+      warnings_.push_back(absl::StrFormat(
+          "warning: %s %s is not checked, as it cannot be read here (%s); the agent needs it on "
+          "its machine",
+          key, path, reason));
+    }
+    path.clear();
+    return true;
   }
-  RETURN_IF_ERROR(http::MakeTlsContext(MakeHttpOptions(config).tls).status());
+
+  // One is of no use without the other.
+  void DropIdentity(std::string& cert_file, std::string& key_file) {
+    const bool no_certificate = Drop("cert_file", cert_file);
+    if (Drop("key_file", key_file)) cert_file.clear();
+    if (no_certificate) key_file.clear();
+  }
+
+  // `verify` is cleared with the last authority, as it is an error without any.
+  void DropAuthorities(std::string& ca_file, std::string& ca_path, bool& verify) {
+    const bool no_file = Drop("ca_file", ca_file), no_path = Drop("ca_path", ca_path);
+    if ((no_file || no_path) && ca_file.empty() && ca_path.empty()) verify = false;
+  }
+
+  std::vector<std::string> TakeWarnings() { return std::move(warnings_); }
+
+ private:
+  bool tolerate_;
+  std::set<std::string> paths_;
+  std::vector<std::string> warnings_;
+};
+
+absl::Status CheckDnsCanStart(const Config& config, UnreadableFiles& unreadable) {
+  const dns::ServerOptions server = MakeServerOptions(config);
+  if (server.addresses.empty()) return absl::OkStatus();
+  RETURN_IF_ERROR(MakeAnswerConfig(config).status());
+  dns::ResolverOptions resolver = MakeResolverOptions(config);
+  unreadable.Drop("dns_config.recursor_ca_file", resolver.tls.ca_file);
+  unreadable.Drop("dns_config.recursor_ca_path", resolver.tls.ca_path);
+  return CheckUpstreams(resolver, server.addresses, LocalAddresses());
+}
+
+absl::Status CheckHttpsCanStart(const Config& config, UnreadableFiles& unreadable) {
+  http::TlsOptions tls = MakeHttpOptions(config).tls;
+  unreadable.DropIdentity(tls.cert_file, tls.key_file);
+  unreadable.DropAuthorities(tls.ca_file, tls.ca_path, tls.verify_clients);
+  return http::MakeTlsContext(tls).status();
+}
+
+absl::Status CheckGrpcCanStart(const Config& config, UnreadableFiles& unreadable) {
   const rpc::ServerOptions grpc = MakeGrpcOptions(config);
-  if (!grpc.tls_addresses.empty()) {
-    RETURN_IF_ERROR(cluster::PeerServerCredentials({.ca_file = grpc.tls.ca_file,
-                                                    .ca_path = {},
-                                                    .cert_file = grpc.tls.cert_file,
-                                                    .key_file = grpc.tls.key_file,
-                                                    .verify_incoming = grpc.tls.verify_clients})
-                        .status());
+  if (grpc.tls_addresses.empty()) return absl::OkStatus();
+  cluster::PeerTls tls = {.ca_file = grpc.tls.ca_file,
+                          .ca_path = {},
+                          .cert_file = grpc.tls.cert_file,
+                          .key_file = grpc.tls.key_file,
+                          .verify_incoming = grpc.tls.verify_clients};
+  unreadable.DropAuthorities(tls.ca_file, tls.ca_path, tls.verify_incoming);
+  // To verify without any authority is an error that is reported before a file is read.
+  if (!tls.verify_incoming || !tls.ca_file.empty()) {
+    unreadable.DropIdentity(tls.cert_file, tls.key_file);
   }
-  const cluster::PeerTls peers =
+  return cluster::PeerServerCredentials(tls).status();
+}
+
+absl::Status CheckPeersCanStart(const Config& config, UnreadableFiles& unreadable) {
+  cluster::PeerTls tls =
       IsClient(config) ? MakeReplicaOptions(config).tls : MakeServerCatalogOptions(config, "").tls;
-  return cluster::PeerChannelCredentials(peers).status();
+  unreadable.DropAuthorities(tls.ca_file, tls.ca_path, tls.verify_incoming);
+  unreadable.DropIdentity(tls.cert_file, tls.key_file);
+  return cluster::PeerChannelCredentials(tls).status();
+}
+
+absl::Status CheckAllCanStart(const Config& config, UnreadableFiles& unreadable) {
+  RETURN_IF_ERROR(ValidateRegistration(config));
+  RETURN_IF_ERROR(CheckDnsCanStart(config, unreadable));
+  RETURN_IF_ERROR(CheckHttpsCanStart(config, unreadable));
+  RETURN_IF_ERROR(CheckGrpcCanStart(config, unreadable));
+  return CheckPeersCanStart(config, unreadable);
+}
+
+}  // namespace
+
+absl::Status CheckCanStart(const Config& config) {
+  UnreadableFiles unreadable(/*tolerate=*/false);
+  return CheckAllCanStart(config, unreadable);
+}
+
+absl::StatusOr<std::vector<std::string>> CheckCanStartElsewhere(const Config& config) {
+  UnreadableFiles unreadable(/*tolerate=*/true);
+  RETURN_IF_ERROR(CheckAllCanStart(config, unreadable));
+  return unreadable.TakeWarnings();
 }
 
 }  // namespace pharos::agent

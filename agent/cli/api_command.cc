@@ -122,6 +122,7 @@ int RunSubcommand(std::string_view name, std::span<const Command> commands, Argu
   }
   const bool help = wanted == "-h" || wanted == "-help" || wanted == "--help";
   std::ostream& target = help ? streams.out : streams.err;
+  if (!help) target << UnknownCommandMessage(absl::StrFormat("pharos %s", name), wanted, commands);
   target << "Usage: pharos " << name << " <subcommand> [options] [args]\n\nSubcommands:\n";
   size_t width = 0;
   for (const Command& command : commands) width = std::max(width, command.name.size());

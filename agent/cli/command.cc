@@ -3,8 +3,11 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
+#include "base/nearest_word.h"
 
 namespace pharos::agent {
 namespace {
@@ -27,6 +30,27 @@ bool IsOneOf(std::string_view word, std::initializer_list<std::string_view> word
 
 }  // namespace
 
+std::string UnknownCommandMessage(std::string_view parent, std::string_view word,
+                                  std::span<const Command> commands) {
+  if (word.empty()) return "";
+  if (word.starts_with('-')) {
+    return absl::StrFormat(
+        "\"%s\" is an option; expected a command after \"%s\", and options after that\n\n", word,
+        parent);
+  }
+  const std::string lower = absl::AsciiStrToLower(std::string(word));
+  std::vector<std::string_view> names, completions;
+  for (const Command& command : commands) {
+    names.push_back(command.name);
+    if (command.name.starts_with(lower)) completions.push_back(command.name);
+  }
+  const std::string_view nearest =
+      completions.size() == 1 ? completions[0] : NearestWord(lower, names);
+  const std::string hint =
+      nearest.empty() ? "" : absl::StrFormat("; did you mean \"%s %s\"?", parent, nearest);
+  return absl::StrFormat("Unknown command \"%s %s\"%s\n\n", parent, word, hint);
+}
+
 int RunCommandLine(std::span<const Command> commands, Arguments arguments, const Streams& streams) {
   std::string_view name = arguments.empty() ? std::string_view() : arguments[0];
   if (IsOneOf(name, {"-h", "-help", "--help"})) {
@@ -37,7 +61,7 @@ int RunCommandLine(std::span<const Command> commands, Arguments arguments, const
   for (const Command& command : commands) {
     if (command.name == name) return command.run(arguments.subspan(1), streams);
   }
-  streams.err << Usage(commands);
+  streams.err << UnknownCommandMessage("pharos", name, commands) << Usage(commands);
   return kExitUnknownCommand;
 }
 

@@ -4,6 +4,7 @@
 #include <optional>
 #include <ostream>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "agent/cli/flags.h"
@@ -31,9 +32,14 @@ struct Command {
 };
 
 // Runs the command that `arguments` (without the program's own name) starts with. Without one, and
-// for an unknown one, prints the usage and returns kExitUnknownCommand; -h, -help and --help print
-// it too, and -v, -version and --version run the command `version`.
+// for an unknown one (which is named), prints the usage and returns kExitUnknownCommand; -h, -help
+// and --help print it too, and -v, -version and --version run the command `version`.
 int RunCommandLine(std::span<const Command> commands, Arguments arguments, const Streams& streams);
+
+// The line that names `word` as unknown after `parent` ("pharos", "pharos acl"), with the nearest
+// of `commands` if one is near. Empty for an empty word.
+std::string UnknownCommandMessage(std::string_view parent, std::string_view word,
+                                  std::span<const Command> commands);
 
 // Reads a command's flags into `parsed`. A value is the exit status with which the command ends
 // here: it was asked for help (printed: `usage` and the flags), or the flags were wrong (said, and

@@ -46,16 +46,35 @@ class ConfigFile {
   std::string path_ = testing::TempDir() + "pharos-validate-" + std::to_string(getpid()) + ".hcl";
 };
 
-TEST(RunCommandLine, PrintsTheUsageForUnknownCommands) {
-  for (const std::vector<std::string_view>& given :
-       {std::vector<std::string_view>{}, std::vector<std::string_view>{"nonsense", "-x"}}) {
-    const Outcome got = RunPharos(given);
-    EXPECT_EQ(got.exit_status, 127);
-    EXPECT_EQ(got.err,
-              "Usage: pharos [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n"
-              "    keygen      Makes a key\n    validate    Checks\n"
-              "    version     Prints the version\n");
-    EXPECT_EQ(got.out, "");
+TEST(RunCommandLine, PrintsTheUsageWithoutACommand) {
+  const Outcome got = RunPharos({});
+  EXPECT_EQ(got.exit_status, 127);
+  EXPECT_EQ(got.err,
+            "Usage: pharos [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n"
+            "    keygen      Makes a key\n    validate    Checks\n"
+            "    version     Prints the version\n");
+  EXPECT_EQ(got.out, "");
+}
+
+TEST(RunCommandLine, NamesAnUnknownCommandAndTheNearestOne) {
+  const struct {
+    std::string_view shows, word, want;
+  } kRows[] = {
+      {"swapped letters", "valdiate",
+       R"(Unknown command "pharos valdiate"; did you mean "pharos validate"?)"},
+      {"a prefix", "key", R"(Unknown command "pharos key"; did you mean "pharos keygen"?)"},
+      {"capitals", "VERSION",
+       R"(Unknown command "pharos VERSION"; did you mean "pharos version"?)"},
+      {"a prefix of two", "v", R"(Unknown command "pharos v")"},
+      {"nothing is near", "nonsense", R"(Unknown command "pharos nonsense")"},
+      {"an option", "-dev",
+       R"("-dev" is an option; expected a command after "pharos", and options after that)"},
+  };
+  for (const auto& row : kRows) {
+    const Outcome got = RunPharos({row.word, "-x"});
+    EXPECT_EQ(got.exit_status, 127) << row.shows;
+    EXPECT_THAT(got.err, StartsWith(std::string(row.want) + "\n\nUsage: pharos ")) << row.shows;
+    EXPECT_EQ(got.out, "") << row.shows;
   }
 }
 
@@ -113,6 +132,37 @@ TEST(Version, PrintsForPeopleAndForPrograms) {
   EXPECT_EQ(parsed["Version"], version);
   EXPECT_EQ(parsed["RPC"]["Default"], 2);
   EXPECT_EQ(RunPharos({"version", "-format", "xml"}).exit_status, 1);
+}
+
+TEST(Validate, WarnsOfFilesThatAreOnlyOnTheAgentsMachine) {
+  const std::string identity = R"(cert_file = "/absent/cert" key_file = "/absent/key" )";
+  const struct {
+    std::string hcl;
+    std::string_view file, error;  // One of them.
+  } kRows[] = {
+      {identity + "ports { https = 8501 }", "key_file /absent/key", ""},
+      {identity + R"(server = true verify_incoming = true ca_file = "/absent/ca")",
+       "ca_file /absent/ca", ""},
+      {identity + R"(ports { https = 8501 } verify_incoming = true ca_path = "/absent/d")",
+       "ca_path /absent/d", ""},
+      {R"(verify_outgoing = true ca_file = "/absent/ca")", "ca_file /absent/ca", ""},
+      {"ports { grpc_tls = 8503 } tls { grpc { " + identity + "} }", "cert_file /absent/cert", ""},
+      {R"(recursors = ["tls://192.0.2.1"] dns_config { recursor_ca_file = "/absent/r" })",
+       "recursor_ca_file /absent/r", ""},
+      {identity + "ports { https = 8501 } verify_incoming_https = true", "",
+       "neither ca_file nor ca_path"},
+      {identity + "ports { grpc_tls = 8503 } tls { grpc { verify_incoming = true } }", "",
+       "ca_file is not"},
+      {R"(ports { https = 8501 } cert_file = "/dev/null" key_file = "/dev/null")", "",
+       "expected a certificate in PEM"},
+  };
+  for (const auto& row : kRows) {
+    const ConfigFile file(R"(data_dir = "/d" bind_addr = "127.0.0.1" )" + row.hcl);
+    const Outcome got = RunPharos({"validate", file.path()});
+    EXPECT_EQ(got.exit_status, row.error.empty() ? 0 : 1) << row.hcl << got.err;
+    EXPECT_THAT(got.out, HasSubstr(row.file)) << row.hcl;
+    EXPECT_THAT(got.err, HasSubstr(row.error)) << row.hcl;
+  }
 }
 
 TEST(Validate, SaysWhetherAnAgentCouldStart) {

@@ -1,4 +1,5 @@
 #include <string>
+#include <vector>
 
 #include "absl/strings/str_join.h"
 #include "agent/cli/command.h"
@@ -31,13 +32,16 @@ int RunValidate(Arguments arguments, const Streams& streams) {
   request.paths = parsed.arguments;
   request.format = std::string(parsed.Last("config-format"));
   const absl::StatusOr<LoadedConfig> loaded = LoadConfig(request, ReadMachine());
-  const absl::Status valid = loaded.ok() ? CheckCanStart(loaded->config) : loaded.status();
-  if (!valid.ok()) {
-    streams.err << "Config validation failed: " << std::string(valid.message()) << "\n";
+  const absl::StatusOr<std::vector<std::string>> unchecked =
+      loaded.ok() ? CheckCanStartElsewhere(loaded->config) : loaded.status();
+  if (!unchecked.ok()) {
+    streams.err << "Config validation failed: " << std::string(unchecked.status().message())
+                << "\n";
     return kExitError;
   }
   if (parsed.Has("quiet")) return kExitOk;
   for (const std::string& warning : loaded->warnings) streams.out << warning << "\n";
+  for (const std::string& warning : *unchecked) streams.out << warning << "\n";
   if (!loaded->no_effect_keys.empty()) {
     streams.out << "these keys have no effect in this version: "
                 << absl::StrJoin(loaded->no_effect_keys, ", ") << "\n";
