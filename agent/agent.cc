@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "agent/config/build_acl.h"
+#include "agent/listen/absent_addresses.h"
 #include "agent/listen/grpc_setup.h"
 #include "agent/listen/http_setup.h"
 #include "agent/local/own_tokens.h"
@@ -18,7 +19,9 @@
 #include "agent/node_id.h"
 #include "agent/start_check.h"
 #include "base/log.h"
+#include "base/socket.h"
 #include "base/status_macros.h"
+#include "base/trouble.h"
 #include "registry/records.h"
 #include "rpc/tls_failures.h"
 
@@ -82,18 +85,23 @@ absl::Status Agent::StartParts(HandedSockets* sockets) {
                           .answer_config = [this] { return dns_.answer_config(); }});
   RETURN_IF_ERROR(StartGossip());
   duties_ = role_->Begin(config, *local_, gossip_.get());
-  RETURN_IF_ERROR(StartHttp());
-  RETURN_IF_ERROR(StartGrpc());
-  // Last, so every answer is complete.
+  RETURN_IF_ERROR(CheckListenersHaveAnAddress(config));
+  // Scripts wait for DNS or for HTTP, and then use the other. So the DNS ports open first, and the
+  // queries that arrive there are answered last.
   RETURN_IF_ERROR(dns_.Open(loaded_, {.catalog = catalog,
                                       .whole = whole_catalog(),
                                       .visible = visible_.get(),
                                       .remote = role_->remote(),
                                       .on_demand = role_->is_on_demand(),
                                       .clock = clock_,
+                                      .network = network_,
                                       .round_trips = RoundTripsByGossip(),
                                       .add_names = [this] { return web_->AddDnsThread(); },
                                       .handed = sockets}));
+  RETURN_IF_ERROR(StartGrpc());
+  RETURN_IF_ERROR(StartHttp());
+  RETURN_IF_ERROR(dns_.Serve(config));
+  WatchListenAddresses();
   Metrics::Sources sources = {.dns = dns_.server(),
                               .resolver = dns_.resolver(),
                               .http = http_.get(),
@@ -118,6 +126,17 @@ absl::Status Agent::StartParts(HandedSockets* sockets) {
     PHAROS_LOG(kWarn, "agent", "No watch is run: watches need the HTTP API, which is off");
   }
   return absl::OkStatus();
+}
+
+void Agent::WatchListenAddresses() {
+  const auto report = [this, config = loaded_.config] {
+    const std::string absent = DescribeAbsentAddresses(config, network_.interfaces());
+    ReportTrouble("agent", "A listen address is not in use",
+                  absent.empty() ? absl::OkStatus() : absl::UnavailableError(absent),
+                  LogLevel::kWarn);
+  };
+  listen_addresses_ = network_.OnChange(report);
+  network_.loop().PostAndWait(report);
 }
 
 void Agent::WatchStanding() {
@@ -194,6 +213,13 @@ SocketAddress Agent::lan_address() const {
 SocketAddress Agent::wan_address() const {
   const gossip::Pool* const wan = gossip_ == nullptr ? nullptr : gossip_->wan();
   return wan == nullptr ? SocketAddress{} : wan->address();
+}
+
+bool Agent::IsGossipEncrypted() const {
+  if (gossip_ == nullptr) return false;
+  bool encrypted = false;
+  gossip_->lan()->loop().PostAndWait([&] { encrypted = !gossip_->lan()->keyring().empty(); });
+  return encrypted;
 }
 
 VisibleCatalog::Source Agent::whole_catalog() const {
@@ -274,6 +300,7 @@ absl::Status Agent::StartHttp() {
                .metrics_text = [this] { return metrics_->Text(); },
                .metrics_json = [this](JsonWriter json) { return metrics_->Json(std::move(json)); },
                .answer_config = [this] { return dns_.answer_config(); },
+               .unresolved_hosts = dns_.unresolved_hosts(),
                .freshness = &role_->freshness(),
                .visible = visible_.get(),
                .replica = role_->replica(),
@@ -374,12 +401,14 @@ void Agent::LogStarted() const {
         "or run pharos acl set-agent-token default");
   }
   for (const SocketAddress& address : dns_addresses()) {
+    if (IsAbsentAddress(address.ip)) continue;
     for (const char* network : {"udp", "tcp"}) {
       PHAROS_LOG(kInfo, "agent", "Started DNS server: address=%s network=%s", address.ToString(),
                  network);
     }
   }
   for (const http::Listen& listen : http_addresses()) {
+    if (listen.unix_path.empty() && IsAbsentAddress(listen.address.ip)) continue;
     PHAROS_LOG(kInfo, "agent", "Starting server: address=%s network=%s protocol=%s",
                listen.unix_path.empty() ? listen.address.ToString() : listen.unix_path,
                listen.unix_path.empty() ? "tcp" : "unix", listen.tls ? "https" : "http");

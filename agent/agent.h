@@ -15,6 +15,7 @@
 #include "agent/config/load.h"
 #include "agent/listen/certificates.h"
 #include "agent/listen/dns_listener.h"
+#include "agent/listen/network_watch.h"
 #include "agent/listen/visible_catalog.h"
 #include "agent/local/acl_replication.h"
 #include "agent/local/grpc_registrar.h"
@@ -39,7 +40,7 @@ namespace pharos::agent {
 // All calls on the main thread.
 class Agent {
  public:
-  // Registers this node and its services. Opens the DNS port last, so every answer is complete. On
+  // Registers this node and its services. Once DNS or HTTP answers, all ports are open. On
   // error, everything is stopped again. `sockets`: what a process before this one has left open;
   // borrowed until Start returns.
   static absl::StatusOr<std::unique_ptr<Agent>> Start(LoadedConfig loaded,
@@ -76,6 +77,9 @@ class Agent {
   // Where it gossips; port 0: it does not.
   SocketAddress lan_address() const;
   SocketAddress wan_address() const;
+  bool IsGossipEncrypted() const;
+  // What it runs with.
+  const Config& config() const { return loaded_.config; }
 
   // Returns once each of the threads that questions depend on has had a turn.
   void WaitForThreads();
@@ -101,6 +105,8 @@ class Agent {
   absl::Status StartGossip();
   absl::Status StartHttp();
   absl::Status StartGrpc();
+  // Warns of listen addresses that the machine does not have, for as long as that is so.
+  void WatchListenAddresses();
   // What everybody may ask of a server, whichever agent they ask.
   void AddCatalogRoutes(http::Api& api) const;
   void AddRoutes(http::Api& api) const;
@@ -142,6 +148,8 @@ class Agent {
   std::unique_ptr<Pools> gossip_;            // Null: no pool.
   Subscription duties_;                      // Of the role.
   std::unique_ptr<VisibleCatalog> visible_;  // Null: everybody may ask for everything.
+  NetworkWatch network_;
+  Subscription listen_addresses_;
   DnsListener dns_;
   // Its end waits for what those below have given the thread `checks` to do.
   Subscription ticking_;

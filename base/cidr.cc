@@ -21,12 +21,12 @@ std::optional<Cidr> Cidr::Parse(std::string_view text) {
 bool Cidr::Contains(const IpAddress& address) const {
   if (address.is_v4() != address_.is_v4()) return false;
   const Octets ours = address_.octets(), theirs = address.octets();
-  for (int bit = 0; bit < bits_; ++bit) {
-    const auto octet = static_cast<size_t>(bit / 8);
-    const int mask = 0x80 >> (bit % 8);
-    if ((ours[octet] & mask) != (theirs[octet] & mask)) return false;
+  const auto whole = static_cast<size_t>(bits_) / 8;
+  for (size_t i = 0; i < whole; ++i) {
+    if (ours[i] != theirs[i]) return false;
   }
-  return true;
+  const int rest = bits_ % 8;
+  return rest == 0 || (ours[whole] ^ theirs[whole]) >> (8 - rest) == 0;
 }
 
 }  // namespace pharos

@@ -2,7 +2,6 @@
 
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/base_sink.h>
-#include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/sinks/syslog_sink.h>
 #include <spdlog/spdlog.h>
 #include <syslog.h>
@@ -20,6 +19,7 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "base/repeated_lines.h"
+#include "base/standard_output.h"
 #include "base/status_macros.h"
 
 namespace pharos {
@@ -100,6 +100,16 @@ class LogFileSink : public spdlog::sinks::base_sink<std::mutex> {
 
  private:
   std::unique_ptr<LogFile> file_;
+};
+
+class StandardOutputSink : public spdlog::sinks::base_sink<std::mutex> {
+ protected:
+  void sink_it_(const spdlog::details::log_msg& message) override {
+    spdlog::memory_buf_t line;
+    formatter_->format(message, line);
+    WriteLogLineToStandardOutput({line.data(), line.size()});
+  }
+  void flush_() override {}  // Every line is.
 };
 
 std::optional<int> FacilityOf(std::string_view name) {
@@ -184,7 +194,7 @@ bool IsSyslogFacility(std::string_view name) { return FacilityOf(name).has_value
 absl::Status SetUpLog(const LogOptions& options) {
   std::vector<spdlog::sink_ptr> sinks;
   if (options.file.path.empty()) {
-    sinks.push_back(std::make_shared<spdlog::sinks::stdout_sink_mt>());
+    sinks.push_back(std::make_shared<StandardOutputSink>());
   } else {
     absl::StatusOr<std::unique_ptr<LogFile>> file = LogFile::Open(options.file, absl::Now());
     RETURN_IF_ERROR(file.status());

@@ -24,6 +24,7 @@ base_lib = static_library('base',
   'trouble.cc',
   'utf8.cc',
   'handed_sockets.cc',
+  'standard_output.cc',
   override_options: library_options + on_the_way,
   include_directories: source_root,
   dependencies: absl + [fmt, openssl, spdlog, libuv, urcu, threads])
@@ -46,5 +47,6 @@ base_test = executable('base_test',
   'siphash_test.cc',
   'ring_test.cc',
   'utf8_test.cc',
+  'standard_output_test.cc',
   dependencies: [base, gtest, gmock])
 test('base', base_test, protocol: 'gtest')

@@ -33,7 +33,7 @@ Socket::~Socket() {
 }
 
 absl::StatusOr<Socket> OpenListeningSocket(Transport transport, const SocketAddress& address,
-                                           bool shared) {
+                                           bool shared, AbsentAddress absent) {
   const int family = address.ip.is_v4() ? AF_INET : AF_INET6;
   const int type = transport == Transport::kUdp ? SOCK_DGRAM : SOCK_STREAM;
   Socket opened(socket(family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
@@ -43,6 +43,8 @@ absl::StatusOr<Socket> OpenListeningSocket(Transport transport, const SocketAddr
   // has no such state, and there the option would let others share the port.
   ok = ok && (transport == Transport::kUdp || SetOption(opened.fd(), SOL_SOCKET, SO_REUSEADDR, 1));
   ok = ok && (!shared || SetOption(opened.fd(), SOL_SOCKET, SO_REUSEPORT, 1));
+  // The option applies to IPv6 sockets too. Without it, bind reports an address that is absent.
+  if (ok && absent == AbsentAddress::kAccept) SetOption(opened.fd(), IPPROTO_IP, IP_FREEBIND, 1);
   sockaddr_storage storage;
   const socklen_t size = address.ToSockaddr(storage);
   ok = ok && bind(opened.fd(), reinterpret_cast<const sockaddr*>(&storage), size) == 0;
@@ -57,12 +59,22 @@ SocketAddress BoundAddress(const Socket& socket) {
   return SocketAddress::FromSockaddr(storage);
 }
 
-absl::Status CheckAddressIsFree(Transport transport, const SocketAddress& address) {
-  ASSIGN_OR_RETURN(const Socket probe, OpenListeningSocket(transport, address, false));
+absl::Status CheckAddressIsFree(Transport transport, const SocketAddress& address,
+                                AbsentAddress absent) {
+  ASSIGN_OR_RETURN(const Socket probe, OpenListeningSocket(transport, address, false, absent));
   if (transport == Transport::kTcp && listen(probe.fd(), 1) != 0) {
     return ListenError(transport, address, errno);
   }
   return absl::OkStatus();
+}
+
+bool IsAbsentAddress(const IpAddress& ip) {
+  sockaddr_storage storage;
+  const socklen_t size = SocketAddress{.ip = ip}.ToSockaddr(storage);
+  const Socket probe(socket(storage.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  return probe.fd() >= 0 &&
+         bind(probe.fd(), reinterpret_cast<const sockaddr*>(&storage), size) != 0 &&
+         errno == EADDRNOTAVAIL;
 }
 
 }  // namespace pharos

@@ -12,6 +12,10 @@ namespace pharos {
 
 enum class Transport : uint8_t { kUdp, kTcp };
 
+// Whether a socket may be bound to an address that this machine does not have. Such a socket
+// receives traffic from the moment that an interface gets the address (IP_FREEBIND).
+enum class AbsentAddress : uint8_t { kRefuse, kAccept };
+
 // A file descriptor that closes itself.
 class Socket {
  public:
@@ -34,13 +38,18 @@ class Socket {
 // bind the same address and the kernel spreads queries over them (SO_REUSEPORT). IPv6 sockets take
 // IPv6 only. The error reads `cannot listen on udp 127.0.0.1:53: permission denied`.
 absl::StatusOr<Socket> OpenListeningSocket(Transport transport, const SocketAddress& address,
-                                           bool shared);
+                                           bool shared,
+                                           AbsentAddress absent = AbsentAddress::kRefuse);
 
 // The address a socket is bound to, with the port the kernel chose.
 SocketAddress BoundAddress(const Socket& socket);
 
 // Fails as OpenListeningSocket does when anybody else, even of the same user with a shared socket,
 // has the address already.
-absl::Status CheckAddressIsFree(Transport transport, const SocketAddress& address);
+absl::Status CheckAddressIsFree(Transport transport, const SocketAddress& address,
+                                AbsentAddress absent = AbsentAddress::kRefuse);
+
+// Whether the kernel refuses to bind to `ip` because it is not an address of this machine (yet).
+bool IsAbsentAddress(const IpAddress& ip);
 
 }  // namespace pharos

@@ -19,8 +19,8 @@ Reported& All() {
 
 }  // namespace
 
-void ReportTrouble(std::string_view component, const std::string& what,
-                   const absl::Status& status) {
+void ReportTrouble(std::string_view component, const std::string& what, const absl::Status& status,
+                   LogLevel level) {
   Reported& all = All();
   const std::string why(status.message());
   {
@@ -39,8 +39,8 @@ void ReportTrouble(std::string_view component, const std::string& what,
   }
   if (status.ok()) {
     PHAROS_LOG(kInfo, component, "This is over: %s", what);
-  } else {
-    PHAROS_LOG(kError, component, "%s: %s", what, why);
+  } else if (LogEnabled(level)) {
+    WriteLog(level, component, absl::StrFormat("%s: %s", what, why));
   }
 }
 

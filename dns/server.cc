@@ -1,5 +1,9 @@
 #include "dns/server.h"
 
+#include <netinet/in.h>
+#include <sys/socket.h>
+
+#include <cerrno>
 #include <latch>
 #include <optional>
 #include <utility>
@@ -24,7 +28,27 @@ absl::StatusOr<Socket> TakeOrOpen(const ServerOptions& options, Transport transp
       return *std::move(handed);
     }
   }
-  return OpenListeningSocket(transport, address, true);
+  return OpenListeningSocket(transport, address, true, AbsentAddress::kAccept);
+}
+
+// Our own sockets share their addresses among the threads, which would let a second agent of the
+// same user join in unseen and take half of the queries.
+absl::Status CheckNobodyListens(const ServerOptions& options, const SocketAddress& address) {
+  for (const Transport transport : {Transport::kUdp, Transport::kTcp}) {
+    if (IsHanded(options, transport, address)) continue;
+    RETURN_IF_ERROR(CheckAddressIsFree(transport, address, AbsentAddress::kAccept));
+  }
+  return absl::OkStatus();
+}
+
+// Lets the kernel queue what arrives before a listener has the socket. It records the destination
+// of a datagram, which the reply of a wildcard socket needs, only if that was asked for by then.
+bool QueueArrivals(const Socket& socket, Transport transport, const IpAddress& ip) {
+  if (transport == Transport::kTcp) return listen(socket.fd(), SOMAXCONN) == 0;
+  const int on = 1;
+  return !ip.IsUnspecified() ||
+         setsockopt(socket.fd(), ip.is_v4() ? IPPROTO_IP : IPPROTO_IPV6,
+                    ip.is_v4() ? IP_PKTINFO : IPV6_RECVPKTINFO, &on, sizeof on) == 0;
 }
 
 // The address with a port that is free for both transports.
@@ -41,19 +65,34 @@ absl::StatusOr<SocketAddress> PickPort(SocketAddress address) {
 
 }  // namespace
 
+absl::StatusOr<HandedSockets> Server::Bind(const ServerOptions& options) {
+  for (const SocketAddress& address : options.addresses) {
+    RETURN_IF_ERROR(CheckNobodyListens(options, address));
+  }
+  HandedSockets bound;
+  for (const SocketAddress& address : options.addresses) {
+    for (const Transport transport : {Transport::kUdp, Transport::kTcp}) {
+      for (int i = 0; i < options.threads; ++i) {
+        ASSIGN_OR_RETURN(const Socket socket, TakeOrOpen(options, transport, address));
+        if (!QueueArrivals(socket, transport, address.ip)) {
+          return absl::ErrnoToStatus(errno, "cannot listen on " + address.ToString());
+        }
+        bound.Add(socket.fd());
+      }
+    }
+  }
+  return bound;
+}
+
 absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options,
                                                       const HandlerFactory& make_handler) {
   std::unique_ptr<Server> server(new Server);
+  server->tcp_limits_ = options.tcp;
   for (SocketAddress address : options.addresses) {
     if (address.port == 0) {
       ASSIGN_OR_RETURN(address, PickPort(address));
     }
-    // Our own sockets share their addresses among the threads, which would let a second agent of
-    // the same user join in unseen and take half of the queries.
-    for (const Transport transport : {Transport::kUdp, Transport::kTcp}) {
-      if (IsHanded(options, transport, address)) continue;
-      RETURN_IF_ERROR(CheckAddressIsFree(transport, address));
-    }
+    RETURN_IF_ERROR(CheckNobodyListens(options, address));
     server->addresses_.push_back(address);
   }
   for (int i = 0; i < options.threads; ++i) {
@@ -71,21 +110,39 @@ absl::Status Server::StartThread(int index, const ServerOptions& options,
   thread.loop->PostAndWait([&] {
     thread.handler = make_handler(*thread.loop, index);
     for (const SocketAddress& address : addresses_) {
-      absl::StatusOr<Socket> udp = TakeOrOpen(options, Transport::kUdp, address);
-      absl::StatusOr<Socket> tcp = TakeOrOpen(options, Transport::kTcp, address);
-      if (!udp.ok() || !tcp.ok()) {
-        status = udp.ok() ? tcp.status() : udp.status();
-        return;
-      }
-      thread.udp.push_back(
-          std::make_unique<UdpListener>(thread.loop->uv(), *std::move(udp), *thread.handler));
-      thread.tcp.push_back(
-          std::make_unique<TcpListener>(thread.loop->uv(), *thread.handler, options.tcp));
-      status = thread.tcp.back()->Listen(*std::move(tcp));
-      if (!status.ok()) return;
+      if (status.ok()) status = Listen(thread, options, address);
     }
   });
   return status;
+}
+
+absl::Status Server::Listen(Thread& thread, const ServerOptions& options,
+                            const SocketAddress& address) {
+  ASSIGN_OR_RETURN(Socket udp, TakeOrOpen(options, Transport::kUdp, address));
+  ASSIGN_OR_RETURN(Socket tcp, TakeOrOpen(options, Transport::kTcp, address));
+  thread.udp.push_back(
+      std::make_unique<UdpListener>(thread.loop->uv(), std::move(udp), *thread.handler));
+  thread.tcp.push_back(
+      std::make_unique<TcpListener>(thread.loop->uv(), *thread.handler, options.tcp));
+  return thread.tcp.back()->Listen(std::move(tcp));
+}
+
+std::vector<SocketAddress> Server::addresses() const {
+  const std::lock_guard lock(mutex_);
+  return addresses_;
+}
+
+absl::Status Server::AddAddress(const SocketAddress& address) {
+  const ServerOptions options{.addresses = {}, .tcp = tcp_limits_};
+  RETURN_IF_ERROR(CheckNobodyListens(options, address));
+  const std::lock_guard lock(mutex_);
+  for (const std::unique_ptr<Thread>& thread : threads_) {
+    absl::Status status;
+    thread->loop->PostAndWait([&] { status = Listen(*thread, options, address); });
+    RETURN_IF_ERROR(status);
+  }
+  addresses_.push_back(address);
+  return absl::OkStatus();
 }
 
 Server::~Server() {
@@ -110,6 +167,7 @@ Server::~Server() {
 }
 
 void Server::HandOver(HandedSockets& sockets) {
+  const std::lock_guard lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {
     for (const auto& udp : thread->udp) sockets.Add(udp->descriptor());
     for (const auto& tcp : thread->tcp) sockets.Add(tcp->descriptor());
@@ -125,6 +183,7 @@ void Server::ForEachThread(const std::function<void(ThreadHandler&, int thread)>
 
 void Server::ForEachListener(
     const std::function<void(const UdpCounters&, const TcpCounters&)>& visit) {
+  const std::lock_guard lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {
     for (size_t i = 0; i < thread->udp.size(); ++i) {
       thread->udp[i]->ReadKernelDrops();

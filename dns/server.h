@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -39,15 +40,21 @@ class Server {
   // Called on each thread's loop, to make what answers there.
   using HandlerFactory = std::function<std::unique_ptr<ThreadHandler>(Loop& loop, int thread)>;
 
-  // Starts the threads `dns-0` ... and serves. An address that cannot be had, or that another
-  // process has, is Unavailable: `cannot listen on udp 127.0.0.1:8600: address already in use`.
+  // Opens the sockets of all threads, to be handed to Start; queries wait in them until then. No
+  // port may be 0. Errors are those of Start.
+  static absl::StatusOr<HandedSockets> Bind(const ServerOptions& options);
+  // Starts the threads `dns-0` ... and serves, on an address that the machine lacks once it
+  // appears. A port that cannot be had, or that another process has, is Unavailable: `cannot listen
+  // on udp 127.0.0.1:8600: address already in use`.
   static absl::StatusOr<std::unique_ptr<Server>> Start(const ServerOptions& options,
                                                        const HandlerFactory& make_handler);
   // Stops answering and ends the threads.
   ~Server();
 
   // Where it serves, with the ports the kernel picked.
-  const std::vector<SocketAddress>& addresses() const { return addresses_; }
+  std::vector<SocketAddress> addresses() const;
+  // Serves there too. From any thread but the server's. Errors are those of Start.
+  absl::Status AddAddress(const SocketAddress& address);
 
   // Keeps its sockets open for a process to come. From any one thread.
   void HandOver(HandedSockets& sockets);
@@ -69,7 +76,13 @@ class Server {
   Server() = default;
   absl::Status StartThread(int index, const ServerOptions& options,
                            const HandlerFactory& make_handler);
+  // On the thread's loop.
+  static absl::Status Listen(Thread& thread, const ServerOptions& options,
+                             const SocketAddress& address);
 
+  TcpLimits tcp_limits_;
+  // Also held to change the threads' lists of listeners, and to read them from another thread.
+  mutable std::mutex mutex_;
   std::vector<SocketAddress> addresses_;
   std::vector<std::unique_ptr<Thread>> threads_;
 };

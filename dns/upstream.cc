@@ -25,6 +25,7 @@ bool IsHostName(std::string_view text) {
 }  // namespace
 
 std::string Upstream::ToString() const {
+  if (!deferred.empty()) return deferred;
   if (!file.empty()) return std::string(kFileScheme) + file;
   if (!tls) return address.ToString();
   return absl::StrCat(std::string(kTlsScheme), address.ToString(), tls_name.empty() ? "" : "#",

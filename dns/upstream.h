@@ -20,6 +20,9 @@ struct Upstream {
   // Not one server, but those that this file names as resolv.conf does (dns/resolv_conf.h); empty:
   // it is one.
   std::string file{};
+  // Not one server, but those that this text leads to at run time: a host name, an address with an
+  // interface, or an address template. The agent replaces it before the resolver sees it.
+  std::string deferred{};
 
   // As ParseUpstream reads it, with the port.
   std::string ToString() const;
@@ -28,7 +31,7 @@ struct Upstream {
   template <typename H>
   friend H AbslHashValue(H h, const Upstream& upstream) {
     return H::combine(std::move(h), upstream.address, upstream.tls, upstream.tls_name,
-                      upstream.file);
+                      upstream.file, upstream.deferred);
   }
 };
 

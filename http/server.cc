@@ -65,14 +65,15 @@ absl::Status ThreadedServer::PickPorts() {
                        OpenListeningSocket(Transport::kTcp, listen.address, false));
       listen.address = BoundAddress(probe);
     }
-    RETURN_IF_ERROR(CheckAddressIsFree(Transport::kTcp, listen.address));
+    RETURN_IF_ERROR(CheckAddressIsFree(Transport::kTcp, listen.address, AbsentAddress::kAccept));
   }
   return absl::OkStatus();
 }
 
 absl::Status ThreadedServer::ListenOn(ServerThread& thread, const Listen& listen, bool first) {
   if (listen.unix_path.empty()) {
-    ASSIGN_OR_RETURN(Socket socket, OpenListeningSocket(Transport::kTcp, listen.address, true));
+    ASSIGN_OR_RETURN(Socket socket, OpenListeningSocket(Transport::kTcp, listen.address, true,
+                                                        AbsentAddress::kAccept));
     return thread.Listen(std::move(socket), listen.tls);
   }
   if (!first) return absl::OkStatus();

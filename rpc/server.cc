@@ -99,11 +99,11 @@ absl::StatusOr<Socket> Bind(const std::string& address, const http::UnixSocketOp
     return http::BindUnixSocket(address.substr(kUnix.size()), options);
   }
   ASSIGN_OR_RETURN(const SocketAddress parsed, ParseSocketAddress(address, 0));
-  absl::StatusOr<Socket> bound = OpenListeningSocket(Transport::kTcp, parsed, false);
+  absl::StatusOr<Socket> bound =
+      OpenListeningSocket(Transport::kTcp, parsed, false, AbsentAddress::kAccept);
   if (bound.ok()) return bound;
   return absl::UnavailableError(absl::StrFormat(
-      "cannot listen on tcp %s for gRPC: the port is in use, or it is no address of this machine",
-      address));
+      "cannot listen on tcp %s for gRPC: the port is in use, or needs a permission", address));
 }
 
 uint64_t NewEpoch() {

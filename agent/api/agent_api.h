@@ -23,6 +23,7 @@ class ReplicaCatalog;
 
 namespace pharos::agent {
 
+class UnresolvedHosts;
 class VisibleCatalog;
 
 // What the routes are about; outlives the HTTP server.
@@ -36,6 +37,7 @@ struct AgentApi {
   std::function<std::string(JsonWriter)> metrics_json;
   // Any thread: how DNS answers now; null where it is not served.
   std::function<std::shared_ptr<const dns::AnswerConfig>()> answer_config;
+  const UnresolvedHosts* unresolved_hosts;  // Null where DNS is not served.
   // Of the catalog; null: it is always as new as it gets.
   const registry::SharedFreshness* freshness;
   const VisibleCatalog* visible;           // What questions see; null: all of the catalog.

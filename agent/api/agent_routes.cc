@@ -19,6 +19,7 @@
 #include "agent/api/agent_api.h"
 #include "agent/api/catalog_state.h"
 #include "agent/api/debug_config.h"
+#include "agent/listen/unresolved_hosts.h"
 #include "agent/listen/visible_catalog.h"
 #include "agent/local/standing.h"
 #include "agent/version.h"
@@ -95,6 +96,11 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
       {"services", absl::StrCat(local.state().services.size())},
       {"not_healthy", against}};
   if (agent.visible != nullptr) all["agent"]["dns_token_error"] = agent.visible->WhyNothingIsSeen();
+  if (agent.unresolved_hosts != nullptr) {
+    if (const std::optional<UnresolvedHost> example = agent.unresolved_hosts->Example()) {
+      all["dns"] = {{"unresolved_service", example->service}, {"unresolved_host", example->host}};
+    }
+  }
   all["build"] = {{"prerelease", ""}, {"revision", ""}, {"version", std::string(kApiVersion)}};
   all["catalog"] = {{"state", catalog.word}};
   if (!raft.other_clusters.empty()) all["catalog"]["other_clusters"] = raft.other_clusters;

@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <memory>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
@@ -18,10 +19,10 @@
 #include "absl/strings/str_join.h"
 #include "agent/agent.h"
 #include "agent/cli/agent_flags.h"
+#include "agent/cli/banner.h"
 #include "agent/cli/command.h"
 #include "agent/config/load.h"
 #include "agent/start_check.h"
-#include "agent/version.h"
 #include "base/descriptors.h"
 #include "base/disk_room.h"
 #include "base/file.h"
@@ -29,6 +30,8 @@
 #include "base/handed_sockets.h"
 #include "base/log.h"
 #include "base/service_manager.h"
+#include "base/socket.h"
+#include "base/standard_output.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
 
@@ -118,39 +121,16 @@ void LetSignalsKill(const std::string& pid_file) {
   }).detach();
 }
 
-// The port of HTTP (or HTTPS); -1: it is off.
-int HttpPort(const Agent& agent, bool tls) {
-  for (const http::Listen& listen : agent.http_addresses()) {
-    if (listen.tls == tls) return listen.unix_path.empty() ? int{listen.address.port} : 0;
-  }
-  return -1;
-}
-
 int PortOrOff(const SocketAddress& address) { return address.port == 0 ? -1 : int{address.port}; }
 
-void PrintBanner(const Config& config, const Agent& agent, std::ostream& out) {
-  std::vector<std::string> client;
-  client.reserve(config.addresses.dns.size());
-  for (const IpAddress& ip : config.addresses.dns) client.push_back(ip.ToString());
-  const std::vector<SocketAddress> dns = agent.dns_addresses();
-  out << absl::StrFormat(
-      "           Version: '%s'\n"
-      "           Node ID: '%s'\n"
-      "         Node name: '%s'\n"
-      "        Datacenter: '%s' (Segment: '%s')\n"
-      "            Server: %s (Bootstrap: %s)\n"
-      "       Client Addr: [%s] (HTTP: %d, HTTPS: %d, gRPC: %d, DNS: %d)\n"
-      "      Cluster Addr: %s (LAN: %d, WAN: %d)\n"
-      "           Encrypt: Gossip: %s, TLS-Outgoing: %s, TLS-Incoming: %s, "
-      "Auto-Encrypt-TLS: false\n\n",
-      kVersion, agent.node_id(), config.node_name, config.datacenter, config.server ? "<all>" : "",
-      config.server ? "true" : "false", config.bootstrap ? "true" : "false",
-      absl::StrJoin(client, " "), HttpPort(agent, false), HttpPort(agent, true), config.ports.grpc,
-      dns.empty() ? -1 : int{dns.front().port}, config.advertise_addr.ToString(),
-      PortOrOff(agent.lan_address()), PortOrOff(agent.wan_address()),
-      config.gossip.encrypt.empty() ? "false" : "true",
-      config.cluster.verify_outgoing ? "true" : "false",
-      config.cluster.verify_incoming ? "true" : "false");
+// In one write, so that no line of the log can come between its lines.
+void PrintBanner(const Agent& agent, std::ostream& out) {
+  const BannerFacts facts = {.node_id = agent.node_id(),
+                             .lan_port = PortOrOff(agent.lan_address()),
+                             .wan_port = PortOrOff(agent.wan_address()),
+                             .gossip_encrypted = agent.IsGossipEncrypted()};
+  out << FormatBanner(agent.config(), facts) + "\n==> Log data will now stream in as it occurs:\n\n"
+      << std::flush;
 }
 
 void LogNotes(const LoadedConfig& loaded) {
@@ -170,6 +150,8 @@ bool LeavesAt(int signal, const Config& config, const Agent& agent) {
 // What a server's log takes at once, and a little for all else.
 constexpr int64_t kServerRoomOctets = int64_t{10} << 20;
 constexpr absl::Duration kRoomEvery = absl::Seconds(5);
+// The log waits for the banner, but a start that takes longer than this shows what it is doing.
+constexpr absl::Duration kLogHeldMax = absl::Seconds(10);
 
 // One process of `pharos agent`, from its start to its end; on the main thread.
 class AgentRun {
@@ -253,6 +235,10 @@ absl::Status AgentRun::StartAgent() {
 }
 
 absl::Status AgentRun::Start() {
+  std::optional<HeldLogLines> held(std::in_place, kLogHeldMax);
+  RETURN_IF_ERROR(StartLog(config().log));
+  AllowManyFiles();
+  out_ << "==> Starting Pharos agent...\n" << std::flush;
   RETURN_IF_ERROR(StartAgent());
   // Who still had one that nobody reads would wait for ever.
   sockets_ = {};
@@ -261,8 +247,8 @@ absl::Status AgentRun::Start() {
   if (!absl::IsUnavailable(pid_file.status())) RETURN_IF_ERROR(pid_file.status());
   ReportTrouble("agent", "The pid_file is not written", pid_file.status());
   if (pid_file.ok()) pid_file_ = *std::move(pid_file);
-  PrintBanner(config(), *agent_, out_);
-  out_ << "==> Log data will now stream in as it occurs:\n\n" << std::flush;
+  PrintBanner(*agent_, out_);
+  held.reset();
   LogNotes(loaded_);
   agent_->LogStarted();
   out_ << "==> Pharos agent running!\n" << std::flush;
@@ -296,7 +282,9 @@ absl::Status AgentRun::OnTick() {
 void AgentRun::ShowStatus() {
   if (!manager_.present()) return;
   std::vector<std::string> dns;
-  for (const SocketAddress& address : agent_->dns_addresses()) dns.push_back(address.ToString());
+  for (const SocketAddress& address : agent_->dns_addresses()) {
+    if (!IsAbsentAddress(address.ip)) dns.push_back(address.ToString());
+  }
   std::string status =
       dns.empty() ? "Running without DNS" : "Answers DNS on " + absl::StrJoin(dns, ", ");
   for (const auto& [what, why] : Troubles()) status += absl::StrFormat(". %s: %s", what, why);
@@ -384,9 +372,6 @@ absl::Status Run(const ParsedFlags& parsed, std::ostream& out, bool& left) {
   const sigset_t taken = BlockSignals();
   ASSIGN_OR_RETURN(const ConfigRequest request, MakeConfigRequest(parsed));
   ASSIGN_OR_RETURN(LoadedConfig loaded, LoadConfig(request, ReadMachine()));
-  RETURN_IF_ERROR(StartLog(loaded.config.log));
-  AllowManyFiles();
-  out << "==> Starting Pharos agent...\n" << std::flush;
   // Started by hand, as root, it leaves nothing that the service could not read.
   const absl::Cleanup give_files = [data_dir = loaded.config.data_dir] {
     if (data_dir.empty()) return;

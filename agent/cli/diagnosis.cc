@@ -30,6 +30,12 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
                         "Questions for outside names would go round until they fail.",
                         absl::StrFormat("grep -rn recursors %s", seen.config_path)});
   }
+  if (!seen.listen_error.empty()) {
+    findings.push_back({true, "listen-address", seen.listen_error,
+                        "The agent does not start until the machine has that address.",
+                        absl::StrFormat("ip -brief address; grep -rnE 'client_addr|addresses' %s",
+                                        seen.config_path)});
+  }
   for (const Evidence::Port& port : seen.taken) {
     const std::string holder = port.holder.empty() ? "another process" : port.holder;
     const std::string program = holder.substr(0, holder.find(' '));
@@ -96,6 +102,20 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
              "dig @%s debian.org",
              seen.recursors_down[0].substr(0, seen.recursors_down[0].find_first_of(" :")))});
   }
+  if (!seen.unresolved_service.empty()) {
+    findings.push_back(
+        {false, "host-name",
+         absl::StrFormat("The service %s has the host name %s as its address, and the agent has no "
+                         "recursors to resolve it",
+                         seen.unresolved_service, seen.unresolved_host),
+         "The answer is a CNAME that this machine's resolver does not follow, so programs here get "
+         "no address.",
+         absl::StrFormat("echo 'recursors = [\"ADDRESS\"]' >%s/recursors.hcl; pharos reload  # a "
+                         "name server for external names",
+                         seen.config_path.ends_with(".hcl") || seen.config_path.ends_with(".json")
+                             ? "CONFIG_DIR"
+                             : seen.config_path)});
+  }
   if (seen.dns_error.empty() && !seen.resolver_asks_us) {
     findings.push_back(
         {false, "resolver",
@@ -103,6 +123,31 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
                          absl::StrJoin(seen.nameservers, ", ")),
          absl::StrFormat("Programs here do not find names under %s", seen.domain), "pharos setup"});
   }
+}
+
+// A new cluster in which no server is told to hold the first election. All else follows from that.
+void JudgeBootstrap(const Evidence& seen, Findings& findings) {
+  if (!seen.leader_asked || !seen.leader.empty() || seen.voters > 0) return;
+  if (seen.server && !seen.lacks_bootstrap) return;
+  // A server that cannot join, or that does not show its members, may belong to a running cluster.
+  if (!seen.join_error.empty() || (seen.joins_others && !seen.refusal.empty())) return;
+  bool has_server = seen.server;
+  for (const Evidence::Member& member : seen.members) {
+    if (member.server && (member.bootstrap || member.expect > 0)) return;
+    has_server |= member.server;
+  }
+  if (!has_server) return;
+  findings.push_back(
+      {true, "no-bootstrap",
+       seen.members.size() > 1 ? "No server has bootstrap_expect, so none holds the first election"
+                               : "This server has no bootstrap_expect and no peers, so it never "
+                                 "holds the first election",
+       "There is no leader, and nothing can be registered. Set bootstrap_expect on each server to "
+       "the number of servers (1 for a single one) and restart it, or join an existing cluster "
+       "with retry_join.",
+       absl::StrFormat("grep -rnE 'bootstrap|retry_join' %s  # add bootstrap_expect = 1, or 3 on "
+                       "each of three servers",
+                       seen.config_path)});
 }
 
 void JudgeServers(const Evidence& seen, Findings& findings) {
@@ -254,6 +299,7 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
 std::vector<Finding> Diagnose(const Evidence& seen) {
   Findings findings;
   const bool down = !seen.agent_error.empty();
+  if (!down) JudgeBootstrap(seen, findings);
   JudgeMachine(seen, down, findings);
   if (!seen.refusal.empty()) {
     findings.push_back({false, "token", absl::StrCat("The agent runs, and refuses: ", seen.refusal),

@@ -14,7 +14,8 @@ struct Evidence {
   std::string config_path = "/etc/pharos.d";
   std::string config_error;  // Why no agent can start with it; empty: one can.
   bool server = false;
-  bool joins_others = false;  // There is a retry_join or start_join.
+  bool joins_others = false;     // There is a retry_join or start_join.
+  bool lacks_bootstrap = false;  // It is a server with neither bootstrap nor bootstrap_expect.
   bool advertises_loopback = false;
   int dns_port = 8600;
   std::string domain = "consul.";
@@ -30,6 +31,7 @@ struct Evidence {
   std::string recursors_error;         // Why they are none: this agent itself is one.
 
   // The machine.
+  std::string listen_error;  // Why a listener has no address at all; empty: each has one.
   bool clock_synchronized = true;
   // Ports of the configuration that a process which is no agent listens on.
   struct Port {
@@ -51,7 +53,8 @@ struct Evidence {
   std::string join_error;      // Why nobody was joined.
   int64_t gossip_refused = 0;  // Packets and streams that were encrypted otherwise, or not at all.
   bool encrypts = false;
-  std::string leader;  // Empty: none is known.
+  std::string leader;         // Empty: none is known.
+  bool leader_asked = false;  // The agent said who leads, which needs no token.
   struct Member {
     std::string name, address, version;
     bool server = false, alive = true;
@@ -63,6 +66,8 @@ struct Evidence {
   int voters = 0, voters_alive = 0;
   std::string catalog_why;  // Why the catalog is not fresh; empty: it is.
   std::vector<std::string> recursors_down;
+  // A service whose address is a host name: this machine resolves the host, but not the service.
+  std::string unresolved_service, unresolved_host;
   bool node_in_maintenance = false;
   std::vector<std::string> failing_checks;
   // What the agent itself says that it cannot do, each with the reason.

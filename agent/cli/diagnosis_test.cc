@@ -125,6 +125,9 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        "pharos maint -disable"},
       {"checks", false, [](Evidence& seen) { seen.failing_checks = {"service:web"}; },
        "pharos status"},
+      {"host-name", false, [](Evidence& seen) { seen.unresolved_service = "db"; }, "recursors"},
+      {"listen-address", true, [](Evidence& seen) { seen.listen_error = "absent"; },
+       "ip -brief address"},
       {"trouble", false,
        [](Evidence& seen) {
          seen.troubles = {{"The log goes to standard output", "disk full"}};
@@ -144,6 +147,37 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
     names.insert(row.name);
   }
   EXPECT_GE(names.size(), 20U);
+}
+
+TEST(Diagnose, NamesAMissingBootstrapExpectFirst) {
+  const struct {
+    std::string_view shows;
+    std::function<void(Evidence&)> change;
+    bool named;
+  } kRows[] = {
+      {"a single server", [](Evidence&) {}, true},
+      {"before other critical faults", [](Evidence& seen) { seen.data_error = "read-only"; }, true},
+      {"without a token", [](Evidence& seen) { seen.refusal = "Permission denied"; }, true},
+      {"at a client of such a server", [](Evidence& seen) { seen.server = false; }, true},
+      {"it has bootstrap_expect", [](Evidence& seen) { seen.lacks_bootstrap = false; }, false},
+      {"another server has it", [](Evidence& seen) { seen.members[0].expect = 3; }, false},
+      {"it has been in a cluster", [](Evidence& seen) { seen.voters = 3; }, false},
+      {"it cannot reach its cluster", [](Evidence& seen) { seen.join_error = "refused"; }, false},
+      {"the leader is unknown", [](Evidence& seen) { seen.leader_asked = false; }, false},
+  };
+  for (const auto& row : kRows) {
+    Evidence seen = Healthy();
+    seen.lacks_bootstrap = seen.leader_asked = true;
+    seen.joins_others = false;
+    seen.leader.clear();
+    seen.voters = seen.voters_alive = 0;
+    seen.members.resize(1);
+    seen.members[0].expect = 0;
+    row.change(seen);
+    const std::vector<Finding> findings = Diagnose(seen);
+    ASSERT_FALSE(findings.empty()) << row.shows;
+    EXPECT_EQ(findings[0].name == "no-bootstrap", row.named) << row.shows;
+  }
 }
 
 TEST(Diagnose, PutsTheGravestFirst) {

@@ -15,6 +15,7 @@
 #include <filesystem>
 #include <fstream>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <sstream>
 
 #include "absl/strings/ascii.h"
@@ -28,6 +29,7 @@
 #include "agent/cli/port_holder.h"
 #include "agent/cli/resolver_setup.h"
 #include "agent/config/load.h"
+#include "agent/listen/absent_addresses.h"
 #include "agent/listen/certificates.h"
 #include "agent/listen/dns_setup.h"
 #include "agent/start_check.h"
@@ -80,8 +82,19 @@ int64_t Metric(const std::string& metrics, const std::string& name) {
 }
 
 void LookAtPorts(const Config& config, Evidence& seen) {
-  const auto look = [&](const char* key, int port, const IpAddress& ip, Transport transport) {
+  seen.listen_error = std::string(CheckListenersHaveAnAddress(config).message());
+  const auto look = [&](const std::string& key, int port, const IpAddress& ip,
+                        Transport transport) {
     if (port <= 0) return;
+    const bool for_clients = key == "ports.dns" || key == "ports.http";
+    if (IsAbsentAddress(ip)) {
+      // Unlike the listeners for clients, those for other agents have only this address.
+      if (seen.listen_error.empty() && !for_clients) {
+        seen.listen_error =
+            absl::StrFormat("%s: %s is not an address of this machine", key, ip.ToString());
+      }
+      return;
+    }
     const SocketAddress address{.ip = ip, .port = static_cast<uint16_t>(port)};
     const absl::Status free = CheckAddressIsFree(transport, address);
     if (free.ok() || absl::IsPermissionDenied(free)) return;
@@ -147,7 +160,11 @@ ApiClient FindAgent(const ApiClient& given, ParsedFlags parsed) {
   const absl::StatusOr<LoadedConfig> loaded = LoadConfig(RequestedFiles(parsed), ReadMachine());
   if (!loaded.ok() || loaded->config.ports.http <= 0 || loaded->config.addresses.http.empty())
     return given;
-  const ListenAddress& address = loaded->config.addresses.http.front();
+  const std::vector<ListenAddress>& all = loaded->config.addresses.http;
+  const auto present = std::ranges::find_if(all, [](const ListenAddress& at) {
+    return !at.unix_path.empty() || !IsAbsentAddress(at.ip);
+  });
+  const ListenAddress& address = present == all.end() ? all.front() : *present;
   const SocketAddress socket{address.ip, static_cast<uint16_t>(loaded->config.ports.http)};
   parsed.values.emplace_back(
       "http-addr", address.unix_path.empty() ? socket.ToString() : "unix://" + address.unix_path);
@@ -168,6 +185,7 @@ void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence
   }
   const Config& config = loaded->config;
   seen.server = config.server;
+  seen.lacks_bootstrap = config.server && !config.bootstrap && config.bootstrap_expect == 0;
   seen.dns_port = config.ports.dns;
   seen.domain = config.dns.domain;
   seen.joins_others =
@@ -190,15 +208,30 @@ void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence
   if (!agent_answers) LookAtPorts(config, seen);
 }
 
+// As programs do it, with all that /etc/nsswitch.conf says.
+bool MachineResolves(const std::string& name) {
+  addrinfo* found = nullptr;
+  if (getaddrinfo(name.c_str(), nullptr, nullptr, &found) != 0) return false;
+  freeaddrinfo(found);
+  return true;
+}
+
+// A resolver in front of the agent may follow the CNAME itself, so the fault is tested for.
+void LookAtHostNames(const json& self, Evidence& seen) {
+  const json statistics = self.value("Stats", json::object());
+  const std::string service = Text(statistics, "dns", "unresolved_service");
+  const std::string host = Text(statistics, "dns", "unresolved_host");
+  if (service.empty() || !seen.resolver_asks_us) return;
+  if (MachineResolves(absl::StrCat(service, ".service.", seen.domain))) return;
+  seen.unresolved_service = service;
+  seen.unresolved_host = host;
+}
+
 void LookAtMachine(Evidence& seen) {
   timex clock{};
   seen.clock_synchronized = adjtimex(&clock) != TIME_ERROR;
   seen.nameservers = NameserversOf(ReadFile("/etc/resolv.conf", kFileOctetsMax).value_or(""));
-  // As programs do it, with all that /etc/nsswitch.conf says.
-  addrinfo* found = nullptr;
-  const std::string name = absl::StrCat("consul.service.", seen.domain);
-  seen.resolver_asks_us = getaddrinfo(name.c_str(), nullptr, nullptr, &found) == 0;
-  if (found != nullptr) freeaddrinfo(found);
+  seen.resolver_asks_us = MachineResolves(absl::StrCat("consul.service.", seen.domain));
 }
 
 // Why no connection can be made; empty: one can, or is refused by the machine itself, as when only
@@ -271,11 +304,15 @@ void LookAtVoters(const ApiClient& client, Evidence& seen) {
 // Asks for the cluster's own name, where the agent says that it answers.
 void LookAtDns(const json& self, Evidence& seen) {
   const json urls = self.value("DebugConfig", json::object()).value("DNSAddrs", json::array());
-  if (urls.empty()) return;
-  const std::string url = urls[0];
-  const absl::StatusOr<SocketAddress> address =
-      ParseSocketAddress(url.substr(url.rfind('/') + 1), 0);
-  if (!address.ok()) return;
+  std::optional<SocketAddress> address;
+  for (const json& entry : urls) {
+    const std::string url = entry;
+    const absl::StatusOr<SocketAddress> parsed =
+        ParseSocketAddress(url.substr(url.rfind('/') + 1), 0);
+    // One that is absent is among the agent's own warnings.
+    if (parsed.ok() && (!address || IsAbsentAddress(address->ip))) address = *parsed;
+  }
+  if (!address) return;
   std::ostringstream out, err;
   const std::string server = absl::StrCat("-server=", address->ip.ToString());
   const std::string port = absl::StrCat("-port=", address->port);
@@ -320,6 +357,8 @@ void LookAtFiles(Evidence& seen) {
 void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   const json config = self.value("DebugConfig", json::object());
   seen.server = config.value("ServerMode", seen.server);
+  seen.lacks_bootstrap =
+      seen.server && !config.value("Bootstrap", true) && config.value("BootstrapExpect", 1) == 0;
   seen.dns_port = config.value("DNSPort", seen.dns_port);
   seen.domain = config.value("DNSDomain", seen.domain);
   seen.data_dir = config.value("DataDir", seen.data_dir);
@@ -334,8 +373,6 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   for (const auto& [what, why] : troubles.items()) {
     seen.troubles.push_back({.path = what, .error = why.get<std::string>()});
   }
-  const json leader = Ask(client, "status/leader");
-  if (leader.is_string()) seen.leader = leader.get<std::string>();
   LookAtMembers(client, seen);
   LookAtVoters(client, seen);
   LookAtChecks(client, seen);
@@ -365,12 +402,18 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
                                   : std::string(reply.status().message());
   }
   LookAtConfiguration(parsed, seen.agent_error.empty(), seen);
+  if (seen.agent_error.empty()) {
+    const json leader = Ask(client, "status/leader");
+    seen.leader_asked = leader.is_string();
+    if (seen.leader_asked) seen.leader = leader.get<std::string>();
+  }
   if (self.is_object()) {
     LookAtAgent(client, self, seen);
     LookAtDns(self, seen);
     LookAtFiles(seen);
   }
   LookAtMachine(seen);
+  if (self.is_object()) LookAtHostNames(self, seen);
   return seen;
 }
 

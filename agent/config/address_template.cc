@@ -315,9 +315,9 @@ std::string DescribeAll(const InterfaceList& list) {
 
 }  // namespace
 
-absl::StatusOr<std::string> ExpandAddressTemplates(std::string_view text,
-                                                   std::span<const InterfaceAddress> interfaces) {
-  if (text.find("{{") == std::string_view::npos) return std::string(text);
+absl::StatusOr<PartialExpansion> ExpandAvailableTemplates(
+    std::string_view text, std::span<const InterfaceAddress> interfaces) {
+  if (text.find("{{") == std::string_view::npos) return PartialExpansion{std::string(text), ""};
   // Of other languages, such as `{{ ansible_host }}`.
   const std::string_view placeholder = FindPlaceholder(text);
   const bool is_foreign = !placeholder.empty() && text.find("Get") == std::string_view::npos;
@@ -325,6 +325,7 @@ absl::StatusOr<std::string> ExpandAddressTemplates(std::string_view text,
   ASSIGN_OR_RETURN(const std::vector<TemplateNode> nodes, ParseTemplate(text));
   Expansion expansion(interfaces);
   const TemplateValue dot = expansion.all();
+  std::string missing;
   for (const TemplateNode& node : nodes) {
     const size_t before = expansion.text().size();
     RETURN_IF_ERROR(expansion.Run({node}, dot));
@@ -333,10 +334,18 @@ absl::StatusOr<std::string> ExpandAddressTemplates(std::string_view text,
         node.kind == TemplateNode::Kind::kAction && !node.pipeline.variables.empty();
     const bool is_text = node.kind == TemplateNode::Kind::kText;
     if (is_text || sets_only || !absl::StripAsciiWhitespace(given).empty()) continue;
-    return Bad(absl::StrFormat("{{ %s }} gives no address on this machine, which has %s", node.text,
-                               DescribeAll(expansion.all())));
+    if (!missing.empty()) continue;
+    missing = absl::StrFormat("{{ %s }} gives no address on this machine, which has %s", node.text,
+                              DescribeAll(expansion.all()));
   }
-  return std::move(expansion.text());
+  return PartialExpansion{std::move(expansion.text()), std::move(missing)};
+}
+
+absl::StatusOr<std::string> ExpandAddressTemplates(std::string_view text,
+                                                   std::span<const InterfaceAddress> interfaces) {
+  ASSIGN_OR_RETURN(PartialExpansion expanded, ExpandAvailableTemplates(text, interfaces));
+  if (!expanded.missing.empty()) return Bad(expanded.missing);
+  return std::move(expanded.text);
 }
 
 std::vector<IpAddress> PrivateV4Addresses(std::span<const InterfaceAddress> interfaces) {

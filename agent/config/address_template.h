@@ -23,6 +23,15 @@ namespace pharos::agent {
 absl::StatusOr<std::string> ExpandAddressTemplates(std::string_view text,
                                                    std::span<const InterfaceAddress> interfaces);
 
+struct PartialExpansion {
+  std::string text;
+  std::string missing;  // Which template gave nothing, in words for the operator; empty: none.
+};
+
+// The same, but a template that gives nothing is left out: its interface may appear later.
+absl::StatusOr<PartialExpansion> ExpandAvailableTemplates(
+    std::string_view text, std::span<const InterfaceAddress> interfaces);
+
 // The private IPv4 addresses of interfaces that are up, without loopback.
 std::vector<IpAddress> PrivateV4Addresses(std::span<const InterfaceAddress> interfaces);
 

@@ -16,6 +16,7 @@
 #include "agent/config/build_recursion.h"
 #include "agent/config/build_telemetry.h"
 #include "agent/config/build_zone.h"
+#include "agent/config/home_path.h"
 #include "agent/config/int_max.h"
 #include "agent/config/names.h"
 #include "agent/config/template_hint.h"
@@ -298,6 +299,7 @@ Config BuildConfig(const Value& tree, const SourceNames& names, const Machine& m
   BuildLog(settings, config);
   BuildTelemetry(settings, config, notes);
   BuildDefinitions(settings, names, problems, config, notes);
+  ExpandHomePaths(machine.home, config, notes.warnings);
   return config;
 }
 

@@ -16,6 +16,7 @@ namespace pharos::agent {
 struct Machine {
   std::string host_name;
   std::vector<InterfaceAddress> interfaces;
+  std::string home = {};  // Of this process's user; empty: there is none.
 };
 
 // What building yields beside the configuration.

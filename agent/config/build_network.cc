@@ -15,20 +15,29 @@ constexpr std::string_view kUnixPrefix = "unix://";
 constexpr int kGrpcTlsServerPort = 8503;
 
 // The words of an address key, templates expanded; nullopt if the key is not set or a template
-// gives nothing (which is then a problem).
+// gives nothing (which is then a problem). With `missing`, that is accepted if the key has other
+// words, and described there.
 std::optional<std::vector<std::string>> ReadWords(const Settings& settings, std::string_view path,
-                                                  const Machine& machine) {
+                                                  const Machine& machine,
+                                                  std::string* missing = nullptr) {
   std::string text;
   settings.Read(path, text);
   if (text.empty()) return std::nullopt;
-  const absl::StatusOr<std::string> expanded = ExpandAddressTemplates(text, machine.interfaces);
+  const absl::StatusOr<PartialExpansion> expanded =
+      ExpandAvailableTemplates(text, machine.interfaces);
   if (!expanded.ok()) {
     settings.Problem(path,
                      absl::StrFormat("%s: %s", path, std::string(expanded.status().message())));
     return std::nullopt;
   }
-  return std::vector<std::string>(
-      absl::StrSplit(*expanded, absl::ByAnyChar(" \t\n"), absl::SkipEmpty()));
+  std::vector<std::string> words =
+      absl::StrSplit(expanded->text, absl::ByAnyChar(" \t\n"), absl::SkipEmpty());
+  if (!expanded->missing.empty() && (missing == nullptr || words.empty())) {
+    settings.Problem(path, absl::StrFormat("%s: %s", path, expanded->missing));
+    return std::nullopt;
+  }
+  if (missing != nullptr) *missing = expanded->missing;
+  return words;
 }
 
 std::optional<IpAddress> ParseIp(const Settings& settings, std::string_view path,
@@ -69,10 +78,17 @@ bool ReadIp(const Settings& settings, std::string_view path, const Machine& mach
 
 // A key that holds addresses with blanks between them, or paths of sockets.
 void ReadListeners(const Settings& settings, std::string_view path, const Machine& machine,
-                   std::vector<ListenAddress>& target) {
-  const std::optional<std::vector<std::string>> words = ReadWords(settings, path, machine);
+                   std::vector<ListenAddress>& target, PendingAddresses& pending) {
+  std::string missing;
+  const std::optional<std::vector<std::string>> words =
+      ReadWords(settings, path, machine, &missing);
   if (!words) return;
   target.clear();
+  pending = {};
+  if (!missing.empty()) {
+    pending.key = path;
+    settings.Read(path, pending.text);
+  }
   for (const std::string& word : *words) {
     ListenAddress listen;
     if (word.starts_with(kUnixPrefix)) {
@@ -86,17 +102,32 @@ void ReadListeners(const Settings& settings, std::string_view path, const Machin
   }
 }
 
+void AddPending(const PendingAddresses& pending, bool for_dns, std::vector<PendingAddresses>& all) {
+  if (pending.key.empty()) return;
+  auto known = std::ranges::find(all, pending.key, &PendingAddresses::key);
+  if (known == all.end()) known = all.insert(known, pending);
+  (for_dns ? known->for_dns : known->for_apis) = true;
+}
+
+// After the ports.
 void BuildAddresses(const Settings& settings, const Machine& machine, Config& config) {
   std::vector<ListenAddress> client = {{IpAddress::V4({127, 0, 0, 1}), ""}};
-  ReadListeners(settings, "client_addr", machine, client);
-  std::vector<ListenAddress> dns = client;
-  config.addresses.http = config.addresses.https = client;
-  config.addresses.grpc = config.addresses.grpc_tls = client;
-  ReadListeners(settings, "addresses.dns", machine, dns);
-  ReadListeners(settings, "addresses.http", machine, config.addresses.http);
-  ReadListeners(settings, "addresses.https", machine, config.addresses.https);
-  ReadListeners(settings, "addresses.grpc", machine, config.addresses.grpc);
-  ReadListeners(settings, "addresses.grpc_tls", machine, config.addresses.grpc_tls);
+  PendingAddresses client_pending;
+  ReadListeners(settings, "client_addr", machine, client, client_pending);
+  std::vector<ListenAddress> dns;
+  const auto read = [&](std::string_view path, int port, std::vector<ListenAddress>& target) {
+    target = client;
+    PendingAddresses pending = client_pending;
+    ReadListeners(settings, path, machine, target, pending);
+    if (port > 0) AddPending(pending, &target == &dns, config.addresses.pending);
+  };
+  read("addresses.dns", config.ports.dns, dns);
+  read("addresses.http", config.ports.http, config.addresses.http);
+  read("addresses.https", config.ports.https, config.addresses.https);
+  read("addresses.grpc", config.ports.grpc, config.addresses.grpc);
+  // A server has this port by default, and opens it only with a certificate.
+  const bool grpc_tls = settings.Has("ports.grpc_tls") || settings.Has("addresses.grpc_tls");
+  read("addresses.grpc_tls", grpc_tls ? config.ports.grpc_tls : -1, config.addresses.grpc_tls);
   for (const ListenAddress& listen : dns) {
     if (listen.unix_path.empty()) {
       config.addresses.dns.push_back(listen.ip);
@@ -291,9 +322,9 @@ void CheckClashes(const Settings& settings, const Config& config) {
 
 void BuildNetwork(const Settings& settings, const Machine& machine, Config& config,
                   BuildNotes& notes) {
+  BuildPorts(settings, config);
   BuildAddresses(settings, machine, config);
   WarnOfIpv6Alone(config, notes);
-  BuildPorts(settings, config);
   BuildAdvertised(settings, machine, config, notes);
   BuildTaggedAddresses(settings, machine, config);
   CheckClashes(settings, config);

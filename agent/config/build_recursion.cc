@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
+#include "agent/config/recursor_address.h"
 #include "agent/config/template_hint.h"
 
 namespace pharos::agent {
@@ -29,22 +30,29 @@ std::vector<dns::Upstream> ReadUpstreams(const Settings& settings, const Machine
                                          std::string_view path, const std::string& key,
                                          const Value& list) {
   std::vector<dns::Upstream> upstreams;
+  const auto add = [&upstreams](const dns::Upstream& upstream) {
+    if (std::ranges::find(upstreams, upstream) == upstreams.end()) upstreams.push_back(upstream);
+  };
   for (const Value& element : list.list) {
-    const auto expanded = ExpandAddressTemplates(element.text, machine.interfaces);
+    const auto expanded = ExpandAvailableTemplates(element.text, machine.interfaces);
     if (!expanded.ok()) {
       settings.Problem(path, absl::StrCat(key, ": ", std::string(expanded.status().message())));
       continue;
     }
-    for (const auto word : absl::StrSplit(*expanded, ' ', absl::SkipEmpty())) {
+    if (!expanded->missing.empty()) {
+      add({.address = {}, .tls = element.text.starts_with("tls://"), .deferred = element.text});
+      continue;
+    }
+    for (const auto word :
+         absl::StrSplit(expanded->text, absl::ByAnyChar(" \t\r\n"), absl::SkipEmpty())) {
       const std::string text(word);
-      const absl::StatusOr<dns::Upstream> upstream = dns::ParseUpstream(text);
-      if (!upstream.ok()) {
-        const std::string message =
-            absl::StrCat(key, ": ", std::string(upstream.status().message()));
-        settings.Problem(path, WithTemplateHint(message, text));
-      } else if (std::ranges::find(upstreams, *upstream) == upstreams.end()) {
-        upstreams.push_back(*upstream);
+      const absl::StatusOr<RecursorAddress> recursor = ParseRecursor(text);
+      if (recursor.ok()) {
+        add(recursor->upstream);
+        continue;
       }
+      const std::string message = absl::StrCat(key, ": ", std::string(recursor.status().message()));
+      settings.Problem(path, WithTemplateHint(message, text));
     }
   }
   return upstreams;
@@ -89,6 +97,7 @@ void BuildAllowRecursion(const Settings& settings, DnsConfig& config) {
   constexpr std::string_view kPath = "dns_config.allow_recursion";
   std::vector<std::string> networks(kNearNetworks.begin(), kNearNetworks.end());
   settings.Read(kPath, networks);
+  config.allow_own_addresses = !settings.Has(kPath);
   for (const std::string& text : networks) {
     const std::optional<IpAddress> address = IpAddress::Parse(text);
     const std::optional<Cidr> network =

@@ -29,9 +29,17 @@ struct ListenAddress {
   std::string unix_path;
 };
 
+// A key of listen addresses with a template that gave no address when it was read.
+struct PendingAddresses {
+  std::string key, text;
+  bool for_dns = false;
+  bool for_apis = false;  // HTTP or gRPC.
+};
+
 struct Addresses {
   std::vector<IpAddress> dns;
   std::vector<ListenAddress> http, https, grpc, grpc_tls;
+  std::vector<PendingAddresses> pending;
 };
 
 // -1: the listener is off.
@@ -71,6 +79,7 @@ struct DnsConfig {
   absl::Duration recursor_deadline = absl::Milliseconds(4500);  // Of all of them.
   std::string recursor_ca_file, recursor_ca_path;  // Both empty: the system's authorities.
   std::vector<Cidr> allow_recursion;               // Loopback and private networks unless given.
+  bool allow_own_addresses = true;  // Beside these, this machine's; not where they are given.
   std::vector<dns::Name> rebind_allow;
   absl::Duration node_ttl;
   // Service name, prefix with `*`, or `*`; in the order given. The longest match counts.

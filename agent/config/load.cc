@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "agent/config/hcl.h"
+#include "agent/config/home_path.h"
 #include "agent/config/json_reader.h"
 #include "agent/config/map_builder.h"
 #include "agent/config/merge.h"
@@ -43,10 +44,12 @@ class Sources {
  public:
   explicit Sources(const ConfigRequest& request) : request_(request), problems_(names_) {}
 
-  void ReadAll() {
+  void ReadAll(const std::string& home) {
     names_.emplace_back("-dev");
     if (request_.dev_mode) Lay(ReadHcl(kDevDefaults, names_[kDevSource], kDevSource));
-    for (const std::string& path : request_.paths) ReadPath(path);
+    for (const std::string& path : request_.paths) {
+      ReadPath(ExpandHome("the configuration's path", path, home, warnings_));
+    }
     for (const std::string& text : request_.hcl) {
       LayText(text, AddName("-hcl"), /*is_json=*/false);
     }
@@ -174,6 +177,7 @@ class Sources {
 // What keys alone do not say: the machine's addresses may have changed since the start, and a
 // server may run as a client for a while.
 void KeepWhatWasStarted(const Config& running, Config& next) {
+  next.data_dir = running.data_dir;
   next.server = running.server;
   next.bootstrap = running.bootstrap;
   next.bootstrap_expect = running.bootstrap_expect;
@@ -235,6 +239,7 @@ Machine ReadMachine() {
   Machine machine;
   char name[256] = {};
   if (gethostname(name, sizeof name - 1) == 0) machine.host_name = name;
+  machine.home = HomeDirectory();
   absl::StatusOr<std::vector<InterfaceAddress>> interfaces = ReadInterfaceAddresses();
   if (interfaces.ok()) machine.interfaces = *std::move(interfaces);
   return machine;
@@ -246,7 +251,7 @@ absl::StatusOr<LoadedConfig> LoadConfig(const ConfigRequest& request, const Mach
         absl::StrFormat("-config-format is \"%s\"; expected hcl or json", request.format));
   }
   Sources sources(request);
-  sources.ReadAll();
+  sources.ReadAll(machine.home);
   // All that is wrong is said at once, and of each place only the first thing.
   sources.problems().HideKnownPlaces();
 
@@ -291,7 +296,9 @@ absl::StatusOr<LoadedConfig> ReloadedConfig(const LoadedConfig& running,
   next.names.emplace_back("the running configuration");
   const Position kept{static_cast<uint32_t>(next.names.size() - 1), 0, 0};
   next.settings = ReloadedSettings("", running.settings, fresh.settings, kept);
-  next.machine = {.host_name = running.machine.host_name, .interfaces = fresh.machine.interfaces};
+  next.machine = {.host_name = running.machine.host_name,
+                  .interfaces = fresh.machine.interfaces,
+                  .home = running.machine.home};
   Problems problems(next.names);
   BuildNotes notes;
   next.config = BuildConfig(next.settings, next.names, next.machine, running.config.dev_mode,

@@ -421,9 +421,9 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "\"dc1.example\""},
       {"domain", "domain = \"a..b\"",
        "-hcl:2:10: domain is \"a..b\"; expected a domain name such as \"consul\""},
-      {"a recursor by name", "recursors = [\"dns.example\"]",
-       "-hcl:2:13: recursors: \"dns.example\" is not an address; expected IP, IP:PORT, IPv6 or "
-       "[IPv6]:PORT"},
+      {"a mistyped recursor", "recursors = [\"8.8.8\"]",
+       "-hcl:2:13: recursors: \"8.8.8\" is not an address; expected IP, IP:PORT, IPv6, "
+       "[IPv6]:PORT, HOST or HOST:PORT"},
       {"a forward zone of ours", "forward_zones { \"x.consul\" = [\"10.0.0.1\"] }",
        "-hcl:2:15: forward_zones: \"x.consul\" is in a domain that this server answers itself; "
        "expected one outside"},

@@ -7,7 +7,6 @@
 #include "base/loop_mailbox.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "dns/own_address.h"
 
 namespace pharos::agent {
 namespace {
@@ -16,25 +15,15 @@ namespace {
 constexpr absl::Duration kQuestionsWaitMax = absl::Seconds(3);
 constexpr absl::Duration kLookEvery = absl::Milliseconds(10);
 
-dns::ResolverOptions ResolverOptionsFor(const Config& config, const dns::ServerOptions& server) {
-  dns::ResolverOptions options = MakeResolverOptions(config);
-  // The machine's addresses as they are then: they come and go with the files that name recursors.
-  options.is_own = [listening = server.addresses](const dns::Upstream& upstream) {
-    return dns::IsOwnAddress(upstream, listening, LocalAddresses());
-  };
-  return options;
-}
-
 dns::Worker& WorkerOf(dns::ThreadHandler& handler) { return static_cast<dns::Worker&>(handler); }
 
 }  // namespace
 
 // What a reload changes, made but not in use yet.
 struct DnsListener::Prepared {
-  DnsConfig config;
+  Config config;
   ZoneConfig zone;
   dns::AnswerConfig answers;
-  dns::ResolverOptions resolver;
   dns::WorkerOptions worker;
   QueryTaps::Prepared taps;
 };
@@ -45,9 +34,17 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   if (options.addresses.empty()) return absl::OkStatus();
   sources_ = std::make_unique<Sources>(std::move(sources));
   options.handed = std::exchange(sources_->handed, nullptr);
+  restarted_ = options.handed != nullptr && !options.handed->empty();
+  network_ = std::make_unique<DnsNetwork>(sources_->network, options.addresses);
+  // Before the ports open: a lookup that is sent to this agent then fails at once.
+  network_->LookUpRecursors(config);
+  DnsNetwork::Settings network;
+  network_->Configure(config, [&network](const DnsNetwork::Settings& now) { network = now; });
+  ASSIGN_OR_RETURN(sockets_, dns::Server::Bind(options));
   SecureRandom(cookie_seed_);
   ASSIGN_OR_RETURN(dns::AnswerConfig answers, MakeAnswerConfig(config));
   answers = Complete(std::move(answers));
+  answers.may_recurse = network.may_recurse;
   VisibleCatalog* const visible = sources_->visible;
   if (!sources_->on_demand) {
     zones_ = std::make_unique<ZonePublisher>(
@@ -61,15 +58,26 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   taps_ = std::make_unique<QueryTaps>(options.threads);
   ASSIGN_OR_RETURN(QueryTaps::Prepared taps, taps_->Prepare(config.dns));
   taps_->Change(std::move(taps), config.dns, [] {});  // There are no workers yet.
-  resolver_ =
-      std::make_unique<dns::SharedResolver>(ResolverOptionsFor(config, options), options.threads);
+  resolver_ = std::make_unique<dns::SharedResolver>(network.resolver, options.threads);
   for (int i = 0; i < options.threads; ++i) names_.push_back(sources_->add_names());
-  if (options.handed != nullptr && !options.handed->empty()) WaitForCatalog();
+  unresolved_hosts_ = std::make_unique<UnresolvedHosts>(sources_->network.loop(), sources_->catalog,
+                                                        [this] { return answer_config(); });
+  return absl::OkStatus();
+}
+
+absl::Status DnsListener::Serve(const Config& config) {
+  if (sources_ == nullptr) return absl::OkStatus();
+  HandedSockets sockets = std::move(sockets_);
+  dns::ServerOptions options = MakeServerOptions(config);
+  options.handed = &sockets;
+  if (restarted_) WaitForCatalog();
   const VisibleCatalog::Source source = ShownSource();
   ASSIGN_OR_RETURN(server_, dns::Server::Start(options, [&](Loop& loop, int thread) {
                      return MakeWorker(config, source, loop, thread);
                    }));
   shown_cache_ = cache_.Serve(*server_, *resolver_);
+  FollowNetwork();
+  VisibleCatalog* const visible = sources_->visible;
   if (visible == nullptr) return absl::OkStatus();
   const auto take = [this](const VisibleCatalog::Source& next) {
     server_->ForEachThread([&next](dns::ThreadHandler& handler, int) {
@@ -79,6 +87,22 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   source_ = visible->OnSource(take);
   take(visible->source());  // As it may have changed since.
   return absl::OkStatus();
+}
+
+void DnsListener::FollowNetwork() {
+  network_->Follow(
+      {.set_resolver =
+           [this](const dns::ResolverOptions& options) { resolver_->Reconfigure(options); },
+       .set_may_recurse =
+           [this](const std::vector<Cidr>& networks) {
+             const auto answers = std::make_shared<dns::AnswerConfig>(*answer_config());
+             answers->may_recurse = networks;
+             SetAnswerConfig(answers);
+             server_->ForEachThread([&answers](dns::ThreadHandler& handler, int) {
+               WorkerOf(handler).SetConfig(answers);
+             });
+           },
+       .listen = [this](const SocketAddress& address) { return server_->AddAddress(address); }});
 }
 
 VisibleCatalog::Source DnsListener::ShownSource() const {
@@ -138,28 +162,35 @@ absl::StatusOr<std::function<void()>> DnsListener::Prepare(const LoadedConfig& n
   const Config& config = next.config;
   ASSIGN_OR_RETURN(prepared->answers, MakeAnswerConfig(config));
   const dns::ServerOptions options = MakeServerOptions(config);
-  prepared->resolver = ResolverOptionsFor(config, options);
-  RETURN_IF_ERROR(CheckUpstreams(prepared->resolver, options.addresses, LocalAddresses()));
+  RETURN_IF_ERROR(CheckUpstreams(MakeResolverOptions(config), options.addresses, LocalAddresses()));
   if (server_ == nullptr) return std::function<void()>([] {});
   ASSIGN_OR_RETURN(prepared->taps, taps_->Prepare(config.dns));
   prepared->answers = Complete(std::move(prepared->answers));
-  prepared->config = config.dns;
+  prepared->config = config;
   prepared->zone = ZoneConfigOf(next);
   prepared->worker = MakeWorkerOptions(config);
-  return std::function<void()>([this, prepared] { Take(*prepared); });
+  // While the recursors that are in use may still help to resolve them.
+  network_->LookUpRecursors(config);
+  return std::function<void()>([this, prepared] {
+    network_->Configure(prepared->config,
+                        [&](const DnsNetwork::Settings& network) { Take(*prepared, network); });
+    unresolved_hosts_->ExamineAll();
+  });
 }
 
-void DnsListener::Take(Prepared& prepared) {
+// On the thread `network`, so that no change of the network comes between its steps.
+void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) {
+  prepared.answers.may_recurse = network.may_recurse;
   if (zones_ != nullptr) zones_->Set(prepared.zone, prepared.answers);
   const auto answers = std::make_shared<const dns::AnswerConfig>(std::move(prepared.answers));
   SetAnswerConfig(answers);
   // First, as what it forgets must not be given again.
-  resolver_->Reconfigure(prepared.resolver);
+  resolver_->Reconfigure(network.resolver);
   server_->ForEachThread([&](dns::ThreadHandler& handler, int) {
     WorkerOf(handler).SetConfig(answers);
     WorkerOf(handler).SetOptions(prepared.worker);
   });
-  taps_->Change(std::move(prepared.taps), prepared.config, [this] {
+  taps_->Change(std::move(prepared.taps), prepared.config.dns, [this] {
     server_->ForEachThread([this](dns::ThreadHandler& handler, int thread) {
       WorkerOf(handler).SetObservers(taps_->MakeObservers(thread));
     });

@@ -13,7 +13,10 @@
 #include "absl/status/statusor.h"
 #include "agent/config/load.h"
 #include "agent/listen/dns_cache.h"
+#include "agent/listen/dns_network.h"
+#include "agent/listen/network_watch.h"
 #include "agent/listen/query_taps.h"
+#include "agent/listen/unresolved_hosts.h"
 #include "agent/listen/visible_catalog.h"
 #include "agent/listen/zone_publisher.h"
 #include "base/clock.h"
@@ -41,6 +44,7 @@ class DnsListener {
     cluster::PartCache& remote;  // Parts of other datacenters' catalogs.
     bool on_demand;              // Of the own datacenter, too, there are only parts.
     const Clock& clock;
+    NetworkWatch& network;
     // As the coordinates of the pool's nodes estimate them; null without a pool.
     std::function<dns::RoundTrips(const std::string& from)> round_trips;
     // Called for each thread: what notes the names that are asked; null: they are not noted.
@@ -54,9 +58,11 @@ class DnsListener {
   DnsListener(const DnsListener&) = delete;
   DnsListener& operator=(const DnsListener&) = delete;
 
-  // Answers from now on. The configuration is one that CheckCanStart finds right. An error says
-  // what cannot be listened on or written to.
+  // Opens the ports; queries wait there until Serve. The configuration is one that CheckCanStart
+  // finds right. An error says what cannot be listened on or written to.
   absl::Status Open(const LoadedConfig& loaded, Sources sources);
+  // Answers from now on. Once, with the configuration of Open.
+  absl::Status Serve(const Config& config);
 
   // Does all of a reload that can fail, and changes nothing yet; the function that it returns does
   // the rest, and cannot fail.
@@ -72,6 +78,8 @@ class DnsListener {
   // Any thread: how questions are answered now; null before Open.
   std::shared_ptr<const dns::AnswerConfig> answer_config() const;
   DnsCache& cache() { return cache_; }
+  // After Open; null without DNS.
+  const UnresolvedHosts* unresolved_hosts() const { return unresolved_hosts_.get(); }
 
   // For who counts; null without DNS, and `zones` also without the whole catalog.
   dns::Server* server() const { return server_.get(); }
@@ -92,7 +100,8 @@ class DnsListener {
                                           const VisibleCatalog::Source& source, Loop& loop,
                                           int thread);
   dns::RemoteSource MakeRemoteSource(Loop& loop);
-  void Take(Prepared& prepared);
+  void FollowNetwork();
+  void Take(Prepared& prepared, const DnsNetwork::Settings& network);
 
   // Kept over reloads, so that clients' cookies stay valid.
   dns::CookieSecret cookie_seed_{};
@@ -100,12 +109,16 @@ class DnsListener {
   mutable std::mutex mutex_;
   std::shared_ptr<const dns::AnswerConfig> answer_config_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<Sources> sources_;
+  HandedSockets sockets_;   // From Open until Serve.
+  bool restarted_ = false;  // Queries that a previous process left may be waiting.
   std::vector<std::shared_ptr<dns::NameSample>> names_;  // By thread.
   // Each uses those before it, and ends before them.
   std::unique_ptr<QueryTaps> taps_;
   std::unique_ptr<dns::SharedResolver> resolver_;
   std::unique_ptr<ZonePublisher> zones_;
   std::unique_ptr<dns::Server> server_;
+  std::unique_ptr<DnsNetwork> network_;
+  std::unique_ptr<UnresolvedHosts> unresolved_hosts_;
   Subscription source_, shown_cache_;
 };
 

@@ -152,9 +152,16 @@ std::vector<IpAddress> LocalAddresses() {
 absl::Status CheckUpstreams(const dns::ResolverOptions& options,
                             std::span<const SocketAddress> listening,
                             std::span<const IpAddress> local_ips) {
-  RETURN_IF_ERROR(dns::RejectOwnAddresses("recursors", options.upstreams, listening, local_ips));
+  const auto check = [&](std::string_view key, std::span<const dns::Upstream> upstreams) {
+    const auto is_own = [&](const dns::Upstream& upstream) {
+      return upstream.deferred.empty() && dns::IsOwnAddress(upstream, listening, local_ips);
+    };
+    if (!std::ranges::all_of(upstreams, is_own)) return absl::OkStatus();
+    return dns::RejectOwnAddresses(key, upstreams, listening, local_ips);
+  };
+  RETURN_IF_ERROR(check("recursors", options.upstreams));
   for (const dns::ForwardZone& zone : options.forward_zones) {
-    RETURN_IF_ERROR(dns::RejectOwnAddresses("forward_zones", zone.upstreams, listening, local_ips));
+    RETURN_IF_ERROR(check("forward_zones", zone.upstreams));
   }
   const bool any_tls = std::ranges::any_of(options.upstreams, &dns::Upstream::tls) ||
                        std::ranges::any_of(options.forward_zones, [](const dns::ForwardZone& zone) {

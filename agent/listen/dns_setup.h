@@ -30,8 +30,8 @@ dns::ResolverOptions MakeResolverOptions(const Config& config);
 // Of this machine.
 std::vector<IpAddress> LocalAddresses();
 
-// InvalidArgument for upstreams that are this very server (dns/own_address.h), FailedPrecondition
-// for files of theirs that cannot be used.
+// InvalidArgument for a list with no upstream but this very server (dns/own_address.h),
+// FailedPrecondition for files of theirs that cannot be used.
 absl::Status CheckUpstreams(const dns::ResolverOptions& options,
                             std::span<const SocketAddress> listening,
                             std::span<const IpAddress> local_ips);

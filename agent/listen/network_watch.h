@@ -1,0 +1,48 @@
+// Tells when this machine's interfaces or their addresses change: a VPN connects, a bridge is
+// created, a lease is renewed.
+#pragma once
+
+#include <uv.h>
+
+#include <functional>
+#include <memory>
+
+#include "agent/config/interface_list.h"
+#include "base/loop.h"
+#include "base/socket.h"
+#include "base/subscription.h"
+
+namespace pharos::agent {
+
+// Owns the thread `network`. Created and destroyed on another.
+class NetworkWatch {
+ public:
+  NetworkWatch();
+  ~NetworkWatch();
+  NetworkWatch(const NetworkWatch&) = delete;
+  NetworkWatch& operator=(const NetworkWatch&) = delete;
+
+  Loop& loop() { return loop_; }
+  // On the thread: as they were last read.
+  const InterfaceList& interfaces() const { return interfaces_; }
+  // Calls `listener` on the thread after each change; it may also be called without one.
+  Subscription OnChange(std::function<void()> listener) {
+    return changed_.Add(std::move(listener));
+  }
+
+ private:
+  void Subscribe();
+  void OnNotification();
+  void Read();
+
+  Loop loop_{"network"};
+  Signal<> changed_;
+  // Of the thread.
+  InterfaceList interfaces_;
+  Socket notifications_;
+  uv_poll_t* poll_ = nullptr;  // Null: the kernel sends no notifications, so the timer polls.
+  std::unique_ptr<LoopTimer> timer_;
+  bool read_is_due_ = false;
+};
+
+}  // namespace pharos::agent

@@ -1,0 +1,125 @@
+#include "agent/listen/unresolved_hosts.h"
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/log.h"
+#include "dns/name.h"
+#include "registry/snapshot.h"
+
+namespace pharos::agent {
+namespace {
+
+// Changes are collected for this long, so a busy catalog costs one pass a second.
+constexpr absl::Duration kExamineDelay = absl::Seconds(1);
+// When more services have changed, all are examined.
+constexpr size_t kDueServicesMax = 10'000;
+
+bool HasRecursors(const dns::AnswerConfig& config) {
+  return config.recursion_available && !config.only_forward_zones;
+}
+
+// The instance's address if it is a host name that this agent cannot resolve; else empty.
+std::string UnresolvedHostOf(const registry::Instance& instance, const dns::AnswerConfig& config) {
+  if (instance.dns.for_a != registry::AddressKind::kName) return "";
+  const std::string_view own = instance.service->address;
+  const std::string_view host = own.empty() ? std::string_view(instance.node->address) : own;
+  const std::optional<dns::Name> name = dns::Name::FromText(host);
+  if (!name || config.CanForward(*name)) return "";
+  const auto is_below = [&name](const dns::Zone& zone) { return name->IsAtOrBelow(zone.name); };
+  return std::ranges::any_of(config.zones, is_below) ? "" : std::string(host);
+}
+
+}  // namespace
+
+UnresolvedHosts::UnresolvedHosts(Loop& loop, cluster::CatalogAccess& catalog,
+                                 std::function<std::shared_ptr<const dns::AnswerConfig>()> config)
+    : loop_(loop),
+      catalog_(catalog),
+      config_(std::move(config)),
+      mailbox_(std::make_shared<LoopMailbox>(loop)) {
+  loop_.PostAndWait([this] { timer_ = std::make_unique<LoopTimer>(loop_.uv()); });
+  subscription_ =
+      catalog_.Subscribe([this](const registry::Changes& changes) { OnChanges(changes); });
+  ExamineAll();
+}
+
+UnresolvedHosts::~UnresolvedHosts() {
+  subscription_.End();
+  loop_.PostAndWait([this] {
+    mailbox_->Close();
+    timer_.reset();
+  });
+}
+
+void UnresolvedHosts::ExamineAll() {
+  const std::lock_guard lock(mutex_);
+  due_.all = true;
+  Schedule();
+}
+
+std::optional<UnresolvedHost> UnresolvedHosts::Example() const {
+  const std::lock_guard lock(mutex_);
+  return example_;
+}
+
+void UnresolvedHosts::OnChanges(const registry::Changes& changes) {
+  if ((changes.service_names.empty() && !changes.replaced) || HasRecursors(*config_())) return;
+  const std::lock_guard lock(mutex_);
+  due_.all |=
+      changes.replaced || due_.services.size() + changes.service_names.size() > kDueServicesMax;
+  if (!due_.all) due_.services.insert(changes.service_names.begin(), changes.service_names.end());
+  Schedule();
+}
+
+void UnresolvedHosts::Schedule() {
+  if (std::exchange(due_.scheduled, true)) return;
+  LoopMailbox::Post(mailbox_, [this] { timer_->Once(kExamineDelay, [this] { Examine(); }); });
+}
+
+void UnresolvedHosts::Examine() {
+  Due due;
+  {
+    const std::lock_guard lock(mutex_);
+    due = std::exchange(due_, {});
+  }
+  const std::shared_ptr<const dns::AnswerConfig> config = config_();
+  using Catalog = Published<registry::Snapshot>;
+  const Catalog::Pin snapshot{Catalog::ReadGuard(catalog_.published())};
+  std::map<std::string, std::string> before;
+  std::vector<UnresolvedHost> added;
+  const auto examine = [&](const registry::ServiceEntry& service) {
+    for (const auto& instance : service.instances) {
+      const std::string host = UnresolvedHostOf(*instance, *config);
+      if (host.empty()) continue;
+      const auto [entry, is_first] = hosts_.try_emplace(service.name);
+      if (is_first && !before.contains(service.name)) added.push_back({service.name, host});
+      if (instance->health != registry::Health::kCritical) entry->second = host;
+    }
+  };
+  if (due.all) {
+    before.swap(hosts_);
+    if (!HasRecursors(*config)) snapshot->ForEachService(examine);
+  } else {
+    for (const std::string& name : due.services) {
+      before.insert(hosts_.extract(name));
+      if (const registry::ServiceEntry* service = snapshot->FindService(name)) examine(*service);
+    }
+  }
+  if (!added.empty()) {
+    PHAROS_LOG(kWarn, "agent.dns",
+               "A service's address is a host name, and this agent has no recursors to resolve it. "
+               "Clients that do not follow a CNAME (the C library, dnsmasq, CoreDNS) get no "
+               "address; set recursors: service=%s host=%s more_services=%d",
+               added.front().service, added.front().host, added.size() - 1);
+  }
+  const auto healthy =
+      std::ranges::find_if(hosts_, [](const auto& entry) { return !entry.second.empty(); });
+  const std::lock_guard lock(mutex_);
+  example_.reset();
+  if (healthy != hosts_.end()) example_ = UnresolvedHost{healthy->first, healthy->second};
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,59 @@
+#include "base/standard_output.h"
+
+#include <pthread.h>
+
+#include <cstdio>
+#include <mutex>
+#include <string>
+#include <utility>
+
+#include "absl/base/thread_annotations.h"
+
+namespace pharos {
+namespace {
+
+struct OutputGate {
+  std::mutex mutex;
+  bool holding ABSL_GUARDED_BY(mutex) = false;
+  std::string lines ABSL_GUARDED_BY(mutex);
+
+  void Release() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
+    holding = false;
+    const std::string text = std::exchange(lines, {});
+    // There is nowhere to report a failure.
+    if (std::fwrite(text.data(), 1, text.size(), stdout) > 0) std::fflush(stdout);
+  }
+};
+
+OutputGate& TheOutputGate() {
+  static OutputGate* const gate = new OutputGate;  // Outlives all threads.
+  return *gate;
+}
+
+}  // namespace
+
+void WriteLogLineToStandardOutput(std::string_view line) {
+  OutputGate& gate = TheOutputGate();
+  const std::lock_guard lock(gate.mutex);
+  gate.lines += line;
+  if (!gate.holding || gate.lines.size() >= HeldLogLines::kBytesMax) gate.Release();
+}
+
+HeldLogLines::HeldLogLines(absl::Duration limit) {
+  OutputGate& gate = TheOutputGate();
+  const std::lock_guard lock(gate.mutex);
+  gate.holding = true;
+  timer_ = std::thread([ended = ended_.get_future(), limit, &gate] {
+    pthread_setname_np(pthread_self(), "log-hold");
+    ended.wait_for(absl::ToChronoMilliseconds(limit));
+    const std::lock_guard releasing(gate.mutex);
+    gate.Release();
+  });
+}
+
+HeldLogLines::~HeldLogLines() {
+  ended_.set_value();
+  timer_.join();
+}
+
+}  // namespace pharos

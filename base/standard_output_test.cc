@@ -1,0 +1,31 @@
+#include "base/standard_output.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdio>
+#include <string>
+
+namespace pharos {
+namespace {
+
+TEST(HeldLogLines, FollowWhatWasPrintedMeanwhile) {
+  testing::internal::CaptureStdout();
+  {
+    const HeldLogLines held(absl::Hours(1));
+    WriteLogLineToStandardOutput("one\n");
+    WriteLogLineToStandardOutput("two\n");
+    std::fputs("banner\n", stdout);
+  }
+  WriteLogLineToStandardOutput("three\n");
+  EXPECT_EQ(testing::internal::GetCapturedStdout(), "banner\none\ntwo\nthree\n");
+}
+
+TEST(HeldLogLines, AreWrittenWhenThereAreTooMany) {
+  const HeldLogLines held(absl::Hours(1));
+  testing::internal::CaptureStdout();
+  WriteLogLineToStandardOutput(std::string(HeldLogLines::kBytesMax, 'x'));
+  EXPECT_EQ(testing::internal::GetCapturedStdout().size(), HeldLogLines::kBytesMax);
+}
+
+}  // namespace
+}  // namespace pharos
