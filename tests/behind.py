@@ -121,6 +121,10 @@ def _instances(name, *addresses, tags=()):
              "tags": list(tags)} for i, address in enumerate(addresses, 1)]
 
 
+# Numbers of A records in an answer.
+THREE, ONE_DATAGRAM, ALL = [3], range(65, 76), [200]
+
+
 class BehindResolver:
     """What holds of every resolver that has the zones `consul.` and `10.in-addr.arpa.` from the
     agent. Mixed into a TestCase, whose `resolver_for` makes the Resolver in front of the agent at
@@ -133,6 +137,8 @@ class BehindResolver:
     repeats_denials = repeats_answers = False
     # Whether the agent asks the world outside itself; else only the resolver can.
     agent_recurses = True
+    # How many of 200 addresses a client gets in the default profile: without EDNS, with it, by TCP.
+    large_answers = (ONE_DATAGRAM,) * 3
     definitions = {"services.json": {"services": [
         *_instances("web", "10.0.0.1", "10.0.0.2", tags=["primary", "a.b.c"]),
         *_instances("six", "fd00::1"),
@@ -217,10 +223,10 @@ class BehindResolver:
 
     def test_more_instances_than_fit(self):
         everything = {f"10.1.0.{i}" for i in range(1, 201)}
-        for options in (), ("+tcp",), ("+noedns",):
+        for options, counts in zip((("+noedns",), (), ("+tcp",)), self.large_answers):
             with self.subTest(options):
                 reply = self.ask("many.service.consul", "A", *options)
-                self.assertGreaterEqual(len(reply.answer), 3, f"{reply}\n{self.resolver.log()}")
+                self.assertIn(len(reply.answer), counts, f"{reply}\n{self.resolver.log()}")
                 self.assertLessEqual(set(reply.rdata()), everything)
 
     def test_a_change_shows_at_once(self):
@@ -261,6 +267,20 @@ class BehindResolver:
     def test_zone(self):
         self.assertEqual(self.ask("consul", "SOA").types("answer"), ["SOA"])
         self.check("consul", "NS", "agent-1.node.dc1.consul.")
+
+
+class AllRecords:
+    """What each recipe says about getting all records. Mixed into a TestCase with `resolver_for`."""
+
+    def test_the_profile_standard_gives_every_client_all_records(self):
+        outside = self.enterContext(Outside())
+        agent = self.enterContext(lib.Agent({"dns_config": {"profile": "standard"}}, BehindResolver.definitions))
+        resolver = self.enterContext(self.resolver_for(agent.dns_port, outside.port))
+        for type in "A", "SRV":
+            for options in ("+noedns",), (), ("+tcp",):
+                with self.subTest(type=type, options=options):
+                    reply = lib.dig(resolver.port, "many.service.consul", type, *options, seconds=8)
+                    self.assertEqual(len(reply.answer), 200, resolver.log())
 
 
 class AgentsComeAndGo:

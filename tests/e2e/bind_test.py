@@ -47,6 +47,13 @@ class StrictStaticStubWithoutRecursors(StrictStaticStub):
     agent_recurses = False
 
 
+class AllRecords(behind.AllRecords, unittest.TestCase):
+    @staticmethod
+    def resolver_for(agent_port, outside_port):
+        zones, _, options = behind.recipe("BIND", agent_port)
+        return Bind(zones, outside_port, options)
+
+
 class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
 

@@ -12,9 +12,15 @@ from resolvers import Dnsdist
 class Recipe(behind.BehindResolver, unittest.TestCase):
     """As docs/operating.md has it."""
 
+    large_answers = behind.THREE, behind.ONE_DATAGRAM, behind.ALL
+
     @staticmethod
     def resolver_for(agent_port, outside_port):
         return Dnsdist(behind.recipe("dnsdist", agent_port)[0], outside_port)
+
+
+class AllRecords(behind.AllRecords, unittest.TestCase):
+    resolver_for = staticmethod(Recipe.resolver_for)
 
 
 class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):

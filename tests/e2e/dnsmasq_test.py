@@ -12,6 +12,8 @@ from resolvers import Dnsmasq
 class Recipe(behind.BehindResolver, unittest.TestCase):
     """As docs/operating.md has it."""
 
+    large_answers = behind.THREE, behind.ONE_DATAGRAM, behind.ALL
+
     @staticmethod
     def resolver_for(agent_port, outside_port):
         return Dnsmasq(behind.recipe("dnsmasq", agent_port)[0], outside_port)
@@ -20,9 +22,15 @@ class Recipe(behind.BehindResolver, unittest.TestCase):
 class RecipeAgainstRebinding(behind.BehindResolver, unittest.TestCase):
     """Private addresses, which are most of what the agent answers with, get through."""
 
+    large_answers = behind.THREE, behind.ONE_DATAGRAM, behind.ALL
+
     @staticmethod
     def resolver_for(agent_port, outside_port):
         return Dnsmasq("stop-dns-rebind\n" + behind.recipe("dnsmasq", agent_port)[0], outside_port)
+
+
+class AllRecords(behind.AllRecords, unittest.TestCase):
+    resolver_for = staticmethod(Recipe.resolver_for)
 
 
 class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):

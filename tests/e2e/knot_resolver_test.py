@@ -19,6 +19,10 @@ class Recipe(behind.BehindResolver, unittest.TestCase):
         return KnotResolver(behind.recipe("Knot Resolver", agent_port)[0], outside_port)
 
 
+class AllRecords(behind.AllRecords, unittest.TestCase):
+    resolver_for = staticmethod(Recipe.resolver_for)
+
+
 class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
 

@@ -23,6 +23,10 @@ class RecipeWithoutRecursors(Recipe):
     agent_recurses = False
 
 
+class AllRecords(behind.AllRecords, unittest.TestCase):
+    resolver_for = staticmethod(Recipe.resolver_for)
+
+
 class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
 

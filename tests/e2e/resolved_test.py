@@ -67,6 +67,8 @@ class Resolved(behind.Resolver):
 class Recipe(behind.BehindResolver, unittest.TestCase):
     """As docs/operating.md has it."""
 
+    large_answers = (behind.ALL,) * 3
+
     @staticmethod
     def resolver_for(agent_port, outside_port):
         return Resolved(behind.recipe("systemd-resolved", agent_port)[0], outside_port)
@@ -82,6 +84,10 @@ class Recipe(behind.BehindResolver, unittest.TestCase):
         run = subprocess.run(["getent", "hosts", "10.0.0.1"], capture_output=True, text=True,
                              check=False, timeout=20)
         self.assertEqual(run.stdout.split(), ["10.0.0.1", "web.service.dc1.consul"], run)
+
+
+class AllRecords(behind.AllRecords, unittest.TestCase):
+    resolver_for = staticmethod(Recipe.resolver_for)
 
 
 class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):

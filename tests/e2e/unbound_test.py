@@ -53,6 +53,10 @@ class StrictStub(behind.BehindResolver, unittest.TestCase):
         self.check("outside.service.consul", "AAAA", "2001:db8::1")
 
 
+class AllRecords(behind.AllRecords, unittest.TestCase):
+    resolver_for = staticmethod(Recipe.resolver_for)
+
+
 class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
 
