@@ -98,10 +98,10 @@ absl::Status Agent::StartParts(HandedSockets* sockets) {
                                       .round_trips = RoundTripsByGossip(),
                                       .add_names = [this] { return web_->AddDnsThread(); },
                                       .handed = sockets}));
+  WatchListenAddresses();
   RETURN_IF_ERROR(StartGrpc());
   RETURN_IF_ERROR(StartHttp());
   RETURN_IF_ERROR(dns_.Serve(config));
-  WatchListenAddresses();
   Metrics::Sources sources = {.dns = dns_.server(),
                               .resolver = dns_.resolver(),
                               .http = http_.get(),

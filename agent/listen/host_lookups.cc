@@ -8,6 +8,7 @@
 #include <thread>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 
 namespace pharos::agent {
@@ -18,13 +19,28 @@ constexpr absl::Duration kLookupRetryMax = absl::Seconds(4);
 constexpr absl::Duration kLookupRefresh = absl::Seconds(30);
 constexpr size_t kHostAddressesMax = 16;
 
+// The C library does not find a name with a final dot in /etc/hosts; Go, and so Consul, does.
+// Returns null unless the name is found without the dot, and without a search domain.
+addrinfo* LookUpWithoutFinalDot(const std::string& name, addrinfo hints) {
+  hints.ai_flags = AI_CANONNAME;
+  addrinfo* found = nullptr;
+  const std::string relative = name.substr(0, name.size() - 1);
+  if (getaddrinfo(relative.c_str(), nullptr, &hints, &found) != 0) return nullptr;
+  if (absl::EqualsIgnoreCase(found->ai_canonname, relative)) return found;
+  freeaddrinfo(found);
+  return nullptr;
+}
+
 // Blocks.
 HostLookups::Addresses LookUpHost(const std::string& name) {
   addrinfo hints{};
   hints.ai_socktype = SOCK_DGRAM;
   addrinfo* found = nullptr;
   if (const int error = getaddrinfo(name.c_str(), nullptr, &hints, &found); error != 0) {
-    return absl::UnavailableError(absl::StrFormat("its lookup failed: %s", gai_strerror(error)));
+    found = name.ends_with('.') ? LookUpWithoutFinalDot(name, hints) : nullptr;
+    if (found == nullptr) {
+      return absl::UnavailableError(absl::StrFormat("its lookup failed: %s", gai_strerror(error)));
+    }
   }
   std::set<IpAddress> v4, v6;
   for (const addrinfo* entry = found; entry != nullptr; entry = entry->ai_next) {

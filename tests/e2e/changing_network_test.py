@@ -15,6 +15,9 @@ import wire
 
 namespace.enter()
 
+# One for each test, as the port of the one before may not be free yet.
+RECURSOR_HOSTS = (f"127.0.0.{last}" for last in range(60, 255))
+
 
 def ip(*commands):
     for command in commands:
@@ -23,7 +26,7 @@ def ip(*commands):
 
 class ChangingNetwork(unittest.TestCase):
     def setUp(self):
-        self.recursor = self.enterContext(upstream.Upstream(53, "127.0.0.60"))
+        self.recursor = self.enterContext(upstream.Upstream(53, next(RECURSOR_HOSTS)))
         self.recursor.add("www.example", "A", wire.record("www.example", "A", 0, socket.inet_aton("192.0.2.1")))
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         for name, text in ("hosts", ""), ("resolv.conf", "nameserver 127.0.0.1\n"), ("nsswitch.conf", "hosts: files dns\n"):
@@ -115,14 +118,14 @@ class ChangingNetwork(unittest.TestCase):
         self.wait_for_external()
 
     def test_a_recursor_by_name_is_used_from_the_first_query(self):
-        (self.folder / "hosts").write_text("127.0.0.60 dns.corp\n")
-        self.start(recursors=["dns.corp", "dns.corp:53"])
-        self.assertEqual(self.external(), "NOERROR")
+        (self.folder / "hosts").write_text(f"{self.recursor.host} dns.corp\n")
+        self.start(recursors=["dns.corp", "dns.corp.:53"])
+        self.assertEqual((self.external(), self.warnings()), ("NOERROR", ""))
 
     def test_a_recursor_may_have_a_name_that_only_this_agent_resolves(self):
         self.start(recursors=["dns.service.consul"], ports={"dns": 53}, dns_config={"threads": 1})
         self.assertIn("dns.service.consul:53 is skipped", self.warnings())
-        http_client.Client(self.agent.ports["http"]).put("agent/service/register", {"Name": "dns", "Address": "127.0.0.60"})
+        http_client.Client(self.agent.ports["http"]).put("agent/service/register", {"Name": "dns", "Address": self.recursor.host})
         self.wait_for_external()
 
     def test_the_agent_skips_itself_among_its_recursors(self):

@@ -69,6 +69,8 @@ class FirstRun(unittest.TestCase):
     def test_the_banner_comes_whole_before_the_log_and_is_true(self):
         key = self.run_command("keygen").stdout.strip()
         self.start(bootstrap=True, encrypt=key)
+        # A change of the keyring writes it to disk.
+        self.assertEqual(self.run_command("keyring", "-install", self.run_command("keygen").stdout.strip()).returncode, 0)
         self.stop()
         banner, _, log = self.start(bootstrap=True, addresses={"dns": "0.0.0.0"}).partition("==> Log data will now")
         self.assertRegex(banner, r"\A==> Starting Pharos agent\.\.\.\n( +[A-Za-z ]+: .*\n)+\n\Z")
