@@ -191,11 +191,13 @@ def compare(loads: Mapping[str, tuple[rivals.Running, Sequence[str]]],
             for name, (server, _) in loads.items()}
 
 
-def write_replay(path: pathlib.Path, groups: Iterable[traffic.Group], cookie: bytes, checked: bool) -> list[str]:
-    """Returns the options of bench/load that replay the groups."""
+def write_replay(stem: pathlib.Path, groups: Iterable[traffic.Group], cookie: bytes, checked: bool) -> list[str]:
+    """Returns the options of bench/load that replay the groups. Servers that can share a file do."""
     def word(query: traffic.Query) -> str:
         return query.message(cookie).hex() + (f":{query.rcode}:{query.answers}" if checked else "")
-    path.write_text("".join(" ".join(map(word, group)) + "\n" for group in groups))
+    path = stem.with_suffix(f".{cookie.hex()}-{checked}")
+    if not path.exists():
+        path.write_text("".join(" ".join(map(word, group)) + "\n" for group in groups))
     return ["-replay", str(path)]
 
 
@@ -213,10 +215,10 @@ def measure_real(row: RealRow, arguments: argparse.Namespace, wanted: set[str]) 
             server = stack.enter_context(mix_servers.SERVERS[name](setup))
             checked = name != "echo"
             cookie = traffic.fetch_cookie(server.port) if cookies and checked else bytes(24)
-            warm_up = write_replay(place / name, every_group, cookie, checked)
+            warm_up = write_replay(place / "all", every_group, cookie, checked)
             ask(arguments.build, server.port, 60,
                 [*warm_up, "-sockets", "16", "-count", str(2 * sum(map(len, every_group)))])
-            loads[name] = server, [*write_replay(place / name, groups, cookie, checked), *REAL_LOAD]
+            loads[name] = server, [*write_replay(place / "mix", groups, cookie, checked), *REAL_LOAD]
         upstream_before = upstream.total(cpu_seconds)
         result = compare(loads, arguments)
         # Idle, it uses a few milliseconds. A server that misses its cache would be measured unfairly.

@@ -430,9 +430,9 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"a forward zone that is no name", "forward_zones { \"a..b\" = [\"10.0.0.1\"] }",
        "-hcl:2:15: forward_zones: \"a..b\" is no domain; expected a domain name such as "
        "\"corp.example\" or \"10.in-addr.arpa\""},
-      {"a forward zone's server by name", "forward_zones { \"corp.example\" = [\"dns\"] }",
-       "-hcl:2:15: forward_zones[corp.example]: \"dns\" is not an address; expected IP, IP:PORT, "
-       "IPv6 or [IPv6]:PORT"},
+      {"a forward zone's mistyped server", "forward_zones { \"corp.example\" = [\"10.1\"] }",
+       "-hcl:2:15: forward_zones[corp.example]: \"10.1\" is not an address; expected IP, IP:PORT, "
+       "IPv6, [IPv6]:PORT, HOST or HOST:PORT"},
       {"a forward zone that is no list", "forward_zones { \"corp.example\" = \"10.0.0.1\" }",
        "-hcl:2:34: 'forward_zones[corp.example]': source data must be an array or slice, got "
        "string"},

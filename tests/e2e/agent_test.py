@@ -286,13 +286,13 @@ class StartThatFails(unittest.TestCase):
     def test_validate_finds_what_a_start_would(self):
         port, = lib.free_ports(1)
         for text in (f'recursors = ["127.0.0.1:{port}"]',
-                     'ports { https = 1 } cert_file = "/nonexistent" key_file = "/nonexistent"',
+                     'cert_file = "/dev/null" key_file = "/dev/null"',
                      f'service {{ name = "web" tags = ["{"x" * 600}"] }}',
-                     'verify_outgoing = true ca_file = "/nonexistent"'):
+                     'verify_outgoing = true ca_path = "/dev/null"'):
             with self.subTest(text[:40]), tempfile.TemporaryDirectory() as folder:
                 path = pathlib.Path(folder) / "a.hcl"
                 path.write_text(f'data_dir = "{folder}/data" bind_addr = "127.0.0.1" '
-                                f'ports {{ dns = {port} }}\n{text}')
+                                f'ports {{ dns = {port} https = 1 }}\n{text}')
                 error = self.fails("-config-file", path, says="==> ")
                 validated = run("validate", path)
                 self.assertEqual(validated.returncode, 1, validated)
