@@ -46,14 +46,15 @@ TelemetryOptions MakeTelemetryOptions(const Config& config) {
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Agent>> Agent::Start(LoadedConfig loaded, HandedSockets* sockets) {
+absl::StatusOr<std::unique_ptr<Agent>> Agent::Start(LoadedConfig loaded, HandedSockets* sockets,
+                                                    const Opened& opened) {
   std::unique_ptr<Agent> agent(new Agent);
   agent->loaded_ = std::move(loaded);
-  RETURN_IF_ERROR(agent->StartParts(sockets));
+  RETURN_IF_ERROR(agent->StartParts(sockets, opened));
   return agent;
 }
 
-absl::Status Agent::StartParts(HandedSockets* sockets) {
+absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   const Config& config = loaded_.config;
   rpc::TakeGrpcLog();
   RETURN_IF_ERROR(CheckCanStart(config));
@@ -101,6 +102,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets) {
   WatchListenAddresses();
   RETURN_IF_ERROR(StartGrpc());
   RETURN_IF_ERROR(StartHttp());
+  if (opened) opened(*this);
   RETURN_IF_ERROR(dns_.Serve(config));
   Metrics::Sources sources = {.dns = dns_.server(),
                               .resolver = dns_.resolver(),

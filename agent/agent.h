@@ -42,9 +42,11 @@ class Agent {
  public:
   // Registers this node and its services. Once DNS or HTTP answers, all ports are open. On
   // error, everything is stopped again. `sockets`: what a process before this one has left open;
-  // borrowed until Start returns.
+  // borrowed until Start returns. `opened` is called when all ports are open, before DNS answers.
+  using Opened = std::function<void(const Agent&)>;
   static absl::StatusOr<std::unique_ptr<Agent>> Start(LoadedConfig loaded,
-                                                      HandedSockets* sockets = nullptr);
+                                                      HandedSockets* sockets = nullptr,
+                                                      const Opened& opened = nullptr);
   // Stops answering, then everything else.
   ~Agent() = default;
 
@@ -99,7 +101,7 @@ class Agent {
 
  private:
   Agent() = default;
-  absl::Status StartParts(HandedSockets* sockets);
+  absl::Status StartParts(HandedSockets* sockets, const Opened& opened);
   // Where tokens, policies and roles are written; empty: here.
   std::string AclDatacenter() const;
   absl::Status StartGossip();

@@ -170,7 +170,7 @@ class AgentRun {
 
  private:
   const Config& config() const { return loaded_.config; }
-  absl::Status StartAgent();
+  absl::Status StartAgent(const Agent::Opened& opened = nullptr);
   // OK for a server whose disk takes its log, and for whoever has none.
   absl::Status CheckServerDisk() const;
   // What there is to do without a signal.
@@ -205,7 +205,7 @@ absl::Status AgentRun::CheckServerDisk() const {
   return CheckRoom(config().data_dir, kServerRoomOctets);
 }
 
-absl::Status AgentRun::StartAgent() {
+absl::Status AgentRun::StartAgent(const Agent::Opened& opened) {
   disk_ = CheckServerDisk();
   // A directory of somebody else's is a mistake that is better found at once.
   if (absl::IsPermissionDenied(disk_)) return disk_;
@@ -214,7 +214,7 @@ absl::Status AgentRun::StartAgent() {
                 "disk takes its log",
                 disk_);
   if (disk_.ok()) {
-    absl::StatusOr<std::unique_ptr<Agent>> started = Agent::Start(loaded_, &sockets_);
+    absl::StatusOr<std::unique_ptr<Agent>> started = Agent::Start(loaded_, &sockets_, opened);
     const bool damaged =
         config().server && absl::IsDataLoss(started.status()) && HasOthersToAsk(config());
     ReportTrouble("agent",
@@ -230,7 +230,7 @@ absl::Status AgentRun::StartAgent() {
   LoadedConfig as_client = loaded_;
   as_client.config.server = as_client.config.bootstrap = false;
   as_client.config.bootstrap_expect = 0;
-  ASSIGN_OR_RETURN(agent_, Agent::Start(std::move(as_client), &sockets_));
+  ASSIGN_OR_RETURN(agent_, Agent::Start(std::move(as_client), &sockets_, opened));
   return absl::OkStatus();
 }
 
@@ -239,7 +239,12 @@ absl::Status AgentRun::Start() {
   RETURN_IF_ERROR(StartLog(config().log));
   AllowManyFiles();
   out_ << "==> Starting Pharos agent...\n" << std::flush;
-  RETURN_IF_ERROR(StartAgent());
+  // Whoever waits for a DNS answer then finds the log of the start.
+  RETURN_IF_ERROR(StartAgent([&](const Agent& agent) {
+    PrintBanner(agent, out_);
+    held.reset();
+    LogNotes(loaded_);
+  }));
   // Who still had one that nobody reads would wait for ever.
   sockets_ = {};
   // Only who has started, and so has the data folder, is the one that the file names.
@@ -247,9 +252,6 @@ absl::Status AgentRun::Start() {
   if (!absl::IsUnavailable(pid_file.status())) RETURN_IF_ERROR(pid_file.status());
   ReportTrouble("agent", "The pid_file is not written", pid_file.status());
   if (pid_file.ok()) pid_file_ = *std::move(pid_file);
-  PrintBanner(*agent_, out_);
-  held.reset();
-  LogNotes(loaded_);
   agent_->LogStarted();
   out_ << "==> Pharos agent running!\n" << std::flush;
   ShowStatus();
