@@ -27,7 +27,8 @@ constexpr size_t kSegmentAlignment = 8;
 // What libraft writes at one time is far below this; without a bound, octets that are no batch
 // would be read again and again.
 constexpr uint64_t kBatchEntriesMax = 4096;
-constexpr size_t kSegmentOctetsMax = size_t{16} << 20;
+// libraft grows a segment to hold one append, whatever its size.
+constexpr size_t kSegmentOctetsMax = size_t{4} << 30;
 constexpr std::string_view kOpenPrefix = "open-";
 
 uint32_t LoadLittle32(const uint8_t* at) {

@@ -89,6 +89,8 @@ TEST(LogSegment, LooksAtTheOpenSegmentsOfALogInTheirOrder) {
   write("open-11", std::string(1024, '\0'));
   write("metadata1", "x");
   EXPECT_TRUE(CheckOpenSegments(folder).ok());
+  write("open-11", std::string(size_t{17} << 20, '\0'));
+  EXPECT_TRUE(CheckOpenSegments(folder).ok()) << "one large append grows a segment";
   write("open-12", Segment());
   EXPECT_EQ(CheckOpenSegments(folder).message(),
             "the end of open-10 cannot be read, and entries follow in open-12");
