@@ -75,6 +75,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   metrics_ = std::make_unique<Metrics>(catalog, *local_, clock_, MakeTelemetryOptions(config));
   if (access_->enabled()) {
     visible_ = std::make_unique<VisibleCatalog>(catalog, whole_catalog(), *access_, clock_);
+    local_->AcknowledgeVia(visible_->mailbox());
   }
   web_ = std::make_unique<WebInterface>(
       config, ReadUiSettings(loaded_.settings),

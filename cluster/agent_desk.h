@@ -59,6 +59,10 @@ class AgentDesk : private CatalogEvents {
   }
   void OnRestored(uint64_t index) { stream_.OnRestored(index); }
   void OnPublished(const registry::Changes& changes);
+  // As LocalParts::SetStaleSince.
+  void SetStaleSince(uint64_t since_ms) {
+    if (parts_.SetStaleSince(since_ms)) Wake();
+  }
   // How the server stands, but for what is known of other datacenters, which is added.
   void Tell(peer::v1::Pulse pulse);
 

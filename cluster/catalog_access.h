@@ -117,9 +117,8 @@ class CatalogAccess {
   // those who proposed the changes are answered. From any thread.
   using Observer = std::function<void(const registry::Changes&)>;
   virtual Subscription Subscribe(Observer observer) = 0;
-  // Calls `listener` on the catalog's thread whenever what is published is a server's again after
-  // it was not; at once where it is so. A server's own always is, and it never calls. From any
-  // thread.
+  // Calls `listener` on the catalog's thread whenever what is published is the leader's again after
+  // it was not; a client agent also calls it at once if that is so now. From any thread.
   virtual Subscription OnCaughtUp(std::function<void()> listener);
 
   // From any thread, without waiting.

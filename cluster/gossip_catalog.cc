@@ -77,6 +77,17 @@ std::tuple<bool, bool> RankForName(const Member& member, const NodeEntry* entry)
           entry != nullptr && entry->node->id == member.Tag("id")};
 }
 
+// Whether one of the changed nodes was registered through a server that gossip had not told of it.
+bool HasUnknownNode(const CatalogAccess& catalog, const registry::Changes& changes) {
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
+  return std::ranges::any_of(changes.node_names, [&snapshot](const std::string& name) {
+    const NodeEntry* const entry = snapshot->FindNode(name);
+    const registry::HealthCheck* const check = entry == nullptr ? nullptr : FindSerfHealth(*entry);
+    return check != nullptr && check->modify_index == entry->modify_index &&
+           check->output.get() == kUnknownOutput;
+  });
+}
+
 Command Deregister(const std::string& node) {
   Command command;
   command.mutable_deregister()->set_node(node);
@@ -258,7 +269,10 @@ GossipCatalog::GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources
     });
   });
   on_replaced_ = catalog_.Subscribe([this, mailbox = mailbox_](const registry::Changes& changes) {
-    if (changes.replaced) LoopMailbox::Post(mailbox, [this] { Reconcile(); });
+    if (changes.replaced ||
+        (changes.checks && catalog_.is_leader() && HasUnknownNode(catalog_, changes))) {
+      LoopMailbox::Post(mailbox, [this] { Reconcile(); });
+    }
   });
 }
 

@@ -49,6 +49,7 @@ cluster_lib = static_library('cluster',
   'follow/http_relay.cc',
   'follow/server_connections.cc',
   'peer/first_octet.cc',
+  'freshness_stamp.cc',
   override_options: library_options + on_the_way,
   include_directories: source_root,
   dependencies: [base, gossip, proto, registry, grpc, raft, json, zlib])

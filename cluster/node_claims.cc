@@ -156,8 +156,11 @@ absl::Status NodeClaims::AdmitRegistration(const registry::Snapshot& catalog,
     // Not in the pool, and not yet judged for it.
     return Reserved(node.name(), entry->node->id.str(), entry->node->address.str(), node);
   }
-  // An agent says it of itself only when the catalog has never heard of it.
-  if (has_pool_ && !holder) {
+  // An agent says it of itself only when the catalog has never heard of it. The leader may have
+  // registered it since, before gossip has told this server.
+  const bool is_confirmed =
+      entry != nullptr && entry->node->id == node.id() && RegistersAlive(*entry);
+  if (has_pool_ && !holder && !is_confirmed) {
     for (catalog::v1::HealthCheck& check : *change.mutable_checks()) {
       if (check.id() != kSerfHealth || check.output() != kAliveOutput) continue;
       check.set_status(catalog::v1::HEALTH_STATUS_CRITICAL);

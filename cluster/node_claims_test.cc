@@ -170,6 +170,14 @@ TEST_F(NodeClaimsTest, NobodyIsAliveByItsOwnWordAlone) {
   EXPECT_EQ(HealthOf("esm"), registry::Health::kPassing);
 }
 
+TEST_F(NodeClaimsTest, ANodeThatTheLeaderHasConfirmedStaysAliveAtAServerThatHasNotHeardOfIt) {
+  const Machine app{"app", kOne, "10.0.0.1"};
+  ASSERT_TRUE(Apply(WithSerfHealth(Registration(app))).ok());
+  Tell(MemberEvent::Kind::kJoin, {"server", kTwo, "10.0.0.2"});
+  ASSERT_TRUE(Apply(WithSerfHealth(Registration(app, "web"))).ok());
+  EXPECT_EQ(HealthOf("app"), registry::Health::kPassing);
+}
+
 TEST_F(NodeClaimsTest, WithoutAPoolIdsAloneCount) {
   now_ += absl::Hours(1);
   ASSERT_TRUE(Apply(WithSerfHealth(Registration({"app", kOne, "10.0.0.1"}))).ok());

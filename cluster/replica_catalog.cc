@@ -1,7 +1,6 @@
 #include "cluster/replica_catalog.h"
 
 #include <malloc.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <utility>
@@ -15,6 +14,7 @@
 #include "base/status_macros.h"
 #include "base/trouble.h"
 #include "cluster/follow/older_follower.h"
+#include "cluster/freshness_stamp.h"
 #include "cluster/peer/peer_grpc.h"
 #include "cluster/peer/peer_stream.h"
 #include "cluster/raft/image_file.h"
@@ -44,20 +44,6 @@ void SetDeadline(grpc::ClientContext& context, uint64_t deadline_ms) {
 
 // After an image was read or written, which took as much as the catalog for a while.
 void GiveMemoryBack() { malloc_trim(0); }
-
-// The copy's file is as old as what is in it may be taken to be.
-absl::StatusOr<absl::Time> ReadStamp(const std::string& path) {
-  struct stat status {};
-  if (stat(path.c_str(), &status) != 0) return absl::NotFoundError(path);
-  return absl::TimeFromTimespec(status.st_mtim);
-}
-
-void WriteStamp(const std::string& path, absl::Time time) {
-  const timespec both[2] = {absl::ToTimespec(time), absl::ToTimespec(time)};
-  if (utimensat(AT_FDCWD, path.c_str(), both, 0) != 0) {
-    PHAROS_LOG(kDebug, "agent.client", "The time of %s cannot be set", path);
-  }
-}
 
 }  // namespace
 
@@ -106,8 +92,8 @@ absl::Status ReplicaCatalog::Open() {
 }
 
 void ReplicaCatalog::LoadKept() {
-  const absl::StatusOr<absl::Time> stamp = ReadStamp(kept_path_);
-  if (!stamp.ok()) return;
+  const std::optional<absl::Time> stamp = ReadStamp(kept_path_);
+  if (!stamp) return;
   absl::StatusOr<std::string> image = ReadFile(kept_path_, CatalogFollower::kImageOctetsMax);
   const absl::Status loaded = image.ok() ? follower_->Load(AsOctets(*image)) : image.status();
   image = std::string();
@@ -302,13 +288,8 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
   const bool had_diverged = follower_->has_diverged();
   if (const absl::Status taken = follower_->Take(response); !taken.ok()) {
     if (!had_diverged && follower_->has_diverged()) return FollowAnew(taken);
-    if (follower_->has_changes_here() && response.image().empty()) {
-      PHAROS_LOG(kInfo, "agent.client",
-                 "The copy was changed while no server led: fetching the whole catalog");
-    } else {
-      PHAROS_LOG(kError, "agent.client", "What the server at %s sends cannot be taken: %s",
-                 remote_->address, std::string(taken.message()));
-    }
+    PHAROS_LOG(kError, "agent.client", "What the server at %s sends cannot be taken: %s",
+               remote_->address, std::string(taken.message()));
     choice_.OnFailed(remote_->address, now);
     ++replica_counters_.failures;
     LeaveServer();
@@ -334,7 +315,8 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
     complete_ = pulse.complete();
     followed_ = remote_->address;
     const auto ago = static_cast<uint64_t>(std::max<int64_t>(pulse.last_contact_ms(), 0));
-    contact_ms_ = now - std::min(now, ago);
+    // A server that restarts without a leader counts from its own start.
+    if (pulse.leader().raft_id() != 0) contact_ms_ = now - std::min(now, ago);
     if (pulse.leader().raft_id() != 0 && ago < kLeaderlessMs) {
       leader_heard_ms_ = led_ms_ = now;
       unreached_.clear();
@@ -350,18 +332,20 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
     WhenReadable(ReadMode::kConsistent, [](const absl::Status&) {});
   }
   const bool in_step = is_led && has_catalog && !follower_->has_diverged() &&
-                       !follower_->has_changes_here() && HasSeen(follower_->pulse().index());
+                       !follower_->pulse().behind() && HasSeen(follower_->pulse().index());
   has_leader_ = has_catalog && follower_->pulse().leader().raft_id() != 0;
   if (in_step) {
     replica_counters_.has_catalog = 1;
-    fresh_at_ = clock_.Now();
+    confirmed_ms_ = contact_ms_;
+    fresh_at_ = clock_.Now() - absl::Milliseconds(static_cast<int64_t>(now - confirmed_ms_));
   }
   const bool begins = in_step && !std::exchange(following_, true);
-  const bool knows_all = in_step && has_leader_ && !follower_->pulse().behind();
+  if (begins) follower_->DiscardLocalChanges();
+  // Before the catalog is declared complete and fresh.
+  if (follower_->has_unpublished()) Publish();
+  if (in_step && has_leader_) knowledge_ = Knowledge::kAll;
   SetFreshness();
   Settle();
-  // What was taken is published by then.
-  if (knows_all) knowledge_ = Knowledge::kAll;
   if (took_image) GiveMemoryBack();
   if (begins) caught_up_.Emit();
 }
@@ -402,14 +386,14 @@ void ReplicaCatalog::SetFreshness() {
   const uint64_t now = NowMs();
   // Without any catalog, its index says so.
   Freshness freshness = Freshness::kFresh;
-  const bool moving = following_ || (fresh_at_ != absl::InfinitePast() && heard_ms_ > 0 &&
-                                     contact_ms_ > 0 && now - contact_ms_ < kMoveMs);
+  const bool moving = following_ || (confirmed_ms_ > 0 && now - confirmed_ms_ < kMoveMs);
   if (follower_->has_catalog() && !moving) {
-    freshness =
-        clock_.Now() - fresh_at_ > options_.max_stale ? Freshness::kExpired : Freshness::kStale;
+    const bool expects_news = has_leader_ || now - started_ms_ < kMoveMs;
+    freshness = expects_news ? Freshness::kCatchingUp : Freshness::kStale;
+    if (clock_.Now() - fresh_at_ > options_.max_stale) freshness = Freshness::kExpired;
   }
   const Freshness before = freshness_.exchange(freshness, std::memory_order_relaxed);
-  if (before == freshness) return;
+  if (before == freshness || (IsStale(before) && IsStale(freshness))) return;
   if (freshness == Freshness::kFresh) {
     PHAROS_LOG(kInfo, "agent.client", "The catalog is as new as the servers' again");
   } else if (fresh_at_ == absl::InfinitePast()) {
@@ -419,8 +403,8 @@ void ReplicaCatalog::SetFreshness() {
     PHAROS_LOG(kWarn, "agent.client",
                "The catalog is stale: no server with a leader is reached. It is %s and %s",
                absl::FormatDuration(clock_.Now() - fresh_at_) + " old",
-               freshness == Freshness::kStale ? "goes on being served"
-                                              : "is not served any more (dns_config.max_stale)");
+               IsStale(freshness) ? "goes on being served"
+                                  : "is not served any more (dns_config.max_stale)");
   }
 }
 
@@ -438,6 +422,8 @@ void ReplicaCatalog::Drain() {
                         .author = std::move(proposal.author).value_or(acl::v1::Author()),
                         .done = std::move(proposal.done),
                         .deadline_ms = deadline_ms});
+    // What the agent has stored, such as maintenance, holds from its first answer on.
+    if (confirmed_ms_ == 0) ApplyLocally(waiting_.back());
   }
 }
 
@@ -460,6 +446,7 @@ void ReplicaCatalog::ApplyLocally(Queued& queued) {
     ++replica_counters_.local_changes;
     return own_changes_.Emit(queued.command);
   }
+  if (follower_->has_unpublished()) Publish();
   if (const absl::Status applied = follower_->ApplyLocally(queued.command); !applied.ok()) {
     PHAROS_LOG(kDebug, "agent.client", "A change is not seen here before a server takes it: %s",
                std::string(applied.message()));
@@ -706,14 +693,15 @@ absl::Duration ReplicaCatalog::last_contact() const {
 void ReplicaCatalog::Keep(bool last) {
   if (kept_path_.empty() || keeping_ || !follower_->has_catalog()) return;
   const uint64_t now = NowMs();
-  if (follower_->index() == kept_index_ || follower_->has_changes_here()) {
+  if (follower_->index() == kept_index_) {
     // The same catalog; only that it is still the newest is to be kept.
     if (!last && now - stamped_ms_ < kStampMs) return;
     stamped_ms_ = now;
-    if (follower_->index() == kept_index_) WriteStamp(kept_path_, fresh_at_);
+    WriteStamp(kept_path_, fresh_at_);
     return;
   }
   if (!last && now - kept_ms_ < kKeepMs) return;
+  if (follower_->has_unpublished()) Publish();
   keeping_ = true;
   kept_ms_ = stamped_ms_ = now;
   keep_loop_->Post([this, index = follower_->index(), time = fresh_at_,

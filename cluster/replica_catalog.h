@@ -62,7 +62,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   // For so long without a server, nothing is called stale: a move takes less.
   static constexpr uint64_t kMoveMs = 3'000;
   // After so long without one, changes of this agent's own node are seen here though no server has
-  // made them. Not before, as a server's whole catalog is then needed again.
+  // made them. Not before, or they would come, go and come again with every move.
   static constexpr uint64_t kCutOffMs = 1'000;
   // A server that has not heard of a leader for so long is one that others may have left behind;
   // and for so long, it is left for another.
@@ -203,8 +203,9 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   std::shared_ptr<grpc::ClientContext> stream_;  // That of its stream; null: there is none.
   uint64_t streams_ = 0;                         // The number of the present one.
   bool heard_from_stream_ = false;
-  bool following_ = false;   // The catalog is a server's.
-  uint64_t cut_off_ms_ = 0;  // Since when it is not.
+  bool following_ = false;     // The catalog is a server's.
+  uint64_t cut_off_ms_ = 0;    // Since when it is not.
+  uint64_t confirmed_ms_ = 0;  // When a leader last confirmed the catalog; 0: not since the start.
   uint64_t heard_ms_ = 0;
   uint64_t leader_heard_ms_ = 0;  // By whichever server is, or was, followed.
   uint64_t led_ms_ = 0;           // The same by the present one; or when that began.

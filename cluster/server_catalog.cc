@@ -10,11 +10,13 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/file.h"
 #include "base/log.h"
 #include "base/monotonic.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
+#include "cluster/freshness_stamp.h"
 #include "cluster/raft/memory_disk.h"
 
 namespace pharos::cluster {
@@ -22,8 +24,14 @@ namespace {
 
 constexpr absl::Duration kLastSnapshotMax = absl::Seconds(10);
 constexpr uint64_t kPulseMs = 1000;
-// So long after it heard of the leader last, what a server has is called stale.
-constexpr absl::Duration kStaleAfter = absl::Seconds(10);
+// So long after it heard of the leader last, what a server has is called stale. This and the next
+// two limits match those of a client agent (cluster/replica_catalog.h).
+constexpr absl::Duration kStaleAfter = absl::Seconds(5);
+// After this long without a leader, changes of the server's own node take effect locally.
+constexpr absl::Duration kOwnChangesAfter = absl::Seconds(1);
+// For this long after the start, a leader may be about to send what was missed.
+constexpr uint64_t kFirstContactMs = 3'000;
+constexpr uint64_t kRecordContactMs = 10'000;
 // Of messages that the raft thread has not read yet.
 constexpr size_t kInboxOctetsMax = size_t{256} << 20;
 
@@ -31,6 +39,19 @@ ServerCatalogOptions InMemory(std::string datacenter) {
   ServerCatalogOptions options;
   options.datacenter = std::move(datacenter);
   return options;
+}
+
+// An agent names its node, with the ID, in every change of it (cluster/node_claims.h).
+bool IsFromNode(const catalog::v1::Command& command, const std::string& node_id) {
+  if (command.has_register_()) return command.register_().node().id() == node_id;
+  return std::ranges::any_of(command.batch().commands(), [&node_id](const auto& single) {
+    return IsFromNode(single, node_id);
+  });
+}
+
+// Recorded at an orderly stop. If it is the same at the next start, the server has all that it had.
+std::string LogPosition(const RaftEngine& engine) {
+  return absl::StrFormat("applied=%d last=%d\n", engine.last_applied(), engine.last_index());
 }
 
 // DataLoss with the way out of it.
@@ -234,6 +255,7 @@ absl::Status ServerCatalog::StartEngine(bool bootstrap) {
                  [](uv_check_t* handle) { static_cast<ServerCatalog*>(handle->data)->Settle(); });
   engine_started_ = true;
   absl::Status begun = node_->Start();
+  InspectStoredCatalog();
   Settle();
   const uint64_t reached = directory_ == nullptr ? 0 : directory_->reached_index();
   if (begun.ok() && node_->engine().last_index() < reached) {
@@ -265,6 +287,12 @@ void ServerCatalog::StopNode() {
   loop_->PostAndWait([&] {
     if (node_ == nullptr) return closed.count_down();
     Drain();
+    if (directory_ != nullptr && caught_up_) {
+      // Without it, the next start waits for a leader before it denies a name.
+      ReplaceFileLoosely(directory_->last_contact_path(), LogPosition(node_->engine()))
+          .IgnoreError();
+    }
+    RecordContact();
     ticker_.reset();
     if (membership_ != nullptr) membership_->Stop();
     if (engine_started_) {
@@ -298,8 +326,11 @@ void ServerCatalog::Drain() {
         may = options_.access->CheckChange(*snapshot, *proposal.author, proposal.command,
                                            clock_.Now());
       }
+      const bool is_own =
+          !proposal.author && !IsLed() && IsFromNode(proposal.command, options_.node_id);
       if (may.ok()) may = claims_.Admit(*snapshot, clock_.Now(), proposal.command);
       if (!may.ok()) proposal.done(may);
+      if (may.ok() && is_own && engine_started_) own_changes_.push_back(proposal.command);
       return !may.ok();
     });
   }
@@ -315,7 +346,14 @@ void ServerCatalog::Drain() {
 
 void ServerCatalog::Settle() {
   if (node_ == nullptr) return;
+  // The agent proposes its own changes again when it is told that the catalog is the leader's.
+  const bool discards = applied_own_changes_ && IsLed();
+  if (discards) {
+    applied_own_changes_ = false;
+    node_->state_machine().DiscardLocalChanges();
+  }
   node_->Settle();
+  if (!own_changes_.empty()) ApplyOwnChanges();
   const bool leads = node_->engine().is_leader();
   is_leader_.store(leads, std::memory_order_relaxed);
   has_leader_.store(node_->engine().leader() != 0, std::memory_order_relaxed);
@@ -323,23 +361,103 @@ void ServerCatalog::Settle() {
   heard_leader_ms_.store(node_->heard_leader_ms(), std::memory_order_relaxed);
   const uint64_t leader = node_->engine().leader();
   if (leader != 0 && std::exchange(last_leader_, leader) != leader) ++counters_.leader_changes;
+  if (leader != 0) stored_age_ms_.store(0, std::memory_order_relaxed);
   if (freshness_.load(std::memory_order_relaxed) != registry::Freshness::kFresh) CatchUp();
+  if (discards) on_caught_up_.Emit();
+}
+
+bool ServerCatalog::IsLed() const {
+  return node_->engine().leader() != 0 && node_->last_contact() <= kStaleAfter;
+}
+
+void ServerCatalog::ApplyOwnChanges() {
+  if (IsLed() || freshness_ == registry::Freshness::kAbsent) return own_changes_.clear();
+  StateMachine& state = node_->state_machine();
+  // An election takes less, and the changes are then committed as usual.
+  if (state.has_unpublished() || (caught_up_ && node_->last_contact() < kOwnChangesAfter)) return;
+  applied_own_changes_ = true;
+  for (const catalog::v1::Command& command : std::exchange(own_changes_, {})) {
+    if (const absl::Status applied = state.ApplyLocally(command); !applied.ok()) {
+      PHAROS_LOG(kDebug, "agent.server", "A change has no effect until a leader commits it: %s",
+                 std::string(applied.message()));
+    }
+  }
+  node_->Settle();
+}
+
+void ServerCatalog::InspectStoredCatalog() {
+  started_ms_ = NowMs();
+  has_stored_catalog_ = node_->state_machine().last_index() > 1;
+  // What is in the log beyond it is applied when a leader says so.
+  kept_whole_ =
+      has_stored_catalog_ && node_->engine().last_index() == node_->engine().last_applied();
+  if (directory_ == nullptr) return;
+  const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
+  // The catalog was current at its last change, too. Earlier versions record nothing else.
+  fresh_at_ = std::max(ReadStamp(directory_->last_contact_path()).value_or(absl::InfinitePast()),
+                       absl::FromUnixSeconds(snapshot->changed_unix_s()));
+  if (!has_stored_catalog_) return;
+  stored_age_ms_ = std::max<int64_t>(0, absl::ToInt64Milliseconds(clock_.Now() - fresh_at_));
+  // A leader that lost its majority stops with entries that were never committed.
+  const std::string position = LogPosition(node_->engine());
+  if (ReadFile(directory_->last_contact_path(), position.size()).value_or("") == position) {
+    kept_whole_ = true;
+  }
+}
+
+registry::Freshness ServerCatalog::FreshnessWhileBehind() const {
+  using registry::Freshness;
+  if (!caught_up_ && !has_stored_catalog_) {
+    // A follower that replays the log from its beginning passes through states that are long gone.
+    const bool leads = is_leader() && node_->state_machine().last_index() > 1;
+    return leads ? Freshness::kCatchingUp : Freshness::kAbsent;
+  }
+  if (clock_.Now() - fresh_at_ > options_.max_stale) return Freshness::kExpired;
+  const bool is_starting = !caught_up_ && (!kept_whole_ || NowMs() - started_ms_ < kFirstContactMs);
+  return IsLed() || is_starting ? Freshness::kCatchingUp : Freshness::kStale;
+}
+
+void ServerCatalog::OnFresh() {
+  freshness_ = registry::Freshness::kFresh;
+  caught_up_ = true;
+  recorded_ms_ = pulsed_ms_ = 0;  // Both are due at the next tick.
+  if (desk_ != nullptr) desk_->SetStaleSince(0);
+  on_caught_up_.Emit();
+}
+
+void ServerCatalog::WatchContact() {
+  if (freshness_ != registry::Freshness::kFresh) return;
+  const absl::Duration silence = node_->last_contact();
+  fresh_at_ = clock_.Now() - silence;
+  if (silence > kStaleAfter || NowMs() - recorded_ms_ >= kRecordContactMs) RecordContact();
+  if (silence <= kStaleAfter) return;
+  // Others may have gone on without this server.
+  freshness_ = FreshnessWhileBehind();
+  if (desk_ != nullptr) desk_->SetStaleSince(node_->heard_leader_ms());
+  PHAROS_LOG(kWarn, "agent.server", "The catalog is stale: no server has led for %s",
+             absl::FormatDuration(kStaleAfter));
+}
+
+void ServerCatalog::RecordContact() {
+  if (directory_ == nullptr || !caught_up_ || fresh_at_ == absl::InfinitePast()) return;
+  recorded_ms_ = NowMs();
+  const std::string path = directory_->last_contact_path();
+  if (ReadStamp(path) || ReplaceFileLoosely(path, "").ok()) WriteStamp(path, fresh_at_);
 }
 
 void ServerCatalog::CatchUp() {
-  const bool any = node_->state_machine().last_index() > 1;
-  freshness_ = any ? registry::Freshness::kStale : registry::Freshness::kAbsent;
-  // What is in the log beyond it is applied when a leader says so.
-  kept_whole_ = any && node_->engine().last_index() == node_->engine().last_applied();
-  const auto catch_up = [this] {
-    freshness_ = registry::Freshness::kFresh;
-    caught_up_ = true;
-  };
-  if (IsReadable(ReadMode::kDefault)) return catch_up();
+  if (IsReadable(ReadMode::kDefault)) return OnFresh();
+  const registry::Freshness freshness = FreshnessWhileBehind();
+  if (freshness_.exchange(freshness) != freshness && freshness == registry::Freshness::kExpired) {
+    PHAROS_LOG(kWarn, "agent.server",
+               "DNS does not answer from the catalog: no leader has confirmed it for more than %s "
+               "(dns_config.max_stale)",
+               absl::FormatDuration(options_.max_stale));
+  }
   if (!has_leader() || std::exchange(catching_up_, true)) return;
-  node_->Read(ReadMode::kDefault, [this, catch_up](const absl::Status& status) {
+  node_->Read(ReadMode::kDefault, [this](const absl::Status& status) {
     catching_up_ = false;
-    if (status.ok()) catch_up();
+    if (status.ok()) OnFresh();
   });
 }
 
@@ -379,12 +497,7 @@ void ServerCatalog::OnRestored(uint64_t index) {
 
 void ServerCatalog::UpdateGauges() {
   membership_->WatchPool();
-  // Others may have gone on without this server.
-  if (freshness_ == registry::Freshness::kFresh && last_contact() > kStaleAfter) {
-    freshness_ = registry::Freshness::kStale;
-    PHAROS_LOG(kWarn, "agent.server", "The catalog is stale: no server has led for %s",
-               absl::FormatDuration(kStaleAfter));
-  }
+  WatchContact();
   const RaftEngine& engine = node_->engine();
   counters_.term = engine.term();
   counters_.commit_index = engine.commit_index();
@@ -444,7 +557,8 @@ void ServerCatalog::WhenReadable(ReadMode mode, StatusDone done) {
 absl::Duration ServerCatalog::last_contact() const {
   if (is_leader()) return absl::ZeroDuration();
   const uint64_t heard = heard_leader_ms_.load(std::memory_order_relaxed);
-  return absl::Milliseconds(static_cast<int64_t>(NowMs() - std::min(NowMs(), heard)));
+  return absl::Milliseconds(static_cast<int64_t>(NowMs() - std::min(NowMs(), heard)) +
+                            stored_age_ms_.load(std::memory_order_relaxed));
 }
 
 ConsensusStatus ServerCatalog::MakeStatus() const {

@@ -55,6 +55,8 @@ struct ServerCatalogOptions {
   bool bootstrap = true;                   // A server without state begins a cluster of its own.
   int bootstrap_expect = 0;                // So many servers begin one together.
   absl::Duration hold = absl::Seconds(7);  // That proposals and reads wait for a leader.
+  // DNS does not answer from a catalog that no leader has confirmed for longer.
+  absl::Duration max_stale = absl::InfiniteDuration();
   uint32_t election_timeout_ms = 500;
   uint32_t heartbeat_ms = 100;
   uint32_t snapshot_entries = 16384;
@@ -83,6 +85,9 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   void WhenReadable(ReadMode mode, StatusDone done) override;
   Subscription Subscribe(Observer observer) override {
     return published_changes_.Add(std::move(observer));
+  }
+  Subscription OnCaughtUp(std::function<void()> listener) override {
+    return on_caught_up_.Add(std::move(listener));
   }
   // Until the leader, or its log, was heard since the start, what is published is old, or nothing.
   const registry::SharedFreshness& freshness() const { return freshness_; }
@@ -153,6 +158,17 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   void Settle();
   // Finds out whether what it has is as new as the leader had it since the start.
   void CatchUp();
+  void OnFresh();
+  // Whether a leader is known and was heard from recently.
+  bool IsLed() const;
+  registry::Freshness FreshnessWhileBehind() const;
+  // Notes what the disk had at the start, and how old that is.
+  void InspectStoredCatalog();
+  // Notices when no leader confirms the catalog any more, and records the last time that one did.
+  void WatchContact();
+  void RecordContact();
+  // Makes changes of this server's own node visible here while there is no leader to commit them.
+  void ApplyOwnChanges();
   void UpdateGauges();
   // Tells followers of the catalog how this server stands, about once a second.
   void Pulse();
@@ -179,7 +195,16 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   bool engine_started_ = false;
   uint64_t last_leader_ = 0;
   bool catching_up_ = false;
-  std::atomic<bool> caught_up_{false};   // With the leader, at any time since the start.
+  std::atomic<bool> caught_up_{false};  // With the leader, at any time since the start.
+  bool has_stored_catalog_ = false;     // The disk had a catalog at the start, however old.
+  uint64_t started_ms_ = 0;
+  absl::Time fresh_at_ = absl::InfinitePast();  // When a leader last confirmed the catalog.
+  uint64_t recorded_ms_ = 0;                    // When `fresh_at_` was last written to disk.
+  // The stored catalog's age at the start; 0 once a leader is known. Any thread may read it.
+  std::atomic<int64_t> stored_age_ms_{0};
+  std::vector<catalog::v1::Command> own_changes_;  // Proposed without a leader, not applied yet.
+  bool applied_own_changes_ = false;               // Since there last was a leader.
+  Signal<> on_caught_up_;
   std::atomic<bool> kept_whole_{false};  // The disk had the catalog as it was when this ended.
   registry::SharedFreshness freshness_{registry::Freshness::kAbsent};
   NodeClaims claims_;

@@ -309,8 +309,7 @@ Handled Answerer::AnswerZone() {
   if (context_.parts != nullptr) {
     if (std::optional<Handled> lacking = LookForPart()) return *std::move(lacking);
   }
-  if (context_.freshness == registry::Freshness::kStale ||
-      part_freshness_ == registry::Freshness::kStale) {
+  if (IsStale(context_.freshness) || IsStale(part_freshness_)) {
     const bool is_other = context_.home != nullptr;
     writer_.SetError({InfoCode::kStaleAnswer, is_other ? kStaleThereText : kStaleText});
   }
@@ -364,12 +363,12 @@ Handled Answerer::AnswerReverse() {
   // Their records name the main domain: a reverse name does not say which was meant.
   question_.zone = &config_.zones.front();
   registry::AddressHolders holders;
-  const bool believed = context_.freshness == registry::Freshness::kFresh ||
-                        context_.freshness == registry::Freshness::kStale;
+  const bool believed =
+      context_.freshness == registry::Freshness::kFresh || IsStale(context_.freshness);
   if (believed && reverse.kind == ReverseName::kAddress && query_.qclass == RrClass::kIn) {
     holders = snapshot_.FindAddress(reverse.address);
   }
-  if (!holders.empty() && context_.freshness == registry::Freshness::kStale) {
+  if (!holders.empty() && IsStale(context_.freshness)) {
     writer_.SetError({InfoCode::kStaleAnswer, kStaleText});
   }
   if (!holders.empty()) {
@@ -384,8 +383,10 @@ Handled Answerer::AnswerReverse() {
   if (reverse.kind == ReverseName::kOther || query_.qclass != RrClass::kIn) {
     return Refuse(Rcode::kRefused, {InfoCode::kNotAuthoritative});
   }
-  if (!believed) return Refuse(Rcode::kServFail, {InfoCode::kNotReady});
   const bool exists = !holders.empty() || reverse.kind == ReverseName::kPart;
+  if (!believed || (!exists && context_.freshness == registry::Freshness::kCatchingUp)) {
+    return Refuse(Rcode::kServFail, {InfoCode::kNotReady});
+  }
   AddReverseSoa(reverse);
   return FinishWith(exists ? Rcode::kNoError : Rcode::kNxDomain);
 }
@@ -418,6 +419,11 @@ Handled Answerer::Positive() {
 }
 
 Handled Answerer::Negative(Rcode rcode) {
+  // NXDOMAIN is final: clients try no other server, and resolvers cache it.
+  if (rcode == Rcode::kNxDomain &&
+      std::max(context_.freshness, part_freshness_) == registry::Freshness::kCatchingUp) {
+    return Refuse(Rcode::kServFail, {InfoCode::kNotReady});
+  }
   AddSoa(Section::kAuthority);
   return FinishWith(rcode);
 }

@@ -146,8 +146,8 @@ std::optional<Handled> Answerer::FailOver() {
   for (size_t i = 0; i < order.size(); ++i) {
     const std::string& name = order[i];
     if (home != nullptr && home->parts == nullptr && name == home->config.datacenter) {
-      const bool believed = home->freshness == registry::Freshness::kFresh ||
-                            home->freshness == registry::Freshness::kStale;
+      const bool believed =
+          home->freshness == registry::Freshness::kFresh || IsStale(home->freshness);
       if (!believed || registry::SelectInstances(home->snapshot, selection).empty()) continue;
       if (explains()) Tell("failover", "answered by the datacenter \"" + name + "\", this one");
       AnswerContext here = *home;

@@ -179,6 +179,16 @@ TEST_F(Parts, AReverseNameIsBelievedAsFarAsTheCatalogIs) {
   EXPECT_THAT(Ask("1.0.1.10.in-addr.arpa.", RrType::kPtr).Status(), StartsWith("SERVFAIL"));
 }
 
+TEST_F(Parts, ACatalogThatIsCatchingUpAnswersWhatItHasAndDeniesNothing) {
+  freshness_ = Freshness::kCatchingUp;
+  EXPECT_THAT(Ask("web.service.consul.").Status(), StartsWith("NOERROR"));
+  EXPECT_THAT(Ask("web.service.consul.", RrType::kAaaa).Status(), StartsWith("NOERROR"));
+  for (const char* name : {"new.service.consul.", "new.node.consul.", "new.query.consul."}) {
+    EXPECT_THAT(Ask(name).Status(), StartsWith("SERVFAIL")) << name;
+  }
+  EXPECT_THAT(Ask("9.9.9.10.in-addr.arpa.", RrType::kPtr).Status(), StartsWith("SERVFAIL"));
+}
+
 TEST_F(Parts, OfTheOwnDatacenterAreAskedForWhereItHasNoMore) {
   on_demand_ = true;
   EXPECT_EQ(Needed("web.service.consul."), (NeededPart{"dc1", Topic::Service("web")}));

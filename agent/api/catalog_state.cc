@@ -19,6 +19,7 @@ std::string WordOf(Freshness freshness) {
     case Freshness::kFresh:
       return "fresh";
     case Freshness::kStale:
+    case Freshness::kCatchingUp:
       return "stale";
     case Freshness::kExpired:
       break;

@@ -52,9 +52,11 @@ VisibleCatalog::VisibleCatalog(cluster::CatalogAccess& catalog, Source whole,
   subscription_ = catalog_.Subscribe([this](const registry::Changes& changes) {
     LoopMailbox::Post(mailbox_, [this, changes] { OnChanges(changes); });
   });
+  caught_up_ = catalog_.OnCaughtUp([this] { LoopMailbox::Post(mailbox_, [this] { Look(); }); });
 }
 
 VisibleCatalog::~VisibleCatalog() {
+  caught_up_.End();
   subscription_.End();
   mailbox_->Close();
   loop_->PostAndWait([this] {
@@ -104,9 +106,14 @@ void VisibleCatalog::Look() {
   const bool changed = authorizer != authorizer_;
   authorizer_ = std::move(authorizer);
   if (acl::SeesAll(*authorizer_)) return Choose(whole_);
-  if (changed) Update(nullptr);
+  using registry::Freshness;
   // Without a token it is as if nothing were known: whoever asks is told to ask another agent.
-  freshness_ = has_token_ ? whole_.freshness->load() : registry::Freshness::kAbsent;
+  const Freshness freshness = has_token_ ? whole_.freshness->load() : Freshness::kAbsent;
+  // Changes may still be queued for this thread. They are needed before a name is denied.
+  const bool begins_to_deny = freshness == Freshness::kFresh && freshness_ != Freshness::kFresh &&
+                              freshness_ != Freshness::kStale;
+  if (changed || begins_to_deny) Update(nullptr);
+  freshness_ = freshness;
   if (changed && !has_token_ && !knows_tokens) {
     PHAROS_LOG(kInfo, "agent.dns", "DNS waits for its token: this agent knows of no tokens yet");
   } else if (token_missing_ && !was_missing) {

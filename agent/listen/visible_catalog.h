@@ -51,6 +51,8 @@ class VisibleCatalog {
   const dns::QuestionRights& rights() const { return rights_; }
   // From any thread: looks at the token anew, and calls `done` on the thread once it counts.
   void LookAgain(std::function<void()> done);
+  // What is posted here runs once DNS sees all changes that were published before.
+  const std::shared_ptr<LoopMailbox>& mailbox() const { return mailbox_; }
   // Calls `listener` on the thread whenever questions are to be answered from something else from
   // now on.
   Subscription OnSource(std::function<void(const Source&)> listener) {
@@ -94,7 +96,7 @@ class VisibleCatalog {
   registry::SharedFreshness freshness_{registry::Freshness::kAbsent};
   Signal<const Source&> chosen_;
   std::unique_ptr<LoopTimer> timer_;
-  Subscription subscription_;
+  Subscription subscription_, caught_up_;
 
   mutable std::mutex mutex_;
   Source source_ ABSL_GUARDED_BY(mutex_);

@@ -6,6 +6,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/local/registration.h"
 #include "base/log.h"
+#include "cluster/node_claims.h"
 #include "registry/records.h"
 #include "registry/remote_catalogs.h"
 
@@ -16,6 +17,8 @@ namespace {
 constexpr absl::Duration kInterval = absl::Minutes(1);
 constexpr absl::Duration kRetryMin = absl::Seconds(1);
 constexpr absl::Duration kRetryMax = absl::Minutes(1);
+// Gossip takes a fraction of this. An agent that stays outside of the pool logs why.
+constexpr absl::Duration kResolvableWithin = absl::Seconds(3);
 
 // Who removes something puts a registration of its own node beside it, by which the leader knows
 // whether that is for it to remove (cluster/node_claims.h).
@@ -62,6 +65,7 @@ CatalogSync::CatalogSync(const Parts& parts, std::shared_ptr<LoopMailbox> mailbo
     : parts_(parts),
       mailbox_(std::move(mailbox)),
       random_(SecureRandomU64()),
+      waits_(parts.loop),
       backoff_(kRetryMin),
       sync_timer_(parts.loop.uv()),
       repair_timer_(parts.loop.uv()),
@@ -78,14 +82,17 @@ void CatalogSync::Propose(catalog::v1::Command command, Done done, std::string s
   SayWhoAsks(parts_.node.node(), command);
   const uint64_t number = ++proposed_;
   parts_.tokens.LeaveOutRefused(node_name(), command);
-  parts_.catalog.Propose(std::move(command), parts_.tokens.MakeAuthor(),
-                         [this, mailbox = mailbox_, number, done = std::move(done),
-                          synced = std::move(synced)](const absl::StatusOr<uint64_t>& outcome) {
-                           LoopMailbox::Post(
-                               mailbox, [this, number, done, synced, status = outcome.status()] {
-                                 OnProposed(number, status, synced, done);
-                               });
-                         });
+  parts_.catalog.Propose(
+      std::move(command), parts_.tokens.MakeAuthor(),
+      [this, mailbox = mailbox_, dns = dns_mailbox_, number, done = std::move(done),
+       synced = std::move(synced)](const absl::StatusOr<uint64_t>& outcome) {
+        const auto answer = [this, mailbox, number, done, synced, status = outcome.status()] {
+          LoopMailbox::Post(mailbox, [this, number, done, synced, status] {
+            OnProposed(number, status, synced, done);
+          });
+        };
+        if (dns == nullptr || !LoopMailbox::Post(dns, answer)) answer();
+      });
 }
 
 void CatalogSync::OnProposed(uint64_t number, const absl::Status& status, const std::string& synced,
@@ -109,16 +116,67 @@ void CatalogSync::OnProposed(uint64_t number, const absl::Status& status, const 
   // InvalidArgument is the author's to mend; all else is ours to try again.
   done(absl::IsInvalidArgument(status) ? status : absl::OkStatus());
   while (!waiting_for_answer_.empty() && waiting_for_answer_.front().first <= answered_) {
-    const Done waiting = std::move(waiting_for_answer_.front().second);
+    const TimedWaits::Id wait = waiting_for_answer_.front().second;
     waiting_for_answer_.pop_front();
-    waiting(absl::OkStatus());
+    waits_.End(wait);
   }
   RepairLoss();
 }
 
-void CatalogSync::AfterProposed(Done done) {
-  if (proposed_ == answered_) return done(absl::OkStatus());
-  waiting_for_answer_.emplace_back(proposed_, std::move(done));
+void CatalogSync::AfterProposed(absl::Duration limit, std::function<void()> then) {
+  if (proposed_ == answered_) return then();
+  waiting_for_answer_.emplace_back(proposed_, waits_.Add(limit, std::move(then)));
+}
+
+void CatalogSync::WhenResolvable(std::string service_id, std::function<void()> then) {
+  if (IsResolvable(service_id)) return then();
+  const uint64_t number = ++unresolved_count_;
+  const TimedWaits::Id wait = waits_.Add(kResolvableWithin, [this, number, then = std::move(then)] {
+    // Still there after the limit: later registrations would wait in vain as well.
+    if (unresolved_.erase(number) > 0) joining_ = false;
+    then();
+  });
+  unresolved_[number] = {std::move(service_id), wait};
+}
+
+bool CatalogSync::IsResolvable(const std::string& service_id) {
+  // Waiting would not help in these cases.
+  if (out_of_step_ || !parts_.catalog.has_leader()) return true;
+  const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
+  const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node_name()));
+  if (entry == nullptr) return false;
+  if (joining_) {
+    // A sync in flight may carry the node's check, which a server can still mark as critical.
+    const registry::HealthCheck* const alive = cluster::FindSerfHealth(*entry);
+    if (syncing_ || alive == nullptr || alive->status == registry::Health::kCritical) return false;
+    joining_ = false;
+  }
+  // An on-demand agent receives the change separately from its outcome.
+  return parts_.state.FindService(service_id) == nullptr ||
+         std::ranges::binary_search(entry->services, std::string_view(service_id),
+                                    registry::LessIgnoringCase,
+                                    [](const auto& service) { return service->id.view(); });
+}
+
+void CatalogSync::AnswerResolvable() {
+  std::vector<TimedWaits::Id> due;
+  std::erase_if(unresolved_, [&](const auto& entry) {
+    const auto& [service_id, wait] = entry.second;
+    if (!IsResolvable(service_id)) return false;
+    due.push_back(wait);
+    return true;
+  });
+  for (const TimedWaits::Id wait : due) waits_.End(wait);
+}
+
+void CatalogSync::OnCaughtUp() {
+  joining_ = true;
+  SyncIn(absl::ZeroDuration());
+}
+
+uint64_t CatalogSync::index() const {
+  const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
+  return snapshot->index();
 }
 
 void CatalogSync::WhenInStep(Indexed done) {
@@ -126,12 +184,7 @@ void CatalogSync::WhenInStep(Indexed done) {
     waiting_for_step_.push_back(std::move(done));
     return;
   }
-  uint64_t index = 0;
-  {
-    const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
-    index = snapshot->index();
-  }
-  done(index);
+  done(index());
 }
 
 void CatalogSync::FoundInStep() {
@@ -154,6 +207,7 @@ CatalogSync::Loss CatalogSync::FindLoss() const {
 }
 
 void CatalogSync::OnEntryChanged() {
+  AnswerResolvable();
   RepairLoss();
   if (leaving_ || std::exchange(look_due_, true)) return;
   look_timer_.Once(kRetryMin, [this] { RepairOverwritten(); });
@@ -234,6 +288,7 @@ void CatalogSync::Compare(Done done) {
   const auto finish = [this, synced = std::move(synced),
                        done = std::move(done)](const absl::Status& status) {
     OnCompared(status, synced);
+    AnswerResolvable();
     done(status);
   };
   if (!command) return finish(absl::OkStatus());

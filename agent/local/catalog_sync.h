@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -16,6 +17,7 @@
 #include "absl/time/time.h"
 #include "agent/local/registration_tokens.h"
 #include "agent/local/state.h"
+#include "agent/local/timed_waits.h"
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
@@ -49,8 +51,19 @@ class CatalogSync {
   // full comparison follows; `done` hears of it only where the change itself is wrong
   // (InvalidArgument). `synced` is a line of the log for when a server has acknowledged it.
   void Propose(catalog::v1::Command command, Done done, std::string synced = "");
-  // Calls `done` once all that was proposed so far has its outcome.
-  void AfterProposed(Done done);
+  // Calls `then` once all that was proposed so far has its outcome, at the latest after `limit`.
+  void AfterProposed(absl::Duration limit, std::function<void()> then);
+  // Calls `then` once the catalog at this agent has the service and the node counts as alive. An
+  // agent that has just connected may be ahead of gossip. Waits a few seconds at most.
+  void WhenResolvable(std::string service_id, std::function<void()> then);
+  // The catalog is the leader's again after it was not: syncs at once.
+  void OnCaughtUp();
+  // With access control, DNS answers from a filtered copy that another thread maintains. Outcomes
+  // then pass through that thread's mailbox, so that DNS has a change before it is acknowledged.
+  void AcknowledgeVia(std::shared_ptr<LoopMailbox> dns) { dns_mailbox_ = std::move(dns); }
+  TimedWaits& waits() { return waits_; }
+  // Of the catalog at this agent.
+  uint64_t index() const;
   // Compares the catalog with what is wanted and corrects it.
   void Sync(Done done);
   // The same, without being waited for, after about `delay`.
@@ -82,6 +95,8 @@ class CatalogSync {
   void Compare(Done done);
   void OnCompared(const absl::Status& status, const std::vector<std::string>& synced);
   void FoundInStep();
+  bool IsResolvable(const std::string& service_id);
+  void AnswerResolvable();
   bool is_quiet() const {
     return proposed_ == answered_ && !syncing_ && !out_of_step_ && !repairing_;
   }
@@ -91,11 +106,17 @@ class CatalogSync {
 
   const Parts parts_;
   const std::shared_ptr<LoopMailbox> mailbox_;
+  std::shared_ptr<LoopMailbox> dns_mailbox_;  // Null: DNS reads the catalog itself.
   Random random_;
   // Changes proposed, and those of them that were answered; who waits for one to be.
   uint64_t proposed_ = 0;
   uint64_t answered_ = 0;
-  std::deque<std::pair<uint64_t, Done>> waiting_for_answer_;
+  TimedWaits waits_;
+  std::deque<std::pair<uint64_t, TimedWaits::Id>> waiting_for_answer_;
+  std::map<uint64_t, std::pair<std::string, TimedWaits::Id>>
+      unresolved_;                 // Services, oldest first.
+  uint64_t unresolved_count_ = 0;  // Ever added; the key of the newest.
+  bool joining_ = true;  // The node has not been seen alive since the agent last connected.
   // A change was lost on its way to the catalog, and no comparison has made up for it yet.
   bool out_of_step_ = false;
   std::vector<Indexed> waiting_for_step_;

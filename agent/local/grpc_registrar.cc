@@ -1,6 +1,7 @@
 #include "agent/local/grpc_registrar.h"
 
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -52,6 +53,13 @@ std::string MakeBody(const discovery::v1::RegisterRequest& request) {
 }
 
 std::string TtlCheckId(const std::string& service_id) { return "service:" + service_id; }
+
+// A service that was registered by HTTP or in a file may give its one TTL check any id.
+std::string FindTtlCheck(const LocalState& state, const std::string& service_id) {
+  std::vector<const LocalCheck*> checks = state.ChecksOf(service_id);
+  std::erase_if(checks, [](const LocalCheck* check) { return check->type != "ttl"; });
+  return checks.size() == 1 ? checks.front()->definition.id : TtlCheckId(service_id);
+}
 
 absl::Status HeldByStream(const std::string& id) {
   return absl::FailedPreconditionError(absl::StrFormat(
@@ -163,7 +171,11 @@ void GrpcRegistrar::DoRegister(const discovery::v1::RegisterRequest& request, Do
                      [](const absl::Status&) {});
   }
   // Whatever checks it had before are replaced: what is registered is what was asked for now.
-  local_.RegisterService(*std::move(service), body, true, WhenVisible(std::move(done)));
+  local_.RegisterService(*std::move(service), body, true,
+                         [this, id, done = std::move(done)](const absl::Status& status) {
+                           if (!status.ok()) return done(status);
+                           local_.WhenServed(id, done);
+                         });
 }
 
 void GrpcRegistrar::DoDeregister(const std::string& id, Done done) {
@@ -183,9 +195,10 @@ void GrpcRegistrar::DoUpdateHealth(const discovery::v1::UpdateHealthRequest& req
   const std::string& id = request.id();
   if (local_.leases().Holds(id)) return done(HeldByStream(id));
   if (local_.state().FindService(id) == nullptr) return done(Unknown(id));
-  local_.UpdateTtl(TtlCheckId(id), rpc::FromMessage(request.health()), request.output(),
+  local_.UpdateTtl(FindTtlCheck(local_.state(), id), rpc::FromMessage(request.health()),
+                   request.output(),
                    [this, id, done = std::move(done)](const absl::Status& status) {
-                     if (status.ok()) return local_.WhenInStep(done);
+                     if (status.ok()) return done(local_.catalog_index());
                      done(absl::FailedPreconditionError(absl::StrFormat(
                          "instance \"%s\" was registered without a ttl; register it with one to "
                          "report its health",

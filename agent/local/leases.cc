@@ -344,7 +344,7 @@ void Leases::Report(Lease& lease, const discovery::v1::HoldHealth& report, Regis
   changed.set_health(report.health());
   Put(lease, found->first, std::move(changed));
   KeepLater(lease);
-  agent_.ChangeHeld({MakeHeld(found->second, report.output())}, {}, std::move(done));
+  agent_.ReportHeld(MakeHeld(found->second, report.output()), std::move(done));
 }
 
 void Leases::Release(Registrar::Session session, Registrar::Done done) {

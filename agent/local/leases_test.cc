@@ -331,8 +331,12 @@ TEST_F(LeasesTest, KeepsAnOperatorsMaintenance) {
   const auto back = Open({Spec("a")}, opened->response.lease_id());
   Lose(back->session);
   EXPECT_THAT(Found(), IsEmpty());
-  const auto again = Open({Spec("a")});
+  const auto second = Open({Spec("a")});
   EXPECT_THAT(Found(), ElementsAre("a:80=critical")) << "and of the program";
+  Lose(second->session);
+  Start();
+  const auto again = Open({Spec("a")});
+  EXPECT_THAT(Found(), ElementsAre("a:80=critical")) << "and of both at once";
   EXPECT_TRUE(ByHttp([](LocalAgent& agent, LocalAgent::Done done) {
                 agent.SetMaintenance("a", false, "", std::move(done));
               }).ok());
@@ -340,6 +344,19 @@ TEST_F(LeasesTest, KeepsAnOperatorsMaintenance) {
   Lose(again->session);
   EXPECT_TRUE(Open({Spec("a")}).ok());
   EXPECT_THAT(Found(), ElementsAre("a:80=passing"));
+}
+
+TEST_F(LeasesTest, ForgetsTheMaintenanceOfAnInstanceThatStaysAway) {
+  const auto opened = Open({Spec("a")});
+  EXPECT_TRUE(ByHttp([](LocalAgent& agent, LocalAgent::Done done) {
+                agent.SetMaintenance("a", true, "disk", std::move(done));
+              }).ok());
+  Lose(opened->session);
+  clock_.Set(absl::Minutes(11));
+  EXPECT_TRUE(Open({Spec("a")}).ok());
+  EXPECT_THAT(Found(), ElementsAre("a:80=passing"));
+  Start();
+  EXPECT_THAT(Found(), ElementsAre("a:80=passing")) << "a restart does not bring it back";
 }
 
 TEST_F(LeasesTest, SurvivesAReloadOfTheAgent) {

@@ -19,10 +19,12 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/utf8.h"
 #include "http/check_body.h"
 #include "http/shapes.h"
 #include "registry/check_output.h"
 #include "registry/records.h"
+#include "rpc/validate.h"
 
 namespace pharos::agent {
 namespace {
@@ -31,6 +33,10 @@ namespace {
 constexpr absl::Duration kRetry = absl::Seconds(1);
 constexpr absl::Duration kReapInterval = absl::Seconds(30);
 constexpr absl::Duration kDeregisterAfterMin = absl::Minutes(1);
+// Output of this size is stored whole, whatever check_output_max_size says.
+constexpr size_t kHeldOutputBytes = 4096;
+// Without a leader, a report of health waits only to take effect at this agent.
+constexpr absl::Duration kReportWaitWithoutLeader = absl::Milliseconds(250);
 
 // The addresses of a service as each family's tagged ones, unless they were given.
 void FillTaggedAddresses(ServiceDefinition& service) {
@@ -135,7 +141,9 @@ absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
   agent->Reload(config);
   agent->loop_->PostAndWait([&] { agent->starting_ = false; });
   // It may have missed something while this agent was cut off.
-  agent->caught_up_ = catalog.OnCaughtUp([&agent = *agent] { agent.SyncSoon(); });
+  agent->caught_up_ = catalog.OnCaughtUp([&agent = *agent] {
+    LoopMailbox::Post(agent.mailbox_, [&agent] { agent.sync_->OnCaughtUp(); });
+  });
   return agent;
 }
 
@@ -178,9 +186,13 @@ void LocalAgent::Open() {
       mailbox_);
   output_timer_ = std::make_unique<LoopTimer>(loop_->uv());
   reap_timer_ = std::make_unique<LoopTimer>(loop_->uv());
-  reap_timer_->Every(kReapInterval, [this] { DeregisterLongCritical(); });
+  reap_timer_->Every(kReapInterval, [this] {
+    DeregisterLongCritical();
+    ForgetOldMaintenance();
+  });
   leases_ = std::make_unique<Leases>(*this, store_, *loop_, SecureRandomU64());
   LoadKeptServices();
+  LoadKeptMaintenance();
   leases_->Restore();
   subscription_ = catalog_.Subscribe([this, name = registry::LowerCase(node_name())](
                                          const registry::Changes& changes) {
@@ -323,9 +335,37 @@ void LocalAgent::LoadKeptChecks() {
     ids.KeepApart(*check);
     AddCheck(*check, Source::kApi);
   }
+  ResumeMaintenance();
+}
+
+void LocalAgent::LoadKeptMaintenance() {
   for (const KeptRegistration& kept : store_.Load(Kept::kMaintenance)) {
-    if (kept.id.empty() || state_.FindService(kept.id)) AddMaintenance(kept.id, kept.body);
+    if (!kept.id.empty()) {
+      past_maintenance_[kept.id] = {kept.body, clock_.Now()};
+      continue;
+    }
+    AddMaintenance("", kept.body);
+    // Ahead of any instance that leases restore.
+    PushCheck(state_.checks[MaintenanceCheckId("")], [](const absl::Status&) {});
   }
+}
+
+// The catalog on disk lacks what changed while no leader was reached. The first sync is a second
+// away, so maintenance is corrected ahead of it.
+void LocalAgent::ResumeMaintenance() {
+  std::erase_if(past_maintenance_, [this](const auto& past) {
+    if (state_.FindService(past.first) == nullptr) return false;
+    AddMaintenance(past.first, past.second.reason);
+    return true;
+  });
+  if (catalog_.has_leader()) return;
+  catalog::v1::Command command;
+  {
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
+    const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node_name()));
+    if (entry != nullptr) command = MakeMaintenanceSync(*entry, node_.node(), state_);
+  }
+  if (command.has_batch()) Push(std::move(command), [](const absl::Status&) {});
 }
 
 bool LocalAgent::IsOfFiles(const std::string& check_id) const {
@@ -366,6 +406,7 @@ void LocalAgent::AddService(ServiceDefinition definition, Source source) {
   FillTaggedAddresses(definition);
   const std::string id = definition.id;
   if (source != Source::kLease) TakeFromLease(id);
+  if (source != Source::kLease && has_kept_checks_) ForgetMaintenance(id);
   service_waits_.OnChange(id);
   const std::vector<CheckDefinition> checks = definition.checks;
   LocalService& service = state_.services[id];
@@ -555,7 +596,11 @@ void LocalAgent::RegisterService(ServiceDefinition definition, std::string_view 
   *change.add_services() = MakeServiceRecord(state_.services[id].definition);
   for (const LocalCheck* check : state_.ChecksOf(id))
     *change.add_checks() = MakeCheckRecord(*check);
-  Push(std::move(command), std::move(done), absl::StrFormat("Synced service: service=%s", id));
+  const auto acknowledge = [this, id, done = std::move(done)](const absl::Status& status) {
+    if (!status.ok()) return done(status);
+    sync_->WhenResolvable(id, [done] { done(absl::OkStatus()); });
+  };
+  Push(std::move(command), acknowledge, absl::StrFormat("Synced service: service=%s", id));
 }
 
 void LocalAgent::DeregisterService(const std::string& id, Done done) {
@@ -626,6 +671,8 @@ void LocalAgent::DeregisterCheck(const std::string& id, Done done) {
 
 void LocalAgent::UpdateTtl(const std::string& id, registry::Health status, std::string output,
                            Done done) {
+  const auto before = state_.checks.find(id);
+  const bool is_news = before != state_.checks.end() && before->second.status != status;
   // The report that follows from it pushes a change of status.
   if (const absl::Status updated = runner_->UpdateTtl(id, status, std::move(output));
       !updated.ok()) {
@@ -635,15 +682,41 @@ void LocalAgent::UpdateTtl(const std::string& id, registry::Health status, std::
   store_.PutTtl(id, {.status = check.status,
                      .output = check.output,
                      .deadline = runner_->TtlDeadline(id).value_or(absl::InfinitePast())});
+  if (!is_news) return done(absl::OkStatus());
   // Behind that change, so that who was told knows the catalog has it.
-  sync_->AfterProposed(std::move(done));
+  sync_->AfterProposed(ReportWait(check.definition.ttl),
+                       [done = std::move(done)] { done(absl::OkStatus()); });
+}
+
+absl::Duration LocalAgent::ReportWait(absl::Duration ttl) const {
+  return catalog_.has_leader() ? ttl / 4 : std::min(ttl / 4, kReportWaitWithoutLeader);
+}
+
+void LocalAgent::ReportHeld(Held held, Indexed done) {
+  held.output = ToUtf8(held.output, std::max(runner_options_.output_octets_max, kHeldOutputBytes));
+  const LocalCheck* const check = state_.FindCheckLike(LeaseCheckId(held.service.id));
+  if (check != nullptr && check->status == held.health && check->output == held.output) {
+    return done(catalog_index());
+  }
+  // The holder's next request is not read before this one is answered.
+  const TimedWaits::Id wait =
+      sync_->waits().Add(ReportWait(absl::Milliseconds(rpc::kLeaseTtlDefaultMs)),
+                         [this, done = std::move(done)] { done(catalog_index()); });
+  ChangeHeld({std::move(held)}, {},
+             [this, wait](const absl::StatusOr<uint64_t>&) { sync_->waits().End(wait); });
+}
+
+void LocalAgent::WhenServed(const std::string& service_id, Indexed done) {
+  WhenInStep([this, service_id, done = std::move(done)](const absl::StatusOr<uint64_t>&) {
+    sync_->WhenResolvable(service_id, [this, done] { done(catalog_index()); });
+  });
 }
 
 void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
                                 const std::string& reason, Done done) {
   if (sync_->leaving()) return done(Leaving());
   if (!service_id.empty() && state_.FindService(service_id) == nullptr) {
-    past_maintenance_.erase(service_id);
+    ForgetMaintenance(service_id);
     return done(
         absl::NotFoundError(absl::StrFormat("No service registered with ID \"%s\"", service_id)));
   }
@@ -660,7 +733,11 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
     PHAROS_LOG(kInfo, "agent", "Left maintenance mode: %s", id);
     return Push(DeregisterOf(node_name(), "", id), std::move(done));
   }
-  if (const absl::Status put = store_.Put(Kept::kMaintenance, service_id, reason); !put.ok()) {
+  const CheckDefinition check = MakeMaintenanceCheck(service_id, reason).definition;
+  if (const absl::Status valid = ValidateCheck(node_.node(), check); !valid.ok()) {
+    return done(valid);
+  }
+  if (const absl::Status put = store_.Put(Kept::kMaintenance, service_id, check.notes); !put.ok()) {
     return done(NotKept(what, put));
   }
   AddMaintenance(service_id, reason);
@@ -673,8 +750,7 @@ void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string
   std::vector<catalog::v1::Command> commands;
   std::vector<std::string> ids;  // Of what is set.
   for (const std::string& id : removed) {
-    RememberMaintenance(id);
-    RemoveService(id);
+    RemoveHeld(id);
     commands.push_back(DeregisterOf(node_name(), id, ""));
   }
   if (!set.empty()) {
@@ -701,33 +777,44 @@ void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string
   if (commands.empty()) return WhenInStep(std::move(done));
   held_changes_.Add(std::move(commands), [this, ids = std::move(ids),
                                           done = std::move(done)](const absl::Status& status) {
-    if (status.ok()) return WhenInStep(done);
+    if (status.ok()) return ids.empty() ? WhenInStep(done) : WhenServed(ids.back(), done);
     for (const std::string& id : ids) RemoveService(id);
     done(status);
   });
 }
 
-void LocalAgent::RememberMaintenance(const std::string& service_id) {
+void LocalAgent::RemoveHeld(const std::string& service_id) {
   const auto check = state_.checks.find(MaintenanceCheckId(service_id));
-  if (check == state_.checks.end()) return;
-  const absl::Time now = clock_.Now();
-  std::erase_if(past_maintenance_, [now](const auto& past) {
-    return absl::AbsDuration(now - past.second.end) > kMaintenanceKept;
-  });
-  if (past_maintenance_.size() >= kMaintenanceKeptMax) return;
-  past_maintenance_[service_id] = {check->second.definition.notes, now};
+  if (check != state_.checks.end()) {
+    ForgetOldMaintenance();
+    if (past_maintenance_.size() < kMaintenanceKeptMax) {
+      past_maintenance_[service_id] = {check->second.definition.notes, clock_.Now()};
+      // Its file stays in the data directory, in case the agent restarts as well.
+      state_.EraseCheck(MaintenanceCheckId(service_id));
+    }
+  }
+  RemoveService(service_id);
+}
+
+void LocalAgent::ForgetMaintenance(const std::string& service_id) {
+  if (past_maintenance_.erase(service_id) == 0) return;
+  LogLeft("The maintenance of service", service_id, store_.Remove(Kept::kMaintenance, service_id));
+}
+
+void LocalAgent::ForgetOldMaintenance() {
+  std::vector<std::string> old;
+  for (const auto& [id, past] : past_maintenance_) {
+    if (absl::AbsDuration(clock_.Now() - past.end) > kMaintenanceKept) old.push_back(id);
+  }
+  for (const std::string& id : old) ForgetMaintenance(id);
 }
 
 void LocalAgent::RenewMaintenance(const std::string& service_id, catalog::v1::Register& change) {
+  if (!past_maintenance_.contains(service_id)) return;
+  ForgetOldMaintenance();
   const auto past = past_maintenance_.extract(service_id);
   if (past.empty()) return;
-  if (absl::AbsDuration(clock_.Now() - past.mapped().end) > kMaintenanceKept) return;
   const std::string id = MaintenanceCheckId(service_id);
-  const absl::Status put = store_.Put(Kept::kMaintenance, service_id, past.mapped().reason);
-  if (!put.ok()) {
-    PHAROS_LOG(kError, "agent", "%s lasts until a restart only: %s", id,
-               std::string(put.message()));
-  }
   AddMaintenance(service_id, past.mapped().reason);
   PHAROS_LOG(kInfo, "agent", "Is still in maintenance mode: %s", id);
   *change.add_checks() = MakeCheckRecord(state_.checks[id]);

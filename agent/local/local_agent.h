@@ -56,6 +56,11 @@ class LocalAgent {
   // From another thread: the catalog is not told anything any more, as this node goes from it.
   void Leave();
 
+  // From another thread; as CatalogSync::AcknowledgeVia.
+  void AcknowledgeVia(const std::shared_ptr<LoopMailbox>& dns) {
+    loop_->PostAndWait([&] { sync_->AcknowledgeVia(dns); });
+  }
+
   // From any thread: the catalog is compared with what is registered here as soon as can be, as it
   // may have missed something.
   void SyncSoon();
@@ -92,7 +97,8 @@ class LocalAgent {
   // for the id of another service's check.
   void RegisterCheck(const CheckDefinition& definition, std::string_view body, Done done);
   void DeregisterCheck(const std::string& id, Done done);
-  // NotFound and FailedPrecondition as CheckRunner::UpdateTtl.
+  // NotFound and FailedPrecondition as CheckRunner::UpdateTtl. The caller's next report must not
+  // be late, so only a new status waits for the catalog, and only for a part of the TTL.
   void UpdateTtl(const std::string& id, registry::Health status, std::string output, Done done);
   // Of a service, or with an empty id of the node. NotFound for an unknown service.
   void SetMaintenance(const std::string& service_id, bool enable, const std::string& reason,
@@ -107,6 +113,9 @@ class LocalAgent {
   // unless it could not be reached meanwhile.
   using Indexed = CatalogSync::Indexed;
   void WhenInStep(Indexed done) { sync_->WhenInStep(std::move(done)); }
+  // The same, and then until DNS at this agent can answer with the service.
+  void WhenServed(const std::string& service_id, Indexed done);
+  uint64_t catalog_index() const { return sync_->index(); }
 
   // An instance that a lease holds (agent/local/leases.h), and how it does.
   struct Held {
@@ -116,6 +125,8 @@ class LocalAgent {
   };
   // Sets and removes such instances, all at once or (InvalidArgument) not at all.
   void ChangeHeld(std::vector<Held> set, const std::vector<std::string>& removed, Indexed done);
+  // Sets the health of such an instance. As UpdateTtl, it waits for the catalog only briefly.
+  void ReportHeld(Held held, Indexed done);
   Leases& leases() { return *leases_; }
   const Leases& leases() const { return *leases_; }
 
@@ -134,6 +145,11 @@ class LocalAgent {
   void TakeDefinitions(const Config& config);
   void LoadKeptServices();
   void LoadKeptChecks();
+  // Maintenance is restored in two steps: before leases are, and once all services are known.
+  void LoadKeptMaintenance();
+  void ResumeMaintenance();
+  // How long a report of health may wait for the catalog, if it has to be repeated within `ttl`.
+  absl::Duration ReportWait(absl::Duration ttl) const;
   // Whether a check is one of the files that stands outside of a service.
   bool IsOfFiles(const std::string& check_id) const;
   // InvalidArgument where the check has the id of another service's.
@@ -165,7 +181,9 @@ class LocalAgent {
   // Proposes, behind all that was asked for before (CatalogSync::Propose).
   void Push(catalog::v1::Command command, Done done, std::string synced = "");
   // An operator's word outlives the program's connection, and its restart.
-  void RememberMaintenance(const std::string& service_id);
+  void RemoveHeld(const std::string& service_id);
+  void ForgetMaintenance(const std::string& service_id);
+  void ForgetOldMaintenance();
   void RenewMaintenance(const std::string& service_id, catalog::v1::Register& change);
   void PushCheck(const LocalCheck& check, Done done);
   void PushOutputs();

@@ -239,6 +239,27 @@ std::optional<catalog::v1::Command> MakeSync(const registry::NodeEntry* entry,
   return command;
 }
 
+catalog::v1::Command MakeMaintenanceSync(const registry::NodeEntry& entry,
+                                         const catalog::v1::Node& node, const LocalState& state) {
+  catalog::v1::Command command;
+  for (const auto& there : entry.checks) {
+    const bool is_maintenance = there->id == MaintenanceCheckId(there->service_id.get());
+    if (!is_maintenance || state.FindCheckLike(there->id) != nullptr) continue;
+    catalog::v1::Deregister& ended = *command.mutable_batch()->add_commands()->mutable_deregister();
+    ended.set_node(node.name());
+    ended.set_check_id(there->id);
+  }
+  const auto checks = ById(entry.checks);
+  for (const auto& service : entry.services) {
+    const LocalCheck* const check = state.FindCheckLike(MaintenanceCheckId(service->id.str()));
+    if (check == nullptr || checks.contains(registry::LowerCase(check->definition.id))) continue;
+    catalog::v1::Register& begun = *command.mutable_batch()->add_commands()->mutable_register_();
+    *begun.mutable_node() = node;
+    *begun.add_checks() = MakeCheckRecord(*check);
+  }
+  return command;
+}
+
 std::optional<std::string> FindChangedHeld(const registry::NodeEntry& entry,
                                            const LocalState& state, uint64_t index) {
   // By way of the lease's check, which is found in whatever case the id was written.

@@ -45,4 +45,9 @@ std::optional<catalog::v1::Command> MakeSync(const registry::NodeEntry* entry,
 std::optional<std::string> FindChangedHeld(const registry::NodeEntry& entry,
                                            const LocalState& state, uint64_t index);
 
+// A batch that brings the maintenance checks of `entry` in line with `state`, and nothing else. An
+// empty command if they agree.
+catalog::v1::Command MakeMaintenanceSync(const registry::NodeEntry& entry,
+                                         const catalog::v1::Node& node, const LocalState& state);
+
 }  // namespace pharos::agent

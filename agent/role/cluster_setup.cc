@@ -112,6 +112,7 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
   options.node_id = node_id;
   options.version = kVersion;
   options.hold = config.cluster.hold_timeout;
+  options.max_stale = config.dns.max_stale;
   options.election_timeout_ms = std::max(
       kElectionLeastMs, kElectionStepMs * static_cast<uint32_t>(config.cluster.raft_multiplier));
   options.heartbeat_ms = options.election_timeout_ms / kHeartbeatsInElection;

@@ -19,7 +19,7 @@ peer::v1::FollowRequest CatalogFollower::Begin() {
   if (begun_at_ == 0) return request;
   request.set_cluster_id(state_.cluster_id());
   request.set_at_least(state_.last_index());
-  if (!changed_here_ && !broken_) request.set_index(state_.last_index());
+  if (!broken_) request.set_index(state_.last_index());
   return request;
 }
 
@@ -64,14 +64,14 @@ absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response
     RETURN_IF_ERROR(state_.Restore(AsOctets(image)));
     ++counters_.images;
     has_catalog_ = true;
-    changed_here_ = broken_ = diverged_ = false;
+    broken_ = diverged_ = false;
     begun_at_ = 0;
   }
   return absl::OkStatus();
 }
 
 absl::Status CatalogFollower::TakeChange(const peer::v1::Change& change) {
-  if (!has_catalog_ || changed_here_ || broken_) {
+  if (!has_catalog_ || broken_) {
     return absl::DataLossError("the server sends changes of a catalog that it has not sent");
   }
   if (change.index() <= state_.last_index()) return absl::OkStatus();
@@ -92,13 +92,7 @@ absl::Status CatalogFollower::Load(Octets image) {
 
 absl::Status CatalogFollower::ApplyLocally(const catalog::v1::Command& command) {
   if (!has_catalog_) return absl::FailedPreconditionError("there is no catalog yet");
-  log::v1::Entry entry;
-  *entry.add_commands() = command;
-  // At the index of the last entry: those behind it are the servers' to give.
-  ASSIGN_OR_RETURN(const std::vector<absl::Status> outcomes,
-                   state_.Apply(state_.last_index(), entry));
-  if (outcomes.front().ok()) changed_here_ = true;
-  return outcomes.front();
+  return state_.ApplyLocally(command);
 }
 
 }  // namespace pharos::cluster

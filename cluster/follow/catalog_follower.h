@@ -55,16 +55,14 @@ class CatalogFollower {
 
   // The catalog of an image that was kept.
   absl::Status Load(Octets image);
-  // Changes made here alone, as nobody is there who would do it for all. The next Begin asks for
-  // the whole, so that they are in the catalog for as long as nobody is followed.
+  // As in StateMachine: they last until a server sends a change, or they are discarded.
   absl::Status ApplyLocally(const catalog::v1::Command& command);
-  // Whether ApplyLocally changed anything since a server's catalog was taken.
-  bool has_changes_here() const { return changed_here_; }
+  void DiscardLocalChanges() { state_.DiscardLocalChanges(); }
 
   bool has_unpublished() const { return state_.has_unpublished(); }
   // Makes what was taken visible; what that changed is good until the next call.
   const registry::Changes& Publish() { return state_.Publish(); }
-  // What is published, as StateMachine::TakeImage. Not while there are changes made here.
+  // What is published, as StateMachine::TakeImage.
   std::function<std::vector<std::string>()> TakeImage(int64_t time_unix_ms) {
     return state_.TakeImage(0, time_unix_ms);
   }
@@ -77,7 +75,6 @@ class CatalogFollower {
   const std::string datacenter_, node_;
   StateMachine state_;
   bool has_catalog_ = false;
-  bool changed_here_ = false;
   bool diverged_ = false;
   uint64_t begun_at_ = 0;
   bool broken_ = false;  // The whole is needed.

@@ -138,8 +138,12 @@ std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
       follower.image_.reset();
       follower.phase_ = Phase::kChanges;
     }
-  } else if (follower.phase_ == Phase::kChanges) {
-    next = ring_.Take(follower.index_, kMessageOctetsMax);
+  }
+  // Also with the last part of an image, which may be seconds old: it is served once it is whole.
+  if (follower.phase_ == Phase::kChanges && ring_.Covers(follower.index_)) {
+    for (SharedOctets& change : ring_.Take(follower.index_, kMessageOctetsMax)) {
+      next.push_back(std::move(change));
+    }
   }
   if (follower.pulse_ != pulse_number_) {
     follower.pulse_ = pulse_number_;

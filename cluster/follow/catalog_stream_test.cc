@@ -273,6 +273,7 @@ TEST(CatalogStream, ChangesMadeHereGoWhenAServerIsFollowedAgain) {
   client.Connect(server);
   client.Run();
   EXPECT_EQ(client.Image(), ImageOf(server));
+  EXPECT_EQ(client.follower.counters().images, 1u) << "it resumes where it was";
 }
 
 TEST(CatalogStream, AServerThatKnowsLessTakesNobodyBack) {
@@ -290,8 +291,9 @@ TEST(CatalogStream, AServerThatKnowsLessTakesNobodyBack) {
   EXPECT_FALSE(restarted.image_wanted);
   EXPECT_EQ(client.Image(), before);
   // Nor when the follower has to have the whole anew, until it is as new as what that has.
-  EXPECT_TRUE(client.follower.ApplyLocally(RegisterEntry("own", 1).commands(0)).ok());
-  client.follower.Publish();
+  peer::v1::FollowResponse damaged;
+  damaged.add_changes()->set_index(1000);
+  EXPECT_FALSE(client.follower.Take(damaged).ok());
   client.Connect(behind);
   client.Run();
   EXPECT_FALSE(behind.image_wanted);

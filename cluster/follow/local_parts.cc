@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
+#include "base/monotonic.h"
 #include "base/status_macros.h"
 #include "proto/peer.pb.h"
 #include "registry/image.h"
@@ -13,8 +14,10 @@
 namespace pharos::cluster {
 
 absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot,
-                                      const registry::Topic& part) {
+                                      const registry::Topic& part, uint64_t stale_ms) {
   peer::v1::WatchResponse response;
+  response.set_stale(stale_ms > 0);
+  response.set_age_ms(static_cast<int64_t>(stale_ms));
   response.set_index(snapshot.index());
   const std::string_view name = part.name();
   if (part == registry::Topic::Queries()) {
@@ -73,6 +76,16 @@ bool LocalParts::OnChanges(const registry::Changes& changes) {
   return !changed_.empty();
 }
 
+bool LocalParts::SetStaleSince(uint64_t since_ms) {
+  const std::lock_guard lock(mutex_);
+  if (std::exchange(stale_since_ms_, since_ms) == since_ms) return false;
+  for (auto& [name, part] : parts_) {
+    ++part.version;
+    changed_.insert(name);
+  }
+  return !changed_.empty();
+}
+
 void LocalParts::Wake() {
   std::vector<std::function<void()>> ready;
   {
@@ -115,7 +128,8 @@ SharedOctets LocalParts::Next(Watcher& watcher) {
   watcher.seen = part.version;
   if (part.encoded != part.version) {
     const Published<registry::Snapshot>::ReadGuard snapshot(published_);
-    part.octets = *MakePart(*snapshot, watcher.part);
+    const uint64_t stale_ms = stale_since_ms_ == 0 ? 0 : NowMs() - stale_since_ms_;
+    part.octets = *MakePart(*snapshot, watcher.part, stale_ms);
     part.encoded = part.version;
   }
   return part.octets;

@@ -22,8 +22,9 @@
 namespace pharos::cluster {
 
 // The part of a snapshot as a serialized WatchResponse. InvalidArgument for a text that is no part.
+// With `stale_ms` above 0, the part is marked as stale for that long.
 absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot,
-                                      const registry::Topic& part);
+                                      const registry::Topic& part, uint64_t stale_ms = 0);
 
 class LocalParts {
  public:
@@ -35,6 +36,9 @@ class LocalParts {
 
   // On the catalog's thread, after a publication. True if anybody is to be told, by Wake.
   bool OnChanges(const registry::Changes& changes);
+  // The server last heard from a leader at this time (NowMs), and its catalog is stale; 0: it is
+  // fresh again. True if anybody is to be told, by Wake. On the catalog's thread.
+  bool SetStaleSince(uint64_t since_ms);
   // Any thread.
   void Wake();
   // Any thread. `ready` is called on the thread of Wake, also after the watcher has ended.
@@ -56,6 +60,7 @@ class LocalParts {
   std::mutex mutex_;
   std::map<registry::Topic, Part> parts_ ABSL_GUARDED_BY(mutex_);
   std::set<registry::Topic> changed_ ABSL_GUARDED_BY(mutex_);
+  uint64_t stale_since_ms_ ABSL_GUARDED_BY(mutex_) = 0;
   size_t watchers_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

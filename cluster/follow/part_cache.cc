@@ -446,8 +446,12 @@ void PartCache::SetFreshness(const std::string& datacenter, Datacenter& of) {
       if (part.since_ms == 0) part.since_ms = now;
       freshness = before;
       if (part.age_ms > 0 || now - part.since_ms >= kMoveMs) {
-        freshness = absl::Milliseconds(AgeMs(part, now)) > options_.max_stale ? Freshness::kExpired
-                                                                              : Freshness::kStale;
+        // A part from disk, while a server may be about to answer for the first time.
+        const bool expects_news = part.heard_ms == 0 && now - started_ms_ < kMoveMs;
+        freshness = expects_news ? Freshness::kCatchingUp : Freshness::kStale;
+        if (absl::Milliseconds(AgeMs(part, now)) > options_.max_stale) {
+          freshness = Freshness::kExpired;
+        }
       }
     }
     part.use->freshness.store(freshness, std::memory_order_relaxed);
@@ -661,7 +665,9 @@ void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
 void PartCache::Keep(bool last) {
   if (kept_path_.empty() || keeping_ || (part_count_ == 0 && !unkept_)) return;
   const uint64_t now = NowMs();
-  if (!last && now - kept_ms_ < (unkept_ ? kKeepMs : kStampMs)) return;
+  // After a crash, parts count as being as old as the file. A short `max_stale` would notice.
+  const bool is_urgent = unkept_ || options_.max_stale < absl::Milliseconds(10 * kStampMs);
+  if (!last && now - kept_ms_ < (is_urgent ? kKeepMs : kStampMs)) return;
   std::vector<ToldPart> parts;
   const int64_t now_unix_ms = absl::ToUnixMillis(clock_.Now());
   for (const auto& [name, of] : datacenters_) {

@@ -5,6 +5,8 @@
 //   server.json   {"format": 1, "raft_id": "…", "cluster_id": "…", "node_id": "…",
 //                 "reached_index": "…"}
 //   peers.json    the servers it knew last, so that it finds them again
+//   last_contact  the log position at the last orderly stop; the file's time is when a leader last
+//                 confirmed the catalog
 //   log/          libraft's log, metadata and snapshots
 #pragma once
 
@@ -33,6 +35,7 @@ class DataDirectory {
   uint64_t raft_id() const { return raft_id_; }
   const std::string& cluster_id() const { return cluster_id_; }
   std::string log_path() const { return path_ + "/log"; }
+  std::string last_contact_path() const { return path_ + "/last_contact"; }
   const std::string& path() const { return path_; }
 
   // Keeps the cluster's id for good. FailedPrecondition when there is another.

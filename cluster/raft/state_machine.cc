@@ -49,6 +49,18 @@ void HideSecrets(catalog::v1::Command& command) {
   }
 }
 
+void AddNames(const std::vector<std::string>& names, std::vector<std::string>& all) {
+  all.insert(all.end(), names.begin(), names.end());
+  std::ranges::sort(all);
+  all.erase(std::unique(all.begin(), all.end()), all.end());
+}
+
+void AddNames(const registry::Changes& changes, registry::Changes& all) {
+  AddNames(changes.node_names, all.node_names);
+  AddNames(changes.service_names, all.service_names);
+  AddNames(changes.connect_names, all.connect_names);
+}
+
 // The same in every version, and with and without secrets.
 uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry) {
   const int64_t time = entry.commands().empty() ? 0 : entry.commands(0).time_unix_ms();
@@ -156,6 +168,7 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
       return absl::FailedPreconditionError(absl::StrFormat(kUpgrade, index));
     }
   }
+  DiscardLocalChanges();
   if (index > last_index_) {
     last_index_ = index;
     previous_fingerprint_ = std::exchange(fingerprint_, FingerprintOf(index, entry));
@@ -209,9 +222,37 @@ absl::Status StateMachine::TakePart(uint64_t index, const log::v1::RestorePart& 
 }
 
 const registry::Changes& StateMachine::Publish() {
-  published_.Publish(catalog_->MakeSnapshot());
+  registry::Catalog& shown = local_ == nullptr ? *catalog_ : local_->catalog;
+  published_.Publish(shown.MakeSnapshot());
   unpublished_ = false;
-  return catalog_->changes();
+  if (local_ == nullptr && local_names_.node_names.empty()) return shown.changes();
+  local_changes_ = shown.changes();
+  if (local_ != nullptr) {
+    AddNames(local_changes_, local_names_);
+  } else {
+    AddNames(std::exchange(local_names_, {}), local_changes_);  // These have changed back.
+  }
+  // Local changes have no index of their own, from which the catalog would derive this.
+  if (!local_changes_.node_names.empty()) local_changes_.services = local_changes_.checks = true;
+  return local_changes_;
+}
+
+absl::Status StateMachine::ApplyLocally(const catalog::v1::Command& command) {
+  if (local_ == nullptr) {
+    CHECK(!unpublished_);
+    const Published<registry::Snapshot>::ReadGuard guard(published_);
+    local_ = std::make_unique<LocalCopy>(
+        LocalCopy{*catalog_, std::make_shared<Published<registry::Snapshot>::Pin>(guard)});
+  }
+  unpublished_ = true;
+  // Later indexes are the leader's to assign.
+  return local_->catalog.Apply((*local_->committed)->index(), command);
+}
+
+void StateMachine::DiscardLocalChanges() {
+  if (local_ == nullptr) return;
+  local_.reset();
+  unpublished_ = true;
 }
 
 std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
@@ -231,7 +272,8 @@ std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
     for (const log::v1::RestorePart& part : restore_) *info.add_restore() = part;
   }
   const Published<registry::Snapshot>::ReadGuard guard(published_);
-  auto pin = std::make_shared<Published<registry::Snapshot>::Pin>(guard);
+  auto pin = local_ != nullptr ? local_->committed
+                               : std::make_shared<const Published<registry::Snapshot>::Pin>(guard);
   return [info = std::move(info), pin = std::move(pin), secrets] {
     ImageFileWriter writer;
     writer.Add(info.SerializeAsString());
@@ -278,6 +320,7 @@ absl::StatusOr<StateMachine::Contents> StateMachine::Check(Octets image) {
 }
 
 void StateMachine::Replace(std::unique_ptr<registry::Catalog> catalog) {
+  DiscardLocalChanges();
   {
     const Published<registry::Snapshot>::ReadGuard before(published_);
     catalog->Supersede(*before);

@@ -64,7 +64,15 @@ class StateMachine {
   const registry::Changes& Publish();
   bool has_unpublished() const { return unpublished_; }
 
-  // What is published, which must be all that was applied, as an image (cluster/raft/image_file.h):
+  // For an agent that reaches no leader: applies a change of its own node to a copy of the catalog,
+  // which is published in its place. The copy is never part of an image, and the next Apply or
+  // Restore discards it. All entries that were applied must have been published.
+  absl::Status ApplyLocally(const catalog::v1::Command& command);
+  // Returns to the committed catalog with the next Publish.
+  void DiscardLocalChanges();
+  bool has_local_changes() const { return local_ != nullptr; }
+
+  // The committed catalog, all of which must be published, as an image (cluster/raft/image_file.h):
   // a function that may run on another thread, and once.
   std::function<std::vector<std::string>()> TakeImage(
       uint64_t term, int64_t time_unix_ms, registry::Secrets secrets = registry::Secrets::kPlain);
@@ -110,6 +118,15 @@ class StateMachine {
   std::vector<log::v1::RestorePart> restore_;  // Parts that came so far.
   bool unpublished_ = false;
   Published<registry::Snapshot> published_;
+
+  struct LocalCopy {
+    registry::Catalog catalog;
+    // Shared with images that are being written.
+    std::shared_ptr<const Published<registry::Snapshot>::Pin> committed;
+  };
+  std::unique_ptr<LocalCopy> local_;  // Null: there are no local changes.
+  registry::Changes local_names_;     // Every name that published local changes have touched.
+  registry::Changes local_changes_;   // What Publish returns when it involves such changes.
 };
 
 }  // namespace pharos::cluster

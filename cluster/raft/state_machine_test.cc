@@ -1,5 +1,6 @@
 #include "cluster/raft/state_machine.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 namespace pharos::cluster {
@@ -111,6 +112,29 @@ TEST(StateMachine, AnImageTakesAllOfItToAnother) {
   EXPECT_EQ(other.autopilot().max_trailing_logs(), 77u);
   const Published<registry::Snapshot>::ReadGuard snapshot(other.published());
   EXPECT_NE(snapshot->FindService("web"), nullptr);
+}
+
+TEST(StateMachine, LocalChangesArePublishedButLeaveNoTrace) {
+  StateMachine machine("dc1"), other("dc1");
+  for (StateMachine* each : {&machine, &other}) {
+    ASSERT_TRUE(each->Apply(2, RegisterService("web")).ok());
+    each->Publish();
+  }
+  const auto has = [&machine](const std::string& service) {
+    const Published<registry::Snapshot>::ReadGuard snapshot(machine.published());
+    return snapshot->FindService(service) != nullptr;
+  };
+  ASSERT_TRUE(machine.ApplyLocally(RegisterService("own").commands(0)).ok());
+  EXPECT_THAT(machine.Publish().service_names, testing::ElementsAre("own"));
+  EXPECT_TRUE(has("own"));
+  EXPECT_EQ(Join(machine.TakeImage(1, 0)()), Join(other.TakeImage(1, 0)()));
+
+  ASSERT_TRUE(machine.Apply(3, RegisterService("db")).ok());
+  EXPECT_THAT(machine.Publish().service_names, testing::ElementsAre("db", "own"));
+  EXPECT_FALSE(has("own"));
+  ASSERT_TRUE(other.Apply(3, RegisterService("db")).ok());
+  other.Publish();
+  EXPECT_EQ(Join(machine.TakeImage(1, 0)()), Join(other.TakeImage(1, 0)()));
 }
 
 TEST(StateMachine, OtherAgentsKnowATokenByItsDigestAlone) {
