@@ -49,6 +49,16 @@ v1::InstanceSpec ToMessage(const InstanceSpec& instance) {
   return message;
 }
 
+// The agent could not parse a report whose output is not UTF-8, and would end the stream.
+std::string SendableOutput(std::string output) {
+  v1::HoldHealth report;
+  report.set_output(output);
+  if (v1::HoldHealth().ParseFromString(report.SerializeAsString())) return output;
+  const auto is_not_ascii = [](unsigned char byte) { return byte > 0x7f; };
+  std::replace_if(output.begin(), output.end(), is_not_ascii, '?');
+  return output;
+}
+
 // At another machine's agent: what is held there is still named while this program returns to its
 // own agent.
 constexpr std::chrono::milliseconds kGraceAbroad(1000);
@@ -130,7 +140,7 @@ class Registration::Impl {
     const auto found = wanted_.find(id);
     if (found == wanted_.end()) return;
     found->second.set_health(ToMessage(health));
-    outputs_[id] = output;
+    outputs_[id] = SendableOutput(output);
     Ask(id, Change::kHealth);
   }
 

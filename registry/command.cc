@@ -14,10 +14,6 @@ namespace {
 
 using catalog::v1::Command;
 
-// Octets of names, ids and addresses; of a tag.
-constexpr size_t kNameOctetsMax = 512;
-constexpr size_t kTagOctetsMax = 512;
-constexpr int kTagsMax = 1024;
 constexpr int kMetaPairsMax = 64;
 constexpr size_t kMetaKeyOctetsMax = 128;
 constexpr size_t kMetaValueOctetsMax = 512;
@@ -63,52 +59,51 @@ absl::Status CheckMeta(std::string_view field, const Map& meta) {
 }
 
 absl::Status CheckLocality(std::string_view field, const catalog::v1::Locality& locality) {
-  RETURN_IF_ERROR(
-      CheckText(absl::StrFormat("%s.region", field), locality.region(), kNameOctetsMax));
-  return CheckText(absl::StrFormat("%s.zone", field), locality.zone(), kNameOctetsMax);
+  RETURN_IF_ERROR(CheckText(absl::StrFormat("%s.region", field), locality.region(), kNameBytesMax));
+  return CheckText(absl::StrFormat("%s.zone", field), locality.zone(), kNameBytesMax);
 }
 
 absl::Status CheckNode(const catalog::v1::Node& node, bool identifies_only) {
-  RETURN_IF_ERROR(CheckRequired("node.name", node.name(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("node.id", node.id(), kNameOctetsMax));
+  RETURN_IF_ERROR(CheckRequired("node.name", node.name(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("node.id", node.id(), kNameBytesMax));
   if (!identifies_only) {
-    RETURN_IF_ERROR(CheckRequired("node.address", node.address(), kNameOctetsMax));
+    RETURN_IF_ERROR(CheckRequired("node.address", node.address(), kNameBytesMax));
   }
   RETURN_IF_ERROR(CheckMeta("node.meta", node.meta()));
   RETURN_IF_ERROR(CheckLocality("node.locality", node.locality()));
-  RETURN_IF_ERROR(CheckText("node.datacenter", node.datacenter(), kNameOctetsMax));
+  RETURN_IF_ERROR(CheckText("node.datacenter", node.datacenter(), kNameBytesMax));
   RETURN_IF_ERROR(CheckCount("node.tagged_addresses",
                              static_cast<int>(node.tagged_addresses().size()), kTaggedAddressesMax,
                              "addresses"));
   for (const auto& [name, address] : node.tagged_addresses()) {
-    RETURN_IF_ERROR(CheckText("node.tagged_addresses", name, kNameOctetsMax));
-    RETURN_IF_ERROR(CheckText("node.tagged_addresses", address, kNameOctetsMax));
+    RETURN_IF_ERROR(CheckText("node.tagged_addresses", name, kNameBytesMax));
+    RETURN_IF_ERROR(CheckText("node.tagged_addresses", address, kNameBytesMax));
   }
   return absl::OkStatus();
 }
 
 absl::Status CheckService(const catalog::v1::Service& service) {
-  RETURN_IF_ERROR(CheckRequired("service.name", service.name(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("service.id", service.id(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("service.address", service.address(), kNameOctetsMax));
+  RETURN_IF_ERROR(CheckRequired("service.name", service.name(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("service.id", service.id(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("service.address", service.address(), kNameBytesMax));
   if (service.port() > kPortMax) {
     return Invalid("service.port", absl::StrFormat("%d", service.port()), "a port from 0 to 65535");
   }
-  RETURN_IF_ERROR(CheckText("service.kind", service.kind(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("service.socket_path", service.socket_path(), kNameOctetsMax));
+  RETURN_IF_ERROR(CheckText("service.kind", service.kind(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("service.socket_path", service.socket_path(), kNameBytesMax));
   RETURN_IF_ERROR(
-      CheckText("service.proxy_destination", service.proxy_destination(), kNameOctetsMax));
+      CheckText("service.proxy_destination", service.proxy_destination(), kNameBytesMax));
   RETURN_IF_ERROR(CheckLocality("service.locality", service.locality()));
   RETURN_IF_ERROR(CheckCount("service.tags", service.tags_size(), kTagsMax, "tags"));
   for (const std::string& tag : service.tags()) {
-    RETURN_IF_ERROR(CheckText("service.tags", tag, kTagOctetsMax));
+    RETURN_IF_ERROR(CheckText("service.tags", tag, kTagBytesMax));
   }
   RETURN_IF_ERROR(CheckCount("service.tagged_addresses",
                              static_cast<int>(service.tagged_addresses().size()),
                              kTaggedAddressesMax, "addresses"));
   for (const auto& [name, tagged] : service.tagged_addresses()) {
-    RETURN_IF_ERROR(CheckText("service.tagged_addresses", name, kNameOctetsMax));
-    RETURN_IF_ERROR(CheckText("service.tagged_addresses", tagged.address(), kNameOctetsMax));
+    RETURN_IF_ERROR(CheckText("service.tagged_addresses", name, kNameBytesMax));
+    RETURN_IF_ERROR(CheckText("service.tagged_addresses", tagged.address(), kNameBytesMax));
     if (tagged.port() > kPortMax) {
       return Invalid(absl::StrFormat("service.tagged_addresses[\"%s\"].port", name),
                      absl::StrFormat("%d", tagged.port()), "a port from 0 to 65535");
@@ -118,14 +113,14 @@ absl::Status CheckService(const catalog::v1::Service& service) {
 }
 
 absl::Status CheckHealthCheck(const catalog::v1::HealthCheck& check) {
-  RETURN_IF_ERROR(CheckRequired("check.id", check.id(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("check.name", check.name(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("check.service_id", check.service_id(), kNameOctetsMax));
+  RETURN_IF_ERROR(CheckRequired("check.id", check.id(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("check.name", check.name(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("check.service_id", check.service_id(), kNameBytesMax));
   RETURN_IF_ERROR(CheckText("check.notes", check.notes(), kTextOctetsMax));
   RETURN_IF_ERROR(CheckText("check.output", check.output(), kTextOctetsMax));
-  RETURN_IF_ERROR(CheckText("check.type", check.type(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("check.interval", check.interval(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("check.timeout", check.timeout(), kNameOctetsMax));
+  RETURN_IF_ERROR(CheckText("check.type", check.type(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("check.interval", check.interval(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("check.timeout", check.timeout(), kNameBytesMax));
   RETURN_IF_ERROR(CheckText("check.definition", check.definition(), kTextOctetsMax));
   if (!catalog::v1::HealthStatus_IsValid(check.status())) {
     return Invalid("check.status", absl::StrFormat("%d", static_cast<int>(check.status())),
@@ -137,19 +132,19 @@ absl::Status CheckHealthCheck(const catalog::v1::HealthCheck& check) {
 template <typename List>
 absl::Status CheckTexts(std::string_view field, const List& list, std::string_view of) {
   RETURN_IF_ERROR(CheckCount(field, list.size(), kTagsMax, of));
-  for (const std::string& text : list) RETURN_IF_ERROR(CheckText(field, text, kTagOctetsMax));
+  for (const std::string& text : list) RETURN_IF_ERROR(CheckText(field, text, kTagBytesMax));
   return absl::OkStatus();
 }
 
 absl::Status CheckQuery(const catalog::v1::PreparedQuery& query) {
-  RETURN_IF_ERROR(CheckRequired("ID", query.id(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("Name", query.name(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("Session", query.session(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("Token", query.token(), kNameOctetsMax));
+  RETURN_IF_ERROR(CheckRequired("ID", query.id(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("Name", query.name(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("Session", query.session(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("Token", query.token(), kNameBytesMax));
   RETURN_IF_ERROR(CheckText("Template.Regexp", query.template_().regexp(), kTextOctetsMax));
   const catalog::v1::PreparedQuery::Selection& service = query.service();
-  RETURN_IF_ERROR(CheckRequired("Service.Service", service.service(), kNameOctetsMax));
-  RETURN_IF_ERROR(CheckText("Service.Near", service.near(), kNameOctetsMax));
+  RETURN_IF_ERROR(CheckRequired("Service.Service", service.service(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("Service.Near", service.near(), kNameBytesMax));
   if (service.failover().nearest_n() < 0) {
     return Invalid("Service.Failover.NearestN",
                    absl::StrFormat("%d", service.failover().nearest_n()), "a number from 0 up");
@@ -164,18 +159,18 @@ absl::Status CheckQuery(const catalog::v1::PreparedQuery& query) {
 }
 
 absl::Status CheckIngress(const catalog::v1::IngressGateway& gateway) {
-  RETURN_IF_ERROR(CheckRequired("Name", gateway.name(), kNameOctetsMax));
+  RETURN_IF_ERROR(CheckRequired("Name", gateway.name(), kNameBytesMax));
   RETURN_IF_ERROR(CheckCount("Listeners", gateway.listeners_size(), kTagsMax, "listeners"));
   for (const auto& listener : gateway.listeners()) {
     if (listener.port() > kPortMax) {
       return Invalid("Listeners.Port", absl::StrFormat("%d", listener.port()),
                      "a port from 0 to 65535");
     }
-    RETURN_IF_ERROR(CheckText("Listeners.Protocol", listener.protocol(), kNameOctetsMax));
+    RETURN_IF_ERROR(CheckText("Listeners.Protocol", listener.protocol(), kNameBytesMax));
     RETURN_IF_ERROR(
         CheckCount("Listeners.Services", listener.services_size(), kTagsMax, "services"));
     for (const auto& service : listener.services()) {
-      RETURN_IF_ERROR(CheckRequired("Listeners.Services.Name", service.name(), kNameOctetsMax));
+      RETURN_IF_ERROR(CheckRequired("Listeners.Services.Name", service.name(), kNameBytesMax));
       RETURN_IF_ERROR(CheckTexts("Listeners.Services.Hosts", service.hosts(), "hosts"));
     }
   }
@@ -197,18 +192,18 @@ absl::Status CheckOne(const Command& command) {
     }
     case Command::kDeregister: {
       const catalog::v1::Deregister& change = command.deregister();
-      RETURN_IF_ERROR(CheckText("service_id", change.service_id(), kNameOctetsMax));
-      RETURN_IF_ERROR(CheckText("check_id", change.check_id(), kNameOctetsMax));
-      return CheckRequired("node", change.node(), kNameOctetsMax);
+      RETURN_IF_ERROR(CheckText("service_id", change.service_id(), kNameBytesMax));
+      RETURN_IF_ERROR(CheckText("check_id", change.check_id(), kNameBytesMax));
+      return CheckRequired("node", change.node(), kNameBytesMax);
     }
     case Command::kSetPreparedQuery:
       return CheckQuery(command.set_prepared_query().query());
     case Command::kDeletePreparedQuery:
-      return CheckRequired("ID", command.delete_prepared_query().id(), kNameOctetsMax);
+      return CheckRequired("ID", command.delete_prepared_query().id(), kNameBytesMax);
     case Command::kSetIngressGateway:
       return CheckIngress(command.set_ingress_gateway());
     case Command::kDeleteIngressGateway:
-      return CheckRequired("Name", command.delete_ingress_gateway().name(), kNameOctetsMax);
+      return CheckRequired("Name", command.delete_ingress_gateway().name(), kNameBytesMax);
     case Command::kAcl:
       return absl::OkStatus();  // What it needs is said by whom it is applied
                                 // (registry/acl/state.h).

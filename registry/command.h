@@ -10,6 +10,10 @@
 
 namespace pharos::registry {
 
+// The limit for names, IDs and addresses; for a tag; and for the number of tags.
+inline constexpr size_t kNameBytesMax = 512;
+inline constexpr size_t kTagBytesMax = 512;
+inline constexpr int kTagsMax = 1024;
 // The limit for a check's output, notes and definition.
 inline constexpr size_t kTextOctetsMax = size_t{64} * 1024;
 

@@ -11,7 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "base/ip_address.h"
 #include "base/status_macros.h"
-#include "registry/records.h"
+#include "registry/command.h"
 #include "rpc/errors.h"
 
 namespace pharos::rpc {
@@ -20,27 +20,13 @@ namespace {
 using discovery::v1::Health;
 using discovery::v1::InstanceSpec;
 
-constexpr size_t kLabelOctetsMax = 63;
-constexpr size_t kIdOctetsMax = 255;
-constexpr size_t kAddressOctetsMax = 253;
-constexpr size_t kTagOctetsMax = 255;
-constexpr int kTagsMax = 64;
 constexpr size_t kMetaPairsMax = 64;
 constexpr size_t kMetaKeyOctetsMax = 128;
 constexpr size_t kTextOctetsMax = 512;
-constexpr size_t kOutputOctetsMax = 4096;
 constexpr size_t kRequestIdOctetsMax = 128;
 constexpr uint32_t kPortMax = 65535;
 constexpr uint32_t kWeightMax = 65535;
 constexpr uint32_t kMsMin = 1000, kMsMax = 86'400'000;
-
-bool IsLabel(std::string_view text) {
-  if (text.empty() || text.size() > kLabelOctetsMax) return false;
-  if (text.front() == '-' || text.back() == '-') return false;
-  return std::all_of(text.begin(), text.end(), [](char octet) {
-    return absl::ascii_isalnum(static_cast<unsigned char>(octet)) || octet == '-';
-  });
-}
 
 bool IsPlain(std::string_view text) {
   return std::none_of(text.begin(), text.end(), [](char octet) {
@@ -56,9 +42,8 @@ bool IsMetaKey(std::string_view key) {
 }
 
 bool IsAddress(std::string_view text) {
-  if (text.size() > kAddressOctetsMax) return false;
   const std::optional<IpAddress> ip = IpAddress::Parse(text);
-  return ip ? !ip->IsUnspecified() : !registry::HostNameWire(text).empty();
+  return text.size() <= registry::kNameBytesMax && !(ip && ip->IsUnspecified());
 }
 
 std::string Octets(size_t count) { return absl::StrFormat("%d octets", count); }
@@ -89,20 +74,26 @@ void CheckHealth(const Fields& fields, Health health) {
                "HEALTH_PASSING, HEALTH_WARNING or HEALTH_CRITICAL");
 }
 
+// An id or a service's name.
+void CheckName(const Fields& fields, std::string_view field, std::string_view name, bool required) {
+  const bool good =
+      name.size() <= registry::kNameBytesMax && IsPlain(name) && !(required && name.empty());
+  fields.Check(good, field, name,
+               absl::StrFormat("%s %d bytes without control characters",
+                               required ? "1 to" : "at most", registry::kNameBytesMax));
+}
+
 void CheckId(const Fields& fields, std::string_view id, bool required) {
-  const bool good = id.size() <= kIdOctetsMax && IsPlain(id) && !(required && id.empty());
-  fields.Check(good, "id", id,
-               absl::StrFormat("%s %d octets without control characters",
-                               required ? "1 to" : "at most", kIdOctetsMax));
+  CheckName(fields, "id", id, required);
 }
 
 void CheckTags(const Fields& fields, const google::protobuf::RepeatedPtrField<std::string>& tags) {
-  fields.Check(tags.size() <= kTagsMax, "tags", absl::StrFormat("%d tags", tags.size()),
-               absl::StrFormat("at most %d", kTagsMax));
+  fields.Check(tags.size() <= registry::kTagsMax, "tags", absl::StrFormat("%d tags", tags.size()),
+               absl::StrFormat("at most %d", registry::kTagsMax));
   for (const std::string& tag : tags) {
-    fields.Check(
-        !tag.empty() && tag.size() <= kTagOctetsMax && IsPlain(tag), "tags", tag,
-        absl::StrFormat("tags of 1 to %d octets without control characters", kTagOctetsMax));
+    if (tag.size() <= registry::kTagBytesMax) continue;
+    fields.Check(false, "tags", tag,
+                 absl::StrFormat("tags of at most %d bytes", registry::kTagBytesMax));
   }
 }
 
@@ -119,12 +110,12 @@ void CheckMeta(const Fields& fields, const google::protobuf::Map<std::string, st
 
 void CheckInstance(const InstanceSpec& instance, const Fields& fields) {
   CheckId(fields, instance.id(), false);
-  fields.Check(IsLabel(instance.service()), "service", instance.service(),
-               "1 to 63 letters, digits and dashes, no dash at either end");
+  CheckName(fields, "service", instance.service(), true);
   fields.Check(instance.port() <= kPortMax, "port", absl::StrCat(instance.port()),
                "a port from 0 to 65535");
-  fields.Check(instance.address().empty() || IsAddress(instance.address()), "address",
-               instance.address(), "an IP address, a host name or nothing");
+  fields.Check(
+      IsAddress(instance.address()), "address", instance.address(),
+      absl::StrFormat("at most %d bytes, and neither 0.0.0.0 nor ::", registry::kNameBytesMax));
   CheckTags(fields, instance.tags());
   CheckMeta(fields, instance.meta());
   const uint32_t passing = instance.has_weights() ? instance.weights().passing() : 1;
@@ -143,11 +134,10 @@ void CheckMs(const Fields& fields, std::string_view field, uint32_t ms, uint32_t
                absl::StrFormat("0, or %d to %d ms", min, kMsMax));
 }
 
-void CheckReport(const Fields& fields, std::string_view id, Health health,
-                 std::string_view output) {
+// Output of any length is accepted, and truncated by the agent.
+void CheckReport(const Fields& fields, std::string_view id, Health health) {
   CheckId(fields, id, true);
   CheckHealth(fields, health);
-  fields.CheckLength("output", output, kOutputOctetsMax);
 }
 
 absl::Status CheckOpen(const discovery::v1::HoldOpen& open) {
@@ -184,7 +174,6 @@ absl::Status Validate(const discovery::v1::RegisterRequest& request) {
   FieldProblems problems;
   const Fields fields(problems, "");
   fields.CheckLength("request_id", request.request_id(), kRequestIdOctetsMax);
-  CheckMs(fields, "ttl_ms", request.ttl_ms(), kMsMin);
   CheckInstance(request.instance(), Fields(problems, "instance."));
   return problems.status();
 }
@@ -201,7 +190,7 @@ absl::Status Validate(const discovery::v1::UpdateHealthRequest& request) {
   FieldProblems problems;
   const Fields fields(problems, "");
   fields.CheckLength("request_id", request.request_id(), kRequestIdOctetsMax);
-  CheckReport(fields, request.id(), request.health(), request.output());
+  CheckReport(fields, request.id(), request.health());
   return problems.status();
 }
 
@@ -218,8 +207,7 @@ absl::Status Validate(const discovery::v1::HoldRequest& request) {
       CheckId(Fields(problems, "deregister."), request.deregister().id(), true);
       break;
     case HoldRequest::kHealth:
-      CheckReport(Fields(problems, "health."), request.health().id(), request.health().health(),
-                  request.health().output());
+      CheckReport(Fields(problems, "health."), request.health().id(), request.health().health());
       break;
     case HoldRequest::kRelease:
       break;

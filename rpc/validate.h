@@ -1,6 +1,7 @@
 // Every rule of what clients may send by gRPC, as proto/discovery.proto tells it. Pure functions of
 // the messages; each takes time in proportion to the message. An error is InvalidArgument that
-// names the fields (rpc/errors.h), or ResourceExhausted for too many instances.
+// names the fields (rpc/errors.h), or ResourceExhausted for too many instances. An instance is
+// accepted here if the HTTP API accepts it (agent/local/body.h).
 #pragma once
 
 #include <cstddef>

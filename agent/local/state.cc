@@ -1,5 +1,7 @@
 #include "agent/local/state.h"
 
+#include <functional>
+#include "absl/strings/str_format.h"
 #include "base/utf8.h"
 #include "registry/command.h"
 #include "registry/records.h"
@@ -62,7 +64,14 @@ std::string MaintenanceCheckId(const std::string& service_id) {
   return service_id.empty() ? "_node_maintenance" : "_service_maintenance:" + service_id;
 }
 
-std::string LeaseCheckId(const std::string& service_id) { return "lease:" + service_id; }
+std::string LeaseCheckId(const std::string& service_id) {
+  std::string id = "lease:" + service_id;
+  if (id.size() <= registry::kNameBytesMax) return id;
+  // The service's id may be as long as a check's. A hash stands in for its end.
+  constexpr size_t kHashDigits = 16;
+  return absl::StrFormat("%s%016x", ToUtf8(id, registry::kNameBytesMax - kHashDigits),
+                         std::hash<std::string>()(registry::LowerCase(id)));
+}
 
 LocalCheck MakeMaintenanceCheck(const std::string& service_id, const std::string& reason) {
   LocalCheck check;

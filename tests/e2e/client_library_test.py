@@ -66,7 +66,7 @@ class ClientLibrary(lib.AgentTest):
         agent = lib.Agent()
         with agent, Registrant("good", f"127.0.0.1:{agent.ports['grpc']}") as program:
             self.assertEqual(program.ask("wait 10000"), "0")
-            self.assertEqual(program.ask("set not.a.name"), "asked")
+            self.assertEqual(program.ask("set " + "n" * 513), "asked")
             self.assertRegex(program.ask("wait 10000"), "^3 register.instance.service")
             agent.stop()
             wait_until(lambda: program.ask("held") == "0")

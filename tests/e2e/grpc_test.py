@@ -182,20 +182,18 @@ class Registers(GrpcTest):
             return pb.RegisterRequest(instance=pb.InstanceSpec(**{"service": "good", **fields}))
         rows = [
             ("no name", instance(service=""), ["instance.service"]),
-            ("a name that DNS has no place for", instance(service="a.b"), ["instance.service"]),
-            ("a name that is too long", instance(service="a" * 64), ["instance.service"]),
+            ("a name that is too long", instance(service="a" * 513), ["instance.service"]),
             ("a port that is none", instance(port=65536), ["instance.port"]),
-            ("an address that is none", instance(address="10.0.0.256"), ["instance.address"]),
+            ("an address that is none", instance(address="0.0.0.0"), ["instance.address"]),
             ("a control character in an id", instance(id="a\nb"), ["instance.id"]),
-            ("an empty tag", instance(tags=[""]), ["instance.tags"]),
-            ("65 tags", instance(tags=["t"] * 65), ["instance.tags"]),
+            ("1025 tags", instance(tags=["t"] * 1025), ["instance.tags"]),
             ("a long value in meta", instance(meta={"k": "v" * 513}), ['instance.meta["k"]']),
             ("65 pairs in meta", instance(meta={f"k{i}": "v" for i in range(65)}),
              ["instance.meta"]),
             ("a weight that is none", instance(weights=pb.Weights(passing=70000)),
              ["instance.weights.passing"]),
             ("health that is none", instance(health=9), ["instance.health"]),
-            ("two at once", instance(service="-", port=70000),
+            ("two at once", instance(service="", port=70000),
              ["instance.service", "instance.port"]),
         ]
         for shows, request, fields in rows:
@@ -272,7 +270,7 @@ class Holds(GrpcTest):
                                                                   health=pb.HEALTH_CRITICAL)),
             pb.HoldRequest(request_number=3, deregister=pb.HoldDeregister(id="nope")),
             pb.HoldRequest(request_number=4, register=pb.HoldRegister(
-                instance=pb.InstanceSpec(service="..."))),
+                instance=pb.InstanceSpec(service=""))),
             pb.HoldRequest(request_number=5, register=pb.HoldRegister(
                 instance=pb.InstanceSpec(service="filed"))),
             pb.HoldRequest(request_number=6, deregister=pb.HoldDeregister(id="b2")),
@@ -571,7 +569,7 @@ class PythonExample(GrpcTest):
     def test_says_why_it_cannot_register(self):
         program = lib.ROOT / "examples" / "grpc-python" / "register.py"
         run = subprocess.run(
-            [grpc_client.DEBIAN_PYTHON, str(program), "p_y", "80", f"127.0.0.1:{self.port}"],
+            [grpc_client.DEBIAN_PYTHON, str(program), "p\ty", "80", f"127.0.0.1:{self.port}"],
             env={**os.environ, "PYTHONPATH": STUBS.name}, capture_output=True, text=True,
             timeout=20, check=False)
         self.assertEqual(run.returncode, 1)

@@ -18,8 +18,8 @@ void Require(bool holds) {
 }
 
 void CheckTaken(const InstanceSpec& instance) {
-  Require(!pharos::rpc::IdOf(instance).empty() && instance.service().size() <= 63);
-  Require(instance.port() <= 65535 && instance.tags_size() <= 64 && instance.meta().size() <= 64);
+  Require(!pharos::rpc::IdOf(instance).empty() && instance.service().size() <= 512);
+  Require(instance.port() <= 65535 && instance.tags_size() <= 1024 && instance.meta().size() <= 64);
 }
 
 // Parses and validates; what is refused must fit into the trailer of a response.
