@@ -108,18 +108,18 @@ std::vector<IpAddress> ExpandPending(const PendingAddresses& pending,
 std::string DescribeAbsentAddresses(const Config& config,
                                     std::span<const InterfaceAddress> interfaces) {
   const std::vector<ConfiguredListener> listeners = EnabledListeners(config);
-  std::map<IpAddress, std::vector<std::string>> absent;
+  std::map<std::string, std::vector<std::string>> absent;
   for (const ConfiguredListener& listener : listeners) {
     for (const ListenAddress& address : listener.addresses) {
-      if (IsAbsentListenAddress(address)) absent[address.ip].push_back(listener.name);
+      if (IsAbsentListenAddress(address)) absent[address.ip.ToString()].push_back(listener.name);
     }
   }
   std::vector<std::string> lines;
   lines.reserve(absent.size());
   for (const auto& [ip, names] : absent) {
     lines.push_back(absl::StrFormat(
-        "%s is not an address of this machine; the agent answers there (%s) once it appears",
-        ip.ToString(), absl::StrJoin(names, ", ")));
+        "%s is not an address of this machine; the agent answers there (%s) once it appears", ip,
+        absl::StrJoin(names, ", ")));
   }
   for (const PendingAddresses& pending : config.addresses.pending) {
     DescribePending(pending, listeners, interfaces, lines);

@@ -42,17 +42,18 @@ HostLookups::Addresses LookUpHost(const std::string& name) {
       return absl::UnavailableError(absl::StrFormat("its lookup failed: %s", gai_strerror(error)));
     }
   }
-  std::set<IpAddress> v4, v6;
+  std::map<std::string, IpAddress> v4, v6;  // By text: each once, in an order that stays.
   for (const addrinfo* entry = found; entry != nullptr; entry = entry->ai_next) {
     sockaddr_storage storage{};
     std::memcpy(&storage, entry->ai_addr, std::min<size_t>(entry->ai_addrlen, sizeof storage));
     const IpAddress ip = SocketAddress::FromSockaddr(storage).ip;
-    (ip.is_v4() ? v4 : v6).insert(ip);
+    (ip.is_v4() ? v4 : v6).emplace(ip.ToString(), ip);
   }
   freeaddrinfo(found);
-  const std::set<IpAddress>& chosen = v4.empty() ? v6 : v4;
-  std::vector<IpAddress> addresses(chosen.begin(), chosen.end());
-  addresses.resize(std::min(addresses.size(), kHostAddressesMax));
+  std::vector<IpAddress> addresses;
+  for (const auto& [text, ip] : v4.empty() ? v6 : v4) {
+    if (addresses.size() < kHostAddressesMax) addresses.push_back(ip);
+  }
   return addresses;
 }
 
