@@ -418,8 +418,9 @@ registry::Freshness ServerCatalog::FreshnessWhileBehind() const {
 }
 
 void ServerCatalog::OnFresh() {
-  freshness_ = registry::Freshness::kFresh;
+  if (freshness_.exchange(registry::Freshness::kFresh) == registry::Freshness::kFresh) return;
   caught_up_ = true;
+  fresh_at_ = clock_.Now();
   recorded_ms_ = pulsed_ms_ = 0;  // Both are due at the next tick.
   if (desk_ != nullptr) desk_->SetStaleSince(0);
   on_caught_up_.Emit();
@@ -439,7 +440,7 @@ void ServerCatalog::WatchContact() {
 }
 
 void ServerCatalog::RecordContact() {
-  if (directory_ == nullptr || !caught_up_ || fresh_at_ == absl::InfinitePast()) return;
+  if (directory_ == nullptr || !caught_up_) return;
   recorded_ms_ = NowMs();
   const std::string path = directory_->last_contact_path();
   if (ReadStamp(path) || ReplaceFileLoosely(path, "").ok()) WriteStamp(path, fresh_at_);
@@ -546,7 +547,7 @@ void ServerCatalog::WhenReadable(ReadMode mode, StatusDone done) {
   if (IsReadable(mode)) return done(absl::OkStatus());
   auto shared = std::make_shared<StatusDone>(std::move(done));
   const auto answer = [this, shared](const absl::Status& status) {
-    if (status.ok()) caught_up_ = true;
+    if (status.ok()) OnFresh();
     (*shared)(status);
   };
   if (!loop_->Post([this, mode, answer] { node_->Read(mode, answer); })) {

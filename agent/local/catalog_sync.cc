@@ -145,17 +145,19 @@ bool CatalogSync::IsResolvable(const std::string& service_id) {
   const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
   const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node_name()));
   if (entry == nullptr) return false;
+  // An on-demand agent receives the change separately from its outcome.
+  const bool has_service =
+      parts_.state.FindService(service_id) == nullptr ||
+      std::ranges::binary_search(entry->services, std::string_view(service_id),
+                                 registry::LessIgnoringCase,
+                                 [](const auto& service) { return service->id.view(); });
+  if (!has_service) return false;
   if (joining_) {
     // A sync in flight may carry the node's check, which a server can still mark as critical.
     const registry::HealthCheck* const alive = cluster::FindSerfHealth(*entry);
-    if (syncing_ || alive == nullptr || alive->status == registry::Health::kCritical) return false;
-    joining_ = false;
+    joining_ = syncs_ > 0 || alive == nullptr || alive->status == registry::Health::kCritical;
   }
-  // An on-demand agent receives the change separately from its outcome.
-  return parts_.state.FindService(service_id) == nullptr ||
-         std::ranges::binary_search(entry->services, std::string_view(service_id),
-                                    registry::LessIgnoringCase,
-                                    [](const auto& service) { return service->id.view(); });
+  return !joining_;
 }
 
 void CatalogSync::AnswerResolvable() {
@@ -261,13 +263,13 @@ void CatalogSync::RepairLoss() {
 
 void CatalogSync::Sync(Done done) {
   if (leaving_) return done(Leaving());
-  syncing_ = true;
+  ++syncs_;
   const registry::Topic part = registry::Topic::WholeNode(registry::LowerCase(node_name()));
   parts_.catalog.Fetch(
       {part}, [this, mailbox = mailbox_, done = std::move(done)](const absl::Status& there) {
         LoopMailbox::Post(mailbox, [this, there, done] {
           if (there.ok()) return Compare(done);
-          syncing_ = false;
+          --syncs_;
           ++failures_;
           SyncIn(kRetryMin);
           done(there);
@@ -301,7 +303,7 @@ void CatalogSync::Compare(Done done) {
 }
 
 void CatalogSync::OnCompared(const absl::Status& status, const std::vector<std::string>& synced) {
-  syncing_ = false;
+  --syncs_;
   if (!status.ok()) {
     if (IsRefusal(status)) {
       PHAROS_LOG(kError, "agent", "The catalog refuses the services and checks of this agent: %s",

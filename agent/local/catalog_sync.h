@@ -98,7 +98,7 @@ class CatalogSync {
   bool IsResolvable(const std::string& service_id);
   void AnswerResolvable();
   bool is_quiet() const {
-    return proposed_ == answered_ && !syncing_ && !out_of_step_ && !repairing_;
+    return proposed_ == answered_ && syncs_ == 0 && !out_of_step_ && !repairing_;
   }
   Loss FindLoss() const;
   void RepairLoss();
@@ -120,7 +120,7 @@ class CatalogSync {
   // A change was lost on its way to the catalog, and no comparison has made up for it yet.
   bool out_of_step_ = false;
   std::vector<Indexed> waiting_for_step_;
-  bool syncing_ = false;    // The outcome of a comparison is awaited.
+  int syncs_ = 0;           // Comparisons whose outcome is awaited.
   bool repairing_ = false;  // One is about to begin, for what the catalog lacks.
   bool leaving_ = false;
   bool replaced_ = false;         // The catalog, since it was last compared.

@@ -64,6 +64,7 @@ class CatchingUp(unittest.TestCase):
                 self.assertEqual(cluster[0].register(f"app-{i}", 80, node=f"node-{i}"), 200)
             self.assertNotIn(wire.NXDOMAIN, rcodes_until(cluster.add(), "app-599", wire.NOERROR))
             cluster.wait(lambda: ask(cluster[1], "none") == wire.NXDOMAIN, "it denies other names")
+            self.assertNotIn("max_stale", cluster[1].log())
 
     def test_a_restarted_agent_does_not_deny_what_was_registered_meanwhile(self):
         dc = servers.Datacenter(3, 2)
@@ -82,12 +83,11 @@ class CatchingUp(unittest.TestCase):
         dc = servers.Datacenter(3, 6)
         newcomers, dc.clients = dc.clients, []
         with dc:
-            dc.clients = newcomers
             for number, client in enumerate(newcomers):
                 # The other servers hear of it by gossip, perhaps after it has begun to follow them.
                 configure(client, retry_join=[dc.lan[0]],
                           catalog_replica="on-demand" if number % 2 else "full")
-                client.start()
+                dc.clients.append(client.start())
                 dc.wait(lambda client=client: dc.follows(client), "it follows a server")
                 ask(client, client.name)  # An on-demand agent now has the empty answer.
                 self.put(client, "service/register", {"Name": client.name})

@@ -67,7 +67,7 @@ class ClientLibrary(lib.AgentTest):
         with agent, Registrant("good", f"127.0.0.1:{agent.ports['grpc']}") as program:
             self.assertEqual(program.ask("wait 10000"), "0")
             self.assertEqual(program.ask("set " + "n" * 513), "asked")
-            self.assertRegex(program.ask("wait 10000"), "^3 register.instance.service")
+            self.assertRegex(program.ask("wait 10000"), "^3 register.instance.id")
             agent.stop()
             wait_until(lambda: program.ask("held") == "0")
             self.assertRegex(program.ask("wait 100"), "^4 ", "wait agrees with held")
