@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_format.h"
 #include "dns/name_question.h"
-#include "dns/query_log_line.h"
+#include "dns/type_names.h"
 #include "http/errors.h"
 
 namespace pharos::agent {

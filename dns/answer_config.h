@@ -99,6 +99,9 @@ struct AnswerConfig {
   uint32_t a_record_limit = 0;    // Of addresses in any answer; 0: none.
   // Who may have the whole zone (dns/transfer/transfer.h); null: nobody.
   std::shared_ptr<const TransferConfig> transfer;
+  // The serial of the zone that secondaries get, or 0 before its first version. Set together with
+  // `transfer`. Any thread may call it.
+  std::function<uint32_t()> transfer_serial;
   CookieSettings cookies;
   std::string nsid;  // Who we say we are (RFC 5001), at most kNsidOctetsMax; empty: nothing.
   bool recursion_available = false;  // There is anybody to forward to.

@@ -33,10 +33,6 @@ struct QueryLogEntry {
 // none of what is too short for a header.
 std::optional<Rcode> ReadRcode(Octets reply);
 
-// "SRV", or "TYPE99" (RFC 3597 section 5).
-std::string TypeName(RrType type);
-// "NXDOMAIN", or "RCODE9".
-std::string RcodeName(Rcode rcode);
 // "zone", "cache", "upstream", "bound" or "rate_limit".
 std::string_view SourceName(AnswerSource source);
 // The least of "1ms", "10ms", "100ms" and "1s" that the latency is below, or "over".

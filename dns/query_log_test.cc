@@ -14,6 +14,7 @@
 
 #include "base/check.h"
 #include "base/file.h"
+#include "dns/type_names.h"
 
 namespace pharos::dns {
 namespace {

@@ -12,7 +12,7 @@
 #include "dns/answer.h"
 #include "dns/handler.h"
 #include "dns/judge.h"
-#include "dns/query_log_line.h"
+#include "dns/type_names.h"
 #include "registry/catalog.h"
 
 namespace pharos::dns {

@@ -6,7 +6,6 @@
 
 #include "dns/answerer.h"
 #include "dns/sample.h"
-#include "dns/transfer/transfer.h"
 #include "registry/serial.h"
 
 namespace pharos::dns {
@@ -87,7 +86,7 @@ uint32_t Answerer::SoaSerial() const {
     return static_cast<uint32_t>(std::max<int64_t>(snapshot_.changed_unix_s(), 1));
   }
   // That of the zone which is transferred, once there is one: a secondary compares them.
-  const uint32_t published = config_.transfer->store->serial();
+  const uint32_t published = config_.transfer_serial();
   return published != 0 ? published : static_cast<uint32_t>(registry::SerialOf(snapshot_));
 }
 

@@ -33,6 +33,7 @@
 #include "dns/name_question.h"
 #include "dns/query.h"
 #include "dns/query_log_line.h"
+#include "dns/type_names.h"
 #include "dns/worker.h"
 #include "http/errors.h"
 #include "http/forward.h"

@@ -363,6 +363,7 @@ void ZonePublisher::Set(const ZoneConfig& config, dns::AnswerConfig& answers) {
   if (config.transfer.enabled()) {
     answers.transfer = std::make_shared<const dns::TransferConfig>(dns::TransferConfig{
         .allow = config.transfer.allow, .keys = config.transfer.keys, .store = store_});
+    answers.transfer_serial = [store = store_] { return store->serial(); };
     // Secondaries that missed a NOTIFY are not to be wrong for an hour.
     answers.soa.refresh_s = std::min(answers.soa.refresh_s, kRefreshMaxS);
     answers.soa.retry_s = std::min(answers.soa.retry_s, kRetryMaxS);

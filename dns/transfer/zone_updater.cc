@@ -9,8 +9,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "dns/query_log_line.h"
 #include "dns/transfer/put_octets.h"
+#include "dns/type_names.h"
 #include "dns/types.h"
 
 namespace pharos::dns {

@@ -26,6 +26,7 @@ class ZoneTest : public AnswerTest {
  protected:
   ZoneTest() {
     config_.transfer = transfer_;
+    config_.transfer_serial = [store = store_] { return store->serial(); };
     history_ = std::make_unique<ZoneHistory>(config_);
   }
 
