@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "dns/name_question.h"
-#include "dns/type_names.h"
+#include "dns/answer/name_question.h"
+#include "dns/wire/type_names.h"
 #include "http/errors.h"
 
 namespace pharos::agent {

@@ -10,7 +10,7 @@
 #include "base/counter.h"
 #include "base/ip_address.h"
 #include "base/octets.h"
-#include "dns/query.h"
+#include "dns/wire/query.h"
 
 namespace pharos::dns {
 

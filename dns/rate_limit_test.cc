@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
-#include "dns/reply_writer.h"
+#include "dns/wire/reply_writer.h"
 
 namespace pharos::dns {
 namespace {

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "base/cidr.h"
-#include "dns/special_names.h"
+#include "dns/forward/special_names.h"
 
 namespace pharos::dns {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "dns/upstream_test_message.h"
+#include "dns/testing/upstream_test_message.h"
 
 namespace pharos::dns {
 namespace {

@@ -8,13 +8,13 @@
 
 #include "base/log.h"
 #include "base/random.h"
-#include "dns/alias.h"
-#include "dns/forwarded_reply.h"
-#include "dns/handler.h"
+#include "dns/answer/alias.h"
+#include "dns/answer/handler.h"
+#include "dns/answer/reverse_name.h"
+#include "dns/forward/forwarded_reply.h"
 #include "dns/rebind.h"
-#include "dns/reply_writer.h"
-#include "dns/reverse_name.h"
 #include "dns/transfer/transfer.h"
+#include "dns/wire/reply_writer.h"
 
 namespace pharos::dns {
 namespace {

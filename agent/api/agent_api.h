@@ -12,7 +12,7 @@
 #include "agent/local/local_agent.h"
 #include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"
-#include "dns/answer_config.h"
+#include "dns/answer/answer_config.h"
 #include "http/api.h"
 #include "registry/acl/access_control.h"
 #include "registry/freshness.h"

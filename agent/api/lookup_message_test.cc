@@ -6,8 +6,8 @@
 #include <sstream>
 
 #include "agent/cli/command.h"
-#include "dns/query.h"
-#include "dns/reply_writer.h"
+#include "dns/wire/query.h"
+#include "dns/wire/reply_writer.h"
 
 namespace pharos::agent {
 namespace {

@@ -16,7 +16,7 @@
 #include "base/random.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
-#include "dns/types.h"
+#include "dns/wire/types.h"
 
 namespace pharos::agent {
 namespace {

@@ -20,7 +20,7 @@
 #include "agent/config/int_max.h"
 #include "agent/config/names.h"
 #include "agent/config/template_hint.h"
-#include "dns/name.h"
+#include "dns/wire/name.h"
 
 namespace pharos::agent {
 namespace {

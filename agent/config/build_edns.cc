@@ -7,7 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
-#include "dns/reply_frame.h"
+#include "dns/wire/reply_frame.h"
 
 namespace pharos::agent {
 namespace {

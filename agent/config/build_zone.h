@@ -10,9 +10,9 @@
 #include "agent/config/settings.h"
 #include "base/cidr.h"
 #include "base/ip_address.h"
-#include "dns/name.h"
 #include "dns/transfer/notify.h"
-#include "dns/transfer/tsig.h"
+#include "dns/wire/name.h"
+#include "dns/wire/tsig.h"
 
 namespace pharos::agent {
 

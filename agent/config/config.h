@@ -14,11 +14,11 @@
 #include "base/ip_address.h"
 #include "base/log.h"
 #include "cluster/gossip/profile.h"
-#include "dns/cookie.h"
-#include "dns/forward_zone.h"
-#include "dns/name.h"
-#include "dns/observer_options.h"
+#include "dns/forward/forward_zone.h"
+#include "dns/querylog/observer_options.h"
 #include "dns/rate_limit.h"
+#include "dns/wire/cookie.h"
+#include "dns/wire/name.h"
 #include "registry/types.h"
 
 namespace pharos::agent {

@@ -15,7 +15,7 @@
 #include "absl/strings/str_split.h"
 #include "base/cidr.h"
 #include "base/status_macros.h"
-#include "dns/name.h"
+#include "dns/wire/name.h"
 
 namespace pharos::agent {
 namespace {

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
-#include "dns/upstream.h"
+#include "dns/forward/upstream.h"
 
 namespace pharos::agent {
 

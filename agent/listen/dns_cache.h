@@ -8,9 +8,9 @@
 #include "absl/base/thread_annotations.h"
 #include "base/json_writer.h"
 #include "base/subscription.h"
-#include "dns/name.h"
-#include "dns/server.h"
-#include "dns/shared_resolver.h"
+#include "dns/forward/shared_resolver.h"
+#include "dns/transport/server.h"
+#include "dns/wire/name.h"
 
 namespace pharos::agent {
 

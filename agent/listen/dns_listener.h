@@ -25,9 +25,9 @@
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "cluster/follow/part_cache.h"
-#include "dns/answer_config.h"
-#include "dns/server.h"
-#include "dns/shared_resolver.h"
+#include "dns/answer/answer_config.h"
+#include "dns/forward/shared_resolver.h"
+#include "dns/transport/server.h"
 #include "dns/worker.h"
 
 namespace pharos::agent {

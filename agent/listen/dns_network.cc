@@ -14,7 +14,7 @@
 #include "agent/listen/usable_recursors.h"
 #include "base/log.h"
 #include "base/trouble.h"
-#include "dns/own_address.h"
+#include "dns/forward/own_address.h"
 
 namespace pharos::agent {
 namespace {

@@ -13,7 +13,7 @@
 #include "base/cidr.h"
 #include "base/ip_address.h"
 #include "base/subscription.h"
-#include "dns/uv_resolver.h"
+#include "dns/forward/uv_resolver.h"
 
 namespace pharos::agent {
 

@@ -13,7 +13,7 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/tls_client.h"
-#include "dns/own_address.h"
+#include "dns/forward/own_address.h"
 #include "registry/records.h"
 
 namespace pharos::agent {
@@ -37,7 +37,7 @@ registry::Locality OwnLocality(const Config& config) {
   return locality;
 }
 
-// What marks this process's questions (dns/loop_detection.h), the same as long as it runs.
+// What marks this process's questions (dns/forward/loop_detection.h), the same as long as it runs.
 const std::string& LoopToken() {
   static const std::string kToken =
       absl::StrFormat("%016x%016x", SecureRandomU64(), SecureRandomU64());

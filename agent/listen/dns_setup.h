@@ -8,9 +8,9 @@
 #include "absl/status/statusor.h"
 #include "agent/config/config.h"
 #include "base/ip_address.h"
-#include "dns/answer_config.h"
-#include "dns/server.h"
-#include "dns/uv_resolver.h"
+#include "dns/answer/answer_config.h"
+#include "dns/forward/uv_resolver.h"
+#include "dns/transport/server.h"
 #include "dns/worker.h"
 
 namespace pharos::agent {
@@ -30,7 +30,7 @@ dns::ResolverOptions MakeResolverOptions(const Config& config);
 // Of this machine.
 std::vector<IpAddress> LocalAddresses();
 
-// InvalidArgument for a list with no upstream but this very server (dns/own_address.h),
+// InvalidArgument for a list with no upstream but this very server (dns/forward/own_address.h),
 // FailedPrecondition for files of theirs that cannot be used.
 absl::Status CheckUpstreams(const dns::ResolverOptions& options,
                             std::span<const SocketAddress> listening,

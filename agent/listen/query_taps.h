@@ -10,9 +10,9 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "agent/config/config.h"
-#include "dns/dnstap.h"
-#include "dns/query_log.h"
-#include "dns/query_observer.h"
+#include "dns/querylog/dnstap.h"
+#include "dns/querylog/query_log.h"
+#include "dns/querylog/query_observer.h"
 
 namespace pharos::agent {
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/log.h"
-#include "dns/name.h"
+#include "dns/wire/name.h"
 #include "registry/snapshot.h"
 
 namespace pharos::agent {

@@ -16,7 +16,7 @@
 #include "base/loop_mailbox.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
-#include "dns/answer_config.h"
+#include "dns/answer/answer_config.h"
 
 namespace pharos::agent {
 

@@ -8,7 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "agent/config/address_template.h"
 #include "agent/config/recursor_address.h"
-#include "dns/own_address.h"
+#include "dns/forward/own_address.h"
 
 namespace pharos::agent {
 namespace {

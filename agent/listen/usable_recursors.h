@@ -9,7 +9,7 @@
 #include "absl/status/statusor.h"
 #include "agent/config/interface_list.h"
 #include "base/ip_address.h"
-#include "dns/upstream.h"
+#include "dns/forward/upstream.h"
 
 namespace pharos::agent {
 

@@ -20,7 +20,7 @@
 #include "base/published.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
-#include "dns/question_rights.h"
+#include "dns/answer/question_rights.h"
 #include "registry/acl/access_control.h"
 #include "registry/catalog.h"
 #include "registry/freshness.h"

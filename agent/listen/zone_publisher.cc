@@ -14,8 +14,8 @@
 #include "base/published.h"
 #include "base/random.h"
 #include "base/subscription.h"
-#include "dns/types.h"
-#include "dns/upstream_socket.h"
+#include "dns/forward/upstream_socket.h"
+#include "dns/wire/types.h"
 #include "registry/snapshot.h"
 
 namespace pharos::agent {

@@ -16,7 +16,7 @@
 #include "base/clock.h"
 #include "base/ip_address.h"
 #include "cluster/catalog_access.h"
-#include "dns/answer_config.h"
+#include "dns/answer/answer_config.h"
 #include "dns/transfer/notify.h"
 #include "dns/transfer/transfer.h"
 #include "dns/transfer/zone_updater.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "dns/name_sample.h"
+#include "dns/querylog/name_sample.h"
 
 namespace pharos::agent {
 

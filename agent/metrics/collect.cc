@@ -13,7 +13,7 @@
 #include "absl/strings/ascii.h"
 #include "agent/local/leases.h"
 #include "agent/version.h"
-#include "dns/uv_resolver.h"
+#include "dns/forward/uv_resolver.h"
 #include "dns/worker.h"
 #include "http/api.h"
 #include "http/server_thread.h"

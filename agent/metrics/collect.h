@@ -9,8 +9,8 @@
 #include "agent/metrics/families.h"
 #include "cluster/catalog_access.h"
 #include "cluster/follow/part_cache.h"
-#include "dns/server.h"
-#include "dns/shared_resolver.h"
+#include "dns/forward/shared_resolver.h"
+#include "dns/transport/server.h"
 #include "http/server.h"
 #include "rpc/server.h"
 

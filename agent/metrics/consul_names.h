@@ -10,7 +10,7 @@
 #include "agent/metrics/families.h"
 #include "agent/metrics/gossip_metrics.h"
 #include "cluster/catalog_access.h"
-#include "dns/server.h"
+#include "dns/transport/server.h"
 #include "http/server.h"
 
 namespace pharos::agent {

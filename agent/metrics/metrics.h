@@ -17,8 +17,8 @@
 #include "base/clock.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
-#include "dns/server.h"
-#include "dns/shared_resolver.h"
+#include "dns/forward/shared_resolver.h"
+#include "dns/transport/server.h"
 #include "http/server.h"
 
 namespace pharos::discovery::v1 {

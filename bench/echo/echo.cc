@@ -22,8 +22,8 @@
 #include <cstring>
 #include <vector>
 
-#include "dns/reply_batch.h"
-#include "dns/udp_listener.h"
+#include "dns/transport/reply_batch.h"
+#include "dns/transport/udp_listener.h"
 
 namespace {
 

@@ -16,7 +16,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/published.h"
-#include "dns/shared_resolver.h"
+#include "dns/forward/shared_resolver.h"
 #include "dns/worker.h"
 #include "registry/catalog.h"
 

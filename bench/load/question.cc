@@ -11,8 +11,8 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
-#include "dns/name.h"
-#include "dns/types.h"
+#include "dns/wire/name.h"
+#include "dns/wire/types.h"
 
 namespace pharos::load {
 namespace {

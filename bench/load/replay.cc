@@ -20,7 +20,7 @@
 #include "base/descriptors.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
-#include "dns/types.h"
+#include "dns/wire/types.h"
 
 namespace pharos::load {
 namespace {

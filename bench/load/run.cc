@@ -18,8 +18,8 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "bench/load/pending.h"
-#include "dns/reply_batch.h"
-#include "dns/types.h"
+#include "dns/transport/reply_batch.h"
+#include "dns/wire/types.h"
 
 namespace pharos::load {
 namespace {

@@ -6,8 +6,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "dns/transfer/put_octets.h"
-#include "dns/types.h"
+#include "dns/wire/put_octets.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {

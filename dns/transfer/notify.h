@@ -13,8 +13,8 @@
 #include "base/ip_address.h"
 #include "base/octets.h"
 #include "base/random.h"
-#include "dns/name.h"
-#include "dns/transfer/tsig.h"
+#include "dns/wire/name.h"
+#include "dns/wire/tsig.h"
 
 namespace pharos::dns {
 

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "dns/types.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "dns/extended_error.h"
-#include "dns/reply_writer.h"
 #include "dns/transfer/zone_messages.h"
+#include "dns/wire/extended_error.h"
+#include "dns/wire/reply_writer.h"
 
 namespace pharos::dns {
 namespace {

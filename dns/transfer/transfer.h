@@ -12,11 +12,11 @@
 #include "base/clock.h"
 #include "base/ip_address.h"
 #include "base/octets.h"
-#include "dns/listener.h"
-#include "dns/query.h"
-#include "dns/transfer/tsig.h"
 #include "dns/transfer/zone_version.h"
-#include "dns/types.h"
+#include "dns/transport/listener.h"
+#include "dns/wire/query.h"
+#include "dns/wire/tsig.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 

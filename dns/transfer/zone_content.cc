@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
-#include "dns/rdata.h"
+#include "dns/wire/rdata.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
 

@@ -1,6 +1,6 @@
 // The registry written out as a zone (RFC 1035 section 5): every name that has records, with those
-// that a client would get for it. They are what the answerer gives (dns/answer.h), so a secondary
-// says what this server says. Pure, but for what it remembers of the catalog before.
+// that a client would get for it. They are what the answerer gives (dns/answer/answer.h), so a
+// secondary says what this server says. Pure, but for what it remembers of the catalog before.
 #pragma once
 
 #include <compare>
@@ -13,10 +13,10 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "dns/answer.h"
-#include "dns/answer_config.h"
-#include "dns/name_question.h"
-#include "dns/types.h"
+#include "dns/answer/answer.h"
+#include "dns/answer/answer_config.h"
+#include "dns/answer/name_question.h"
+#include "dns/wire/types.h"
 #include "registry/snapshot.h"
 
 namespace pharos::dns {

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "dns/transfer/put_octets.h"
-#include "dns/types.h"
+#include "dns/wire/put_octets.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {

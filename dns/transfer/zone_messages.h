@@ -10,10 +10,10 @@
 
 #include "base/clock.h"
 #include "base/octets.h"
-#include "dns/listener.h"
-#include "dns/query.h"
-#include "dns/transfer/tsig.h"
 #include "dns/transfer/zone_version.h"
+#include "dns/transport/listener.h"
+#include "dns/wire/query.h"
+#include "dns/wire/tsig.h"
 
 namespace pharos::dns {
 

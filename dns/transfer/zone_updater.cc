@@ -9,9 +9,9 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "dns/transfer/put_octets.h"
-#include "dns/type_names.h"
-#include "dns/types.h"
+#include "dns/wire/put_octets.h"
+#include "dns/wire/type_names.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {

@@ -20,10 +20,10 @@
 #include "absl/time/time.h"
 #include "base/octets.h"
 #include "base/random.h"
-#include "dns/name.h"
-#include "dns/transfer/tsig.h"
 #include "dns/transfer/zone_content.h"
-#include "dns/types.h"
+#include "dns/wire/name.h"
+#include "dns/wire/tsig.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 

@@ -9,7 +9,7 @@
 #include <tuple>
 
 #include "base/check.h"
-#include "dns/types.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {

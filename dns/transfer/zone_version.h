@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "dns/answer_config.h"
-#include "dns/name.h"
+#include "dns/answer/answer_config.h"
 #include "dns/transfer/zone_content.h"
+#include "dns/wire/name.h"
 #include "registry/snapshot.h"
 
 namespace pharos::dns {

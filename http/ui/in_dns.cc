@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "dns/answer_limits.h"
+#include "dns/answer/answer_limits.h"
 
 namespace pharos::http {
 namespace {

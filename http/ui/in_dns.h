@@ -1,11 +1,11 @@
 // Which instances of a service DNS answers with, as the code that answers has it
-// (dns/answer_limits.h): by their health, `only_passing`, `panic_threshold` and their addresses, by
-// the service's name, and by the agent's token for questions.
+// (dns/answer/answer_limits.h): by their health, `only_passing`, `panic_threshold` and their
+// addresses, by the service's name, and by the agent's token for questions.
 #pragma once
 
 #include <cstddef>
 
-#include "dns/answer_config.h"
+#include "dns/answer/answer_config.h"
 #include "http/ui/seen.h"
 #include "registry/acl/sees.h"
 #include "registry/snapshot.h"

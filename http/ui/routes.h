@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "dns/answer_config.h"
+#include "dns/answer/answer_config.h"
 #include "http/api.h"
 #include "http/ui/history_keeper.h"
 #include "http/ui/rows.h"

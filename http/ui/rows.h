@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/json_writer.h"
-#include "dns/answer_config.h"
+#include "dns/answer/answer_config.h"
 #include "http/near.h"
 #include "http/ui/history.h"
 #include "http/ui/paging.h"

@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "dns/handler.h"
+#include "dns/answer/handler.h"
 #include "tests/fuzz/message_catalog.h"
 #include "tests/fuzz/message_input.h"
 #include "tests/fuzz/message_reply.h"

@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "base/check.h"
-#include "dns/query.h"
-#include "dns/types.h"
+#include "dns/wire/query.h"
+#include "dns/wire/types.h"
 #include "tests/fuzz/message_model.h"
 
 namespace pharos::fuzz {

@@ -6,7 +6,7 @@
 
 #include "base/octets.h"
 #include "base/socket.h"
-#include "dns/answer.h"
+#include "dns/answer/answer.h"
 
 namespace pharos::fuzz {
 

@@ -3,7 +3,7 @@
 
 #include <cstdint>
 
-#include "dns/resolver.h"
+#include "dns/forward/resolver.h"
 
 namespace pharos::fuzz {
 

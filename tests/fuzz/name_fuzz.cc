@@ -3,7 +3,7 @@
 #include <string>
 
 #include "base/check.h"
-#include "dns/name.h"
+#include "dns/wire/name.h"
 
 using pharos::AsText;
 using pharos::Octets;

@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "dns/transfer/notify.h"
 #include "dns/transfer/transfer.h"
-#include "dns/transfer/tsig.h"
+#include "dns/wire/tsig.h"
 
 using namespace pharos;       // NOLINT(google-build-using-namespace): the target is all of it.
 using namespace pharos::dns;  // NOLINT(google-build-using-namespace): as well.

@@ -1,0 +1,1 @@
+executable('dns_bench', 'dns_bench.cc', dependencies: [dns, benchmark])

@@ -1,0 +1,39 @@
+// Aliases outside that lead to names which the recursors do not know: ours, or those of a forward
+// zone. A recursor says then that there is nothing at the end, and the agent, who is asked for all
+// names of its node, goes on from there.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+
+#include "dns/answer/answer.h"
+#include "dns/answer/answer_config.h"
+#include "dns/forward/resolver.h"
+#include "dns/wire/name.h"
+
+namespace pharos::dns {
+
+// Names that one answer goes on to. More are somebody's mistake.
+inline constexpr int kAliasesMax = 8;
+
+bool IsInZones(const AnswerConfig& config, const Name& name);
+
+// The name to go on to from what upstreams answered; nullopt: the answer is whole, or there is
+// nobody else to ask.
+std::optional<Name> FindOpenAlias(const AnswerConfig& config, const UpstreamQuestion& question,
+                                  const UpstreamAnswer& answer);
+
+// Adds what was answered about the name that `chain` ends at.
+void JoinAnswers(const UpstreamAnswer& rest, UpstreamAnswer& chain);
+
+// What the agent itself answers about a name of ours.
+struct OwnAnswer {
+  Handled handled;
+  UpstreamAnswer answer;  // kReply
+  bool cut = false;       // It had TC.
+};
+// As the client of `like` would get it, in at most `octets_max`. An outcome of kDrop: none.
+OwnAnswer AnswerOwnName(const Query& like, const Name& name, RrType type,
+                        const AnswerContext& context, size_t octets_max);
+
+}  // namespace pharos::dns

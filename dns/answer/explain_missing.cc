@@ -1,0 +1,142 @@
+// Words for what was asked for and is not there, with the nearest that is. Only for answers that
+// are to be explained: they look at everything.
+
+#include <algorithm>
+#include <array>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "base/nearest_word.h"
+#include "dns/answer/answerer.h"
+#include "dns/answer/explanation.h"
+#include "registry/records.h"
+
+namespace pharos::dns {
+namespace {
+
+constexpr size_t kNamesShown = 10;
+constexpr std::array<std::string_view, 6> kKeywords = {"service", "node",    "query",
+                                                       "connect", "ingress", "addr"};
+
+bool IsKeyword(std::string_view label) {
+  return std::ranges::find(kKeywords, label) != kKeywords.end();
+}
+
+// `; did you mean "web"?`, or nothing.
+std::string Suggest(std::string_view word, const std::vector<std::string>& names) {
+  const std::vector<std::string_view> candidates(names.begin(), names.end());
+  const std::string_view nearest = NearestWord(word, candidates);
+  return nearest.empty() ? "" : absl::StrFormat("; did you mean \"%s\"?", nearest);
+}
+
+std::string List(std::vector<std::string> names) {
+  const size_t count = names.size();
+  if (count == 0) return "none";
+  names.resize(std::min(count, kNamesShown));
+  std::string text = absl::StrJoin(names, ", ");
+  if (count > kNamesShown) absl::StrAppendFormat(&text, " and %d more", count - kNamesShown);
+  return text;
+}
+
+}  // namespace
+
+void Answerer::ExplainMissing() const {
+  if (context_.viewer != nullptr && context_.parts != nullptr) {
+    return Tell("access",
+                "that datacenter has no such name, or the agent's token for questions "
+                "(acl.tokens.dns, or default) may not read it");
+  }
+  if (question_.form == NameForm::kNode) {
+    std::vector<std::string> names;
+    snapshot_.ForEachNode([&names](const registry::NodeEntry& entry) {
+      names.push_back(registry::LowerCase(entry.node->name));
+    });
+    return Tell("node", "no node has this name" + Suggest(question_.name, names));
+  }
+  if (question_.form == NameForm::kPreparedQuery) {
+    std::vector<std::string> names;
+    snapshot_.ForEachQuery([&names](const registry::PreparedQuery& query) {
+      names.push_back(registry::LowerCase(query.definition.name()));
+    });
+    return Tell("query",
+                "no prepared query has this name or id, or none of its service's "
+                "instances fit" +
+                    Suggest(question_.name, names));
+  }
+  const registry::ServiceEntry* entry = snapshot_.FindService(question_.name);
+  if (entry == nullptr) {
+    std::vector<std::string> names;
+    snapshot_.ForEachService(
+        [&names](const registry::ServiceEntry& service) { names.push_back(service.name); });
+    return Tell("instances", "nothing is registered for it" + Suggest(question_.name, names));
+  }
+  const size_t count = registry::InstanceList(entry->instances).size();
+  if (question_.form != NameForm::kService) {
+    return Tell("instances", absl::StrFormat("%d instances are registered, none %s", count,
+                                             question_.form == NameForm::kIngress
+                                                 ? "behind an ingress gateway"
+                                                 : "with a proxy in the mesh, or native to it"));
+  }
+  std::vector<std::string> tags;
+  for (const auto& [tag, records] : entry->by_tag) tags.push_back(tag);
+  Tell("instances",
+       absl::StrFormat("%d instances are registered, none with the tag \"%s\" (there are: %s)%s",
+                       count, question_.tag, List(tags), Suggest(question_.tag, tags)));
+}
+
+void Answerer::ExplainDatacenter() const {
+  const std::string asked(question_.datacenter);
+  const bool can_ask = context_.others != nullptr;
+  if (can_ask && (context_.others->catalogs.Find(asked) != nullptr || asked == "any")) {
+    return Tell("datacenter",
+                absl::StrFormat("not \"%s\", which is this agent's; answered from what the servers "
+                                "there tell",
+                                config_.datacenter));
+  }
+  std::vector<std::string> names = {config_.datacenter};
+  if (can_ask) {
+    for (const auto& [name, known] : context_.others->catalogs.datacenters) {
+      if (name != config_.datacenter) names.push_back(name);
+    }
+  }
+  Tell("datacenter", absl::StrFormat("\"%s\" is not known (there are: %s)%s", asked, List(names),
+                                     Suggest(asked, names)));
+}
+
+void Answerer::ExplainZone() const {
+  const std::string text = registry::LowerCase(query_.qname.ToText());
+  const std::vector<std::string> labels = absl::StrSplit(text, '.', absl::SkipEmpty());
+  const auto keyword = std::ranges::find_if(labels, IsKeyword);
+  if (question_.form == NameForm::kOutside) {
+    if (keyword == labels.end()) {
+      if (labels.empty() || snapshot_.FindService(labels.front()) == nullptr) return;
+      return Tell("domain", absl::StrFormat("a service of this name is %s.service.%s",
+                                            labels.front(), config_.zones.front().name.ToText()));
+    }
+    std::vector<std::string> zones;
+    for (const Zone& zone : config_.zones) zones.push_back(zone.name.ToText());
+    return Tell("domain",
+                absl::StrFormat("this agent serves %s, so %s.%s may be meant", List(zones),
+                                absl::StrJoin(labels.begin(), keyword + 1, "."), zones.front()));
+  }
+  if (keyword != labels.end()) {
+    return Tell("form",
+                absl::StrFormat("behind \"%s\" only a datacenter may stand, and in front of "
+                                "it a name must",
+                                *keyword));
+  }
+  for (const std::string& label : labels) {
+    const std::string_view near = NearestWord(label, kKeywords);
+    if (near.empty()) continue;
+    return Tell("form", absl::StrFormat("\"%s\" means nothing; did you mean \"%s\"?", label, near));
+  }
+  Tell("form", absl::StrFormat("expected a name such as %s.service.%s", labels.front(),
+                               question_.zone->name.ToText()));
+}
+
+}  // namespace pharos::dns

@@ -1,0 +1,781 @@
+#include "dns/forward/forwarder.h"
+
+#include <algorithm>
+#include <array>
+
+#include "absl/hash/hash.h"
+#include "dns/forward/special_names.h"
+
+namespace pharos::dns {
+namespace {
+
+uint64_t Seed(const Forwarder::FillRandom& fill_random) {
+  std::array<uint8_t, 8> octets;
+  fill_random(octets);
+  return uint64_t{LoadU32(octets.data())} << 32 | LoadU32(&octets[4]);
+}
+
+void DeliverTo(Resolver::Done waiter, UpstreamAnswer answer, ForwarderOutput& out) {
+  ForwarderOutput::Delivery delivery{.waiters = {}, .answer = std::move(answer)};
+  delivery.waiters.push_back(std::move(waiter));
+  out.deliveries.push_back(std::move(delivery));
+}
+
+// Probes leave room for questions.
+constexpr size_t kProbesInFlightMax = kInFlightMax / 2;
+// Handshakes take time, and a connection whose peer has gone is found out by a query that gets no
+// reply for a second (DotConnection::kSilenceMax).
+constexpr absl::Duration kTlsPatience = absl::Milliseconds(1100);
+// Room for what a stand-in denied to be given in time.
+constexpr absl::Duration kDeadlineReserve = absl::Milliseconds(500);
+// So many questions in a row without an answer are not the names' fault.
+constexpr int kFailuresOfNetwork = 3;
+
+// A zone transfer is many messages, and nothing a recursor serves.
+bool IsTransfer(RrType type) { return type == RrType::kAxfr || type == RrType::kIxfr; }
+
+bool IsGood(Rcode rcode) { return rcode == Rcode::kNoError || rcode == Rcode::kNxDomain; }
+
+// Whether a reply says anything: has records, or the SOA record of a denial.
+bool SaysSomething(const UpstreamAnswer& answer) {
+  return !answer.answer.empty() || !answer.authority.empty();
+}
+
+bool IsDenial(const UpstreamAnswer& answer) {
+  return answer.rcode == Rcode::kNxDomain || answer.answer.empty();
+}
+
+// What a server says that knows no EDNS (RFC 6891 section 7), and what others do say.
+bool MayDislikeEdns(const UpstreamAnswer& answer, bool knows_edns) {
+  if (answer.rcode == Rcode::kFormErr || answer.rcode == Rcode::kNotImp) return true;
+  return !knows_edns && (!IsGood(answer.rcode) || !SaysSomething(answer));
+}
+
+}  // namespace
+
+size_t Forwarder::HashQuestion::operator()(const UpstreamQuestion& question) const {
+  return absl::HashOf(question.qname, static_cast<uint16_t>(question.qtype),
+                      static_cast<uint16_t>(question.qclass));
+}
+
+Forwarder::Forwarder(const ResolverOptions& options, FillRandom fill_random)
+    : fill_random_(std::move(fill_random)),
+      upstream_timeout_(options.upstream_timeout),
+      deadline_(options.deadline),
+      loop_probe_(options.loop_token),
+      upstreams_(Seed(fill_random_)),
+      cache_(options.cache_octets) {
+  upstreams_.Set(options.upstreams, options.forward_zones, options.strategy);
+}
+
+void Forwarder::Configure(const ResolverOptions& options) {
+  upstream_timeout_ = options.upstream_timeout;
+  deadline_ = options.deadline;
+  loop_probe_ = LoopProbe(options.loop_token);
+  const UpstreamList before = upstreams_;
+  upstreams_.Set(options.upstreams, options.forward_zones, options.strategy);
+  const auto is_outdated = [&](const Name& qname) {
+    return !before.AsksTheSame(upstreams_, qname);
+  };
+  cache_.ForgetOutage();
+  cache_.FlushIf(is_outdated);
+  for (Flight& flight : flights_) {
+    if (flight.purpose != Purpose::kAnswer || flight.outdated) continue;
+    if (!is_outdated(flight.question.qname)) continue;
+    flight.outdated = true;
+    by_question_.erase(flight.question);
+  }
+  // Without probes nobody would find out that a circle has ended.
+  if (!loop_probe_.enabled()) {
+    for (const UpstreamHandle& upstream : upstreams_.all()) upstream->NoteLoop(false);
+  }
+  cache_.SetOctetsMax(options.cache_octets);
+}
+
+void Forwarder::Ask(const UpstreamQuestion& question, absl::Time now, Resolver::Done done,
+                    ForwarderOutput& out, bool if_up) {
+  UpstreamAnswer answer;
+  if (IsTransfer(question.qtype)) {
+    answer.rcode = Rcode::kNotImp;
+    return DeliverTo(std::move(done), std::move(answer), out);
+  }
+  const CacheResult cached = cache_.Find(question, now, answer);
+  if (cached != CacheResult::kMiss) {
+    if (cached == CacheResult::kPopular) WantRenewal(question);
+    return DeliverTo(std::move(done), std::move(answer), out);
+  }
+  if (!upstreams_.HasZone(question.qname)) {
+    if (std::optional<UpstreamAnswer> special = AnswerSpecialName(question)) {
+      return DeliverTo(std::move(done), *std::move(special), out);
+    }
+  }
+  Waiter waiter{.done = std::move(done), .until = now + deadline_, .if_up = if_up};
+  if (const auto same = by_question_.find(question); same != by_question_.end()) {
+    return Join(same->second, question, std::move(waiter), now, out);
+  }
+  if (loop_probe_.IsOwn(question)) {
+    return DeliverTo(std::move(waiter.done), loop_probe_.MakeAnswer(question), out);
+  }
+  if (flights_.size() >= kInFlightMax) DropOldest(now, out);
+  Start(question, std::move(waiter), now, out);
+}
+
+void Forwarder::WantRenewal(const UpstreamQuestion& question) {
+  const absl::Time when = cache_.RenewalTime(question);
+  const bool worth_while = when != absl::InfiniteFuture() && renewals_.size() < kRenewalsMax;
+  if (worth_while) renewals_.emplace(when, question);
+}
+
+void Forwarder::Renew(const UpstreamQuestion& question, absl::Time now, ForwarderOutput& out) {
+  // It may have been renewed already, or be gone.
+  if (cache_.RenewalTime(question) > now || by_question_.contains(question)) return;
+  if (flights_.size() >= kInFlightMax) return;
+  counters_.renewed.Add();
+  Start(question, Waiter{.done = nullptr, .until = now + deadline_}, now, out);
+}
+
+void Forwarder::Join(FlightAt flight, const UpstreamQuestion& question, Waiter waiter,
+                     absl::Time now, ForwarderOutput& out) {
+  const bool is_own = std::ranges::any_of(flight->tries, [&question](const Try& each) {
+    return each.exchange != nullptr && IsOwnSpelling(each.exchange->query.spelled, question.qname);
+  });
+  if (is_own) {
+    // It would wait for itself. SERVFAIL goes back the way it came, so that each of the circle may
+    // ask somebody else.
+    counters_.loops.Add();
+    UpstreamAnswer answer;
+    answer.extended_error = {InfoCode::kOther, "the question came back to where it was asked"};
+    return DeliverTo(std::move(waiter.done), std::move(answer), out);
+  }
+  if (flight->waiters.size() >= kWaitersMax) {
+    counters_.dropped.Add();
+    return DeliverTo(std::move(waiter.done), UpstreamAnswer(), out);
+  }
+  counters_.coalesced.Add();
+  // Where nobody is there, it is no fault of the name: it is asked for as long as anybody waits.
+  if (!IsAnyUp(*flight)) flight->ends = waiter.until + kLateAnswers;
+  flight->asks_until = waiter.until;
+  flight->waiters.push_back(std::move(waiter));
+  Advance(flight, now, out);
+}
+
+Forwarder::FlightAt Forwarder::AddFlight(const UpstreamQuestion& question, Purpose purpose,
+                                         std::vector<UpstreamHandle> plan, absl::Time ends) {
+  const FlightAt flight = flights_.emplace(flights_.end());
+  flight->number = next_number_++;
+  flight->question = question;
+  flight->purpose = purpose;
+  flight->asks_until = flight->ends = ends;
+  flight->tries.resize(plan.size());
+  for (size_t i = 0; i < plan.size(); ++i) flight->tries[i].upstream = std::move(plan[i]);
+  by_number_[flight->number] = flight;
+  counters_.in_flight.Set(flights_.size());
+  return flight;
+}
+
+void Forwarder::Start(const UpstreamQuestion& question, Waiter waiter, absl::Time now,
+                      ForwarderOutput& out) {
+  if (UpstreamHandle looping = upstreams_.TakeLoopProbe(question.qname, now)) {
+    StartLoopProbe(looping, LoopProbe::AnyDomain(), now, out);
+  }
+  std::vector<UpstreamHandle> plan = upstreams_.Plan(question.qname, now);
+  if (plan.empty()) return AnswerAlone(question, std::move(waiter), now, out);
+  const FlightAt flight = AddFlight(question, Purpose::kAnswer, std::move(plan), waiter.until);
+  flight->ends = waiter.until + kLateAnswers;
+  by_question_[question] = flight;
+  if (waiter.done) {
+    flight->waiters.push_back(std::move(waiter));
+    // Where nobody has answered for a while, nobody is waited for any longer than to see that.
+    flight->stale_at = now + (IsAnyUp(*flight) ? kStalePatience : kReturnPatience);
+  }
+  Advance(flight, now, out);
+}
+
+void Forwarder::AnswerAlone(const UpstreamQuestion& question, Waiter waiter, absl::Time now,
+                            ForwarderOutput& out) {
+  if (waiter.done == nullptr) return;
+  if (upstreams_.IsOursAlone(question.qname, now)) {
+    return DeliverTo(std::move(waiter.done), MakeDenial(question.qname, false, 0), out);
+  }
+  UpstreamAnswer answer;
+  answer.extended_error = {InfoCode::kNoReachableAuthority, "there is no recursor to ask"};
+  cache_.FindStale(question, now, answer);
+  DeliverTo(std::move(waiter.done), std::move(answer), out);
+}
+
+void Forwarder::Advance(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+  if (flight->purpose != Purpose::kAnswer) return AdvanceProbe(flight, now, out);
+  if (now < flight->asks_until) {
+    for (Try& each : flight->tries) {
+      if (now >= each.again_at) AskAgain(flight, each, now, out);
+      if (each.upstream->TakeProbe(now)) StartProbe(each.upstream, now, out);
+    }
+    AskNext(flight, now, out);
+  }
+  if (Try* const believed = FindBelieved(*flight, now)) {
+    return Succeed(flight, *believed, now, out);
+  }
+  if (IsHopeless(*flight, now) || now >= flight->ends) return Fail(flight, now, out);
+  if (now >= flight->stale_at) GiveStale(flight, now, out);
+  GiveUpWaiting(flight, now, out);
+  SetWake(flight, NextWake(*flight, now));
+}
+
+void Forwarder::AskNext(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+  // Those that are down are asked when no other has an answer.
+  for (const bool down : {false, true}) {
+    for (Try& each : flight->tries) {
+      if (each.upstream->down() != down) continue;
+      if (each.state == Try::kAnswered) return;
+      if (each.state == Try::kNotAsked) {
+        each.state = Try::kAsked;
+        each.since = now;
+        each.again_after = kRetryAfterMin;
+        StartExchange(flight, each,
+                      each.upstream->upstream().tls ? Transport::kTcp : Transport::kUdp, now, out);
+      }
+      if (each.state != Try::kAsked) continue;
+      if (now < each.since + each.upstream->Usual()) return;
+      Suspect(*flight, each, now, out);
+    }
+  }
+}
+
+void Forwarder::AskAgain(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
+  each.again_at = absl::InfiniteFuture();
+  const bool tls = each.upstream->upstream().tls;
+  if (each.state == Try::kAway) {
+    each.state = Try::kAsked;
+    return StartExchange(flight, each, tls ? Transport::kTcp : Transport::kUdp, now, out);
+  }
+  if (each.state != Try::kAsked) return;
+  if (tls) {
+    // Where others get replies, the connection is good and the name slow.
+    if (each.upstream->last_reply() <= each.exchange->sent) {
+      return StartExchange(flight, each, Transport::kTcp, now, out);
+    }
+    each.again_at = now + kTlsPatience;
+    return;
+  }
+  if (each.exchange->transport == Transport::kTcp) return OnNoTcp(each, now, out);
+  // The same id and letter case again: a forger gains nothing, and either reply counts. Where it is
+  // not known whether EDNS is what it does not answer, once without.
+  const bool keeps_edns =
+      each.upstream->KnowsEdns() || (flight->question.dnssec_ok && each.exchange->datagrams == 1);
+  each.exchange->silent_to_edns = each.exchange->query.edns && !keeps_edns;
+  Send(each, each.exchange->query.edns && keeps_edns, out);
+  if (each.exchange->datagrams < kDatagramsMax) {
+    each.again_at = std::max(now + each.upstream->Usual() * 2,
+                             each.since + std::min(upstream_timeout_, deadline_ / 3));
+  }
+}
+
+absl::Time Forwarder::HoldsBackUntil(const Flight& flight, const Try& each, bool denied) const {
+  if (each.state != Try::kAsked && each.state != Try::kNotAsked) return absl::InfinitePast();
+  if (each.upstream->down()) {
+    return denied ? each.upstream->probed() + kReturnPatience : absl::InfinitePast();
+  }
+  if (each.state == Try::kNotAsked) return absl::InfinitePast();
+  // Who is there and takes long is waited for: it alone may know the name.
+  const absl::Time latest =
+      (flight.waiters.empty() ? flight.asks_until : flight.waiters.front().until) -
+      kDeadlineReserve;
+  return denied ? latest : std::min(each.since + upstream_timeout_, latest);
+}
+
+Forwarder::Try* Forwarder::FindBelieved(Flight& flight, absl::Time now) {
+  const auto answered = std::ranges::find(flight.tries, Try::kAnswered, &Try::state);
+  if (answered == flight.tries.end()) return nullptr;
+  if (upstreams_.equal()) return &*answered;
+  const bool denied = IsDenial(*answered->answer);
+  const bool held = std::any_of(flight.tries.begin(), answered, [&](const Try& ahead) {
+    return now < HoldsBackUntil(flight, ahead, denied);
+  });
+  return held ? nullptr : &*answered;
+}
+
+bool Forwarder::IsAnyUp(const Flight& flight) {
+  return std::ranges::any_of(flight.tries, [](const Try& each) {
+    return each.state != Try::kAway && !each.upstream->down();
+  });
+}
+
+bool Forwarder::IsHopeless(const Flight& flight, absl::Time now) {
+  bool refused = false;
+  for (const Try& each : flight.tries) {
+    if (each.state == Try::kAnswered) return false;
+    refused = refused || each.state == Try::kUseless;
+    const bool may_answer = each.state != Try::kUseless && !each.upstream->down();
+    const bool just_asked = each.state == Try::kAsked && now < each.since + each.upstream->Usual();
+    if (may_answer || just_asked) return false;
+  }
+  return refused;
+}
+
+absl::Time Forwarder::NextWake(const Flight& flight, absl::Time now) const {
+  absl::Time wake = std::min(flight.ends, flight.stale_at);
+  const auto consider = [&](absl::Time time) {
+    if (time > now) wake = std::min(wake, time);
+  };
+  if (!flight.waiters.empty()) consider(flight.waiters.front().until);
+  if (now >= flight.asks_until) return wake;
+  for (const Try& each : flight.tries) {
+    consider(each.again_at);
+    if (each.upstream->down()) consider(each.upstream->next_probe());
+    for (const bool denied : {false, true}) consider(HoldsBackUntil(flight, each, denied));
+    if (each.state != Try::kAsked) continue;
+    for (const int times : {1, 2}) consider(each.since + each.upstream->Usual() * times);
+  }
+  return wake;
+}
+
+void Forwarder::SetWake(FlightAt flight, absl::Time wake) {
+  if (wake == flight->wake) return;
+  deadlines_.erase({flight->wake, flight->number});
+  flight->wake = wake;
+  deadlines_.insert({wake, flight->number});
+}
+
+void Forwarder::GiveUpWaiting(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+  std::vector<Resolver::Done> gone;
+  const bool any_up = IsAnyUp(*flight);
+  std::erase_if(flight->waiters, [&](Waiter& waiter) {
+    if (now < waiter.until && (any_up || !waiter.if_up)) return false;
+    gone.push_back(std::move(waiter.done));
+    return true;
+  });
+  if (gone.empty()) return;
+  counters_.unanswered.Add();
+  out.deliveries.push_back({std::move(gone), MakeFailure(*flight, now)});
+}
+
+void Forwarder::Suspect(const Flight& flight, const Try& each, absl::Time now,
+                        ForwarderOutput& out) {
+  const UpstreamHandle& upstream = each.upstream;
+  if (loop_probe_.enabled() && upstream->TakeLoopProbe(now)) {
+    StartLoopProbe(upstream, LoopProbe::AnyDomain(), now, out);
+  }
+  if (upstream->last_reply() <= each.since) {
+    if (!upstream->down() && upstream->probed() < each.since) StartProbe(upstream, now, out);
+    return;
+  }
+  // It is there, and silent about this name alone.
+  const bool long_since = now >= each.since + upstream->Usual() * 2;
+  if (!loop_probe_.enabled() || !long_since || !upstream->TakeZoneProbe(now)) return;
+  for (const Name& domain : DomainsThatMayLoop(flight.question.qname)) {
+    StartLoopProbe(upstream, domain, now, out);
+  }
+}
+
+void Forwarder::StartProbe(const UpstreamHandle& upstream, absl::Time now, ForwarderOutput& out) {
+  if (flights_.size() >= kProbesInFlightMax) return;
+  upstream->SetProbed(now);
+  const bool tls = upstream->upstream().tls;
+  const FlightAt flight = AddFlight(upstream->KnownQuestion(), Purpose::kProbe, {upstream},
+                                    now + (tls ? kTlsPatience : kProbePatience));
+  Try& each = flight->tries.front();
+  each.since = now;
+  StartExchange(flight, each, tls ? Transport::kTcp : Transport::kUdp, now, out);
+  // Silence may be its answer to EDNS.
+  const bool unknown = each.exchange->query.edns && !upstream->KnowsEdns() && !tls;
+  if (unknown) Send(each, false, out);
+  AdvanceProbe(flight, now, out);
+}
+
+void Forwarder::StartLoopProbe(const UpstreamHandle& upstream, const Name& domain, absl::Time now,
+                               ForwarderOutput& out) {
+  if (flights_.size() >= kProbesInFlightMax) return;
+  std::array<uint8_t, LoopProbe::kNonceOctets> nonce;
+  fill_random_(nonce);
+  const FlightAt flight = AddFlight(loop_probe_.MakeQuestion(nonce, domain), Purpose::kLoopProbe,
+                                    {upstream}, now + upstream_timeout_);
+  const bool tls = upstream->upstream().tls;
+  StartExchange(flight, flight->tries.front(), tls ? Transport::kTcp : Transport::kUdp, now, out);
+  AdvanceProbe(flight, now, out);
+}
+
+void Forwarder::AdvanceProbe(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+  Try& each = flight->tries.front();
+  // Without an exchange all that came was no reply to it, and there is no other way to ask.
+  if (now >= flight->ends || each.exchange == nullptr) {
+    const UpstreamHandle upstream = each.upstream;
+    const bool for_loop = flight->purpose == Purpose::kLoopProbe;
+    const bool silent = upstream->last_reply() <= each.since;
+    // One that no longer answers does not lead back to us.
+    if (for_loop && flight->question.qname.IsAtOrBelow(LoopProbe::AnyDomain())) {
+      upstream->NoteLoop(false);
+    }
+    Finish(flight, UpstreamAnswer(), out);
+    if (!for_loop && silent && upstream->NoteSilence(now)) Reconsider(upstream, now, out);
+    return;
+  }
+  if (now >= each.again_at) {
+    each.again_at = absl::InfiniteFuture();
+    if (each.exchange->transport == Transport::kUdp) Send(each, each.exchange->query.edns, out);
+  }
+  SetWake(flight, std::min(flight->ends, each.again_at));
+}
+
+void Forwarder::OnLoopProbe(FlightAt flight, const UpstreamAnswer& answer, absl::Time now,
+                            ForwarderOutput& out) {
+  const bool looping = loop_probe_.IsOwnAnswer(answer);
+  const UpstreamHandle upstream = flight->tries.front().upstream;
+  const Name domain = flight->question.qname.Parent().Parent();
+  if (domain == LoopProbe::AnyDomain()) {
+    upstream->NoteLoop(looping);
+  } else if (looping) {
+    upstream->NoteLoopingZone(domain, now);
+  }
+  Finish(flight, UpstreamAnswer(), out);
+  if (!looping) return;
+  counters_.loops.Add();
+  // What waits for it waits for itself.
+  for (const FlightAt caught : FlightsOf(upstream)) {
+    if (!upstream->looping() && !upstream->LoopsFor(caught->question.qname, now)) continue;
+    for (Try& each : caught->tries) {
+      if (each.upstream != upstream) continue;
+      EndExchange(each, out);
+      each.state = Try::kUseless;
+    }
+    Advance(caught, now, out);
+  }
+}
+
+std::vector<Forwarder::FlightAt> Forwarder::FlightsOf(const UpstreamHandle& upstream) {
+  std::vector<FlightAt> found;
+  for (FlightAt at = flights_.begin(); at != flights_.end(); ++at) {
+    const bool with_it = std::ranges::any_of(
+        at->tries, [&upstream](const Try& each) { return each.upstream == upstream; });
+    if (at->purpose == Purpose::kAnswer && with_it) found.push_back(at);
+  }
+  return found;
+}
+
+void Forwarder::Reconsider(const UpstreamHandle& upstream, absl::Time now, ForwarderOutput& out) {
+  for (const FlightAt flight : FlightsOf(upstream)) {
+    const bool waiting = flight->stale_at != absl::InfiniteFuture();
+    if (waiting && !IsAnyUp(*flight)) flight->stale_at = now;
+    Advance(flight, now, out);
+  }
+}
+
+void Forwarder::OnReturn(const UpstreamHandle& upstream, absl::Time now, ForwarderOutput& out) {
+  cache_.ForgetOutage();
+  for (const FlightAt flight : FlightsOf(upstream)) {
+    for (Try& each : flight->tries) {
+      const bool lost = each.state == Try::kAway ||
+                        (each.state == Try::kAsked && now >= each.since + upstream->Usual());
+      if (each.upstream != upstream || !lost) continue;
+      EndExchange(each, out);
+      each.state = Try::kNotAsked;
+    }
+    Advance(flight, now, out);
+  }
+}
+
+void Forwarder::StartExchange(FlightAt flight, Try& each, Transport transport, absl::Time now,
+                              ForwarderOutput& out) {
+  EndExchange(each, out);
+  const UpstreamHealth& upstream = *each.upstream;
+  QuerySecret secret;
+  fill_random_(secret.id);
+  fill_random_(secret.letter_case);
+  if (upstream.LosesCase()) secret.letter_case.fill(0);
+  const bool edns = !each.without_edns && !upstream.LacksEdns(now);
+  each.exchange = std::make_unique<Exchange>();
+  each.exchange->number = next_number_++;
+  each.exchange->transport = transport;
+  each.exchange->query = MakeUpstreamQuery(flight->question, secret, edns);
+  each.exchange->query.padded = upstream.upstream().tls;
+  each.exchange->sent = now;
+  const auto position = static_cast<size_t>(&each - flight->tries.data());
+  by_exchange_[each.exchange->number] = {flight, position};
+  if (upstream.upstream().tls) {
+    counters_.tls.Add();
+    each.again_at = now + kTlsPatience;
+  } else if (transport == Transport::kTcp) {
+    counters_.tcp.Add();
+    each.again_at = now + upstream_timeout_;
+  } else {
+    each.again_at = now + upstream.Usual();
+  }
+  Send(each, edns, out);
+}
+
+void Forwarder::Send(Try& each, bool edns, ForwarderOutput& out) {
+  counters_.queries.Add();
+  each.upstream->NoteQuery();
+  Exchange& exchange = *each.exchange;
+  ++exchange.datagrams;
+  exchange.query.edns = edns;
+  std::vector<uint8_t> message(kUpstreamQueryOctetsMax);
+  message.resize(WriteUpstreamQuery(exchange.query, message));
+  out.sends.push_back(
+      {exchange.number, exchange.transport, each.upstream->upstream(), std::move(message)});
+}
+
+void Forwarder::EndExchange(Try& each, ForwarderOutput& out) {
+  each.again_at = absl::InfiniteFuture();
+  if (each.exchange == nullptr) return;
+  by_exchange_.erase(each.exchange->number);
+  out.closes.push_back(each.exchange->number);
+  each.exchange.reset();
+}
+
+void Forwarder::OnReply(uint64_t exchange, const SocketAddress& source, MutableOctets message,
+                        absl::Time now, ForwarderOutput& out) {
+  const auto at = by_exchange_.find(exchange);
+  if (at == by_exchange_.end()) return;
+  const FlightAt flight = at->second.flight;
+  Try& each = flight->tries[at->second.position];
+  Exchange& under_way = *each.exchange;
+  const UpstreamHandle upstream = each.upstream;
+  UpstreamAnswer answer;
+  ReplyTraits traits;
+  const auto read = [&] {
+    return ReadUpstreamReply(under_way.query, under_way.transport, message, answer, &traits);
+  };
+  ReplyKind kind = source == upstream->upstream().address ? read() : ReplyKind::kMismatch;
+  if (kind == ReplyKind::kMismatch) return OnMismatch(flight, each, now, out);
+  counters_.replies.Add();
+  const bool returned = NoteReply(each, now);
+  if (kind == ReplyKind::kWrongCase) {
+    counters_.wrong_case.Add();
+    // Once it may be forged. Who has guessed id and port of another query, too, is the upstream.
+    if (each.lost_case) {
+      upstream->NoteLosesCase();
+      under_way.query.any_case = true;
+      kind = read();
+    }
+  }
+  if (flight->purpose == Purpose::kProbe) {
+    if (traits.edns) upstream->NoteEdns();
+    Finish(flight, UpstreamAnswer(), out);
+  } else if (kind == ReplyKind::kWrongCase) {
+    each.lost_case = true;
+    StartExchange(flight, each, Transport::kUdp, now, out);
+    Advance(flight, now, out);
+  } else if (kind == ReplyKind::kTruncated) {
+    OnTruncated(flight, each, message, now, out);
+  } else {
+    if (kind == ReplyKind::kMalformed) {
+      counters_.malformed.Add();
+      answer.rcode = Rcode::kServFail;
+      answer.extended_error = {InfoCode::kOther, "a recursor's answer cannot be read"};
+    }
+    OnAnswer(flight, each, std::move(answer), traits.edns, now, out);
+  }
+  if (returned) OnReturn(upstream, now, out);
+}
+
+bool Forwarder::NoteReply(const Try& each, absl::Time now) {
+  // An upstream that has no TCP may still be good over UDP, so neither failures nor replies over
+  // TCP count.
+  const Exchange& exchange = *each.exchange;
+  if (exchange.transport == Transport::kTcp && !each.upstream->upstream().tls) return false;
+  const bool sent_once = exchange.datagrams == 1;
+  return each.upstream->NoteReply(sent_once ? std::optional(now - exchange.sent) : std::nullopt,
+                                  now);
+}
+
+void Forwarder::OnMismatch(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
+  counters_.mismatches.Add();
+  if (each.exchange->transport == Transport::kTcp) {
+    EndExchange(each, out);
+    each.state = Try::kUseless;
+  } else if (++each.exchange->mismatches < kMismatchesMax) {
+    return;
+  } else {
+    StartExchange(flight, each, Transport::kTcp, now, out);
+  }
+  Advance(flight, now, out);
+}
+
+void Forwarder::OnTruncated(FlightAt flight, Try& each, MutableOctets message, absl::Time now,
+                            ForwarderOutput& out) {
+  auto part = std::make_unique<UpstreamAnswer>();
+  // The last record may be cut, too; then there is none of them.
+  ReadUpstreamReply(each.exchange->query, Transport::kTcp, message, *part);
+  part->rcode = Rcode::kNoError;
+  part->truncated = true;
+  flight->truncated = std::move(part);
+  if (each.upstream->LacksTcp(now)) {
+    EndExchange(each, out);
+    each.state = Try::kUseless;
+  } else {
+    StartExchange(flight, each, Transport::kTcp, now, out);
+  }
+  Advance(flight, now, out);
+}
+
+void Forwarder::OnNoTcp(Try& each, absl::Time now, ForwarderOutput& out) {
+  each.upstream->NoteNoTcp(now);
+  EndExchange(each, out);
+  each.state = Try::kUseless;
+}
+
+void Forwarder::OnAnswer(FlightAt flight, Try& each, UpstreamAnswer answer, bool has_edns,
+                         absl::Time now, ForwarderOutput& out) {
+  if (flight->purpose == Purpose::kLoopProbe) return OnLoopProbe(flight, answer, now, out);
+  UpstreamHealth& upstream = *each.upstream;
+  if (has_edns) upstream.NoteEdns();
+  const bool asked_with_edns = each.exchange->query.edns;
+  if (asked_with_edns && MayDislikeEdns(answer, upstream.KnowsEdns())) {
+    each.without_edns = true;
+    StartExchange(flight, each, each.exchange->transport, now, out);
+    return Advance(flight, now, out);
+  }
+  if (IsGood(answer.rcode)) {
+    if (each.without_edns && SaysSomething(answer)) upstream.NoteNoEdns(now);
+    if (each.exchange->silent_to_edns && !has_edns) upstream.NoteSilentToEdns(now);
+    if (answer.rcode == Rcode::kNoError) upstream.NoteAnswered(flight->question, now);
+    each.state = Try::kAnswered;
+    each.answer = std::make_unique<UpstreamAnswer>(std::move(answer));
+  } else {
+    each.state = Try::kUseless;
+    const bool more = flight->failure == nullptr || !flight->failure->extended_error;
+    if (more) flight->failure = std::make_unique<UpstreamAnswer>(std::move(answer));
+    if (loop_probe_.enabled() && upstream.TakeLoopProbe(now)) {
+      StartLoopProbe(each.upstream, LoopProbe::AnyDomain(), now, out);
+    }
+  }
+  EndExchange(each, out);
+  Advance(flight, now, out);
+}
+
+void Forwarder::OnFailure(uint64_t exchange, absl::Time now, ForwarderOutput& out) {
+  const auto at = by_exchange_.find(exchange);
+  if (at == by_exchange_.end()) return;
+  const FlightAt flight = at->second.flight;
+  Try& each = flight->tries[at->second.position];
+  const UpstreamHandle upstream = each.upstream;
+  counters_.failures.Add();
+  if (each.exchange->transport == Transport::kTcp && !upstream->upstream().tls) {
+    OnNoTcp(each, now, out);
+    return Advance(flight, now, out);
+  }
+  EndExchange(each, out);
+  const bool went_down = upstream->NoteFailure(now);
+  if (flight->purpose == Purpose::kAnswer) {
+    each.state = Try::kAway;
+    each.again_at = now + each.again_after;
+    each.again_after = std::min(each.again_after * 2, kRetryAfterMax);
+    Advance(flight, now, out);
+  } else {
+    Finish(flight, UpstreamAnswer(), out);
+  }
+  if (went_down) Reconsider(upstream, now, out);
+}
+
+absl::Time Forwarder::NextDeadline() const {
+  const absl::Time wake = deadlines_.empty() ? absl::InfiniteFuture() : deadlines_.begin()->first;
+  return renewals_.empty() ? wake : std::min(wake, renewals_.begin()->first);
+}
+
+void Forwarder::OnTime(absl::Time now, ForwarderOutput& out) {
+  while (!renewals_.empty() && renewals_.begin()->first <= now) {
+    const UpstreamQuestion question = renewals_.begin()->second;
+    renewals_.erase(renewals_.begin());
+    Renew(question, now, out);
+  }
+  while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
+    Advance(by_number_.find(deadlines_.begin()->second)->second, now, out);
+  }
+}
+
+void Forwarder::GiveStale(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+  flight->stale_at = absl::InfiniteFuture();
+  UpstreamAnswer answer;
+  if (flight->waiters.empty() || !cache_.FindStale(flight->question, now, answer)) return;
+  // Who asks from now on gets it at once, until the upstreams have answered.
+  cache_.InsertFailure(flight->question, UpstreamAnswer(), now);
+  std::vector<Resolver::Done> waiters;
+  for (Waiter& waiter : flight->waiters) waiters.push_back(std::move(waiter.done));
+  flight->waiters.clear();
+  out.deliveries.push_back({std::move(waiters), std::move(answer)});
+}
+
+void Forwarder::Succeed(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
+  CountTimeouts(*flight, now);
+  UpstreamAnswer answer = std::move(*each.answer);
+  // Those ahead of it may have another answer once they are there again.
+  const bool stands_in = !upstreams_.equal() && &each != flight->tries.data();
+  if (!flight->outdated) cache_.Insert(flight->question, answer, now, stands_in);
+  if (failed_in_row_ >= kFailuresOfNetwork) cache_.ForgetOutage();
+  failed_in_row_ = 0;
+  Finish(flight, std::move(answer), out);
+}
+
+void Forwarder::CountTimeouts(const Flight& flight, absl::Time now) {
+  for (const Try& each : flight.tries) {
+    if (each.state != Try::kAsked || now < each.since + upstream_timeout_) continue;
+    counters_.timeouts.Add();
+    each.upstream->NoteTimeout();
+  }
+}
+
+UpstreamAnswer Forwarder::MakeFailure(const Flight& flight, absl::Time now) {
+  if (upstreams_.IsOursAlone(flight.question.qname, now)) {
+    return MakeDenial(flight.question.qname, false, 0);
+  }
+  if (flight.truncated != nullptr) return *flight.truncated;
+  UpstreamAnswer answer;
+  if (cache_.FindStale(flight.question, now, answer)) return answer;
+  if (flight.failure == nullptr) {
+    answer.extended_error = {InfoCode::kNoReachableAuthority, "no recursor answered"};
+  } else if (flight.failure->extended_error) {
+    answer.extended_error = flight.failure->extended_error;
+    answer.error_text = flight.failure->error_text;
+  } else if (flight.failure->rcode == Rcode::kRefused) {
+    answer.extended_error = {InfoCode::kOther, "the recursors refuse to answer"};
+  } else {
+    answer.extended_error = {InfoCode::kOther, "the recursors answered that they failed"};
+  }
+  return answer;
+}
+
+void Forwarder::Fail(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+  CountTimeouts(*flight, now);
+  UpstreamAnswer answer = MakeFailure(*flight, now);
+  // Where nobody is there, it is not the name that failed.
+  const bool of_name = IsAnyUp(*flight) && answer.rcode == Rcode::kServFail;
+  if (of_name || answer.stale) {
+    const bool told = flight->failure != nullptr && flight->failure->extended_error;
+    const UpstreamAnswer& why = told ? *flight->failure : UpstreamAnswer();
+    if (!flight->outdated) cache_.InsertFailure(flight->question, why, now);
+  }
+  if (!flight->waiters.empty()) counters_.unanswered.Add();
+  ++failed_in_row_;
+  Finish(flight, std::move(answer), out);
+}
+
+void Forwarder::DropOldest(absl::Time now, ForwarderOutput& out) {
+  counters_.dropped.Add();
+  const FlightAt oldest = flights_.begin();
+  UpstreamAnswer answer;
+  answer.extended_error = {InfoCode::kOther, "too many questions are under way"};
+  if (!oldest->waiters.empty()) cache_.FindStale(oldest->question, now, answer);
+  Finish(oldest, std::move(answer), out);
+}
+
+void Forwarder::Finish(FlightAt flight, UpstreamAnswer answer, ForwarderOutput& out) {
+  for (Try& each : flight->tries) EndExchange(each, out);
+  if (!flight->waiters.empty()) {
+    std::vector<Resolver::Done> waiters;
+    for (Waiter& waiter : flight->waiters) waiters.push_back(std::move(waiter.done));
+    out.deliveries.push_back({std::move(waiters), std::move(answer)});
+  }
+  if (flight->purpose == Purpose::kAnswer && !flight->outdated) {
+    by_question_.erase(flight->question);
+  }
+  deadlines_.erase({flight->wake, flight->number});
+  by_number_.erase(flight->number);
+  flights_.erase(flight);
+  counters_.in_flight.Set(flights_.size());
+}
+
+void Forwarder::Abandon(ForwarderOutput& out) {
+  while (!flights_.empty()) Finish(flights_.begin(), UpstreamAnswer(), out);
+}
+
+}  // namespace pharos::dns

@@ -1,0 +1,140 @@
+#include "dns/forward/shared_resolver.h"
+
+#include <latch>
+#include <utility>
+
+namespace pharos::dns {
+
+SharedResolver::SharedResolver(const ResolverOptions& options, int threads)
+    : own_loop_(threads > 1 ? std::make_unique<Loop>("resolver") : nullptr),
+      loop_(own_loop_.get()),
+      options_(options) {
+  if (own_loop_ != nullptr) own_loop_->PostAndWait([this] { Begin(); });
+}
+
+void SharedResolver::Begin() {
+  resolver_ = std::make_unique<UvResolver>(loop_->uv(), Expand());
+  timer_ = std::make_unique<LoopTimer>(loop_->uv());
+  FollowFiles();
+}
+
+void SharedResolver::Close(std::function<void()> closed) {
+  timer_.reset();
+  resolver_->Close(std::move(closed));
+}
+
+SharedResolver::~SharedResolver() {
+  if (own_loop_ == nullptr) return;
+  std::latch closed(1);
+  own_loop_->Post([&] { Close([&] { closed.count_down(); }); });
+  closed.wait();
+  own_loop_->PostAndWait([&] { resolver_.reset(); });
+  own_loop_->Stop();
+}
+
+void SharedResolver::Run(const std::function<void(UvResolver&)>& work) {
+  loop_->PostAndWait([&] { work(*resolver_); });
+}
+
+void SharedResolver::Reconfigure(const ResolverOptions& options) {
+  Run([&](UvResolver& resolver) {
+    options_ = options;
+    resolver.Reconfigure(Expand());
+    FollowFiles();
+  });
+}
+
+ResolverOptions SharedResolver::Expand() {
+  files_ = FilesFingerprint(options_.upstreams, options_.forward_zones);
+  ResolverOptions expanded = options_;
+  expanded.upstreams = ExpandFiles(options_.upstreams, options_.is_own, last_);
+  for (ForwardZone& zone : expanded.forward_zones) {
+    if (zone.upstreams.empty()) continue;
+    zone.upstreams = ExpandFiles(zone.upstreams, options_.is_own, last_);
+    zone.awaits_file = zone.upstreams.empty();
+  }
+  return expanded;
+}
+
+void SharedResolver::FollowFiles() {
+  if (files_.empty()) return timer_->Cancel();
+  timer_->Every(kFileInterval, [this] {
+    if (FilesFingerprint(options_.upstreams, options_.forward_zones) == files_) return;
+    resolver_->Reconfigure(Expand());
+  });
+}
+
+ResolverClient::ResolverClient(SharedResolver& shared, Loop& loop)
+    : shared_(shared),
+      hosts_(shared.own_loop_ == nullptr),
+      mailbox_(std::make_shared<LoopMailbox>(loop)) {
+  if (!hosts_) return;
+  shared_.loop_ = &loop;
+  shared_.Begin();
+}
+
+ResolverClient::~ResolverClient() {
+  mailbox_->Close();
+  if (hosts_) shared_.resolver_.reset();
+}
+
+void ResolverClient::Resolve(const UpstreamQuestion& question, absl::Time /*now*/, Done done) {
+  Ask(question, std::move(done), false);
+}
+
+void ResolverClient::ResolveIfUp(const UpstreamQuestion& question, absl::Time /*now*/, Done done) {
+  Ask(question, std::move(done), true);
+}
+
+void ResolverClient::Ask(const UpstreamQuestion& question, Done done, bool if_up) {
+  UpstreamAnswer answer;
+  if (closed_) return done(answer);
+  UvResolver& resolver = *shared_.resolver_;
+  const CacheResult found =
+      resolver.shared_cache().Find(question, resolver.Now(), answer, cache_counters_);
+  if (found == CacheResult::kPopular) {
+    const auto renew = [&resolver, question] { resolver.WantRenewal(question); };
+    if (hosts_) {
+      renew();
+    } else {
+      shared_.loop_->Post(renew);
+    }
+  }
+  if (found != CacheResult::kMiss) return done(answer);
+  if (hosts_) {
+    if (if_up) return resolver.ResolveIfUp(question, absl::InfinitePast(), std::move(done));
+    return resolver.Resolve(question, absl::InfinitePast(), std::move(done));
+  }
+
+  const uint64_t number = next_number_++;
+  waiting_.emplace(number, std::move(done));
+  const auto on_answer = [this, mailbox = mailbox_, number](const UpstreamAnswer& given) {
+    // Copied once, as it is gone when this returns.
+    LoopMailbox::Post(mailbox, [this, number, kept = std::make_shared<UpstreamAnswer>(given)] {
+      OnAnswer(number, *kept);
+    });
+  };
+  shared_.loop_->Post([&resolver, question, on_answer, if_up] {
+    if (if_up) return resolver.ResolveIfUp(question, absl::InfinitePast(), on_answer);
+    resolver.Resolve(question, absl::InfinitePast(), on_answer);
+  });
+}
+
+void ResolverClient::OnAnswer(uint64_t number, const UpstreamAnswer& answer) {
+  const auto at = waiting_.find(number);
+  if (at == waiting_.end()) return;
+  const Done done = std::move(at->second);
+  waiting_.erase(at);
+  done(answer);
+}
+
+void ResolverClient::Close(std::function<void()> closed) {
+  closed_ = true;
+  mailbox_->Close();
+  const absl::flat_hash_map<uint64_t, Done> waiting = std::exchange(waiting_, {});
+  for (const auto& [number, done] : waiting) done(UpstreamAnswer());
+  if (hosts_) return shared_.Close(std::move(closed));
+  closed();
+}
+
+}  // namespace pharos::dns

@@ -1,0 +1,83 @@
+// The one resolver of the process: a thread of its own that asks the recursors for all DNS threads,
+// so that there is one cache, one view of the recursors, and one question under way whoever asks.
+// What is cached the DNS threads read themselves, without a lock. A single DNS thread has the
+// resolver on its own loop, as there would be nobody to share it with. Where a file names the
+// recursors, it is followed.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "absl/container/flat_hash_map.h"
+#include "base/loop.h"
+#include "base/loop_mailbox.h"
+#include "dns/forward/resolver.h"
+#include "dns/forward/uv_resolver.h"
+
+namespace pharos::dns {
+
+class SharedResolver {
+ public:
+  // For so many DNS threads, which each have a ResolverClient.
+  SharedResolver(const ResolverOptions& options, int threads);
+  // When all its clients are gone.
+  ~SharedResolver();
+  SharedResolver(const SharedResolver&) = delete;
+  SharedResolver& operator=(const SharedResolver&) = delete;
+
+  // While there are clients, from any thread but theirs and its own: runs `work` on the resolver's
+  // thread and waits.
+  void Run(const std::function<void(UvResolver&)>& work);
+  void Reconfigure(const ResolverOptions& options);
+
+ private:
+  friend class ResolverClient;
+  // How often it is looked whether a file has changed.
+  static constexpr absl::Duration kFileInterval = absl::Seconds(1);
+
+  // On its thread, as everything below.
+  void Begin();
+  void Close(std::function<void()> closed);
+  // Takes the options, with the servers that files name now.
+  ResolverOptions Expand();
+  void FollowFiles();
+
+  const std::unique_ptr<Loop> own_loop_;  // Null: it is on its only client's.
+  Loop* loop_;
+  ResolverOptions options_;  // As given.
+  std::string files_;        // What those that it names were like.
+  std::unique_ptr<LoopTimer> timer_;
+  std::unique_ptr<UvResolver> resolver_;
+  LastNameservers last_;  // What the files named.
+};
+
+// What a DNS thread asks it by.
+class ResolverClient : public Resolver {
+ public:
+  // On the loop's thread. Both are borrowed.
+  ResolverClient(SharedResolver& shared, Loop& loop);
+  ~ResolverClient() override;
+
+  void Resolve(const UpstreamQuestion& question, absl::Time now, Done done) override;
+  void ResolveIfUp(const UpstreamQuestion& question, absl::Time now, Done done) override;
+  void Close(std::function<void()> closed) override;
+
+  // What this thread found in the cache, and did not.
+  const CacheCounters& cache_counters() const { return cache_counters_; }
+
+ private:
+  void Ask(const UpstreamQuestion& question, Done done, bool if_up);
+  void OnAnswer(uint64_t number, const UpstreamAnswer& answer);
+
+  SharedResolver& shared_;
+  const bool hosts_;                            // The resolver is on this thread.
+  const std::shared_ptr<LoopMailbox> mailbox_;  // Answers come by it, also after the end.
+  absl::flat_hash_map<uint64_t, Done> waiting_;
+  uint64_t next_number_ = 0;
+  bool closed_ = false;
+  CacheCounters cache_counters_;
+};
+
+}  // namespace pharos::dns

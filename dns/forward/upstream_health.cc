@@ -1,0 +1,156 @@
+#include "dns/forward/upstream_health.h"
+
+#include <algorithm>
+
+#include "base/log.h"
+
+namespace pharos::dns {
+namespace {
+
+// How long one known question is used, and no other put in its place.
+constexpr absl::Duration kKnownQuestionLifetime = absl::Minutes(1);
+
+void LogLack(const Upstream& upstream, const char* how) {
+  PHAROS_LOG(kInfo, "agent.dns", "Recursor is asked otherwise from now on: address=%s how=\"%s\"",
+             upstream.ToString(), how);
+}
+
+}  // namespace
+
+bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, absl::Time now) {
+  counters_.replies.Add();
+  const bool was_down = down();
+  if (was_down) {
+    PHAROS_LOG(kInfo, "agent.dns", "Recursor answers again: address=%s", upstream_.ToString());
+  }
+  failures_in_row_ = 0;
+  last_reply_ = now;
+  counters_.down.Set(0);
+  if (!round_trip) return was_down;
+  counters_.round_trips.Add(
+      static_cast<uint64_t>(std::max<int64_t>(absl::ToInt64Nanoseconds(*round_trip), 0)));
+  round_trip_ =
+      round_trip_ == absl::ZeroDuration() ? *round_trip : round_trip_ * 7 / 8 + *round_trip / 8;
+  return was_down;
+}
+
+bool UpstreamHealth::NoteFailure(absl::Time now) {
+  counters_.failures.Add();
+  if (++failures_in_row_ != kFailuresToAvoid) return false;
+  GoDown(now);
+  return true;
+}
+
+bool UpstreamHealth::NoteSilence(absl::Time now) {
+  counters_.failures.Add();
+  if (down()) return false;
+  GoDown(now);
+  return true;
+}
+
+void UpstreamHealth::GoDown(absl::Time now) {
+  failures_in_row_ = kFailuresToAvoid;
+  counters_.down.Set(1);
+  probe_at_ = now + kProbeInterval;
+  PHAROS_LOG(kWarn, "agent.dns",
+             "Recursor does not answer and is passed over until it does: address=%s",
+             upstream_.ToString());
+}
+
+bool UpstreamHealth::TakeProbe(absl::Time now) {
+  if (!down() || now < probe_at_) return false;
+  probe_at_ = now + kProbeInterval;
+  return true;
+}
+
+absl::Duration UpstreamHealth::Usual() const {
+  if (round_trip_ == absl::ZeroDuration()) return kUsualUnknown;
+  return std::clamp(round_trip_ * 4, kUsualMin, kUsualMax);
+}
+
+void UpstreamHealth::NoteAnswered(const UpstreamQuestion& question, absl::Time now) {
+  if (now < known_since_ + kKnownQuestionLifetime) return;
+  known_question_ = question;
+  known_since_ = now;
+}
+
+UpstreamQuestion UpstreamHealth::KnownQuestion() const {
+  // Every recursor knows who serves the root.
+  return known_question_.value_or(UpstreamQuestion{.qname = {}, .qtype = RrType::kNs});
+}
+
+void UpstreamHealth::NoteEdns() {
+  edns_ = true;
+  silences_ = 0;
+  lacks_edns_until_ = absl::InfinitePast();
+}
+
+void UpstreamHealth::NoteNoEdns(absl::Time now) {
+  edns_ = false;
+  if (!LacksEdns(now)) LogLack(upstream_, "without EDNS, as it answers nothing else");
+  lacks_edns_until_ = now + kLackLifetime;
+}
+
+void UpstreamHealth::NoteSilentToEdns(absl::Time now) {
+  if (!edns_ && ++silences_ >= kSilencesToBelieve) NoteNoEdns(now);
+}
+
+void UpstreamHealth::NoteNoTcp(absl::Time now) {
+  if (!LacksTcp(now)) LogLack(upstream_, "by UDP alone, as it takes no TCP; long answers are cut");
+  lacks_tcp_until_ = now + kLackLifetime;
+}
+
+void UpstreamHealth::NoteLosesCase() {
+  if (!loses_case_) LogLack(upstream_, "in lower case, as it does not keep letter case");
+  loses_case_ = true;
+}
+
+std::vector<std::string> UpstreamHealth::Lacks(absl::Time now) const {
+  std::vector<std::string> lacks;
+  if (LacksEdns(now)) lacks.emplace_back("no EDNS");
+  if (LacksTcp(now)) lacks.emplace_back("no TCP");
+  if (loses_case_) lacks.emplace_back("loses letter case");
+  return lacks;
+}
+
+void UpstreamHealth::NoteLoop(bool is_looping) {
+  if (is_looping && !looping()) {
+    PHAROS_LOG(kWarn, "agent.dns",
+               "Recursor passes our questions back to us and is not asked while it does: "
+               "address=%s",
+               upstream_.ToString());
+  }
+  counters_.looping.Set(is_looping ? 1 : 0);
+}
+
+bool UpstreamHealth::TakeLoopProbe(absl::Time now) {
+  if (now < loop_probe_at_) return false;
+  loop_probe_at_ = now + kLoopProbeInterval;
+  return true;
+}
+
+void UpstreamHealth::NoteLoopingZone(const Name& zone, absl::Time now) {
+  std::erase_if(looping_zones_, [&](const LoopingZone& known) {
+    return now >= known.until || known.zone.IsAtOrBelow(zone);
+  });
+  if (LoopsFor(zone, now) || looping_zones_.size() >= kLoopingZonesMax) return;
+  PHAROS_LOG(kWarn, "agent.dns",
+             "Recursor passes questions about a domain back to us and is not asked about it while "
+             "it does: address=%s domain=%s",
+             upstream_.ToString(), zone.ToText());
+  looping_zones_.push_back({zone, now + kLoopingZoneLifetime});
+}
+
+bool UpstreamHealth::LoopsFor(const Name& qname, absl::Time now) const {
+  return std::ranges::any_of(looping_zones_, [&](const LoopingZone& known) {
+    return now < known.until && qname.IsAtOrBelow(known.zone);
+  });
+}
+
+bool UpstreamHealth::TakeZoneProbe(absl::Time now) {
+  if (now < zone_probe_at_) return false;
+  zone_probe_at_ = now + kZoneProbeInterval;
+  return true;
+}
+
+}  // namespace pharos::dns

@@ -1,0 +1,135 @@
+// What is remembered of one upstream: how long it takes, whether it answers at all, what it does
+// not do that others do, and whether what it is asked comes back to us. One thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "base/counter.h"
+#include "dns/forward/resolver.h"
+#include "dns/forward/upstream.h"
+
+namespace pharos::dns {
+
+struct UpstreamCounters {
+  Counter queries;   // Messages to it, those sent again too.
+  Counter replies;   // Messages from it that match their query.
+  Counter failures;  // No reply in time, refused, or the connection broke.
+  Counter down;      // 1 while it is passed over because it does not answer.
+  Counter looping;   // 1 while it is not asked because it asks us.
+  DurationHistogram round_trips;
+};
+
+class UpstreamHealth {
+ public:
+  // One that refused or broke off this often in a row is down, and so is one that is silent when it
+  // is asked a name that it knows. It is passed over, and asked such a name again
+  static constexpr int kFailuresToAvoid = 3;
+  // this often while anybody has questions for it.
+  static constexpr absl::Duration kProbeInterval = absl::Seconds(1);
+  // How often it is looked whether what it is asked comes back to us.
+  static constexpr absl::Duration kLoopProbeInterval = absl::Seconds(60);
+  // The same for single zones; how long one that does is remembered, and how many are.
+  static constexpr absl::Duration kZoneProbeInterval = absl::Seconds(5);
+  static constexpr absl::Duration kLoopingZoneLifetime = absl::Seconds(60);
+  static constexpr size_t kLoopingZonesMax = 64;
+  // What it usually takes is never less than this, and this as long as it is not known.
+  static constexpr absl::Duration kUsualMin = absl::Milliseconds(200);
+  static constexpr absl::Duration kUsualUnknown = absl::Milliseconds(300);
+  static constexpr absl::Duration kUsualMax = absl::Seconds(1);
+  // How long it is remembered that it has no TCP or no EDNS. These may be no more than a fault on
+  // the way.
+  static constexpr absl::Duration kLackLifetime = absl::Minutes(15);
+  // Queries with EDNS that it did not answer, and the same without which it did, before it counts
+  // as one that knows no EDNS: datagrams get lost.
+  static constexpr int kSilencesToBelieve = 2;
+
+  explicit UpstreamHealth(Upstream upstream) : upstream_(std::move(upstream)) {}
+
+  const Upstream& upstream() const { return upstream_; }
+
+  void NoteQuery() { counters_.queries.Add(); }
+  // nullopt: it is not known which of two messages was answered (Karn's rule). True: it was down.
+  bool NoteReply(std::optional<absl::Duration> round_trip, absl::Time now);
+  // Refused, or broken off. True: it is down from now on.
+  bool NoteFailure(absl::Time now);
+  // It said nothing when it was asked a name that it knows. True: it is down from now on.
+  bool NoteSilence(absl::Time now);
+  // One query got no reply in time, which may be the name's fault.
+  void NoteTimeout() { counters_.failures.Add(); }
+  bool down() const { return failures_in_row_ >= kFailuresToAvoid; }
+  // Whether it is down and to be tried again now. True once an interval.
+  bool TakeProbe(absl::Time now);
+  absl::Time next_probe() const { return probe_at_; }
+  // When it was last asked whether it is there.
+  absl::Time probed() const { return probed_; }
+  void SetProbed(absl::Time now) { probed_ = now; }
+  absl::Time last_reply() const { return last_reply_; }
+
+  // Smoothed as in RFC 6298; zero while unknown.
+  absl::Duration RoundTrip() const { return round_trip_; }
+  // What a reply takes at most as a rule; who waits longer looks for another way.
+  absl::Duration Usual() const;
+
+  // A question that it answered, and so can again at once if it is there.
+  void NoteAnswered(const UpstreamQuestion& question, absl::Time now);
+  UpstreamQuestion KnownQuestion() const;
+
+  // What it was seen to do with EDNS.
+  void NoteEdns();
+  void NoteNoEdns(absl::Time now);
+  void NoteSilentToEdns(absl::Time now);
+  bool KnowsEdns() const { return edns_; }
+  bool LacksEdns(absl::Time now) const { return now < lacks_edns_until_; }
+  void NoteNoTcp(absl::Time now);
+  bool LacksTcp(absl::Time now) const { return now < lacks_tcp_until_; }
+  // It repeats questions in other letter case than they were asked in.
+  void NoteLosesCase();
+  bool LosesCase() const { return loses_case_; }
+  // All of this, for people: "no EDNS", "no TCP", "loses letter case".
+  std::vector<std::string> Lacks(absl::Time now) const;
+
+  void NoteLoop(bool looping);
+  bool looping() const { return counters_.looping.value() != 0; }
+  // Whether it is time to look for a loop again; true once an interval.
+  bool TakeLoopProbe(absl::Time now);
+  // The same of what it is asked below one domain alone.
+  void NoteLoopingZone(const Name& zone, absl::Time now);
+  bool LoopsFor(const Name& qname, absl::Time now) const;
+  bool TakeZoneProbe(absl::Time now);
+
+  const UpstreamCounters& counters() const { return counters_; }
+
+ private:
+  void GoDown(absl::Time now);
+
+  const Upstream upstream_;
+  int failures_in_row_ = 0;
+  absl::Time probe_at_ = absl::InfinitePast();
+  absl::Time probed_ = absl::InfinitePast();
+  absl::Time last_reply_ = absl::InfinitePast();
+  absl::Duration round_trip_ = absl::ZeroDuration();
+  std::optional<UpstreamQuestion> known_question_;
+  absl::Time known_since_ = absl::InfinitePast();
+
+  bool edns_ = false;
+  int silences_ = 0;
+  absl::Time lacks_edns_until_ = absl::InfinitePast();
+  absl::Time lacks_tcp_until_ = absl::InfinitePast();
+  bool loses_case_ = false;
+
+  absl::Time loop_probe_at_ = absl::InfinitePast();
+  absl::Time zone_probe_at_ = absl::InfinitePast();
+  struct LoopingZone {
+    Name zone;
+    absl::Time until;
+  };
+  std::vector<LoopingZone> looping_zones_;
+  UpstreamCounters counters_;
+};
+
+}  // namespace pharos::dns

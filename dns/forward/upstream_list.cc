@@ -1,0 +1,88 @@
+#include "dns/forward/upstream_list.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace pharos::dns {
+
+void UpstreamList::Set(std::span<const Upstream> recursors, std::span<const ForwardZone> zones,
+                       RecursorStrategy strategy) {
+  strategy_ = strategy;
+  std::vector<UpstreamHandle> all;
+  const auto find = [](const std::vector<UpstreamHandle>& list, const Upstream& upstream) {
+    const auto at = std::ranges::find_if(
+        list, [&upstream](const UpstreamHandle& handle) { return handle->upstream() == upstream; });
+    return at == list.end() ? nullptr : *at;
+  };
+  const auto make_group = [&](std::span<const Upstream> upstreams) {
+    Group group;
+    for (const Upstream& upstream : upstreams) {
+      UpstreamHandle handle = find(all, upstream);
+      if (handle == nullptr) {
+        handle = find(all_, upstream);
+        if (handle == nullptr) handle = std::make_shared<UpstreamHealth>(upstream);
+        all.push_back(handle);
+      }
+      group.push_back(std::move(handle));
+    }
+    return group;
+  };
+  recursors_ = make_group(recursors);
+  SuffixMap<Zone> groups;
+  for (const ForwardZone& zone : zones) {
+    groups.Set(zone.domain, Zone{make_group(zone.upstreams), zone.awaits_file});
+  }
+  zones_ = std::move(groups);
+  all_ = std::move(all);
+}
+
+const UpstreamList::Group& UpstreamList::GroupOf(const Name& qname) const {
+  const Zone* zone = zones_.Find(qname);
+  return zone != nullptr ? zone->group : recursors_;
+}
+
+bool UpstreamList::AsksTheSame(const UpstreamList& other, const Name& qname) const {
+  return std::ranges::equal(GroupOf(qname), other.GroupOf(qname),
+                            [](const UpstreamHandle& a, const UpstreamHandle& b) {
+                              return a->upstream() == b->upstream();
+                            });
+}
+
+std::vector<UpstreamHandle> UpstreamList::Plan(const Name& qname, absl::Time now) {
+  std::vector<UpstreamHandle> plan = GroupOf(qname);
+  if (strategy_ == RecursorStrategy::kRandom) {
+    for (size_t i = plan.size(); i > 1; --i) {
+      std::swap(plan[i - 1], plan[random_.Below(static_cast<uint32_t>(i))]);
+    }
+  }
+  std::erase_if(plan, [&](const UpstreamHandle& upstream) {
+    return upstream->looping() || upstream->LoopsFor(qname, now);
+  });
+  return plan;
+}
+
+bool UpstreamList::IsOursAlone(const Name& qname, absl::Time now) const {
+  const Group& group = GroupOf(qname);
+  if (group.empty()) {
+    const Zone* zone = zones_.Find(qname);
+    return zone != nullptr && !zone->awaits_file;
+  }
+  return std::ranges::all_of(
+      group, [&](const UpstreamHandle& upstream) { return upstream->LoopsFor(qname, now); });
+}
+
+UpstreamHandle UpstreamList::TakeProbe(const Name& qname, absl::Time now) {
+  for (const UpstreamHandle& upstream : GroupOf(qname)) {
+    if (!upstream->looping() && upstream->TakeProbe(now)) return upstream;
+  }
+  return nullptr;
+}
+
+UpstreamHandle UpstreamList::TakeLoopProbe(const Name& qname, absl::Time now) {
+  for (const UpstreamHandle& upstream : GroupOf(qname)) {
+    if (upstream->looping() && upstream->TakeLoopProbe(now)) return upstream;
+  }
+  return nullptr;
+}
+
+}  // namespace pharos::dns

@@ -1,0 +1,69 @@
+// Whom to ask about which name, and in which order.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "base/random.h"
+#include "dns/forward/forward_zone.h"
+#include "dns/forward/upstream.h"
+#include "dns/forward/upstream_health.h"
+#include "dns/wire/name.h"
+#include "dns/wire/suffix_map.h"
+
+namespace pharos::dns {
+
+// Shared, as questions under way keep those they are about to ask, which a new list may be without.
+using UpstreamHandle = std::shared_ptr<UpstreamHealth>;
+
+class UpstreamList {
+ public:
+  explicit UpstreamList(uint64_t seed) : random_(seed) {}
+
+  // Whether the name is in a zone that has servers of its own, or is to have none.
+  bool HasZone(const Name& qname) const { return zones_.Find(qname) != nullptr; }
+  // Whether one answer is as good as another's: they are in no order.
+  bool equal() const { return strategy_ == RecursorStrategy::kRandom; }
+  // Whether both lists would ask the same servers in the same order about a name.
+  bool AsksTheSame(const UpstreamList& other, const Name& qname) const;
+
+  // Replaces the list. Of those that stay, what is known stays too.
+  void Set(std::span<const Upstream> recursors, std::span<const ForwardZone> zones,
+           RecursorStrategy strategy);
+  // Whether there is anybody to ask about any name.
+  bool empty() const { return all_.empty(); }
+
+  // All who may be asked about a name, in the order in which they are believed, without those that
+  // lead back to us.
+  std::vector<UpstreamHandle> Plan(const Name& qname, absl::Time now);
+  // Whether no plan has anybody because nobody else knows the name: its zone was given no servers,
+  // or those there are ask us about it.
+  bool IsOursAlone(const Name& qname, absl::Time now) const;
+  // Of those who may be asked about a name, the one that is down and to be tried again now; null if
+  // there is none.
+  UpstreamHandle TakeProbe(const Name& qname, absl::Time now);
+  // The same, the one that led back to us and may no longer.
+  UpstreamHandle TakeLoopProbe(const Name& qname, absl::Time now);
+
+  // Each once, though several zones have it.
+  std::span<const UpstreamHandle> all() const { return all_; }
+
+ private:
+  using Group = std::vector<UpstreamHandle>;
+  struct Zone {
+    Group group;
+    bool awaits_file = false;
+  };
+  const Group& GroupOf(const Name& qname) const;
+
+  std::vector<UpstreamHandle> all_;
+  Group recursors_;
+  SuffixMap<Zone> zones_;
+  RecursorStrategy strategy_ = RecursorStrategy::kSequential;
+  Random random_;
+};
+
+}  // namespace pharos::dns

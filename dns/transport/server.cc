@@ -1,0 +1,195 @@
+#include "dns/transport/server.h"
+
+#include <netinet/in.h>
+#include <sys/socket.h>
+
+#include <cerrno>
+#include <latch>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "base/status_macros.h"
+
+namespace pharos::dns {
+namespace {
+
+// How often another port is tried when the kernel's choice for UDP is taken for TCP.
+constexpr int kPortTriesMax = 32;
+
+bool IsHanded(const ServerOptions& options, Transport transport, const SocketAddress& address) {
+  return options.handed != nullptr && options.handed->Has(transport, address);
+}
+
+absl::StatusOr<Socket> TakeOrOpen(const ServerOptions& options, Transport transport,
+                                  const SocketAddress& address) {
+  if (options.handed != nullptr) {
+    if (std::optional<Socket> handed = options.handed->Take(transport, address)) {
+      return *std::move(handed);
+    }
+  }
+  return OpenListeningSocket(transport, address, true, AbsentAddress::kAccept);
+}
+
+// Our own sockets share their addresses among the threads, which would let a second agent of the
+// same user join in unseen and take half of the queries.
+absl::Status CheckNobodyListens(const ServerOptions& options, const SocketAddress& address) {
+  for (const Transport transport : {Transport::kUdp, Transport::kTcp}) {
+    if (IsHanded(options, transport, address)) continue;
+    RETURN_IF_ERROR(CheckAddressIsFree(transport, address, AbsentAddress::kAccept));
+  }
+  return absl::OkStatus();
+}
+
+// Lets the kernel queue what arrives before a listener has the socket. It records the destination
+// of a datagram, which the reply of a wildcard socket needs, only if that was asked for by then.
+bool QueueArrivals(const Socket& socket, Transport transport, const IpAddress& ip) {
+  if (transport == Transport::kTcp) return listen(socket.fd(), SOMAXCONN) == 0;
+  const int on = 1;
+  return !ip.IsUnspecified() ||
+         setsockopt(socket.fd(), ip.is_v4() ? IPPROTO_IP : IPPROTO_IPV6,
+                    ip.is_v4() ? IP_PKTINFO : IPV6_RECVPKTINFO, &on, sizeof on) == 0;
+}
+
+// The address with a port that is free for both transports.
+absl::StatusOr<SocketAddress> PickPort(SocketAddress address) {
+  absl::Status last;
+  for (int i = 0; i < kPortTriesMax; ++i) {
+    ASSIGN_OR_RETURN(const Socket udp, OpenListeningSocket(Transport::kUdp, address, false));
+    const SocketAddress bound = BoundAddress(udp);
+    last = CheckAddressIsFree(Transport::kTcp, bound);
+    if (last.ok()) return bound;
+  }
+  return last;
+}
+
+}  // namespace
+
+absl::StatusOr<HandedSockets> Server::Bind(const ServerOptions& options) {
+  for (const SocketAddress& address : options.addresses) {
+    RETURN_IF_ERROR(CheckNobodyListens(options, address));
+  }
+  HandedSockets bound;
+  for (const SocketAddress& address : options.addresses) {
+    for (const Transport transport : {Transport::kUdp, Transport::kTcp}) {
+      for (int i = 0; i < options.threads; ++i) {
+        ASSIGN_OR_RETURN(const Socket socket, TakeOrOpen(options, transport, address));
+        if (!QueueArrivals(socket, transport, address.ip)) {
+          return absl::ErrnoToStatus(errno, "cannot listen on " + address.ToString());
+        }
+        bound.Add(socket.fd());
+      }
+    }
+  }
+  return bound;
+}
+
+absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options,
+                                                      const HandlerFactory& make_handler) {
+  std::unique_ptr<Server> server(new Server);
+  server->tcp_limits_ = options.tcp;
+  for (SocketAddress address : options.addresses) {
+    if (address.port == 0) {
+      ASSIGN_OR_RETURN(address, PickPort(address));
+    }
+    RETURN_IF_ERROR(CheckNobodyListens(options, address));
+    server->addresses_.push_back(address);
+  }
+  for (int i = 0; i < options.threads; ++i) {
+    RETURN_IF_ERROR(server->StartThread(i, options, make_handler));
+  }
+  return server;
+}
+
+absl::Status Server::StartThread(int index, const ServerOptions& options,
+                                 const HandlerFactory& make_handler) {
+  threads_.push_back(std::make_unique<Thread>());
+  Thread& thread = *threads_.back();
+  thread.loop = std::make_unique<Loop>(absl::StrFormat("dns-%d", index));
+  absl::Status status;
+  thread.loop->PostAndWait([&] {
+    thread.handler = make_handler(*thread.loop, index);
+    for (const SocketAddress& address : addresses_) {
+      if (status.ok()) status = Listen(thread, options, address);
+    }
+  });
+  return status;
+}
+
+absl::Status Server::Listen(Thread& thread, const ServerOptions& options,
+                            const SocketAddress& address) {
+  ASSIGN_OR_RETURN(Socket udp, TakeOrOpen(options, Transport::kUdp, address));
+  ASSIGN_OR_RETURN(Socket tcp, TakeOrOpen(options, Transport::kTcp, address));
+  thread.udp.push_back(
+      std::make_unique<UdpListener>(thread.loop->uv(), std::move(udp), *thread.handler));
+  thread.tcp.push_back(
+      std::make_unique<TcpListener>(thread.loop->uv(), *thread.handler, options.tcp));
+  return thread.tcp.back()->Listen(std::move(tcp));
+}
+
+std::vector<SocketAddress> Server::addresses() const {
+  const std::lock_guard lock(mutex_);
+  return addresses_;
+}
+
+absl::Status Server::AddAddress(const SocketAddress& address) {
+  const ServerOptions options{.addresses = {}, .tcp = tcp_limits_};
+  RETURN_IF_ERROR(CheckNobodyListens(options, address));
+  const std::lock_guard lock(mutex_);
+  for (const std::unique_ptr<Thread>& thread : threads_) {
+    absl::Status status;
+    thread->loop->PostAndWait([&] { status = Listen(*thread, options, address); });
+    RETURN_IF_ERROR(status);
+  }
+  addresses_.push_back(address);
+  return absl::OkStatus();
+}
+
+Server::~Server() {
+  for (const std::unique_ptr<Thread>& thread : threads_) {
+    std::latch closed(1);
+    thread->loop->Post([&] {
+      if (!thread->handler) {
+        closed.count_down();
+        return;
+      }
+      // The handler first: answers that it still gives go out through the listeners.
+      thread->handler->Close([&] { closed.count_down(); });
+    });
+    closed.wait();
+    thread->loop->PostAndWait([&] {
+      thread->udp.clear();
+      thread->tcp.clear();
+      thread->handler.reset();
+    });
+    thread->loop->Stop();
+  }
+}
+
+void Server::HandOver(HandedSockets& sockets) {
+  const std::lock_guard lock(mutex_);
+  for (const std::unique_ptr<Thread>& thread : threads_) {
+    for (const auto& udp : thread->udp) sockets.Add(udp->descriptor());
+    for (const auto& tcp : thread->tcp) sockets.Add(tcp->descriptor());
+  }
+}
+
+void Server::ForEachThread(const std::function<void(ThreadHandler&, int thread)>& work) {
+  for (size_t i = 0; i < threads_.size(); ++i) {
+    Thread& thread = *threads_[i];
+    thread.loop->PostAndWait([&] { work(*thread.handler, static_cast<int>(i)); });
+  }
+}
+
+void Server::ForEachListener(
+    const std::function<void(const UdpCounters&, const TcpCounters&)>& visit) {
+  const std::lock_guard lock(mutex_);
+  for (const std::unique_ptr<Thread>& thread : threads_) {
+    for (size_t i = 0; i < thread->udp.size(); ++i) {
+      thread->udp[i]->ReadKernelDrops();
+      visit(thread->udp[i]->counters(), thread->tcp[i]->counters());
+    }
+  }
+}
+
+}  // namespace pharos::dns
