@@ -25,6 +25,8 @@ if cpp.get_id() == 'gcc'
   add_project_arguments('-Wno-restrict', language: 'cpp')
   # It also takes the sources of a unity build for headers.
   add_project_arguments('-Wno-subobject-linkage', language: 'cpp')
+  # Without this, GCC inlines no exported function in position-independent code. Clang does.
+  add_project_arguments('-fno-semantic-interposition', language: 'cpp')
 endif
 source_root = include_directories('.')
 

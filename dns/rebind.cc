@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <array>
-#include <optional>
 
 #include "base/cidr.h"
+#include "dns/forward/forwarded_reply.h"
 #include "dns/forward/special_names.h"
 
 namespace pharos::dns {
@@ -32,16 +32,19 @@ bool IsAmong(const IpAddress& address, std::span<const Cidr> networks) {
                              [&](const Cidr& network) { return network.Contains(address); });
 }
 
-std::optional<IpAddress> AddressOf(const Record& record) {
-  const Octets octets = record.rdata;
-  if (record.rr_class != RrClass::kIn) return std::nullopt;
-  if (record.type == RrType::kA && octets.size() == 4) {
-    return IpAddress::V4({octets[0], octets[1], octets[2], octets[3]});
+// Of the RDATA of an A or AAAA record.
+bool IsInside(Octets address) {
+  if (address.size() == 4) {
+    return IsInsideAddress(IpAddress::V4({address[0], address[1], address[2], address[3]}));
   }
-  if (record.type != RrType::kAaaa || octets.size() != 16) return std::nullopt;
   std::array<uint8_t, 16> v6;
-  std::ranges::copy(octets, v6.begin());
-  return IpAddress::V6(v6);
+  std::ranges::copy(address.first(v6.size()), v6.begin());
+  return IsInsideAddress(IpAddress::V6(v6));
+}
+
+bool MayBeInside(const AnswerConfig& config, const Name& qname) {
+  return config.rebind_allow.Find(qname) != nullptr ||
+         config.forward_zones.Find(qname) != nullptr || IsSpecialName(qname);
 }
 
 }  // namespace
@@ -56,16 +59,17 @@ bool IsInsideAddress(const IpAddress& address) {
 }
 
 bool IsRebinding(const AnswerConfig& config, const Name& qname, const UpstreamAnswer& answer) {
-  if (!config.rebind_protection || config.rebind_allow.Find(qname) != nullptr ||
-      config.forward_zones.Find(qname) != nullptr || IsSpecialName(qname)) {
-    return false;
-  }
+  if (!config.rebind_protection) return false;
   const auto is_inside = [](const Record& record) {
-    const std::optional<IpAddress> address = AddressOf(record);
-    return address && IsInsideAddress(*address);
+    return IsAddress(record) && IsInside(record.rdata);
   };
-  return std::ranges::any_of(answer.answer, is_inside) ||
-         std::ranges::any_of(answer.additional, is_inside);
+  return (std::ranges::any_of(answer.answer, is_inside) ||
+          std::ranges::any_of(answer.additional, is_inside)) &&
+         !MayBeInside(config, qname);
+}
+
+bool MayBeRebinding(const AnswerConfig& config, const Name& qname, const CacheEntry& entry) {
+  return config.rebind_protection && entry.AnyAddress(IsInside) && !MayBeInside(config, qname);
 }
 
 }  // namespace pharos::dns

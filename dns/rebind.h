@@ -3,6 +3,7 @@
 #pragma once
 
 #include "dns/answer/answer_config.h"
+#include "dns/forward/cache_entry.h"
 #include "dns/forward/resolver.h"
 #include "dns/wire/name.h"
 
@@ -15,5 +16,7 @@ bool IsInsideAddress(const IpAddress& address);
 // Whether what upstreams answered about `qname` is to be withheld. It is the name asked that
 // counts, not what a CNAME leads to: the web page is of that name.
 bool IsRebinding(const AnswerConfig& config, const Name& qname, const UpstreamAnswer& answer);
+// False only where IsRebinding is false for the cached answer, if that fits in one message.
+bool MayBeRebinding(const AnswerConfig& config, const Name& qname, const CacheEntry& entry);
 
 }  // namespace pharos::dns

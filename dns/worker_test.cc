@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "dns/transfer/transfer.h"
 #include "registry/catalog.h"
 
 namespace pharos::dns {
@@ -34,12 +35,15 @@ class SlowResolver : public Resolver {
 struct Sent {
   SocketAddress client;
   Rcode rcode;
+  std::vector<uint8_t> message;
 };
 
 class SentReplies : public Listener {
  public:
   void Send(const ReplyPath& path, Octets message) override {
-    sent.push_back({path.client, static_cast<Rcode>(LoadU16(&message[2]) & 0x0f)});
+    sent.push_back({path.client,
+                    static_cast<Rcode>(LoadU16(&message[2]) & 0x0f),
+                    {message.begin(), message.end()}});
   }
   std::vector<Sent> sent;
 };
@@ -84,30 +88,33 @@ class Recorder : public QueryObserver {
 class WorkerTest : public testing::Test {
  protected:
   WorkerTest() {
-    AnswerConfig config;
-    config.zones.push_back(*Zone::Make("consul.", "dc1"));
-    config.datacenter = "dc1";
-    config.recursion_available = true;
+    config_.zones.push_back(*Zone::Make("consul.", "dc1"));
+    config_.datacenter = "dc1";
+    config_.recursion_available = true;
     auto resolver = std::make_unique<SlowResolver>();
     resolver_ = resolver.get();
     worker_ = std::make_unique<Worker>(catalog_, std::move(resolver), clock_,
-                                       std::make_shared<const AnswerConfig>(config), 1);
+                                       std::make_shared<const AnswerConfig>(config_), 1);
   }
 
   // The reply if there is one at once.
   Octets Ask(std::string_view name, std::string_view client = "192.0.2.1",
              Transport transport = Transport::kUdp) {
+    return AskRaw(MakeQuery(name), client, transport);
+  }
+  Octets AskRaw(Octets request, std::string_view client, Transport transport = Transport::kUdp) {
     ReplyPath path;
     path.listener = &listener_;
     path.transport = transport;
     path.client = {*IpAddress::Parse(client), ++port_};
     worker_->BeginBatch();
-    const size_t octets = worker_->Handle(MakeQuery(name), path, reply_).value_or(0);
+    const size_t octets = worker_->Handle(request, path, reply_).value_or(0);
     worker_->EndBatch();
     return Octets(reply_).first(octets);
   }
   static Rcode RcodeOf(Octets reply) { return static_cast<Rcode>(LoadU16(&reply[2]) & 0x0f); }
 
+  AnswerConfig config_;
   ManualClock clock_;
   Published<registry::Snapshot> catalog_{MakeSnapshot()};
   SentReplies listener_;
@@ -140,40 +147,69 @@ TEST_F(WorkerTest, AnswersThatAreThereAtOnceDoNotCount) {
   for (int i = 0; i < 10; ++i) EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kNxDomain);
 }
 
-TEST_F(WorkerTest, WhatWasJustAnsweredIsAnsweredTheSameWithinTheSecond) {
-  resolver_->at_once = true;
-  resolver_->answer.rcode = Rcode::kNxDomain;
-  EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kNxDomain);
-  resolver_->answer.rcode = Rcode::kRefused;
-  const Octets again = Ask("A.Example.");
-  EXPECT_EQ(RcodeOf(again), Rcode::kNxDomain);
-  EXPECT_EQ(AsText(again.subspan(kHeaderOctets + 1, 1)), "A") << "as this client spells it";
-  EXPECT_EQ(worker_->counters().given_again.value(), 1u);
-  EXPECT_EQ(worker_->counters().forwarded.value(), 2u);
-  EXPECT_EQ(RcodeOf(Ask("b.example.")), Rcode::kRefused) << "another name";
-  EXPECT_EQ(RcodeOf(Ask("a.example.", "192.0.2.1", Transport::kTcp)), Rcode::kRefused);
-
-  clock_.Advance(absl::Seconds(1));
-  EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kRefused) << "a second later it is asked for again";
-  resolver_->answer.rcode = Rcode::kNxDomain;
-  worker_->ForgetReplies();
-  EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kNxDomain);
-}
-
-TEST_F(WorkerTest, WhoMayNotRecurseIsGivenNothingAgain) {
-  AnswerConfig config;
-  config.zones.push_back(*Zone::Make("consul.", "dc1"));
-  config.recursion_available = true;
-  config.may_recurse = {*Cidr::Parse("192.0.2.0/24")};
-  worker_->SetConfig(std::make_shared<const AnswerConfig>(config));
+TEST_F(WorkerTest, AClientThatMayNotRecurseIsRefused) {
+  config_.may_recurse = {*Cidr::Parse("192.0.2.0/24")};
+  worker_->SetConfig(std::make_shared<const AnswerConfig>(config_));
   resolver_->at_once = true;
   EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kNxDomain);
   EXPECT_EQ(RcodeOf(Ask("a.example.", "198.51.100.1")), Rcode::kRefused);
 }
 
+TEST_F(WorkerTest, EveryReplyToASignedQueryIsSigned) {
+  const TsigKey key = *TsigKey::Parse("key:c2VjcmV0");
+  config_.transfer = std::make_shared<TransferConfig>(
+      TransferConfig{.allow = {}, .keys = {key}, .store = std::make_shared<ZoneStore>()});
+  config_.transfer_serial = [] { return 1; };
+  config_.may_recurse = {*Cidr::Parse("192.0.2.0/24")};
+  worker_->SetConfig(std::make_shared<const AnswerConfig>(config_));
+  worker_->SetOptions(
+      {.rate_limit = {.responses_per_second = 1, .slip = 1}, .forwards_per_client_max = 1});
+  TsigContext client(key);
+  const auto ask = [&](std::string_view name, std::string_view from = "192.0.2.1") {
+    std::vector<uint8_t> request = MakeQuery(name);
+    client = TsigContext(key);
+    client.Sign(request, clock_.Now());
+    return AskRaw(request, from);
+  };
+  const auto verifies = [&](TsigContext context, Octets reply) {
+    const FoundTsig found = FindTsig(reply);
+    return found.record && context.Check(reply, *found.record, clock_.Now()) == TsigError::kNone;
+  };
+  const auto is_signed = [&](Octets reply) { return verifies(client, reply); };
+
+  EXPECT_TRUE(is_signed(ask("nosuch.service.consul."))) << "the fast path";
+  EXPECT_TRUE(is_signed(ask("node-1.node.consul."))) << "the general path";
+  const Octets slipped = ask("node-1.node.consul.");
+  EXPECT_NE(LoadU16(&slipped[2]) & kFlagTc, 0);
+  EXPECT_TRUE(is_signed(slipped)) << "truncated by the rate limit";
+  EXPECT_TRUE(is_signed(ask("a.example.", "198.51.100.1"))) << "recursion refused";
+  EXPECT_TRUE(ask("a.example.").empty());
+  const TsigContext waiting = client;
+  EXPECT_TRUE(is_signed(ask("b.example."))) << "too many are waiting";
+  resolver_->AnswerAll();
+  ASSERT_EQ(listener_.sent.size(), 1u);
+  EXPECT_TRUE(verifies(waiting, listener_.sent[0].message)) << "from a recursor";
+  resolver_->at_once = true;
+  EXPECT_TRUE(is_signed(ask("a.example."))) << "from the cache";
+}
+
+TEST_F(WorkerTest, RateLimitAndObserversLeaveTheFastPathOpen) {
+  Told told;
+  std::vector<std::unique_ptr<QueryObserver>> observers;
+  observers.push_back(std::make_unique<Recorder>(told));
+  worker_->SetObservers(std::move(observers));
+  worker_->SetOptions({.rate_limit = {.nxdomains_per_second = 1, .slip = 0}});
+  EXPECT_FALSE(Ask("nosuch.service.consul.").empty());
+  EXPECT_TRUE(Ask("nosuch.service.consul.").empty());
+  EXPECT_FALSE(Ask("node-1.node.consul.").empty());
+  EXPECT_EQ(worker_->counters().fast_path.value(), 2u);
+  EXPECT_EQ(told.queries, 3u);
+  EXPECT_EQ(told.answers.size(), 3u);
+}
+
 TEST_F(WorkerTest, WhenAllPlacesAreTakenTheOldestGetsServFail) {
   worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 1'000'000});
-  for (size_t i = 0; i < Worker::kWaitingMax; ++i) ASSERT_TRUE(Ask("a.example.").empty());
+  for (size_t i = 0; i < PendingQueries::kWaitingMax; ++i) ASSERT_TRUE(Ask("a.example.").empty());
   EXPECT_TRUE(listener_.sent.empty());
   EXPECT_TRUE(Ask("b.example.").empty()) << "the newest waits";
   ASSERT_EQ(listener_.sent.size(), 1u);
@@ -182,14 +218,15 @@ TEST_F(WorkerTest, WhenAllPlacesAreTakenTheOldestGetsServFail) {
   EXPECT_EQ(worker_->counters().shed.value(), 1u);
 
   resolver_->AnswerAll();
-  EXPECT_EQ(listener_.sent.size(), 1 + Worker::kWaitingMax) << "each has one answer, and only one";
+  EXPECT_EQ(listener_.sent.size(), 1 + PendingQueries::kWaitingMax)
+      << "each has one answer, and only one";
   EXPECT_EQ(listener_.sent.back().rcode, Rcode::kNxDomain);
 }
 
 // Shedding frees places, not what the resolver has to do; that has a bound, too.
 TEST_F(WorkerTest, TooManyQuestionsUnderWayAreRefusedAtOnce) {
   worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 1'000'000});
-  for (size_t i = 0; i < Worker::kQuestionsMax; ++i) ASSERT_TRUE(Ask("a.example.").empty());
+  for (size_t i = 0; i < PendingQueries::kQuestionsMax; ++i) ASSERT_TRUE(Ask("a.example.").empty());
   EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kServFail);
   EXPECT_EQ(worker_->counters().refused_at_bound.value(), 1u);
 }

@@ -51,20 +51,11 @@ std::optional<Target> TargetOf(const Instance& instance) {
   return target;
 }
 
-// The first of `targets` that is the same as the last one.
-uint8_t FirstLike(const std::vector<Target>& targets) {
-  const Target& wanted = targets.back();
-  uint8_t i = 0;
-  while (targets[i].is_node != wanted.is_node || targets[i].labels != wanted.labels) ++i;
-  return i;
-}
-
 }  // namespace
 
 Ref<const ReadyRecords> ReadyRecords::Make(const InstanceList& instances) {
   std::vector<uint16_t> offsets;
   std::string records;
-  std::vector<Target> targets;
   bool has_node_meta = false;
   bool has_v4 = false;
   bool has_srv = instances.size() <= kSrvInstancesMax;
@@ -73,18 +64,15 @@ Ref<const ReadyRecords> ReadyRecords::Make(const InstanceList& instances) {
     has_v4 = has_v4 || instance.dns.for_a == AddressKind::kV4;
     if (!has_srv) continue;
     offsets.push_back(static_cast<uint16_t>(instances.size() * sizeof(uint16_t) + records.size()));
-    targets.emplace_back();
     if (instance.srv_target == SrvTarget::kNone) continue;
     const std::optional<Target> target = TargetOf(instance);
     if (!target) {
       has_srv = false;
       continue;
     }
-    targets.back() = *target;
     has_node_meta = has_node_meta || !instance.node->meta_txt.empty();
     const SrvHead head{.weight = instance.srv_weight,
                        .port = instance.service->port,
-                       .target_index = FirstLike(targets),
                        .is_node = target->is_node,
                        .labels_octets = static_cast<uint8_t>(target->labels.size()),
                        .address_octets = static_cast<uint8_t>(target->address.size())};
@@ -109,19 +97,6 @@ Ref<const ReadyRecords> ReadyRecords::Make(const InstanceList& instances) {
     std::copy(records.begin(), records.end(), v4 + offsets_octets);
   }
   return Ref<const ReadyRecords>(ready);
-}
-
-ReadyRecords::Srv ReadyRecords::srv(uint32_t position) const {
-  const uint8_t* base = block() + srv_offset_;
-  const uint8_t* at = base + reinterpret_cast<const uint16_t*>(base)[position];
-  const auto& head = *reinterpret_cast<const SrvHead*>(at);
-  const Octets labels(at + sizeof head, head.labels_octets);
-  return {.weight = head.weight,
-          .port = head.port,
-          .target_index = head.target_index,
-          .is_node = head.is_node != 0,
-          .labels = labels,
-          .address = Octets(labels.data() + labels.size(), head.address_octets)};
 }
 
 }  // namespace pharos::registry

@@ -31,7 +31,6 @@ class ReadyRecords : public RefCounted {
   struct Srv {
     uint16_t weight;
     uint16_t port;
-    uint8_t target_index;  // The first position whose record has the same target.
     bool is_node;
     Octets labels;   // Of the target before the zone's end of it, in wire form.
     Octets address;  // 4 or 16 octets: RDATA of the target's address record.
@@ -65,7 +64,6 @@ class ReadyRecords : public RefCounted {
   struct SrvHead {
     uint16_t weight;
     uint16_t port;
-    uint8_t target_index;
     uint8_t is_node;
     uint8_t labels_octets;
     uint8_t address_octets;
@@ -84,5 +82,17 @@ class ReadyRecords : public RefCounted {
   uint32_t srv_offset_;
   bool has_node_meta_;
 };
+
+inline ReadyRecords::Srv ReadyRecords::srv(uint32_t position) const {
+  const uint8_t* base = block() + srv_offset_;
+  const uint8_t* at = base + reinterpret_cast<const uint16_t*>(base)[position];
+  const auto& head = *reinterpret_cast<const SrvHead*>(at);
+  const Octets labels(at + sizeof head, head.labels_octets);
+  return {.weight = head.weight,
+          .port = head.port,
+          .is_node = head.is_node != 0,
+          .labels = labels,
+          .address = Octets(labels.data() + labels.size(), head.address_octets)};
+}
 
 }  // namespace pharos::registry

@@ -31,10 +31,10 @@
 #include "dns/answer/answer.h"
 #include "dns/answer/explanation.h"
 #include "dns/answer/name_question.h"
+#include "dns/pending_queries.h"
 #include "dns/querylog/query_log_line.h"
 #include "dns/wire/query.h"
 #include "dns/wire/type_names.h"
-#include "dns/worker.h"
 #include "http/errors.h"
 #include "http/forward.h"
 #include "http/ui/in_dns.h"
@@ -463,7 +463,7 @@ void AnswerExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<
     return exchange.Respond(http::JsonResponse(explained->json));
   }
   const dns::NeededPart needed = *explained->needed;
-  const bool last = ++job->rounds >= dns::Worker::kPartRoundsMax;
+  const bool last = ++job->rounds >= dns::PendingQueries::kPartRoundsMax;
   api.context().remote->Want(
       needed.datacenter, needed.part,
       [&api, &agent, job, needed, last, mailbox = api.mailbox()](const absl::Status& there) {

@@ -76,7 +76,7 @@ std::string DnsCache::Stats(JsonWriter json) {
     dns_->ForEachThread([&uses](dns::ThreadHandler& handler, int) {
       auto& worker = static_cast<dns::Worker&>(handler);
       uses.Add(static_cast<dns::ResolverClient&>(worker.resolver()).cache_counters());
-      uses.hits += worker.counters().given_again.value();
+      uses.hits += worker.counters().fast_cache_hits.value();
     });
     resolver_->Run([&](dns::UvResolver& resolver) {
       WriteCache(uses, resolver, json);
@@ -103,8 +103,6 @@ size_t DnsCache::Flush(const std::optional<dns::Name>& domain) {
   resolver_->Run([&](dns::UvResolver& resolver) {
     flushed = domain ? resolver.cache().Flush(*domain) : resolver.cache().Flush();
   });
-  dns_->ForEachThread(
-      [](dns::ThreadHandler& handler, int) { static_cast<dns::Worker&>(handler).ForgetReplies(); });
   return flushed;
 }
 

@@ -52,6 +52,8 @@ void CollectWorker(const dns::WorkerCounters& counters, Families& families) {
   families.Counter("pharos_dns_remote_total",
                    "DNS queries that waited for a part of another datacenter's catalog.",
                    counters.remote.value());
+  families.Counter("pharos_dns_fast_path_total", "DNS queries answered on the fast path.",
+                   counters.fast_path.value());
   families.Counter("pharos_dns_stale_total",
                    "DNS queries while the catalog was stale, or too old to be served.",
                    counters.stale.value());
@@ -65,9 +67,9 @@ void CollectWorker(const dns::WorkerCounters& counters, Families& families) {
   families.Counter("pharos_dns_refused_recursion_total",
                    "DNS questions about outside names, of clients who may not ask them.",
                    counters.refused_recursion.value());
-  // They came from the cache within this second.
+  // The resolver counts the hits of the general path under the same name.
   families.Counter("pharos_cache_hits_total", "Questions answered from the cache.",
-                   counters.given_again.value());
+                   counters.fast_cache_hits.value());
   families.Counter("pharos_dns_rebindings_total",
                    "Answers of recursors withheld because of private addresses.",
                    counters.rebindings.value());

@@ -12,7 +12,6 @@
 #include "base/published.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/name_question.h"
-#include "dns/answer/ready_answer.h"
 #include "dns/answer/sample.h"
 #include "dns/worker.h"
 #include "registry/catalog.h"
@@ -202,7 +201,8 @@ void BM_Batch(benchmark::State& state) {
                 std::make_shared<AnswerConfig>(Config()), 1);
   Random random(static_cast<uint64_t>(state.thread_index()) + 1);
   const auto requests = DrawRequests(state.range(0), "svc", RrType::kA, random);
-  std::array<Octets, ReadyAnswers::kBatchMax> batch;
+  std::array<Octets, Worker::kBatchMax> batch;
+  const ReplyPath path;
   std::vector<uint8_t> reply(kMessageOctetsMax);
   size_t next = 0;
   for ([[maybe_unused]] const auto _ : state) {
@@ -210,7 +210,9 @@ void BM_Batch(benchmark::State& state) {
     for (Octets& message : batch) message = requests[next++];
     worker.BeginBatch();
     worker.LookAhead(batch);
-    for (size_t i = 0; i < batch.size(); ++i) CHECK(worker.AnswerAhead(i, reply) > 0);
+    for (size_t i = 0; i < batch.size(); ++i) {
+      CHECK(worker.HandleAhead(i, batch[i], path, reply) > 0);
+    }
     worker.EndBatch();
   }
   state.SetItemsProcessed(state.iterations() * static_cast<int64_t>(batch.size()));

@@ -7,48 +7,26 @@
 #include "dns/forward/upstream_message.h"
 
 namespace pharos::dns {
-namespace {
-
-// Where the CNAME records lead from `name`; nullopt if there is what was asked for.
-std::optional<Name> FindEnd(Name name, RrType type, const std::vector<Record>& records) {
-  for (size_t i = 0; i <= records.size(); ++i) {
-    const auto next = std::ranges::find_if(records, [&](const Record& record) {
-      return (record.type == type || record.type == RrType::kCname) && record.owner == name;
-    });
-    if (next == records.end()) return name;
-    if (next->type == type) return std::nullopt;
-    const std::optional<Name> target = Name::FromWire(next->rdata);
-    if (!target) return std::nullopt;
-    name = *target;
-  }
-  return std::nullopt;  // A circle.
-}
-
-}  // namespace
-
 bool IsInZones(const AnswerConfig& config, const Name& name) {
   return std::ranges::any_of(config.zones,
                              [&name](const Zone& zone) { return name.IsAtOrBelow(zone.name); });
 }
 
+bool IsOpenAlias(const AnswerConfig& config, const Name& qname, const AliasEnd& end) {
+  const auto* const asked_zone = config.forward_zones.Find(qname);
+  // If a recursor leaves one of our names to the client, so do we, as Consul does.
+  if (IsInZones(config, end.name)) return end.was_looked_for || asked_zone != nullptr;
+  if (!config.CanForward(end.name)) return false;
+  const auto* const zone = config.forward_zones.Find(end.name);
+  const bool others_know = zone != nullptr && zone != asked_zone;
+  return others_know || !end.was_looked_for;
+}
+
 std::optional<Name> FindOpenAlias(const AnswerConfig& config, const UpstreamQuestion& question,
                                   const UpstreamAnswer& answer) {
-  // Nearly all answers end here.
-  if (answer.answer.empty() || answer.answer.back().type == question.qtype) return std::nullopt;
-  const bool says_so = answer.rcode == Rcode::kNoError || answer.rcode == Rcode::kNxDomain;
-  const bool asks_for_alias = question.qtype == RrType::kCname || question.qtype == RrType::kAny;
-  if (!says_so || asks_for_alias || !question.recursion_desired) return std::nullopt;
-  const std::optional<Name> end = FindEnd(question.qname, question.qtype, answer.answer);
-  if (!end || *end == question.qname) return std::nullopt;
-  // A server that does not look any further says nothing of the end, not even that there is none.
-  const bool was_looked_for = answer.rcode == Rcode::kNxDomain || !answer.authority.empty();
-  const auto* const asked_zone = config.forward_zones.Find(question.qname);
-  // If a recursor leaves one of our names to the client, so do we, as Consul does.
-  if (IsInZones(config, *end)) return was_looked_for || asked_zone != nullptr ? end : std::nullopt;
-  if (!config.CanForward(*end)) return std::nullopt;
-  const auto* const zone = config.forward_zones.Find(*end);
-  const bool others_know = zone != nullptr && zone != asked_zone;
-  return others_know || !was_looked_for ? end : std::nullopt;
+  const std::optional<AliasEnd> end = FindAliasEnd(question, answer);
+  if (!end || !IsOpenAlias(config, question.qname, *end)) return std::nullopt;
+  return end->name;
 }
 
 void JoinAnswers(const UpstreamAnswer& rest, UpstreamAnswer& chain) {
@@ -75,6 +53,7 @@ OwnAnswer AnswerOwnName(const Query& like, const Name& name, RrType type,
   Query query = like;
   query.qname = name;
   query.qtype = type;
+  query.message = {};
   query.question = asked;
   std::vector<uint8_t> reply(octets_max);
   OwnAnswer own{.handled = Answer(query, context, reply), .answer = {}};

@@ -8,6 +8,7 @@
 
 #include "dns/answer/answer.h"
 #include "dns/answer/answer_config.h"
+#include "dns/forward/alias_end.h"
 #include "dns/forward/resolver.h"
 #include "dns/wire/name.h"
 
@@ -17,6 +18,9 @@ namespace pharos::dns {
 inline constexpr int kAliasesMax = 8;
 
 bool IsInZones(const AnswerConfig& config, const Name& name);
+
+// Whether the agent continues a recursor's answer about `qname` from the end of its CNAME chain.
+bool IsOpenAlias(const AnswerConfig& config, const Name& qname, const AliasEnd& end);
 
 // The name to go on to from what upstreams answered; nullopt: the answer is whole, or there is
 // nobody else to ask.

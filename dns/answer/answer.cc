@@ -9,7 +9,6 @@ namespace pharos::dns {
 namespace {
 
 constexpr std::string_view kAnyDatacenter = "any";
-constexpr std::string_view kStaleText = "the catalog is stale: no server with a leader is reached";
 constexpr std::string_view kStaleThereText =
     "the datacenter is not reached: this is what was last known of it";
 
@@ -189,19 +188,25 @@ registry::Topic Answerer::PartOf(const NameQuestion& question) const {
   }
 }
 
+std::optional<registry::Freshness> UsePart(const AnswerContext& context,
+                                           const registry::Topic& part) {
+  const auto found = context.parts->find(part);
+  if (found == context.parts->end()) return std::nullopt;
+  if (context.clock != nullptr) {
+    found->second->used_unix_s.store(absl::ToUnixSeconds(context.clock->Now()),
+                                     std::memory_order_relaxed);
+  }
+  return found->second->freshness.load(std::memory_order_relaxed);
+}
+
 bool Answerer::Lacks(const registry::Topic& part) {
   if (context_.parts == nullptr || part.empty()) return false;
-  const auto found = context_.parts->find(part);
-  if (found == context_.parts->end()) {
+  const std::optional<registry::Freshness> freshness = UsePart(context_, part);
+  if (!freshness) {
     needed_part_ = std::make_unique<NeededPart>(NeededPart{config_.datacenter, part});
     return true;
   }
-  part_freshness_ =
-      std::max(part_freshness_, found->second->freshness.load(std::memory_order_relaxed));
-  if (context_.clock != nullptr) {
-    found->second->used_unix_s.store(absl::ToUnixSeconds(context_.clock->Now()),
-                                     std::memory_order_relaxed);
-  }
+  part_freshness_ = std::max(part_freshness_, *freshness);
   return false;
 }
 
@@ -311,7 +316,8 @@ Handled Answerer::AnswerZone() {
   }
   if (IsStale(context_.freshness) || IsStale(part_freshness_)) {
     const bool is_other = context_.home != nullptr;
-    writer_.SetError({InfoCode::kStaleAnswer, is_other ? kStaleThereText : kStaleText});
+    writer_.SetError(is_other ? ExtendedError{InfoCode::kStaleAnswer, kStaleThereText}
+                              : kStaleCatalog);
   }
   switch (question_.form) {
     case NameForm::kApex:
@@ -369,7 +375,7 @@ Handled Answerer::AnswerReverse() {
     holders = snapshot_.FindAddress(reverse.address);
   }
   if (!holders.empty() && IsStale(context_.freshness)) {
-    writer_.SetError({InfoCode::kStaleAnswer, kStaleText});
+    writer_.SetError(kStaleCatalog);
   }
   if (!holders.empty()) {
     const bool wants_ptr = query_.qtype == RrType::kPtr || query_.qtype == RrType::kAny;
@@ -429,12 +435,10 @@ Handled Answerer::Negative(Rcode rcode) {
 }
 
 Handled Answerer::FinishWith(Rcode rcode) {
-  // However many instances may be left out unsaid, not all of them: there are some.
-  const bool nothing_left = cut_ && writer_.answer_count() == 0;
-  const bool truncated = cut_partial_ || nothing_left || (cut_ && config_.enable_truncate);
+  const bool truncated =
+      cut_partial_ || (cut_ && TruncatesCut(config_, limits_, writer_.answer_count()));
   if (explains()) ExplainReply(rcode, truncated, nullptr);
-  const uint16_t flags = static_cast<uint16_t>(kFlagAa | (truncated ? kFlagTc : 0) |
-                                               (config_.recursion_available ? kFlagRa : 0));
+  const uint16_t flags = AuthoritativeFlags(config_, truncated);
   return {.outcome = Outcome::kReply, .reply_octets = writer_.Finish(rcode, flags), .needed = {}};
 }
 

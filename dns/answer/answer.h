@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "base/octets.h"
 #include "base/random.h"
 #include "dns/answer/answer_config.h"
+#include "dns/answer/answer_scratch.h"
 #include "dns/answer/explanation.h"
 #include "dns/answer/question_rights.h"
 #include "dns/forward/resolver.h"
@@ -47,18 +49,6 @@ struct NeededPart {
   std::string datacenter;
   registry::Topic part;
   friend bool operator==(const NeededPart&, const NeededPart&) = default;
-};
-
-// Memory that one thread reuses from answer to answer, so that none allocates in the common case.
-struct AnswerScratch {
-  std::array<uint32_t, 64> few;  // What is drawn from so few or fewer.
-  std::vector<uint32_t> order;
-  std::vector<uint32_t> stamps;
-  uint32_t stamp = 0;
-  std::vector<std::pair<double, uint32_t>> keys;
-  std::vector<uint8_t> ranks;
-  std::vector<uint32_t> ranked, positions_of_rank;
-  std::vector<uint64_t> sums_of_rank;
 };
 
 struct AnswerContext {
@@ -108,6 +98,14 @@ AnswerContext WithSnapshot(const AnswerContext& context, const registry::Snapsho
 // The same for an agent that has no more than parts of its own datacenter's catalog, which `others`
 // has as one more.
 AnswerContext WithOwnParts(const AnswerContext& context);
+
+// For a context with `parts`: how fresh the part is, or nullopt if it is missing. Marks it as used.
+std::optional<registry::Freshness> UsePart(const AnswerContext& context,
+                                           const registry::Topic& part);
+
+// The extended error of answers from a stale copy of this datacenter's catalog.
+inline constexpr ExtendedError kStaleCatalog = {
+    InfoCode::kStaleAnswer, "the catalog is stale: no server with a leader is reached"};
 
 enum class Outcome : uint8_t {
   kReply,      // The reply is written.

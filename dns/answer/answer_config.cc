@@ -47,6 +47,7 @@ absl::StatusOr<Zone> Zone::Make(std::string_view domain, std::string_view datace
   zone.name = *name;
   zone.node_suffix = *Name::FromText(absl::StrFormat("node.%s.%s", datacenter, lower));
   zone.addr_suffix = *Name::FromText(absl::StrFormat("addr.%s.%s", datacenter, lower));
+  zone.service_suffix = *Name::FromText(absl::StrFormat("service.%s.%s", datacenter, lower));
   zone.mname = *Name::FromText("ns." + lower);
   zone.rname = *Name::FromText("hostmaster." + lower);
   return zone;

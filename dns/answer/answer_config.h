@@ -58,10 +58,11 @@ struct Zone {
   static absl::StatusOr<Zone> Make(std::string_view domain, std::string_view datacenter);
 
   Name name;
-  Name node_suffix;  // node.<dc>.<zone>
-  Name addr_suffix;  // addr.<dc>.<zone>
-  Name mname;        // ns.<zone>
-  Name rname;        // hostmaster.<zone>
+  Name node_suffix;     // node.<dc>.<zone>
+  Name addr_suffix;     // addr.<dc>.<zone>
+  Name service_suffix;  // service.<dc>.<zone>
+  Name mname;           // ns.<zone>
+  Name rname;           // hostmaster.<zone>
 };
 
 // Whether instances that are near are shown first.

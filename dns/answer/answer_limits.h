@@ -69,6 +69,20 @@ inline CountLimit LimitCount(const AnswerConfig& config, const ReplyLimits& limi
   return {std::min(count, udp_limit), count > udp_limit};
 }
 
+// Whether a reply that has `answers` records and leaves instances out sets TC.
+inline bool TruncatesCut(const AnswerConfig& config, const ReplyLimits& limits, size_t answers) {
+  // An empty answer without TC would say that there are none.
+  if (answers == 0) return true;
+  // Over TCP there is nothing larger to try, and resolvers discard a truncated reply. Consul sets
+  // TC there all the same.
+  return config.enable_truncate && !(limits.tcp && config.standard);
+}
+
+inline uint16_t AuthoritativeFlags(const AnswerConfig& config, bool truncated) {
+  return static_cast<uint16_t>(kFlagAa | (truncated ? kFlagTc : 0) |
+                               (config.recursion_available ? kFlagRa : 0));
+}
+
 // What is left of a plain UDP reply for records counted uncompressed.
 inline size_t UncompressedRoom(size_t question_octets) {
   return kPlainUdpOctetsMax - kPlainUdpMargin - kHeaderOctets - question_octets;

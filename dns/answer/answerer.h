@@ -14,32 +14,14 @@
 #include "absl/status/statusor.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/answer_limits.h"
+#include "dns/answer/instance_choice.h"
 #include "dns/answer/name_question.h"
 #include "dns/answer/reverse_name.h"
+#include "dns/answer/soa_record.h"
 #include "dns/wire/reply_writer.h"
 #include "registry/topic.h"
 
 namespace pharos::dns {
-
-// Two names and five numbers (RFC 1035 section 3.3.13).
-inline constexpr size_t kSoaRdataOctetsMax = 2 * kNameOctetsMax + 20;
-
-// The kind of address that questions of a type see, and its octets (empty unless it is one).
-registry::AddressKind KindFor(const registry::DnsAddresses& addresses, RrType type);
-Octets AddressFor(const registry::DnsAddresses& addresses, RrType type);
-// The instances that have addresses for a type; null for types that instances have no records of.
-const registry::Selection* SelectionFor(const registry::RecordSet& records, RrType type);
-
-// Which instances an answer is made of. Borrows from the snapshot or from the Answerer.
-struct Candidates {
-  registry::InstanceList instances;
-  const registry::RecordSet* records;  // Of them.
-  registry::Include include;
-  uint32_t ttl_s;
-  const registry::Node* nearest = nullptr;  // Its instances go first.
-};
-
-inline Rcode NoErrorIf(bool exists) { return exists ? Rcode::kNoError : Rcode::kNxDomain; }
 
 class Answerer {
  public:
@@ -115,9 +97,7 @@ class Answerer {
   bool AddSpelledAddress(std::string_view digits, const NameParts& owner, RrType type,
                          Section section, uint32_t ttl_s);
   static bool IsSpelledAddress(std::string_view digits);
-  NameParts ZoneOwner() const;
-  Octets SoaRdata(const Zone& zone, MutableOctets buffer) const;
-  uint32_t SoaSerial() const;
+  NameParts ZoneOwner() const { return ZoneInQuestion(query_, *question_.zone); }
   void AddSoa(Section section);
   void AddReverseSoa(const ReverseName& reverse);
   void AddReverseTarget(const registry::AddressHolders& holders);
@@ -126,16 +106,10 @@ class Answerer {
                    uint32_t ttl_s);
 
   // candidates.cc: which instances a name stands for, and in which order they are shown.
-  // Without candidates, what the answer is instead: NXDOMAIN, or NODATA where names are below.
-  struct Found {
-    std::optional<Candidates> candidates;
-    Rcode otherwise = Rcode::kNxDomain;
-  };
   // For the forms that name instances: kService, kConnect, kIngress and kPreparedQuery.
   Found FindCandidates(const NameQuestion& name);
   // Takes out the instances that the viewer does not see.
   void KeepSeen(Found& found);
-  Found FindService(const NameQuestion& name);
   Found FindIngress(const NameQuestion& name);
   Found FindPreparedQuery(const NameQuestion& name);
   absl::StatusOr<registry::ResolvedQuery> ResolveQueryName(std::string_view name) const;
@@ -150,13 +124,11 @@ class Answerer {
   IpAddress ClientAddress() const;
   // `count` positions of the selection (a member of candidates.records), as they are to be shown.
   std::span<const uint32_t> Pick(const Candidates& candidates, const registry::Selection& selection,
-                                 size_t count);
-  uint8_t RankOf(const Candidates& candidates, const registry::Instance& instance) const;
-  // The same, nearest first.
-  std::span<const uint32_t> PickNear(const Candidates& candidates,
-                                     const registry::Selection& selection, size_t count);
+                                 size_t count) const {
+    return PickInstances(context_, candidates, selection, count);
+  }
 
-  // service_answer.cc: the addresses of services.
+  // service_answer.cc: the addresses and SRV records of services.
   Handled AnswerInstances();
   // There are some, and none of them is healthy.
   Handled DenyFailing(const Candidates& candidates);
@@ -169,28 +141,7 @@ class Answerer {
   Handled AnswerServiceAddresses(const Candidates& candidates);
   Handled AnswerServiceName(const Candidates& candidates);
   bool IsAsked(Octets name_wire) const;
-
-  // srv_answer.cc: SRV records and what goes with them.
-  struct SrvRecord {
-    const registry::Instance* instance;
-    registry::SrvTarget target;
-    uint16_t target_offset;  // Where the target stands in the message; 0: no pointer reaches it.
-    bool repeats_target;     // An earlier record has the same target, so the same glue.
-  };
   Handled AnswerServiceSrv(const Candidates& candidates);
-  SrvRecord MakeSrvRecord(const registry::Instance& instance) const;
-  Octets SrvAddress(const SrvRecord& record) const;
-  // The target's name; an address is spelled into `spelled`.
-  NameParts SrvTargetName(const SrvRecord& record, MutableOctets spelled) const;
-  void MarkRepeatedTargets(std::span<SrvRecord> records) const;
-  // How many of the records fit in the reply: in Consul's profile with the addresses of their
-  // targets.
-  size_t CountFittingSrv(std::span<const SrvRecord> records) const;
-  // The same by the uncompressed count; at least one.
-  size_t CountFittingSrvUncompressed(std::span<const SrvRecord> records) const;
-  void AddSrvRecords(std::span<SrvRecord> records, uint32_t ttl_s);
-  void AddSrvGlue(std::span<const SrvRecord> records, uint32_t ttl_s);
-  void AddSrvMeta(std::span<const SrvRecord> records, uint32_t ttl_s);
 
   // chain.cc: host names as addresses.
   // Adds the CNAME of the QNAME to `target`, and what that leads to. `ttl_s` is for all records of
@@ -232,9 +183,6 @@ class Answerer {
   NameQuestion question_;
   bool cut_ = false;          // Instances were left out; what is shown is a fair choice of them.
   bool cut_partial_ = false;  // Records were left out that nobody may believe absent: TC is a must.
-  // Where `node.<dc>.<zone>` and `addr.<dc>.<zone>` stand in the message; 0: nowhere yet.
-  uint16_t node_suffix_offset_ = 0;
-  uint16_t addr_suffix_offset_ = 0;
   std::vector<UpstreamQuestion> needed_;
   std::unique_ptr<NeededPart> needed_part_;
   std::vector<NeededPart> next_parts_;

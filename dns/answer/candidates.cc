@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "dns/answer/answerer.h"
-#include "dns/answer/sample.h"
 #include "registry/acl/sees.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
@@ -21,15 +20,6 @@ using registry::InstanceList;
 constexpr std::string_view kNearClient = "_ip";
 constexpr uint16_t kFamilyV4 = 1, kFamilyV6 = 2;  // IANA Address Family Numbers.
 
-// Whether some instance has a tag that ends in `.<tag>`: then names below `tag` exist.
-bool HasTagBelow(const registry::ServiceEntry& entry, std::string_view tag) {
-  return std::ranges::any_of(entry.by_tag, [tag](const auto& known) {
-    const std::string_view name = known.first;
-    return name.size() > tag.size() && name.ends_with(tag) &&
-           name[name.size() - tag.size() - 1] == '.';
-  });
-}
-
 // `_<name>._<anything>` as the name of a query (RFC 2782's form); empty if it is not of that form.
 std::string_view NameInSrvForm(std::string_view name) {
   const size_t last_dot = name.rfind('.');
@@ -41,10 +31,10 @@ std::string_view NameInSrvForm(std::string_view name) {
 
 }  // namespace
 
-Answerer::Found Answerer::FindCandidates(const NameQuestion& name) {
+Found Answerer::FindCandidates(const NameQuestion& name) {
   switch (name.form) {
     case NameForm::kService:
-      return FindService(name);
+      return FindInService(context_, snapshot_.FindService(name.name), name.name, name.tag);
     case NameForm::kIngress:
       return FindIngress(name);
     case NameForm::kPreparedQuery:
@@ -60,25 +50,7 @@ Answerer::Found Answerer::FindCandidates(const NameQuestion& name) {
                                    .ttl_s = config_.service_ttls.Get(entry->name)}};
 }
 
-Answerer::Found Answerer::FindService(const NameQuestion& name) {
-  const registry::ServiceEntry* entry = snapshot_.FindService(name.name);
-  if (entry == nullptr) {
-    // Not a service, but perhaps `_<tag>`, above `_<service>._<tag>`.
-    const bool above =
-        name.tag.empty() && name.name.starts_with('_') && snapshot_.HasTag(name.name.substr(1));
-    return {.candidates = {}, .otherwise = NoErrorIf(above)};
-  }
-  const registry::RecordSet* records = name.tag.empty() ? &entry->all : entry->FindTag(name.tag);
-  if (records == nullptr) {
-    return {.candidates = {}, .otherwise = NoErrorIf(HasTagBelow(*entry, name.tag))};
-  }
-  return {.candidates = Candidates{.instances = InstanceList(entry->instances),
-                                   .records = records,
-                                   .include = IncludeFor(config_, *records),
-                                   .ttl_s = config_.service_ttls.Get(entry->name)}};
-}
-
-Answerer::Found Answerer::FindIngress(const NameQuestion& name) {
+Found Answerer::FindIngress(const NameQuestion& name) {
   for (const std::string& gateway : registry::IngressGateways(snapshot_, name.name)) {
     if (Lacks(registry::Topic::Service(gateway))) return {};
   }
@@ -196,7 +168,7 @@ void Answerer::KeepSeen(Found& found) {
   found.candidates->include = IncludeFor(config_, *found.candidates->records);
 }
 
-Answerer::Found Answerer::FindPreparedQuery(const NameQuestion& name) {
+Found Answerer::FindPreparedQuery(const NameQuestion& name) {
   const auto resolved = ResolveQueryName(name.name);
   if (!resolved.ok()) {
     // Names may be below `_tcp`, whatever queries there are (RFC 8020).
@@ -278,55 +250,6 @@ IpAddress Answerer::ClientAddress() const {
     return IpAddress::V6(octets);
   }
   return context_.client;
-}
-
-uint8_t Answerer::RankOf(const Candidates& candidates, const Instance& instance) const {
-  if (instance.node.get() == candidates.nearest) return 0;
-  if (config_.locality == LocalityPreference::kOff) return 1;
-  const registry::LocalityView at = registry::LocalityOf(instance);
-  if (at.region != config_.region) return 3;
-  return at.zone == config_.zone_in_region ? 1 : 2;
-}
-
-std::span<const uint32_t> Answerer::Pick(const Candidates& candidates,
-                                         const registry::Selection& selection, size_t count) {
-  const Population all{selection.Get(candidates.include), selection.WeightSums(candidates.include)};
-  AnswerScratch& scratch = context_.scratch;
-  if (candidates.nearest == nullptr && config_.locality == LocalityPreference::kOff) {
-    return Sample(all, count, context_.random, scratch);
-  }
-  if (candidates.nearest != nullptr && config_.round_trips != nullptr) {
-    return PickNear(candidates, selection, count);
-  }
-  scratch.ranks.clear();
-  for (const uint32_t position : all.positions) {
-    scratch.ranks.push_back(RankOf(candidates, candidates.instances[position]));
-  }
-  return SampleByRank(all, scratch.ranks, count, context_.random, scratch);
-}
-
-std::span<const uint32_t> Answerer::PickNear(const Candidates& candidates,
-                                             const registry::Selection& selection, size_t count) {
-  const Population all{selection.Get(candidates.include), selection.WeightSums(candidates.include)};
-  AnswerScratch& scratch = context_.scratch;
-  scratch.ranks.clear();
-  for (const uint32_t position : all.positions) {
-    scratch.ranks.push_back(RankOf(candidates, candidates.instances[position]));
-  }
-  // Those at one distance, as nodes of which nothing is known, stay in the order of their ranks.
-  const std::span<const uint32_t> drawn =
-      SampleByRank(all, scratch.ranks, all.size(), context_.random, scratch);
-  const RoundTrips round_trips = config_.round_trips(registry::LowerCase(candidates.nearest->name));
-  std::vector<std::pair<absl::Duration, uint32_t>> by_distance;
-  by_distance.reserve(drawn.size());
-  for (const uint32_t position : drawn) {
-    by_distance.emplace_back(round_trips(*candidates.instances[position].node), position);
-  }
-  std::stable_sort(by_distance.begin(), by_distance.end(),
-                   [](const auto& a, const auto& b) { return a.first < b.first; });
-  scratch.ranked.clear();
-  for (size_t i = 0; i < count; ++i) scratch.ranked.push_back(by_distance[i].second);
-  return scratch.ranked;
 }
 
 }  // namespace pharos::dns

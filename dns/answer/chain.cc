@@ -296,10 +296,8 @@ bool Answerer::AddFollowed(std::span<const Record* const> records, RrType type, 
 void Answerer::EndChain(const NameQuestion& target, Rcode rcode) {
   if (!config_.standard || cut_partial_) return;
   chain_end_ = rcode;
-  std::array<uint8_t, kSoaRdataOctetsMax> buffer;
-  const bool added =
-      writer_.AddRecord(Section::kAuthority, RrType::kSoa, {{}, target.zone->name.wire()},
-                        config_.soa.minimum_s, SoaRdata(*target.zone, buffer));
+  const bool added = AddSoaRecord(writer_, Section::kAuthority, {{}, target.zone->name.wire()},
+                                  *target.zone, context_);
   cut_partial_ = cut_partial_ || !added;
 }
 
@@ -333,7 +331,7 @@ Rcode Answerer::RcodeAtEnd(const NameQuestion& name,
       exists = IsSpelledAddress(name.name);
       break;
     default:
-      exists = candidates && candidates->records->everyone.Count(candidates->include) > 0;
+      exists = candidates && !candidates->AllFail();
       break;
   }
   return exists ? Rcode::kNoError : Rcode::kNxDomain;

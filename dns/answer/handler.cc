@@ -19,15 +19,16 @@ void SettleOptions(const AnswerContext& context, Edns& edns) {
     edns.reply.keepalive_100ms = static_cast<uint16_t>(std::min<int64_t>(ticks, 0xffff));
   }
   if (edns.cookie.empty() || context.cookies == nullptr || !context.cookies->enabled()) return;
+  if (edns.reply.has_cookie) return;
   edns.cookie_state =
       context.cookies->Check(edns.cookie, context.client, context.clock->Now(), edns.reply.cookie);
   edns.reply.has_cookie = true;
 }
 
 // Over TCP the handshake has shown already what a cookie would (RFC 7873 section 5.2.3).
-bool LacksCookie(const Query& query, const AnswerContext& context) {
-  if (!query.edns || context.transport == Transport::kTcp) return false;
-  const CookieState state = query.edns->cookie_state;
+bool LacksCookie(const Edns& edns, const AnswerContext& context) {
+  if (context.transport == Transport::kTcp) return false;
+  const CookieState state = edns.cookie_state;
   return (state == CookieState::kClientOnly || state == CookieState::kInvalid) &&
          context.cookies->required();
 }
@@ -52,10 +53,20 @@ Handled CookieReply(const Query& query, MutableOctets reply) {
 
 }  // namespace
 
+bool AcceptEdns(const AnswerContext& context, Edns& edns) {
+  SettleOptions(context, edns);
+  // RFC 6891 section 6.1.3: whatever an unknown version may mean, we do not know it.
+  return edns.version == 0 && !LacksCookie(edns, context);
+}
+
 Handled HandleQuery(Octets request, const AnswerContext& context, Query& query,
                     MutableOctets reply) {
-  const ParseResult parsed = ParseQuery(request, query);
-  if (query.edns) SettleOptions(context, *query.edns);
+  return HandleParsedQuery(ParseQuery(request, query), context, query, reply);
+}
+
+Handled HandleParsedQuery(ParseResult parsed, const AnswerContext& context, Query& query,
+                          MutableOctets reply) {
+  const bool accepted = !query.edns || AcceptEdns(context, *query.edns);
   switch (parsed) {
     case ParseResult::kDrop:
       return {.outcome = Outcome::kDrop, .reply_octets = 0, .needed = {}};
@@ -68,13 +79,9 @@ Handled HandleQuery(Octets request, const AnswerContext& context, Query& query,
     case ParseResult::kQuery:
       break;
   }
-  const uint16_t flags = context.config.recursion_available ? kFlagRa : 0;
-  // RFC 6891 section 6.1.3: whatever an unknown version may mean, we do not know it.
-  if (query.edns && query.edns->version > 0) {
-    return BareReply(query, Rcode::kBadVers, flags, reply);
-  }
-  if (LacksCookie(query, context)) return BareReply(query, Rcode::kBadCookie, flags, reply);
-  return Answer(query, context, reply);
+  if (accepted) return Answer(query, context, reply);
+  return BareReply(query, query.edns->version > 0 ? Rcode::kBadVers : Rcode::kBadCookie,
+                   context.config.recursion_available ? kFlagRa : 0, reply);
 }
 
 }  // namespace pharos::dns

@@ -30,16 +30,16 @@ struct Labels {
 // The wire form and the dotted text line up: a length octet becomes the dot before its label.
 void SplitLabels(const Name& qname, std::array<char, kNameOctetsMax>& lower, Labels& labels) {
   const Octets wire = qname.wire();
+  CopyInLowerCase(wire.subspan(1), reinterpret_cast<uint8_t*>(lower.data()));
   size_t at = 0;
+  size_t count = 0;
   while (wire[at] != 0) {
     const size_t length = wire[at];
-    if (at > 0) lower[at - 1] = '.';
-    for (size_t i = at + 1; i <= at + length; ++i) {
-      lower[i - 1] = static_cast<char>(LowerOctet(wire[i]));
-    }
-    labels.at[labels.count++] = {static_cast<uint8_t>(at), static_cast<uint8_t>(length)};
+    labels.at[count++] = {static_cast<uint8_t>(at), static_cast<uint8_t>(length)};
     at += length + 1;
+    lower[at - 1] = '.';
   }
+  labels.count = count;
   labels.text = {lower.data(), at == 0 ? 0 : at - 1};
 }
 

@@ -1,117 +1,165 @@
 #include "dns/answer/ready_answer.h"
 
 #include <algorithm>
-#include <bit>
+#include <array>
 #include <cstring>
+#include <optional>
 
-#include "base/prefetch.h"
 #include "dns/answer/answer_limits.h"
+#include "dns/answer/instance_choice.h"
 #include "dns/answer/name_question.h"
-#include "dns/answer/sample.h"
-#include "dns/wire/reply_frame.h"
+#include "dns/answer/soa_record.h"
+#include "dns/answer/srv_records.h"
 #include "dns/wire/reply_writer.h"
 
 namespace pharos::dns {
 namespace {
 
-using registry::ReadyRecords;
-using registry::Snapshot;
+using registry::Freshness;
 
-constexpr size_t kPointerOctets = 2;
-constexpr size_t kSrvFixedOctets = 6;
-constexpr size_t kARecordOctets = kPointerOctets + kRecordFixedOctets + 4;
-// In the order of the wire, and a pointer to the QNAME, which always stands behind the header.
-constexpr uint16_t kQnamePointer = 0xc000 | kHeaderOctets;
-// Label, tag, `service`, datacenter, `dc`, and the labels of a domain; more go the other way.
-constexpr size_t kLabelsMax = 12;
-
-// The ASCII capitals among eight octets as small letters (exact, whatever the other octets).
-uint64_t LowerOctets(uint64_t octets) {
-  constexpr uint64_t kHigh = 0x8080808080808080;
-  constexpr uint64_t kOnes = 0x0101010101010101;
-  const uint64_t low = octets & ~kHigh;
-  const uint64_t from_a = low + (0x80 - 'A') * kOnes;
-  const uint64_t beyond_z = low + (0x80 - 'Z' - 1) * kOnes;
-  const uint64_t capitals = from_a & ~beyond_z & ~octets & kHigh;
-  return octets | (capitals >> 2);
+uint64_t LoadWord(const uint8_t* at) {
+  uint64_t word;
+  std::memcpy(&word, at, sizeof word);
+  return word;
 }
 
-uint64_t LoadOctets(const uint8_t* at) {
-  uint64_t octets;
-  std::memcpy(&octets, at, sizeof octets);
-  return octets;
-}
-
-void LowerEight(const uint8_t* from, uint8_t* to) {
-  const uint64_t octets = LowerOctets(LoadOctets(from));
-  std::memcpy(to, &octets, sizeof octets);
-}
-
-// Lengths of labels are below the letters, so a name in wire form is lowered as it stands: eight
-// octets at a time, the last eight again with what comes before them.
-void LowerName(Octets name, std::array<uint8_t, ReadyAnswers::kQnameOctetsMax>& lower) {
-  if (name.size() < 8) {
-    for (size_t i = 0; i < name.size(); ++i) lower[i] = LowerOctet(name[i]);
-    return;
-  }
-  const size_t last = name.size() - 8;
-  for (size_t i = 0; i < last; i += 8) LowerEight(&name[i], &lower[i]);
-  LowerEight(&name[last], &lower[last]);
-}
-
-// Whether two stretches of memory are the same, of eight octets or more.
-bool SameOctets(const uint8_t* a, const uint8_t* b, size_t size) {
-  const size_t last = size - 8;
+// `suffix` has at least eight bytes.
+bool EndsWith(Octets name, Octets suffix) {
+  if (name.size() < suffix.size()) return false;
+  const uint8_t* const end = name.data() + name.size() - suffix.size();
+  const size_t last = suffix.size() - 8;
   for (size_t i = 0; i < last; i += 8) {
-    if (LoadOctets(a + i) != LoadOctets(b + i)) return false;
+    if (LoadWord(end + i) != LoadWord(&suffix[i])) return false;
   }
-  return LoadOctets(a + last) == LoadOctets(b + last);
+  return LoadWord(end + last) == LoadWord(&suffix[last]);
 }
 
-uint64_t BigEndian(uint64_t value) {
-  return std::endian::native == std::endian::little ? __builtin_bswap64(value) : value;
+// Reads up to two labels before a suffix as ParseNameQuestion does. False if `labels` has more, or
+// does not end where a label ends.
+bool ReadNameAndTag(std::string_view labels, ServiceLookup& lookup) {
+  lookup.name = lookup.tag = {};
+  if (labels.empty()) return true;
+  const size_t first_end = static_cast<size_t>(labels[0]) + 1;
+  if (first_end > labels.size()) return false;
+  const std::string_view first(labels.data() + 1, first_end - 1);
+  if (first_end == labels.size()) {
+    if (first != "_tcp") lookup.name = first;
+    return true;
+  }
+  if (first_end + static_cast<size_t>(labels[first_end]) + 1 != labels.size()) return false;
+  const std::string_view second = labels.substr(first_end + 1);
+  if (!first.starts_with('_') || !second.starts_with('_')) {
+    lookup.tag = first;
+    lookup.name = second;
+    return true;
+  }
+  // RFC 2782: the service comes first.
+  lookup.name = first.substr(1);
+  if (second != "_tcp") lookup.tag = second.substr(1);
+  return !lookup.name.empty();
 }
 
-uint8_t* PutU16(uint8_t* at, uint16_t value) {
-  StoreU16(at, value);
-  return at + 2;
-}
-uint8_t* Put(uint8_t* at, Octets octets) {
-  std::memcpy(at, octets.data(), octets.size());
-  return at + octets.size();
-}
-
-// The first eight octets of a record, as they lie in memory: owner by pointer, type, class IN, and
-// half of the TTL.
-uint64_t RecordStart(uint16_t owner_pointer, RrType type, uint32_t ttl_s) {
-  return BigEndian((uint64_t{owner_pointer} << 48) | (uint64_t{static_cast<uint16_t>(type)} << 32) |
-                   (uint64_t{static_cast<uint16_t>(RrClass::kIn)} << 16) | (ttl_s >> 16));
+// How fresh the data for this look-up is; kAbsent if the agent has none.
+Freshness FreshnessFor(const ServiceLookup& lookup, const AnswerContext& context) {
+  if (context.parts == nullptr) {
+    return context.snapshot.index() == 0 ? Freshness::kAbsent : context.freshness;
+  }
+  if (lookup.name.empty() || context.freshness == Freshness::kAbsent) return context.freshness;
+  const std::optional<Freshness> part = UsePart(context, registry::Topic::Service(lookup.name));
+  return part ? std::max(*part, context.freshness) : Freshness::kAbsent;
 }
 
-// Owner, type, class and TTL of a record; its RDLENGTH is next.
-uint8_t* PutRecordHead(uint8_t* at, uint16_t owner_pointer, RrType type, uint32_t ttl_s) {
-  const uint64_t start = RecordStart(owner_pointer, type, ttl_s);
-  std::memcpy(at, &start, sizeof start);
-  return PutU16(at + sizeof start, static_cast<uint16_t>(ttl_s));
-}
+// One reply in the making. Each method completes it and returns its length.
+class ReadyReply {
+ public:
+  ReadyReply(const Query& query, const ServiceLookup& lookup, const AnswerContext& context,
+             MutableOctets reply, bool stale)
+      : query_(query),
+        lookup_(lookup),
+        context_(context),
+        limits_(ReplyLimits::For(query, context.transport)),
+        writer_(query, reply, limits_.octets_max, true) {
+    if (stale) writer_.SetError(kStaleCatalog);
+  }
 
-bool IsUnderscored(std::string_view label) { return label.starts_with('_'); }
+  size_t Negative(Rcode rcode) {
+    const Zone& zone = *lookup_.zone;
+    const bool whole =
+        AddSoaRecord(writer_, Section::kAuthority, ZoneInQuestion(query_, zone), zone, context_);
+    return writer_.Finish(rcode, AuthoritativeFlags(context_.config, !whole));
+  }
+
+  size_t Failing(const Candidates& candidates) {
+    FailingText text;
+    if (query_.edns) {
+      if (const auto why = DescribeFailing(candidates, text)) writer_.SetError(*why);
+    }
+    return Negative(Rcode::kNxDomain);
+  }
+
+  // `address_at(position)` returns an array of `kOctets`. 0: not even one record fits.
+  template <size_t kOctets, typename AddressAt>
+  size_t Addresses(const Candidates& candidates, const registry::Selection& selection,
+                   size_t available, AddressAt address_at) {
+    constexpr size_t kHeadOctets = kPointerOctets + kRecordFixedOctets;
+    constexpr size_t kRecordOctets = kHeadOctets + kOctets;
+    const CountLimit limit = LimitCount(context_.config, limits_, available, true);
+    const size_t drawn = std::min(limit.count, writer_.Room() / kRecordOctets);
+    if (drawn == 0) return 0;
+    size_t count = drawn;
+    if (limit.by_udp_limit) {
+      const size_t uncompressed = query_.qname.size() + kRecordFixedOctets + kOctets;
+      const size_t fitting = UncompressedRoom(query_.question.size()) / uncompressed;
+      count = std::min(count, std::max<size_t>(fitting, 1));
+    }
+    std::array<uint8_t, kHeadOctets> head;
+    ReplyWriter::PutFixed(Put16(head.data(), 0xc000 | kHeaderOctets), query_.qtype,
+                          candidates.ttl_s, kOctets);
+    uint8_t* at = writer_.AddRaw(Section::kAnswer, count, count * kRecordOctets);
+    for (const uint32_t position :
+         PickInstances(context_, candidates, selection, drawn).first(count)) {
+      const std::array<uint8_t, kOctets> address = address_at(position);
+      at = PutBytes(PutBytes(at, head), address);
+    }
+    return Positive(count < WantedCount(context_.config, available, true));
+  }
+
+  size_t Srv(const Candidates& candidates) {
+    const registry::ReadyRecords* ready = lookup_.entry->ready.get();
+    SrvRecords records(context_, limits_, *lookup_.zone, candidates, writer_);
+    if (!records.Choose(ready != nullptr && ready->has_srv() ? ready : nullptr)) {
+      return Negative(Rcode::kNoError);
+    }
+    records.Write([](Octets, uint16_t) {});  // No target is a host name.
+    return Positive(records.cut());
+  }
+
+ private:
+  size_t Positive(bool cut) {
+    const bool truncated = cut && TruncatesCut(context_.config, limits_, writer_.answer_count());
+    return writer_.Finish(Rcode::kNoError, AuthoritativeFlags(context_.config, truncated));
+  }
+
+  const Query& query_;
+  const ServiceLookup& lookup_;
+  const AnswerContext& context_;
+  const ReplyLimits limits_;
+  ReplyWriter writer_;
+};
 
 }  // namespace
 
 void ReadyAnswers::SetConfig(const AnswerConfig& config) {
-  config_ = &config;
-  count_ = 0;
   suffixes_.clear();
-  if (!config.compression || config.locality != LocalityPreference::kOff) return;
   for (const Zone& zone : config.zones) {
-    AddSuffix(zone, {"service"});
-    AddSuffix(zone, {"service", config.datacenter});
-    AddSuffix(zone, {"service", config.datacenter, "dc"});
+    AddSuffix(config, zone, {"service"});
+    AddSuffix(config, zone, {"service", config.datacenter});
+    AddSuffix(config, zone, {"service", config.datacenter, "dc"});
   }
 }
 
-void ReadyAnswers::AddSuffix(const Zone& zone, const std::vector<std::string_view>& labels) {
+void ReadyAnswers::AddSuffix(const AnswerConfig& config, const Zone& zone,
+                             const std::vector<std::string_view>& labels) {
   std::vector<uint8_t> wire;
   for (const std::string_view label : labels) {
     wire.push_back(static_cast<uint8_t>(label.size()));
@@ -125,265 +173,53 @@ void ReadyAnswers::AddSuffix(const Zone& zone, const std::vector<std::string_vie
   const std::optional<Name> name = Name::FromWire(sample);
   if (!name) return;
   NameQuestion question;
-  ParseNameQuestion(*name, RrType::kSrv, *config_, question);
-  const bool own = question.datacenter.empty() || question.datacenter == config_->datacenter;
+  ParseNameQuestion(*name, RrType::kSrv, config, question);
+  const bool own = question.datacenter.empty() || question.datacenter == config.datacenter;
+  const bool has_zone_below = std::ranges::any_of(
+      config.zones, [&](const Zone& other) { return other.name.IsAtOrBelow(name->Parent()); });
   if (question.form != NameForm::kService || question.name != "a" || question.zone != &zone ||
-      !own) {
+      !own || has_zone_below) {
     return;
   }
   suffixes_.push_back({std::move(wire), &zone});
 }
 
-const ReadyAnswers::Suffix* ReadyAnswers::FindSuffix(Octets lower) const {
+bool ReadyAnswers::Match(const Name& lower, ServiceLookup& lookup) const {
+  const Octets wire = lower.wire();
   for (const Suffix& suffix : suffixes_) {
-    // They begin with `service`, so there are eight octets at least.
-    if (suffix.wire.size() == lower.size() &&
-        SameOctets(suffix.wire.data(), lower.data(), lower.size())) {
-      return &suffix;
-    }
+    // A suffix begins with `service`, so it is long enough.
+    if (!EndsWith(wire, suffix.wire)) continue;
+    lookup.zone = suffix.zone;
+    return ReadNameAndTag(AsText(wire.first(wire.size() - suffix.wire.size())), lookup);
   }
-  return nullptr;
+  return false;
 }
 
-// Settles which service and which tag the name asks for; the same as ParseNameQuestion.
-bool ReadyAnswers::ReadName(Slot& slot, size_t qname_octets,
-                            std::span<const uint8_t> label_offsets) const {
-  const Octets lower = Octets(slot.lower).first(qname_octets);
-  slot.tag_octets = 0;
-  slot.tag_at = 0;
-  if (label_offsets.size() < 3) return false;
-  slot.suffix = FindSuffix(lower.subspan(label_offsets[1]));
-  if (slot.suffix != nullptr) {
-    slot.name_at = 1;
-    slot.name_octets = lower[0];
-    return slot.name() != "_tcp";
+size_t ReadyAnswers::Answer(const Query& query, const ServiceLookup& lookup,
+                            const AnswerContext& context, MutableOctets reply) {
+  const RrType type = query.qtype;
+  if (type >= RrType::kIxfr && type <= RrType::kAny) return 0;
+  const Freshness freshness = FreshnessFor(lookup, context);
+  if (freshness != Freshness::kFresh && freshness != Freshness::kStale) return 0;
+  ReadyReply ready(query, lookup, context, reply, freshness == Freshness::kStale);
+  if (lookup.name.empty()) return ready.Negative(Rcode::kNoError);
+  const Found found = FindInService(context, lookup.entry, lookup.name, lookup.tag);
+  if (!found.candidates) return ready.Negative(found.otherwise);
+  const Candidates& candidates = *found.candidates;
+  const registry::RecordSet& records = *candidates.records;
+  if (const size_t available = type == RrType::kA ? records.a.Count(candidates.include) : 0) {
+    const registry::ReadyRecords& prepared = *lookup.entry->ready;
+    return ready.Addresses<4>(candidates, records.a, available,
+                              [&](uint32_t position) { return prepared.v4(position); });
   }
-  slot.suffix = FindSuffix(lower.subspan(label_offsets[2]));
-  if (slot.suffix == nullptr) return false;
-  slot.tag_at = 1;
-  slot.tag_octets = lower[0];
-  slot.name_at = static_cast<uint8_t>(label_offsets[1] + 1);
-  slot.name_octets = lower[label_offsets[1]];
-  if (!IsUnderscored(slot.tag()) || !IsUnderscored(slot.name())) return true;
-  // RFC 2782: the service comes first.
-  std::swap(slot.tag_at, slot.name_at);
-  std::swap(slot.tag_octets, slot.name_octets);
-  ++slot.tag_at, --slot.tag_octets;
-  ++slot.name_at, --slot.name_octets;
-  if (slot.tag() == "tcp") slot.tag_octets = 0;
-  return slot.name_octets > 0;
-}
-
-// False for what is not plain: HandleQuery reads it again.
-bool ReadyAnswers::Read(Octets request, Slot& slot) const {
-  slot.request = request;
-  if (request.size() < kHeaderOctets + 5) return false;
-  const uint16_t not_plain = kFlagQr | 0x7800;  // An opcode.
-  if ((LoadU16(&request[2]) & not_plain) != 0 || LoadU16(&request[4]) != 1 ||
-      LoadU32(&request[6]) != 0 || LoadU16(&request[10]) > 1) {
-    return false;
+  if (const size_t available = type == RrType::kAaaa ? records.aaaa.Count(candidates.include) : 0) {
+    return ready.Addresses<16>(candidates, records.aaaa, available, [&](uint32_t position) {
+      return candidates.instances[position].dns.v6;
+    });
   }
-  std::array<uint8_t, kLabelsMax> label_offsets;
-  size_t labels = 0;
-  size_t at = kHeaderOctets;
-  while (request[at] != 0) {
-    if (labels == kLabelsMax || request[at] > kLabelOctetsMax) return false;
-    label_offsets[labels++] = static_cast<uint8_t>(at - kHeaderOctets);
-    at += request[at] + size_t{1};
-    if (at >= request.size() || at - kHeaderOctets >= kQnameOctetsMax) return false;
-  }
-  const size_t qname_octets = at + 1 - kHeaderOctets;
-  const size_t question_end = at + 5;
-  if (question_end > request.size() ||
-      LoadU16(&request[at + 3]) != static_cast<uint16_t>(RrClass::kIn)) {
-    return false;
-  }
-  slot.qtype = static_cast<RrType>(LoadU16(&request[at + 1]));
-  if (slot.qtype != RrType::kA && slot.qtype != RrType::kSrv) return false;
-  slot.question_octets = static_cast<uint16_t>(question_end - kHeaderOctets);
-  slot.edns = request[11] == 1;
-  slot.dnssec_ok = false;
-  size_t octets_max = kPlainUdpOctetsMax;
-  if (slot.edns) {
-    // Only an OPT record of version 0 without options.
-    const Octets opt = request.subspan(question_end);
-    if (opt.size() != kOptBaseOctets || opt[0] != 0 ||
-        LoadU16(&opt[1]) != static_cast<uint16_t>(RrType::kOpt) || opt[6] != 0 ||
-        LoadU16(&opt[9]) != 0) {
-      return false;
-    }
-    octets_max = LoadU16(&opt[3]);
-    slot.dnssec_ok = (opt[7] & 0x80) != 0;
-  } else if (request.size() != question_end) {
-    return false;
-  }
-  slot.limits = ReplyLimits::For(octets_max, transport_);
-  LowerName(request.subspan(kHeaderOctets, qname_octets), slot.lower);
-  return ReadName(slot, qname_octets, std::span(label_offsets).first(labels));
-}
-
-void ReadyAnswers::LookAhead(std::span<const Octets> requests, Transport transport,
-                             const Snapshot& snapshot) {
-  transport_ = transport;
-  // Who has no catalog at all has no answers either.
-  count_ = suffixes_.empty() || snapshot.index() == 0 ? 0 : std::min(requests.size(), kBatchMax);
-  const std::span<Slot> slots = std::span(slots_).first(count_);
-  for (size_t i = 0; i < count_; ++i) {
-    Slot& slot = slots[i];
-    slot.entry = nullptr;
-    if (!Read(requests[i], slot)) {
-      slot.suffix = nullptr;
-      continue;
-    }
-    slot.service = snapshot.StartService(slot.name());
-  }
-  const auto each = [slots](auto stage) {
-    for (Slot& slot : slots) {
-      if (slot.suffix != nullptr) stage(slot);
-    }
-  };
-  each([](Slot& slot) { Snapshot::PrefetchServiceShard(slot.service); });
-  each([](Slot& slot) { Snapshot::PrefetchServiceSlot(slot.service); });
-  each([](Slot& slot) {
-    slot.entry = Snapshot::FindService(slot.name(), slot.service);
-    if (slot.entry == nullptr) return;
-    PrefetchLine(slot.entry);
-    PrefetchLine(&slot.entry->ready);
-  });
-  each([&](const Slot& slot) {
-    if (slot.entry == nullptr || !slot.entry->ready) return;
-    slot.entry->ready->Prefetch();
-    (slot.qtype == RrType::kA ? slot.entry->all.a : slot.entry->all.srv).Prefetch();
-    slot.entry->all.everyone.Prefetch();
-  });
-}
-
-size_t ReadyAnswers::Answer(size_t i, Random& random, AnswerScratch& scratch,
-                            MutableOctets reply) const {
-  if (i >= count_) return 0;
-  const Slot& slot = slots_[i];
-  if (slot.entry == nullptr || !slot.entry->ready) return 0;
-  const registry::RecordSet* records =
-      slot.tag_octets == 0 ? &slot.entry->all : slot.entry->FindTag(slot.tag());
-  if (records == nullptr) return 0;
-  return slot.qtype == RrType::kA ? AnswerAddresses(slot, *records, random, scratch, reply)
-                                  : AnswerSrv(slot, *records, random, scratch, reply);
-}
-
-size_t ReadyAnswers::Room(const Slot& slot) {
-  const size_t taken = kHeaderOctets + slot.question_octets + (slot.edns ? kOptBaseOctets : 0);
-  return slot.limits.octets_max > taken ? slot.limits.octets_max - taken : 0;
-}
-
-size_t ReadyAnswers::AnswerAddresses(const Slot& slot, const registry::RecordSet& records,
-                                     Random& random, AnswerScratch& scratch,
-                                     MutableOctets reply) const {
-  const registry::Include include = IncludeFor(*config_, records);
-  const size_t available = records.a.Count(include);
-  if (available == 0) return 0;
-  const CountLimit limit = LimitCount(*config_, slot.limits, available, true);
-  const size_t sampled = std::min(limit.count, Room(slot) / kARecordOctets);
-  size_t count = sampled;
-  if (limit.by_udp_limit) {
-    const size_t qname_octets = slot.question_octets - size_t{4};
-    const size_t uncompressed = qname_octets + kRecordFixedOctets + sizeof(ReadyRecords::AddressV4);
-    const size_t fitting = UncompressedRoom(slot.question_octets) / uncompressed;
-    count = std::min(count, std::max<size_t>(fitting, 1));
-  }
-  if (count == 0) return 0;
-  const Population all{records.a.Get(include), records.a.WeightSums(include)};
-  const std::span<const uint32_t> drawn = Sample(all, sampled, random, scratch).first(count);
-
-  const uint32_t ttl_s = config_->service_ttls.Get(slot.name());
-  const ReadyRecords& ready = *slot.entry->ready;
-  uint8_t* at = &reply[kHeaderOctets + slot.question_octets];
-  // What all records have before the address is kept in registers.
-  const uint64_t start = RecordStart(kQnamePointer, RrType::kA, ttl_s);
-  std::array<uint8_t, 4> middle;
-  PutU16(PutU16(middle.data(), static_cast<uint16_t>(ttl_s)), sizeof(ReadyRecords::AddressV4));
-  for (const uint32_t position : drawn) {
-    const ReadyRecords::AddressV4 address = ready.v4(position);
-    std::memcpy(at, &start, sizeof start);
-    std::memcpy(at + sizeof start, middle.data(), middle.size());
-    std::memcpy(at + sizeof start + middle.size(), address.data(), address.size());
-    at += kARecordOctets;
-  }
-  return Finish(slot, count < WantedCount(*config_, available, true), count, 0, at, reply);
-}
-
-size_t ReadyAnswers::AnswerSrv(const Slot& slot, const registry::RecordSet& records, Random& random,
-                               AnswerScratch& scratch, MutableOctets reply) const {
-  const ReadyRecords& ready = *slot.entry->ready;
-  const registry::Include include = IncludeFor(*config_, records);
-  const size_t available = records.srv.Count(include);
-  if (available == 0 || !ready.has_srv()) return 0;
-  if (ready.has_node_meta() && config_->node_meta_txt) return 0;
-  const CountLimit limit = LimitCount(*config_, slot.limits, available, false);
-  // Then what fits is counted in other ways.
-  if (limit.by_udp_limit) return 0;
-  const Random before = random;
-  const Population all{records.srv.Get(include), records.srv.WeightSums(include)};
-  const std::span<const uint32_t> drawn = Sample(all, limit.count, random, scratch);
-
-  const Octets node_suffix = slot.suffix->zone->node_suffix.wire();
-  const Octets addr_suffix = slot.suffix->zone->addr_suffix.wire();
-  const size_t fixed = kPointerOctets + kRecordFixedOctets;
-  std::array<ReadyRecords::Srv, ReadyRecords::kSrvInstancesMax> shown;
-  std::array<uint16_t, ReadyRecords::kSrvInstancesMax> target_offsets;
-  uint64_t targets_seen = 0;
-  size_t octets = 0;
-  for (size_t i = 0; i < drawn.size(); ++i) {
-    const ReadyRecords::Srv& srv = shown[i] = ready.srv(drawn[i]);
-    const size_t target = srv.labels.size() + (srv.is_node ? node_suffix : addr_suffix).size();
-    const uint64_t bit = uint64_t{1} << srv.target_index;
-    octets += fixed + kSrvFixedOctets + target;
-    if ((targets_seen & bit) == 0) octets += fixed + srv.address.size();
-    targets_seen |= bit;
-    if (target > kNameOctetsMax || octets > Room(slot)) {
-      random = before;
-      return 0;
-    }
-  }
-  const uint32_t ttl_s = config_->service_ttls.Get(slot.name());
-  uint8_t* at = &reply[kHeaderOctets + slot.question_octets];
-  for (size_t i = 0; i < drawn.size(); ++i) {
-    const ReadyRecords::Srv& srv = shown[i];
-    const Octets suffix = srv.is_node ? node_suffix : addr_suffix;
-    at = PutRecordHead(at, kQnamePointer, RrType::kSrv, ttl_s);
-    at = PutU16(at, static_cast<uint16_t>(kSrvFixedOctets + srv.labels.size() + suffix.size()));
-    at = PutU16(at, 1);  // Priority: every instance is as good as any other.
-    at = PutU16(PutU16(at, srv.weight), srv.port);
-    target_offsets[i] = static_cast<uint16_t>(at - reply.data());
-    at = Put(Put(at, srv.labels), suffix);
-  }
-  size_t additional = 0;
-  for (size_t i = 0; i < drawn.size(); ++i) {
-    const ReadyRecords::Srv& srv = shown[i];
-    const uint64_t bit = uint64_t{1} << srv.target_index;
-    if ((targets_seen & bit) == 0) continue;  // The target has its address already.
-    targets_seen &= ~bit;
-    const bool v4 = srv.address.size() == sizeof(ReadyRecords::AddressV4);
-    at = PutRecordHead(at, static_cast<uint16_t>(0xc000 | target_offsets[i]),
-                       v4 ? RrType::kA : RrType::kAaaa, ttl_s);
-    at = Put(PutU16(at, static_cast<uint16_t>(srv.address.size())), srv.address);
-    ++additional;
-  }
-  return Finish(slot, drawn.size() < available, drawn.size(), additional, at, reply);
-}
-
-size_t ReadyAnswers::Finish(const Slot& slot, bool cut, size_t answers, size_t additional,
-                            uint8_t* end, MutableOctets reply) const {
-  std::memcpy(reply.data(), slot.request.data(), kHeaderOctets + slot.question_octets);
-  const uint16_t flags =
-      static_cast<uint16_t>((LoadU16(&slot.request[2]) & (kFlagRd | kFlagCd)) | kFlagQr | kFlagAa |
-                            (cut && config_->enable_truncate ? kFlagTc : 0) |
-                            (config_->recursion_available ? kFlagRa : 0));
-  StoreU16(&reply[2], flags);
-  StoreU16(&reply[6], static_cast<uint16_t>(answers));
-  StoreU16(&reply[8], 0);
-  StoreU16(&reply[10], static_cast<uint16_t>(additional + (slot.edns ? 1 : 0)));
-  if (slot.edns) end = WriteBareOpt(slot.dnssec_ok, end);
-  return static_cast<size_t>(end - reply.data());
+  if (candidates.AllFail()) return ready.Failing(candidates);
+  if (records.names.Count(candidates.include) > 0) return 0;
+  return type == RrType::kSrv ? ready.Srv(candidates) : ready.Negative(Rcode::kNoError);
 }
 
 }  // namespace pharos::dns

@@ -8,7 +8,11 @@
 namespace pharos::dns {
 namespace {
 
-constexpr size_t kLabelsMax = kNameOctetsMax / 2;
+constexpr size_t kReverseLabelsMax = kNameOctetsMax / 2;
+
+// Points at a label's length byte. Unlike spans, an array of these needs no initialization.
+using LabelStart = const uint8_t*;
+Octets TextOf(LabelStart label) { return {label + 1, *label}; }
 
 std::optional<uint8_t> DecimalLabel(Octets label) {
   if (label.empty() || label.size() > 3 || (label.size() > 1 && label[0] == '0')) {
@@ -35,13 +39,13 @@ constexpr size_t kDomainLabels = 2;  // Of in-addr.arpa and of ip6.arpa.
 
 // The labels are those left of the reverse domain, the ones next to it (the first of the address)
 // last.
-ReverseName ReadV4(std::span<const Octets> labels) {
+ReverseName ReadV4(std::span<const LabelStart> labels) {
   constexpr size_t kAddressLabels = 4;
   constexpr size_t kNetworkLabels = 3;
   std::array<uint8_t, kAddressLabels> octets{};
   size_t read = 0;
   while (read < std::min(labels.size(), kAddressLabels)) {
-    const std::optional<uint8_t> octet = DecimalLabel(labels[labels.size() - 1 - read]);
+    const std::optional<uint8_t> octet = DecimalLabel(TextOf(labels[labels.size() - 1 - read]));
     if (!octet) break;
     octets[read++] = *octet;
   }
@@ -53,13 +57,13 @@ ReverseName ReadV4(std::span<const Octets> labels) {
   return name;
 }
 
-ReverseName ReadV6(std::span<const Octets> labels) {
+ReverseName ReadV6(std::span<const LabelStart> labels) {
   constexpr size_t kAddressLabels = 32;
   constexpr size_t kNetworkLabels = 16;
   std::array<uint8_t, kAddressLabels / 2> octets{};
   size_t read = 0;
   while (read < std::min(labels.size(), kAddressLabels)) {
-    const std::optional<uint8_t> nibble = HexLabel(labels[labels.size() - 1 - read]);
+    const std::optional<uint8_t> nibble = HexLabel(TextOf(labels[labels.size() - 1 - read]));
     if (!nibble) break;
     octets[read / 2] |= static_cast<uint8_t>(read % 2 == 0 ? *nibble << 4 : *nibble);
     ++read;
@@ -75,15 +79,12 @@ ReverseName ReadV6(std::span<const Octets> labels) {
 }  // namespace
 
 ReverseName ReadReverseName(const Name& qname) {
-  std::array<Octets, kLabelsMax> labels;
+  std::array<LabelStart, kReverseLabelsMax> labels;
   size_t count = 0;
-  const Octets wire = qname.wire();
-  for (size_t at = 0; wire[at] != 0; at += wire[at] + size_t{1}) {
-    labels[count++] = wire.subspan(at + 1, wire[at]);
-  }
+  for (LabelStart at = qname.wire().data(); *at != 0; at += *at + 1) labels[count++] = at;
   static const Name kInAddr = *Name::FromText("in-addr.arpa.");
   static const Name kIp6 = *Name::FromText("ip6.arpa.");
-  const std::span<const Octets> left = std::span(labels).first(count < 2 ? 0 : count - 2);
+  const std::span<const LabelStart> left = std::span(labels).first(count < 2 ? 0 : count - 2);
   if (qname.IsAtOrBelow(kInAddr)) return ReadV4(left);
   if (qname.IsAtOrBelow(kIp6)) return ReadV6(left);
   return {};

@@ -5,7 +5,7 @@
 #include <span>
 
 #include "base/random.h"
-#include "dns/answer/answer.h"
+#include "dns/answer/answer_scratch.h"
 
 namespace pharos::dns {
 

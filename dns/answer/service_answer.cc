@@ -1,49 +1,17 @@
-// The addresses of services: which instances, how many, in which order.
+// The addresses and SRV records of services: which instances, how many, in which order.
 
 #include <algorithm>
-#include <array>
-#include <string_view>
+#include <optional>
 
-#include "absl/strings/str_format.h"
 #include "dns/answer/answerer.h"
+#include "dns/answer/srv_records.h"
 
 namespace pharos::dns {
 namespace {
 
-constexpr size_t kPointerOctets = 2;
-
 size_t AddressOctetsMin(RrType type) { return type == RrType::kAaaa ? 16 : 4; }
 
 }  // namespace
-registry::AddressKind KindFor(const registry::DnsAddresses& addresses, RrType type) {
-  if (type == RrType::kA) return addresses.for_a;
-  if (type == RrType::kAaaa) return addresses.for_aaaa;
-  return addresses.for_any;
-}
-
-Octets AddressFor(const registry::DnsAddresses& addresses, RrType type) {
-  switch (KindFor(addresses, type)) {
-    case registry::AddressKind::kV4:
-      return addresses.v4;
-    case registry::AddressKind::kV6:
-      return addresses.v6;
-    default:
-      return {};
-  }
-}
-
-const registry::Selection* SelectionFor(const registry::RecordSet& records, RrType type) {
-  switch (type) {
-    case RrType::kA:
-      return &records.a;
-    case RrType::kAaaa:
-      return &records.aaaa;
-    case RrType::kAny:
-      return &records.any;
-    default:
-      return nullptr;
-  }
-}
 
 Handled Answerer::AnswerInstances() {
   Found found = FindCandidates(question_);
@@ -53,8 +21,7 @@ Handled Answerer::AnswerInstances() {
     return Refuse(Rcode::kServFail,
                   {InfoCode::kNoReachableAuthority, "the datacenter cannot be reached"});
   }
-  const bool none = !found.candidates ||
-                    found.candidates->records->everyone.Count(found.candidates->include) == 0;
+  const bool none = !found.candidates || found.candidates->AllFail();
   if (none && context_.is_any)
     return {.outcome = Outcome::kElsewhere, .reply_octets = 0, .needed = {}};
   if (none && question_.form == NameForm::kPreparedQuery) {
@@ -66,7 +33,7 @@ Handled Answerer::AnswerInstances() {
   }
   const Candidates& candidates = *found.candidates;
   if (explains()) ExplainCandidates(candidates);
-  if (candidates.records->everyone.Count(candidates.include) == 0) return DenyFailing(candidates);
+  if (candidates.AllFail()) return DenyFailing(candidates);
   return query_.qtype == RrType::kSrv ? AnswerServiceSrv(candidates)
                                       : AnswerServiceAddresses(candidates);
 }
@@ -74,24 +41,24 @@ Handled Answerer::AnswerInstances() {
 // They are registered, and yet the name is not there: who looks into it is told why (RFC 8914).
 Handled Answerer::DenyFailing(const Candidates& candidates) {
   if (!query_.edns) return Negative(Rcode::kNxDomain);
-  const size_t count = candidates.records->everyone.size();
-  const std::string_view service =
-      count == 0 ? std::string_view()
-                 : candidates.instances[candidates.records->everyone.positions().front()]
-                       .service->name.view();
-  // The text need not be cut where a name in it is short enough to be asked for.
-  std::array<char, 160> text;
-  if (count > 0 && service.size() <= kLabelOctetsMax) {
-    const bool warned = candidates.records->everyone.healthy_count() > 0;
-    const int length =
-        count == 1
-            ? absl::SNPrintF(text.data(), text.size(), "the only instance of %s %s", service,
-                             warned ? "does not pass all its checks" : "fails its checks")
-            : absl::SNPrintF(text.data(), text.size(), "all %d instances of %s %s", count, service,
-                             warned ? "have checks that do not pass" : "fail their checks");
-    writer_.SetError({InfoCode::kOther, {text.data(), static_cast<size_t>(length)}});
-  }
+  FailingText text;
+  if (const auto why = DescribeFailing(candidates, text)) writer_.SetError(*why);
   return Negative(Rcode::kNxDomain);
+}
+
+Handled Answerer::AnswerServiceSrv(const Candidates& candidates) {
+  SrvRecords records(context_, limits_, *question_.zone, candidates, writer_);
+  if (!records.Choose()) return Negative(Rcode::kNoError);
+  cut_ = records.cut();
+  if (explains()) ExplainCut(records.size(), records.available(), records.count_limit());
+  records.Write([&](Octets host_name, uint16_t offset) {
+    const std::optional<Name> target = Name::FromWire(host_name);
+    if (!target) return;
+    for (const RrType type : {RrType::kA, RrType::kAaaa}) {
+      Follow(*target, offset, type, Section::kAdditional, candidates.ttl_s);
+    }
+  });
+  return Positive();
 }
 
 Handled Answerer::AnswerServiceAddresses(const Candidates& candidates) {

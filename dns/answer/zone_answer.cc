@@ -6,7 +6,8 @@
 
 #include "dns/answer/answerer.h"
 #include "dns/answer/sample.h"
-#include "registry/serial.h"
+#include "dns/answer/srv_records.h"
+#include "registry/records.h"
 
 namespace pharos::dns {
 namespace {
@@ -44,15 +45,6 @@ size_t ReadHexAddress(std::string_view digits, std::array<uint8_t, 16>& octets) 
 
 }  // namespace
 
-NameParts Answerer::ZoneOwner() const {
-  const Octets zone = question_.zone->name.wire();
-  const Octets asked = query_.qname.wire().subspan(question_.zone_offset);
-  // The question keeps the case asked, so only what is the very same octets may be pointed at.
-  const bool same = std::equal(asked.begin(), asked.end(), zone.begin(), zone.end());
-  const size_t offset = kHeaderOctets + question_.zone_offset;
-  return {{}, zone, same ? static_cast<uint16_t>(offset) : uint16_t{0}};
-}
-
 Handled Answerer::AnswerApex() {
   switch (query_.qtype) {
     case RrType::kSoa:
@@ -67,35 +59,8 @@ Handled Answerer::AnswerApex() {
   }
 }
 
-// `buffer` has room for the longest names. Every negative answer passes here.
-Octets Answerer::SoaRdata(const Zone& zone, MutableOctets buffer) const {
-  const Octets mname = zone.mname.wire(), rname = zone.rname.wire();
-  uint8_t* at = std::copy(mname.begin(), mname.end(), buffer.data());
-  at = std::copy(rname.begin(), rname.end(), at);
-  for (const uint32_t number : {SoaSerial(), config_.soa.refresh_s, config_.soa.retry_s,
-                                config_.soa.expire_s, config_.soa.minimum_s}) {
-    StoreU32(at, number);
-    at += sizeof number;
-  }
-  return buffer.first(static_cast<size_t>(at - buffer.data()));
-}
-
-uint32_t Answerer::SoaSerial() const {
-  // The time of the last change: it stands still while nothing changes, and only grows.
-  if (config_.transfer == nullptr) {
-    return static_cast<uint32_t>(std::max<int64_t>(snapshot_.changed_unix_s(), 1));
-  }
-  // That of the zone which is transferred, once there is one: a secondary compares them.
-  const uint32_t published = config_.transfer_serial();
-  return published != 0 ? published : static_cast<uint32_t>(registry::SerialOf(snapshot_));
-}
-
 void Answerer::AddSoa(Section section) {
-  std::array<uint8_t, kSoaRdataOctetsMax> buffer;
-  if (!writer_.AddRecord(section, RrType::kSoa, ZoneOwner(), config_.soa.minimum_s,
-                         SoaRdata(*question_.zone, buffer))) {
-    cut_partial_ = true;
-  }
+  if (!AddSoaRecord(writer_, section, ZoneOwner(), *question_.zone, context_)) cut_partial_ = true;
 }
 
 // Up to three servers (or more, see above), at random; their addresses go to additional.
@@ -186,24 +151,11 @@ Handled Answerer::AnswerNode() {
   return FinishWith(chain_end_);
 }
 
-// All TXT records of the node or, in the additional section, none: half an RRset there would be
-// taken for the whole. In the answer a missing one sets TC, so that the client asks by TCP.
+// In the answer section a missing record sets TC, so that the client asks by TCP.
 void Answerer::AddNodeMeta(Section section, const registry::Node& node, const NameParts& owner,
                            uint32_t ttl_s) {
-  const Octets all = AsOctets(node.meta_txt);
-  const ReplyWriter::Mark before = writer_.mark();
-  for (size_t at = 0; at < all.size();) {
-    const size_t octets = LoadU16(&all[at]);
-    if (!writer_.AddRecord(section, RrType::kTxt, owner, ttl_s, all.subspan(at + 2, octets))) {
-      if (section == Section::kAnswer) {
-        cut_partial_ = true;
-      } else {
-        writer_.Rewind(before);
-      }
-      return;
-    }
-    at += 2 + octets;
-  }
+  const bool whole = AddNodeMetaRecords(writer_, section, node, owner, ttl_s);
+  if (!whole && section == Section::kAnswer) cut_partial_ = true;
 }
 
 // <hex>.addr: the address is in the name, so the catalog is not asked.
@@ -233,22 +185,27 @@ bool Answerer::AddSpelledAddress(std::string_view digits, const NameParts& owner
   return true;
 }
 
-// One PTR record with TTL 0: the first node by name, else the first service by name.
+// One PTR record: the first node by name, else the first service by name. In Consul's profile its
+// TTL is 0, as in Consul; otherwise it is that of the name it points to.
 void Answerer::AddReverseTarget(const registry::AddressHolders& holders) {
   const Zone& zone = config_.zones.front();
   for (const auto& node : holders.nodes) {
     const Octets labels = AsOctets(node->name_labels);
     if (labels.empty() || labels.size() + zone.node_suffix.size() > kNameOctetsMax) continue;
-    writer_.AddNameRecord(Section::kAnswer, RrType::kPtr, writer_.QnameOwner(), 0,
+    writer_.AddNameRecord(Section::kAnswer, RrType::kPtr, writer_.QnameOwner(),
+                          config_.standard ? config_.node_ttl_s : 0,
                           {labels, zone.node_suffix.wire(), 0});
     return;
   }
   for (const auto& service : holders.services) {
-    const std::optional<Name> name = Name::FromText(service->name.str() + ".service." +
-                                                    config_.datacenter + "." + zone.name.ToText());
-    if (!name) continue;
-    writer_.AddNameRecord(Section::kAnswer, RrType::kPtr, writer_.QnameOwner(), 0,
-                          {{}, name->wire(), 0});
+    const std::optional<Name> name = Name::FromText(service->name);
+    if (!name || name->is_root()) continue;
+    const Octets suffix = zone.service_suffix.wire();
+    const NameParts target{name->wire().first(name->size() - 1), suffix, 0};
+    if (target.WireOctets() > kNameOctetsMax) continue;
+    const uint32_t ttl_s =
+        config_.standard ? config_.service_ttls.Get(registry::LowerCase(service->name)) : 0;
+    writer_.AddNameRecord(Section::kAnswer, RrType::kPtr, writer_.QnameOwner(), ttl_s, target);
     return;
   }
 }
@@ -263,9 +220,8 @@ void Answerer::AddReverseSoa(const ReverseName& reverse) {
   for (size_t labels = query_.qname.CountLabels(); labels > reverse.network_labels; --labels) {
     offset += wire[offset] + size_t{1};
   }
-  std::array<uint8_t, kSoaRdataOctetsMax> buffer;
-  writer_.AddRecord(Section::kAuthority, RrType::kSoa, writer_.QnameSuffix(offset),
-                    config_.soa.minimum_s, SoaRdata(config_.zones.front(), buffer));
+  AddSoaRecord(writer_, Section::kAuthority, writer_.QnameSuffix(offset), config_.zones.front(),
+               context_);
 }
 
 }  // namespace pharos::dns

@@ -1,24 +1,12 @@
 #include "dns/forward/answer_cache.h"
 
 #include <algorithm>
-#include <array>
 #include <bit>
 #include <limits>
 #include <vector>
 
-#include "absl/hash/hash.h"
-#include "absl/strings/string_view.h"
-
 namespace pharos::dns {
 namespace {
-
-// Of the name in lower case wire form, type and class. The flags are left to the comparison: few
-// questions differ in them alone.
-size_t HashQuestion(Octets lower_qname, RrType qtype, RrClass qclass) {
-  const absl::string_view name(reinterpret_cast<const char*>(lower_qname.data()),
-                               lower_qname.size());
-  return absl::HashOf(name, static_cast<uint16_t>(qtype), static_cast<uint16_t>(qclass));
-}
 
 bool IsSoa(const Record& record) { return record.type == RrType::kSoa; }
 
@@ -41,20 +29,16 @@ size_t PlacesFor(size_t octets_max) {
   return std::bit_ceil(std::clamp(octets_max / kOctetsAPlace, kPlacesMin, kPlacesMax));
 }
 
-uint64_t HashOf(const UpstreamQuestion& question) {
-  std::array<uint8_t, kNameOctetsMax> lower;
-  const Octets wire = question.qname.wire();
-  std::ranges::transform(wire, lower.begin(), LowerOctet);
-  return HashQuestion(Octets(lower).first(wire.size()), question.qtype, question.qclass);
-}
-
 }  // namespace
 
 absl::Duration AnswerLifetime(const UpstreamQuestion& question, const UpstreamAnswer& answer) {
   uint32_t ttl_s = std::numeric_limits<uint32_t>::max();
   for (const std::vector<Record>* section :
        {&answer.answer, &answer.authority, &answer.additional}) {
-    for (const Record& record : *section) ttl_s = std::min(ttl_s, record.ttl_s);
+    for (const Record& record : *section) {
+      // With its names spelled out, RDATA can be longer than any message may hold.
+      ttl_s = record.rdata.size() > kMessageOctetsMax ? 0 : std::min(ttl_s, record.ttl_s);
+    }
   }
   if (!IsNegative(question, answer)) return std::min(absl::Seconds(ttl_s), kPositiveLifetimeMax);
 
@@ -93,17 +77,7 @@ void AnswerCache::List::Remove(CacheEntry* entry) {
 }
 
 CacheEntry* AnswerCache::Lookup(const UpstreamQuestion& question) const {
-  const uint64_t hash = HashOf(question);
-  CacheEntry* entry = PlaceOf(hash).load(std::memory_order_acquire);
-  while (entry != nullptr && (entry->hash != hash || !entry->Matches(question))) {
-    entry = entry->next.load(std::memory_order_acquire);
-  }
-  return entry;
-}
-
-bool AnswerCache::IsOfUse(const CacheEntry& entry) const {
-  return !entry.failure_only &&
-         (!entry.stands_in || entry.outage == outage_.load(std::memory_order_relaxed));
+  return Lookup(CacheKey::Of(question, question.qname.Lower()));
 }
 
 bool AnswerCache::HasFailed(const CacheEntry& entry, absl::Time now) const {
@@ -127,11 +101,8 @@ CacheResult AnswerCache::Find(const UpstreamQuestion& question, absl::Time now,
     counters.misses.Add();
     return CacheResult::kMiss;
   }
-  // A store would take the entry from the caches of other cores.
-  if (!entry->used.load(std::memory_order_relaxed)) {
-    entry->used.store(true, std::memory_order_relaxed);
-  }
   if (!fresh) {
+    NoteUsed(*entry);
     if (!GiveStale(*entry, question, now, answer, counters)) {
       counters.failures.Add();
       entry->Decode(question, absl::ZeroDuration(), 0, 0, answer);
@@ -144,12 +115,7 @@ CacheResult AnswerCache::Find(const UpstreamQuestion& question, absl::Time now,
   }
   counters.hits.Add();
   entry->Decode(question, now - entry->stored, 0, std::numeric_limits<uint32_t>::max(), answer);
-  const uint32_t hits = entry->hits.load(std::memory_order_relaxed);
-  if (hits > kPopularHits) return CacheResult::kHit;
-  // Threads that count at the same time may both find it popular, which is asked for once all the
-  // same.
-  entry->hits.store(hits + 1, std::memory_order_relaxed);
-  return hits == kPopularHits ? CacheResult::kPopular : CacheResult::kHit;
+  return NoteHit(*entry) ? CacheResult::kPopular : CacheResult::kHit;
 }
 
 absl::Time AnswerCache::RenewalTime(const UpstreamQuestion& question) const {
@@ -192,12 +158,12 @@ void AnswerCache::Insert(const UpstreamQuestion& question, const UpstreamAnswer&
       static_cast<uint32_t>(absl::ToInt64Seconds(negative ? lifetime : kPositiveLifetimeMax));
   CacheEntry::Owned entry = CacheEntry::Make(question, answer, now, lifetime, ttl_max_s);
   entry->stands_in = stands_in;
-  const int64_t hits_in_life = lifetime / kLifeAPopularHit;
+  const int64_t hits_in_life = absl::ToInt64Seconds(lifetime) / kSecondsAPopularHit;
   if (hits_in_life < kPopularHits) {
     entry->hits.store(kPopularHits - static_cast<uint32_t>(hits_in_life),
                       std::memory_order_relaxed);
   }
-  Add(question, std::move(entry));
+  Add(std::move(entry));
 }
 
 // Twice as long as the one before, unless that is long past.
@@ -223,12 +189,11 @@ void AnswerCache::InsertFailure(const UpstreamQuestion& question, const Upstream
   CacheEntry::Owned failure = CacheEntry::Make(question, failed, now, absl::ZeroDuration(), 0);
   failure->failure_only = true;
   NoteFailed(*failure, now + FailureLifetime(before, now));
-  Add(question, std::move(failure));
+  Add(std::move(failure));
 }
 
-void AnswerCache::Add(const UpstreamQuestion& question, CacheEntry::Owned entry) {
-  CacheEntry* const before = Lookup(question);
-  entry->hash = HashOf(question);
+void AnswerCache::Add(CacheEntry::Owned entry) {
+  CacheEntry* const before = Lookup(entry->key());
   entry->outage = outage_.load(std::memory_order_relaxed);
   octets_ += entry->cost_octets();
   ++size_;
@@ -290,11 +255,20 @@ size_t AnswerCache::Flush(const Name& domain) {
 }
 
 size_t AnswerCache::FlushIf(const std::function<bool(const Name& qname)>& condition) {
+  return RemoveIf(
+      [&condition](const CacheEntry& entry) { return condition(*Name::FromWire(entry.qname())); });
+}
+
+size_t AnswerCache::FlushDenials() {
+  return RemoveIf([](const CacheEntry& entry) { return entry.IsDenial(); });
+}
+
+size_t AnswerCache::RemoveIf(absl::FunctionRef<bool(const CacheEntry&)> condition) {
   size_t flushed = 0;
   for (const List* list : {&answers_, &failures_}) {
     for (CacheEntry* entry = list->oldest; entry != nullptr;) {
       CacheEntry* const newer = entry->newer;
-      if (condition(*Name::FromWire(entry->qname()))) {
+      if (condition(*entry)) {
         Remove(entry);
         ++flushed;
       }

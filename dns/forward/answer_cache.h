@@ -13,6 +13,7 @@
 
 #include "absl/time/time.h"
 #include "base/counter.h"
+#include "base/prefetch.h"
 #include "base/rcu.h"
 #include "dns/forward/cache_entry.h"
 #include "dns/forward/resolver.h"
@@ -41,9 +42,8 @@ inline constexpr absl::Duration kStaleRecheck = absl::Seconds(30);
 // An entry asked for more often than this since it came is fetched anew before it expires: when a
 // tenth of its life is left, or kRenewalAheadMin. A life below twice that is not worth the traffic.
 inline constexpr uint32_t kPopularHits = 3;
-// Short lives leave no time to be asked for as often: one hit less for each that is missing. (A DNS
-// thread looks a name up once a second at most, as it repeats what it has just said.)
-inline constexpr absl::Duration kLifeAPopularHit = absl::Seconds(5);
+// A short life leaves less time for hits, so it needs only one for each of these periods.
+inline constexpr int64_t kSecondsAPopularHit = 5;
 inline constexpr absl::Duration kRenewalAheadMin = absl::Seconds(1);
 
 // Of who finds, and of who writes; each thread that finds has its own.
@@ -77,6 +77,31 @@ class AnswerCache {
   CacheResult Find(const UpstreamQuestion& question, absl::Time now, UpstreamAnswer& answer,
                    CacheCounters& counters) const;
 
+  // Find in steps, for the fast path. From any thread that holds an RcuGuard, which keeps the entry
+  // alive. The two prefetches come first, each for a whole batch.
+  void PrefetchPlace(const CacheKey& key) const { PrefetchLine(&PlaceOf(key.hash)); }
+  void PrefetchEntry(const CacheKey& key) const {
+    const auto* const entry =
+        reinterpret_cast<const uint8_t*>(PlaceOf(key.hash).load(std::memory_order_relaxed));
+    if (entry == nullptr) return;
+    for (const size_t offset : {0, 64, 128, 192}) PrefetchLine(entry + offset);
+  }
+  // Null unless there is an answer that has not expired.
+  const CacheEntry* FindFresh(const CacheKey& key, absl::Time now) const {
+    const CacheEntry* const entry = Lookup(key);
+    return entry != nullptr && now < entry->expires && IsOfUse(*entry) ? entry : nullptr;
+  }
+  // The entry was used for a reply. True if that made it popular (CacheResult::kPopular).
+  static bool NoteHit(const CacheEntry& entry) {
+    NoteUsed(entry);
+    const uint32_t hits = entry.hits.load(std::memory_order_relaxed);
+    if (hits > kPopularHits) return false;
+    // Threads that count at the same time may both find it popular, which is asked for once all the
+    // same.
+    entry.hits.store(hits + 1, std::memory_order_relaxed);
+    return hits == kPopularHits;
+  }
+
   // All else is for the writer's thread.
   CacheResult Find(const UpstreamQuestion& question, absl::Time now, UpstreamAnswer& answer) {
     return Find(question, now, answer, counters_);
@@ -102,6 +127,8 @@ class AnswerCache {
   size_t Flush();
   size_t Flush(const Name& domain);
   size_t FlushIf(const std::function<bool(const Name& qname)>& condition);
+  // Forgets negative answers and failures.
+  size_t FlushDenials();
 
   void SetOctetsMax(size_t octets_max);
   size_t octets_max() const { return octets_max_; }
@@ -123,12 +150,29 @@ class AnswerCache {
 
   Place& PlaceOf(uint64_t hash) const { return table_[hash & table_mask_]; }
   CacheEntry* Lookup(const UpstreamQuestion& question) const;
+  CacheEntry* Lookup(const CacheKey& key) const {
+    CacheEntry* entry = PlaceOf(key.hash).load(std::memory_order_acquire);
+    while (entry != nullptr && !entry->Matches(key)) {
+      entry = entry->next.load(std::memory_order_acquire);
+    }
+    return entry;
+  }
+  static void NoteUsed(const CacheEntry& entry) {
+    // A store would take the entry from the caches of other cores.
+    if (!entry.used.load(std::memory_order_relaxed)) {
+      entry.used.store(true, std::memory_order_relaxed);
+    }
+  }
   List& ListOf(const CacheEntry* entry) { return entry->failure_only ? failures_ : answers_; }
-  bool IsOfUse(const CacheEntry& entry) const;
+  bool IsOfUse(const CacheEntry& entry) const {
+    return !entry.failure_only &&
+           (!entry.stands_in || entry.outage == outage_.load(std::memory_order_relaxed));
+  }
   bool HasFailed(const CacheEntry& entry, absl::Time now) const;
   void NoteFailed(CacheEntry& entry, absl::Time until) const;
   absl::Duration FailureLifetime(const CacheEntry* before, absl::Time now) const;
-  void Add(const UpstreamQuestion& question, CacheEntry::Owned entry);
+  void Add(CacheEntry::Owned entry);
+  size_t RemoveIf(absl::FunctionRef<bool(const CacheEntry&)> condition);
   void Remove(CacheEntry* entry);
   void EvictToFit();
   // Makes room by one answer: the oldest that nobody has asked for since it was last looked at.

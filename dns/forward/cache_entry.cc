@@ -1,93 +1,46 @@
 #include "dns/forward/cache_entry.h"
 
 #include <algorithm>
+#include <array>
+#include <cstring>
 #include <limits>
 #include <new>
 #include <vector>
 
 #include "base/check.h"
+#include "dns/forward/forwarded_reply.h"
+#include "dns/forward/upstream_message.h"
+#include "dns/wire/reply_frame.h"
+#include "dns/wire/reply_writer.h"
+#include "dns/wire/unchecked_write.h"
 
 namespace pharos::dns {
 namespace {
 
-// In place of an owner's wire form; the high bits keep them apart from any label's length.
-constexpr uint8_t kOwnerIsQname = 0xc0;
-constexpr uint8_t kOwnerAsBefore = 0xc1;
 // Its share of the table.
 constexpr size_t kIndexOctets = 16;
+// Offsets from a record's TTL.
+constexpr size_t kTtlToRdlength = 4, kTtlToRdata = 6;
 
-uint8_t FlagsOf(const UpstreamQuestion& question) {
-  return static_cast<uint8_t>((question.recursion_desired ? 1 : 0) |
-                              (question.checking_disabled ? 2 : 0) | (question.dnssec_ok ? 4 : 0));
+std::array<const std::vector<Record>*, 3> SectionsOf(const UpstreamAnswer& answer) {
+  return {&answer.answer, &answer.authority, &answer.additional};
 }
 
-void PutU16(size_t value, std::vector<uint8_t>& target) {
-  target.push_back(static_cast<uint8_t>(value >> 8));
-  target.push_back(static_cast<uint8_t>(value));
+uint32_t WholeSecondsOf(absl::Duration age) {
+  return static_cast<uint32_t>(
+      std::clamp<int64_t>(absl::ToInt64Seconds(age), 0, std::numeric_limits<uint32_t>::max()));
 }
 
-void Put(Octets source, std::vector<uint8_t>& target) {
-  target.insert(target.end(), source.begin(), source.end());
+// What is left of a TTL that counts as at most `ttl_max_s`.
+uint32_t TtlLeft(uint32_t ttl_s, uint32_t ttl_max_s, uint32_t age_s) {
+  ttl_s = std::min(ttl_s, ttl_max_s);
+  return ttl_s > age_s ? ttl_s - age_s : 0;
 }
 
-void EncodeSection(const std::vector<Record>& records, const Name& qname, uint32_t ttl_max_s,
-                   std::vector<uint8_t>& target) {
-  PutU16(records.size(), target);
-  const Record* before = nullptr;
-  for (const Record& record : records) {
-    if (record.owner == qname) {
-      target.push_back(kOwnerIsQname);
-    } else if (before != nullptr && record.owner == before->owner) {
-      target.push_back(kOwnerAsBefore);
-    } else {
-      Put(record.owner.wire(), target);
-    }
-    PutU16(static_cast<uint16_t>(record.type), target);
-    PutU16(static_cast<uint16_t>(record.rr_class), target);
-    const uint32_t ttl_s = std::min(record.ttl_s, ttl_max_s);
-    PutU16(ttl_s >> 16, target);
-    PutU16(ttl_s & 0xffff, target);
-    PutU16(record.rdata.size(), target);
-    Put(record.rdata, target);
-    before = &record;
-  }
-}
-
-// The octets are our own, so they are as EncodeSection wrote them.
-void DecodeSection(Octets octets, size_t& offset, const Name& qname, uint32_t age_s,
-                   uint32_t ttl_min_s, uint32_t ttl_max_s, std::vector<Record>& records) {
-  ByteReader count(octets, offset);
-  records.resize(count.U16());
-  offset = count.offset();
-  const Name* before = &qname;
-  for (Record& record : records) {
-    const uint8_t tag = octets[offset];
-    if (tag == kOwnerIsQname || tag == kOwnerAsBefore) {
-      record.owner = tag == kOwnerIsQname ? qname : *before;
-      ++offset;
-    } else {
-      const std::optional<size_t> past = ReadName(octets, offset, record.owner);
-      CHECK(past.has_value());
-      offset = *past;
-    }
-    ByteReader reader(octets, offset);
-    record.type = static_cast<RrType>(reader.U16());
-    record.rr_class = static_cast<RrClass>(reader.U16());
-    const uint32_t ttl_s = reader.U32();
-    record.ttl_s = std::clamp(ttl_s > age_s ? ttl_s - age_s : 0, ttl_min_s, ttl_max_s);
-    const Octets rdata = reader.Take(reader.U16());
-    record.rdata.assign(rdata.begin(), rdata.end());
-    CHECK(reader.ok());
-    offset = reader.offset();
-    before = &record.owner;
-  }
-}
-
-void EncodeError(const ExtendedError& error, std::vector<uint8_t>& target) {
-  PutU16(static_cast<uint16_t>(error.code), target);
-  const Octets text = AsOctets(error.text.substr(0, std::numeric_limits<uint8_t>::max()));
-  target.push_back(static_cast<uint8_t>(text.size()));
-  Put(text, target);
+// For a message that we wrote ourselves.
+size_t PastName(Octets message, size_t offset) {
+  while (message[offset] != 0 && message[offset] <= kLabelOctetsMax) offset += message[offset] + 1U;
+  return offset + (message[offset] == 0 ? 1 : kPointerOctets);
 }
 
 }  // namespace
@@ -99,56 +52,159 @@ void CacheEntry::Free::operator()(CacheEntry* entry) const {
 
 CacheEntry::Owned CacheEntry::Make(const UpstreamQuestion& question, const UpstreamAnswer& answer,
                                    absl::Time now, absl::Duration lifetime, uint32_t ttl_max_s) {
-  std::vector<uint8_t> encoded;
-  Put(question.qname.Lower().wire(), encoded);
-  EncodeSection(answer.answer, question.qname, ttl_max_s, encoded);
-  EncodeSection(answer.authority, question.qname, ttl_max_s, encoded);
-  EncodeSection(answer.additional, question.qname, ttl_max_s, encoded);
-  if (answer.extended_error) EncodeError(*answer.ErrorToTell(), encoded);
+  // The message is the reply to a query in lower case, without EDNS and without a size limit.
+  Query query;
+  query.qname.AssignLower(question.qname);
+  std::array<uint8_t, kNameOctetsMax + 4> asked;
+  Put16(Put16(PutBytes(asked.data(), query.qname.wire()), static_cast<uint16_t>(question.qtype)),
+        static_cast<uint16_t>(question.qclass));
+  query.question = Octets(asked).first(query.qname.size() + 4);
+  size_t records = 0;
+  size_t uncompressed = kHeaderOctets + query.question.size();
+  for (const std::vector<Record>* section : SectionsOf(answer)) {
+    records += section->size();
+    for (const Record& record : *section) {
+      uncompressed += record.owner.size() + kRecordFixedOctets + record.rdata.size();
+    }
+  }
+  std::array<uint8_t, 2048> small;
+  std::vector<uint8_t> large(uncompressed > small.size() ? uncompressed : 0);
+  const MutableOctets buffer = large.empty() ? MutableOctets(small) : MutableOctets(large);
+  const Octets message = buffer.first(WriteForwardedReply(query, answer, buffer.size(), buffer));
 
-  void* memory = ::operator new(sizeof(CacheEntry) + encoded.size());
+  const size_t places = message.size() <= kMessageOctetsMax ? records : 0;
+  const std::optional<AliasEnd> alias = FindAliasEnd(question, answer);
+  const Octets alias_name = alias ? alias->name.wire() : Octets();
+  const std::optional<ExtendedError> error = answer.ErrorToTell();
+  const Octets error_text =
+      error ? AsOctets(error->text.substr(0, std::numeric_limits<uint8_t>::max())) : Octets();
+  const size_t alias_offset = PlacesOffset(message.size()) + places * sizeof(RecordPlace);
+  void* memory =
+      ::operator new(sizeof(CacheEntry) + alias_offset + alias_name.size() + error_text.size());
   Owned entry(new (memory) CacheEntry());
-  std::ranges::copy(encoded, static_cast<uint8_t*>(memory) + sizeof(CacheEntry));
-  entry->octets_count_ = static_cast<uint32_t>(encoded.size());
+  uint8_t* const data = static_cast<uint8_t*>(memory) + sizeof(CacheEntry);
+  PutBytes(data, message);
+  if (places > 0) {
+    NotePlaces(answer, message,
+               reinterpret_cast<RecordPlace*>(data + PlacesOffset(message.size())));
+  }
+  PutBytes(PutBytes(data + alias_offset, alias_name), error_text);
+
+  const CacheKey key = CacheKey::Of(question, query.qname);
+  entry->hash = key.hash;
+  entry->key_rest_ = key.rest;
+  entry->message_octets_ = static_cast<uint32_t>(message.size());
+  entry->ttl_max_s_ = ttl_max_s;
+  entry->places_ = static_cast<uint16_t>(places);
   entry->qname_octets_ = static_cast<uint8_t>(question.qname.size());
-  entry->flags_ = FlagsOf(question);
-  entry->qtype = question.qtype;
-  entry->qclass = question.qclass;
+  entry->alias_octets_ = static_cast<uint8_t>(alias_name.size());
+  entry->alias_was_looked_for_ = alias && alias->was_looked_for;
+  entry->has_error_ = error.has_value();
+  if (error) entry->error_code_ = error->code;
+  entry->error_octets_ = static_cast<uint8_t>(error_text.size());
   entry->authentic_data_ = answer.authentic_data;
-  entry->has_error_ = answer.extended_error.has_value();
   entry->rcode_ = answer.rcode;
   entry->stored = now;
   entry->expires = now + lifetime;
   return entry;
 }
 
-size_t CacheEntry::cost_octets() const { return sizeof(CacheEntry) + octets_count_ + kIndexOctets; }
+void CacheEntry::NotePlaces(const UpstreamAnswer& answer, Octets message, RecordPlace* place) {
+  size_t offset = PastName(message, kHeaderOctets) + 4;
+  for (const std::vector<Record>* section : SectionsOf(answer)) {
+    for (std::span<const Record> rest = *section; !rest.empty();) {
+      const std::span<const Record> rrset = FirstRrset(rest);
+      rest = rest.subspan(rrset.size());
+      for (size_t i = 0; i < rrset.size(); ++i) {
+        const size_t ttl_offset = PastName(message, offset) + 4;
+        const size_t addresses = i == 0 && IsAddress(rrset.front()) ? rrset.size() : 0;
+        *place++ = {static_cast<uint16_t>(ttl_offset), static_cast<uint16_t>(addresses)};
+        offset = ttl_offset + kTtlToRdata + LoadU16(&message[ttl_offset + kTtlToRdlength]);
+      }
+    }
+  }
+}
 
-bool CacheEntry::Matches(const UpstreamQuestion& question) const {
-  const auto same = [](uint8_t lower, uint8_t octet) { return lower == LowerOctet(octet); };
-  return qtype == question.qtype && qclass == question.qclass && flags_ == FlagsOf(question) &&
-         std::ranges::equal(qname(), question.qname.wire(), same);
+size_t CacheEntry::cost_octets() const {
+  return sizeof(CacheEntry) + PlacesOffset(message_octets_) + places().size_bytes() +
+         alias_octets_ + error_octets_ + kIndexOctets;
+}
+
+AliasEnd CacheEntry::alias_end() const {
+  AliasEnd end;
+  CHECK(ReadName(alias_name(), 0, end.name).has_value());
+  end.was_looked_for = alias_was_looked_for_;
+  return end;
+}
+
+bool CacheEntry::AnyAddress(absl::FunctionRef<bool(Octets address)> test) const {
+  size_t addresses_left = 0;
+  for (const RecordPlace& place : places()) {
+    if (place.addresses > 0) addresses_left = place.addresses;
+    if (addresses_left == 0) continue;
+    --addresses_left;
+    const uint8_t* const ttl = data() + place.ttl_offset;
+    if (test({ttl + kTtlToRdata, LoadU16(ttl + kTtlToRdlength)})) return true;
+  }
+  return false;
 }
 
 void CacheEntry::Decode(const UpstreamQuestion& question, absl::Duration age, uint32_t ttl_min_s,
                         uint32_t ttl_max_s, UpstreamAnswer& answer) const {
+  answer = UpstreamAnswer();
+  CHECK(ReadRecords(message(), kHeaderOctets + qname_octets_ + 4, answer));
   answer.rcode = rcode_;
   answer.authentic_data = authentic_data_;
-  answer.authoritative = false;
-  answer.stale = false;
-  const uint32_t age_s = static_cast<uint32_t>(
-      std::clamp<int64_t>(absl::ToInt64Seconds(age), 0, std::numeric_limits<uint32_t>::max()));
-  size_t offset = qname_octets_;
+  const uint32_t age_s = WholeSecondsOf(age);
   for (std::vector<Record>* section : {&answer.answer, &answer.authority, &answer.additional}) {
-    DecodeSection(octets(), offset, question.qname, age_s, ttl_min_s, ttl_max_s, *section);
+    for (Record& record : *section) {
+      if (record.owner == question.qname) record.owner = question.qname;
+      record.ttl_s = std::clamp(TtlLeft(record.ttl_s, ttl_max_s_, age_s), ttl_min_s, ttl_max_s);
+    }
   }
-  answer.truncated = false;
-  answer.extended_error.reset();
-  answer.error_text.clear();
   if (!has_error_) return;
-  ByteReader reader(octets(), offset);
-  answer.extended_error = {static_cast<InfoCode>(reader.U16())};
-  answer.error_text = AsText(reader.Take(reader.U8()));
+  answer.extended_error = {error_code_};
+  answer.error_text = error().text;
+}
+
+size_t CacheEntry::WriteReply(const Query& query, absl::Time now, size_t octets_max, uint32_t turn,
+                              MutableOctets reply) const {
+  ReplyOpt opt(query);
+  if (has_error_) opt.SetError(error());
+  octets_max = std::min({octets_max, reply.size(), kMessageOctetsMax});
+  if (message_octets_ + opt.octets() > octets_max) return 0;
+  uint8_t* const begin = reply.data();
+  const uint8_t* const source = data();
+  // Names that point into the question take the client's letter case.
+  uint8_t* const end = PutBytes(PutBytes(begin + kHeaderOctets, query.question),
+                                message().subspan(kHeaderOctets + query.question.size()));
+  const uint32_t age_s = WholeSecondsOf(now - stored);
+  const std::span<const RecordPlace> all = places();
+  const auto put_ttl = [&](const RecordPlace& to, const RecordPlace& from) {
+    Put32(begin + to.ttl_offset, TtlLeft(LoadU32(source + from.ttl_offset), ttl_max_s_, age_s));
+  };
+  for (size_t i = 0; i < all.size();) {
+    if (all[i].addresses < 2) {
+      put_ttl(all[i], all[i]);
+      ++i;
+      continue;
+    }
+    // The owners stay where they are, since later names may point at them.
+    const std::span<const RecordPlace> rrset = all.subspan(i, all[i].addresses);
+    const size_t address_octets = LoadU16(source + all[i].ttl_offset + kTtlToRdlength);
+    size_t from = turn % rrset.size();
+    for (const RecordPlace& to : rrset) {
+      put_ttl(to, rrset[from]);
+      std::memcpy(begin + to.ttl_offset + kTtlToRdata,
+                  source + rrset[from].ttl_offset + kTtlToRdata, address_octets);
+      if (++from == rrset.size()) from = 0;
+    }
+    i += rrset.size();
+  }
+  const bool authentic = authentic_data_ && query.WantsAuthenticData();
+  WriteHeader(query, rcode_, kFlagRa | (authentic ? kFlagAd : 0),
+              {LoadU16(source + 6), LoadU16(source + 8), LoadU16(source + 10)}, begin);
+  return static_cast<size_t>(opt.Write(rcode_, end, begin + octets_max) - begin);
 }
 
 }  // namespace pharos::dns

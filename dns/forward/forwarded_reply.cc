@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "dns/wire/name_compressor.h"
 #include "dns/wire/rdata.h"
@@ -16,10 +17,6 @@ bool MayCompressRdata(RrType type) {
          type == RrType::kPtr || type == RrType::kMx;
 }
 
-bool SameRrset(const Record& a, const Record& b) {
-  return a.type == b.type && a.rr_class == b.rr_class && a.owner == b.owner;
-}
-
 class ForwardedReply {
  public:
   ForwardedReply(const Query& query, MutableOctets reply, size_t octets_max, bool compression,
@@ -31,35 +28,31 @@ class ForwardedReply {
         writer_(reply.first(std::min(octets_max, reply.size()))) {
     writer_.Rewind(kHeaderOctets);
     writer_.Append(query.question);
-    if (!query.question.empty()) compressor_.Remember(query.qname.wire(), kHeaderOctets);
   }
 
   void SetError(const ExtendedError& error) { opt_.SetError(error); }
 
   // Writes as many whole RRsets of a section as fit; false if not all did.
   bool AddSection(size_t section, const std::vector<Record>& records) {
-    size_t begin = 0;
-    while (begin < records.size()) {
-      size_t end = begin + 1;
-      while (end < records.size() && SameRrset(records[begin], records[end])) ++end;
-      if (!AddRrset(section, std::span(records).subspan(begin, end - begin))) return false;
-      begin = end;
+    for (std::span<const Record> rest = records; !rest.empty();) {
+      const std::span<const Record> rrset = FirstRrset(rest);
+      if (!AddRrset(section, rrset)) return false;
+      rest = rest.subspan(rrset.size());
     }
     return true;
   }
 
   size_t Finish(Rcode rcode, uint16_t flags) {
-    opt_.Write(rcode, writer_);
-    WriteHeader(query_, rcode, flags, counts_, writer_);
-    return writer_.offset();
+    uint8_t* const begin = writer_.at(0);
+    uint8_t* const at = begin + writer_.offset();
+    WriteHeader(query_, rcode, flags, counts_, begin);
+    return static_cast<size_t>(opt_.Write(rcode, at, at + writer_.remaining()) - begin);
   }
 
  private:
   bool AddRrset(size_t section, std::span<const Record> records) {
     const size_t start = writer_.offset();
-    const RrType type = records[0].type;
-    const bool addresses = type == RrType::kA || type == RrType::kAaaa;
-    const size_t first = addresses ? turn_ % records.size() : 0;
+    const size_t first = IsAddress(records[0]) ? turn_ % records.size() : 0;
     for (const Record& record : records.subspan(first)) AddRecord(record);
     for (const Record& record : records.first(first)) AddRecord(record);
     if (!writer_.ok() || writer_.remaining() < opt_.octets()) {
@@ -99,8 +92,15 @@ class ForwardedReply {
   }
 
   void WriteName(const Name& name) {
-    if (compression_) return compressor_.Write(name.wire(), writer_);
-    writer_.Append(name.wire());
+    if (!compression_) return writer_.Append(name.wire());
+    // Most names are the QNAME, for which the compressor would find the same pointer.
+    if (!name.is_root() && !query_.question.empty() && name == query_.qname) {
+      return writer_.U16(0xc000 | kHeaderOctets);
+    }
+    if (!std::exchange(knows_question_, true) && !query_.question.empty()) {
+      compressor_.Remember(query_.qname.wire(), kHeaderOctets);
+    }
+    compressor_.Write(name.wire(), writer_);
   }
 
   const Query& query_;
@@ -109,10 +109,21 @@ class ForwardedReply {
   ReplyOpt opt_;
   ByteWriter writer_;
   NameCompressor compressor_;
+  bool knows_question_ = false;  // Whether the compressor does.
   std::array<uint16_t, 3> counts_{};
 };
 
 }  // namespace
+
+std::span<const Record> FirstRrset(std::span<const Record> records) {
+  const Record& first = records.front();
+  size_t count = 1;
+  while (count < records.size() && records[count].type == first.type &&
+         records[count].rr_class == first.rr_class && records[count].owner == first.owner) {
+    ++count;
+  }
+  return records.first(count);
+}
 
 size_t WriteForwardedReply(const Query& query, const UpstreamAnswer& answer, size_t octets_max,
                            MutableOctets reply, bool compression, uint32_t turn) {
@@ -128,10 +139,10 @@ size_t WriteForwardedReply(const Query& query, const UpstreamAnswer& answer, siz
   const bool negative = answer.rcode == Rcode::kNxDomain || answer.answer.empty();
   const bool truncated =
       answer.truncated || !answer_whole || (!authority_whole && (negative || dnssec));
-  const bool wants_ad = query.authentic_data || dnssec;
-  const uint16_t flags = static_cast<uint16_t>(kFlagRa | (answer.authoritative ? kFlagAa : 0) |
-                                               (answer.authentic_data && wants_ad ? kFlagAd : 0) |
-                                               (truncated ? kFlagTc : 0));
+  const uint16_t flags =
+      static_cast<uint16_t>(kFlagRa | (answer.authoritative ? kFlagAa : 0) |
+                            (answer.authentic_data && query.WantsAuthenticData() ? kFlagAd : 0) |
+                            (truncated ? kFlagTc : 0));
   // Without OPT there is no place for the upper bits of an rcode (RFC 6891 section 6.1.3).
   const bool fits = query.edns || static_cast<uint16_t>(answer.rcode) < 16;
   return writer.Finish(fits ? answer.rcode : Rcode::kServFail, flags);

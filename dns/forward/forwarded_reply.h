@@ -2,12 +2,23 @@
 #pragma once
 
 #include <cstddef>
+#include <span>
 
 #include "base/octets.h"
 #include "dns/forward/resolver.h"
 #include "dns/wire/query.h"
 
 namespace pharos::dns {
+
+// The leading records that have the same owner, type and class. `records` is not empty.
+std::span<const Record> FirstRrset(std::span<const Record> records);
+
+// Whether it is an A or AAAA record of class IN. The records of such an RRset take turns.
+inline bool IsAddress(const Record& record) {
+  return record.rr_class == RrClass::kIn &&
+         ((record.type == RrType::kA && record.rdata.size() == 4) ||
+          (record.type == RrType::kAaaa && record.rdata.size() == 16));
+}
 
 // Writes the reply to `query` into `reply` and returns its length, at most `octets_max` (at least
 // kPlainUdpOctetsMax, at most what `reply` has room for). The question is copied as it came; AA is

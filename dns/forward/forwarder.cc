@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 
-#include "absl/hash/hash.h"
 #include "dns/forward/special_names.h"
 
 namespace pharos::dns {
@@ -53,10 +52,8 @@ bool MayDislikeEdns(const UpstreamAnswer& answer, bool knows_edns) {
 
 }  // namespace
 
-size_t Forwarder::HashQuestion::operator()(const UpstreamQuestion& question) const {
-  return absl::HashOf(question.qname, static_cast<uint16_t>(question.qtype),
-                      static_cast<uint16_t>(question.qclass));
-}
+Forwarder::QuestionKey::QuestionKey(const UpstreamQuestion& asked)
+    : question(&asked), hash(CacheKey::Of(asked, asked.qname.Lower()).hash) {}
 
 Forwarder::Forwarder(const ResolverOptions& options, FillRandom fill_random)
     : fill_random_(std::move(fill_random)),
@@ -83,7 +80,7 @@ void Forwarder::Configure(const ResolverOptions& options) {
     if (flight.purpose != Purpose::kAnswer || flight.outdated) continue;
     if (!is_outdated(flight.question.qname)) continue;
     flight.outdated = true;
-    by_question_.erase(flight.question);
+    by_question_.erase({flight.question, flight.question_hash});
   }
   // Without probes nobody would find out that a circle has ended.
   if (!loop_probe_.enabled()) {
@@ -110,14 +107,15 @@ void Forwarder::Ask(const UpstreamQuestion& question, absl::Time now, Resolver::
     }
   }
   Waiter waiter{.done = std::move(done), .until = now + deadline_, .if_up = if_up};
-  if (const auto same = by_question_.find(question); same != by_question_.end()) {
+  const QuestionKey key(question);
+  if (const auto same = by_question_.find(key); same != by_question_.end()) {
     return Join(same->second, question, std::move(waiter), now, out);
   }
   if (loop_probe_.IsOwn(question)) {
     return DeliverTo(std::move(waiter.done), loop_probe_.MakeAnswer(question), out);
   }
   if (flights_.size() >= kInFlightMax) DropOldest(now, out);
-  Start(question, std::move(waiter), now, out);
+  Start(key, std::move(waiter), now, out);
 }
 
 void Forwarder::WantRenewal(const UpstreamQuestion& question) {
@@ -128,10 +126,11 @@ void Forwarder::WantRenewal(const UpstreamQuestion& question) {
 
 void Forwarder::Renew(const UpstreamQuestion& question, absl::Time now, ForwarderOutput& out) {
   // It may have been renewed already, or be gone.
-  if (cache_.RenewalTime(question) > now || by_question_.contains(question)) return;
+  const QuestionKey key(question);
+  if (cache_.RenewalTime(question) > now || by_question_.contains(key)) return;
   if (flights_.size() >= kInFlightMax) return;
   counters_.renewed.Add();
-  Start(question, Waiter{.done = nullptr, .until = now + deadline_}, now, out);
+  Start(key, Waiter{.done = nullptr, .until = now + deadline_}, now, out);
 }
 
 void Forwarder::Join(FlightAt flight, const UpstreamQuestion& question, Waiter waiter,
@@ -168,13 +167,12 @@ Forwarder::FlightAt Forwarder::AddFlight(const UpstreamQuestion& question, Purpo
   flight->asks_until = flight->ends = ends;
   flight->tries.resize(plan.size());
   for (size_t i = 0; i < plan.size(); ++i) flight->tries[i].upstream = std::move(plan[i]);
-  by_number_[flight->number] = flight;
   counters_.in_flight.Set(flights_.size());
   return flight;
 }
 
-void Forwarder::Start(const UpstreamQuestion& question, Waiter waiter, absl::Time now,
-                      ForwarderOutput& out) {
+void Forwarder::Start(const QuestionKey& key, Waiter waiter, absl::Time now, ForwarderOutput& out) {
+  const UpstreamQuestion& question = *key.question;
   if (UpstreamHandle looping = upstreams_.TakeLoopProbe(question.qname, now)) {
     StartLoopProbe(looping, LoopProbe::AnyDomain(), now, out);
   }
@@ -182,7 +180,8 @@ void Forwarder::Start(const UpstreamQuestion& question, Waiter waiter, absl::Tim
   if (plan.empty()) return AnswerAlone(question, std::move(waiter), now, out);
   const FlightAt flight = AddFlight(question, Purpose::kAnswer, std::move(plan), waiter.until);
   flight->ends = waiter.until + kLateAnswers;
-  by_question_[question] = flight;
+  flight->question_hash = key.hash;
+  by_question_.emplace(QuestionKey(flight->question, key.hash), flight);
   if (waiter.done) {
     flight->waiters.push_back(std::move(waiter));
     // Where nobody has answered for a while, nobody is waited for any longer than to see that.
@@ -322,29 +321,35 @@ absl::Time Forwarder::NextWake(const Flight& flight, absl::Time now) const {
   for (const Try& each : flight.tries) {
     consider(each.again_at);
     if (each.upstream->down()) consider(each.upstream->next_probe());
-    for (const bool denied : {false, true}) consider(HoldsBackUntil(flight, each, denied));
+    // The last one holds nobody's answer back.
+    if (&each != &flight.tries.back()) {
+      for (const bool denied : {false, true}) consider(HoldsBackUntil(flight, each, denied));
+    }
     if (each.state != Try::kAsked) continue;
-    for (const int times : {1, 2}) consider(each.since + each.upstream->Usual() * times);
+    const absl::Time late = each.since + each.upstream->Usual();
+    consider(late > now ? late : late + each.upstream->Usual());
   }
   return wake;
 }
 
 void Forwarder::SetWake(FlightAt flight, absl::Time wake) {
   if (wake == flight->wake) return;
-  deadlines_.erase({flight->wake, flight->number});
+  if (flight->wake != absl::InfiniteFuture()) deadlines_.erase({flight->wake, flight->number});
   flight->wake = wake;
-  deadlines_.insert({wake, flight->number});
+  deadlines_.emplace(std::pair(wake, flight->number), flight);
 }
 
 void Forwarder::GiveUpWaiting(FlightAt flight, absl::Time now, ForwarderOutput& out) {
   std::vector<Resolver::Done> gone;
   const bool any_up = IsAnyUp(*flight);
-  std::erase_if(flight->waiters, [&](Waiter& waiter) {
-    if (now < waiter.until && (any_up || !waiter.if_up)) return false;
-    gone.push_back(std::move(waiter.done));
-    return true;
-  });
+  const auto stayed =
+      std::remove_if(flight->waiters.begin(), flight->waiters.end(), [&](Waiter& waiter) {
+        if (now < waiter.until && (any_up || !waiter.if_up)) return false;
+        gone.push_back(std::move(waiter.done));
+        return true;
+      });
   if (gone.empty()) return;
+  flight->waiters.erase(stayed, flight->waiters.end());
   counters_.unanswered.Add();
   out.deliveries.push_back({std::move(gone), MakeFailure(*flight, now)});
 }
@@ -668,7 +673,8 @@ void Forwarder::OnFailure(uint64_t exchange, absl::Time now, ForwarderOutput& ou
 }
 
 absl::Time Forwarder::NextDeadline() const {
-  const absl::Time wake = deadlines_.empty() ? absl::InfiniteFuture() : deadlines_.begin()->first;
+  const absl::Time wake =
+      deadlines_.empty() ? absl::InfiniteFuture() : deadlines_.begin()->first.first;
   return renewals_.empty() ? wake : std::min(wake, renewals_.begin()->first);
 }
 
@@ -678,8 +684,8 @@ void Forwarder::OnTime(absl::Time now, ForwarderOutput& out) {
     renewals_.erase(renewals_.begin());
     Renew(question, now, out);
   }
-  while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
-    Advance(by_number_.find(deadlines_.begin()->second)->second, now, out);
+  while (!deadlines_.empty() && deadlines_.begin()->first.first <= now) {
+    Advance(deadlines_.begin()->second, now, out);
   }
 }
 
@@ -766,10 +772,9 @@ void Forwarder::Finish(FlightAt flight, UpstreamAnswer answer, ForwarderOutput& 
     out.deliveries.push_back({std::move(waiters), std::move(answer)});
   }
   if (flight->purpose == Purpose::kAnswer && !flight->outdated) {
-    by_question_.erase(flight->question);
+    by_question_.erase({flight->question, flight->question_hash});
   }
   deadlines_.erase({flight->wake, flight->number});
-  by_number_.erase(flight->number);
   flights_.erase(flight);
   counters_.in_flight.Set(flights_.size());
 }

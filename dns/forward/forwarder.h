@@ -9,19 +9,18 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <list>
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"
 #include "base/counter.h"
 #include "base/ip_address.h"
@@ -194,9 +193,10 @@ class Forwarder {
   struct Flight {
     uint64_t number = 0;
     UpstreamQuestion question;
+    size_t question_hash = 0;  // Its key in by_question_.
     Purpose purpose = Purpose::kAnswer;
-    std::deque<Waiter> waiters;  // Who came first waits for the shortest time.
-    absl::Time asks_until;       // From then on nobody waits, and nobody is asked.
+    absl::InlinedVector<Waiter, 1> waiters;  // Who came first waits for the shortest time.
+    absl::Time asks_until;                   // From then on nobody waits, and nobody is asked.
     absl::Time ends;
     absl::Time stale_at =
         absl::InfiniteFuture();  // When waiters get a stale answer, if there is one.
@@ -211,12 +211,23 @@ class Forwarder {
     FlightAt flight;
     size_t position;  // In its tries.
   };
+  // Borrows the question, and keeps its hash so that it is computed once.
+  struct QuestionKey {
+    explicit QuestionKey(const UpstreamQuestion& asked);
+    QuestionKey(const UpstreamQuestion& asked, size_t its_hash)
+        : question(&asked), hash(its_hash) {}
+    bool operator==(const QuestionKey& other) const {
+      return question == other.question || *question == *other.question;
+    }
+    const UpstreamQuestion* question;
+    size_t hash;
+  };
   struct HashQuestion {
-    size_t operator()(const UpstreamQuestion& question) const;
+    size_t operator()(const QuestionKey& key) const { return key.hash; }
   };
 
   void Renew(const UpstreamQuestion& question, absl::Time now, ForwarderOutput& out);
-  void Start(const UpstreamQuestion& question, Waiter waiter, absl::Time now, ForwarderOutput& out);
+  void Start(const QuestionKey& key, Waiter waiter, absl::Time now, ForwarderOutput& out);
   // Joins the flight of the same question.
   void Join(FlightAt flight, const UpstreamQuestion& question, Waiter waiter, absl::Time now,
             ForwarderOutput& out);
@@ -287,11 +298,10 @@ class Forwarder {
   UpstreamList upstreams_;
   AnswerCache cache_;
   std::list<Flight> flights_;  // Oldest first.
-  absl::flat_hash_map<UpstreamQuestion, FlightAt, HashQuestion> by_question_;
+  absl::flat_hash_map<QuestionKey, FlightAt, HashQuestion> by_question_;
   absl::flat_hash_map<uint64_t, ExchangeAt> by_exchange_;
   // Wake and number of every flight that wants to be woken.
-  std::set<std::pair<absl::Time, uint64_t>> deadlines_;
-  absl::flat_hash_map<uint64_t, FlightAt> by_number_;
+  std::map<std::pair<absl::Time, uint64_t>, FlightAt> deadlines_;
   std::multimap<absl::Time, UpstreamQuestion> renewals_;  // By when they are due.
   uint64_t next_number_ = 1;                              // Of flights and exchanges.
   int failed_in_row_ = 0;                                 // Questions, since one was answered.

@@ -10,11 +10,11 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "base/log.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {
 
-constexpr uint16_t kDnsPort = 53;
 // No resolv.conf is as large.
 constexpr size_t kFileOctetsMax = 65536;
 

@@ -55,6 +55,31 @@ struct UpstreamAnswer {
   }
 };
 
+// What is forwarded for a client's query.
+inline UpstreamQuestion QuestionOf(const Query& query) {
+  return {.qname = query.qname,
+          .qtype = query.qtype,
+          .qclass = query.qclass,
+          .recursion_desired = query.recursion_desired,
+          .checking_disabled = query.checking_disabled,
+          .dnssec_ok = query.edns && query.edns->dnssec_ok};
+}
+
+class AnswerCache;
+
+// A DNS thread's direct access to a resolver's cache.
+class CacheReader {
+ public:
+  virtual const AnswerCache& cache() const = 0;
+  // The time by which entries expire.
+  virtual absl::Time Now() const = 0;
+  // Reports an entry that has become popular, so that it is renewed before it expires.
+  virtual void WantRenewal(const UpstreamQuestion& question) = 0;
+
+ protected:
+  ~CacheReader() = default;
+};
+
 class Resolver {
  public:
   virtual ~Resolver() = default;
@@ -67,6 +92,8 @@ class Resolver {
   virtual void ResolveIfUp(const UpstreamQuestion& question, absl::Time now, Done done) {
     Resolve(question, now, std::move(done));
   }
+  // Lives as long as this; null if the cache can be read only through Resolve.
+  virtual CacheReader* cache_reader() { return nullptr; }
   // Gives everyone who waits SERVFAIL and closes what it holds on its loop; `closed` is called,
   // once, when it may be destroyed.
   virtual void Close(std::function<void()> closed) = 0;

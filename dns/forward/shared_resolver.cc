@@ -86,20 +86,19 @@ void ResolverClient::ResolveIfUp(const UpstreamQuestion& question, absl::Time /*
   Ask(question, std::move(done), true);
 }
 
+void ResolverClient::WantRenewal(const UpstreamQuestion& question) {
+  UvResolver& resolver = *shared_.resolver_;
+  if (hosts_) return resolver.WantRenewal(question);
+  if (!closed_) shared_.loop_->Post([&resolver, question] { resolver.WantRenewal(question); });
+}
+
 void ResolverClient::Ask(const UpstreamQuestion& question, Done done, bool if_up) {
   UpstreamAnswer answer;
   if (closed_) return done(answer);
   UvResolver& resolver = *shared_.resolver_;
   const CacheResult found =
       resolver.shared_cache().Find(question, resolver.Now(), answer, cache_counters_);
-  if (found == CacheResult::kPopular) {
-    const auto renew = [&resolver, question] { resolver.WantRenewal(question); };
-    if (hosts_) {
-      renew();
-    } else {
-      shared_.loop_->Post(renew);
-    }
-  }
+  if (found == CacheResult::kPopular) WantRenewal(question);
   if (found != CacheResult::kMiss) return done(answer);
   if (hosts_) {
     if (if_up) return resolver.ResolveIfUp(question, absl::InfinitePast(), std::move(done));

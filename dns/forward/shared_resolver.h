@@ -54,7 +54,7 @@ class SharedResolver {
 };
 
 // What a DNS thread asks it by.
-class ResolverClient : public Resolver {
+class ResolverClient final : public Resolver, private CacheReader {
  public:
   // On the loop's thread. Both are borrowed.
   ResolverClient(SharedResolver& shared, Loop& loop);
@@ -62,12 +62,17 @@ class ResolverClient : public Resolver {
 
   void Resolve(const UpstreamQuestion& question, absl::Time now, Done done) override;
   void ResolveIfUp(const UpstreamQuestion& question, absl::Time now, Done done) override;
+  CacheReader* cache_reader() override { return this; }
   void Close(std::function<void()> closed) override;
 
   // What this thread found in the cache, and did not.
   const CacheCounters& cache_counters() const { return cache_counters_; }
 
  private:
+  const AnswerCache& cache() const override { return shared_.resolver_->shared_cache(); }
+  absl::Time Now() const override { return shared_.resolver_->Now(); }
+  void WantRenewal(const UpstreamQuestion& question) override;
+
   void Ask(const UpstreamQuestion& question, Done done, bool if_up);
   void OnAnswer(uint64_t number, const UpstreamAnswer& answer);
 

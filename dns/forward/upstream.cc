@@ -4,13 +4,13 @@
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
 #include "dns/wire/name.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {
 
 constexpr std::string_view kTlsScheme = "tls://";
 constexpr std::string_view kFileScheme = "file:";
-constexpr uint16_t kDnsPort = 53;
 constexpr uint16_t kTlsPort = 853;
 
 // A host name as certificates have them.

@@ -27,10 +27,12 @@ bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, absl::T
   last_reply_ = now;
   counters_.down.Set(0);
   if (!round_trip) return was_down;
-  counters_.round_trips.Add(
-      static_cast<uint64_t>(std::max<int64_t>(absl::ToInt64Nanoseconds(*round_trip), 0)));
-  round_trip_ =
-      round_trip_ == absl::ZeroDuration() ? *round_trip : round_trip_ * 7 / 8 + *round_trip / 8;
+  const int64_t ns = std::max<int64_t>(absl::ToInt64Nanoseconds(*round_trip), 0);
+  counters_.round_trips.Add(static_cast<uint64_t>(ns));
+  round_trip_ns_ = round_trip_ns_ == 0 ? ns : (round_trip_ns_ * 7 + ns) / 8;
+  usual_ = round_trip_ns_ == 0
+               ? kUsualUnknown
+               : std::clamp(absl::Nanoseconds(round_trip_ns_ * 4), kUsualMin, kUsualMax);
   return was_down;
 }
 
@@ -61,11 +63,6 @@ bool UpstreamHealth::TakeProbe(absl::Time now) {
   if (!down() || now < probe_at_) return false;
   probe_at_ = now + kProbeInterval;
   return true;
-}
-
-absl::Duration UpstreamHealth::Usual() const {
-  if (round_trip_ == absl::ZeroDuration()) return kUsualUnknown;
-  return std::clamp(round_trip_ * 4, kUsualMin, kUsualMax);
 }
 
 void UpstreamHealth::NoteAnswered(const UpstreamQuestion& question, absl::Time now) {

@@ -71,9 +71,9 @@ class UpstreamHealth {
   absl::Time last_reply() const { return last_reply_; }
 
   // Smoothed as in RFC 6298; zero while unknown.
-  absl::Duration RoundTrip() const { return round_trip_; }
+  absl::Duration RoundTrip() const { return absl::Nanoseconds(round_trip_ns_); }
   // What a reply takes at most as a rule; who waits longer looks for another way.
-  absl::Duration Usual() const;
+  absl::Duration Usual() const { return usual_; }
 
   // A question that it answered, and so can again at once if it is there.
   void NoteAnswered(const UpstreamQuestion& question, absl::Time now);
@@ -112,7 +112,8 @@ class UpstreamHealth {
   absl::Time probe_at_ = absl::InfinitePast();
   absl::Time probed_ = absl::InfinitePast();
   absl::Time last_reply_ = absl::InfinitePast();
-  absl::Duration round_trip_ = absl::ZeroDuration();
+  int64_t round_trip_ns_ = 0;
+  absl::Duration usual_ = kUsualUnknown;
   std::optional<UpstreamQuestion> known_question_;
   absl::Time known_since_ = absl::InfinitePast();
 

@@ -12,8 +12,7 @@ constexpr uint16_t kOptionPadding = 12;
 constexpr uint16_t kOptionExtendedError = 15;
 constexpr size_t kOptionHeaderOctets = 4;
 constexpr uint32_t kTtlMax = 0x7fffffff;
-
-bool SameOctets(Octets a, Octets b) { return std::ranges::equal(a, b); }
+constexpr size_t kRecordsReserved = 8;
 
 // Whether the header and the question are those of a reply to `query`, letter case aside; the
 // question's spelling goes into `qname`, and where the records begin is returned.
@@ -79,6 +78,8 @@ class RecordReader {
       }
       // A TTL with its highest bit set is zero (RFC 2181 section 8).
       if (record.ttl_s > kTtlMax) record.ttl_s = 0;
+      // The count comes from the network, so it is trusted only for a few records.
+      if (records.empty()) records.reserve(std::min(count - i, kRecordsReserved));
       records.push_back(std::move(record));
     }
     return true;
@@ -109,19 +110,6 @@ class RecordReader {
   bool has_opt_ = false;
   uint8_t extended_rcode_ = 0;
 };
-
-bool ReadRecords(Octets message, size_t offset, UpstreamAnswer& answer, ReplyTraits* traits) {
-  RecordReader reader(message, offset);
-  if (!reader.ReadSection(LoadU16(&message[6]), false, answer, answer.answer) ||
-      !reader.ReadSection(LoadU16(&message[8]), false, answer, answer.authority) ||
-      !reader.ReadSection(LoadU16(&message[10]), true, answer, answer.additional)) {
-    return false;
-  }
-  if (traits != nullptr) traits->edns = reader.has_opt();
-  const uint16_t rcode = LoadU16(&message[2]) & 0x0f;
-  answer.rcode = static_cast<Rcode>(rcode | reader.extended_rcode() << 4);
-  return true;
-}
 
 // `name` with its suffix `from` replaced by `to` (RFC 6672 section 2.2); nullopt if that is too
 // long.
@@ -178,20 +166,27 @@ void WritePadding(bool padded, ByteWriter& writer) {
 
 }  // namespace
 
+bool ReadRecords(Octets message, size_t offset, UpstreamAnswer& answer, ReplyTraits* traits) {
+  RecordReader reader(message, offset);
+  if (!reader.ReadSection(LoadU16(&message[6]), false, answer, answer.answer) ||
+      !reader.ReadSection(LoadU16(&message[8]), false, answer, answer.authority) ||
+      !reader.ReadSection(LoadU16(&message[10]), true, answer, answer.additional)) {
+    return false;
+  }
+  if (traits != nullptr) traits->edns = reader.has_opt();
+  const uint16_t rcode = LoadU16(&message[2]) & 0x0f;
+  answer.rcode = static_cast<Rcode>(rcode | reader.extended_rcode() << 4);
+  return true;
+}
+
 UpstreamQuery MakeUpstreamQuery(const UpstreamQuestion& question, const QuerySecret& secret,
                                 bool edns) {
-  UpstreamQuery query{
-      .question = question, .id = LoadU16(secret.id.data()), .spelled = {}, .edns = edns};
-  std::array<uint8_t, kNameOctetsMax> spelled;
-  const Octets wire = question.qname.wire();
-  for (size_t i = 0; i < wire.size(); ++i) {
-    // A length octet is at most 63, below 'A', so it is never taken for a letter.
-    const uint8_t lower = LowerOctet(wire[i]);
-    const bool letter = lower >= 'a' && lower <= 'z';
-    const bool upper = letter && (secret.letter_case[i / 8] >> (i % 8) & 1) != 0;
-    spelled[i] = upper ? static_cast<uint8_t>(lower - 32) : lower;
-  }
-  query.spelled = *Name::FromWire(Octets(spelled).first(wire.size()));
+  UpstreamQuery query;
+  query.question = question;
+  query.id = LoadU16(secret.id.data());
+  query.spelled.AssignLower(question.qname);
+  query.spelled.Capitalize(secret.letter_case);
+  query.edns = edns;
   return query;
 }
 
@@ -225,7 +220,7 @@ ReplyKind ReadUpstreamReply(const UpstreamQuery& query, Transport transport, Mut
   if (!records_offset) return ReplyKind::kMismatch;
   const uint16_t flags = LoadU16(&message[2]);
   if (transport == Transport::kUdp) {
-    const bool same = query.any_case || SameOctets(qname.wire(), query.spelled.wire());
+    const bool same = query.any_case || AsText(qname.wire()) == AsText(query.spelled.wire());
     if (!same) return ReplyKind::kWrongCase;
     if ((flags & kFlagTc) != 0) return ReplyKind::kTruncated;
   }
@@ -244,6 +239,8 @@ ReplyKind ReadUpstreamReply(const UpstreamQuery& query, Transport transport, Mut
 }
 
 void KeepChain(const Name& qname, std::vector<Record>& answer) {
+  const auto is_of_qname = [&qname](const Record& record) { return record.owner == qname; };
+  if (std::ranges::all_of(answer, is_of_qname)) return;
   Chain chain(qname);
   std::vector<bool> kept(answer.size());
   for (size_t position = 0; position < chain.size(); ++position) {

@@ -78,6 +78,11 @@ struct ReplyTraits {
 ReplyKind ReadUpstreamReply(const UpstreamQuery& query, Transport transport, MutableOctets message,
                             UpstreamAnswer& answer, ReplyTraits* traits = nullptr);
 
+// Reads the sections of a message, which begin at `offset`, and its response code into `answer`,
+// which has no records yet. False if they are malformed.
+bool ReadRecords(Octets message, size_t offset, UpstreamAnswer& answer,
+                 ReplyTraits* traits = nullptr);
+
 // Drops records of `answer` (the answer section of a reply about `qname`) whose owner is neither
 // the QNAME nor reached from it by the section's CNAME and DNAME records.
 void KeepChain(const Name& qname, std::vector<Record>& answer);

@@ -26,6 +26,7 @@ struct UpstreamPorts::Port : std::enable_shared_from_this<Port> {
   UpstreamPorts* ports = nullptr;
   uint64_t opened_ms = 0;  // By the loop's clock.
   bool taking = true;
+  size_t slot = 0;  // Its place in Taking::ports while it takes queries.
   // Of each id that was sent from here, whose it is; 0: nobody waits for it any more. An id is used
   // once, so a reply that comes too late is nobody else's.
   absl::flat_hash_map<uint16_t, uint64_t> exchanges;
@@ -70,7 +71,7 @@ void UpstreamPorts::Close() {
 
 // Connected, so that the kernel picks a random port, takes replies from nobody else, and tells of
 // ICMP errors.
-UpstreamPorts::PortRef UpstreamPorts::Open(const SocketAddress& upstream) {
+UpstreamPorts::PortRef UpstreamPorts::Open(const SocketAddress& upstream, size_t slot) {
   sockaddr_storage address;
   const socklen_t length = upstream.ToSockaddr(address);
   Socket socket(::socket(address.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
@@ -82,6 +83,7 @@ UpstreamPorts::PortRef UpstreamPorts::Open(const SocketAddress& upstream) {
   port->upstream = upstream;
   port->socket = std::move(socket);
   port->ports = this;
+  port->slot = slot;
   port->opened_ms = uv_now(loop_);
   port->poll = new uv_poll_t;
   if (uv_poll_init(loop_, port->poll, port->socket.fd()) != 0) {
@@ -113,7 +115,7 @@ UpstreamPorts::PortRef UpstreamPorts::Choose(const SocketAddress& upstream, uint
   PortRef& next = taking.ports[taking.next];
   if (next != nullptr && IsOld(*next)) Retire(PortRef(next));
   if (next == nullptr) {
-    next = Open(upstream);
+    next = Open(upstream, taking.next);
     taking.next = (taking.next + 1) % kPortsMax;
     if (next != nullptr) return next;
   }
@@ -121,7 +123,7 @@ UpstreamPorts::PortRef UpstreamPorts::Choose(const SocketAddress& upstream, uint
   random_.Fill(MutableOctets(&drawn, 1));
   PortRef& port = taking.ports[drawn % kPortsMax];
   if (port != nullptr && !MayTake(port, id)) Retire(PortRef(port));
-  if (port == nullptr) port = Open(upstream);
+  if (port == nullptr) port = Open(upstream, drawn % kPortsMax);
   if (port != nullptr) return port;
   // No more sockets are to be had, so one that is there has to do.
   const auto other = std::ranges::find_if(
@@ -207,8 +209,7 @@ void UpstreamPorts::OnReply(const PortRef& port, MutableOctets message) {
 
 void UpstreamPorts::Retire(const PortRef& port) {
   if (!std::exchange(port->taking, false)) return;
-  std::array<PortRef, kPortsMax>& ports = taking_[port->upstream].ports;
-  *std::ranges::find(ports, port) = nullptr;
+  taking_[port->upstream].ports[port->slot] = nullptr;
   if (port->waiting == 0) ClosePort(*port);
 }
 

@@ -74,7 +74,7 @@ class UpstreamPorts {
     uint16_t id = 0;
   };
 
-  PortRef Open(const SocketAddress& upstream);
+  PortRef Open(const SocketAddress& upstream, size_t slot);
   // A port to the upstream that takes a query with this id; null: the system has none for us.
   PortRef Choose(const SocketAddress& upstream, uint16_t id);
   enum class Sent : uint8_t {

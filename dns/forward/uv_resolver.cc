@@ -125,12 +125,10 @@ void UvResolver::EndExchange(uint64_t exchange) {
 
 void UvResolver::SetTimer() {
   const absl::Time deadline = forwarder_.NextDeadline();
-  if (deadline == timer_deadline_) return;
+  // Under load the next deadline moves back with every reply. A timer that fires early costs less
+  // than one that is set each time.
+  if (deadline >= timer_deadline_) return;
   timer_deadline_ = deadline;
-  if (deadline == absl::InfiniteFuture()) {
-    uv_timer_stop(&timer_);
-    return;
-  }
   // libuv counts whole milliseconds from the start of the loop's turn; early is of no use.
   uv_update_time(loop_);
   const int64_t wait_ms = std::max<int64_t>(absl::ToInt64Milliseconds(deadline - Now()) + 1, 1);

@@ -41,8 +41,8 @@ class QueryLog::Observer : public QueryObserver {
       : source_(source), random_(SecureRandomU64()), threshold_(Threshold(sample)) {}
 
   void OnQuery(const ReplyPath& /*path*/, Octets /*message*/, absl::Time /*now*/) override {}
+  bool WantsReply() override { return random_.Next() <= threshold_; }
   void OnAnswered(const AnsweredQuery& answered) override {
-    if (random_.Next() > threshold_) return;
     QueryLogEntry entry{
         .time = answered.answered,
         .client = answered.path.client,

@@ -127,6 +127,7 @@ class QueryLogTest : public testing::Test {
     Query query;
     const std::array<uint8_t, 12> reply{0, 1, 0x80, 0x03};
     for (int i = 0; i < times; ++i) {
+      if (!observer.WantsReply()) continue;
       observer.OnAnswered(
           {path, query, reply, AnswerSource::kZone, absl::UnixEpoch(), absl::UnixEpoch()});
     }

@@ -33,6 +33,9 @@ class QueryObserver {
   virtual ~QueryObserver() = default;
   // A message has come, whatever it is.
   virtual void OnQuery(const ReplyPath& path, Octets message, absl::Time now) = 0;
+  // Called once for each reply: whether OnAnswered is to follow. A reply that no observer wants
+  // costs no reading of the clock.
+  virtual bool WantsReply() { return true; }
   virtual void OnAnswered(const AnsweredQuery& answered) = 0;
 };
 

@@ -12,7 +12,6 @@
 namespace pharos::dns {
 namespace {
 
-constexpr uint16_t kDnsPort = 53;
 constexpr absl::Duration kFirstInterval = absl::Seconds(1);
 constexpr uint16_t kNotifyFlags = static_cast<uint16_t>(Opcode::kNotify) << 11;
 constexpr uint16_t kOpcodeBits = 0x7800;

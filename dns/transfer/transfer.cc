@@ -151,13 +151,14 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
                                                      config->store)};
 }
 
-size_t SignReply(Octets request, const Query& query, const TransferConfig& config, absl::Time now,
-                 size_t octets_max, MutableOctets reply, size_t reply_octets) {
+size_t SignReply(Octets request, const Query& query, const TransferConfig& config,
+                 const Clock& clock, size_t octets_max, MutableOctets reply, size_t reply_octets) {
   // A signature would be one record more than OPT.
   const size_t others = query.edns ? 1 : 0;
   if (config.keys.empty() || reply_octets == 0 || LoadU16(&request[10]) <= others) {
     return reply_octets;
   }
+  const absl::Time now = clock.Now();
   Verdict verdict = CheckSignature(request, config, now);
   if (!verdict.is_signed) return reply_octets;
   if (verdict.error != TsigError::kNone) {

@@ -65,20 +65,20 @@ class QueryHandler {
   // and never across a turn of the loop.
   virtual void BeginBatch() = 0;
   virtual void EndBatch() = 0;
-  // Tells of the messages that Handle will be called for in this batch, as far as they are known,
-  // so that they can be looked up together. Borrowed until EndBatch.
+  // Tells of the messages that HandleAhead will be called for in this batch, so that they can be
+  // looked up together. Borrowed until EndBatch.
   virtual void LookAhead(std::span<const Octets> requests) { static_cast<void>(requests); }
-  // Answers the `i`-th of them into `reply` and returns the answer's length, if that can be done
-  // without a path; else 0, and Handle is to be called.
-  virtual size_t AnswerAhead(size_t i, MutableOctets reply) {
-    static_cast<void>(i), static_cast<void>(reply);
-    return 0;
-  }
   // Answers `request` into `reply`, which has room for the largest message of the path's transport,
   // and returns the answer's length. 0: none is due; nullopt: it comes later, exactly once, by
   // path.listener->Send. `request` is gone after the call.
   virtual std::optional<size_t> Handle(Octets request, const ReplyPath& path,
                                        MutableOctets reply) = 0;
+  // The same for the `i`-th message that LookAhead was told of.
+  virtual std::optional<size_t> HandleAhead(size_t i, Octets request, const ReplyPath& path,
+                                            MutableOctets reply) {
+    static_cast<void>(i);
+    return Handle(request, path, reply);
+  }
 };
 
 }  // namespace pharos::dns

@@ -73,17 +73,6 @@ bool KernelCutsMessages(int fd) {
 ReplyBatch::ReplyBatch(int fd, SendCounters& counters)
     : fd_(fd), counters_(counters), segments_(KernelCutsMessages(fd)), arena_(kArenaOctets) {}
 
-MutableOctets ReplyBatch::Room() {
-  if (count_ == kMax || arena_.size() - arena_used_ < kUdpPayloadOctetsMax) Flush();
-  return MutableOctets(arena_).subspan(arena_used_, kUdpPayloadOctetsMax);
-}
-
-void ReplyBatch::Add(const ReplyTarget& target, size_t octets) {
-  replies_[count_++] = {
-      .target = target, .vector = {&arena_[arena_used_], octets}, .previous = kNone};
-  arena_used_ += octets;
-}
-
 bool ReplyBatch::MayJoin(const Reply& reply, const Message& message) const {
   const Reply& first = replies_[message.first];
   return first.vector.iov_len == reply.vector.iov_len && SameClient(first.target, reply.target) &&

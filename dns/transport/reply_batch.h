@@ -12,6 +12,7 @@
 
 #include "base/counter.h"
 #include "base/octets.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 
@@ -46,9 +47,16 @@ class ReplyBatch {
   ReplyBatch(int fd, SendCounters& counters);
 
   // Room for the next reply. Flush is called first when the batch is full.
-  MutableOctets Room();
+  MutableOctets Room() {
+    if (count_ == kMax || arena_.size() - arena_used_ < kUdpPayloadOctetsMax) Flush();
+    return MutableOctets(arena_).subspan(arena_used_, kUdpPayloadOctetsMax);
+  }
   // The next reply is the first `octets` of Room().
-  void Add(const ReplyTarget& target, size_t octets);
+  void Add(const ReplyTarget& target, size_t octets) {
+    replies_[count_++] = {
+        .target = target, .vector = {&arena_[arena_used_], octets}, .previous = kNone};
+    arena_used_ += octets;
+  }
   void Flush();
 
  private:

@@ -179,21 +179,14 @@ int UdpListener::ReceiveBatch() {
   return count;
 }
 
-ReplyPath UdpListener::PathOf(const Request& request, const msghdr& header) {
-  ReplyPath path;
-  path.listener = this;
-  path.transport = Transport::kUdp;
-  path.client = SocketAddress::FromSockaddr(request.from);
-  if (wildcard_) path.local_ip_known = ReadLocalAddress(header, path.local_ip);
-  return path;
-}
-
 void UdpListener::HandleBatch(int count) {
   const absl::Time now = stamping_ ? absl::Now() : absl::InfinitePast();
   std::array<Octets, kBatch> messages;
   for (size_t i = 0; i < static_cast<size_t>(count); ++i) {
     messages[i] = Octets(requests_[i].octets).first(received_[i].msg_len);
   }
+  ReplyPath path;
+  path.listener = this;
   handling_ = true;
   handler_.BeginBatch();
   handler_.LookAhead(std::span(messages).first(static_cast<size_t>(count)));
@@ -208,17 +201,14 @@ void UdpListener::HandleBatch(int count) {
       counters_.shed.Add();
       continue;
     }
-    const MutableOctets room = replies_.Room();
-    ReplyTarget target{&request.from, header.msg_namelen, {}};
-    size_t octets = handler_.AnswerAhead(i, room);
-    if (octets == 0) {
-      octets = handler_.Handle(messages[i], PathOf(request, header), room).value_or(0);
-    }
+    path.client = SocketAddress::FromSockaddr(request.from);
+    if (wildcard_) path.local_ip_known = ReadLocalAddress(header, path.local_ip);
+    const size_t octets = handler_.HandleAhead(i, messages[i], path, replies_.Room()).value_or(0);
     if (octets == 0) continue;
-    IpAddress local;
-    if (wildcard_ && ReadLocalAddress(header, local)) {
-      target.local =
-          Octets(request.control.octets).first(WriteLocalAddress(local, request.control.octets));
+    ReplyTarget target{&request.from, header.msg_namelen, {}};
+    if (path.local_ip_known) {
+      const size_t control_octets = WriteLocalAddress(path.local_ip, request.control.octets);
+      target.local = Octets(request.control.octets).first(control_octets);
     }
     replies_.Add(target, octets);
   }

@@ -70,7 +70,6 @@ class UdpListener : public Listener {
   void PrepareToReceive(size_t i);
   int ReceiveBatch();
   void HandleBatch(int count);
-  ReplyPath PathOf(const Request& request, const msghdr& header);
   void SendAtOnce(const ReplyPath& path, Octets message);
 
   // Where a reply goes that was not ready when its query was handled.

@@ -1,6 +1,7 @@
 #include "dns/wire/name.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 
 #include "absl/strings/str_format.h"
@@ -12,6 +13,13 @@ namespace {
 constexpr int kPointersMax = 127;
 
 bool IsDigit(char c) { return c >= '0' && c <= '9'; }
+
+bool SameIgnoringCase(const uint8_t* a, const uint8_t* b, size_t size) {
+  // Equal names nearly always have the same case, and others differ early.
+  return std::memcmp(a, b, size) == 0 || std::equal(a, a + size, b, [](uint8_t x, uint8_t y) {
+           return LowerOctet(x) == LowerOctet(y);
+         });
+}
 
 }  // namespace
 
@@ -86,26 +94,22 @@ std::string Name::ToText() const {
   return text;
 }
 
-Name Name::Lower() const {
-  Name lower;
-  lower.size_ = size_;
-  // A length octet is at most 63, below 'A', so it is never taken for a letter.
-  for (size_t i = 0; i < size_; ++i) lower.octets_[i] = LowerOctet(octets_[i]);
-  return lower;
+void Name::Capitalize(const std::array<uint8_t, 32>& bits) {
+  for (size_t begin = 0; begin < size_; begin += 8) {
+    for (unsigned set = bits[begin / 8]; set != 0; set &= set - 1) {
+      const size_t i = begin + static_cast<size_t>(std::countr_zero(set));
+      if (i < size_ && octets_[i] >= 'a' && octets_[i] <= 'z') octets_[i] ^= 32;
+    }
+  }
 }
 
 bool Name::IsAtOrBelow(const Name& ancestor) const {
   if (ancestor.size_ > size_) return false;
   const size_t start = size_ - ancestor.size_;
-  // Nearly always the case is the same, too.
-  const bool same = std::memcmp(&octets_[start], ancestor.octets_.data(), ancestor.size_) == 0;
-  for (size_t i = 0; !same && i < ancestor.size_; ++i) {
-    if (LowerOctet(octets_[start + i]) != LowerOctet(ancestor.octets_[i])) return false;
-  }
-  // The octets agree; they must also begin at a label.
+  // The ancestor must begin at a label.
   size_t at = 0;
   while (at < start) at += octets_[at] + size_t{1};
-  return at == start;
+  return at == start && SameIgnoringCase(&octets_[start], ancestor.octets_.data(), ancestor.size_);
 }
 
 Name Name::Parent() const {
@@ -119,44 +123,35 @@ Name Name::Parent() const {
 }
 
 bool operator==(const Name& a, const Name& b) {
-  return a.size_ == b.size_ &&
-         std::equal(a.octets_.begin(), a.octets_.begin() + a.size_, b.octets_.begin(),
-                    [](uint8_t x, uint8_t y) { return LowerOctet(x) == LowerOctet(y); });
+  return a.size_ == b.size_ && SameIgnoringCase(a.octets_.data(), b.octets_.data(), a.size_);
 }
 
 std::optional<size_t> ReadName(Octets message, size_t offset, Name& name) {
   size_t size = 0;
-  size_t at = offset;
-  size_t pointer_limit = offset;  // A pointer must go before where its name began.
-  std::optional<size_t> past_end;
-  int pointers = 0;
-  while (true) {
-    if (at >= message.size()) return std::nullopt;
-    const uint8_t length = message[at];
-    if (length == 0) {
-      if (size + 1 > kNameOctetsMax) return std::nullopt;
-      name.octets_[size++] = 0;
-      name.size_ = static_cast<uint8_t>(size);
-      return past_end ? past_end : at + 1;
+  size_t past_end = 0;
+  // Each round copies the labels from `begin` up to the root label or a pointer.
+  size_t begin = offset;
+  for (int pointers = 0; pointers <= kPointersMax; ++pointers) {
+    size_t at = begin;
+    while (at < message.size() && message[at] != 0 && message[at] <= kLabelOctetsMax) {
+      at += message[at] + size_t{1};
     }
-    if ((length & 0xc0) == 0xc0) {
-      if (at + 1 >= message.size()) return std::nullopt;
-      const size_t target = static_cast<size_t>(length & 0x3f) << 8 | message[at + 1];
-      if (target >= pointer_limit || ++pointers > kPointersMax) return std::nullopt;
-      if (!past_end) past_end = at + 2;
-      pointer_limit = target;
-      at = target;
-      continue;
+    if (at >= message.size() || size + (at - begin) >= kNameOctetsMax) return std::nullopt;
+    if (at > begin) std::memcpy(&name.octets_[size], &message[begin], at - begin);
+    size += at - begin;
+    if (message[at] == 0) {
+      name.octets_[size] = 0;
+      name.size_ = static_cast<uint8_t>(size + 1);
+      return pointers > 0 ? past_end : at + 1;
     }
-    if ((length & 0xc0) != 0) return std::nullopt;
-    if (at + 1 + length > message.size() || size + 1 + length + 1 > kNameOctetsMax) {
-      return std::nullopt;
-    }
-    std::copy_n(message.begin() + static_cast<ptrdiff_t>(at), length + 1,
-                name.octets_.begin() + static_cast<ptrdiff_t>(size));
-    size += length + size_t{1};
-    at += length + size_t{1};
+    if (message[at] < 0xc0 || at + 1 >= message.size()) return std::nullopt;
+    const size_t target = LoadU16(&message[at]) & kPointerTargetMax;
+    // A pointer must lead to before where its labels began.
+    if (target >= begin) return std::nullopt;
+    if (pointers == 0) past_end = at + 2;
+    begin = target;
   }
+  return std::nullopt;
 }
 
 }  // namespace pharos::dns

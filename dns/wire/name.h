@@ -8,20 +8,21 @@
 #include <string_view>
 
 #include "base/octets.h"
+#include "dns/wire/letter_case.h"
 
 namespace pharos::dns {
 
 inline constexpr size_t kNameOctetsMax = 255;  // With the root label.
 inline constexpr size_t kLabelOctetsMax = 63;
-
-inline uint8_t LowerOctet(uint8_t octet) {
-  return octet >= 'A' && octet <= 'Z' ? static_cast<uint8_t>(octet + 32) : octet;
-}
+// A compression pointer, and the last offset that it can reach (RFC 1035 section 4.1.4).
+inline constexpr size_t kPointerOctets = 2;
+inline constexpr size_t kPointerTargetMax = 0x3fff;
 
 // A whole domain name; a default one is the root. Copies are plain memory.
 class Name {
  public:
-  Name() = default;
+  // Bytes past size() stay uninitialized, because every query creates several names.
+  Name() { octets_[0] = 0; }
   // Reads presentation form with or without the final dot, with the escapes \X and \DDD of RFC 1035
   // section 5.1. nullopt: an empty or over-long label, an over-long name, a bad escape.
   static std::optional<Name> FromText(std::string_view text);
@@ -37,7 +38,19 @@ class Name {
   // Presentation form with the final dot; what is not a printable character is \DDD.
   std::string ToText() const;
   // Letters A-Z made lower case (RFC 4343).
-  Name Lower() const;
+  Name Lower() const {
+    Name lower;
+    lower.AssignLower(*this);
+    return lower;
+  }
+  // The same in place of this name, without a copy.
+  void AssignLower(const Name& name) {
+    size_ = name.size_;
+    CopyInLowerCase(name.wire(), octets_.data());
+  }
+  // Turns the i-th byte of the wire format into a capital if it is a small letter and bit i % 8 of
+  // bits[i / 8] is set.
+  void Capitalize(const std::array<uint8_t, 32>& bits);
   // Whether this is `ancestor` or below it, without regard to case.
   bool IsAtOrBelow(const Name& ancestor) const;
   // The name without its first label; the root for the root.
@@ -53,8 +66,8 @@ class Name {
 
  private:
   friend std::optional<size_t> ReadName(Octets message, size_t offset, Name& name);
-  std::array<uint8_t, kNameOctetsMax> octets_{};
   uint8_t size_ = 1;
+  std::array<uint8_t, kNameOctetsMax> octets_;
 };
 
 // Reads the name at `offset` of `message`, following compression (RFC 1035 section 4.1.4), into

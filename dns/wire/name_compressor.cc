@@ -5,14 +5,9 @@
 namespace pharos::dns {
 namespace {
 
-constexpr size_t kPointerTargetMax = 0x3fff;
-
 uint16_t HashOf(Octets suffix) {
-  // FNV-1a of the length and the first label: only a filter, and each octet of a name is read once.
-  uint32_t hash = 2166136261 ^ static_cast<uint32_t>(suffix.size() << 8);
-  for (const uint8_t octet : suffix.subspan(1, suffix[0]))
-    hash = (hash ^ LowerOctet(octet)) * 16777619;
-  return static_cast<uint16_t>(hash ^ hash >> 16);
+  // Only a filter: the name's length, and the length and last byte of its first label.
+  return static_cast<uint16_t>(suffix.size() << 8 ^ suffix[0] << 3 ^ (suffix[suffix[0]] | 32));
 }
 
 // Whether the name at `offset` of the message, which we wrote ourselves, is `suffix`.
@@ -23,7 +18,8 @@ bool StandsAt(Octets message, size_t offset, Octets suffix) {
     const size_t label = message[offset] + size_t{1};
     // The lengths are compared first, so that the suffix has as many octets.
     for (size_t i = 0; i < label; ++i) {
-      if (LowerOctet(message[offset + i]) != LowerOctet(suffix[at + i])) return false;
+      const uint8_t written = message[offset + i], wanted = suffix[at + i];
+      if (written != wanted && LowerOctet(written) != LowerOctet(wanted)) return false;
     }
     if (label == 1) return true;
     offset += label;

@@ -40,18 +40,21 @@ bool ReadOptions(Octets options, Edns& edns) {
 // Reads one record behind the question. Only OPT means anything in a query; a second one is an
 // error (RFC 6891 section 6.1.1).
 bool ReadRecord(Octets message, size_t& offset, bool additional, Query& query) {
+  constexpr size_t kFixedOctets = 10;  // Type, class, TTL and RDLENGTH.
+  const bool plain_root = offset < message.size() && message[offset] == 0;
   Name owner;
-  const std::optional<size_t> after_owner = ReadName(message, offset, owner);
-  if (!after_owner) return false;
-  ByteReader reader(message, *after_owner);
-  const auto type = static_cast<RrType>(reader.U16());
-  const uint16_t rr_class = reader.U16();
-  const uint32_t ttl = reader.U32();
-  const Octets rdata = reader.Take(reader.U16());
-  if (!reader.ok()) return false;
-  offset = reader.offset();
-  if (type != RrType::kOpt) return true;
+  const std::optional<size_t> after_owner =
+      plain_root ? offset + 1 : ReadName(message, offset, owner);
+  if (!after_owner || message.size() - *after_owner < kFixedOctets) return false;
+  const uint8_t* const fixed = &message[*after_owner];
+  const size_t rdata_offset = *after_owner + kFixedOctets, rdata_octets = LoadU16(fixed + 8);
+  if (message.size() - rdata_offset < rdata_octets) return false;
+  offset = rdata_offset + rdata_octets;
+  if (static_cast<RrType>(LoadU16(fixed)) != RrType::kOpt) return true;
   if (!additional || query.edns || !owner.is_root()) return false;
+  const uint16_t rr_class = LoadU16(fixed + 2);
+  const uint32_t ttl = LoadU32(fixed + 4);
+  const Octets rdata = message.subspan(rdata_offset, rdata_octets);
   Edns& edns = query.edns.emplace();
   edns.udp_octets = rr_class;
   edns.version = static_cast<uint8_t>(ttl >> 16);
@@ -97,7 +100,23 @@ ParseResult ReadSections(Octets message, Query& query) {
 
 }  // namespace
 
+void Query::BorrowFrom(Octets copy) {
+  const auto move = [&](Octets& part) {
+    if (part.empty()) return;
+    part = copy.subspan(static_cast<size_t>(part.data() - message.data()), part.size());
+  };
+  move(question);
+  if (edns) {
+    move(edns->client_subnet);
+    move(edns->cookie);
+  }
+  message = copy;
+}
+
 ParseResult ParseQuery(Octets message, Query& query) {
+  query.message = message;
+  query.question = {};
+  query.edns.reset();
   if (message.size() < kHeaderOctets) return ParseResult::kDrop;
   const uint16_t flags = LoadU16(&message[2]);
   if ((flags & kFlagQr) != 0) return ParseResult::kDrop;
@@ -107,8 +126,6 @@ ParseResult ParseQuery(Octets message, Query& query) {
   const bool is_query = query.opcode == static_cast<uint8_t>(Opcode::kQuery);
   query.checking_disabled = is_query && (flags & kFlagCd) != 0;
   query.authentic_data = is_query && (flags & kFlagAd) != 0;
-  query.question = {};
-  query.edns.reset();
   const ParseResult result = ReadSections(message, query);
   return is_query ? result : ParseResult::kNotImp;
 }

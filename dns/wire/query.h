@@ -44,14 +44,19 @@ struct Query {
   bool recursion_desired = false;
   bool checking_disabled = false;
   bool authentic_data = false;  // It is to be told whether the answer was validated.
-  Name qname;                   // Letter case as asked.
   RrType qtype = RrType::kA;
   RrClass qclass = RrClass::kIn;
+  Octets message;   // All of it, borrowed.
   Octets question;  // The question section as it came, borrowed from the message.
   std::optional<Edns> edns;
+  Name qname;  // Letter case as asked. Last, so that the fields in use share few cache lines.
 
   // Whether the client has shown that its address is its own.
   bool HasValidCookie() const { return edns && edns->cookie_state == CookieState::kValid; }
+  // Whether a reply may have the AD flag (RFC 6840 section 5.8).
+  bool WantsAuthenticData() const { return authentic_data || (edns && edns->dnssec_ok); }
+  // Makes this borrow from `copy`, which has the same bytes as `message`.
+  void BorrowFrom(Octets copy);
 };
 
 // What becomes of a message that may be a query.

@@ -1,11 +1,8 @@
 #include "dns/wire/reply_frame.h"
 
-#include <cstring>
-
 namespace pharos::dns {
 namespace {
 
-constexpr size_t kOptionHeaderOctets = 4;
 constexpr size_t kKeepaliveOctets = 2;
 constexpr size_t kInfoCodeOctets = 2;
 constexpr uint16_t kDnssecOk = 0x8000;
@@ -13,36 +10,24 @@ constexpr uint16_t kDnssecOk = 0x8000;
 constexpr uint16_t kOwnUdpOctets = 1232;
 
 size_t OptionOctets(size_t data_octets) {
-  return data_octets == 0 ? 0 : kOptionHeaderOctets + data_octets;
+  return data_octets == 0 ? 0 : kEdnsOptionHeaderOctets + data_octets;
 }
 
-void WriteOptionHeader(EdnsOption code, size_t data_octets, ByteWriter& writer) {
-  writer.U16(static_cast<uint16_t>(code));
-  writer.U16(static_cast<uint16_t>(data_octets));
+uint8_t* PutOptionHeader(uint8_t* at, EdnsOption code, size_t data_octets) {
+  return Put16(Put16(at, static_cast<uint16_t>(code)), static_cast<uint16_t>(data_octets));
 }
 
-void WriteOption(EdnsOption code, Octets data, ByteWriter& writer) {
-  WriteOptionHeader(code, data.size(), writer);
-  writer.Append(data);
+uint8_t* PutOption(uint8_t* at, EdnsOption code, Octets data) {
+  return PutBytes(PutOptionHeader(at, code, data.size()), data);
 }
 
 }  // namespace
 
-uint8_t* WriteBareOpt(bool dnssec_ok, uint8_t* at) {
-  std::memset(at, 0, kOptBaseOctets);
-  StoreU16(at + 1, static_cast<uint16_t>(RrType::kOpt));
-  StoreU16(at + 3, kOwnUdpOctets);
-  StoreU16(at + 7, dnssec_ok ? kDnssecOk : 0);
-  return at + kOptBaseOctets;
-}
-
-ReplyOpt::ReplyOpt(const Query& query) : query_(query) {
-  if (!query.edns) return;
-  const Edns& edns = *query.edns;
-  octets_ = kOptBaseOctets + OptionOctets(edns.client_subnet.size()) +
-            OptionOctets(edns.reply.nsid.size()) +
-            OptionOctets(edns.reply.has_cookie ? kCookieOctets : 0) +
-            OptionOctets(edns.reply.has_keepalive ? kKeepaliveOctets : 0);
+size_t ReplyOpt::OctetsFor(const Edns& edns) {
+  return kOptBaseOctets + OptionOctets(edns.client_subnet.size()) +
+         OptionOctets(edns.reply.nsid.size()) +
+         OptionOctets(edns.reply.has_cookie ? kCookieOctets : 0) +
+         OptionOctets(edns.reply.has_keepalive ? kKeepaliveOctets : 0);
 }
 
 void ReplyOpt::SetError(const ExtendedError& error) {
@@ -51,60 +36,41 @@ void ReplyOpt::SetError(const ExtendedError& error) {
   octets_ += OptionOctets(kInfoCodeOctets + error.text.size());
 }
 
-void ReplyOpt::Write(Rcode rcode, ByteWriter& writer) const {
-  if (!query_.edns) return;
+uint8_t* ReplyOpt::WriteRecord(Rcode rcode, uint8_t* at, const uint8_t* end) const {
   const Edns& edns = *query_.edns;
-  writer.U8(0);  // Root owner.
-  writer.U16(static_cast<uint16_t>(RrType::kOpt));
-  writer.U16(kOwnUdpOctets);
-  writer.U8(static_cast<uint8_t>(static_cast<uint16_t>(rcode) >> 4));
-  writer.U8(0);  // Version.
-  writer.U16(edns.dnssec_ok ? kDnssecOk : 0);
-  writer.U16(0);  // RDLENGTH, known at the end.
-  if (octets_ == kOptBaseOctets) return;
-  const size_t options_offset = writer.offset();
-  if (!edns.client_subnet.empty()) WriteSubnet(writer);
-  if (!edns.reply.nsid.empty()) WriteOption(EdnsOption::kNsid, edns.reply.nsid, writer);
-  if (edns.reply.has_cookie) WriteOption(EdnsOption::kCookie, edns.reply.cookie, writer);
-  if (edns.reply.has_keepalive) {
-    WriteOptionHeader(EdnsOption::kTcpKeepalive, kKeepaliveOctets, writer);
-    writer.U16(edns.reply.keepalive_100ms);
+  *at++ = 0;  // Root owner.
+  at = Put16(Put16(at, static_cast<uint16_t>(RrType::kOpt)), kOwnUdpOctets);
+  *at++ = static_cast<uint8_t>(static_cast<uint16_t>(rcode) >> 4);
+  *at++ = 0;  // Version.
+  at = Put16(at, edns.dnssec_ok ? kDnssecOk : 0);
+  if (octets_ == kOptBaseOctets) return Put16(at, 0);
+  uint8_t* const rdlength = at;
+  at += 2;
+  if (!edns.client_subnet.empty()) {
+    // Family, source prefix length, scope, address.
+    uint8_t* const scope = at + kEdnsOptionHeaderOctets + 3;
+    at = PutOption(at, EdnsOption::kClientSubnet, edns.client_subnet);
+    *scope = subnet_scope_bits_;
   }
-  if (error_) WriteError(writer);
-  StoreU16(writer.at(options_offset - 2), static_cast<uint16_t>(writer.offset() - options_offset));
+  if (!edns.reply.nsid.empty()) at = PutOption(at, EdnsOption::kNsid, edns.reply.nsid);
+  if (edns.reply.has_cookie) at = PutOption(at, EdnsOption::kCookie, edns.reply.cookie);
+  if (edns.reply.has_keepalive) {
+    at = PutOptionHeader(at, EdnsOption::kTcpKeepalive, kKeepaliveOctets);
+    at = Put16(at, edns.reply.keepalive_100ms);
+  }
+  if (error_) at = WriteError(at, end);
+  Put16(rdlength, static_cast<uint16_t>(at - rdlength - 2));
+  return at;
 }
 
-void ReplyOpt::WriteSubnet(ByteWriter& writer) const {
-  const Octets subnet = query_.edns->client_subnet;
-  WriteOptionHeader(EdnsOption::kClientSubnet, subnet.size(), writer);
-  // Family, source prefix length, scope, address.
-  writer.Append(subnet.first(3));
-  writer.U8(subnet_scope_bits_);
-  writer.Append(subnet.subspan(4));
-}
-
-void ReplyOpt::WriteError(ByteWriter& writer) const {
-  constexpr size_t kBare = kOptionHeaderOctets + kInfoCodeOctets;
-  if (writer.remaining() < kBare) return;
-  const bool text_fits = writer.remaining() - kBare >= error_->text.size();
+uint8_t* ReplyOpt::WriteError(uint8_t* at, const uint8_t* end) const {
+  constexpr size_t kBare = kEdnsOptionHeaderOctets + kInfoCodeOctets;
+  const auto remaining = static_cast<size_t>(end - at);
+  if (remaining < kBare) return at;
+  const bool text_fits = remaining - kBare >= error_->text.size();
   const std::string_view text = text_fits ? error_->text : std::string_view();
-  WriteOptionHeader(EdnsOption::kExtendedError, kInfoCodeOctets + text.size(), writer);
-  writer.U16(static_cast<uint16_t>(error_->code));
-  writer.Append(AsOctets(text));
-}
-
-void WriteHeader(const Query& query, Rcode rcode, uint16_t flags,
-                 const std::array<uint16_t, 3>& counts, ByteWriter& writer) {
-  uint8_t* header = writer.at(0);
-  StoreU16(header, query.id);
-  StoreU16(header + 2, static_cast<uint16_t>(kFlagQr | (uint16_t{query.opcode} << 11) | flags |
-                                             (query.recursion_desired ? kFlagRd : 0) |
-                                             (query.checking_disabled ? kFlagCd : 0) |
-                                             (static_cast<uint16_t>(rcode) & 0x0f)));
-  StoreU16(header + 4, query.question.empty() ? 0 : 1);
-  StoreU16(header + 6, counts[0]);
-  StoreU16(header + 8, counts[1]);
-  StoreU16(header + 10, static_cast<uint16_t>(counts[2] + (query.edns ? 1 : 0)));
+  at = PutOptionHeader(at, EdnsOption::kExtendedError, kInfoCodeOctets + text.size());
+  return PutBytes(Put16(at, static_cast<uint16_t>(error_->code)), AsOctets(text));
 }
 
 }  // namespace pharos::dns

@@ -10,6 +10,7 @@
 #include "dns/wire/extended_error.h"
 #include "dns/wire/query.h"
 #include "dns/wire/types.h"
+#include "dns/wire/unchecked_write.h"
 
 namespace pharos::dns {
 
@@ -18,13 +19,14 @@ inline constexpr size_t kNsidOctetsMax = 128;
 
 // An OPT record without options.
 inline constexpr size_t kOptBaseOctets = 11;
-// Writes one that says what we take over UDP; returns its end.
-uint8_t* WriteBareOpt(bool dnssec_ok, uint8_t* at);
+// An option's code and length.
+inline constexpr size_t kEdnsOptionHeaderOctets = 4;
 
 // The OPT record of one reply. The query is borrowed.
 class ReplyOpt {
  public:
-  explicit ReplyOpt(const Query& query);
+  explicit ReplyOpt(const Query& query)
+      : query_(query), octets_(query.edns ? OctetsFor(*query.edns) : 0) {}
 
   // What the record takes, to be kept free for it; 0 when the query had none.
   size_t octets() const { return octets_; }
@@ -36,22 +38,34 @@ class ReplyOpt {
   // told: the answer is good for every client.
   void SetSubnetScope(uint8_t scope_bits) { subnet_scope_bits_ = scope_bits; }
 
-  // Writes the record, if there is one: DO copied, the upper bits of `rcode`, the options.
-  void Write(Rcode rcode, ByteWriter& writer) const;
+  // Writes the record, if there is one: DO copied, the upper bits of `rcode`, the options. All but
+  // the extended error must fit between `at` and `end`. Returns the end of what was written.
+  uint8_t* Write(Rcode rcode, uint8_t* at, const uint8_t* end) const {
+    return query_.edns ? WriteRecord(rcode, at, end) : at;
+  }
 
  private:
-  void WriteSubnet(ByteWriter& writer) const;
-  void WriteError(ByteWriter& writer) const;
+  static size_t OctetsFor(const Edns& edns);
+  uint8_t* WriteRecord(Rcode rcode, uint8_t* at, const uint8_t* end) const;
+  uint8_t* WriteError(uint8_t* at, const uint8_t* end) const;
 
   const Query& query_;
-  size_t octets_ = 0;
+  size_t octets_;
   uint8_t subnet_scope_bits_ = 0;
   std::optional<ExtendedError> error_;
 };
 
-// Fills the header at the start of what is written: id, opcode, RD and CD from the query, QR, the
-// other `flags`, and the counts of records in answer, authority and additional without OPT.
-void WriteHeader(const Query& query, Rcode rcode, uint16_t flags,
-                 const std::array<uint16_t, 3>& counts, ByteWriter& writer);
+// Fills a reply's header: id, opcode, RD and CD from the query, QR, the other `flags`, and the
+// counts of records in answer, authority and additional without OPT.
+inline void WriteHeader(const Query& query, Rcode rcode, uint16_t flags,
+                        const std::array<uint16_t, 3>& counts, uint8_t* header) {
+  const auto all_flags = static_cast<uint16_t>(
+      kFlagQr | (uint16_t{query.opcode} << 11) | flags | (query.recursion_desired ? kFlagRd : 0) |
+      (query.checking_disabled ? kFlagCd : 0) | (static_cast<uint16_t>(rcode) & 0x0f));
+  const auto additional = static_cast<uint16_t>(counts[2] + (query.edns ? 1 : 0));
+  header = Put16(Put16(header, query.id), all_flags);
+  header = Put16(header, query.question.empty() ? 0 : 1);
+  Put16(Put16(Put16(header, counts[0]), counts[1]), additional);
+}
 
 }  // namespace pharos::dns

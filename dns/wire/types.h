@@ -59,6 +59,8 @@ inline constexpr uint16_t kFlagRa = 0x0080;
 inline constexpr uint16_t kFlagAd = 0x0020;
 inline constexpr uint16_t kFlagCd = 0x0010;
 
+inline constexpr uint16_t kDnsPort = 53;
+
 inline constexpr size_t kHeaderOctets = 12;
 inline constexpr size_t kMessageOctetsMax = 65535;
 // The largest payload of an IPv4 UDP datagram.

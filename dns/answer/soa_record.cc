@@ -1,0 +1,43 @@
+#include "dns/answer/soa_record.h"
+
+#include <algorithm>
+
+#include "registry/serial.h"
+
+namespace pharos::dns {
+namespace {
+
+uint32_t SoaSerial(const AnswerContext& context) {
+  // The time of the last change: it stands still while nothing changes, and only grows.
+  if (context.config.transfer == nullptr) {
+    return static_cast<uint32_t>(std::max<int64_t>(context.snapshot.changed_unix_s(), 1));
+  }
+  // That of the zone which is transferred, once there is one: a secondary compares them.
+  const uint32_t published = context.config.transfer_serial();
+  return published != 0 ? published : static_cast<uint32_t>(registry::SerialOf(context.snapshot));
+}
+
+}  // namespace
+
+NameParts ZoneInQuestion(const Query& query, const Zone& zone) {
+  const Octets name = zone.name.wire();
+  // The question keeps the case asked, so only what is the very same octets may be pointed at.
+  const bool same = AsText(query.qname.wire().last(name.size())) == AsText(name);
+  const size_t offset = kHeaderOctets + query.qname.size() - name.size();
+  return {{}, name, same ? static_cast<uint16_t>(offset) : uint16_t{0}};
+}
+
+bool AddSoaRecord(ReplyWriter& writer, Section section, const NameParts& owner, const Zone& zone,
+                  const AnswerContext& context) {
+  const SoaTimes& times = context.config.soa;
+  // Two names and five numbers (RFC 1035 section 3.3.13).
+  const size_t octets = zone.mname.size() + zone.rname.size() + 5 * sizeof(uint32_t);
+  uint8_t* at = writer.AddEmptyRecord(section, RrType::kSoa, owner, times.minimum_s, octets);
+  if (at == nullptr) return false;
+  at = PutBytes(PutBytes(at, zone.mname.wire()), zone.rname.wire());
+  at = Put32(Put32(Put32(at, SoaSerial(context)), times.refresh_s), times.retry_s);
+  Put32(Put32(at, times.expire_s), times.minimum_s);
+  return true;
+}
+
+}  // namespace pharos::dns

@@ -1,0 +1,16 @@
+// The SOA record of our zones, which every negative answer carries.
+#pragma once
+
+#include "dns/answer/answer.h"
+#include "dns/wire/reply_writer.h"
+
+namespace pharos::dns {
+
+// The zone's name as an owner, for a query whose QNAME is in the zone.
+NameParts ZoneInQuestion(const Query& query, const Zone& zone);
+
+// Adds the SOA record of `zone` under the name `owner`; false if it does not fit.
+bool AddSoaRecord(ReplyWriter& writer, Section section, const NameParts& owner, const Zone& zone,
+                  const AnswerContext& context);
+
+}  // namespace pharos::dns

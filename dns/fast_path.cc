@@ -1,0 +1,98 @@
+#include "dns/fast_path.h"
+
+#include "dns/answer/alias.h"
+#include "dns/answer/handler.h"
+#include "dns/answer/reverse_name.h"
+#include "dns/rebind.h"
+#include "dns/reply_finisher.h"
+
+namespace pharos::dns {
+namespace {
+
+// Under `arpa`, the catalog may know the name, or a name below it.
+bool CatalogMayKnow(const Name& lower, const AnswerContext& context) {
+  constexpr std::string_view kArpa("\4arpa\0", 6);
+  if (!AsText(lower.wire()).ends_with(kArpa)) return false;
+  const ReverseName reverse = ReadReverseName(lower);
+  if (reverse.kind == ReverseName::kPart) return true;
+  return reverse.kind == ReverseName::kAddress &&
+         !context.snapshot.FindAddress(reverse.address).empty();
+}
+
+}  // namespace
+
+void FastPath::SetConfig(const AnswerConfig& config) {
+  config_ = &config;
+  ready_.SetConfig(config);
+  const bool reads_cache = cache_reader_ != nullptr && config.recursion_available;
+  cache_ = reads_cache ? &cache_reader_->cache() : nullptr;
+}
+
+ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
+  const Query& query = read.query;
+  if (read.parsed != ParseResult::kQuery || query.qclass != RrClass::kIn || !config_->compression) {
+    return ReadQuery::kOther;
+  }
+  read.lower.AssignLower(query.qname);
+  if (ready_.Match(read.lower, read.service)) return ReadQuery::kService;
+  if (cache_ == nullptr || IsInZones(*config_, read.lower)) return ReadQuery::kOther;
+  read.key = CacheKey::Of(query, read.lower);
+  return ReadQuery::kExternal;
+}
+
+void FastPath::LookUp(std::span<const Octets> requests, const registry::Snapshot& snapshot,
+                      ReadQuery* read) const {
+  const std::span<ReadQuery> batch(read, requests.size());
+  for (const Octets request : requests) {
+    read->parsed = ParseQuery(request, read->query);
+    read->kind = Classify(*read);
+    if (read->kind == ReadQuery::kService) read->service.Start(snapshot);
+    if (read->kind == ReadQuery::kExternal) cache_->PrefetchPlace(read->key);
+    ++read;
+  }
+  for (ReadQuery& each : batch) {
+    if (each.kind == ReadQuery::kService) each.service.PrefetchShard();
+    if (each.kind == ReadQuery::kExternal) cache_->PrefetchEntry(each.key);
+  }
+  for (ReadQuery& each : batch) {
+    if (each.kind == ReadQuery::kService) each.service.PrefetchSlot();
+  }
+  for (ReadQuery& each : batch) {
+    if (each.kind == ReadQuery::kService) each.service.Find();
+  }
+  for (const ReadQuery& each : batch) {
+    if (each.kind == ReadQuery::kService) each.service.PrefetchRecords(each.query.qtype);
+  }
+}
+
+size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOctets reply) {
+  if (read.kind == ReadQuery::kOther) return 0;
+  if (read.query.edns && !AcceptEdns(context, *read.query.edns)) return 0;
+  if (read.kind == ReadQuery::kExternal) return AnswerFromCache(read, context, reply);
+  return ReadyAnswers::Answer(read.query, read.service, context, reply);
+}
+
+size_t FastPath::AnswerFromCache(const ReadQuery& read, const AnswerContext& context,
+                                 MutableOctets reply) {
+  if (!cache_now_) cache_now_ = cache_reader_->Now();
+  const CacheEntry* const entry = cache_->FindFresh(read.key, *cache_now_);
+  if (entry == nullptr) return 0;
+  const AnswerConfig& config = context.config;
+  if (!config.CanForward(read.lower) || !config.MayRecurse(context.client) ||
+      CatalogMayKnow(read.lower, context) || MayBeRebinding(config, read.lower, *entry) ||
+      (entry->has_alias_end() && IsOpenAlias(config, read.lower, entry->alias_end()))) {
+    return 0;
+  }
+  Random random = context.random;
+  const size_t octets =
+      entry->WriteReply(read.query, *cache_now_, ReplyOctetsMax(read.query, context.transport),
+                        static_cast<uint32_t>(random.Next()), reply);
+  if (octets == 0) return 0;
+  context.random = random;
+  if (AnswerCache::NoteHit(*entry)) {
+    cache_reader_->WantRenewal(QuestionOf(read.query));
+  }
+  return octets;
+}
+
+}  // namespace pharos::dns

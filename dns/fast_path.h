@@ -1,0 +1,70 @@
+// The fast path: queries for this datacenter's services (answer/ready_answer.h) and for external
+// names whose answer is in the cache. It looks up a whole batch in stages, so that the waits for
+// memory overlap. It writes the same bytes as the general path, which takes all other queries.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+
+#include "absl/time/time.h"
+#include "base/octets.h"
+#include "dns/answer/answer.h"
+#include "dns/answer/ready_answer.h"
+#include "dns/forward/answer_cache.h"
+#include "dns/forward/cache_key.h"
+#include "dns/wire/query.h"
+
+namespace pharos::dns {
+
+// A parsed message and its look-up. Borrows from the message and from itself, so it is not copied.
+struct ReadQuery {
+  ReadQuery() = default;
+  ReadQuery(const ReadQuery&) = delete;
+  ReadQuery& operator=(const ReadQuery&) = delete;
+
+  enum Kind : uint8_t {
+    kOther,     // For the general path.
+    kService,   // `service` is set.
+    kExternal,  // `key` is set.
+  } kind = kOther;
+  ParseResult parsed = ParseResult::kDrop;
+  ServiceLookup service;
+  CacheKey key;
+  Query query;
+  Name lower;  // The QNAME in lower case.
+};
+
+// One thread. All look-ups and answers are within one batch of AnswerSources.
+class FastPath {
+ public:
+  // `cache` is borrowed; null: no external name takes the fast path.
+  explicit FastPath(CacheReader* cache) : cache_reader_(cache) {}
+
+  // Borrows the configuration until the next call. This one rule says which settings close the fast
+  // path: only `compression = false` does.
+  void SetConfig(const AnswerConfig& config);
+  void BeginBatch() { cache_now_.reset(); }
+
+  // Parses each request into the element of `read` with the same index, and looks them all up.
+  // `snapshot` is that of the contexts that Answer will get.
+  void LookUp(std::span<const Octets> requests, const registry::Snapshot& snapshot,
+              ReadQuery* read) const;
+
+  // Writes the reply and returns its length, or 0 if the general path has to answer.
+  size_t Answer(ReadQuery& read, const AnswerContext& context, MutableOctets reply);
+
+ private:
+  ReadQuery::Kind Classify(ReadQuery& read) const;
+  size_t AnswerFromCache(const ReadQuery& read, const AnswerContext& context, MutableOctets reply);
+
+  CacheReader* const cache_reader_;
+  const AnswerConfig* config_ = nullptr;
+  const AnswerCache* cache_ = nullptr;  // Null while it is not used.
+  ReadyAnswers ready_;
+  std::optional<absl::Time> cache_now_;  // Of this batch.
+};
+
+}  // namespace pharos::dns

@@ -1,0 +1,21 @@
+// Where a recursor's CNAME chain ends when it has no records of the type asked for.
+#pragma once
+
+#include <optional>
+
+#include "dns/forward/resolver.h"
+#include "dns/wire/name.h"
+
+namespace pharos::dns {
+
+struct AliasEnd {
+  Name name;
+  // The recursor says that nothing is there. One that does not follow aliases says nothing of it.
+  bool was_looked_for = false;
+};
+
+// nullopt: the answer has no such chain, or the client follows aliases itself.
+std::optional<AliasEnd> FindAliasEnd(const UpstreamQuestion& question,
+                                     const UpstreamAnswer& answer);
+
+}  // namespace pharos::dns

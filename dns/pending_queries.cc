@@ -1,0 +1,312 @@
+#include "dns/pending_queries.h"
+
+#include <array>
+#include <utility>
+
+#include "absl/container/inlined_vector.h"
+#include "dns/answer/alias.h"
+#include "dns/answer/handler.h"
+#include "dns/answer/reverse_name.h"
+#include "dns/forward/forwarded_reply.h"
+#include "dns/rebind.h"
+#include "dns/wire/reply_writer.h"
+
+namespace pharos::dns {
+namespace {
+
+// In place of an answer that could be used for rebinding: no records, and nothing to cache.
+UpstreamAnswer MakeWithheld() {
+  UpstreamAnswer withheld;
+  withheld.rcode = Rcode::kNoError;
+  withheld.extended_error = {InfoCode::kBlocked, "a private address of an outside name"};
+  return withheld;
+}
+
+}  // namespace
+
+// A query whose answer is not there yet.
+struct PendingQueries::Waiting {
+  Waiting(const Query& asked_query, const ReplyPath& client_path, const Random& random_before,
+          MutableOctets reply)
+      : request(asked_query.message.begin(), asked_query.message.end()),
+        query(asked_query),
+        path(client_path),
+        random(random_before),
+        reply_at_once(reply) {
+    query.BorrowFrom({request.data(), request.size()});
+  }
+
+  absl::InlinedVector<uint8_t, 128> request;
+  std::shared_ptr<const AnswerConfig> config;
+  Query query;  // Borrows from `request` and `config`.
+  ReplyPath path;
+  Random random;  // As it was before the first try, so that every try makes the same choices.
+  std::vector<ExternalAnswer> external;
+  std::vector<NeededPart> unavailable;
+  // What was answered so far, where an alias leads on from it, to which name, and the how manieth
+  // that is.
+  std::unique_ptr<UpstreamAnswer> chain;
+  Name chain_end;
+  int aliases = 0;
+  int part_rounds = 0;
+  size_t missing = 0;
+  int rounds = 0;
+  absl::Time asked;
+  // Where in waiting_, once it is there.
+  std::optional<std::list<std::shared_ptr<Waiting>>::iterator> position;
+  // While Add is still running, where its reply goes.
+  bool at_once = true;
+  MutableOctets reply_at_once;
+  std::optional<size_t> reply_octets;
+};
+
+PendingQueries::PendingQueries(AnswerSources& sources, Resolver& resolver, ReplyFinisher& finisher,
+                               WorkerCounters& counters)
+    : sources_(sources),
+      resolver_(resolver),
+      finisher_(finisher),
+      counters_(counters),
+      late_reply_(kMessageOctetsMax) {}
+
+PendingQueries::~PendingQueries() = default;
+
+std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& handled,
+                                          const Random& random_before, const ReplyPath& path,
+                                          MutableOctets reply) {
+  if (!MayWait(path.client.ip)) return Refuse({path, query, AnswerSource::kBound}, reply);
+  // Not make_shared, whose memory is kept as long as anybody knows of it.
+  std::shared_ptr<Waiting> waiting(new Waiting(query, path, random_before, reply));
+  waiting->config = sources_.shared_config();
+  waiting->asked = sources_.Now();
+  if (handled.outcome == Outcome::kForward) {
+    counters_.forwarded.Add();
+    if (query.qtype == RrType::kPtr) counters_.reverse_forwarded.Add();
+    AskFor(waiting, QuestionOf(query));
+  } else if (handled.outcome == Outcome::kResolve) {
+    counters_.resolved.Add();
+    ResolveNext(waiting, handled.needed);
+  } else {
+    counters_.remote.Add();
+    WantPart(waiting, handled);
+  }
+  return Leave(std::move(waiting));
+}
+
+bool PendingQueries::MayWait(const IpAddress& client) {
+  if (clients_waiting_.Of(client) >= per_client_max_) {
+    counters_.refused_at_client_bound.Add();
+    return false;
+  }
+  if (questions_ < kQuestionsMax) return true;
+  counters_.refused_at_bound.Add();
+  return false;
+}
+
+void PendingQueries::ShedOldest() {
+  // A TCP client that gets its SERVFAIL may have its next query handled before Send returns; were
+  // that to shed in turn, there would be no end to it. So it may take one place too many.
+  if (std::exchange(shedding_, true)) return;
+  const std::shared_ptr<Waiting> oldest = waiting_.front();
+  EndWaiting(*oldest);
+  counters_.shed.Add();
+  // Not late_reply_, which may hold a reply that is being sent. With room for any TSIG record.
+  std::array<uint8_t, 4 * kPlainUdpOctetsMax> reply;
+  const size_t octets =
+      Refuse({oldest->path, oldest->query, AnswerSource::kBound, &oldest->asked}, reply);
+  if (octets > 0) oldest->path.listener->Send(oldest->path, Octets(reply).first(octets));
+  shedding_ = false;
+}
+
+void PendingQueries::AskFor(const std::shared_ptr<Waiting>& waiting,
+                            const UpstreamQuestion& question) {
+  ++questions_;
+  resolver_.Resolve(question, sources_.Now(),
+                    [this, known = std::weak_ptr(waiting)](const UpstreamAnswer& answer) {
+                      --questions_;
+                      const std::shared_ptr<Waiting> found = known.lock();
+                      if (found == nullptr) return;  // It was given up.
+                      OnForwarded(found, answer);
+                    });
+}
+
+void PendingQueries::OnForwarded(const std::shared_ptr<Waiting>& waiting,
+                                 const UpstreamAnswer& answer) {
+  if (waiting->chain == nullptr) {
+    if (!FindOpenAlias(sources_.config(), QuestionOf(waiting->query), answer)) [[likely]] {
+      return Deliver(waiting, WriteForwarded(*waiting, answer));
+    }
+    waiting->chain = std::make_unique<UpstreamAnswer>(answer);
+  } else if (answer.rcode == Rcode::kNoError || answer.rcode == Rcode::kNxDomain) {
+    JoinAnswers(answer, *waiting->chain);
+  }
+  FollowAliases(waiting);
+}
+
+void PendingQueries::FollowAliases(const std::shared_ptr<Waiting>& waiting) {
+  UpstreamAnswer& chain = *waiting->chain;
+  UpstreamQuestion question = QuestionOf(waiting->query);
+  while (waiting->aliases < kAliasesMax) {
+    const std::optional<Name> next = FindOpenAlias(sources_.config(), question, chain);
+    if (!next || *next == waiting->chain_end) break;
+    if (!IsInZones(sources_.config(), *next)) {
+      ++waiting->aliases;
+      question.qname = waiting->chain_end = *next;
+      return AskFor(waiting, question);
+    }
+    sources_.BeginBatch();
+    AnswerContext context = sources_.MakeContext(waiting->path);
+    context.may_resolve = false;
+    context.unavailable = &waiting->unavailable;
+    const OwnAnswer own =
+        AnswerOwnName(waiting->query, *next, question.qtype, context, kMessageOctetsMax);
+    sources_.EndBatch();
+    if (own.handled.outcome == Outcome::kNeedsPart) {
+      return WantPart(waiting, own.handled, &PendingQueries::FollowAliases);
+    }
+    ++waiting->aliases;
+    waiting->chain_end = *next;
+    if (own.handled.outcome != Outcome::kReply) break;
+    JoinAnswers(own.answer, chain);
+  }
+  Deliver(waiting, WriteForwarded(*waiting, chain));
+}
+
+std::optional<size_t> PendingQueries::Leave(std::shared_ptr<Waiting> waiting) {
+  waiting->at_once = false;
+  if (waiting->reply_octets) return waiting->reply_octets;
+  if (waiting_.size() >= kWaitingMax) ShedOldest();
+  clients_waiting_.Add(waiting->path.client.ip);
+  const auto position = waiting_.insert(waiting_.end(), std::move(waiting));
+  (*position)->position = position;
+  return std::nullopt;
+}
+
+void PendingQueries::EndWaiting(Waiting& waiting) {
+  if (!waiting.position) return;
+  clients_waiting_.Remove(waiting.path.client.ip);
+  waiting_.erase(*std::exchange(waiting.position, std::nullopt));
+}
+
+size_t PendingQueries::WriteForwarded(const Waiting& waiting, const UpstreamAnswer& answer) {
+  const MutableOctets target = waiting.at_once ? waiting.reply_at_once : MutableOctets(late_reply_);
+  const size_t octets_max = ReplyOctetsMax(waiting.query, waiting.path.transport);
+  if (IsRebinding(sources_.config(), waiting.query.qname, answer)) {
+    counters_.rebindings.Add();
+    return WriteForwardedReply(waiting.query, MakeWithheld(), octets_max, target,
+                               sources_.config().compression);
+  }
+  if (answer.rcode == Rcode::kNxDomain) {
+    if (const size_t octets = AnswerAboveOurs(waiting, target); octets > 0) return octets;
+  }
+  return WriteForwardedReply(waiting.query, answer, octets_max, target,
+                             sources_.config().compression,
+                             static_cast<uint32_t>(sources_.random().Next()));
+}
+
+size_t PendingQueries::AnswerAboveOurs(const Waiting& waiting, MutableOctets target) {
+  size_t octets = 0;
+  sources_.BeginBatch();
+  if (IsAboveRegistered(waiting.query.qname, sources_.snapshot())) {
+    AnswerContext context = sources_.MakeContext(waiting.path);
+    context.may_resolve = false;
+    octets = Answer(waiting.query, context, target).reply_octets;
+  }
+  sources_.EndBatch();
+  return octets;
+}
+
+void PendingQueries::WantPart(const std::shared_ptr<Waiting>& waiting, const Handled& handled,
+                              Again again) {
+  const NeededPart& part = *handled.part;
+  ++questions_;
+  // After the last round nothing more is asked for.
+  const bool last = ++waiting->part_rounds >= kPartRoundsMax;
+  if (last) waiting->unavailable.push_back(part);
+  sources_.remote().want(part, [this, known = std::weak_ptr(waiting), part, again](bool there) {
+    --questions_;
+    const std::shared_ptr<Waiting> found = known.lock();
+    if (found == nullptr) return;  // It was given up.
+    if (!there) found->unavailable.push_back(part);
+    (this->*again)(found);
+  });
+  for (const NeededPart& next : handled.next_parts) sources_.remote().want(next, [](bool) {});
+}
+
+void PendingQueries::ResolveNext(const std::shared_ptr<Waiting>& waiting,
+                                 const std::vector<UpstreamQuestion>& needed) {
+  ++waiting->rounds;
+  // One more than is asked, so that answers which come at once do not finish the round early.
+  waiting->missing = needed.size() + 1;
+  for (const UpstreamQuestion& question : needed) {
+    ++questions_;
+    // The host name itself is an answer that many can do with.
+    resolver_.ResolveIfUp(
+        question, sources_.Now(),
+        [this, known = std::weak_ptr(waiting), question](const UpstreamAnswer& answer) {
+          --questions_;
+          const std::shared_ptr<Waiting> found = known.lock();
+          if (found == nullptr) return;  // It was given up.
+          found->external.push_back({question, answer});
+          OnResolved(found);
+        });
+  }
+  OnResolved(waiting);
+}
+
+void PendingQueries::OnResolved(const std::shared_ptr<Waiting>& waiting) {
+  if (--waiting->missing == 0) AnswerResolved(waiting);
+}
+
+void PendingQueries::AnswerResolved(const std::shared_ptr<Waiting>& waiting) {
+  sources_.BeginBatch();
+  // After the last round what is still missing counts as resolved to nothing.
+  const bool last = waiting->rounds >= kResolveRoundsMax;
+  Random random = waiting->random;
+  AnswerContext context = sources_.MakeContext(waiting->path, random, waiting->external);
+  context.may_resolve = !last;
+  context.unavailable = &waiting->unavailable;
+  const MutableOctets target =
+      waiting->at_once ? waiting->reply_at_once : MutableOctets(late_reply_);
+  const Handled handled = HandleQuery(waiting->query.message, context, waiting->query, target);
+  sources_.EndBatch();
+  switch (handled.outcome) {
+    case Outcome::kResolve:
+      return ResolveNext(waiting, handled.needed);
+    case Outcome::kNeedsPart:
+      return WantPart(waiting, handled);
+    case Outcome::kReply:
+      return Deliver(waiting, handled.reply_octets);
+    case Outcome::kDrop:
+    case Outcome::kElsewhere:
+    case Outcome::kTransfer:
+    case Outcome::kForward: {
+      // A reload has moved the zones from under the query. The client asks again.
+      ReplyWriter writer(waiting->query, target, kPlainUdpOctetsMax, true);
+      return Deliver(waiting, writer.Finish(Rcode::kServFail, kFlagRa));
+    }
+  }
+}
+
+void PendingQueries::Deliver(const std::shared_ptr<Waiting>& waiting, size_t reply_octets) {
+  const auto finish = [&](AnswerSource source, MutableOctets reply) {
+    return finisher_.FinishReply({waiting->path, waiting->query, source, &waiting->asked}, reply,
+                                 reply_octets);
+  };
+  if (waiting->at_once) {
+    waiting->reply_octets = finish(AnswerSource::kCache, waiting->reply_at_once);
+    return;
+  }
+  EndWaiting(*waiting);
+  const size_t octets = finish(AnswerSource::kUpstream, late_reply_);
+  if (octets > 0) {
+    waiting->path.listener->Send(waiting->path, Octets(late_reply_).first(octets));
+  }
+}
+
+size_t PendingQueries::Refuse(const ReplyOrigin& origin, MutableOctets reply) {
+  ReplyWriter writer(origin.query, reply, kPlainUdpOctetsMax, true);
+  writer.SetError({InfoCode::kOther, "too many queries are waiting"});
+  return finisher_.FinishReply(origin, reply, writer.Finish(Rcode::kServFail, kFlagRa));
+}
+
+}  // namespace pharos::dns

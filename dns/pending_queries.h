@@ -1,0 +1,89 @@
+// The queries of one DNS thread that wait for a recursor or for data of another datacenter.
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "dns/answer/answer.h"
+#include "dns/answer_sources.h"
+#include "dns/forward/resolver.h"
+#include "dns/reply_finisher.h"
+#include "dns/transport/client_counts.h"
+#include "dns/transport/listener.h"
+#include "dns/worker_counters.h"
+
+namespace pharos::dns {
+
+class PendingQueries {
+ public:
+  // How many parts one answer may turn out to need, one after the other.
+  static constexpr int kPartRoundsMax = 8;
+  // Answers that wait for recursors at one time. One more takes the place of that which has waited
+  // longest, whose client has most likely given up: it gets SERVFAIL.
+  static constexpr size_t kWaitingMax = 8192;
+  // Questions under way, also for answers that were given up; a query beyond gets SERVFAIL at once.
+  static constexpr size_t kQuestionsMax = 4 * kWaitingMax;
+  // How often one answer may turn out to need further host names.
+  static constexpr int kResolveRoundsMax = 3;
+
+  // Borrows all four.
+  PendingQueries(AnswerSources& sources, Resolver& resolver, ReplyFinisher& finisher,
+                 WorkerCounters& counters);
+  ~PendingQueries();
+
+  // How many of one client's queries may wait; one more gets SERVFAIL at once.
+  void SetClientLimit(size_t queries_max) { per_client_max_ = queries_max; }
+
+  // In a batch: continues a query that HandleQuery left with kForward, kResolve or kNeedsPart.
+  // `random_before` is the generator as it was before that call. If the reply is ready at once, it
+  // is finished in `reply` and its length returned. Otherwise it goes to the path later.
+  std::optional<size_t> Add(const Query& query, const Handled& handled, const Random& random_before,
+                            const ReplyPath& path, MutableOctets reply);
+
+ private:
+  struct Waiting;
+
+  // Whether more may be asked for the client; counts what is refused.
+  bool MayWait(const IpAddress& client);
+  void ShedOldest();
+  void AskFor(const std::shared_ptr<Waiting>& waiting, const UpstreamQuestion& question);
+  void OnForwarded(const std::shared_ptr<Waiting>& waiting, const UpstreamAnswer& answer);
+  // Goes on from an alias that leads to names the recursors do not know, as far as that leads.
+  void FollowAliases(const std::shared_ptr<Waiting>& waiting);
+  size_t WriteForwarded(const Waiting& waiting, const UpstreamAnswer& answer);
+  // The recursors deny a name that is above a reverse name of ours, so it exists: a resolver that
+  // asks for one label after the other (RFC 9156) would else not come to ours. Returns the length
+  // of the reply that says so, or 0 if the name is no such one.
+  size_t AnswerAboveOurs(const Waiting& waiting, MutableOctets target);
+  // What is to be done again once there is more to answer from.
+  using Again = void (PendingQueries::*)(const std::shared_ptr<Waiting>& waiting);
+  void WantPart(const std::shared_ptr<Waiting>& waiting, const Handled& handled,
+                Again again = &PendingQueries::AnswerResolved);
+  void ResolveNext(const std::shared_ptr<Waiting>& waiting,
+                   const std::vector<UpstreamQuestion>& needed);
+  void OnResolved(const std::shared_ptr<Waiting>& waiting);
+  void AnswerResolved(const std::shared_ptr<Waiting>& waiting);
+  void Deliver(const std::shared_ptr<Waiting>& waiting, size_t reply_octets);
+  // Add returns: the answer is there, or waits from now on.
+  std::optional<size_t> Leave(std::shared_ptr<Waiting> waiting);
+  void EndWaiting(Waiting& waiting);
+  size_t Refuse(const ReplyOrigin& origin, MutableOctets reply);
+
+  AnswerSources& sources_;
+  Resolver& resolver_;
+  ReplyFinisher& finisher_;
+  WorkerCounters& counters_;
+  size_t per_client_max_ = 0;
+  std::vector<uint8_t> late_reply_;  // Where answers that come later are written.
+  // Oldest first. It owns what waits, so that who is given up costs no more memory; those who bring
+  // the parts only know it.
+  std::list<std::shared_ptr<Waiting>> waiting_;
+  ClientCounts clients_waiting_;
+  size_t questions_ = 0;  // Under way at the resolver.
+  bool shedding_ = false;
+};
+
+}  // namespace pharos::dns

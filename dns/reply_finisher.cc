@@ -1,0 +1,103 @@
+#include "dns/reply_finisher.h"
+
+#include <optional>
+#include <utility>
+
+#include "base/log.h"
+#include "base/random.h"
+#include "dns/transfer/transfer.h"
+#include "dns/wire/reply_writer.h"
+
+namespace pharos::dns {
+namespace {
+
+constexpr uint64_t kNanosecondsPerSecond = 1'000'000'000;
+// How often the log may say that limiting began somewhere.
+constexpr absl::Duration kLimitLogInterval = absl::Seconds(1);
+
+// Whether the client has shown that it is where it says, so that a reply cannot hit anybody else.
+bool HasProvenItsAddress(const Query& query, const ReplyPath& path) {
+  return path.transport == Transport::kTcp || query.HasValidCookie();
+}
+
+}  // namespace
+
+void ReplyFinisher::SetRateLimit(const RateLimitOptions& options) {
+  if (limiter_ != nullptr && limiter_->options() == options) return;
+  limiter_ = options.IsOn() ? std::make_unique<RateLimiter>(options, SecureRandomU64()) : nullptr;
+}
+
+void ReplyFinisher::RefillNames(uint64_t now_ns) {
+  if (names_ == nullptr || now_ns - names_since_ns_ < kNanosecondsPerSecond) return;
+  names_since_ns_ = now_ns;
+  names_left_ = NameSample::kPerSecond;
+}
+
+size_t ReplyFinisher::Sign(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const {
+  const Query& query = origin.query;
+  return SignReply(query.message, query, *sources_.config().transfer, sources_,
+                   ReplyOctetsMax(query, origin.path.transport), reply, octets);
+}
+
+size_t ReplyFinisher::LimitAndObserve(const ReplyOrigin& origin, MutableOctets reply,
+                                      size_t octets) {
+  AnswerSource source = origin.source;
+  if (limiter_ != nullptr && octets > 0 && !HasProvenItsAddress(origin.query, origin.path)) {
+    const size_t left = LimitRate(origin, reply, octets);
+    if (left != octets) source = AnswerSource::kRateLimit;
+    octets = left;
+  }
+  for (const auto& observer : observers_) {
+    if (!observer->WantsReply()) continue;
+    const absl::Time asked = origin.asked != nullptr ? *origin.asked : sources_.Now();
+    observer->OnAnswered(
+        {origin.path, origin.query, reply.first(octets), source, asked, clock_.Now()});
+  }
+  return octets;
+}
+
+size_t ReplyFinisher::LimitRate(const ReplyOrigin& origin, MutableOctets reply, size_t octets) {
+  const IpAddress& client = origin.path.client.ip;
+  const absl::Time now = sources_.Now();
+  const RateLimitDecision decision =
+      limiter_->Judge(client, ClassifyResponse(origin.query, reply.first(octets)), now);
+  if (decision.began) LogLimiting(client, now);
+  switch (decision.verdict) {
+    case RateLimitDecision::kSend:
+      return octets;
+    case RateLimitDecision::kDrop:
+      return 0;
+    case RateLimitDecision::kSlip:
+      break;
+  }
+  const uint16_t flags = LoadU16(&reply[2]);
+  const auto rcode = static_cast<Rcode>(flags & 0x0f);
+  // Errors are as small as a truncated reply, and TCP would bring no other.
+  if (rcode != Rcode::kNoError && rcode != Rcode::kNxDomain) return octets;
+  ReplyWriter writer(origin.query, reply, kPlainUdpOctetsMax, true);
+  octets = writer.Finish(rcode, static_cast<uint16_t>((flags & (kFlagAa | kFlagRa)) | kFlagTc));
+  // A client that signed its query would discard the truncated reply without a signature.
+  return sources_.config().transfer != nullptr ? Sign(origin, reply, octets) : octets;
+}
+
+void ReplyFinisher::LogLimiting(const IpAddress& client, absl::Time now) {
+  if (now >= limit_logged_ && now - limit_logged_ < kLimitLogInterval) {
+    ++limits_unlogged_;
+    return;
+  }
+  limit_logged_ = now;
+  const RateLimitOptions& options = limiter_->options();
+  PHAROS_LOG(kWarn, "agent.dns", "rate limit: limiting replies: network=%s/%d others_since=%d",
+             NetworkOf(client, options).ToString(),
+             client.is_v4() ? options.ipv4_prefix : options.ipv6_prefix,
+             std::exchange(limits_unlogged_, 0));
+}
+
+void ReplyFinisher::NoteName(const Query& query, Rcode rcode) {
+  --names_left_;
+  if (query.question.empty()) return;
+  (void)names_->ring.Push(
+      SampledName{query.qname, query.qtype, rcode});  // A full one has names enough.
+}
+
+}  // namespace pharos::dns

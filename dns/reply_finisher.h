@@ -1,0 +1,98 @@
+// The last step of every reply, whatever made it: TSIG, rate limit, observers, counters. The
+// messages of a zone transfer are the only exception.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "base/clock.h"
+#include "dns/answer_sources.h"
+#include "dns/querylog/name_sample.h"
+#include "dns/querylog/query_observer.h"
+#include "dns/rate_limit.h"
+#include "dns/transport/listener.h"
+#include "dns/wire/query.h"
+#include "dns/worker_counters.h"
+
+namespace pharos::dns {
+
+// The size limit of a reply to the query.
+inline size_t ReplyOctetsMax(const Query& query, Transport transport) {
+  if (transport == Transport::kTcp) return kMessageOctetsMax;
+  const size_t asked = query.edns ? query.edns->udp_octets : kPlainUdpOctetsMax;
+  return std::clamp(asked, kPlainUdpOctetsMax, kUdpPayloadOctetsMax);
+}
+
+// What a reply belongs to. Borrowed for one call.
+struct ReplyOrigin {
+  const ReplyPath& path;
+  const Query& query;
+  AnswerSource source;
+  // When the query arrived, for a reply that had to wait. Null: in the current batch.
+  const absl::Time* asked = nullptr;
+  bool is_signed = false;  // The reply has its TSIG record already.
+};
+
+// One thread.
+class ReplyFinisher {
+ public:
+  // Borrows all three.
+  ReplyFinisher(const AnswerSources& sources, const Clock& clock, WorkerCounters& counters)
+      : sources_(sources), clock_(clock), counters_(counters) {}
+
+  // The reply is the first `octets` of `reply` and may be rewritten there. Returns how many bytes
+  // to send; 0 if the rate limit drops it.
+  size_t FinishReply(const ReplyOrigin& origin, MutableOctets reply, size_t octets) {
+    if (MayBeSigned(origin)) octets = Sign(origin, reply, octets);
+    if (limiter_ != nullptr || observed()) octets = LimitAndObserve(origin, reply, octets);
+    if (octets < kHeaderOctets) return octets;
+    const size_t rcode = reply[3] & 0x0f;
+    if (rcode < std::size(counters_.replies_by_rcode)) counters_.replies_by_rcode[rcode].Add();
+    if (names_left_ > 0) [[unlikely]]
+      NoteName(origin.query, static_cast<Rcode>(rcode));
+    return octets;
+  }
+
+  bool observed() const { return !observers_.empty(); }
+  // Shows the observers a message that has arrived.
+  void OnQuery(const ReplyPath& path, Octets message) {
+    for (const auto& observer : observers_) observer->OnQuery(path, message, sources_.Now());
+  }
+  // Lets the sample of names take more once a second has passed. `now_ns` is monotonic.
+  void RefillNames(uint64_t now_ns);
+
+  // A rate limit that has not changed remembers what it counted.
+  void SetRateLimit(const RateLimitOptions& options);
+  void SetObservers(std::vector<std::unique_ptr<QueryObserver>> observers) {
+    observers_ = std::move(observers);
+  }
+  void SetNames(std::shared_ptr<NameSample> names) { names_ = std::move(names); }
+  // Null when nothing is limited.
+  const RateLimiter* rate_limiter() const { return limiter_.get(); }
+
+ private:
+  bool MayBeSigned(const ReplyOrigin& origin) const {
+    return sources_.config().transfer != nullptr && !origin.is_signed;
+  }
+  size_t Sign(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const;
+  size_t LimitAndObserve(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
+  size_t LimitRate(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
+  void LogLimiting(const IpAddress& client, absl::Time now);
+  void NoteName(const Query& query, Rcode rcode);
+
+  const AnswerSources& sources_;
+  const Clock& clock_;
+  WorkerCounters& counters_;
+  std::unique_ptr<RateLimiter> limiter_;
+  absl::Time limit_logged_ = absl::InfinitePast();
+  uint64_t limits_unlogged_ = 0;
+  std::vector<std::unique_ptr<QueryObserver>> observers_;
+  std::shared_ptr<NameSample> names_;
+  uint32_t names_left_ = 0;      // Replies whose names are noted before the next second.
+  uint64_t names_since_ns_ = 0;  // When that second began.
+};
+
+}  // namespace pharos::dns
