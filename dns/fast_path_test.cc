@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "dns/testing/answer_test_world.h"
 #include "dns/testing/query_shapes.h"
+#include "dns/wire/reply_frame.h"
 
 namespace pharos::dns {
 namespace {

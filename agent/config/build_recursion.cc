@@ -161,6 +161,7 @@ void BuildRecursion(const Settings& settings, const Machine& machine, Config& co
   settings.Read("dns_config.recursor_ca_file", dns.recursor_ca_file);
   settings.Read("dns_config.recursor_ca_path", dns.recursor_ca_path);
   settings.Read("dns_config.loop_detection", dns.loop_detection);
+  settings.Read("dns_config.recursor_randomize_case", dns.recursor_randomize_case);
   BuildAllowRecursion(settings, dns);
   BuildRebinding(settings, dns);
 }

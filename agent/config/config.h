@@ -74,6 +74,7 @@ struct DnsConfig {
   std::vector<dns::ForwardZone> forward_zones;
   dns::RecursorStrategy recursor_strategy = dns::RecursorStrategy::kSequential;
   bool loop_detection = true;
+  bool recursor_randomize_case = true;
   bool rebind_protection = false;
   absl::Duration recursor_timeout = absl::Seconds(2);           // Of one upstream.
   absl::Duration recursor_deadline = absl::Milliseconds(4500);  // Of all of them.

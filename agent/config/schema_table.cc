@@ -139,6 +139,7 @@ constexpr Key kKeys[] = {
     {"dns_config.recursor_ca_file", kText, kYes, kReload},
     {"dns_config.recursor_ca_path", kText, kYes, kReload},
     {"dns_config.recursor_deadline", kDuration, kYes, kReload},
+    {"dns_config.recursor_randomize_case", kBool, kYes, kReload},
     {"dns_config.recursor_strategy", kText, kYes, kReload},
     {"dns_config.recursor_timeout", kDuration, kYes, kReload},
     {"dns_config.require_cookie", kBool, kYes, kReload},

@@ -132,6 +132,7 @@ dns::ResolverOptions MakeResolverOptions(const Config& config) {
   options.upstream_timeout = config.dns.recursor_timeout;
   options.deadline = config.dns.recursor_deadline;
   options.strategy = config.dns.recursor_strategy;
+  options.randomize_case = config.dns.recursor_randomize_case;
   options.cache_octets = static_cast<size_t>(config.dns.cache_octets);
   options.tls = {.ca_file = config.dns.recursor_ca_file,
                  .ca_path = config.dns.recursor_ca_path,

@@ -59,6 +59,7 @@ Forwarder::Forwarder(const ResolverOptions& options, FillRandom fill_random)
     : fill_random_(std::move(fill_random)),
       upstream_timeout_(options.upstream_timeout),
       deadline_(options.deadline),
+      randomize_case_(options.randomize_case),
       loop_probe_(options.loop_token),
       upstreams_(Seed(fill_random_)),
       cache_(options.cache_octets) {
@@ -68,6 +69,8 @@ Forwarder::Forwarder(const ResolverOptions& options, FillRandom fill_random)
 void Forwarder::Configure(const ResolverOptions& options) {
   upstream_timeout_ = options.upstream_timeout;
   deadline_ = options.deadline;
+  if (randomize_case_ && !options.randomize_case) cache_.FlushDenials();
+  randomize_case_ = options.randomize_case;
   loop_probe_ = LoopProbe(options.loop_token);
   const UpstreamList before = upstreams_;
   upstreams_.Set(options.upstreams, options.forward_zones, options.strategy);
@@ -136,7 +139,8 @@ void Forwarder::Renew(const UpstreamQuestion& question, absl::Time now, Forwarde
 void Forwarder::Join(FlightAt flight, const UpstreamQuestion& question, Waiter waiter,
                      absl::Time now, ForwarderOutput& out) {
   const bool is_own = std::ranges::any_of(flight->tries, [&question](const Try& each) {
-    return each.exchange != nullptr && IsOwnSpelling(each.exchange->query.spelled, question.qname);
+    return each.exchange != nullptr && each.exchange->random_case &&
+           IsOwnSpelling(each.exchange->query.spelled, question.qname);
   });
   if (is_own) {
     // It would wait for itself. SERVFAIL goes back the way it came, so that each of the circle may
@@ -242,6 +246,8 @@ void Forwarder::AskNext(FlightAt flight, absl::Time now, ForwarderOutput& out) {
 
 void Forwarder::AskAgain(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
   each.again_at = absl::InfiniteFuture();
+  // Without a reply to the check, the first reply stands.
+  if (each.checked != nullptr) return Settle(*flight, each, std::move(*each.checked), now, out);
   const bool tls = each.upstream->upstream().tls;
   if (each.state == Try::kAway) {
     each.state = Try::kAsked;
@@ -262,6 +268,13 @@ void Forwarder::AskAgain(FlightAt flight, Try& each, absl::Time now, ForwarderOu
   const bool keeps_edns =
       each.upstream->KnowsEdns() || (flight->question.dnssec_ok && each.exchange->datagrams == 1);
   each.exchange->silent_to_edns = each.exchange->query.edns && !keeps_edns;
+  // Silence may also be its answer to random letter case.
+  if (each.exchange->datagrams == kDatagramsMax - 1 && each.exchange->random_case &&
+      !each.upstream->case_sensitivity().has_answered()) {
+    each.exchange->query.spelled = flight->question.qname;
+    each.exchange->query.any_case = each.exchange->respelled = true;
+    each.exchange->random_case = false;
+  }
   Send(each, each.exchange->query.edns && keeps_edns, out);
   if (each.exchange->datagrams < kDatagramsMax) {
     each.again_at = std::max(now + each.upstream->Usual() * 2,
@@ -481,7 +494,7 @@ void Forwarder::OnReturn(const UpstreamHandle& upstream, absl::Time now, Forward
 void Forwarder::StartExchange(FlightAt flight, Try& each, Transport transport, absl::Time now,
                               ForwarderOutput& out) {
   EndExchange(each, out);
-  const UpstreamHealth& upstream = *each.upstream;
+  UpstreamHealth& upstream = *each.upstream;
   QuerySecret secret;
   fill_random_(secret.id);
   fill_random_(secret.letter_case);
@@ -491,6 +504,13 @@ void Forwarder::StartExchange(FlightAt flight, Try& each, Transport transport, a
   each.exchange->number = next_number_++;
   each.exchange->transport = transport;
   each.exchange->query = MakeUpstreamQuery(flight->question, secret, edns);
+  each.client_spelling =
+      each.client_spelling || !randomize_case_ || upstream.case_sensitivity().IsSensitive(now);
+  if (each.client_spelling) {
+    each.exchange->query.spelled = flight->question.qname;
+    each.exchange->query.any_case = true;
+  }
+  each.exchange->random_case = !each.client_spelling && !upstream.LosesCase();
   each.exchange->query.padded = upstream.upstream().tls;
   each.exchange->sent = now;
   const auto position = static_cast<size_t>(&each - flight->tries.data());
@@ -500,7 +520,8 @@ void Forwarder::StartExchange(FlightAt flight, Try& each, Transport transport, a
     each.again_at = now + kTlsPatience;
   } else if (transport == Transport::kTcp) {
     counters_.tcp.Add();
-    each.again_at = now + upstream_timeout_;
+    const absl::Duration brief = std::min(upstream.Usual() * 2, upstream_timeout_);
+    each.again_at = now + (upstream.LacksTcp(now) ? brief : upstream_timeout_);
   } else {
     each.again_at = now + upstream.Usual();
   }
@@ -537,6 +558,10 @@ void Forwarder::OnReply(uint64_t exchange, const SocketAddress& source, MutableO
   const UpstreamHandle upstream = each.upstream;
   UpstreamAnswer answer;
   ReplyTraits traits;
+  // Compared before the message is read, which overwrites its question.
+  const bool has_client_spelling =
+      under_way.respelled && message.size() > kHeaderOctets &&
+      AsText(message.subspan(kHeaderOctets)).starts_with(AsText(under_way.query.spelled.wire()));
   const auto read = [&] {
     return ReadUpstreamReply(under_way.query, under_way.transport, message, answer, &traits);
   };
@@ -568,6 +593,7 @@ void Forwarder::OnReply(uint64_t exchange, const SocketAddress& source, MutableO
       answer.rcode = Rcode::kServFail;
       answer.extended_error = {InfoCode::kOther, "a recursor's answer cannot be read"};
     }
+    if (has_client_spelling && IsGood(answer.rcode)) OnCaseDifference(*upstream, now);
     OnAnswer(flight, each, std::move(answer), traits.edns, now, out);
   }
   if (returned) OnReturn(upstream, now, out);
@@ -577,7 +603,10 @@ bool Forwarder::NoteReply(const Try& each, absl::Time now) {
   // An upstream that has no TCP may still be good over UDP, so neither failures nor replies over
   // TCP count.
   const Exchange& exchange = *each.exchange;
-  if (exchange.transport == Transport::kTcp && !each.upstream->upstream().tls) return false;
+  if (exchange.transport == Transport::kTcp && !each.upstream->upstream().tls) {
+    each.upstream->NoteTcpReply();
+    return false;
+  }
   const bool sent_once = exchange.datagrams == 1;
   return each.upstream->NoteReply(sent_once ? std::optional(now - exchange.sent) : std::nullopt,
                                   now);
@@ -604,17 +633,14 @@ void Forwarder::OnTruncated(FlightAt flight, Try& each, MutableOctets message, a
   part->rcode = Rcode::kNoError;
   part->truncated = true;
   flight->truncated = std::move(part);
-  if (each.upstream->LacksTcp(now)) {
-    EndExchange(each, out);
-    each.state = Try::kUseless;
-  } else {
-    StartExchange(flight, each, Transport::kTcp, now, out);
-  }
+  // A truncated reply has records, so it overrules a denial that was being checked.
+  if (std::exchange(each.checked, nullptr) != nullptr) OnCaseDifference(*each.upstream, now);
+  StartExchange(flight, each, Transport::kTcp, now, out);
   Advance(flight, now, out);
 }
 
 void Forwarder::OnNoTcp(Try& each, absl::Time now, ForwarderOutput& out) {
-  each.upstream->NoteNoTcp(now);
+  each.upstream->NoteTcpFailure(now);
   EndExchange(each, out);
   each.state = Try::kUseless;
 }
@@ -630,22 +656,55 @@ void Forwarder::OnAnswer(FlightAt flight, Try& each, UpstreamAnswer answer, bool
     StartExchange(flight, each, each.exchange->transport, now, out);
     return Advance(flight, now, out);
   }
+  if (IsGood(answer.rcode) && each.exchange->silent_to_edns && !has_edns) {
+    upstream.NoteSilentToEdns(now);
+  }
+  if (IsGood(answer.rcode) && asked_with_edns) upstream.NoteAcceptedEdns();
+  CaseSensitivity& sensitivity = upstream.case_sensitivity();
+  if (each.checked != nullptr) {
+    if (CaseSensitivity::Differs(*each.checked, answer)) {
+      OnCaseDifference(upstream, now);
+    } else {
+      answer = std::move(*each.checked);
+    }
+  } else if (!each.client_spelling &&
+             AsText(each.exchange->query.spelled.wire()) != AsText(flight->question.qname.wire())) {
+    if (!answer.answer.empty()) {
+      sensitivity.NoteAnswered();
+    } else if (sensitivity.TakeCheck(flight->question, answer, now)) {
+      each.checked = std::make_unique<UpstreamAnswer>(std::move(answer));
+      each.client_spelling = true;
+      StartExchange(flight, each, each.exchange->transport, now, out);
+      return Advance(flight, now, out);
+    }
+  }
+  Settle(*flight, each, std::move(answer), now, out);
+  Advance(flight, now, out);
+}
+
+void Forwarder::OnCaseDifference(UpstreamHealth& upstream, absl::Time now) {
+  // Denials that were not checked may be wrong.
+  if (upstream.NoteCaseDifference(now)) cache_.FlushDenials();
+}
+
+void Forwarder::Settle(Flight& flight, Try& each, UpstreamAnswer answer, absl::Time now,
+                       ForwarderOutput& out) {
+  UpstreamHealth& upstream = *each.upstream;
+  each.checked.reset();
   if (IsGood(answer.rcode)) {
     if (each.without_edns && SaysSomething(answer)) upstream.NoteNoEdns(now);
-    if (each.exchange->silent_to_edns && !has_edns) upstream.NoteSilentToEdns(now);
-    if (answer.rcode == Rcode::kNoError) upstream.NoteAnswered(flight->question, now);
+    if (answer.rcode == Rcode::kNoError) upstream.NoteAnswered(flight.question, now);
     each.state = Try::kAnswered;
     each.answer = std::make_unique<UpstreamAnswer>(std::move(answer));
   } else {
     each.state = Try::kUseless;
-    const bool more = flight->failure == nullptr || !flight->failure->extended_error;
-    if (more) flight->failure = std::make_unique<UpstreamAnswer>(std::move(answer));
+    const bool more = flight.failure == nullptr || !flight.failure->extended_error;
+    if (more) flight.failure = std::make_unique<UpstreamAnswer>(std::move(answer));
     if (loop_probe_.enabled() && upstream.TakeLoopProbe(now)) {
       StartLoopProbe(each.upstream, LoopProbe::AnyDomain(), now, out);
     }
   }
   EndExchange(each, out);
-  Advance(flight, now, out);
 }
 
 void Forwarder::OnFailure(uint64_t exchange, absl::Time now, ForwarderOutput& out) {
@@ -655,6 +714,10 @@ void Forwarder::OnFailure(uint64_t exchange, absl::Time now, ForwarderOutput& ou
   Try& each = flight->tries[at->second.position];
   const UpstreamHandle upstream = each.upstream;
   counters_.failures.Add();
+  if (each.checked != nullptr) {
+    Settle(*flight, each, std::move(*each.checked), now, out);
+    return Advance(flight, now, out);
+  }
   if (each.exchange->transport == Transport::kTcp && !upstream->upstream().tls) {
     OnNoTcp(each, now, out);
     return Advance(flight, now, out);
@@ -706,7 +769,14 @@ void Forwarder::Succeed(FlightAt flight, Try& each, absl::Time now, ForwarderOut
   UpstreamAnswer answer = std::move(*each.answer);
   // Those ahead of it may have another answer once they are there again.
   const bool stands_in = !upstreams_.equal() && &each != flight->tries.data();
-  if (!flight->outdated) cache_.Insert(flight->question, answer, now, stands_in);
+  // The cache ignores case. A recursor that does not may know the name in another spelling.
+  const Name& qname = flight->question.qname;
+  const bool denies_spelling =
+      each.client_spelling && IsDenial(answer) &&
+      (!randomize_case_ || each.upstream->case_sensitivity().IsSensitive(now)) &&
+      AsText(qname.wire()) != AsText(qname.Lower().wire());
+  if (!flight->outdated && !denies_spelling)
+    cache_.Insert(flight->question, answer, now, stands_in);
   if (failed_in_row_ >= kFailuresOfNetwork) cache_.ForgetOutage();
   failed_in_row_ = 0;
   Finish(flight, std::move(answer), out);

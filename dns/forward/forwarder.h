@@ -69,6 +69,9 @@ struct ResolverOptions {
   // An answer or SERVFAIL leaves within this: clients such as dig give up after 5 s.
   absl::Duration deadline = absl::Milliseconds(4500);
   RecursorStrategy strategy = RecursorStrategy::kSequential;
+  // Whether queries have random letter case, which makes replies harder to forge. Otherwise names
+  // are sent as the client spelled them.
+  bool randomize_case = true;
   size_t cache_octets = size_t{16} << 20;
   TlsClientFiles tls;      // Whom upstreams by TLS are trusted by.
   std::string loop_token;  // As LoopProbe takes it.
@@ -165,6 +168,8 @@ class Forwarder {
     int datagrams = 0;
     bool silent_to_edns = false;  // It was sent again without.
     int mismatches = 0;
+    bool random_case = false;
+    bool respelled = false;  // After silence, it was sent again in the client's spelling.
   };
   // One upstream, as far as one flight is concerned.
   struct Try {
@@ -183,6 +188,9 @@ class Forwarder {
     absl::Duration again_after;
     std::unique_ptr<Exchange> exchange;  // At most one is under way.
     std::unique_ptr<UpstreamAnswer> answer;
+    // Its reply to random letter case, while that is checked in the client's spelling.
+    std::unique_ptr<UpstreamAnswer> checked;
+    bool client_spelling = false;  // The name is sent as the client spelled it.
   };
   struct Waiter {
     Resolver::Done done;
@@ -274,6 +282,10 @@ class Forwarder {
 
   void OnAnswer(FlightAt flight, Try& each, UpstreamAnswer answer, bool has_edns, absl::Time now,
                 ForwarderOutput& out);
+  // Takes the reply as this upstream's result.
+  void Settle(Flight& flight, Try& each, UpstreamAnswer answer, absl::Time now,
+              ForwarderOutput& out);
+  void OnCaseDifference(UpstreamHealth& upstream, absl::Time now);
   void OnTruncated(FlightAt flight, Try& each, MutableOctets message, absl::Time now,
                    ForwarderOutput& out);
   void OnMismatch(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
@@ -294,6 +306,7 @@ class Forwarder {
 
   FillRandom fill_random_;
   absl::Duration upstream_timeout_, deadline_;
+  bool randomize_case_;
   LoopProbe loop_probe_;
   UpstreamList upstreams_;
   AnswerCache cache_;

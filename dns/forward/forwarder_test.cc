@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <map>
 #include <set>
 #include <string>
@@ -45,8 +46,9 @@ struct Simulated {
   Does udp = Does::kAnswer;
   Does tcp = Does::kNothing;
   absl::Duration delay = absl::Milliseconds(10);
-  std::string silent_about = {};  // Names with this in them.
-  std::string loops_below = {};   // It asks the forwarder about names below this.
+  std::string silent_about = {};         // Names with this in them.
+  std::string loops_below = {};          // It asks the forwarder about names below this.
+  std::optional<Does> to_capitals = {};  // What it does instead for a name with a capital letter.
 };
 
 // A forwarder among upstreams, on a clock of its own. Everything that is to happen happens in
@@ -150,11 +152,13 @@ class Simulation {
 
   void Happen(const ForwarderOutput::Send& send, bool again) {
     const Simulated& upstream = upstreams_[IndexOf(send.upstream.address)];
-    const Does does = send.transport == Transport::kUdp ? upstream.udp : upstream.tcp;
-    if (does == Does::kNothing || (does == Does::kLoseFirst && !again)) return;
-    if (does == Does::kSilentOnOpt && LoadU16(&send.message[10]) == 1) return;
     Name qname;
     ReadName(send.message, kHeaderOctets, qname);
+    Does does = send.transport == Transport::kUdp ? upstream.udp : upstream.tcp;
+    if (upstream.to_capitals && qname.ToText() != qname.Lower().ToText())
+      does = *upstream.to_capitals;
+    if (does == Does::kNothing || (does == Does::kLoseFirst && !again)) return;
+    if (does == Does::kSilentOnOpt && LoadU16(&send.message[10]) == 1) return;
     const std::string& silent_about = upstream.silent_about;
     const bool silent = qname.Lower().ToText().find(silent_about) != std::string::npos;
     if (!silent_about.empty() && silent) return;
@@ -271,14 +275,19 @@ TEST(Forwarder, GoesFromUpstreamToUpstreamUntilOneAnswers) {
     int want_upstream;  // Whose address is in the answer; 0: none is.
   } kRows[] = {
       {"the first answers", {{}, {}}, "1u", Rcode::kNoError, 10, 1},
-      {"NXDOMAIN is an answer", {{Does::kNxDomain}, {}}, "1u", Rcode::kNxDomain, 10, 0},
-      {"SERVFAIL is none", {{Does::kServFail}, {}}, "1u 2u", Rcode::kNoError, 20, 2},
-      {"nor is REFUSED", {{Does::kRefused}, {}}, "1u 2u", Rcode::kNoError, 20, 2},
+      {"NXDOMAIN is an answer, once it is checked for letter case",
+       {{Does::kNxDomain}, {}},
+       "1u 1u",
+       Rcode::kNxDomain,
+       20,
+       0},
+      {"SERVFAIL is none", {{Does::kServFail}, {}}, "1u 1u 2u", Rcode::kNoError, 30, 2},
+      {"nor is REFUSED", {{Does::kRefused}, {}}, "1u 1u 2u", Rcode::kNoError, 30, 2},
       {"all of them refuse",
        {{Does::kRefused}, {Does::kRefused}},
-       "1u 2u",
+       "1u 1u 2u 2u",
        Rcode::kServFail,
-       20,
+       40,
        0},
       {"nobody listens", {{Does::kRefuseConnection}, {}}, "1u 2u", Rcode::kNoError, 20, 2},
       {"a dead one is found out soon", {{Does::kNothing}, {}}, "", Rcode::kNoError, 700, 2},
@@ -322,9 +331,9 @@ TEST(Forwarder, GoesFromUpstreamToUpstreamUntilOneAnswers) {
       {"another source is not heard", {{Does::kOtherSource}, {}}, "", Rcode::kNoError, 700, 2},
       {"what cannot be read is no answer, with EDNS or without",
        {{Does::kGarbage}, {}},
-       "1u 1u 2u",
+       "1u 1u 1u 2u",
        Rcode::kNoError,
-       30,
+       40,
        2},
       {"no EDNS: FORMERR", {{Does::kFormErrOnOpt}}, "1u 1u", Rcode::kNoError, 20, 1},
       {"no EDNS: SERVFAIL", {{Does::kServFailOnOpt}}, "1u 1u", Rcode::kNoError, 20, 1},
@@ -408,7 +417,9 @@ TEST(Forwarder, AnswersFromTheCacheAfterwards) {
 }
 
 TEST(Forwarder, AFailureIsNotAskedForAgainAtOnce) {
-  Simulation simulation({{Does::kServFail}});
+  ResolverOptions options;
+  options.randomize_case = false;  // Otherwise each failure is checked by a second query.
+  Simulation simulation({{Does::kServFail}}, options);
   simulation.AskAndRun(kWww);
   EXPECT_EQ(simulation.TakeSent(), "1u");
   EXPECT_EQ(simulation.AskAndRun(kWww).answer->rcode, Rcode::kServFail);
@@ -651,10 +662,109 @@ TEST(Forwarder, WhatAnUpstreamLacksIsRemembered) {
   const auto cut = no_tcp.AskAndRun(kWww);
   EXPECT_EQ(cut.answer->rcode, Rcode::kNoError);
   EXPECT_TRUE(cut.answer->truncated);
+  EXPECT_EQ(lacks(no_tcp), "0 things");
+  for (int i = 0; i < 2; ++i) EXPECT_TRUE(no_tcp.AskAndRun(kWww).answer->truncated);
   EXPECT_EQ(lacks(no_tcp), "no TCP");
-  no_tcp.TakeSent();
-  EXPECT_TRUE(no_tcp.AskAndRun(kWww).answer->truncated);
-  EXPECT_EQ(no_tcp.TakeSent(), "1u");
+}
+
+bool Lacks(Simulation& simulation, const std::string& what) {
+  const auto all = simulation.forwarder().upstreams()[0]->Lacks(simulation.now());
+  return std::ranges::find(all, what) != all.end();
+}
+
+// Long enough that random letter case always has a capital.
+UpstreamQuestion LongName(int number, const char* domain = "internal.example.") {
+  return Ask(absl::StrFormat("a-name-with-a-great-many-letters-%d.%s", number, domain));
+}
+
+TEST(Forwarder, TcpIsUsedAgainAsSoonAsItWorks) {
+  for (const Does failure : {Does::kNothing, Does::kRefuseConnection}) {
+    for (const int failures : {1, 10}) {
+      Simulation simulation({{Does::kTruncate, failure}});
+      for (int i = 0; i < failures; ++i) {
+        const absl::Time asked = simulation.now();
+        const auto result = simulation.AskAndRun(LongName(i));
+        EXPECT_TRUE(result.answer->truncated);
+        if (i >= UpstreamHealth::kFailuresToLack) {
+          EXPECT_LT(result.when - asked, absl::Seconds(1)) << "it is no longer waited for long";
+        }
+      }
+      simulation.upstream(0).tcp = Does::kAnswer;
+      EXPECT_EQ(simulation.AskAndRun(kWww).answer->answer.size(), 1u);
+      EXPECT_FALSE(Lacks(simulation, "no TCP"));
+    }
+  }
+}
+
+TEST(Forwarder, OneRefusalOfEdnsDoesNotTurnItOff) {
+  Simulation simulation({Simulated{}});
+  for (int i = 0; i < 10; ++i) {
+    simulation.upstream(0).udp = i % 2 == 0 ? Does::kAnswer : Does::kFormErrOnOpt;
+    EXPECT_EQ(simulation.AskAndRun(LongName(i)).answer->answer.size(), 1u);
+    EXPECT_FALSE(Lacks(simulation, "no EDNS"));
+  }
+  for (int i = 10; i < 12; ++i) simulation.AskAndRun(LongName(i));
+  EXPECT_TRUE(Lacks(simulation, "no EDNS"));
+}
+
+TEST(Forwarder, ACaseSensitiveRecursorGetsTheClientsSpelling) {
+  for (const Does denial : {Does::kNxDomain, Does::kRefused, Does::kServFail, Does::kNothing}) {
+    SCOPED_TRACE(static_cast<int>(denial));
+    Simulation simulation({{.to_capitals = denial}});
+    for (int i = 0; i < CaseSensitivity::kDifferencesToBelieve; ++i) {
+      EXPECT_FALSE(Lacks(simulation, "case-sensitive"));
+      EXPECT_EQ(simulation.AskAndRun(LongName(i)).answer->answer.size(), 1u);
+    }
+    EXPECT_TRUE(Lacks(simulation, "case-sensitive"));
+    simulation.TakeSent();
+    EXPECT_EQ(simulation.AskAndRun(LongName(9)).answer->answer.size(), 1u);
+    EXPECT_EQ(simulation.TakeSent(), "1u");
+
+    simulation.upstream(0).to_capitals.reset();
+    simulation.Wait(CaseSensitivity::kLifetime);
+    simulation.AskAndRun(LongName(10));
+    EXPECT_NE(simulation.last_sent_qname().ToText(), LongName(10).qname.ToText());
+  }
+}
+
+TEST(Forwarder, ChecksOfDenialsAreLimited) {
+  Simulation simulation({{Does::kNxDomain}});
+  for (int i = 0; i < 100; ++i) {
+    EXPECT_EQ(simulation.AskAndRun(LongName(i)).answer->rcode, Rcode::kNxDomain);
+  }
+  EXPECT_EQ(simulation.forwarder().counters().queries.value(), 100u + CaseSensitivity::kCheckBurst);
+  EXPECT_FALSE(Lacks(simulation, "case-sensitive"));
+
+  // Names that were denied without a check are asked again once the recursor is detected.
+  simulation.upstream(0) = {.to_capitals = Does::kNxDomain};
+  simulation.Wait(2 * CaseSensitivity::kCheckInterval);
+  for (const int number : {100, 101, 50}) {
+    EXPECT_EQ(simulation.AskAndRun(LongName(number)).answer->rcode, Rcode::kNoError) << number;
+  }
+}
+
+TEST(Forwarder, ADenialStandsWhenItsCheckFails) {
+  for (const Does check : {Does::kNothing, Does::kServFail, Does::kRefuseConnection}) {
+    Simulation simulation({{.udp = check, .to_capitals = Does::kNxDomain}});
+    const auto result = simulation.AskAndRun(LongName(1));
+    EXPECT_EQ(result.answer->rcode, Rcode::kNxDomain);
+    EXPECT_LT(result.when - kStart, absl::Seconds(1));
+  }
+}
+
+TEST(Forwarder, WithoutRandomCaseASecondClientIsNotTakenForALoop) {
+  ResolverOptions options;
+  for (const Does does : {Does::kAnswer, Does::kLowerCase}) {
+    options.randomize_case = does == Does::kLowerCase;
+    Simulation simulation({{does}}, options);
+    simulation.AskAndRun(LongName(0));
+    Simulation::Result first, second;
+    simulation.Ask(LongName(1), first);
+    EXPECT_EQ(simulation.last_sent_qname().ToText(), LongName(1).qname.ToText());
+    simulation.Ask(LongName(1), second);
+    simulation.Run();
+    EXPECT_EQ(second.answer->rcode, Rcode::kNoError);
+  }
 }
 
 TEST(Forwarder, GivesStaleAnswersSoonWhereAllAreDown) {
@@ -762,7 +872,7 @@ TEST(Forwarder, AnUpstreamThatAsksUsIsFoundOutAndNotAsked) {
   simulation.AskAndRun(Ask("c.example."));
   EXPECT_EQ(simulation.TakeSent(), "1u 2u") << "the probe goes beside the question";
   simulation.AskAndRun(Ask("d.example."));
-  EXPECT_EQ(simulation.TakeSent(), "1u") << "it asks us no more";
+  EXPECT_EQ(simulation.TakeSent(), "1u 1u") << "it asks us no more; the second checks the case";
   simulation.Run();
   EXPECT_EQ(simulation.open(), 0u);
 }

@@ -83,6 +83,7 @@ void UpstreamHealth::NoteEdns() {
 }
 
 void UpstreamHealth::NoteNoEdns(absl::Time now) {
+  if (edns_ && ++edns_refusals_ < kFailuresToLack) return;
   edns_ = false;
   if (!LacksEdns(now)) LogLack(upstream_, "without EDNS, as it answers nothing else");
   lacks_edns_until_ = now + kLackLifetime;
@@ -92,9 +93,30 @@ void UpstreamHealth::NoteSilentToEdns(absl::Time now) {
   if (!edns_ && ++silences_ >= kSilencesToBelieve) NoteNoEdns(now);
 }
 
-void UpstreamHealth::NoteNoTcp(absl::Time now) {
-  if (!LacksTcp(now)) LogLack(upstream_, "by UDP alone, as it takes no TCP; long answers are cut");
-  lacks_tcp_until_ = now + kLackLifetime;
+void UpstreamHealth::NoteTcpReply() {
+  tcp_failures_ = 0;
+  lacks_tcp_until_ = absl::InfinitePast();
+}
+
+void UpstreamHealth::NoteTcpFailure(absl::Time now) {
+  if (LacksTcp(now)) return;
+  if (tcp_failures_ < kFailuresToLack && ++tcp_failures_ == kFailuresToLack) {
+    PHAROS_LOG(kWarn, "agent.dns",
+               "Recursor does not answer over TCP; large answers are truncated until it does: "
+               "address=%s",
+               upstream_.ToString());
+  }
+  if (tcp_failures_ == kFailuresToLack) lacks_tcp_until_ = now + kTcpLackLifetime;
+}
+
+bool UpstreamHealth::NoteCaseDifference(absl::Time now) {
+  if (!case_sensitivity_.NoteDifference(now)) return false;
+  PHAROS_LOG(
+      kWarn, "agent.dns",
+      "Recursor denies names in random letter case; it gets the client's spelling for %s. To "
+      "make that permanent, set dns_config.recursor_randomize_case = false: address=%s",
+      absl::FormatDuration(CaseSensitivity::kLifetime), upstream_.ToString());
+  return true;
 }
 
 void UpstreamHealth::NoteLosesCase() {
@@ -107,6 +129,7 @@ std::vector<std::string> UpstreamHealth::Lacks(absl::Time now) const {
   if (LacksEdns(now)) lacks.emplace_back("no EDNS");
   if (LacksTcp(now)) lacks.emplace_back("no TCP");
   if (loses_case_) lacks.emplace_back("loses letter case");
+  if (case_sensitivity_.IsSensitive(now)) lacks.emplace_back("case-sensitive");
   return lacks;
 }
 

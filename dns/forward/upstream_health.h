@@ -10,6 +10,7 @@
 
 #include "absl/time/time.h"
 #include "base/counter.h"
+#include "dns/forward/case_sensitivity.h"
 #include "dns/forward/resolver.h"
 #include "dns/forward/upstream.h"
 
@@ -41,9 +42,12 @@ class UpstreamHealth {
   static constexpr absl::Duration kUsualMin = absl::Milliseconds(200);
   static constexpr absl::Duration kUsualUnknown = absl::Milliseconds(300);
   static constexpr absl::Duration kUsualMax = absl::Seconds(1);
-  // How long it is remembered that it has no TCP or no EDNS. These may be no more than a fault on
-  // the way.
+  // How long it is remembered that it has no EDNS. That may be no more than a fault on the way.
   static constexpr absl::Duration kLackLifetime = absl::Minutes(15);
+  // Failures in a row before it counts as lacking TCP, or the EDNS that it has shown before.
+  static constexpr int kFailuresToLack = 3;
+  // While it lacks TCP, TCP is still tried but not waited for long. After this time it is again.
+  static constexpr absl::Duration kTcpLackLifetime = absl::Minutes(1);
   // Queries with EDNS that it did not answer, and the same without which it did, before it counts
   // as one that knows no EDNS: datagrams get lost.
   static constexpr int kSilencesToBelieve = 2;
@@ -82,15 +86,21 @@ class UpstreamHealth {
   // What it was seen to do with EDNS.
   void NoteEdns();
   void NoteNoEdns(absl::Time now);
+  // It gave a good answer to a query with EDNS.
+  void NoteAcceptedEdns() { edns_refusals_ = 0; }
   void NoteSilentToEdns(absl::Time now);
   bool KnowsEdns() const { return edns_; }
   bool LacksEdns(absl::Time now) const { return now < lacks_edns_until_; }
-  void NoteNoTcp(absl::Time now);
+  void NoteTcpReply();
+  void NoteTcpFailure(absl::Time now);
   bool LacksTcp(absl::Time now) const { return now < lacks_tcp_until_; }
   // It repeats questions in other letter case than they were asked in.
   void NoteLosesCase();
   bool LosesCase() const { return loses_case_; }
-  // All of this, for people: "no EDNS", "no TCP", "loses letter case".
+  CaseSensitivity& case_sensitivity() { return case_sensitivity_; }
+  // As CaseSensitivity::NoteDifference, and logs when it returns true.
+  bool NoteCaseDifference(absl::Time now);
+  // All of this, for people: "no EDNS", "no TCP", "loses letter case", "case-sensitive".
   std::vector<std::string> Lacks(absl::Time now) const;
 
   void NoteLoop(bool looping);
@@ -121,7 +131,10 @@ class UpstreamHealth {
   int silences_ = 0;
   absl::Time lacks_edns_until_ = absl::InfinitePast();
   absl::Time lacks_tcp_until_ = absl::InfinitePast();
+  int edns_refusals_ = 0;  // In a row.
+  int tcp_failures_ = 0;   // In a row.
   bool loses_case_ = false;
+  CaseSensitivity case_sensitivity_;
 
   absl::Time loop_probe_at_ = absl::InfinitePast();
   absl::Time zone_probe_at_ = absl::InfinitePast();

@@ -2,8 +2,7 @@
 // Each function returns the end of what it wrote.
 #pragma once
 
-#include <arpa/inet.h>
-
+#include <bit>
 #include <cstdint>
 #include <cstring>
 
@@ -12,13 +11,13 @@
 namespace pharos::dns {
 
 inline uint8_t* Put16(uint8_t* at, uint16_t value) {
-  value = htons(value);
+  if constexpr (std::endian::native == std::endian::little) value = __builtin_bswap16(value);
   std::memcpy(at, &value, sizeof value);
   return at + sizeof value;
 }
 
 inline uint8_t* Put32(uint8_t* at, uint32_t value) {
-  value = htonl(value);
+  if constexpr (std::endian::native == std::endian::little) value = __builtin_bswap32(value);
   std::memcpy(at, &value, sizeof value);
   return at + sizeof value;
 }

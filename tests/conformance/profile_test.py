@@ -56,6 +56,21 @@ class Standard(catalog.CatalogTest):
                 reply = self.dig(qname, qtype)
                 self.assertEqual((len(reply.answer), "tc" in reply.flags), (count, False))
 
+    def test_tcp_has_what_fits_and_no_tc(self):
+        """Resolvers treat TC over TCP as a failure, since there is nothing larger to try."""
+        with catalog.CatalogServer(self.config, catalog.instances("vast", 5000, "10.5")) as server:
+            for qtype, at_least in ("SRV", 1000), ("A", 4000), ("ANY", 4000):
+                reply = server.dig("vast.service.consul", qtype, "+tcp")
+                self.assertNotIn("tc", reply.flags, qtype)
+                self.assertIn(len(reply.answer), range(at_least, 5000))
+
+    def test_ptr_records_have_the_ttl_of_their_target(self):
+        for profile, ttls in ("standard", [30, 10]), ("consul", [0, 0]):
+            config = {"dns_config": {"profile": profile, "node_ttl": "30s", "service_ttl": {"thr*": "10s"}}}
+            with catalog.CatalogServer(config, COMMANDS) as server:
+                self.assertEqual([server.dig(name, "PTR").answer[0].ttl
+                                  for name in ("9.0.1.10.in-addr.arpa", "1.0.4.10.in-addr.arpa")], ttls)
+
     def test_additional_rrsets_are_whole_or_not_there(self):
         for options in ["+noedns"], ["+bufsize=1232"]:
             reply = self.dig("tomany.service.consul", "SRV", "+ignore", *options)
@@ -94,7 +109,7 @@ class Standard(catalog.CatalogTest):
         with catalog.CatalogServer(config, COMMANDS) as server:
             for options in ["+noedns", "+ignore"], ["+bufsize=4096", "+ignore"], ["+tcp"]:
                 reply = server.dig(MANY, "A", *options)
-                self.assertEqual((len(reply.answer), "tc" in reply.flags), (2, True), reply)
+                self.assertEqual((len(reply.answer), "tc" in reply.flags), (2, "+tcp" not in options), reply)
             self.assertEqual(server.dig("nosuch.service.consul").authority[0].ttl, 5)
 
 

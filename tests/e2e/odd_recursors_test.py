@@ -1,0 +1,113 @@
+"""Recursors that lose a TCP query or mind letter case, and what clients get of cached replies."""
+import pathlib
+import subprocess
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import http_client
+import lib
+import upstream
+import wire
+
+KEY = "hmac-sha256:xfr:c2VjcmV0c2VjcmV0c2VjcmV0"
+
+
+def a(name, last=1):
+    return wire.record(name, "A", 300, bytes([192, 0, 2, last]))
+
+
+class CaseSensitive(upstream.Upstream):
+    """Knows the names under internal.example only as they were added, like a container engine's."""
+
+    def __init__(self, names, denial=wire.NXDOMAIN):
+        super().__init__()
+        self.denial, self.spellings, self.known = denial, [], [wire.name(name) for name in names]
+        for name in [*names, "www.example.com"]:
+            self.add(name, "A", a(name))
+
+    def _reply(self, message, truncate):
+        qname = message[12:message.index(b"\0", 12) + 1]
+        self.spellings.append(qname)
+        if b"\x08internal" not in qname.lower() or qname in self.known:
+            return super()._reply(message, truncate)
+        soa = wire.record("example", "SOA", 300, wire.name("ns") * 2 + bytes(18) + b"\1\0")
+        return (wire.header(wire.Head(message).ident, wire.QR | wire.RA | self.denial, 1, 0, 1) +
+                message[12:12 + len(qname) + 4] + soa)
+
+
+class OddRecursors(unittest.TestCase):
+    def start(self, server, definitions=None, **dns_config):
+        self.enterContext(server)
+        return self.enterContext(lib.Agent({"recursors": [server.address], "dns_config": dns_config}, definitions))
+
+    def lacks(self, agent):
+        return http_client.Client(agent.ports["http"]).get("dns/cache").json["Upstreams"][0]["Lacks"]
+
+    def test_one_lost_tcp_query_does_not_truncate_the_next_answers(self):
+        server = upstream.Upstream()
+        agent = self.start(server, recursor_timeout="300ms")
+        server.truncate = True
+        for name in "lost.example", "next.example":
+            server.add(name, "A", a(name))
+        reply = server._reply
+        server._reply = lambda message, by_udp: reply(message, by_udp) if by_udp else None
+        self.assertIn("tc", agent.dig("lost.example", "A", "+tcp").flags)
+        server._reply = reply
+        self.assertEqual(agent.dig("next.example").rdata(), ["192.0.2.1"])
+        self.assertNotIn("no TCP", self.lacks(agent))
+
+    def test_a_case_sensitive_recursor_is_detected(self):
+        names = ["database.internal.example", "MyBackend.internal.example", "third.internal.example"]
+        for denial in wire.NXDOMAIN, wire.REFUSED, wire.NOERROR:
+            with self.subTest(denial=denial):
+                server = CaseSensitive(names, denial)
+                agent = self.start(server)
+                for name in "www.example.com", *names[:2]:
+                    self.assertEqual(agent.dig(name).rdata(), ["192.0.2.1"])
+                self.assertIn("case-sensitive", self.lacks(agent))
+                self.assertIn("recursor_randomize_case", agent.log())
+                server.spellings.clear()
+                self.assertEqual(agent.dig(names[2]).rdata(), ["192.0.2.1"])
+                self.assertEqual(server.spellings, [wire.name(names[2])])
+
+    def test_a_key_turns_random_case_off(self):
+        name = "database.internal.example"
+        server = CaseSensitive([name])
+        agent = self.start(server, recursor_randomize_case=False)
+        self.assertEqual(agent.dig(name.upper()).status, "NXDOMAIN")
+        self.assertEqual(agent.dig(name).rdata(), ["192.0.2.1"], "another spelling's denial is not cached")
+        self.assertEqual(set(server.spellings), {wire.name(name.upper()), wire.name(name)})
+
+    def test_replies_that_involve_a_recursor_are_signed(self):
+        server = upstream.Upstream()
+        server.add("www.example.com", "A", a("www.example.com"))
+        agent = self.start(server, {"db.json": {"service": {"name": "db", "address": "www.example.com"}}},
+                           zone_transfer={"keys": [KEY]})
+        # Each twice: from the recursor, then from the cache.
+        for name in ["www.example.com", "none.example.com", "db.service.consul", "consul.service.consul"] * 2:
+            with self.subTest(name):
+                said = subprocess.run(["dig", "-r", "-y", KEY, "-p", str(agent.dns_port), "@127.0.0.1", name],
+                                      stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True).stdout
+                self.assertIn("TSIG PSEUDOSECTION", said)
+                self.assertNotIn("verify", said)
+
+    def test_a_cached_reply_keeps_nothing_of_an_earlier_client(self):
+        server = upstream.Upstream()
+        server.add("www.example.com", "A", *(a("www.example.com", last) for last in (1, 2, 3)))
+        agent = self.start(server)
+        first = set()
+        for round_number in range(20):
+            for name, options in ("www.example.com", ["+cookie"]), ("WWW.Example.COM", ["+noedns"]):
+                reply = agent.dig(name, "A", *options)
+                self.assertEqual({record.owner for record in reply.answer}, {name + "."})
+                self.assertEqual(reply.edns is None, "+noedns" in options)
+                self.assertNotIn("mismatch", reply.text)
+                first.add(reply.answer[0].rdata)
+            self.assertEqual(agent.metric("pharos_cache_hits_total"), 2 * round_number + 1)
+        self.assertEqual(len(first), 3, "each address comes first at times")
+        self.assertGreaterEqual(agent.metric("pharos_dns_fast_path_total"), 39)
+
+
+if __name__ == "__main__":
+    lib.main()
