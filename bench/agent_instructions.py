@@ -8,7 +8,7 @@ of queries on the fast path. Queries arrive in bursts of N (64). -only selects t
 contains one of the words. -profiles saves each row's profile for callgrind_annotate.
 
 -check compares the mixes and the main rows with bench/agent_instructions.json, which is of the
-release build, and ends with `N passed, N failed`: a count more than 3 % from the record fails, and
+release build, and ends with `N passed, N failed`: a count more than 3 % (uncached: 8 %) from the record fails, and
 so does a mix with less than 95 % on the fast path. -record rewrites that file.
 """
 import argparse
@@ -37,6 +37,8 @@ from traffic import Group, Query  # noqa: E402
 
 RECORD = ROOT / "bench" / "agent_instructions.json"
 TOLERANCE = 0.03
+# Source ports are replaced by age, so this row's count rises a little on a slow machine.
+UNCACHED_TOLERANCE = 0.08
 FAST_SHARE_MIN = 0.95
 BURST = 64
 # The lower count is taken: a timer that fires during a round only adds to it.
@@ -265,7 +267,8 @@ def check(counted: Sequence[tuple[str, int, float | None]]) -> bool:
     failed = 0
     for name, instructions, fast in counted:
         known = recorded.get(name)
-        good = known is not None and abs(instructions - known) <= TOLERANCE * known
+        tolerance = UNCACHED_TOLERANCE if ROWS[name].uncached else TOLERANCE
+        good = known is not None and abs(instructions - known) <= tolerance * known
         good = good and (not name.startswith("mix") or (fast or 0) >= FAST_SHARE_MIN)
         failed += not good
         print("ok  " if good else "FAIL", line(name, instructions, fast),

@@ -40,7 +40,7 @@ def count(program: pathlib.Path, kind: str, batch: int, *options: str) -> float:
 def main() -> None:
     parser = argparse.ArgumentParser(usage=__doc__.removeprefix("Usage: "), allow_abbrev=False)
     parser.add_argument("-record", action="store_true")
-    parser.add_argument("-build", type=pathlib.Path, default=ROOT / "build-instructions")
+    parser.add_argument("-build", type=pathlib.Path, default=ROOT / "build-release")
     arguments = parser.parse_args()
     program = arguments.build / "bench/instructions/instructions"
     counted = {f"{kind}, {batch} at a time": round(count(program, kind, batch))

@@ -40,29 +40,30 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
   return ReadQuery::kExternal;
 }
 
-void FastPath::LookUp(std::span<const Octets> requests, const registry::Snapshot& snapshot,
-                      ReadQuery* read) const {
-  const std::span<ReadQuery> batch(read, requests.size());
+[[gnu::flatten]] void FastPath::LookUp(std::span<const Octets> requests,
+                                       const registry::Snapshot& snapshot, ReadQuery* read) const {
+  std::array<ReadQuery*, kBatchMax> services, externals;
+  size_t service_count = 0, external_count = 0;
   for (const Octets request : requests) {
     read->parsed = ParseQuery(request, read->query);
     read->kind = Classify(*read);
-    if (read->kind == ReadQuery::kService) read->service.Start(snapshot);
-    if (read->kind == ReadQuery::kExternal) cache_->PrefetchPlace(read->key);
+    if (read->kind == ReadQuery::kService) {
+      read->service.Start(snapshot);
+      services[service_count++] = read;
+    } else if (read->kind == ReadQuery::kExternal) {
+      cache_->PrefetchPlace(read->key);
+      externals[external_count++] = read;
+    }
     ++read;
   }
-  for (ReadQuery& each : batch) {
-    if (each.kind == ReadQuery::kService) each.service.PrefetchShard();
-    if (each.kind == ReadQuery::kExternal) cache_->PrefetchEntry(each.key);
+  for (const ReadQuery* each : std::span(externals).first(external_count)) {
+    cache_->PrefetchEntry(each->key);
   }
-  for (ReadQuery& each : batch) {
-    if (each.kind == ReadQuery::kService) each.service.PrefetchSlot();
-  }
-  for (ReadQuery& each : batch) {
-    if (each.kind == ReadQuery::kService) each.service.Find();
-  }
-  for (const ReadQuery& each : batch) {
-    if (each.kind == ReadQuery::kService) each.service.PrefetchRecords(each.query.qtype);
-  }
+  const std::span<ReadQuery* const> batch = std::span(services).first(service_count);
+  for (ReadQuery* each : batch) each->service.PrefetchShard();
+  for (ReadQuery* each : batch) each->service.PrefetchSlot();
+  for (ReadQuery* each : batch) each->service.Find();
+  for (const ReadQuery* each : batch) each->service.PrefetchRecords(each->query.qtype);
 }
 
 size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOctets reply) {
@@ -72,8 +73,9 @@ size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOc
   return ReadyAnswers::Answer(read.query, read.service, context, reply);
 }
 
-size_t FastPath::AnswerFromCache(const ReadQuery& read, const AnswerContext& context,
-                                 MutableOctets reply) {
+[[gnu::noinline]] size_t FastPath::AnswerFromCache(const ReadQuery& read,
+                                                   const AnswerContext& context,
+                                                   MutableOctets reply) {
   if (!cache_now_) cache_now_ = cache_reader_->Now();
   const CacheEntry* const entry = cache_->FindFresh(read.key, *cache_now_);
   if (entry == nullptr) return 0;

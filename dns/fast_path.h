@@ -40,6 +40,9 @@ struct ReadQuery {
 // One thread. All look-ups and answers are within one batch of AnswerSources.
 class FastPath {
  public:
+  // Requests in one call of LookUp.
+  static constexpr size_t kBatchMax = 64;
+
   // `cache` is borrowed; null: no external name takes the fast path.
   explicit FastPath(CacheReader* cache) : cache_reader_(cache) {}
 

@@ -103,7 +103,10 @@ class FastPathTest : public AnswerTest {
     };
     const std::vector<Octets> views(requests.begin(), requests.end());
     std::vector<ReadQuery> read(requests.size());
-    fast_path.LookUp(views, *snapshots_.back(), read.data());
+    for (size_t i = 0; i < views.size(); i += FastPath::kBatchMax) {
+      const size_t count = std::min(FastPath::kBatchMax, views.size() - i);
+      fast_path.LookUp(std::span(views).subspan(i, count), *snapshots_.back(), &read[i]);
+    }
     std::vector<bool> answered;
     for (size_t i = 0; i < requests.size(); ++i) {
       Random fast_random(i), general_random(i);
@@ -253,7 +256,8 @@ TEST_F(FastPathTest, AnswersFromAStaleCatalogButNotFromAMissingOne) {
   const std::vector<Message> requests = Requests(fast_names_, usual_types_);
   freshness_ = Freshness::kStale;
   EXPECT_EQ(Count(Compare(requests)), requests.size());
-  for (const Freshness unusable : {Freshness::kAbsent, Freshness::kExpired}) {
+  for (const Freshness unusable :
+       {Freshness::kAbsent, Freshness::kCatchingUp, Freshness::kExpired}) {
     freshness_ = unusable;
     EXPECT_EQ(Count(Compare(requests)), 0u);
   }

@@ -68,6 +68,8 @@ dns_lib = static_library('dns',
   'wire/reply_frame.cc',
   'wire/tsig.cc',
   'wire/type_names.cc',
+  # For x86, GCC turns the copy of a name into `rep movs`, which is slow for so few bytes.
+  cpp_args: cpp.get_id() == 'gcc' ? cpp.get_supported_arguments('-mstringop-strategy=libcall') : [],
   override_options: library_options + on_the_way,
   include_directories: source_root,
   dependencies: [base, fstrm, openssl, proto, registry])

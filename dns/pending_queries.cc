@@ -52,8 +52,7 @@ struct PendingQueries::Waiting {
   size_t missing = 0;
   int rounds = 0;
   absl::Time asked;
-  // Where in waiting_, once it is there.
-  std::optional<std::list<std::shared_ptr<Waiting>>::iterator> position;
+  uint64_t number = 0;  // In waiting_.
   // While Add is still running, where its reply goes.
   bool at_once = true;
   MutableOctets reply_at_once;
@@ -74,8 +73,9 @@ std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& han
                                           const Random& random_before, const ReplyPath& path,
                                           MutableOctets reply) {
   if (!MayWait(path.client.ip)) return Refuse({path, query, AnswerSource::kBound}, reply);
-  // Not make_shared, whose memory is kept as long as anybody knows of it.
-  std::shared_ptr<Waiting> waiting(new Waiting(query, path, random_before, reply));
+  const auto waiting = std::make_shared<Waiting>(query, path, random_before, reply);
+  waiting->number = next_number_++;
+  waiting_.emplace(waiting->number, waiting);
   waiting->config = sources_.shared_config();
   waiting->asked = sources_.Now();
   if (handled.outcome == Outcome::kForward) {
@@ -89,11 +89,11 @@ std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& han
     counters_.remote.Add();
     WantPart(waiting, handled);
   }
-  return Leave(std::move(waiting));
+  return Leave(*waiting);
 }
 
 bool PendingQueries::MayWait(const IpAddress& client) {
-  if (clients_waiting_.Of(client) >= per_client_max_) {
+  if (waiting_.size() >= per_client_max_ && clients_waiting_.Of(client) >= per_client_max_) {
     counters_.refused_at_client_bound.Add();
     return false;
   }
@@ -106,7 +106,7 @@ void PendingQueries::ShedOldest() {
   // A TCP client that gets its SERVFAIL may have its next query handled before Send returns; were
   // that to shed in turn, there would be no end to it. So it may take one place too many.
   if (std::exchange(shedding_, true)) return;
-  const std::shared_ptr<Waiting> oldest = waiting_.front();
+  const std::shared_ptr<Waiting> oldest = waiting_.at(oldest_number_);
   EndWaiting(*oldest);
   counters_.shed.Add();
   // Not late_reply_, which may hold a reply that is being sent. With room for any TSIG record.
@@ -121,10 +121,9 @@ void PendingQueries::AskFor(const std::shared_ptr<Waiting>& waiting,
                             const UpstreamQuestion& question) {
   ++questions_;
   resolver_.Resolve(question, sources_.Now(),
-                    [this, known = std::weak_ptr(waiting)](const UpstreamAnswer& answer) {
-                      --questions_;
-                      const std::shared_ptr<Waiting> found = known.lock();
-                      if (found == nullptr) return;  // It was given up.
+                    [this, number = waiting->number](const UpstreamAnswer& answer) {
+                      const std::shared_ptr<Waiting> found = TakeCallback(number);
+                      if (found == nullptr) return;
                       OnForwarded(found, answer);
                     });
 }
@@ -171,20 +170,29 @@ void PendingQueries::FollowAliases(const std::shared_ptr<Waiting>& waiting) {
   Deliver(waiting, WriteForwarded(*waiting, chain));
 }
 
-std::optional<size_t> PendingQueries::Leave(std::shared_ptr<Waiting> waiting) {
-  waiting->at_once = false;
-  if (waiting->reply_octets) return waiting->reply_octets;
-  if (waiting_.size() >= kWaitingMax) ShedOldest();
-  clients_waiting_.Add(waiting->path.client.ip);
-  const auto position = waiting_.insert(waiting_.end(), std::move(waiting));
-  (*position)->position = position;
+std::optional<size_t> PendingQueries::Leave(Waiting& waiting) {
+  if (waiting.reply_octets) {
+    EndWaiting(waiting);
+    return waiting.reply_octets;
+  }
+  waiting.at_once = false;
+  clients_waiting_.Add(waiting.path.client.ip);
+  if (waiting_.size() > kWaitingMax) ShedOldest();
   return std::nullopt;
 }
 
-void PendingQueries::EndWaiting(Waiting& waiting) {
-  if (!waiting.position) return;
-  clients_waiting_.Remove(waiting.path.client.ip);
-  waiting_.erase(*std::exchange(waiting.position, std::nullopt));
+void PendingQueries::EndWaiting(const Waiting& waiting) {
+  if (!waiting.at_once) clients_waiting_.Remove(waiting.path.client.ip);
+  waiting_.erase(waiting.number);
+  if (waiting.number != oldest_number_) return;
+  while (++oldest_number_ < next_number_ && !waiting_.contains(oldest_number_)) {
+  }
+}
+
+std::shared_ptr<PendingQueries::Waiting> PendingQueries::TakeCallback(uint64_t number) {
+  --questions_;
+  const auto found = waiting_.find(number);
+  return found == waiting_.end() ? nullptr : found->second;
 }
 
 size_t PendingQueries::WriteForwarded(const Waiting& waiting, const UpstreamAnswer& answer) {
@@ -222,10 +230,9 @@ void PendingQueries::WantPart(const std::shared_ptr<Waiting>& waiting, const Han
   // After the last round nothing more is asked for.
   const bool last = ++waiting->part_rounds >= kPartRoundsMax;
   if (last) waiting->unavailable.push_back(part);
-  sources_.remote().want(part, [this, known = std::weak_ptr(waiting), part, again](bool there) {
-    --questions_;
-    const std::shared_ptr<Waiting> found = known.lock();
-    if (found == nullptr) return;  // It was given up.
+  sources_.remote().want(part, [this, number = waiting->number, part, again](bool there) {
+    const std::shared_ptr<Waiting> found = TakeCallback(number);
+    if (found == nullptr) return;
     if (!there) found->unavailable.push_back(part);
     (this->*again)(found);
   });
@@ -240,15 +247,13 @@ void PendingQueries::ResolveNext(const std::shared_ptr<Waiting>& waiting,
   for (const UpstreamQuestion& question : needed) {
     ++questions_;
     // The host name itself is an answer that many can do with.
-    resolver_.ResolveIfUp(
-        question, sources_.Now(),
-        [this, known = std::weak_ptr(waiting), question](const UpstreamAnswer& answer) {
-          --questions_;
-          const std::shared_ptr<Waiting> found = known.lock();
-          if (found == nullptr) return;  // It was given up.
-          found->external.push_back({question, answer});
-          OnResolved(found);
-        });
+    resolver_.ResolveIfUp(question, sources_.Now(),
+                          [this, number = waiting->number, question](const UpstreamAnswer& answer) {
+                            const std::shared_ptr<Waiting> found = TakeCallback(number);
+                            if (found == nullptr) return;
+                            found->external.push_back({question, answer});
+                            OnResolved(found);
+                          });
   }
   OnResolved(waiting);
 }

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <cstdint>
-#include <list>
 #include <memory>
 #include <optional>
 #include <vector>
 
+#include "absl/container/flat_hash_map.h"
 #include "dns/answer/answer.h"
 #include "dns/answer_sources.h"
 #include "dns/forward/resolver.h"
@@ -68,8 +68,10 @@ class PendingQueries {
   void AnswerResolved(const std::shared_ptr<Waiting>& waiting);
   void Deliver(const std::shared_ptr<Waiting>& waiting, size_t reply_octets);
   // Add returns: the answer is there, or waits from now on.
-  std::optional<size_t> Leave(std::shared_ptr<Waiting> waiting);
-  void EndWaiting(Waiting& waiting);
+  std::optional<size_t> Leave(Waiting& waiting);
+  void EndWaiting(const Waiting& waiting);
+  // For a callback of the resolver or of `remote`. Null if the query was given up.
+  std::shared_ptr<Waiting> TakeCallback(uint64_t number);
   size_t Refuse(const ReplyOrigin& origin, MutableOctets reply);
 
   AnswerSources& sources_;
@@ -78,9 +80,11 @@ class PendingQueries {
   WorkerCounters& counters_;
   size_t per_client_max_ = 0;
   std::vector<uint8_t> late_reply_;  // Where answers that come later are written.
-  // Oldest first. It owns what waits, so that who is given up costs no more memory; those who bring
-  // the parts only know it.
-  std::list<std::shared_ptr<Waiting>> waiting_;
+  // By number, which rises. Callbacks hold only the number, so a query that is given up frees its
+  // memory at once. Shared with the call that is working on the query.
+  absl::flat_hash_map<uint64_t, std::shared_ptr<Waiting>> waiting_;
+  uint64_t next_number_ = 0;
+  uint64_t oldest_number_ = 0;  // Of those in waiting_; next_number_ if there is none.
   ClientCounts clients_waiting_;
   size_t questions_ = 0;  // Under way at the resolver.
   bool shedding_ = false;

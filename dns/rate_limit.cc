@@ -39,16 +39,21 @@ ResponseClass ClassifyResponse(const Query& query, Octets reply) {
 }
 
 IpAddress NetworkOf(const IpAddress& address, const RateLimitOptions& options) {
-  std::array<uint8_t, 16> octets{};
-  size_t bits = address.is_v4() ? options.ipv4_prefix : options.ipv6_prefix;
   const Octets whole = address.octets();
+  if (address.is_v4()) {
+    const uint64_t mask = uint64_t{0xffffffff00000000} >> std::min(options.ipv4_prefix, 32U);
+    std::array<uint8_t, 4> network;
+    StoreU32(network.data(), static_cast<uint32_t>(LoadU32(whole.data()) & mask));
+    return IpAddress::V4(network);
+  }
+  std::array<uint8_t, 16> octets{};
+  size_t bits = options.ipv6_prefix;
   for (size_t i = 0; i < whole.size() && bits > 0; ++i) {
     const size_t kept = std::min<size_t>(bits, 8);
     octets[i] = static_cast<uint8_t>(whole[i] & (0xff00U >> kept));
     bits -= kept;
   }
-  if (address.is_v6()) return IpAddress::V6(octets);
-  return IpAddress::V4({octets[0], octets[1], octets[2], octets[3]});
+  return IpAddress::V6(octets);
 }
 
 RateLimiter::RateLimiter(const RateLimitOptions& options, uint64_t secret)

@@ -68,13 +68,16 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
   return i < ahead_count_ ? Serve(ahead_[i], path, reply) : Handle(request, path, reply);
 }
 
-std::optional<size_t> Worker::Handle(Octets request, const ReplyPath& path, MutableOctets reply) {
+[[gnu::noinline]] std::optional<size_t> Worker::Handle(Octets request, const ReplyPath& path,
+                                                       MutableOctets reply) {
   ReadQuery read;
   fast_path_.LookUp({&request, 1}, sources_.context_snapshot(), &read);
   return Serve(read, path, reply);
 }
 
-std::optional<size_t> Worker::Serve(ReadQuery& read, const ReplyPath& path, MutableOctets reply) {
+[[gnu::always_inline]] inline std::optional<size_t> Worker::Serve(ReadQuery& read,
+                                                                  const ReplyPath& path,
+                                                                  MutableOctets reply) {
   const Query& query = read.query;
   finisher_.OnQuery(path, query.message);
   const AnswerContext context = sources_.MakeContext(path);
@@ -154,8 +157,9 @@ inline void Worker::CountQuery(const Query& query, const AnswerContext& context)
   (context.transport == Transport::kUdp ? counters_.queries_udp : counters_.queries_tcp).Add();
   if (context.freshness != registry::Freshness::kFresh) counters_.stale.Add();
   if (query.question.empty()) return;
-  const auto* const type = std::find(kCountedTypes.begin(), kCountedTypes.end(), query.qtype);
-  counters_.queries_by_type[type - kCountedTypes.begin()].Add();
+  size_t type = 0;
+  while (type < kCountedTypes.size() && kCountedTypes[type] != query.qtype) ++type;
+  counters_.queries_by_type[type].Add();
   if (!query.edns || query.edns->cookie_state == CookieState::kNone) return;
   const CookieState state = query.edns->cookie_state;
   Counter& cookies = state == CookieState::kValid     ? counters_.cookies_valid

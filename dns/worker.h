@@ -36,7 +36,7 @@ struct WorkerOptions {
 class Worker : public ThreadHandler {
  public:
   // Messages that LookAhead looks up together; later ones are handled one by one.
-  static constexpr size_t kBatchMax = 64;
+  static constexpr size_t kBatchMax = FastPath::kBatchMax;
 
   // `catalog` and `clock` are borrowed and outlive the worker.
   Worker(const Published<registry::Snapshot>& catalog, std::unique_ptr<Resolver> resolver,

@@ -27,6 +27,13 @@ constexpr std::string_view kNamePrefixMatch = "name_prefix_match";
 // A regular expression of a stranger may not take more of our memory.
 constexpr int64_t kRegexOctetsMax = int64_t{1} << 20;
 
+// Returns `text` itself if it has no capitals, as is usual for each DNS query, else `copy`.
+std::string_view InLowerCase(std::string_view text, std::string& copy) {
+  if (std::ranges::none_of(text, [](char c) { return c >= 'A' && c <= 'Z'; })) return text;
+  copy = LowerCase(text);
+  return copy;
+}
+
 // Fills in every text of the selection.
 absl::Status Render(const TemplateValues& values, bool remove_empty_tags,
                     QuerySelection& selection) {
@@ -168,7 +175,8 @@ absl::StatusOr<std::unique_ptr<PreparedQuery>> MakePreparedQuery(const Definitio
 }
 
 absl::StatusOr<ResolvedQuery> ResolveQuery(const Snapshot& snapshot, std::string_view name_or_id) {
-  const std::string lower = LowerCase(name_or_id);
+  std::string copy;
+  const std::string_view lower = InLowerCase(name_or_id, copy);
   if (const PreparedQuery* query = snapshot.FindQueryById(lower)) {
     if (!query->is_template()) return ResolvedQuery{.query = query, .rendered = {}};
     return absl::FailedPreconditionError(
@@ -189,7 +197,8 @@ bool TakesEveryInstance(const QuerySelection& selection) {
 }
 
 const ServiceEntry* FindSelected(const Snapshot& snapshot, const QuerySelection& selection) {
-  const std::string name = LowerCase(selection.service());
+  std::string copy;
+  const std::string_view name = InLowerCase(selection.service(), copy);
   return selection.connect() ? snapshot.FindConnect(name) : snapshot.FindService(name);
 }
 

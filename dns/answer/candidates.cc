@@ -179,9 +179,9 @@ Found Answerer::FindPreparedQuery(const NameQuestion& name) {
   }
   if (explains()) ExplainQuery(*resolved);
   const auto& selection = resolved->definition().service();
-  if (Lacks(PartOfSelection(selection))) return {};
-  const uint32_t ttl_s =
-      resolved->query->dns_ttl_s.value_or(config_.service_ttls.Get(selection.service()));
+  if (context_.parts != nullptr && Lacks(PartOfSelection(selection))) return {};
+  const std::optional<uint32_t>& own_ttl_s = resolved->query->dns_ttl_s;
+  const uint32_t ttl_s = own_ttl_s ? *own_ttl_s : config_.service_ttls.Get(selection.service());
   std::optional<Candidates> candidates;
   if (context_.viewer != nullptr || !registry::TakesEveryInstance(selection)) {
     std::vector<const Instance*> instances = registry::SelectInstances(snapshot_, selection);

@@ -59,93 +59,107 @@ bool ReadNameAndTag(std::string_view labels, ServiceLookup& lookup) {
   return !lookup.name.empty();
 }
 
-// How fresh the data for this look-up is; kAbsent if the agent has none.
-Freshness FreshnessFor(const ServiceLookup& lookup, const AnswerContext& context) {
-  if (context.parts == nullptr) {
-    return context.snapshot.index() == 0 ? Freshness::kAbsent : context.freshness;
-  }
+// On an on-demand agent: how fresh the data for this look-up is; kAbsent if it has none.
+[[gnu::noinline]] Freshness FreshnessOfPart(const ServiceLookup& lookup,
+                                            const AnswerContext& context) {
   if (lookup.name.empty() || context.freshness == Freshness::kAbsent) return context.freshness;
   const std::optional<Freshness> part = UsePart(context, registry::Topic::Service(lookup.name));
   return part ? std::max(*part, context.freshness) : Freshness::kAbsent;
 }
 
-// One reply in the making. Each method completes it and returns its length.
-class ReadyReply {
- public:
-  ReadyReply(const Query& query, const ServiceLookup& lookup, const AnswerContext& context,
-             MutableOctets reply, bool stale)
-      : query_(query),
-        lookup_(lookup),
-        context_(context),
-        limits_(ReplyLimits::For(query, context.transport)),
-        writer_(query, reply, limits_.octets_max, true) {
-    if (stale) writer_.SetError(kStaleCatalog);
-  }
+// Each of the following writes a whole reply and returns its length.
 
-  size_t Negative(Rcode rcode) {
-    const Zone& zone = *lookup_.zone;
-    const bool whole =
-        AddSoaRecord(writer_, Section::kAuthority, ZoneInQuestion(query_, zone), zone, context_);
-    return writer_.Finish(rcode, AuthoritativeFlags(context_.config, !whole));
-  }
+// `why` is the extended error, or null.
+[[gnu::noinline]] size_t WriteNegative(const Query& query, const Zone& zone,
+                                       const AnswerContext& context, Rcode rcode,
+                                       const ExtendedError* why, MutableOctets reply) {
+  ReplyWriter writer(query, reply, ReplyLimits::For(query, context.transport).octets_max, true);
+  if (why != nullptr) writer.SetError(*why);
+  const bool whole =
+      AddSoaRecord(writer, Section::kAuthority, ZoneInQuestion(query, zone), zone, context);
+  return writer.Finish(rcode, AuthoritativeFlags(context.config, !whole));
+}
 
-  size_t Failing(const Candidates& candidates) {
+// `address_at(position)` returns an array of `kOctets`. Returns 0 if not even one record fits.
+template <size_t kOctets, typename AddressAt>
+size_t WriteAddresses(const Query& query, const AnswerContext& context,
+                      const Candidates& candidates, const registry::Selection& selection,
+                      size_t available, const ExtendedError* why, MutableOctets reply,
+                      AddressAt address_at) {
+  constexpr size_t kHeadOctets = kPointerOctets + kRecordFixedOctets;
+  constexpr size_t kRecordOctets = kHeadOctets + kOctets;
+  const AnswerConfig& config = context.config;
+  const ReplyLimits limits = ReplyLimits::For(query, context.transport);
+  ReplyOpt opt(query);
+  if (why != nullptr) opt.SetError(*why);
+  const size_t taken = kHeaderOctets + query.question.size() + opt.octets();
+  if (taken + kRecordOctets > limits.octets_max) return 0;
+  const CountLimit limit = LimitCount(config, limits, available, true);
+  const size_t drawn = std::min(limit.count, (limits.octets_max - taken) / kRecordOctets);
+  const std::span<const uint32_t> positions = PickInstances(context, candidates, selection, drawn);
+  size_t count = drawn;
+  if (limit.by_udp_limit) {
+    const size_t uncompressed = query.qname.size() + kRecordFixedOctets + kOctets;
+    const size_t fitting = UncompressedRoom(query.question.size()) / uncompressed;
+    count = std::min(count, std::max<size_t>(fitting, 1));
+  }
+  const bool truncated =
+      count < WantedCount(config, available, true) && TruncatesCut(config, limits, count);
+  WriteHeader(query, Rcode::kNoError, AuthoritativeFlags(config, truncated),
+              {static_cast<uint16_t>(count), 0, 0}, reply.data());
+  std::array<uint8_t, kHeadOctets> head;
+  ReplyWriter::PutFixed(Put16(head.data(), 0xc000 | kHeaderOctets),
+                        kOctets == 4 ? RrType::kA : RrType::kAaaa, candidates.ttl_s, kOctets);
+  uint8_t* at = PutBytes(&reply[kHeaderOctets], query.question);
+  for (const uint32_t position : positions.first(count)) {
+    const std::array<uint8_t, kOctets> address = address_at(position);
+    std::memcpy(at, head.data(), kHeadOctets);
+    std::memcpy(at + kHeadOctets, address.data(), kOctets);
+    at += kRecordOctets;
+  }
+  at = opt.Write(Rcode::kNoError, at, reply.data() + limits.octets_max);
+  return static_cast<size_t>(at - reply.data());
+}
+
+// No target is a host name.
+size_t WriteSrv(const Query& query, const ServiceLookup& lookup, const AnswerContext& context,
+                const Candidates& candidates, const ExtendedError* why, MutableOctets reply) {
+  const ReplyLimits limits = ReplyLimits::For(query, context.transport);
+  ReplyWriter writer(query, reply, limits.octets_max, true);
+  if (why != nullptr) writer.SetError(*why);
+  const registry::ReadyRecords* ready = lookup.entry->ready.get();
+  SrvRecords records(context, limits, *lookup.zone, candidates, writer);
+  if (!records.Choose(ready != nullptr && ready->has_srv() ? ready : nullptr)) {
+    return WriteNegative(query, *lookup.zone, context, Rcode::kNoError, why, reply);
+  }
+  records.Write([](Octets, uint16_t) {});
+  const bool truncated =
+      records.cut() && TruncatesCut(context.config, limits, writer.answer_count());
+  return writer.Finish(Rcode::kNoError, AuthoritativeFlags(context.config, truncated));
+}
+
+// Everything but IPv4 addresses. Not inlined, which keeps the most frequent answer short.
+[[gnu::noinline]] size_t WriteOther(const Query& query, const ServiceLookup& lookup,
+                                    const AnswerContext& context, const Candidates& candidates,
+                                    const ExtendedError* why, MutableOctets reply) {
+  const registry::RecordSet& records = *candidates.records;
+  if (candidates.AllFail()) {
     FailingText text;
-    if (query_.edns) {
-      if (const auto why = DescribeFailing(candidates, text)) writer_.SetError(*why);
-    }
-    return Negative(Rcode::kNxDomain);
+    std::optional<ExtendedError> failing;
+    if (query.edns && why == nullptr) failing = DescribeFailing(candidates, text);
+    return WriteNegative(query, *lookup.zone, context, Rcode::kNxDomain, failing ? &*failing : why,
+                         reply);
   }
-
-  // `address_at(position)` returns an array of `kOctets`. 0: not even one record fits.
-  template <size_t kOctets, typename AddressAt>
-  size_t Addresses(const Candidates& candidates, const registry::Selection& selection,
-                   size_t available, AddressAt address_at) {
-    constexpr size_t kHeadOctets = kPointerOctets + kRecordFixedOctets;
-    constexpr size_t kRecordOctets = kHeadOctets + kOctets;
-    const CountLimit limit = LimitCount(context_.config, limits_, available, true);
-    const size_t drawn = std::min(limit.count, writer_.Room() / kRecordOctets);
-    if (drawn == 0) return 0;
-    size_t count = drawn;
-    if (limit.by_udp_limit) {
-      const size_t uncompressed = query_.qname.size() + kRecordFixedOctets + kOctets;
-      const size_t fitting = UncompressedRoom(query_.question.size()) / uncompressed;
-      count = std::min(count, std::max<size_t>(fitting, 1));
-    }
-    std::array<uint8_t, kHeadOctets> head;
-    ReplyWriter::PutFixed(Put16(head.data(), 0xc000 | kHeaderOctets), query_.qtype,
-                          candidates.ttl_s, kOctets);
-    uint8_t* at = writer_.AddRaw(Section::kAnswer, count, count * kRecordOctets);
-    for (const uint32_t position :
-         PickInstances(context_, candidates, selection, drawn).first(count)) {
-      const std::array<uint8_t, kOctets> address = address_at(position);
-      at = PutBytes(PutBytes(at, head), address);
-    }
-    return Positive(count < WantedCount(context_.config, available, true));
+  const size_t v6 = query.qtype == RrType::kAaaa ? records.aaaa.Count(candidates.include) : 0;
+  if (v6 > 0) {
+    return WriteAddresses<16>(
+        query, context, candidates, records.aaaa, v6, why, reply,
+        [&](uint32_t position) { return candidates.instances[position].dns.v6; });
   }
-
-  size_t Srv(const Candidates& candidates) {
-    const registry::ReadyRecords* ready = lookup_.entry->ready.get();
-    SrvRecords records(context_, limits_, *lookup_.zone, candidates, writer_);
-    if (!records.Choose(ready != nullptr && ready->has_srv() ? ready : nullptr)) {
-      return Negative(Rcode::kNoError);
-    }
-    records.Write([](Octets, uint16_t) {});  // No target is a host name.
-    return Positive(records.cut());
-  }
-
- private:
-  size_t Positive(bool cut) {
-    const bool truncated = cut && TruncatesCut(context_.config, limits_, writer_.answer_count());
-    return writer_.Finish(Rcode::kNoError, AuthoritativeFlags(context_.config, truncated));
-  }
-
-  const Query& query_;
-  const ServiceLookup& lookup_;
-  const AnswerContext& context_;
-  const ReplyLimits limits_;
-  ReplyWriter writer_;
-};
+  if (records.names.Count(candidates.include) > 0) return 0;
+  if (query.qtype == RrType::kSrv) return WriteSrv(query, lookup, context, candidates, why, reply);
+  return WriteNegative(query, *lookup.zone, context, Rcode::kNoError, why, reply);
+}
 
 }  // namespace
 
@@ -195,31 +209,29 @@ bool ReadyAnswers::Match(const Name& lower, ServiceLookup& lookup) const {
   return false;
 }
 
-size_t ReadyAnswers::Answer(const Query& query, const ServiceLookup& lookup,
-                            const AnswerContext& context, MutableOctets reply) {
+[[gnu::flatten]] size_t ReadyAnswers::Answer(const Query& query, const ServiceLookup& lookup,
+                                             const AnswerContext& context, MutableOctets reply) {
   const RrType type = query.qtype;
   if (type >= RrType::kIxfr && type <= RrType::kAny) return 0;
-  const Freshness freshness = FreshnessFor(lookup, context);
+  if (context.parts == nullptr && context.snapshot.index() == 0) return 0;
+  const Freshness freshness =
+      context.parts == nullptr ? context.freshness : FreshnessOfPart(lookup, context);
   if (freshness != Freshness::kFresh && freshness != Freshness::kStale) return 0;
-  ReadyReply ready(query, lookup, context, reply, freshness == Freshness::kStale);
-  if (lookup.name.empty()) return ready.Negative(Rcode::kNoError);
+  const ExtendedError* const why = freshness == Freshness::kStale ? &kStaleCatalog : nullptr;
+  if (lookup.name.empty()) {
+    return WriteNegative(query, *lookup.zone, context, Rcode::kNoError, why, reply);
+  }
   const Found found = FindInService(context, lookup.entry, lookup.name, lookup.tag);
-  if (!found.candidates) return ready.Negative(found.otherwise);
+  if (!found.candidates) {
+    return WriteNegative(query, *lookup.zone, context, found.otherwise, why, reply);
+  }
   const Candidates& candidates = *found.candidates;
-  const registry::RecordSet& records = *candidates.records;
-  if (const size_t available = type == RrType::kA ? records.a.Count(candidates.include) : 0) {
-    const registry::ReadyRecords& prepared = *lookup.entry->ready;
-    return ready.Addresses<4>(candidates, records.a, available,
-                              [&](uint32_t position) { return prepared.v4(position); });
-  }
-  if (const size_t available = type == RrType::kAaaa ? records.aaaa.Count(candidates.include) : 0) {
-    return ready.Addresses<16>(candidates, records.aaaa, available, [&](uint32_t position) {
-      return candidates.instances[position].dns.v6;
-    });
-  }
-  if (candidates.AllFail()) return ready.Failing(candidates);
-  if (records.names.Count(candidates.include) > 0) return 0;
-  return type == RrType::kSrv ? ready.Srv(candidates) : ready.Negative(Rcode::kNoError);
+  const registry::Selection& v4 = candidates.records->a;
+  const size_t available = type == RrType::kA ? v4.Count(candidates.include) : 0;
+  if (available == 0) return WriteOther(query, lookup, context, candidates, why, reply);
+  const registry::ReadyRecords* const ready = lookup.entry->ready.get();
+  return WriteAddresses<4>(query, context, candidates, v4, available, why, reply,
+                           [ready](uint32_t position) { return ready->v4(position); });
 }
 
 }  // namespace pharos::dns

@@ -83,8 +83,8 @@ bool DrawSparseByWeight(const Population& from, size_t count, Random& random,
 
 }  // namespace
 
-std::span<const uint32_t> Sample(const Population& from, size_t count, Random& random,
-                                 AnswerScratch& scratch) {
+std::span<const uint32_t> SampleManyOrWeighted(const Population& from, size_t count, Random& random,
+                                               AnswerScratch& scratch) {
   const bool sparse = from.size() > kCopySizeMax && count * 2 < from.size();
   if (!from.weight_sums.empty()) {
     if (!sparse || !DrawSparseByWeight(from, count, random, scratch)) {
@@ -96,19 +96,8 @@ std::span<const uint32_t> Sample(const Population& from, size_t count, Random& r
     DrawSparse(from.positions, count, random, scratch);
     return scratch.order;
   }
-  // Nearly always there are few.
-  uint32_t* order = scratch.few.data();
-  if (from.size() > scratch.few.size()) {
-    scratch.order.resize(from.size());
-    order = scratch.order.data();
-  }
-  std::copy(from.positions.begin(), from.positions.end(), order);
-  const size_t draws = std::min(count, from.size() - std::min<size_t>(from.size(), 1));
-  Random::Draws drawn(random);
-  for (size_t i = 0; i < draws; ++i) {
-    std::swap(order[i], order[i + drawn.Below(static_cast<uint32_t>(from.size() - i))]);
-  }
-  return {order, count};
+  scratch.order.resize(from.size());
+  return Shuffle(from.positions, count, random, scratch.order.data());
 }
 
 std::span<const uint32_t> SampleByRank(const Population& from, std::span<const uint8_t> ranks,

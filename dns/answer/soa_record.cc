@@ -24,7 +24,8 @@ NameParts ZoneInQuestion(const Query& query, const Zone& zone) {
   // The question keeps the case asked, so only what is the very same octets may be pointed at.
   const bool same = AsText(query.qname.wire().last(name.size())) == AsText(name);
   const size_t offset = kHeaderOctets + query.qname.size() - name.size();
-  return {{}, name, same ? static_cast<uint16_t>(offset) : uint16_t{0}};
+  const auto found_at = static_cast<uint16_t>(same ? offset : 0);
+  return {{}, name, found_at, found_at};
 }
 
 bool AddSoaRecord(ReplyWriter& writer, Section section, const NameParts& owner, const Zone& zone,

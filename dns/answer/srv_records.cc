@@ -1,6 +1,7 @@
 #include "dns/answer/srv_records.h"
 
 #include <algorithm>
+#include <array>
 #include <optional>
 #include <utility>
 
@@ -14,8 +15,9 @@ using registry::SrvTarget;
 
 // Up to this many, looking through the earlier targets is cheaper than remembering them.
 constexpr size_t kLinearTargetsMax = 16;
-// No SRV record is shorter: its target has at least one letter.
-constexpr size_t kSrvOctetsMin = kPointerOctets + kRecordFixedOctets + kSrvFixedOctets + 3;
+// An SRV record up to its target, which has at least one letter.
+constexpr size_t kSrvHeadOctets = kPointerOctets + kRecordFixedOctets + kSrvFixedOctets;
+constexpr size_t kSrvOctetsMin = kSrvHeadOctets + 3;
 
 Octets SpellAddress(Octets address, MutableOctets spelled) {
   constexpr char kDigits[] = "0123456789abcdef";
@@ -29,9 +31,7 @@ Octets SpellAddress(Octets address, MutableOctets spelled) {
 }
 
 bool SameTarget(const SrvRecord& a, const SrvRecord& b) {
-  // Names of nodes and addresses mostly differ in their last byte.
-  return a.labels.back() == b.labels.back() && a.target == b.target &&
-         AsText(a.labels) == AsText(b.labels);
+  return a.target == b.target && AsText(a.labels) == AsText(b.labels);
 }
 
 // Whether the record is followed by an address record for its target.
@@ -57,12 +57,14 @@ bool SrvRecords::Choose(const registry::ReadyRecords* ready) {
   std::vector<SrvRecord>& records = context_.scratch.srv;
   if (records.size() < count) records.resize(count);
   SrvRecord* next = records.data();
+  size_t label_octets = 0;
   for (const uint32_t position :
        PickInstances(context_, candidates_, candidates_.records->srv, count)) {
     next->position = position;
     next->repeats_target = false;
     if ((ready != nullptr && ReadReady(ready->srv(position), *next)) ||
         ReadInstance(candidates_.instances[position], *next)) {
+      label_octets += next->labels.size();
       ++next;
     }
   }
@@ -70,13 +72,22 @@ bool SrvRecords::Choose(const registry::ReadyRecords* ready) {
   if (records_.empty()) return false;
   may_have_meta_ = ready == nullptr || ready->has_node_meta();
   MarkRepeatedTargets();
-  const size_t fitting = limit_.by_udp_limit ? CountFittingUncompressed() : CountFitting();
+  // Most replies have room for all, even if each target has the longest address.
+  constexpr size_t kGlueOctetsMax = kPointerOctets + kRecordFixedOctets + 16;
+  const size_t most =
+      label_octets + records_.size() * (kSrvHeadOctets + node_suffix_.size() + kGlueOctetsMax);
+  unchecked_ = ready != nullptr && writer_.compression() && most <= writer_.Room() &&
+               writer_.offset() + most <= kPointerTargetMax;
+  const size_t fitting = limit_.by_udp_limit ? CountFittingUncompressed()
+                         : unchecked_        ? records_.size()
+                                             : CountFitting();
   cut_ = fitting < records_.size() || count < available_;
   records_ = records_.first(fitting);
   return true;
 }
 
-bool SrvRecords::ReadInstance(const registry::Instance& instance, SrvRecord& record) const {
+[[gnu::noinline]] bool SrvRecords::ReadInstance(const registry::Instance& instance,
+                                                SrvRecord& record) const {
   record.weight = instance.srv_weight;
   record.port = instance.service->port;
   record.target = instance.srv_target;
@@ -117,8 +128,12 @@ Octets SrvRecords::SuffixOf(const SrvRecord& record) const {
 
 void SrvRecords::MarkRepeatedTargets() {
   if (records_.size() <= kLinearTargetsMax) {
-    for (auto record = records_.begin() + 1; record < records_.end(); ++record) {
-      for (auto earlier = records_.begin(); earlier < record; ++earlier) {
+    // Names of nodes and addresses mostly differ in their last byte.
+    uint64_t last_bytes = 0;
+    for (auto record = records_.begin(); record != records_.end(); ++record) {
+      const uint64_t bit = uint64_t{1} << (record->labels.back() % 64);
+      if ((std::exchange(last_bytes, last_bytes | bit) & bit) == 0) continue;
+      for (auto earlier = records_.begin(); earlier != record; ++earlier) {
         if (SameTarget(*record, *earlier)) record->repeats_target = true;
       }
     }
@@ -176,36 +191,78 @@ size_t SrvRecords::CountFittingUncompressed() const {
 }
 
 void SrvRecords::Write(AddHostAddresses add_host_addresses) {
-  WriteAnswers();
+  if (unchecked_) {
+    WriteUnchecked();
+  } else {
+    WriteAnswers();
+    WriteGlue(add_host_addresses);
+  }
+  if (!cut_ && may_have_meta_ && context_.config.node_meta_txt) WriteNodeMeta();
+}
+
+void SrvRecords::WriteUnchecked() {
+  const uint32_t ttl_s = candidates_.ttl_s;
+  const std::span<SrvRecord> records = records_;
+  const Octets node_suffix = node_suffix_, addr_suffix = addr_suffix_;
+  uint8_t* const begin = writer_.AddRaw(Section::kAnswer, records.size(), 0);
+  const uint8_t* const message = begin - writer_.offset();
+  uint8_t* at = begin;
+  for (SrvRecord& record : records) {
+    const Octets labels = record.labels;
+    const Octets suffix = record.target == SrvTarget::kNode ? node_suffix : addr_suffix;
+    const uint32_t weight_and_port = uint32_t{record.weight} << 16 | record.port;
+    at = ReplyWriter::PutFixed(Put16(at, 0xc000 | kHeaderOctets), RrType::kSrv, ttl_s,
+                               kSrvFixedOctets + labels.size() + suffix.size());
+    at = Put32(Put16(at, 1), weight_and_port);
+    record.target_offset = static_cast<uint16_t>(at - message);
+    at = PutBytes(PutBytes(at, labels), suffix);
+  }
+  size_t glue = 0;
+  for (const SrvRecord& record : records) {
+    if (record.repeats_target) continue;
+    const Octets address = record.address;
+    at = Put16(at, 0xc000 | record.target_offset);
+    at = address.size() == 4
+             ? PutBytes(ReplyWriter::PutFixed(at, RrType::kA, ttl_s, 4), address.first(4))
+             : PutBytes(ReplyWriter::PutFixed(at, RrType::kAaaa, ttl_s, 16), address.first(16));
+    ++glue;
+  }
+  writer_.AddRaw(Section::kAdditional, glue, static_cast<size_t>(at - begin));
+}
+
+void SrvRecords::WriteGlue(AddHostAddresses add_host_addresses) {
   for (const SrvRecord& record : records_) {
     if (HasGlue(record)) {
-      const bool is_node = record.target == SrvTarget::kNode;
-      const NameParts target{record.labels, SuffixOf(record),
-                             is_node ? node_suffix_offset_ : addr_suffix_offset_,
-                             record.target_offset};
+      NameParts target{record.labels, SuffixOf(record), 0, record.target_offset};
+      if (record.target_offset == 0) target.suffix_offset = SuffixOffset(record.target);
       writer_.AddAddress(Section::kAdditional, target, record.address, candidates_.ttl_s);
     } else if (!record.repeats_target) {
       add_host_addresses(record.labels, record.target_offset);
     }
   }
-  if (!cut_ && may_have_meta_ && context_.config.node_meta_txt) WriteNodeMeta();
 }
 
 void SrvRecords::WriteAnswers() {
   const NameParts owner = writer_.QnameOwner();
+  const uint32_t ttl_s = candidates_.ttl_s;
+  ReplyWriter& writer = writer_;
   for (SrvRecord& record : records_) {
-    const bool added = writer_.AddSrv(owner, candidates_.ttl_s, record.weight, record.port,
-                                      {record.labels, SuffixOf(record)});
-    record.target_offset = added ? writer_.last_target_offset() : uint16_t{0};
-    uint16_t& known = record.target == SrvTarget::kNode ? node_suffix_offset_ : addr_suffix_offset_;
-    if (known != 0 || record.target == SrvTarget::kName || record.target_offset == 0) continue;
-    const size_t suffix_offset = record.target_offset + record.labels.size();
-    if (suffix_offset <= kPointerTargetMax) known = static_cast<uint16_t>(suffix_offset);
+    const bool added =
+        writer.AddSrv(owner, ttl_s, record.weight, record.port, {record.labels, SuffixOf(record)});
+    record.target_offset = added ? writer.last_target_offset() : uint16_t{0};
   }
 }
 
+uint16_t SrvRecords::SuffixOffset(SrvTarget target) const {
+  const auto first = std::ranges::find(records_, target, &SrvRecord::target);
+  if (first == records_.end() || first->target_offset == 0) return 0;
+  const size_t offset = first->target_offset + first->labels.size();
+  return static_cast<uint16_t>(offset <= kPointerTargetMax ? offset : 0);
+}
+
 // Each node's once.
-void SrvRecords::WriteNodeMeta() {
+[[gnu::flatten]] void SrvRecords::WriteNodeMeta() {
+  const uint16_t suffix_offset = SuffixOffset(SrvTarget::kNode);
   for (auto record = records_.begin(); record != records_.end(); ++record) {
     record->node = candidates_.instances[record->position].node.get();
     const registry::Node& node = *record->node;
@@ -214,7 +271,7 @@ void SrvRecords::WriteNodeMeta() {
     while (first->node != &node) ++first;
     if (first != record) continue;
     const bool is_target = record->target == SrvTarget::kNode;
-    const NameParts owner{AsOctets(node.name_labels), node_suffix_, node_suffix_offset_,
+    const NameParts owner{AsOctets(node.name_labels), node_suffix_, suffix_offset,
                           is_target ? record->target_offset : uint16_t{0}};
     if (owner.WireOctets() > kNameOctetsMax) continue;
     AddNodeMetaRecords(writer_, Section::kAdditional, node, owner, candidates_.ttl_s);
@@ -224,6 +281,21 @@ void SrvRecords::WriteNodeMeta() {
 bool AddNodeMetaRecords(ReplyWriter& writer, Section section, const registry::Node& node,
                         const NameParts& owner, uint32_t ttl_s) {
   const Octets all = AsOctets(node.meta_txt);
+  // Each pair is stored as RDLENGTH and RDATA, at least three bytes, and its record has ten more.
+  if (writer.compression() && owner.whole_offset != 0 && all.size() * 5 <= writer.Room()) {
+    std::array<uint8_t, kPointerOctets + kRecordFixedOctets> head;
+    ReplyWriter::PutFixed(Put16(head.data(), 0xc000 | owner.whole_offset), RrType::kTxt, ttl_s, 0);
+    uint8_t* const begin = writer.AddRaw(section, 0, 0);
+    uint8_t* at = begin;
+    size_t count = 0;
+    for (Octets rest = all; !rest.empty(); ++count) {
+      const size_t octets = 2 + size_t{LoadU16(rest.data())};
+      at = PutBytes(PutBytes(at, Octets(head).first(head.size() - 2)), rest.first(octets));
+      rest = rest.subspan(octets);
+    }
+    writer.AddRaw(section, count, static_cast<size_t>(at - begin));
+    return true;
+  }
   const ReplyWriter::Mark before = writer.mark();
   for (size_t at = 0; at < all.size();) {
     const size_t octets = LoadU16(&all[at]);

@@ -50,6 +50,11 @@ class SrvRecords {
   // The same, counted as if no name were compressed; at least one.
   size_t CountFittingUncompressed() const;
   void WriteAnswers();
+  void WriteGlue(AddHostAddresses add_host_addresses);
+  // Both of these without a check for each record.
+  void WriteUnchecked();
+  // Where the suffix of such targets is in the message; 0: no pointer reaches one.
+  uint16_t SuffixOffset(registry::SrvTarget target) const;
   void WriteNodeMeta();
 
   const AnswerContext& context_;
@@ -61,9 +66,8 @@ class SrvRecords {
   std::span<SrvRecord> records_;
   bool cut_ = false;
   bool may_have_meta_ = true;
-  // Where `node.<dc>.<zone>` and `addr.<dc>.<zone>` are in the message; 0: nowhere yet.
-  uint16_t node_suffix_offset_ = 0;
-  uint16_t addr_suffix_offset_ = 0;
+  // No target is a host name, all records fit, and pointers reach every target.
+  bool unchecked_ = false;
 };
 
 // Adds a TXT record for each pair of the node's metadata. False if one does not fit. In the

@@ -17,8 +17,8 @@ class CaseSensitivity {
  public:
   // Checks of the names in one domain: this many at once, then one per interval. Domains share a
   // fixed number of slots, which limits the total.
-  static constexpr int kCheckBurst = 6;
-  static constexpr absl::Duration kCheckInterval = absl::Seconds(10);
+  static constexpr int kCheckBurst = 64;
+  static constexpr absl::Duration kCheckInterval = absl::Seconds(1);
   static constexpr size_t kDomainSlots = 256;
   // One difference may be a name that was created between the two queries.
   static constexpr int kDifferencesToBelieve = 2;

@@ -33,7 +33,7 @@ class ForwardedReply {
   void SetError(const ExtendedError& error) { opt_.SetError(error); }
 
   // Writes as many whole RRsets of a section as fit; false if not all did.
-  bool AddSection(size_t section, const std::vector<Record>& records) {
+  [[gnu::always_inline]] bool AddSection(size_t section, const std::vector<Record>& records) {
     for (std::span<const Record> rest = records; !rest.empty();) {
       const std::span<const Record> rrset = FirstRrset(rest);
       if (!AddRrset(section, rrset)) return false;
@@ -53,8 +53,9 @@ class ForwardedReply {
   bool AddRrset(size_t section, std::span<const Record> records) {
     const size_t start = writer_.offset();
     const size_t first = IsAddress(records[0]) ? turn_ % records.size() : 0;
-    for (const Record& record : records.subspan(first)) AddRecord(record);
-    for (const Record& record : records.first(first)) AddRecord(record);
+    for (size_t i = first; i < first + records.size(); ++i) {
+      AddRecord(records[i < records.size() ? i : i - records.size()]);
+    }
     if (!writer_.ok() || writer_.remaining() < opt_.octets()) {
       writer_.Rewind(start);
       compressor_.Rewind(start);
@@ -66,10 +67,11 @@ class ForwardedReply {
 
   void AddRecord(const Record& record) {
     WriteName(record.owner);
-    writer_.U16(static_cast<uint16_t>(record.type));
-    writer_.U16(static_cast<uint16_t>(record.rr_class));
-    writer_.U32(record.ttl_s);
-    writer_.U16(0);  // RDLENGTH, known at the end.
+    std::array<uint8_t, 10> fixed;
+    uint8_t* const at = Put16(fixed.data(), static_cast<uint16_t>(record.type));
+    // RDLENGTH is known at the end.
+    Put16(Put32(Put16(at, static_cast<uint16_t>(record.rr_class)), record.ttl_s), 0);
+    writer_.Append(fixed);
     const size_t rdata_offset = writer_.offset();
     AddRdata(record);
     if (!writer_.ok()) return;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 
 #include "dns/forward/special_names.h"
 
@@ -15,11 +16,10 @@ uint64_t Seed(const Forwarder::FillRandom& fill_random) {
 }
 
 void DeliverTo(Resolver::Done waiter, UpstreamAnswer answer, ForwarderOutput& out) {
-  ForwarderOutput::Delivery delivery{.waiters = {}, .answer = std::move(answer)};
-  delivery.waiters.push_back(std::move(waiter));
-  out.deliveries.push_back(std::move(delivery));
+  out.deliveries.emplace_back(std::move(answer)).waiters.push_back(std::move(waiter));
 }
 
+constexpr size_t kSparesMax = 256;
 // Probes leave room for questions.
 constexpr size_t kProbesInFlightMax = kInFlightMax / 2;
 // Handshakes take time, and a connection whose peer has gone is found out by a query that gets no
@@ -95,13 +95,17 @@ void Forwarder::Configure(const ResolverOptions& options) {
 void Forwarder::Ask(const UpstreamQuestion& question, absl::Time now, Resolver::Done done,
                     ForwarderOutput& out, bool if_up) {
   UpstreamAnswer answer;
-  if (IsTransfer(question.qtype)) {
-    answer.rcode = Rcode::kNotImp;
-    return DeliverTo(std::move(done), std::move(answer), out);
-  }
   const CacheResult cached = cache_.Find(question, now, answer);
-  if (cached != CacheResult::kMiss) {
-    if (cached == CacheResult::kPopular) WantRenewal(question);
+  if (cached == CacheResult::kMiss) return AskUpstreams(question, now, std::move(done), out, if_up);
+  if (cached == CacheResult::kPopular) WantRenewal(question);
+  DeliverTo(std::move(done), std::move(answer), out);
+}
+
+void Forwarder::AskUpstreams(const UpstreamQuestion& question, absl::Time now, Resolver::Done done,
+                             ForwarderOutput& out, bool if_up) {
+  if (IsTransfer(question.qtype)) {
+    UpstreamAnswer answer;
+    answer.rcode = Rcode::kNotImp;
     return DeliverTo(std::move(done), std::move(answer), out);
   }
   if (!upstreams_.HasZone(question.qname)) {
@@ -139,7 +143,7 @@ void Forwarder::Renew(const UpstreamQuestion& question, absl::Time now, Forwarde
 void Forwarder::Join(FlightAt flight, const UpstreamQuestion& question, Waiter waiter,
                      absl::Time now, ForwarderOutput& out) {
   const bool is_own = std::ranges::any_of(flight->tries, [&question](const Try& each) {
-    return each.exchange != nullptr && each.exchange->random_case &&
+    return each.exchange && each.exchange->random_case &&
            IsOwnSpelling(each.exchange->query.spelled, question.qname);
   });
   if (is_own) {
@@ -163,14 +167,18 @@ void Forwarder::Join(FlightAt flight, const UpstreamQuestion& question, Waiter w
 }
 
 Forwarder::FlightAt Forwarder::AddFlight(const UpstreamQuestion& question, Purpose purpose,
-                                         std::vector<UpstreamHandle> plan, absl::Time ends) {
-  const FlightAt flight = flights_.emplace(flights_.end());
+                                         UpstreamPlan plan, absl::Time ends) {
+  if (spare_flights_.empty()) spare_flights_.emplace_back();
+  const FlightAt flight = spare_flights_.begin();
+  flights_.splice(flights_.end(), spare_flights_, flight);
+  flight->stale_at = absl::InfiniteFuture();
+  flight->outdated = false;
   flight->number = next_number_++;
   flight->question = question;
   flight->purpose = purpose;
   flight->asks_until = flight->ends = ends;
-  flight->tries.resize(plan.size());
-  for (size_t i = 0; i < plan.size(); ++i) flight->tries[i].upstream = std::move(plan[i]);
+  flight->tries.reserve(plan.size());
+  for (UpstreamHandle& upstream : plan) flight->tries.emplace_back(std::move(upstream));
   counters_.in_flight.Set(flights_.size());
   return flight;
 }
@@ -180,7 +188,7 @@ void Forwarder::Start(const QuestionKey& key, Waiter waiter, absl::Time now, For
   if (UpstreamHandle looping = upstreams_.TakeLoopProbe(question.qname, now)) {
     StartLoopProbe(looping, LoopProbe::AnyDomain(), now, out);
   }
-  std::vector<UpstreamHandle> plan = upstreams_.Plan(question.qname, now);
+  UpstreamPlan plan = upstreams_.Plan(question.qname, now);
   if (plan.empty()) return AnswerAlone(question, std::move(waiter), now, out);
   const FlightAt flight = AddFlight(question, Purpose::kAnswer, std::move(plan), waiter.until);
   flight->ends = waiter.until + kLateAnswers;
@@ -238,7 +246,7 @@ void Forwarder::AskNext(FlightAt flight, absl::Time now, ForwarderOutput& out) {
                       each.upstream->upstream().tls ? Transport::kTcp : Transport::kUdp, now, out);
       }
       if (each.state != Try::kAsked) continue;
-      if (now < each.since + each.upstream->Usual()) return;
+      if (now == each.since || now < each.since + each.upstream->Usual()) return;
       Suspect(*flight, each, now, out);
     }
   }
@@ -318,8 +326,8 @@ bool Forwarder::IsHopeless(const Flight& flight, absl::Time now) {
     if (each.state == Try::kAnswered) return false;
     refused = refused || each.state == Try::kUseless;
     const bool may_answer = each.state != Try::kUseless && !each.upstream->down();
-    const bool just_asked = each.state == Try::kAsked && now < each.since + each.upstream->Usual();
-    if (may_answer || just_asked) return false;
+    if (may_answer) return false;
+    if (each.state == Try::kAsked && now < each.since + each.upstream->Usual()) return false;
   }
   return refused;
 }
@@ -347,14 +355,28 @@ absl::Time Forwarder::NextWake(const Flight& flight, absl::Time now) const {
 
 void Forwarder::SetWake(FlightAt flight, absl::Time wake) {
   if (wake == flight->wake) return;
-  if (flight->wake != absl::InfiniteFuture()) deadlines_.erase({flight->wake, flight->number});
-  flight->wake = wake;
-  deadlines_.emplace(std::pair(wake, flight->number), flight);
+  if (std::exchange(flight->wake, wake) != absl::InfiniteFuture()) {
+    Deadlines::node_type node = deadlines_.extract(flight->wake_at);
+    if (spare_deadlines_.size() < kSparesMax) spare_deadlines_.push_back(std::move(node));
+  }
+  if (wake == absl::InfiniteFuture()) return;
+  const std::pair key(wake, flight->number);
+  // A new deadline is usually the latest.
+  if (spare_deadlines_.empty()) {
+    flight->wake_at = deadlines_.emplace_hint(deadlines_.end(), key, flight);
+    return;
+  }
+  Deadlines::node_type& node = spare_deadlines_.back();
+  node.key() = key;
+  node.mapped() = flight;
+  flight->wake_at = deadlines_.insert(deadlines_.end(), std::move(node));
+  spare_deadlines_.pop_back();
 }
 
 void Forwarder::GiveUpWaiting(FlightAt flight, absl::Time now, ForwarderOutput& out) {
-  std::vector<Resolver::Done> gone;
   const bool any_up = IsAnyUp(*flight);
+  if (flight->waiters.empty() || (any_up && now < flight->waiters.front().until)) return;
+  ForwarderOutput::Waiters gone;
   const auto stayed =
       std::remove_if(flight->waiters.begin(), flight->waiters.end(), [&](Waiter& waiter) {
         if (now < waiter.until && (any_up || !waiter.if_up)) return false;
@@ -364,7 +386,7 @@ void Forwarder::GiveUpWaiting(FlightAt flight, absl::Time now, ForwarderOutput& 
   if (gone.empty()) return;
   flight->waiters.erase(stayed, flight->waiters.end());
   counters_.unanswered.Add();
-  out.deliveries.push_back({std::move(gone), MakeFailure(*flight, now)});
+  out.deliveries.emplace_back(MakeFailure(*flight, now)).waiters = std::move(gone);
 }
 
 void Forwarder::Suspect(const Flight& flight, const Try& each, absl::Time now,
@@ -415,7 +437,7 @@ void Forwarder::StartLoopProbe(const UpstreamHandle& upstream, const Name& domai
 void Forwarder::AdvanceProbe(FlightAt flight, absl::Time now, ForwarderOutput& out) {
   Try& each = flight->tries.front();
   // Without an exchange all that came was no reply to it, and there is no other way to ask.
-  if (now >= flight->ends || each.exchange == nullptr) {
+  if (now >= flight->ends || !each.exchange) {
     const UpstreamHandle upstream = each.upstream;
     const bool for_loop = flight->purpose == Purpose::kLoopProbe;
     const bool silent = upstream->last_reply() <= each.since;
@@ -495,15 +517,13 @@ void Forwarder::StartExchange(FlightAt flight, Try& each, Transport transport, a
                               ForwarderOutput& out) {
   EndExchange(each, out);
   UpstreamHealth& upstream = *each.upstream;
-  QuerySecret secret;
-  fill_random_(secret.id);
-  fill_random_(secret.letter_case);
-  if (upstream.LosesCase()) secret.letter_case.fill(0);
+  // One draw for the id and a bit for each byte of the name.
+  std::array<uint8_t, sizeof(QuerySecret)> drawn{};
+  const size_t case_octets = upstream.LosesCase() ? 0 : (flight->question.qname.size() + 7) / 8;
+  fill_random_(MutableOctets(drawn).first(sizeof(QuerySecret::id) + case_octets));
+  const auto secret = std::bit_cast<QuerySecret>(drawn);
   const bool edns = !each.without_edns && !upstream.LacksEdns(now);
-  each.exchange = std::make_unique<Exchange>();
-  each.exchange->number = next_number_++;
-  each.exchange->transport = transport;
-  each.exchange->query = MakeUpstreamQuery(flight->question, secret, edns);
+  each.exchange.emplace(next_number_++, transport, flight->question, secret, edns, now);
   each.client_spelling =
       each.client_spelling || !randomize_case_ || upstream.case_sensitivity().IsSensitive(now);
   if (each.client_spelling) {
@@ -512,7 +532,6 @@ void Forwarder::StartExchange(FlightAt flight, Try& each, Transport transport, a
   }
   each.exchange->random_case = !each.client_spelling && !upstream.LosesCase();
   each.exchange->query.padded = upstream.upstream().tls;
-  each.exchange->sent = now;
   const auto position = static_cast<size_t>(&each - flight->tries.data());
   by_exchange_[each.exchange->number] = {flight, position};
   if (upstream.upstream().tls) {
@@ -534,15 +553,17 @@ void Forwarder::Send(Try& each, bool edns, ForwarderOutput& out) {
   Exchange& exchange = *each.exchange;
   ++exchange.datagrams;
   exchange.query.edns = edns;
-  std::vector<uint8_t> message(kUpstreamQueryOctetsMax);
-  message.resize(WriteUpstreamQuery(exchange.query, message));
-  out.sends.push_back(
-      {exchange.number, exchange.transport, each.upstream->upstream(), std::move(message)});
+  ForwarderOutput::Send& send = out.sends.emplace_back();
+  send.exchange = exchange.number;
+  send.transport = exchange.transport;
+  send.upstream = each.upstream->upstream();
+  std::array<uint8_t, kUpstreamQueryOctetsMax> message;
+  send.message.assign(message.data(), message.data() + WriteUpstreamQuery(exchange.query, message));
 }
 
 void Forwarder::EndExchange(Try& each, ForwarderOutput& out) {
   each.again_at = absl::InfiniteFuture();
-  if (each.exchange == nullptr) return;
+  if (!each.exchange) return;
   by_exchange_.erase(each.exchange->number);
   out.closes.push_back(each.exchange->number);
   each.exchange.reset();
@@ -645,7 +666,7 @@ void Forwarder::OnNoTcp(Try& each, absl::Time now, ForwarderOutput& out) {
   each.state = Try::kUseless;
 }
 
-void Forwarder::OnAnswer(FlightAt flight, Try& each, UpstreamAnswer answer, bool has_edns,
+void Forwarder::OnAnswer(FlightAt flight, Try& each, UpstreamAnswer&& answer, bool has_edns,
                          absl::Time now, ForwarderOutput& out) {
   if (flight->purpose == Purpose::kLoopProbe) return OnLoopProbe(flight, answer, now, out);
   UpstreamHealth& upstream = *each.upstream;
@@ -687,15 +708,16 @@ void Forwarder::OnCaseDifference(UpstreamHealth& upstream, absl::Time now) {
   if (upstream.NoteCaseDifference(now)) cache_.FlushDenials();
 }
 
-void Forwarder::Settle(Flight& flight, Try& each, UpstreamAnswer answer, absl::Time now,
+void Forwarder::Settle(Flight& flight, Try& each, UpstreamAnswer&& answer, absl::Time now,
                        ForwarderOutput& out) {
   UpstreamHealth& upstream = *each.upstream;
-  each.checked.reset();
+  // `answer` may be this one.
+  const std::unique_ptr<UpstreamAnswer> checked = std::move(each.checked);
   if (IsGood(answer.rcode)) {
     if (each.without_edns && SaysSomething(answer)) upstream.NoteNoEdns(now);
     if (answer.rcode == Rcode::kNoError) upstream.NoteAnswered(flight.question, now);
     each.state = Try::kAnswered;
-    each.answer = std::make_unique<UpstreamAnswer>(std::move(answer));
+    each.answer.emplace(std::move(answer));
   } else {
     each.state = Try::kUseless;
     const bool more = flight.failure == nullptr || !flight.failure->extended_error;
@@ -758,15 +780,12 @@ void Forwarder::GiveStale(FlightAt flight, absl::Time now, ForwarderOutput& out)
   if (flight->waiters.empty() || !cache_.FindStale(flight->question, now, answer)) return;
   // Who asks from now on gets it at once, until the upstreams have answered.
   cache_.InsertFailure(flight->question, UpstreamAnswer(), now);
-  std::vector<Resolver::Done> waiters;
-  for (Waiter& waiter : flight->waiters) waiters.push_back(std::move(waiter.done));
-  flight->waiters.clear();
-  out.deliveries.push_back({std::move(waiters), std::move(answer)});
+  Deliver(*flight, std::move(answer), out);
 }
 
 void Forwarder::Succeed(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
   CountTimeouts(*flight, now);
-  UpstreamAnswer answer = std::move(*each.answer);
+  UpstreamAnswer& answer = *each.answer;
   // Those ahead of it may have another answer once they are there again.
   const bool stands_in = !upstreams_.equal() && &each != flight->tries.data();
   // The cache ignores case. A recursor that does not may know the name in another spelling.
@@ -834,18 +853,26 @@ void Forwarder::DropOldest(absl::Time now, ForwarderOutput& out) {
   Finish(oldest, std::move(answer), out);
 }
 
-void Forwarder::Finish(FlightAt flight, UpstreamAnswer answer, ForwarderOutput& out) {
+void Forwarder::Deliver(Flight& flight, UpstreamAnswer&& answer, ForwarderOutput& out) {
+  ForwarderOutput::Delivery& delivery = out.deliveries.emplace_back(std::move(answer));
+  for (Waiter& waiter : flight.waiters) delivery.waiters.push_back(std::move(waiter.done));
+  flight.waiters.clear();
+}
+
+void Forwarder::Finish(FlightAt flight, UpstreamAnswer&& answer, ForwarderOutput& out) {
   for (Try& each : flight->tries) EndExchange(each, out);
   if (!flight->waiters.empty()) {
-    std::vector<Resolver::Done> waiters;
-    for (Waiter& waiter : flight->waiters) waiters.push_back(std::move(waiter.done));
-    out.deliveries.push_back({std::move(waiters), std::move(answer)});
+    Deliver(*flight, std::move(answer), out);
   }
   if (flight->purpose == Purpose::kAnswer && !flight->outdated) {
     by_question_.erase({flight->question, flight->question_hash});
   }
-  deadlines_.erase({flight->wake, flight->number});
-  flights_.erase(flight);
+  SetWake(flight, absl::InfiniteFuture());
+  flight->tries.clear();
+  flight->truncated.reset();
+  flight->failure.reset();
+  spare_flights_.splice(spare_flights_.begin(), flights_, flight);
+  if (spare_flights_.size() > kSparesMax) spare_flights_.pop_back();
   counters_.in_flight.Set(flights_.size());
 }
 

@@ -106,15 +106,18 @@ struct ForwarderOutput {
     uint64_t exchange = 0;
     Transport transport = Transport::kUdp;
     Upstream upstream;
-    std::vector<uint8_t> message;  // Without TCP's length.
+    absl::InlinedVector<uint8_t, 128> message;  // Without TCP's length.
   };
+  using Waiters = absl::InlinedVector<Resolver::Done, 1>;
   struct Delivery {
-    std::vector<Resolver::Done> waiters;
+    explicit Delivery(UpstreamAnswer&& given) : answer(std::move(given)) {}
+    Waiters waiters;
     UpstreamAnswer answer;
   };
-  std::vector<uint64_t> closes;
-  std::vector<Send> sends;
-  std::vector<Delivery> deliveries;
+  // A step usually adds one of each at most, which then needs no allocation.
+  absl::InlinedVector<uint64_t, 2> closes;
+  absl::InlinedVector<Send, 1> sends;
+  absl::InlinedVector<Delivery, 1> deliveries;
 };
 
 class Forwarder {
@@ -135,6 +138,9 @@ class Forwarder {
   // are down.
   void Ask(const UpstreamQuestion& question, absl::Time now, Resolver::Done done,
            ForwarderOutput& out, bool if_up = false);
+  // The same for a caller that has just looked in the cache, on this thread.
+  void AskUpstreams(const UpstreamQuestion& question, absl::Time now, Resolver::Done done,
+                    ForwarderOutput& out, bool if_up);
   // The answer that is cached is asked for often: it is renewed before it expires.
   void WantRenewal(const UpstreamQuestion& question);
   // A message came for an exchange, from `source`. Overwritten (see ReadUpstreamReply).
@@ -161,8 +167,15 @@ class Forwarder {
     kLoopProbe,  // To see whether an upstream asks us.
   };
   struct Exchange {
-    uint64_t number = 0;
-    Transport transport = Transport::kUdp;
+    Exchange(uint64_t its_number, Transport by, const UpstreamQuestion& question,
+             const QuerySecret& secret, bool edns, absl::Time now)
+        : number(its_number),
+          transport(by),
+          query(MakeUpstreamQuery(question, secret, edns)),
+          sent(now) {}
+
+    uint64_t number;
+    Transport transport;
     UpstreamQuery query;
     absl::Time sent;
     int datagrams = 0;
@@ -173,6 +186,8 @@ class Forwarder {
   };
   // One upstream, as far as one flight is concerned.
   struct Try {
+    explicit Try(UpstreamHandle asked) : upstream(std::move(asked)) {}
+
     UpstreamHandle upstream;
     enum State : uint8_t {
       kNotAsked,
@@ -186,8 +201,8 @@ class Forwarder {
     absl::Time since = absl::InfiniteFuture();     // When it was first asked.
     absl::Time again_at = absl::InfiniteFuture();  // When something is to be done about it.
     absl::Duration again_after;
-    std::unique_ptr<Exchange> exchange;  // At most one is under way.
-    std::unique_ptr<UpstreamAnswer> answer;
+    std::optional<Exchange> exchange;  // At most one is under way.
+    std::optional<UpstreamAnswer> answer;
     // Its reply to random letter case, while that is checked in the client's spelling.
     std::unique_ptr<UpstreamAnswer> checked;
     bool client_spelling = false;  // The name is sent as the client spelled it.
@@ -197,6 +212,9 @@ class Forwarder {
     absl::Time until;
     bool if_up = false;
   };
+  struct Flight;
+  using FlightAt = std::list<Flight>::iterator;
+  using Deadlines = std::map<std::pair<absl::Time, uint64_t>, FlightAt>;
   // A question under way.
   struct Flight {
     uint64_t number = 0;
@@ -213,8 +231,8 @@ class Forwarder {
     // What there is to say when nobody has an answer: one that was cut off, or why.
     std::unique_ptr<UpstreamAnswer> truncated, failure;
     absl::Time wake = absl::InfiniteFuture();  // Where it is in deadlines_.
+    Deadlines::iterator wake_at;               // Valid unless `wake` is the infinite future.
   };
-  using FlightAt = std::list<Flight>::iterator;
   struct ExchangeAt {
     FlightAt flight;
     size_t position;  // In its tries.
@@ -239,8 +257,8 @@ class Forwarder {
   // Joins the flight of the same question.
   void Join(FlightAt flight, const UpstreamQuestion& question, Waiter waiter, absl::Time now,
             ForwarderOutput& out);
-  FlightAt AddFlight(const UpstreamQuestion& question, Purpose purpose,
-                     std::vector<UpstreamHandle> plan, absl::Time ends);
+  FlightAt AddFlight(const UpstreamQuestion& question, Purpose purpose, UpstreamPlan plan,
+                     absl::Time ends);
   // Answers where there is nobody to ask.
   void AnswerAlone(const UpstreamQuestion& question, Waiter waiter, absl::Time now,
                    ForwarderOutput& out);
@@ -280,10 +298,10 @@ class Forwarder {
   void Send(Try& each, bool edns, ForwarderOutput& out);
   void EndExchange(Try& each, ForwarderOutput& out);
 
-  void OnAnswer(FlightAt flight, Try& each, UpstreamAnswer answer, bool has_edns, absl::Time now,
+  void OnAnswer(FlightAt flight, Try& each, UpstreamAnswer&& answer, bool has_edns, absl::Time now,
                 ForwarderOutput& out);
   // Takes the reply as this upstream's result.
-  void Settle(Flight& flight, Try& each, UpstreamAnswer answer, absl::Time now,
+  void Settle(Flight& flight, Try& each, UpstreamAnswer&& answer, absl::Time now,
               ForwarderOutput& out);
   void OnCaseDifference(UpstreamHealth& upstream, absl::Time now);
   void OnTruncated(FlightAt flight, Try& each, MutableOctets message, absl::Time now,
@@ -299,7 +317,9 @@ class Forwarder {
   void CountTimeouts(const Flight& flight, absl::Time now);
   // What those get who have waited in vain.
   UpstreamAnswer MakeFailure(const Flight& flight, absl::Time now);
-  void Finish(FlightAt flight, UpstreamAnswer answer, ForwarderOutput& out);
+  void Finish(FlightAt flight, UpstreamAnswer&& answer, ForwarderOutput& out);
+  // Gives the answer to all who wait for the flight.
+  static void Deliver(Flight& flight, UpstreamAnswer&& answer, ForwarderOutput& out);
   void GiveStale(FlightAt flight, absl::Time now, ForwarderOutput& out);
   void DropOldest(absl::Time now, ForwarderOutput& out);
   void SetWake(FlightAt flight, absl::Time wake);
@@ -314,7 +334,11 @@ class Forwarder {
   absl::flat_hash_map<QuestionKey, FlightAt, HashQuestion> by_question_;
   absl::flat_hash_map<uint64_t, ExchangeAt> by_exchange_;
   // Wake and number of every flight that wants to be woken.
-  std::map<std::pair<absl::Time, uint64_t>, FlightAt> deadlines_;
+  Deadlines deadlines_;
+  // Finished flights and nodes of deadlines_, at most kSparesMax of each. Reusing them saves a
+  // fifth of the cost of a cache miss.
+  std::list<Flight> spare_flights_;
+  std::vector<Deadlines::node_type> spare_deadlines_;
   std::multimap<absl::Time, UpstreamQuestion> renewals_;  // By when they are due.
   uint64_t next_number_ = 1;                              // Of flights and exchanges.
   int failed_in_row_ = 0;                                 // Questions, since one was answered.

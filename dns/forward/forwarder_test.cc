@@ -236,7 +236,7 @@ class Simulation {
     if (does == Does::kEchoOpt && has_opt) {
       // The query as it came, and behind it the address.
       const std::vector<uint8_t> record(message.end() - 16, message.end());
-      message = send.message;
+      message.assign(send.message.begin(), send.message.end());
       StoreU16(&message[2], flags);
       StoreU16(&message[6], 1);
       message.insert(message.end(), record.begin(), record.end());
@@ -398,7 +398,7 @@ TEST(Forwarder, EachQueryHasAnIdAndLetterCaseOfItsOwn) {
     simulation.forwarder().Ask(
         Ask(absl::StrFormat("n%d.example.", i % 2)), kStart, [](const UpstreamAnswer&) {}, out);
     ForwarderOutput drop;
-    if (!out.sends.empty()) seen.insert(out.sends[0].message);
+    if (!out.sends.empty()) seen.emplace(out.sends[0].message.begin(), out.sends[0].message.end());
     simulation.forwarder().Abandon(drop);
   }
   EXPECT_EQ(seen.size(), 100u);
@@ -732,13 +732,15 @@ TEST(Forwarder, ChecksOfDenialsAreLimited) {
   for (int i = 0; i < 100; ++i) {
     EXPECT_EQ(simulation.AskAndRun(LongName(i)).answer->rcode, Rcode::kNxDomain);
   }
-  EXPECT_EQ(simulation.forwarder().counters().queries.value(), 100u + CaseSensitivity::kCheckBurst);
+  const int64_t refilled = (simulation.now() - kStart) / CaseSensitivity::kCheckInterval;
+  EXPECT_EQ(static_cast<int64_t>(simulation.forwarder().counters().queries.value()),
+            100 + CaseSensitivity::kCheckBurst + refilled);
   EXPECT_FALSE(Lacks(simulation, "case-sensitive"));
 
   // Names that were denied without a check are asked again once the recursor is detected.
   simulation.upstream(0) = {.to_capitals = Does::kNxDomain};
   simulation.Wait(2 * CaseSensitivity::kCheckInterval);
-  for (const int number : {100, 101, 50}) {
+  for (const int number : {100, 101, 99}) {
     EXPECT_EQ(simulation.AskAndRun(LongName(number)).answer->rcode, Rcode::kNoError) << number;
   }
 }

@@ -15,7 +15,6 @@
 namespace pharos::dns {
 namespace {
 
-constexpr uint16_t kResolvConfPort = 53;
 // No resolv.conf is as large.
 constexpr size_t kFileOctetsMax = 65536;
 
@@ -37,7 +36,7 @@ std::vector<SocketAddress> ReadNameservers(std::string_view text) {
     const std::vector<std::string> words =
         absl::StrSplit(line, absl::ByAnyChar(" \t"), absl::SkipEmpty());
     if (words.size() < 2 || words[0] != "nameserver") continue;
-    const absl::StatusOr<SocketAddress> address = ParseSocketAddress(words[1], kResolvConfPort);
+    const absl::StatusOr<SocketAddress> address = ParseSocketAddress(words[1], kDnsPort);
     const bool known = address.ok() && std::ranges::find(servers, *address) != servers.end();
     if (!address.ok() || known || servers.size() >= kNameserversMax) continue;
     servers.push_back(*address);

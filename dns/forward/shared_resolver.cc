@@ -96,14 +96,11 @@ void ResolverClient::Ask(const UpstreamQuestion& question, Done done, bool if_up
   UpstreamAnswer answer;
   if (closed_) return done(answer);
   UvResolver& resolver = *shared_.resolver_;
-  const CacheResult found =
-      resolver.shared_cache().Find(question, resolver.Now(), answer, cache_counters_);
+  const absl::Time now = resolver.Now();
+  const CacheResult found = resolver.shared_cache().Find(question, now, answer, cache_counters_);
   if (found == CacheResult::kPopular) WantRenewal(question);
   if (found != CacheResult::kMiss) return done(answer);
-  if (hosts_) {
-    if (if_up) return resolver.ResolveIfUp(question, absl::InfinitePast(), std::move(done));
-    return resolver.Resolve(question, absl::InfinitePast(), std::move(done));
-  }
+  if (hosts_) return resolver.AskUpstreams(question, now, std::move(done), if_up);
 
   const uint64_t number = next_number_++;
   waiting_.emplace(number, std::move(done));

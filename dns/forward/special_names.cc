@@ -63,6 +63,14 @@ UpstreamAnswer MakeDenial(const Name& zone, bool exists, uint32_t ttl_s) {
 }
 
 bool IsSpecialName(const Name& qname) {
+  // Most names are ruled out by their last two letters.
+  if (qname.size() < 4) return false;
+  const Octets end = qname.wire().last(3);
+  const auto ends_like = [end](const char* letters) {
+    return LowerOctet(end[0]) == letters[0] && LowerOctet(end[1]) == letters[1];
+  };
+  // localhost, invalid, onion, arpa.
+  if (!ends_like("st") && !ends_like("id") && !ends_like("on") && !ends_like("pa")) return false;
   const SpecialNames& names = Names();
   const auto is_below = [&qname](const Name& domain) { return qname.IsAtOrBelow(domain); };
   return is_below(names.localhost) || std::ranges::any_of(names.nothing, is_below) ||

@@ -48,16 +48,16 @@ bool UpstreamList::AsksTheSame(const UpstreamList& other, const Name& qname) con
                             });
 }
 
-std::vector<UpstreamHandle> UpstreamList::Plan(const Name& qname, absl::Time now) {
-  std::vector<UpstreamHandle> plan = GroupOf(qname);
+UpstreamPlan UpstreamList::Plan(const Name& qname, absl::Time now) {
+  UpstreamPlan plan;
+  for (const UpstreamHandle& upstream : GroupOf(qname)) {
+    if (!upstream->looping() && !upstream->LoopsFor(qname, now)) plan.push_back(upstream);
+  }
   if (strategy_ == RecursorStrategy::kRandom) {
     for (size_t i = plan.size(); i > 1; --i) {
       std::swap(plan[i - 1], plan[random_.Below(static_cast<uint32_t>(i))]);
     }
   }
-  std::erase_if(plan, [&](const UpstreamHandle& upstream) {
-    return upstream->looping() || upstream->LoopsFor(qname, now);
-  });
   return plan;
 }
 

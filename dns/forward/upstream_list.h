@@ -6,6 +6,7 @@
 #include <span>
 #include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"
 #include "base/random.h"
 #include "dns/forward/forward_zone.h"
@@ -18,6 +19,8 @@ namespace pharos::dns {
 
 // Shared, as questions under way keep those they are about to ask, which a new list may be without.
 using UpstreamHandle = std::shared_ptr<UpstreamHealth>;
+
+using UpstreamPlan = absl::InlinedVector<UpstreamHandle, 4>;
 
 class UpstreamList {
  public:
@@ -38,7 +41,7 @@ class UpstreamList {
 
   // All who may be asked about a name, in the order in which they are believed, without those that
   // lead back to us.
-  std::vector<UpstreamHandle> Plan(const Name& qname, absl::Time now);
+  UpstreamPlan Plan(const Name& qname, absl::Time now);
   // Whether no plan has anybody because nobody else knows the name: its zone was given no servers,
   // or those there are ask us about it.
   bool IsOursAlone(const Name& qname, absl::Time now) const;

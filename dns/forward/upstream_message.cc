@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "base/check.h"
 #include "dns/wire/rdata.h"
+#include "dns/wire/unchecked_write.h"
 
 namespace pharos::dns {
 namespace {
@@ -27,15 +29,15 @@ std::optional<size_t> MatchQuestion(const UpstreamQuery& query, Octets message, 
     qname = query.spelled;
     return kHeaderOctets;
   }
-  const std::optional<size_t> past_name = ReadName(message, kHeaderOctets, qname);
-  if (questions != 1 || !past_name || message.size() - *past_name < 4) return std::nullopt;
   // There is nothing before the question that its name could be compressed onto.
-  if (*past_name != kHeaderOctets + qname.size()) return std::nullopt;
+  if (questions != 1 || !qname.ReadUncompressed(message.subspan(kHeaderOctets)))
+    return std::nullopt;
+  const size_t past_name = kHeaderOctets + qname.size();
   const bool same =
-      qname == query.spelled &&
-      LoadU16(&message[*past_name]) == static_cast<uint16_t>(query.question.qtype) &&
-      LoadU16(&message[*past_name + 2]) == static_cast<uint16_t>(query.question.qclass);
-  return same ? std::optional(*past_name + 4) : std::nullopt;
+      message.size() - past_name >= 4 && qname == query.spelled &&
+      LoadU16(&message[past_name]) == static_cast<uint16_t>(query.question.qtype) &&
+      LoadU16(&message[past_name + 2]) == static_cast<uint16_t>(query.question.qclass);
+  return same ? std::optional(past_name + 4) : std::nullopt;
 }
 
 // Takes the first extended error of an OPT record's options.
@@ -62,8 +64,8 @@ class RecordReader {
   // Reads `count` records into `records`; OPT records are not records of the reply but say more
   // about it (RFC 6891 section 6.1), in the additional section only: elsewhere it is the query's
   // own, sent back by who does not know EDNS.
-  bool ReadSection(size_t count, bool additional, UpstreamAnswer& answer,
-                   std::vector<Record>& records) {
+  [[gnu::always_inline]] bool ReadSection(size_t count, bool additional, UpstreamAnswer& answer,
+                                          std::vector<Record>& records) {
     if (count > kUpstreamRecordsMax - read_) return false;
     read_ += count;
     for (size_t i = 0; i < count; ++i) {
@@ -89,7 +91,10 @@ class RecordReader {
 
  private:
   bool Read(Record& record) {
-    const std::optional<size_t> past_owner = ReadName(message_, offset_, record.owner);
+    // A new record's owner is the root, which is that of OPT.
+    const bool root = offset_ < message_.size() && message_[offset_] == 0;
+    const std::optional<size_t> past_owner =
+        root ? offset_ + 1 : ReadName(message_, offset_, record.owner);
     if (!past_owner) return false;
     ByteReader reader(message_, *past_owner);
     record.type = static_cast<RrType>(reader.U16());
@@ -152,16 +157,14 @@ class Chain {
   std::vector<Name> names_;
 };
 
-// OPT's RDATA: nothing, or one option that fills up the block.
-void WritePadding(bool padded, ByteWriter& writer) {
-  if (!padded) return writer.U16(0);
-  const size_t unpadded = writer.offset() + 2 + kOptionHeaderOctets;
+// OPT's RDLENGTH and RDATA: one option that fills up the block. `offset` is that of `at`.
+uint8_t* PutPadding(uint8_t* at, size_t offset) {
+  const size_t unpadded = offset + 2 + kOptionHeaderOctets;
   const size_t octets =
       (kPaddingBlockOctets - unpadded % kPaddingBlockOctets) % kPaddingBlockOctets;
-  writer.U16(static_cast<uint16_t>(kOptionHeaderOctets + octets));
-  writer.U16(kOptionPadding);
-  writer.U16(static_cast<uint16_t>(octets));
-  for (size_t i = 0; i < octets; ++i) writer.U8(0);
+  at = Put16(at, static_cast<uint16_t>(kOptionHeaderOctets + octets));
+  at = Put16(Put16(at, kOptionPadding), static_cast<uint16_t>(octets));
+  return std::fill_n(at, octets, 0);
 }
 
 }  // namespace
@@ -191,26 +194,22 @@ UpstreamQuery MakeUpstreamQuery(const UpstreamQuestion& question, const QuerySec
 }
 
 size_t WriteUpstreamQuery(const UpstreamQuery& query, MutableOctets message) {
-  ByteWriter writer(message);
-  writer.U16(query.id);
-  writer.U16(static_cast<uint16_t>(kFlagAd | (query.question.recursion_desired ? kFlagRd : 0) |
-                                   (query.question.checking_disabled ? kFlagCd : 0)));
-  writer.U16(1);
-  writer.U16(0);
-  writer.U16(0);
-  writer.U16(query.edns ? 1 : 0);
-  writer.Append(query.spelled.wire());
-  writer.U16(static_cast<uint16_t>(query.question.qtype));
-  writer.U16(static_cast<uint16_t>(query.question.qclass));
+  CHECK(message.size() >= kUpstreamQueryOctetsMax);
+  const UpstreamQuestion& question = query.question;
+  const auto flags = static_cast<uint16_t>(kFlagAd | (question.recursion_desired ? kFlagRd : 0) |
+                                           (question.checking_disabled ? kFlagCd : 0));
+  uint8_t* at = Put16(Put16(message.data(), query.id), flags);
+  at = Put16(Put32(Put16(at, 1), 0), query.edns ? 1 : 0);
+  at = PutBytes(at, query.spelled.wire());
+  at = Put16(Put16(at, static_cast<uint16_t>(question.qtype)),
+             static_cast<uint16_t>(question.qclass));
   if (query.edns) {
-    writer.U8(0);  // Root owner.
-    writer.U16(static_cast<uint16_t>(RrType::kOpt));
-    writer.U16(kUpstreamUdpOctets);
-    writer.U16(0);  // Extended rcode and version.
-    writer.U16(query.question.dnssec_ok ? kDnssecOk : 0);
-    WritePadding(query.padded, writer);
+    *at++ = 0;  // Root owner.
+    at = Put16(Put16(at, static_cast<uint16_t>(RrType::kOpt)), kUpstreamUdpOctets);
+    at = Put32(at, question.dnssec_ok ? kDnssecOk : 0);  // After extended rcode and version.
+    at = query.padded ? PutPadding(at, static_cast<size_t>(at - message.data())) : Put16(at, 0);
   }
-  return writer.offset();
+  return static_cast<size_t>(at - message.data());
 }
 
 ReplyKind ReadUpstreamReply(const UpstreamQuery& query, Transport transport, MutableOctets message,
@@ -225,9 +224,8 @@ ReplyKind ReadUpstreamReply(const UpstreamQuery& query, Transport transport, Mut
     if ((flags & kFlagTc) != 0) return ReplyKind::kTruncated;
   }
   if (*records_offset > kHeaderOctets) {
-    std::ranges::copy(query.question.qname.wire(), message.begin() + kHeaderOctets);
+    PutBytes(&message[kHeaderOctets], query.question.qname.wire());
   }
-  answer = UpstreamAnswer();
   if (!ReadRecords(message, *records_offset, answer, traits)) {
     answer = UpstreamAnswer();
     return ReplyKind::kMalformed;

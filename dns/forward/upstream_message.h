@@ -66,8 +66,8 @@ struct ReplyTraits {
   bool edns = false;
 };
 
-// Reads what came back for `query`. Over TCP (where nobody off the path can answer) letter case is
-// not looked at and TC is ignored.
+// Reads what came back for `query` into `answer`, which is empty. Over TCP (where nobody off the
+// path can answer) letter case is not looked at and TC is ignored.
 //
 // In `answer`, names inside RDATA are spelled out for all types that may be compressed (RFC 3597
 // section 4), OPT is taken off and its extended rcode combined, and records of the answer section

@@ -39,6 +39,7 @@ std::vector<std::string> Names(const std::vector<Record>& records) {
 class UpstreamReplyTest : public ::testing::Test {
  protected:
   ReplyKind Read(std::vector<uint8_t> message, Transport transport = Transport::kUdp) {
+    answer_ = UpstreamAnswer();
     return ReadUpstreamReply(query_, transport, message, answer_);
   }
   UpstreamQuery query_ = MakeUpstreamQuery(Ask("www.example."), Secret(), true);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <span>
 #include <utility>
 
 #include "base/check.h"
@@ -24,17 +25,24 @@ struct UpstreamPorts::Port : std::enable_shared_from_this<Port> {
   Socket socket;
   uv_poll_t* poll = nullptr;  // Null: closed.
   UpstreamPorts* ports = nullptr;
-  uint64_t opened_ms = 0;  // By the loop's clock.
+  uint64_t old_at_ms = 0;  // By the loop's clock.
   bool taking = true;
   size_t slot = 0;  // Its place in Taking::ports while it takes queries.
   // Of each id that was sent from here, whose it is; 0: nobody waits for it any more. An id is used
   // once, so a reply that comes too late is nobody else's.
-  absl::flat_hash_map<uint16_t, uint64_t> exchanges;
+  std::array<uint16_t, kQueriesMax> ids;
+  std::array<uint64_t, kQueriesMax> exchanges;
+  size_t sent = 0;
   size_t waiting = 0;
+
+  // Its index in both arrays; `sent` if it was not sent from here.
+  size_t Find(uint16_t id) const {
+    return static_cast<size_t>(std::find(ids.begin(), ids.begin() + sent, id) - ids.begin());
+  }
 
   std::vector<uint64_t> WaitingExchanges() const {
     std::vector<uint64_t> found;
-    for (const auto& [id, exchange] : exchanges) {
+    for (const uint64_t exchange : std::span(exchanges).first(sent)) {
       if (exchange != 0) found.push_back(exchange);
     }
     return found;
@@ -84,7 +92,7 @@ UpstreamPorts::PortRef UpstreamPorts::Open(const SocketAddress& upstream, size_t
   port->socket = std::move(socket);
   port->ports = this;
   port->slot = slot;
-  port->opened_ms = uv_now(loop_);
+  port->old_at_ms = uv_now(loop_) + static_cast<uint64_t>(absl::ToInt64Milliseconds(age_max_));
   port->poll = new uv_poll_t;
   if (uv_poll_init(loop_, port->poll, port->socket.fd()) != 0) {
     delete std::exchange(port->poll, nullptr);
@@ -99,14 +107,11 @@ UpstreamPorts::PortRef UpstreamPorts::Open(const SocketAddress& upstream, size_t
   return port;
 }
 
-bool UpstreamPorts::IsOld(const Port& port) const {
-  const auto age_ms = static_cast<int64_t>(uv_now(loop_) - port.opened_ms);
-  return absl::Milliseconds(age_ms) >= age_max_;
-}
+bool UpstreamPorts::IsOld(const Port& port) const { return uv_now(loop_) >= port.old_at_ms; }
 
 bool UpstreamPorts::MayTake(const PortRef& port, uint16_t id) const {
-  return port != nullptr && !IsOld(*port) && port->exchanges.size() < kQueriesMax &&
-         !port->exchanges.contains(id);
+  return port != nullptr && !IsOld(*port) && port->sent < kQueriesMax &&
+         port->Find(id) == port->sent;
 }
 
 UpstreamPorts::PortRef UpstreamPorts::Choose(const SocketAddress& upstream, uint16_t id) {
@@ -139,13 +144,15 @@ bool UpstreamPorts::Send(uint64_t exchange, const SocketAddress& upstream, Octet
   }
   const uint16_t id = LoadU16(message.data());
   for (size_t i = 0; i < kTriesMax; ++i) {
-    const PortRef port = Choose(upstream, id);
+    PortRef port = Choose(upstream, id);
     const Sent sent = port == nullptr ? Sent::kNo : SendFrom(port, message);
     if (sent == Sent::kNo) return false;
     if (sent == Sent::kBroken) continue;
-    port->exchanges[id] = exchange;
+    const size_t index = port->sent++;
+    port->ids[index] = id;
+    port->exchanges[index] = exchange;
     ++port->waiting;
-    places_[exchange] = {port, id};
+    places_.emplace(exchange, Place{std::move(port), index});
     return true;
   }
   return false;
@@ -166,8 +173,8 @@ UpstreamPorts::Sent UpstreamPorts::SendFrom(const PortRef& port, Octets message)
 void UpstreamPorts::Cancel(uint64_t exchange) {
   const auto at = places_.find(exchange);
   if (at == places_.end()) return;
-  const PortRef port = at->second.port;
-  port->exchanges[at->second.id] = 0;
+  const PortRef port = std::move(at->second.port);
+  port->exchanges[at->second.index] = 0;
   --port->waiting;
   places_.erase(at);
   if (!port->taking && port->waiting == 0) ClosePort(*port);
@@ -194,11 +201,11 @@ void UpstreamPorts::OnReadable(const PortRef& port, int status) {
 }
 
 void UpstreamPorts::OnReply(const PortRef& port, MutableOctets message) {
-  const auto known = message.size() < sizeof(uint16_t)
-                         ? port->exchanges.end()
-                         : port->exchanges.find(LoadU16(message.data()));
-  if (known != port->exchanges.end()) {
-    if (known->second != 0) owner_.OnMessage(known->second, port->upstream, message);
+  const size_t index =
+      message.size() < sizeof(uint16_t) ? port->sent : port->Find(LoadU16(message.data()));
+  if (index < port->sent) {
+    const uint64_t exchange = port->exchanges[index];
+    if (exchange != 0) owner_.OnMessage(exchange, port->upstream, message);
     return;
   }
   // Whatever was asked from here may be what somebody tries to forge a reply for.

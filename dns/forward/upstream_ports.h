@@ -71,7 +71,7 @@ class UpstreamPorts {
   };
   struct Place {
     PortRef port;
-    uint16_t id = 0;
+    size_t index = 0;  // Among the queries of that port.
   };
 
   PortRef Open(const SocketAddress& upstream, size_t slot);

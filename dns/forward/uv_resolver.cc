@@ -42,6 +42,14 @@ void UvResolver::Ask(const UpstreamQuestion& question, Done done, bool if_up) {
   Perform(out);
 }
 
+void UvResolver::AskUpstreams(const UpstreamQuestion& question, absl::Time now, Done done,
+                              bool if_up) {
+  if (closing_) return done(UpstreamAnswer());
+  ForwarderOutput out;
+  forwarder_.AskUpstreams(question, now, std::move(done), out, if_up);
+  Perform(out);
+}
+
 void UvResolver::WantRenewal(const UpstreamQuestion& question) {
   if (closing_) return;
   forwarder_.WantRenewal(question);
@@ -72,8 +80,7 @@ void UvResolver::Perform(ForwarderOutput& out) {
   for (size_t sent = 0; sent < out.sends.size(); ++sent) {
     // A send that fails adds to the output: what it ends, and what is tried instead.
     for (; closed < out.closes.size(); ++closed) EndExchange(out.closes[closed]);
-    const ForwarderOutput::Send send = std::move(out.sends[sent]);
-    if (!SendTo(send)) forwarder_.OnFailure(send.exchange, Now(), out);
+    if (!SendTo(out.sends[sent])) forwarder_.OnFailure(out.sends[sent].exchange, Now(), out);
   }
   for (; closed < out.closes.size(); ++closed) EndExchange(out.closes[closed]);
   if (!closing_) SetTimer();

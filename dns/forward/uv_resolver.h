@@ -35,6 +35,8 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
   // Times are read from a clock of our own that no correction of the wall clock makes jump.
   void Resolve(const UpstreamQuestion& question, absl::Time now, Done done) override;
   void ResolveIfUp(const UpstreamQuestion& question, absl::Time now, Done done) override;
+  // As Forwarder::AskUpstreams. `now` is from Now().
+  void AskUpstreams(const UpstreamQuestion& question, absl::Time now, Done done, bool if_up);
   // As Forwarder::WantRenewal.
   void WantRenewal(const UpstreamQuestion& question);
   // From the next question on, as Forwarder::Configure. Connections by TLS that are idle are

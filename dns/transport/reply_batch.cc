@@ -81,14 +81,17 @@ bool ReplyBatch::MayJoin(const Reply& reply, const Message& message) const {
 
 void ReplyBatch::Merge() {
   std::array<uint8_t, kClientSlots> table;
-  if (segments_) table.fill(kNone);
-  message_count_ = 0;
-  for (size_t i = 0; i < count_; ++i) {
+  // Local copies, which the compiler need not read again after each write of a byte.
+  const bool segments = segments_;
+  const size_t count = count_;
+  size_t message_count = 0;
+  if (segments) table.fill(kNone);
+  for (size_t i = 0; i < count; ++i) {
     Reply& reply = replies_[i];
     const auto number = static_cast<uint8_t>(i);
     const size_t octets = reply.vector.iov_len;
     uint8_t* known = nullptr;
-    if (segments_ && octets <= kSegmentOctetsMax) {
+    if (segments && octets <= kSegmentOctetsMax) {
       // Two clients in one slot keep each other from being merged, which costs time and no more.
       known = &table[SlotOf(reply.target, octets)];
       if (*known != kNone && MayJoin(reply, messages_[*known])) {
@@ -98,10 +101,11 @@ void ReplyBatch::Merge() {
         ++message.count;
         continue;
       }
-      *known = static_cast<uint8_t>(message_count_);
+      *known = static_cast<uint8_t>(message_count);
     }
-    messages_[message_count_++] = {.first = number, .last = number, .count = 1};
+    messages_[message_count++] = {.first = number, .last = number, .count = 1};
   }
+  message_count_ = message_count;
 }
 
 // Pieces of a message that lie one behind the other in the arena, as those to one client often do,
@@ -110,11 +114,16 @@ void ReplyBatch::Prepare() {
   size_t vector = 0;
   for (size_t i = 0; i < message_count_; ++i) {
     const Message& message = messages_[i];
-    const Reply& first = replies_[message.first];
+    Reply& first = replies_[message.first];
     msghdr& header = headers_[i].msg_hdr;
-    header = {};
     header.msg_name = const_cast<sockaddr_storage*>(first.target.to);
     header.msg_namelen = first.target.to_octets;
+    header.msg_controllen = 0;
+    if (message.count == 1 && first.target.local.empty()) {
+      header.msg_iov = &first.vector;
+      header.msg_iovlen = 1;
+      continue;
+    }
     vector += message.count;
     const iovec* const end = &vectors_[vector];
     iovec* at = &vectors_[vector - 1];
@@ -131,7 +140,6 @@ void ReplyBatch::Prepare() {
     header.msg_iov = at;
     header.msg_iovlen = static_cast<size_t>(end - at);
     size_t control_octets = first.target.local.size();
-    if (control_octets == 0 && message.count == 1) continue;
     if (control_octets > 0) {
       std::memcpy(controls_[i].octets.data(), first.target.local.data(), control_octets);
     }
@@ -151,11 +159,13 @@ void ReplyBatch::Send() {
     const int sent =
         sendmmsg(fd_, &headers_[at], static_cast<unsigned>(message_count_ - at), MSG_DONTWAIT);
     if (sent > 0) {
+      uint64_t datagrams = 0;
       for (const size_t end = at + static_cast<size_t>(sent); at < end; ++at) {
         const uint64_t count = messages_[at].count;
-        counters_.sent.Add(count);
+        datagrams += count;
         if (count > 1) counters_.merged.Add(count);
       }
+      counters_.sent.Add(datagrams);
     } else if (errno == EAGAIN || errno == EWOULDBLOCK || errno == ENOBUFS) {
       for (; at < message_count_; ++at) counters_.send_failed.Add(messages_[at].count);
     } else if (errno != EINTR) {

@@ -41,6 +41,18 @@ bool ReadLocalAddress(const msghdr& header, IpAddress& local) {
   return false;
 }
 
+// `client` is that of the previous datagram. Most share its address, as they come from this machine
+// or from a few resolvers.
+void ReadClient(const sockaddr_storage& from, SocketAddress& client) {
+  const auto& v4 = reinterpret_cast<const sockaddr_in&>(from);
+  if (from.ss_family == AF_INET && client.ip.is_v4() &&
+      std::memcmp(&v4.sin_addr, client.ip.octets().data(), sizeof v4.sin_addr) == 0) {
+    client.port = ntohs(v4.sin_port);
+  } else {
+    client = SocketAddress::FromSockaddr(from);
+  }
+}
+
 // When a datagram came, from its control data; the infinite past if it does not say.
 absl::Time ReadArrival(const msghdr& header) {
   for (cmsghdr* c = CMSG_FIRSTHDR(&header); c != nullptr;
@@ -98,6 +110,10 @@ UdpListener::UdpListener(uv_loop_t* loop, Socket socket, QueryHandler& handler)
              sizeof kReceiveBufferOctets);
   for (size_t i = 0; i < kBatch; ++i) {
     requests_[i].vector = {requests_[i].octets.data(), kRequestOctetsMax};
+    received_[i].msg_hdr.msg_name = &requests_[i].from;
+    received_[i].msg_hdr.msg_iov = &requests_[i].vector;
+    received_[i].msg_hdr.msg_iovlen = 1;
+    received_[i].msg_hdr.msg_control = &requests_[i].control;
   }
   CHECK(uv_poll_init(loop, poll_, socket_.fd()) == 0);
   poll_->data = this;
@@ -157,14 +173,9 @@ uint32_t UdpListener::ReadMemory(int index) const {
 void UdpListener::ReadKernelDrops() { counters_.kernel_dropped.Set(ReadMemory(SK_MEMINFO_DROPS)); }
 
 void UdpListener::PrepareToReceive(size_t i) {
-  const bool control = wildcard_ || stamping_;
   msghdr& header = received_[i].msg_hdr;
-  header.msg_name = &requests_[i].from;
-  header.msg_namelen = sizeof requests_[i].from;
-  header.msg_iov = &requests_[i].vector;
-  header.msg_iovlen = 1;
-  header.msg_control = control ? requests_[i].control.octets.data() : nullptr;
-  header.msg_controllen = control ? requests_[i].control.octets.size() : 0;
+  header.msg_namelen = sizeof(Request::from);
+  header.msg_controllen = wildcard_ || stamping_ ? sizeof(Request::control) : 0;
 }
 
 int UdpListener::ReceiveBatch() {
@@ -181,19 +192,18 @@ int UdpListener::ReceiveBatch() {
 
 void UdpListener::HandleBatch(int count) {
   const absl::Time now = stamping_ ? absl::Now() : absl::InfinitePast();
-  std::array<Octets, kBatch> messages;
   for (size_t i = 0; i < static_cast<size_t>(count); ++i) {
-    messages[i] = Octets(requests_[i].octets).first(received_[i].msg_len);
+    messages_[i] = Octets(requests_[i].octets).first(received_[i].msg_len);
   }
   ReplyPath path;
   path.listener = this;
   handling_ = true;
   handler_.BeginBatch();
-  handler_.LookAhead(std::span(messages).first(static_cast<size_t>(count)));
+  handler_.LookAhead(std::span(messages_).first(static_cast<size_t>(count)));
   for (size_t i = 0; i < static_cast<size_t>(count); ++i) {
     Request& request = requests_[i];
     const msghdr& header = received_[i].msg_hdr;
-    if (messages[i].size() < kHeaderOctets) {
+    if (messages_[i].size() < kHeaderOctets) {
       counters_.too_short.Add();
       continue;
     }
@@ -201,9 +211,9 @@ void UdpListener::HandleBatch(int count) {
       counters_.shed.Add();
       continue;
     }
-    path.client = SocketAddress::FromSockaddr(request.from);
+    ReadClient(request.from, path.client);
     if (wildcard_) path.local_ip_known = ReadLocalAddress(header, path.local_ip);
-    const size_t octets = handler_.HandleAhead(i, messages[i], path, replies_.Room()).value_or(0);
+    const size_t octets = handler_.HandleAhead(i, messages_[i], path, replies_.Room()).value_or(0);
     if (octets == 0) continue;
     ReplyTarget target{&request.from, header.msg_namelen, {}};
     if (path.local_ip_known) {

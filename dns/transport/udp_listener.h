@@ -90,7 +90,8 @@ class UdpListener : public Listener {
   uint64_t turn_began_ms_ = 0;  // By the loop's clock.
   std::vector<Request> requests_;
   std::array<mmsghdr, kBatch> received_{};
-  size_t used_ = kBatch;  // Headers of received_ that the kernel wrote into.
+  std::array<Octets, kBatch> messages_;  // Of the batch that is being handled.
+  size_t used_ = kBatch;                 // Headers of received_ that the kernel wrote into.
   UdpCounters counters_;
   ReplyBatch replies_;
   bool handling_ = false;  // The batch is that of queries being handled.

@@ -1,6 +1,9 @@
 #include "dns/wire/cookie.h"
 
 #include <algorithm>
+#include <cstring>
+
+#include "dns/wire/unchecked_write.h"
 
 namespace pharos::dns {
 namespace {
@@ -30,19 +33,19 @@ void StoreLittleEndian(uint64_t value, MutableOctets target) {
 std::array<uint8_t, kHashOctets> HashOf(Octets before_hash, const IpAddress& client,
                                         const CookieSecret& secret) {
   std::array<uint8_t, kHashedOctetsMax> hashed;
-  ByteWriter out(hashed);
-  out.Append(before_hash);
-  out.Append(client.octets());
+  const uint8_t* const end =
+      PutBytes(PutBytes(hashed.data(), before_hash.first(kHashOffset)), client.octets());
   std::array<uint8_t, kHashOctets> hash;
-  StoreLittleEndian(SipHash24(secret, out.written()), hash);
+  StoreLittleEndian(SipHash24(secret, {hashed.data(), end}), hash);
   return hash;
 }
 
-// Takes as long wherever the difference is, so that it cannot be found octet by octet.
+// One comparison of whole words, so that the hash cannot be found byte by byte from timing.
 bool SameHash(Octets a, Octets b) {
-  uint8_t difference = 0;
-  for (size_t i = 0; i < kHashOctets; ++i) difference |= a[i] ^ b[i];
-  return difference == 0;
+  uint64_t x, y;
+  std::memcpy(&x, a.data(), kHashOctets);
+  std::memcpy(&y, b.data(), kHashOctets);
+  return x == y;
 }
 
 // The secret of one day, which tells nothing about the seed or another day's.
@@ -110,7 +113,7 @@ CookieState CookieMaker::Check(Octets option, const IpAddress& client, absl::Tim
   const auto now_s = static_cast<uint32_t>(absl::ToUnixSeconds(now));
   const Worth worth = Judge(option, client, now_s);
   if (worth == Worth::kYoung) {
-    std::copy(option.begin(), option.end(), reply.begin());
+    std::copy_n(option.begin(), reply.size(), reply.begin());
     return CookieState::kValid;
   }
   Make(option.first(kClientCookieOctets), client, now_s, reply);

@@ -65,8 +65,7 @@ std::optional<Name> Name::FromText(std::string_view text) {
 
 std::optional<Name> Name::FromWire(Octets wire) {
   Name name;
-  const std::optional<size_t> end = ReadName(wire, 0, name);
-  if (!end || *end != wire.size()) return std::nullopt;
+  if (!name.ReadUncompressed(wire) || name.size() != wire.size()) return std::nullopt;
   return name;
 }
 
@@ -95,10 +94,13 @@ std::string Name::ToText() const {
 }
 
 void Name::Capitalize(const std::array<uint8_t, 32>& bits) {
-  for (size_t begin = 0; begin < size_; begin += 8) {
-    for (unsigned set = bits[begin / 8]; set != 0; set &= set - 1) {
-      const size_t i = begin + static_cast<size_t>(std::countr_zero(set));
-      if (i < size_ && octets_[i] >= 'a' && octets_[i] <= 'z') octets_[i] ^= 32;
+  for (size_t begin = 0; begin < size_; begin += 32) {
+    uint32_t set = 0;
+    for (size_t i = 0; i < 4; ++i) set |= uint32_t{bits[begin / 8 + i]} << (8 * i);
+    if (size_ - begin < 32) set &= (uint32_t{1} << (size_ - begin)) - 1;
+    for (; set != 0; set &= set - 1) {
+      uint8_t& octet = octets_[begin + static_cast<size_t>(std::countr_zero(set))];
+      if (octet >= 'a' && octet <= 'z') octet ^= 32;
     }
   }
 }
@@ -137,7 +139,7 @@ std::optional<size_t> ReadName(Octets message, size_t offset, Name& name) {
       at += message[at] + size_t{1};
     }
     if (at >= message.size() || size + (at - begin) >= kNameOctetsMax) return std::nullopt;
-    if (at > begin) std::memcpy(&name.octets_[size], &message[begin], at - begin);
+    PutBytes(&name.octets_[size], message.subspan(begin, at - begin));
     size += at - begin;
     if (message[at] == 0) {
       name.octets_[size] = 0;

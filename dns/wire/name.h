@@ -1,6 +1,7 @@
 // Domain names in wire form (RFC 1035 section 3.1), uncompressed, letter case kept.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <optional>
@@ -9,6 +10,7 @@
 
 #include "base/octets.h"
 #include "dns/wire/letter_case.h"
+#include "dns/wire/unchecked_write.h"
 
 namespace pharos::dns {
 
@@ -28,6 +30,21 @@ class Name {
   static std::optional<Name> FromText(std::string_view text);
   // Takes octets in wire form that end with their root label; nullopt if they are anything else.
   static std::optional<Name> FromWire(Octets wire);
+
+  // Reads an uncompressed name from the start of `wire`. False if there is none; this name is then
+  // unchanged.
+  bool ReadUncompressed(Octets wire) {
+    const size_t limit = std::min(wire.size(), kNameOctetsMax);
+    size_t at = 0;
+    while (at < limit && wire[at] != 0) {
+      if (wire[at] > kLabelOctetsMax) return false;
+      at += wire[at] + size_t{1};
+    }
+    if (at >= limit) return false;
+    PutBytes(octets_.data(), wire.first(at + 1));
+    size_ = static_cast<uint8_t>(at + 1);
+    return true;
+  }
 
   // With the root label: 1 to 255 octets.
   Octets wire() const { return Octets(octets_).first(size_); }

@@ -8,11 +8,11 @@ namespace {
 // Reads the options of an OPT record (IANA "DNS EDNS0 Option Codes"); false if they are malformed.
 // Those not named here, padding (RFC 7830) among them, mean nothing to us (RFC 6891 section 6.1.2).
 bool ReadOptions(Octets options, Edns& edns) {
-  ByteReader reader(options);
-  while (reader.remaining() > 0) {
-    const auto code = static_cast<EdnsOption>(reader.U16());
-    const Octets data = reader.Take(reader.U16());
-    if (!reader.ok()) return false;
+  while (!options.empty()) {
+    if (options.size() < 4 || options.size() - 4 < LoadU16(&options[2])) return false;
+    const auto code = static_cast<EdnsOption>(LoadU16(&options[0]));
+    const Octets data = options.subspan(4, LoadU16(&options[2]));
+    options = options.subspan(4 + data.size());
     edns.has_options = edns.has_options || code != EdnsOption::kClientSubnet;
     switch (code) {
       case EdnsOption::kNsid:
@@ -41,17 +41,22 @@ bool ReadOptions(Octets options, Edns& edns) {
 // error (RFC 6891 section 6.1.1).
 bool ReadRecord(Octets message, size_t& offset, bool additional, Query& query) {
   constexpr size_t kFixedOctets = 10;  // Type, class, TTL and RDLENGTH.
-  const bool plain_root = offset < message.size() && message[offset] == 0;
-  Name owner;
-  const std::optional<size_t> after_owner =
-      plain_root ? offset + 1 : ReadName(message, offset, owner);
-  if (!after_owner || message.size() - *after_owner < kFixedOctets) return false;
-  const uint8_t* const fixed = &message[*after_owner];
-  const size_t rdata_offset = *after_owner + kFixedOctets, rdata_octets = LoadU16(fixed + 8);
+  size_t after_owner = offset + 1;
+  bool owner_is_root = true;
+  if (offset >= message.size() || message[offset] != 0) [[unlikely]] {
+    Name owner;
+    const std::optional<size_t> after = ReadName(message, offset, owner);
+    if (!after) return false;
+    after_owner = *after;
+    owner_is_root = owner.is_root();
+  }
+  if (message.size() - after_owner < kFixedOctets) return false;
+  const uint8_t* const fixed = &message[after_owner];
+  const size_t rdata_offset = after_owner + kFixedOctets, rdata_octets = LoadU16(fixed + 8);
   if (message.size() - rdata_offset < rdata_octets) return false;
   offset = rdata_offset + rdata_octets;
   if (static_cast<RrType>(LoadU16(fixed)) != RrType::kOpt) return true;
-  if (!additional || query.edns || !owner.is_root()) return false;
+  if (!additional || query.edns || !owner_is_root) return false;
   const uint16_t rr_class = LoadU16(fixed + 2);
   const uint32_t ttl = LoadU32(fixed + 4);
   const Octets rdata = message.subspan(rdata_offset, rdata_octets);
@@ -65,29 +70,33 @@ bool ReadRecord(Octets message, size_t& offset, bool additional, Query& query) {
 
 // Reads the one question; false if there is none to be read.
 bool ReadQuestion(Octets message, size_t& offset, Query& query) {
-  const std::optional<size_t> after_name = ReadName(message, offset, query.qname);
-  if (!after_name || message.size() - *after_name < 4) return false;
   // No name stands before it that it could point at: a pointer would go into the header, which is
   // another one in the reply, and so would be the name there.
-  if (*after_name - offset != query.qname.size()) return false;
-  query.qtype = static_cast<RrType>(LoadU16(&message[*after_name]));
-  query.qclass = static_cast<RrClass>(LoadU16(&message[*after_name + 2]));
-  query.question = message.subspan(offset, *after_name + 4 - offset);
-  offset = *after_name + 4;
+  if (!query.qname.ReadUncompressed(message.subspan(offset))) return false;
+  const size_t after_name = offset + query.qname.size();
+  if (message.size() - after_name < 4) return false;
+  const uint32_t type_and_class = LoadU32(&message[after_name]);
+  query.qtype = static_cast<RrType>(type_and_class >> 16);
+  query.qclass = static_cast<RrClass>(type_and_class & 0xffff);
+  query.question = message.subspan(offset, after_name + 4 - offset);
+  offset = after_name + 4;
   return true;
 }
 
 // Reads all that is behind the header.
 ParseResult ReadSections(Octets message, Query& query) {
   const uint16_t question_count = LoadU16(&message[4]);
-  const uint16_t answer_count = LoadU16(&message[6]);
-  const uint16_t authority_count = LoadU16(&message[8]);
-  const uint16_t additional_count = LoadU16(&message[10]);
   // RFC 9619: a query has at most one question. What else it may carry is a record or two (an OPT,
   // a TSIG, the SOA of an IXFR); more is somebody's mistake or attack.
   if (question_count > 1) return ParseResult::kFormErr;
   size_t offset = kHeaderOctets;
   if (question_count == 1 && !ReadQuestion(message, offset, query)) return ParseResult::kFormErr;
+  const uint16_t additional_count = LoadU16(&message[10]);
+  if (question_count == 1 && LoadU32(&message[6]) == 0 && additional_count == 0) {
+    return ParseResult::kQuery;
+  }
+  const uint16_t answer_count = LoadU16(&message[6]);
+  const uint16_t authority_count = LoadU16(&message[8]);
   if (answer_count > 1 || authority_count > 1 || additional_count > 2) return ParseResult::kFormErr;
   const int before_additional = answer_count + authority_count;
   for (int i = 0; i < before_additional + additional_count; ++i) {

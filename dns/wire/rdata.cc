@@ -59,6 +59,10 @@ bool ReadRdata(Octets message, size_t offset, size_t rdata_octets, RrType type, 
   if (offset > message.size() || rdata_octets > message.size() - offset) return false;
   if (!HasAddressLength(type, rr_class, rdata_octets)) return false;
   const size_t end = offset + rdata_octets;
+  if (type == RrType::kA || type == RrType::kAaaa || type == RrType::kOpt) {
+    rdata.assign(message.data() + offset, message.data() + end);
+    return true;
+  }
   const RdataShape shape = RdataShapeOf(type);
   // A name may point anywhere before it, but nothing of this record lies past its end.
   const Octets until_end = message.first(end);

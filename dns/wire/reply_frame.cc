@@ -30,12 +30,6 @@ size_t ReplyOpt::OctetsFor(const Edns& edns) {
          OptionOctets(edns.reply.has_keepalive ? kKeepaliveOctets : 0);
 }
 
-void ReplyOpt::SetError(const ExtendedError& error) {
-  if (!query_.edns || error_) return;
-  error_ = error;
-  octets_ += OptionOctets(kInfoCodeOctets + error.text.size());
-}
-
 uint8_t* ReplyOpt::WriteRecord(Rcode rcode, uint8_t* at, const uint8_t* end) const {
   const Edns& edns = *query_.edns;
   *at++ = 0;  // Root owner.

@@ -33,7 +33,11 @@ class ReplyOpt {
 
   // Says why the answer is as it is (RFC 8914); the first one counts. What does not fit in the end,
   // the text or all of it, is left out, so this is best called before records are written.
-  void SetError(const ExtendedError& error);
+  void SetError(const ExtendedError& error) {
+    if (!query_.edns || error_) return;
+    error_ = error;
+    octets_ += kEdnsOptionHeaderOctets + sizeof(InfoCode) + error.text.size();
+  }
   // How many bits of the client subnet the answer depends on (RFC 7871 section 7.2.1). 0 unless
   // told: the answer is good for every client.
   void SetSubnetScope(uint8_t scope_bits) { subnet_scope_bits_ = scope_bits; }
@@ -62,10 +66,12 @@ inline void WriteHeader(const Query& query, Rcode rcode, uint16_t flags,
   const auto all_flags = static_cast<uint16_t>(
       kFlagQr | (uint16_t{query.opcode} << 11) | flags | (query.recursion_desired ? kFlagRd : 0) |
       (query.checking_disabled ? kFlagCd : 0) | (static_cast<uint16_t>(rcode) & 0x0f));
-  const auto additional = static_cast<uint16_t>(counts[2] + (query.edns ? 1 : 0));
-  header = Put16(Put16(header, query.id), all_flags);
-  header = Put16(header, query.question.empty() ? 0 : 1);
-  Put16(Put16(Put16(header, counts[0]), counts[1]), additional);
+  // Everything is read before the first write, which the compiler must assume to change the query.
+  const uint32_t first = uint32_t{query.id} << 16 | all_flags;
+  const uint32_t second = (query.question.empty() ? 0U : 1U << 16) | counts[0];
+  const uint32_t third =
+      uint32_t{counts[1]} << 16 | static_cast<uint16_t>(counts[2] + (query.edns ? 1 : 0));
+  Put32(Put32(Put32(header, first), second), third);
 }
 
 }  // namespace pharos::dns

@@ -39,7 +39,8 @@ class ReplyWriter {
  public:
   // `buffer` holds the message; `octets_max` is what a whole reply may have, OPT included. Both are
   // at least kPlainUdpOctetsMax. The query is borrowed.
-  ReplyWriter(const Query& query, MutableOctets buffer, size_t octets_max, bool compression)
+  [[gnu::always_inline]] ReplyWriter(const Query& query, MutableOctets buffer, size_t octets_max,
+                                     bool compression)
       : query_(query),
         opt_(query),
         begin_(buffer.data()),
@@ -56,13 +57,15 @@ class ReplyWriter {
   bool compression() const { return compression_; }
   const Query& query() const { return query_; }
 
-  // Each writes one whole record of class IN or nothing (false: no room).
-  bool AddAddress(Section section, const NameParts& owner, Octets address, uint32_t ttl_s) {
+  // Each writes one whole record of class IN or nothing (false: no room). An address has 4 or
+  // 16 bytes.
+  [[gnu::always_inline]] bool AddAddress(Section section, const NameParts& owner, Octets address,
+                                         uint32_t ttl_s) {
     if (address.size() == 4) return AddRecord(section, RrType::kA, owner, ttl_s, address.first(4));
-    return AddRecord(section, RrType::kAaaa, owner, ttl_s, address);
+    return AddRecord(section, RrType::kAaaa, owner, ttl_s, address.first(16));
   }
-  bool AddSrv(const NameParts& owner, uint32_t ttl_s, uint16_t weight, uint16_t port,
-              const NameParts& target) {
+  [[gnu::always_inline]] bool AddSrv(const NameParts& owner, uint32_t ttl_s, uint16_t weight,
+                                     uint16_t port, const NameParts& target) {
     uint8_t* at = AddEmptyRecord(Section::kAnswer, RrType::kSrv, owner, ttl_s,
                                  kSrvFixedOctets + target.WireOctets());
     if (at == nullptr) return false;
@@ -82,8 +85,8 @@ class ReplyWriter {
     return true;
   }
   // RDATA as it stands.
-  bool AddRecord(Section section, RrType type, const NameParts& owner, uint32_t ttl_s,
-                 Octets rdata) {
+  [[gnu::always_inline]] bool AddRecord(Section section, RrType type, const NameParts& owner,
+                                        uint32_t ttl_s, Octets rdata) {
     uint8_t* const at = AddEmptyRecord(section, type, owner, ttl_s, rdata.size());
     if (at != nullptr) PutBytes(at, rdata);
     return at != nullptr;
@@ -92,19 +95,20 @@ class ReplyWriter {
   [[gnu::always_inline]] uint8_t* AddEmptyRecord(Section section, RrType type,
                                                  const NameParts& owner, uint32_t ttl_s,
                                                  size_t rdata_octets) {
-    const size_t octets = NameOctets(owner) + kRecordFixedOctets + rdata_octets;
-    uint8_t* at = AddRaw(section, 1, octets);
-    if (at == nullptr) return nullptr;
-    return PutFixed(PutName(at, owner), type, ttl_s, rdata_octets);
+    if (!PointsAtWhole(owner)) return AddSpelledRecord(section, type, owner, ttl_s, rdata_octets);
+    const auto pointer = static_cast<uint16_t>(0xc000 | owner.whole_offset);
+    uint8_t* const at = AddRaw(section, 1, kPointerOctets + kRecordFixedOctets + rdata_octets);
+    return at == nullptr ? nullptr : PutFixed(Put16(at, pointer), type, ttl_s, rdata_octets);
   }
   // Returns where the caller must write `count` whole records of `octets` in all; null if there is
   // no room.
-  uint8_t* AddRaw(Section section, size_t count, size_t octets) {
-    if (octets + opt_.octets() > static_cast<size_t>(end_ - at_)) return nullptr;
+  [[gnu::always_inline]] uint8_t* AddRaw(Section section, size_t count, size_t octets) {
+    uint8_t* const at = at_;
+    if (octets + opt_.octets() > static_cast<size_t>(end_ - at)) return nullptr;
     uint16_t& counted = counts_[static_cast<size_t>(section)];
     counted = static_cast<uint16_t>(counted + count);
-    at_ += octets;
-    return at_ - octets;
+    at_ = at + octets;
+    return at;
   }
   // Writes the part of a record between its owner and its RDATA.
   static uint8_t* PutFixed(uint8_t* at, RrType type, uint32_t ttl_s, size_t rdata_octets) {
@@ -144,7 +148,7 @@ class ReplyWriter {
   void SetSubnetScope(uint8_t scope_bits) { opt_.SetSubnetScope(scope_bits); }
 
   // Completes the reply and returns its length. OPT is added when the query had one.
-  size_t Finish(Rcode rcode, uint16_t flags) {
+  [[gnu::always_inline]] size_t Finish(Rcode rcode, uint16_t flags) {
     at_ = opt_.Write(rcode, at_, end_);
     WriteHeader(query_, rcode, flags, counts_, begin_);
     return offset();
@@ -164,6 +168,12 @@ class ReplyWriter {
     const bool points_at_suffix = PointsAtSuffix(name);
     at = PutBytes(at, name.labels);
     return points_at_suffix ? Put16(at, 0xc000 | name.suffix_offset) : PutBytes(at, name.suffix);
+  }
+  // AddEmptyRecord for an owner that is more than a pointer.
+  [[gnu::noinline]] uint8_t* AddSpelledRecord(Section section, RrType type, const NameParts& owner,
+                                              uint32_t ttl_s, size_t rdata_octets) {
+    uint8_t* const at = AddRaw(section, 1, NameOctets(owner) + kRecordFixedOctets + rdata_octets);
+    return at == nullptr ? nullptr : PutFixed(PutName(at, owner), type, ttl_s, rdata_octets);
   }
   void NoteTarget(const uint8_t* target) {
     const auto offset = static_cast<size_t>(target - begin_);

@@ -22,9 +22,30 @@ inline uint8_t* Put32(uint8_t* at, uint32_t value) {
   return at + sizeof value;
 }
 
-inline uint8_t* PutBytes(uint8_t* at, Octets bytes) {
-  if (!bytes.empty()) std::memcpy(at, bytes.data(), bytes.size());
-  return at + bytes.size();
+// Copies kBlock to 2 * kBlock bytes as two blocks that may overlap.
+template <size_t kBlock>
+void CopyTwoBlocks(uint8_t* to, const uint8_t* from, size_t size) {
+  std::memcpy(to, from, kBlock);
+  std::memcpy(to + size - kBlock, from + size - kBlock, kBlock);
+}
+
+// Most names and labels are so short that calling memcpy would cost more than the copy.
+[[gnu::always_inline]] inline uint8_t* PutBytes(uint8_t* at, Octets bytes) {
+  const size_t size = bytes.size();
+  if (size > 32) {
+    std::memcpy(at, bytes.data(), size);
+  } else if (size >= 16) {
+    CopyTwoBlocks<16>(at, bytes.data(), size);
+  } else if (size >= 8) {
+    CopyTwoBlocks<8>(at, bytes.data(), size);
+  } else if (size >= 4) {
+    CopyTwoBlocks<4>(at, bytes.data(), size);
+  } else if (size > 0) {
+    at[0] = bytes[0];
+    at[size / 2] = bytes[size / 2];
+    at[size - 1] = bytes[size - 1];
+  }
+  return at + size;
 }
 
 }  // namespace pharos::dns

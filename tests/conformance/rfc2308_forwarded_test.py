@@ -17,8 +17,9 @@ class Forwarded(unittest.TestCase):
     def setUp(self):
         self.server = self.enterContext(upstream.Upstream())
         self.server.add(WWW, "A", wire.record(WWW, "A", 60, socket.inet_aton("192.0.2.1")))
+        # Random letter case would add a second query for each denial to the counts below.
         self.agent = self.enterContext(lib.Agent(
-            {"recursors": [self.server.address], "dns_config": {"threads": 1}}))
+            {"recursors": [self.server.address], "dns_config": {"threads": 1, "recursor_randomize_case": False}}))
 
     def test_section_2_1_name_error_is_given_on_with_its_soa(self):
         for _ in range(2):

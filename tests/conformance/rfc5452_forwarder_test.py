@@ -40,14 +40,21 @@ class Forwarder(unittest.TestCase):
              "dns_config": {"threads": 1, "recursor_timeout": "400ms",
                             "recursor_deadline": "1s", **config}}))
 
+    def add(self, name):
+        """A name that exists is asked once; a denial would be checked in the client's spelling."""
+        self.server.add(name, "A", wire.record(name, "A", 60, bytes([192, 0, 2, 1])))
+
     def ask_many(self, count):
         with wire.udp(self.agent.dns_port) as asker:
             for number in range(count):
-                asker.send(wire.query(f"n{number}.many-letters.example.com", ident=number))
+                name = f"n{number}.many-letters.example.com"
+                self.add(name)
+                asker.send(wire.query(name, ident=number))
                 asker.recv(512)
 
     def test_section_5_identical_questions_have_one_query_under_way(self):
         self.start(recursor_timeout="5s", recursor_deadline="5s")
+        self.add("www.example.com")
         self.server.hold = threading.Event()
         with concurrent.futures.ThreadPoolExecutor(20) as pool:
             asked = [pool.submit(self.agent.dig, "www.example.com", seconds=5)

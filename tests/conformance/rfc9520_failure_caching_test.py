@@ -16,10 +16,11 @@ class FailureCaching(unittest.TestCase):
     def setUp(self):
         self.server = self.enterContext(upstream.Upstream())
         self.server.add(WWW, "A", wire.record(WWW, "A", 60, socket.inet_aton("192.0.2.1")))
+        # Random letter case would add a second query for each denial to the counts below.
         self.agent = self.enterContext(lib.Agent(
             {"recursors": [self.server.address],
              "dns_config": {"threads": 1, "recursor_timeout": "300ms",
-                            "recursor_deadline": "1s"}}))
+                            "recursor_deadline": "1s", "recursor_randomize_case": False}}))
 
     def ask(self, name=WWW, rtype="A", *options):
         return self.agent.dig(name, rtype, *options, seconds=5).status

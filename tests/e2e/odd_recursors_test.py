@@ -63,6 +63,8 @@ class OddRecursors(unittest.TestCase):
             with self.subTest(denial=denial):
                 server = CaseSensitive(names, denial)
                 agent = self.start(server)
+                for number in range(12):
+                    self.assertEqual(agent.dig(f"missing-{number}.internal.example").answer, [])
                 for name in "www.example.com", *names[:2]:
                     self.assertEqual(agent.dig(name).rdata(), ["192.0.2.1"])
                 self.assertIn("case-sensitive", self.lacks(agent))
