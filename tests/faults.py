@@ -266,7 +266,10 @@ class Asker:
             # To say that it cannot be known is right where it cannot.
             elsewhere = dc != agent.dc and code == NO_AUTHORITY
             nothing_yet = fresh_start and code in (NOT_READY, NO_AUTHORITY)
-            if not (nothing_yet or elsewhere and time.monotonic() < self.fleet.troubled_until):
+            # An agent that is catching up never answers NXDOMAIN.
+            catching_up = kind != "fixed" and code == NOT_READY
+            troubled = time.monotonic() < self.fleet.troubled_until
+            if not (nothing_yet or troubled and (elsewhere or catching_up)):
                 self._problem(agent, name, f"SERVFAIL with EDE {code}")
         elif kind == "none":
             if rcode != wire.NXDOMAIN or addresses:

@@ -428,7 +428,10 @@ Handled Answerer::Negative(Rcode rcode) {
   // NXDOMAIN is final: clients try no other server, and resolvers cache it.
   if (rcode == Rcode::kNxDomain &&
       std::max(context_.freshness, part_freshness_) == registry::Freshness::kCatchingUp) {
-    return Refuse(Rcode::kServFail, {InfoCode::kNotReady});
+    // A new reply, because this one already carries the error "Stale Answer".
+    Answerer refusal(query_, context_, reply_, limits_);
+    refusal.question_.zone = question_.zone;
+    return refusal.Refuse(Rcode::kServFail, {InfoCode::kNotReady});
   }
   AddSoa(Section::kAuthority);
   return FinishWith(rcode);

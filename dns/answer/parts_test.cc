@@ -185,6 +185,9 @@ TEST_F(Parts, ACatalogThatIsCatchingUpAnswersWhatItHasAndDeniesNothing) {
   EXPECT_THAT(Ask("web.service.consul.", RrType::kAaaa).Status(), StartsWith("NOERROR"));
   for (const char* name : {"new.service.consul.", "new.node.consul.", "new.query.consul."}) {
     EXPECT_THAT(Ask(name).Status(), StartsWith("SERVFAIL")) << name;
+    // The last option is Extended DNS Error 14, "Not Ready".
+    const size_t length = Handle(name, RrType::kA).reply_octets;
+    EXPECT_THAT(Octets(reply_).first(length).last(6), testing::ElementsAre(0, 15, 0, 2, 0, 14));
   }
   EXPECT_THAT(Ask("9.9.9.10.in-addr.arpa.", RrType::kPtr).Status(), StartsWith("SERVFAIL"));
 }

@@ -154,6 +154,7 @@ class Datacenters(unittest.TestCase):
         home = self.server("ceph-1.example.fr", "127.0.0.2", "home")
         away = self.server("Ceph-2.eu-west", "127.0.1.2", "EU-West", retry_join_wan=["127.0.0.2"])
         wait(lambda: home.datacenters() == ["home", "eu-west"], "the datacenters meet")
+        wait(lambda: away.get("status/leader"), "the other datacenter has a leader")
         away.register("pay", "10.1.0.1")
         self.wait_addresses(home, "pay.service.EU-WEST.consul", ["10.1.0.1"])
         self.assertEqual(home.ask("POST", "query", {"Name": "pay", "Service": {

@@ -124,7 +124,7 @@ class Cache(ForwardingTest):
                    lambda: agent.dig("short.example.com").rdata() == ["192.0.2.8"])
 
     def test_keeps_nxdomain_and_nodata(self):
-        agent, server = self.start()
+        agent, server = self.start(recursor_randomize_case=False)
         for name, type, status in (("nosuch.example.com", "A", "NXDOMAIN"), (WWW, "MX", "NOERROR")):
             for _ in range(2):
                 reply = agent.dig(name, type)
