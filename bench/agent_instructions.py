@@ -37,8 +37,10 @@ from traffic import Group, Query  # noqa: E402
 
 RECORD = ROOT / "bench" / "agent_instructions.json"
 TOLERANCE = 0.03
-# Source ports are replaced by age, so this row's count rises a little on a slow machine.
-UNCACHED_TOLERANCE = 0.08
+# Rows with external names count up to 4 % more on a busy machine: some of their work, such as
+# replacing source ports, is done by age and not per query.
+EXTERNAL_TOLERANCE = 0.08
+EXTERNAL_ROWS = "mix node", "mix pod", "external, uncached"
 FAST_SHARE_MIN = 0.95
 BURST = 64
 # The lower count is taken: a timer that fires during a round only adds to it.
@@ -267,7 +269,7 @@ def check(counted: Sequence[tuple[str, int, float | None]]) -> bool:
     failed = 0
     for name, instructions, fast in counted:
         known = recorded.get(name)
-        tolerance = UNCACHED_TOLERANCE if ROWS[name].uncached else TOLERANCE
+        tolerance = EXTERNAL_TOLERANCE if name in EXTERNAL_ROWS else TOLERANCE
         good = known is not None and abs(instructions - known) <= tolerance * known
         good = good and (not name.startswith("mix") or (fast or 0) >= FAST_SHARE_MIN)
         failed += not good
