@@ -40,6 +40,10 @@ def start(test, package):
 def wait_for_voters(node):
     node.wait_for(lambda: node.run("pharos operator raft list-peers", check=False).stdout.count(
         " true ") == 3, "three voters", 60)
+    # `pharos setup` may have restarted the leader, and a follower names it until the election
+    # starts. Only a leader with a quorum can confirm a consistent read.
+    node.wait_for(lambda: node.run("curl -sf 'http://127.0.0.1:8500/v1/catalog/nodes?consistent'",
+                                   check=False).returncode == 0, "a leader", 60)
 
 
 class ThreeMachines(unittest.TestCase):
