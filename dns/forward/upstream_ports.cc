@@ -53,8 +53,11 @@ UpstreamPorts::UpstreamPorts(uv_loop_t* loop, UpstreamSocketOwner& owner, absl::
     : loop_(loop),
       owner_(owner),
       age_max_(age_max),
+      before_wait_(new uv_prepare_t),
       sweep_(loop),
       buffer_(kBatch * kReplyOctetsMax) {
+  CHECK(uv_prepare_init(loop, before_wait_) == 0);
+  before_wait_->data = this;
   for (size_t i = 0; i < kBatch; ++i) {
     pieces_[i] = {&buffer_[i * kReplyOctetsMax], kReplyOctetsMax};
     received_[i].msg_hdr.msg_iov = &pieces_[i];
@@ -74,7 +77,11 @@ void UpstreamPorts::Close() {
   taking_.clear();
   places_.clear();
   broken_.clear();
+  unsent_.clear();
   sweep_.reset();
+  if (before_wait_ == nullptr) return;
+  uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(before_wait_, nullptr)),
+           [](uv_handle_t* prepare) { delete reinterpret_cast<uv_prepare_t*>(prepare); });
 }
 
 // Connected, so that the kernel picks a random port, takes replies from nobody else, and tells of
@@ -110,13 +117,18 @@ UpstreamPorts::PortRef UpstreamPorts::Open(const SocketAddress& upstream, size_t
 bool UpstreamPorts::IsOld(const Port& port) const { return uv_now(loop_) >= port.old_at_ms; }
 
 bool UpstreamPorts::MayTake(const PortRef& port, uint16_t id) const {
-  return port != nullptr && !IsOld(*port) && port->sent < kQueriesMax &&
+  return port != nullptr && port->taking && !IsOld(*port) && port->sent < kQueriesMax &&
          port->Find(id) == port->sent;
 }
 
-UpstreamPorts::PortRef UpstreamPorts::Choose(const SocketAddress& upstream, uint16_t id) {
+bool UpstreamPorts::IsBusy(const Taking& taking) const {
+  const PortRef& next = taking.ports[taking.next];
+  return next != nullptr && !IsOld(*next);
+}
+
+UpstreamPorts::PortRef UpstreamPorts::Choose(Taking& taking, const SocketAddress& upstream,
+                                             uint16_t id) {
   if (!sweeping_) SweepAfter(age_max_);
-  Taking& taking = taking_[upstream];
   PortRef& next = taking.ports[taking.next];
   if (next != nullptr && IsOld(*next)) Retire(PortRef(next));
   if (next == nullptr) {
@@ -142,20 +154,79 @@ bool UpstreamPorts::Send(uint64_t exchange, const SocketAddress& upstream, Octet
     // If the port is broken, the exchange is among those that are told.
     return SendFrom(PortRef(again->second.port), message) != Sent::kNo;
   }
+  Taking& taking = taking_[upstream];
+  if (!IsBusy(taking)) return SendAlone(taking, exchange, upstream, message);
+  const uint16_t id = LoadU16(message.data());
+  if (!MayTake(taking.batch_port, id)) {
+    SendBatch(taking);
+    taking.batch_port = Choose(taking, upstream, id);
+    if (taking.batch_port == nullptr) return false;
+    uv_prepare_start(before_wait_, [](uv_prepare_t* prepare) {
+      static_cast<UpstreamPorts*>(prepare->data)->Flush();
+    });
+  }
+  Queued& queued = taking.batch.emplace_back();
+  queued.index = Assign(taking.batch_port, exchange, id);
+  queued.message.assign(message.data(), message.data() + message.size());
+  return true;
+}
+
+size_t UpstreamPorts::Assign(PortRef port, uint64_t exchange, uint16_t id) {
+  const size_t index = port->sent++;
+  port->ids[index] = id;
+  port->exchanges[index] = exchange;
+  ++port->waiting;
+  places_.emplace(exchange, Place{std::move(port), index});
+  return index;
+}
+
+bool UpstreamPorts::SendAlone(Taking& taking, uint64_t exchange, const SocketAddress& upstream,
+                              Octets message) {
   const uint16_t id = LoadU16(message.data());
   for (size_t i = 0; i < kTriesMax; ++i) {
-    PortRef port = Choose(upstream, id);
+    PortRef port = Choose(taking, upstream, id);
     const Sent sent = port == nullptr ? Sent::kNo : SendFrom(port, message);
     if (sent == Sent::kNo) return false;
     if (sent == Sent::kBroken) continue;
-    const size_t index = port->sent++;
-    port->ids[index] = id;
-    port->exchanges[index] = exchange;
-    ++port->waiting;
-    places_.emplace(exchange, Place{std::move(port), index});
+    Assign(std::move(port), exchange, id);
     return true;
   }
   return false;
+}
+
+void UpstreamPorts::Flush() {
+  if (before_wait_ == nullptr) return;
+  uv_prepare_stop(before_wait_);
+  for (auto& [upstream, taking] : taking_) SendBatch(taking);
+}
+
+void UpstreamPorts::SendBatch(Taking& taking) {
+  const PortRef port = std::exchange(taking.batch_port, nullptr);
+  std::vector<Queued>& batch = taking.batch;
+  std::erase_if(batch, [&port](const Queued& each) { return port->exchanges[each.index] == 0; });
+  if (batch.empty()) return;
+  std::array<iovec, kQueriesMax> pieces;
+  std::array<mmsghdr, kQueriesMax> headers;
+  for (size_t i = 0; i < batch.size(); ++i) {
+    pieces[i] = {batch[i].message.data(), batch[i].message.size()};
+    headers[i] = {};
+    headers[i].msg_hdr.msg_iov = &pieces[i];
+    headers[i].msg_hdr.msg_iovlen = 1;
+  }
+  const int result =
+      sendmmsg(port->socket.fd(), headers.data(), static_cast<unsigned>(batch.size()), 0);
+  const auto sent = static_cast<size_t>(std::max(result, 0));
+  // After the first message, sendmmsg does not say which error stopped it. An ICMP error is the
+  // likely one, and the kernel reports that only once.
+  if (sent < batch.size() && (sent > 0 || IsFromIcmp(errno))) Break(port);
+  for (const Queued& each : std::span(batch).subspan(sent)) {
+    const uint64_t exchange = port->exchanges[each.index];
+    Cancel(exchange);
+    if (SendAlone(taking, exchange, port->upstream, each.message)) continue;
+    unsent_.push_back(exchange);
+    SweepAfter(absl::ZeroDuration());
+  }
+  batch.clear();
 }
 
 UpstreamPorts::Sent UpstreamPorts::SendFrom(const PortRef& port, Octets message) {
@@ -164,10 +235,14 @@ UpstreamPorts::Sent UpstreamPorts::SendFrom(const PortRef& port, Octets message)
     return Sent::kYes;
   }
   if (!IsFromIcmp(errno)) return Sent::kNo;
+  Break(port);
+  return Sent::kBroken;
+}
+
+void UpstreamPorts::Break(const PortRef& port) {
   Retire(port);
   broken_.push_back(port);
   SweepAfter(absl::ZeroDuration());
-  return Sent::kBroken;
 }
 
 void UpstreamPorts::Cancel(uint64_t exchange) {
@@ -242,6 +317,7 @@ void UpstreamPorts::SweepAfter(absl::Duration delay) {
 void UpstreamPorts::Sweep() {
   sweeping_ = false;
   for (const PortRef& port : std::exchange(broken_, {})) Fail(port);
+  for (const uint64_t exchange : std::exchange(unsent_, {})) owner_.OnError(exchange);
   std::vector<PortRef> old;
   for (const auto& [upstream, taking] : taking_) {
     std::ranges::copy_if(taking.ports, std::back_inserter(old),
@@ -249,7 +325,8 @@ void UpstreamPorts::Sweep() {
   }
   for (const PortRef& port : old) Retire(port);
   absl::erase_if(taking_, [](const auto& entry) {
-    return std::ranges::all_of(entry.second.ports,
+    return entry.second.batch.empty() &&
+           std::ranges::all_of(entry.second.ports,
                                [](const PortRef& port) { return port == nullptr; });
   });
   if (!taking_.empty() && !sweeping_) SweepAfter(age_max_);

@@ -3,7 +3,8 @@
 // share ports that keep changing: a port takes queries to one upstream for a second at most, and
 // not many of them, then waits for the replies that are due and is closed. Who forges a reply still
 // has to guess the port and the id of the one query it is for (RFC 5452 section 9.2), and has
-// little time to find a port; a busy agent does not open and close a socket for each query.
+// little time to find a port; a busy agent does not open and close a socket for each query. Queries
+// that share ports are sent in batches: those of one turn of the loop leave from one port.
 #pragma once
 
 #include <sys/socket.h>
@@ -16,6 +17,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
@@ -48,8 +50,10 @@ class UpstreamPorts {
   UpstreamPorts& operator=(const UpstreamPorts&) = delete;
 
   // Sends the query of an exchange, a second time from the same port. False: the system would not
-  // take it.
+  // take it. A query in a batch that cannot be sent gets OnError later instead.
   bool Send(uint64_t exchange, const SocketAddress& upstream, Octets message);
+  // Sends the batches. Called anyway before the loop next waits.
+  void Flush();
   // No reply is waited for any more; one that comes is dropped.
   void Cancel(uint64_t exchange);
   // Closes all of them, whatever is under way. For good.
@@ -64,10 +68,17 @@ class UpstreamPorts {
 
   struct Port;
   using PortRef = std::shared_ptr<Port>;
+  struct Queued {
+    size_t index = 0;  // Among the queries of the batch's port.
+    absl::InlinedVector<uint8_t, 128> message;
+  };
   // The ports that take queries to one upstream; null: opened when its turn comes.
   struct Taking {
     std::array<PortRef, kPortsMax> ports;
     size_t next = 0;  // Where the next is opened once the one there is old.
+    // Not sent yet; all from `batch_port`, so there are at most kQueriesMax.
+    std::vector<Queued> batch;
+    PortRef batch_port;
   };
   struct Place {
     PortRef port;
@@ -76,7 +87,15 @@ class UpstreamPorts {
 
   PortRef Open(const SocketAddress& upstream, size_t slot);
   // A port to the upstream that takes a query with this id; null: the system has none for us.
-  PortRef Choose(const SocketAddress& upstream, uint16_t id);
+  PortRef Choose(Taking& taking, const SocketAddress& upstream, uint16_t id);
+  // Whether a new query has to share a port.
+  bool IsBusy(const Taking& taking) const;
+  // Records the query at the port, and returns its index there.
+  size_t Assign(PortRef port, uint64_t exchange, uint16_t id);
+  bool SendAlone(Taking& taking, uint64_t exchange, const SocketAddress& upstream, Octets message);
+  void SendBatch(Taking& taking);
+  // Gives the port up; what waits there is told later.
+  void Break(const PortRef& port);
   enum class Sent : uint8_t {
     kYes,
     kNo,      // The system did not take this message.
@@ -104,6 +123,8 @@ class UpstreamPorts {
   absl::flat_hash_map<SocketAddress, Taking> taking_;
   absl::flat_hash_map<uint64_t, Place> places_;  // By exchange.
   std::vector<PortRef> broken_;                  // Whose exchanges are to be told.
+  std::vector<uint64_t> unsent_;                 // Exchanges of batches that are to be told so.
+  uv_prepare_t* before_wait_;                    // Runs while there are batches. Null: closed.
   std::optional<LoopTimer> sweep_;               // None: closed.
   bool sweeping_ = false;
   std::vector<uint8_t> buffer_;

@@ -66,7 +66,8 @@ class UpstreamPortsTest : public testing::Test, public UpstreamSocketOwner {
  protected:
   UpstreamPortsTest() {
     uv_loop_init(&loop_);
-    ports_.emplace(&loop_, *this);
+    // No port expires during a test, however slow the machine is.
+    ports_.emplace(&loop_, *this, absl::Hours(1));
   }
   ~UpstreamPortsTest() override {
     ports_.reset();
@@ -92,6 +93,7 @@ class UpstreamPortsTest : public testing::Test, public UpstreamSocketOwner {
   // The same; returns it as the recursor got it.
   Recursor::Query Send(uint64_t exchange) {
     EXPECT_TRUE(SendOnly(exchange));
+    ports_->Flush();
     const std::optional<Recursor::Query> query = recursor_.Receive();
     EXPECT_TRUE(query.has_value());
     return query.value_or(Recursor::Query());
@@ -104,6 +106,22 @@ class UpstreamPortsTest : public testing::Test, public UpstreamSocketOwner {
       const auto [first, is_new] = by_port.emplace(query.port(), query);
       if (!is_new) return {first->second, query};
     }
+  }
+  // Uses every port once, so that further queries share ports. Returns the next free exchange.
+  uint64_t MakeBusy() {
+    for (uint64_t exchange = 1; exchange <= UpstreamPorts::kPortsMax; ++exchange) {
+      Send(exchange);
+      ports_->Cancel(exchange);
+    }
+    return UpstreamPorts::kPortsMax + 1;
+  }
+  // The IDs of the queries that the recursor has received, by source port.
+  std::map<uint16_t, std::vector<uint64_t>> ReceiveAll() {
+    std::map<uint16_t, std::vector<uint64_t>> by_port;
+    while (const std::optional<Recursor::Query> query = recursor_.Receive()) {
+      by_port[query->port()].push_back(query->id);
+    }
+    return by_port;
   }
   // Takes what has come.
   void Turn() { uv_run(&loop_, UV_RUN_NOWAIT); }
@@ -210,6 +228,41 @@ TEST_F(UpstreamPortsTest, AnErrorNobodyWasToldOfDoesNotLoseTheNextQuery) {
   }
   Turn();
   EXPECT_TRUE(errors_.empty());
+}
+
+TEST_F(UpstreamPortsTest, QueriesOfOneTurnLeaveTogetherBeforeTheLoopWaits) {
+  const uint64_t first = MakeBusy();
+  for (uint64_t exchange = first; exchange < first + 3; ++exchange) EXPECT_TRUE(SendOnly(exchange));
+  ports_->Cancel(first + 1);
+  Turn();
+  const auto by_port = ReceiveAll();
+  ASSERT_EQ(by_port.size(), 1u);
+  EXPECT_EQ(by_port.begin()->second, (std::vector<uint64_t>{first, first + 2}));
+}
+
+TEST_F(UpstreamPortsTest, EachBatchDrawsItsPortAndKeepsToTheLimit) {
+  uint64_t next = MakeBusy();
+  std::map<uint16_t, size_t> counts;
+  for (int turn = 0; turn < 20; ++turn) {
+    for (int i = 0; i < 100; ++i) EXPECT_TRUE(SendOnly(next++));
+    Turn();
+    size_t received = 0;
+    for (const auto& [port, ids] : ReceiveAll()) {
+      counts[port] += ids.size();
+      received += ids.size();
+    }
+    EXPECT_EQ(received, 100u);
+  }
+  for (const auto& [port, count] : counts) EXPECT_LE(count, UpstreamPorts::kQueriesMax);
+}
+
+TEST_F(UpstreamPortsTest, AllQueriesOfABatchLearnThatNobodyListens) {
+  const uint64_t first = MakeBusy();
+  recursor_.Close();
+  for (uint64_t exchange = first; exchange < first + 10; ++exchange) SendOnly(exchange);
+  while (errors_.size() < 10) uv_run(&loop_, UV_RUN_ONCE);
+  EXPECT_EQ(*errors_.begin(), first);
+  EXPECT_EQ(*errors_.rbegin(), first + 9);
 }
 
 TEST_F(UpstreamPortsTest, ClosedItSendsNothing) {
