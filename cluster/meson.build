@@ -50,6 +50,8 @@ cluster_lib = static_library('cluster',
   'follow/server_connections.cc',
   'peer/first_octet.cc',
   'freshness_stamp.cc',
+  'last_contact.cc',
+  'own_changes.cc',
   override_options: library_options + on_the_way,
   include_directories: source_root,
   dependencies: [base, gossip, proto, registry, grpc, raft, json, zlib])

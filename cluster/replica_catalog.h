@@ -25,6 +25,7 @@
 #include "cluster/follow/catalog_follower.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/server_choice.h"
+#include "cluster/freshness_limits.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_tls.h"
 #include "cluster/proposal_queue.h"
@@ -60,13 +61,13 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   // A server that is silent for longer is left for another.
   static constexpr uint64_t kSilentMs = 4'000;
   // For so long without a server, nothing is called stale: a move takes less.
-  static constexpr uint64_t kMoveMs = 3'000;
+  static constexpr uint64_t kMoveMs = kFindServerMs;
   // After so long without one, changes of this agent's own node are seen here though no server has
   // made them. Not before, or they would come, go and come again with every move.
-  static constexpr uint64_t kCutOffMs = 1'000;
+  static constexpr uint64_t kCutOffMs = kOwnChangesAfterMs;
   // A server that has not heard of a leader for so long is one that others may have left behind;
   // and for so long, it is left for another.
-  static constexpr uint64_t kLeaderlessMs = 5'000;
+  static constexpr uint64_t kLeaderlessMs = kStaleAfterMs;
   static constexpr uint64_t kLeaderlessMaxMs = 15'000;
   // How often the copy is written at most, if it has changed.
   static constexpr uint64_t kKeepMs = 10'000;

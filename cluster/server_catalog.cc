@@ -16,7 +16,7 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
-#include "cluster/freshness_stamp.h"
+#include "cluster/freshness_limits.h"
 #include "cluster/raft/memory_disk.h"
 
 namespace pharos::cluster {
@@ -24,13 +24,8 @@ namespace {
 
 constexpr absl::Duration kLastSnapshotMax = absl::Seconds(10);
 constexpr uint64_t kPulseMs = 1000;
-// So long after it heard of the leader last, what a server has is called stale. This and the next
-// two limits match those of a client agent (cluster/replica_catalog.h).
-constexpr absl::Duration kStaleAfter = absl::Seconds(5);
-// After this long without a leader, changes of the server's own node take effect locally.
-constexpr absl::Duration kOwnChangesAfter = absl::Seconds(1);
-// For this long after the start, a leader may be about to send what was missed.
-constexpr uint64_t kFirstContactMs = 3'000;
+constexpr absl::Duration kStaleAfter = absl::Milliseconds(kStaleAfterMs);
+constexpr absl::Duration kOwnChangesAfter = absl::Milliseconds(kOwnChangesAfterMs);
 constexpr uint64_t kRecordContactMs = 10'000;
 // Of messages that the raft thread has not read yet.
 constexpr size_t kInboxOctetsMax = size_t{256} << 20;
@@ -41,17 +36,8 @@ ServerCatalogOptions InMemory(std::string datacenter) {
   return options;
 }
 
-// An agent names its node, with the ID, in every change of it (cluster/node_claims.h).
-bool IsFromNode(const catalog::v1::Command& command, const std::string& node_id) {
-  if (command.has_register_()) return command.register_().node().id() == node_id;
-  return std::ranges::any_of(command.batch().commands(), [&node_id](const auto& single) {
-    return IsFromNode(single, node_id);
-  });
-}
-
-// Recorded at an orderly stop. If it is the same at the next start, the server has all that it had.
-std::string LogPosition(const RaftEngine& engine) {
-  return absl::StrFormat("applied=%d last=%d\n", engine.last_applied(), engine.last_index());
+LastContact::LogPosition PositionOf(const RaftEngine& engine) {
+  return {.applied = engine.last_applied(), .last = engine.last_index()};
 }
 
 // DataLoss with the way out of it.
@@ -287,12 +273,7 @@ void ServerCatalog::StopNode() {
   loop_->PostAndWait([&] {
     if (node_ == nullptr) return closed.count_down();
     Drain();
-    if (directory_ != nullptr && caught_up_) {
-      // Without it, the next start waits for a leader before it denies a name.
-      ReplaceFileLoosely(directory_->last_contact_path(), LogPosition(node_->engine()))
-          .IgnoreError();
-    }
-    RecordContact();
+    if (caught_up_) confirmed_.StoreStop(PositionOf(node_->engine()));
     ticker_.reset();
     if (membership_ != nullptr) membership_->Stop();
     if (engine_started_) {
@@ -326,11 +307,10 @@ void ServerCatalog::Drain() {
         may = options_.access->CheckChange(*snapshot, *proposal.author, proposal.command,
                                            clock_.Now());
       }
-      const bool is_own =
-          !proposal.author && !IsLed() && IsFromNode(proposal.command, options_.node_id);
+      const bool is_own = !proposal.author && !IsLed() && own_changes_.IsOwn(proposal.command);
       if (may.ok()) may = claims_.Admit(*snapshot, clock_.Now(), proposal.command);
       if (!may.ok()) proposal.done(may);
-      if (may.ok() && is_own && engine_started_) own_changes_.push_back(proposal.command);
+      if (may.ok() && is_own && engine_started_) own_changes_.Add(proposal.command);
       return !may.ok();
     });
   }
@@ -347,13 +327,9 @@ void ServerCatalog::Drain() {
 void ServerCatalog::Settle() {
   if (node_ == nullptr) return;
   // The agent proposes its own changes again when it is told that the catalog is the leader's.
-  const bool discards = applied_own_changes_ && IsLed();
-  if (discards) {
-    applied_own_changes_ = false;
-    node_->state_machine().DiscardLocalChanges();
-  }
+  const bool discards = IsLed() && own_changes_.Discard(node_->state_machine());
   node_->Settle();
-  if (!own_changes_.empty()) ApplyOwnChanges();
+  if (own_changes_.has_waiting()) ApplyOwnChanges();
   const bool leads = node_->engine().is_leader();
   is_leader_.store(leads, std::memory_order_relaxed);
   has_leader_.store(node_->engine().leader() != 0, std::memory_order_relaxed);
@@ -371,17 +347,11 @@ bool ServerCatalog::IsLed() const {
 }
 
 void ServerCatalog::ApplyOwnChanges() {
-  if (IsLed() || freshness_ == registry::Freshness::kAbsent) return own_changes_.clear();
+  if (IsLed() || freshness_ == registry::Freshness::kAbsent) return own_changes_.DropWaiting();
   StateMachine& state = node_->state_machine();
   // An election takes less, and the changes are then committed as usual.
   if (state.has_unpublished() || (caught_up_ && node_->last_contact() < kOwnChangesAfter)) return;
-  applied_own_changes_ = true;
-  for (const catalog::v1::Command& command : std::exchange(own_changes_, {})) {
-    if (const absl::Status applied = state.ApplyLocally(command); !applied.ok()) {
-      PHAROS_LOG(kDebug, "agent.server", "A change has no effect until a leader commits it: %s",
-                 std::string(applied.message()));
-    }
-  }
+  own_changes_.ApplyWaiting(state);
   node_->Settle();
 }
 
@@ -393,16 +363,12 @@ void ServerCatalog::InspectStoredCatalog() {
       has_stored_catalog_ && node_->engine().last_index() == node_->engine().last_applied();
   if (directory_ == nullptr) return;
   const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
-  // The catalog was current at its last change, too. Earlier versions record nothing else.
-  fresh_at_ = std::max(ReadStamp(directory_->last_contact_path()).value_or(absl::InfinitePast()),
-                       absl::FromUnixSeconds(snapshot->changed_unix_s()));
+  confirmed_.Load(absl::FromUnixSeconds(snapshot->changed_unix_s()));
   if (!has_stored_catalog_) return;
-  stored_age_ms_ = std::max<int64_t>(0, absl::ToInt64Milliseconds(clock_.Now() - fresh_at_));
+  stored_age_ms_ =
+      std::max<int64_t>(0, absl::ToInt64Milliseconds(clock_.Now() - confirmed_.time()));
   // A leader that lost its majority stops with entries that were never committed.
-  const std::string position = LogPosition(node_->engine());
-  if (ReadFile(directory_->last_contact_path(), position.size()).value_or("") == position) {
-    kept_whole_ = true;
-  }
+  if (confirmed_.StoppedAt(PositionOf(node_->engine()))) kept_whole_ = true;
 }
 
 registry::Freshness ServerCatalog::FreshnessWhileBehind() const {
@@ -412,15 +378,15 @@ registry::Freshness ServerCatalog::FreshnessWhileBehind() const {
     const bool leads = is_leader() && node_->state_machine().last_index() > 1;
     return leads ? Freshness::kCatchingUp : Freshness::kAbsent;
   }
-  if (clock_.Now() - fresh_at_ > options_.max_stale) return Freshness::kExpired;
-  const bool is_starting = !caught_up_ && (!kept_whole_ || NowMs() - started_ms_ < kFirstContactMs);
+  if (clock_.Now() - confirmed_.time() > options_.max_stale) return Freshness::kExpired;
+  const bool is_starting = !caught_up_ && (!kept_whole_ || NowMs() - started_ms_ < kFindServerMs);
   return IsLed() || is_starting ? Freshness::kCatchingUp : Freshness::kStale;
 }
 
 void ServerCatalog::OnFresh() {
   if (freshness_.exchange(registry::Freshness::kFresh) == registry::Freshness::kFresh) return;
   caught_up_ = true;
-  fresh_at_ = clock_.Now();
+  confirmed_.Set(clock_.Now());
   recorded_ms_ = pulsed_ms_ = 0;  // Both are due at the next tick.
   if (desk_ != nullptr) desk_->SetStaleSince(0);
   on_caught_up_.Emit();
@@ -429,21 +395,17 @@ void ServerCatalog::OnFresh() {
 void ServerCatalog::WatchContact() {
   if (freshness_ != registry::Freshness::kFresh) return;
   const absl::Duration silence = node_->last_contact();
-  fresh_at_ = clock_.Now() - silence;
-  if (silence > kStaleAfter || NowMs() - recorded_ms_ >= kRecordContactMs) RecordContact();
+  confirmed_.Set(clock_.Now() - silence);
+  if (silence > kStaleAfter || NowMs() - recorded_ms_ >= kRecordContactMs) {
+    recorded_ms_ = NowMs();
+    confirmed_.Store();
+  }
   if (silence <= kStaleAfter) return;
   // Others may have gone on without this server.
   freshness_ = FreshnessWhileBehind();
   if (desk_ != nullptr) desk_->SetStaleSince(node_->heard_leader_ms());
   PHAROS_LOG(kWarn, "agent.server", "The catalog is stale: no server has led for %s",
              absl::FormatDuration(kStaleAfter));
-}
-
-void ServerCatalog::RecordContact() {
-  if (directory_ == nullptr || !caught_up_) return;
-  recorded_ms_ = NowMs();
-  const std::string path = directory_->last_contact_path();
-  if (ReadStamp(path) || ReplaceFileLoosely(path, "").ok()) WriteStamp(path, fresh_at_);
 }
 
 void ServerCatalog::CatchUp() {

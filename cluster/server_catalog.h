@@ -21,8 +21,10 @@
 #include "base/loop.h"
 #include "cluster/agent_desk.h"
 #include "cluster/catalog_access.h"
+#include "cluster/last_contact.h"
 #include "cluster/membership.h"
 #include "cluster/node_claims.h"
+#include "cluster/own_changes.h"
 #include "cluster/peer/peer_client.h"
 #include "cluster/peer/peer_service.h"
 #include "cluster/proposal_queue.h"
@@ -166,7 +168,6 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   void InspectStoredCatalog();
   // Notices when no leader confirms the catalog any more, and records the last time that one did.
   void WatchContact();
-  void RecordContact();
   // Makes changes of this server's own node visible here while there is no leader to commit them.
   void ApplyOwnChanges();
   void UpdateGauges();
@@ -198,12 +199,11 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   std::atomic<bool> caught_up_{false};  // With the leader, at any time since the start.
   bool has_stored_catalog_ = false;     // The disk had a catalog at the start, however old.
   uint64_t started_ms_ = 0;
-  absl::Time fresh_at_ = absl::InfinitePast();  // When a leader last confirmed the catalog.
-  uint64_t recorded_ms_ = 0;                    // When `fresh_at_` was last written to disk.
+  LastContact confirmed_{directory_ == nullptr ? "" : directory_->last_contact_path()};
+  uint64_t recorded_ms_ = 0;  // When `confirmed_` was last stored.
   // The stored catalog's age at the start; 0 once a leader is known. Any thread may read it.
   std::atomic<int64_t> stored_age_ms_{0};
-  std::vector<catalog::v1::Command> own_changes_;  // Proposed without a leader, not applied yet.
-  bool applied_own_changes_ = false;               // Since there last was a leader.
+  OwnChanges own_changes_{options_.node_id};
   Signal<> on_caught_up_;
   std::atomic<bool> kept_whole_{false};  // The disk had the catalog as it was when this ended.
   registry::SharedFreshness freshness_{registry::Freshness::kAbsent};

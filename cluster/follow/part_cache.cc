@@ -15,6 +15,7 @@
 #include "cluster/follow/kept_parts.h"
 #include "cluster/follow/server_choice.h"
 #include "cluster/follow/server_connection.h"
+#include "cluster/freshness_limits.h"
 #include "cluster/peer/peer_stream.h"
 
 namespace pharos::cluster {
@@ -36,7 +37,7 @@ constexpr size_t kEarlyMax = 64;
 constexpr size_t kKeptOctetsMax = size_t{1} << 30;
 // For so long without a word from a datacenter nothing is called stale: another of its servers is
 // found in less.
-constexpr uint64_t kMoveMs = 3'000;
+constexpr uint64_t kMoveMs = kFindServerMs;
 
 }  // namespace
 
