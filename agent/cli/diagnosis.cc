@@ -266,7 +266,9 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
   if (!seen.catalog_why.empty()) {
     findings.push_back({false, "catalog-stale",
                         absl::StrCat("The catalog is not fresh: ", seen.catalog_why),
-                        "DNS answers what was known last.", "pharos status"});
+                        seen.catalog_served ? "DNS answers what was known last."
+                                            : "DNS answers SERVFAIL for services and nodes.",
+                        "pharos status"});
   }
 }
 

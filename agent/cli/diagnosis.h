@@ -64,7 +64,8 @@ struct Evidence {
   };
   std::vector<Member> members;  // Without those that left.
   int voters = 0, voters_alive = 0;
-  std::string catalog_why;  // Why the catalog is not fresh; empty: it is.
+  bool catalog_served = true;  // False: it is absent, or older than max_stale.
+  std::string catalog_why;     // Why the catalog is not fresh; empty: it is.
   std::vector<std::string> recursors_down;
   // A service whose address is a host name: this machine resolves the host, but not the service.
   std::string unresolved_service, unresolved_host;

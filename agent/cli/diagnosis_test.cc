@@ -180,6 +180,14 @@ TEST(Diagnose, NamesAMissingBootstrapExpectFirst) {
   }
 }
 
+TEST(Diagnose, DoesNotSayThatAMissingCatalogIsServed) {
+  Evidence seen = Healthy();
+  seen.catalog_why = "no server answers";
+  EXPECT_THAT(Diagnose(seen).at(0).means, HasSubstr("known last"));
+  seen.catalog_served = false;
+  EXPECT_THAT(Diagnose(seen).at(0).means, HasSubstr("SERVFAIL"));
+}
+
 TEST(Diagnose, PutsTheGravestFirst) {
   Evidence seen = Healthy();
   seen.clock_synchronized = false;

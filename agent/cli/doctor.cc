@@ -367,6 +367,8 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   seen.in_pool = !Text(statistics, "serf_lan", "members").empty();
   seen.join_error = Text(statistics, "serf_lan", "join_error");
   seen.dns_token_error = Text(statistics, "agent", "dns_token_error");
+  const std::string catalog_state = Text(statistics, "catalog", "state");
+  seen.catalog_served = catalog_state != "absent" && catalog_state != "expired";
   seen.catalog_why = Text(statistics, "catalog", "why");
   // It has a name, as `items` only refers to it.
   const json troubles = statistics.value("troubles", json::object());
