@@ -39,6 +39,42 @@ bool HasGlue(const SrvRecord& record) {
   return !record.repeats_target && record.target != SrvTarget::kName;
 }
 
+// Writes the TXT records of `meta` (Node::meta_txt), whose owner is at `owner_offset` in the
+// message. Returns false, and writes nothing, unless a pointer can name the owner and all are sure
+// to fit.
+inline bool AddMetaByPointer(ReplyWriter& writer, Section section, Octets meta,
+                             uint16_t owner_offset, uint32_t ttl_s) {
+  // Each pair is stored as RDLENGTH and RDATA, at least three bytes, and its record has ten more.
+  if (!writer.compression() || owner_offset == 0 || meta.size() * 5 > writer.Room()) return false;
+  std::array<uint8_t, kPointerOctets + kRecordFixedOctets> head;
+  ReplyWriter::PutFixed(Put16(head.data(), 0xc000 | owner_offset), RrType::kTxt, ttl_s, 0);
+  uint8_t* const begin = writer.AddRaw(section, 0, 0);
+  uint8_t* at = begin;
+  size_t count = 0;
+  for (Octets rest = meta; !rest.empty(); ++count) {
+    const size_t octets = 2 + size_t{LoadU16(rest.data())};
+    at = PutBytes(PutBytes(at, Octets(head).first(head.size() - 2)), rest.first(octets));
+    rest = rest.subspan(octets);
+  }
+  writer.AddRaw(section, count, static_cast<size_t>(at - begin));
+  return true;
+}
+
+// The same for any owner; false if they do not all fit.
+[[gnu::noinline]] bool AddMetaChecked(ReplyWriter& writer, Section section, Octets meta,
+                                      const NameParts& owner, uint32_t ttl_s) {
+  const ReplyWriter::Mark before = writer.mark();
+  for (size_t at = 0; at < meta.size();) {
+    const size_t octets = LoadU16(&meta[at]);
+    if (!writer.AddRecord(section, RrType::kTxt, owner, ttl_s, meta.subspan(at + 2, octets))) {
+      if (section != Section::kAnswer) writer.Rewind(before);
+      return false;
+    }
+    at += 2 + octets;
+  }
+  return true;
+}
+
 }  // namespace
 
 SrvRecords::SrvRecords(const AnswerContext& context, const ReplyLimits& limits, const Zone& zone,
@@ -262,50 +298,35 @@ uint16_t SrvRecords::SuffixOffset(SrvTarget target) const {
 
 // Each node's once.
 [[gnu::flatten]] void SrvRecords::WriteNodeMeta() {
-  const uint16_t suffix_offset = SuffixOffset(SrvTarget::kNode);
-  for (auto record = records_.begin(); record != records_.end(); ++record) {
-    record->node = candidates_.instances[record->position].node.get();
-    const registry::Node& node = *record->node;
-    if (node.meta_txt.empty() || node.name_labels.empty()) continue;
-    auto first = records_.begin();
-    while (first->node != &node) ++first;
-    if (first != record) continue;
-    const bool is_target = record->target == SrvTarget::kNode;
-    const NameParts owner{AsOctets(node.name_labels), node_suffix_, suffix_offset,
-                          is_target ? record->target_offset : uint16_t{0}};
-    if (owner.WireOctets() > kNameOctetsMax) continue;
-    AddNodeMetaRecords(writer_, Section::kAdditional, node, owner, candidates_.ttl_s);
+  const std::span<SrvRecord> records = records_;
+  const registry::InstanceList instances = candidates_.instances;
+  const uint32_t ttl_s = candidates_.ttl_s;
+  const size_t suffix_octets = node_suffix_.size();
+  // One bit for each node seen, so that most need no search.
+  uint64_t seen = 0;
+  for (auto record = records.begin(); record != records.end(); ++record) {
+    const registry::Node* const node = record->node = instances[record->position].node.get();
+    const Octets meta = AsOctets(node->meta_txt);
+    if (meta.empty()) continue;
+    const uint64_t bit = uint64_t{1} << (reinterpret_cast<uintptr_t>(node) / 16 % 64);
+    if ((std::exchange(seen, seen | bit) & bit) != 0 &&
+        std::ranges::find(records.begin(), record, node, &SrvRecord::node) != record) {
+      continue;
+    }
+    const uint16_t offset = record->target == SrvTarget::kNode ? record->target_offset : 0;
+    if (AddMetaByPointer(writer_, Section::kAdditional, meta, offset, ttl_s)) continue;
+    const Octets labels = AsOctets(node->name_labels);
+    if (labels.empty() || labels.size() + suffix_octets > kNameOctetsMax) continue;
+    AddMetaChecked(writer_, Section::kAdditional, meta,
+                   {labels, node_suffix_, SuffixOffset(SrvTarget::kNode), offset}, ttl_s);
   }
 }
 
 bool AddNodeMetaRecords(ReplyWriter& writer, Section section, const registry::Node& node,
                         const NameParts& owner, uint32_t ttl_s) {
-  const Octets all = AsOctets(node.meta_txt);
-  // Each pair is stored as RDLENGTH and RDATA, at least three bytes, and its record has ten more.
-  if (writer.compression() && owner.whole_offset != 0 && all.size() * 5 <= writer.Room()) {
-    std::array<uint8_t, kPointerOctets + kRecordFixedOctets> head;
-    ReplyWriter::PutFixed(Put16(head.data(), 0xc000 | owner.whole_offset), RrType::kTxt, ttl_s, 0);
-    uint8_t* const begin = writer.AddRaw(section, 0, 0);
-    uint8_t* at = begin;
-    size_t count = 0;
-    for (Octets rest = all; !rest.empty(); ++count) {
-      const size_t octets = 2 + size_t{LoadU16(rest.data())};
-      at = PutBytes(PutBytes(at, Octets(head).first(head.size() - 2)), rest.first(octets));
-      rest = rest.subspan(octets);
-    }
-    writer.AddRaw(section, count, static_cast<size_t>(at - begin));
-    return true;
-  }
-  const ReplyWriter::Mark before = writer.mark();
-  for (size_t at = 0; at < all.size();) {
-    const size_t octets = LoadU16(&all[at]);
-    if (!writer.AddRecord(section, RrType::kTxt, owner, ttl_s, all.subspan(at + 2, octets))) {
-      if (section != Section::kAnswer) writer.Rewind(before);
-      return false;
-    }
-    at += 2 + octets;
-  }
-  return true;
+  const Octets meta = AsOctets(node.meta_txt);
+  return AddMetaByPointer(writer, section, meta, owner.whole_offset, ttl_s) ||
+         AddMetaChecked(writer, section, meta, owner, ttl_s);
 }
 
 }  // namespace pharos::dns
