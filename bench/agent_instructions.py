@@ -97,9 +97,13 @@ ROWS = {
     "SRV, five instances, no EDNS": query_row("five-{}.service.consul", FEW, "SRV", 3, recorded=True),
     "SRV, five instances, EDNS": query_row("five-{}.service.consul", FEW, "SRV", 5, edns=True, recorded=True),
     "SRV, node metadata": query_row("meta-{}.service.consul", FEW, "SRV", 3, edns=True, recorded=True),
+    "SRV, five instances, node metadata": query_row("metafive-{}.service.consul", FEW, "SRV", 5, edns=True,
+                                                    recorded=True),
     "node": query_row("node-{}-0.node.consul", FEW, "A", 1, recorded=True),
     "PTR": query_row("{}.0.0.100.in-addr.arpa", FEW, "PTR", 1, recorded=True),
     "prepared query": query_row("query-{}.query.consul", FEW, "A", 3, recorded=True),
+    "prepared query, tag": query_row("tagged-{}.query.consul", FEW, "A", 3, recorded=True),
+    "prepared query, template": query_row("geo-svc-{}.query.consul", FEW, "A", 3, recorded=True),
     "address is a host name, cached": query_row("hosted-{}.service.consul", FEW, "A", 2),
     OTHER_DATACENTER: query_row("svc-{}.service.dc2.consul", FEW, "A", 3),
     "external, cached, 10 names": query_row(EXTERNAL, 10, "A", 1),
@@ -160,13 +164,19 @@ def register_special_cases(api: Api) -> None:
     bodies = [node | {"Service": service} for node, service in instances("five", FEW, 5)]
     for number, (node, service) in enumerate(instances("zoned", FEW, 3)):
         bodies.append(node | {"Service": service | {"Locality": {"Region": "r", "Zone": f"z{number % 3}"}}})
-    for number, (_, service) in enumerate(instances("meta", FEW, 3)):
+    for number, (_, service) in enumerate([*instances("meta", FEW, 3), *instances("metafive", FEW, 5)]):
         bodies.append({"Node": f"meta-{number}", "Address": f"99.0.0.{number}", "Service": service | {"Address": ""},
                        "NodeMeta": {"rack": "r1", "instance-type": "m5.large"}})
+    for number, (node, service) in enumerate(instances("tags", FEW, 5)):
+        bodies.append(node | {"Service": service | {"Tags": ["v2" if number % 5 < 3 else "v1"]}})
     for number, (node, service) in enumerate(instances("hosted", FEW, 1)):
         bodies.append(node | {"Service": service | {"Address": traffic.external(number)}})
     api.call("PUT", "catalog/register", bodies)
     api.call("POST", "query", [{"Name": f"query-{i}", "Service": {"Service": f"svc-{i}"}} for i in range(FEW)])
+    api.call("POST", "query", [{"Name": f"tagged-{i}", "Service": {"Service": f"tags-{i}", "Tags": ["v2"]}}
+                               for i in range(FEW)])
+    api.call("POST", "query", [{"Name": "geo-", "Template": {"Type": "name_prefix_match"},
+                                "Service": {"Service": "${name.suffix}"}}])
 
 
 class Bench:

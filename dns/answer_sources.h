@@ -73,6 +73,7 @@ class AnswerSources final : public Clock {
   void SetCatalog(const Published<registry::Snapshot>& catalog) { catalog_ = &catalog; }
   void SetFreshness(const registry::SharedFreshness& freshness) { freshness_ = &freshness; }
   void SetRights(const QuestionRights* rights) { rights_ = rights; }
+  void SetPreparedChoices(PreparedChoiceCache& cache) { scratch_.prepared_choices = &cache; }
   void SetRemote(RemoteSource remote) { remote_ = std::move(remote); }
 
  private:

@@ -26,6 +26,7 @@ Worker::Worker(const Published<registry::Snapshot>& catalog, std::unique_ptr<Res
       fast_path_(resolver_->cache_reader()),
       finisher_(sources_, clock, counters_),
       pending_(sources_, *resolver_, finisher_, counters_) {
+  sources_.SetPreparedChoices(prepared_choices_);
   fast_path_.SetConfig(sources_.config());
   SetOptions({});
 }

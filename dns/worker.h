@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/published.h"
+#include "dns/answer/prepared_choice.h"
 #include "dns/answer_sources.h"
 #include "dns/fast_path.h"
 #include "dns/forward/resolver.h"
@@ -93,6 +94,7 @@ class Worker : public ThreadHandler {
   void CountQuery(const Query& query, const AnswerContext& context);
 
   WorkerCounters counters_;
+  PreparedChoiceCache prepared_choices_{counters_.prepared_choice_bytes};
   const Clock& clock_;
   std::unique_ptr<Resolver> resolver_;
   AnswerSources sources_;

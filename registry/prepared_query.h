@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "proto/catalog.pb.h"
+#include "registry/identity.h"
 #include "registry/types.h"
 
 namespace re2 {
@@ -30,6 +31,7 @@ struct PreparedQuery : RefCounted {
   std::optional<uint32_t> dns_ttl_s;
   uint64_t create_index = 0;
   uint64_t modify_index = 0;
+  Identity identity;
 
   bool is_template() const { return !definition.template_().type().empty(); }
 };

@@ -15,6 +15,7 @@
 #include "proto/catalog.pb.h"
 #include "registry/acl/state.h"
 #include "registry/address_index.h"
+#include "registry/identity.h"
 #include "registry/instances.h"
 #include "registry/persistent_map.h"
 #include "registry/prepared_query.h"
@@ -43,6 +44,7 @@ struct ServiceEntry : RefCounted {
   InstanceSequence instances;  // By node name, then service id; critical ones too.
   // Sorted by tag, lower case; each tag once.
   std::vector<std::pair<std::string, RecordSet>> by_tag;
+  Identity identity;
 
   // The records with `tag` (lower case), or null when no instance has it.
   const RecordSet* FindTag(std::string_view tag) const;
@@ -80,6 +82,8 @@ class Snapshot {
  public:
   // The catalog index of the last command this holds.
   uint64_t index() const { return index_; }
+  // Identifies a published snapshot. The index does not: local changes and restores reuse it.
+  uint64_t identity() const { return identity_.value(); }
   // When the newest change in it was proposed, Unix seconds; 0 while the catalog is empty.
   int64_t changed_unix_s() const { return changed_unix_s_; }
   // The datacenter whose catalog this is.
@@ -192,6 +196,7 @@ class Snapshot {
   PersistentMap<std::string, uint32_t> node_suffixes_;
   PersistentMap<std::string, uint32_t> tags_;
   acl::State acl_;
+  Identity identity_;
 };
 
 }  // namespace pharos::registry

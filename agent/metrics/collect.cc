@@ -54,6 +54,10 @@ void CollectWorker(const dns::WorkerCounters& counters, Families& families) {
                    counters.remote.value());
   families.Counter("pharos_dns_fast_path_total", "DNS queries answered on the fast path.",
                    counters.fast_path.value());
+  families.Gauge(
+      "pharos_dns_prepared_query_cache_bytes",
+      "Size of the cached results of prepared queries; each DNS thread keeps up to 4 MiB.",
+      static_cast<double>(counters.prepared_choice_bytes.value()));
   families.Counter("pharos_dns_stale_total",
                    "DNS queries while the catalog was stale, or too old to be served.",
                    counters.stale.value());

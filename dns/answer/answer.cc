@@ -102,7 +102,7 @@ std::optional<Handled> Answerer::AnswerByRights() {
   const QuestionRights& rights = *context_.rights;
   if (question_.form == NameForm::kPreparedQuery && KnowsDatacenter()) {
     const Published<registry::Snapshot>::ReadGuard whole(rights.whole);
-    const auto resolved = ResolveQueryIn(*whole, question_.name);
+    const auto resolved = ResolveQueryName(*whole, question_.name);
     // That there is no such query may be known to all.
     if (!resolved.ok()) return AnswerFromWhole(*whole, *acl::Authorizer::Nothing());
     if (const std::string& token = resolved->definition().token(); !token.empty()) {
@@ -125,7 +125,7 @@ std::shared_ptr<const acl::Authorizer> Answerer::ViewerElsewhere(
   const QuestionRights& rights = *context_.rights;
   const Published<registry::Snapshot>::ReadGuard whole(rights.whole);
   if (queries != nullptr) {
-    const auto resolved = ResolveQueryIn(*queries, question_.name);
+    const auto resolved = ResolveQueryName(*queries, question_.name);
     if (resolved.ok() && !resolved->definition().token().empty()) {
       const auto own =
           rights.access.Resolve(*whole, resolved->definition().token(), rights.clock.Now());

@@ -11,6 +11,8 @@
 
 namespace pharos::dns {
 
+class PreparedChoiceCache;
+
 // An SRV record that is about to be written (dns/answer/srv_records.h).
 struct SrvRecord {
   // In wire format: what precedes the zone's `node` or `addr` suffix, or the whole host name.
@@ -37,6 +39,7 @@ struct AnswerScratch {
   std::vector<uint32_t> ranked, positions_of_rank;
   std::vector<uint64_t> sums_of_rank;
   std::vector<SrvRecord> srv;
+  PreparedChoiceCache* prepared_choices = nullptr;  // Borrowed; null: nothing is cached.
 };
 
 }  // namespace pharos::dns

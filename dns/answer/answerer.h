@@ -11,11 +11,13 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/status/statusor.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/answer_limits.h"
 #include "dns/answer/instance_choice.h"
 #include "dns/answer/name_question.h"
+#include "dns/answer/prepared_choice.h"
 #include "dns/answer/reverse_name.h"
 #include "dns/answer/soa_record.h"
 #include "dns/wire/reply_writer.h"
@@ -112,13 +114,16 @@ class Answerer {
   void KeepSeen(Found& found);
   Found FindIngress(const NameQuestion& name);
   Found FindPreparedQuery(const NameQuestion& name);
-  absl::StatusOr<registry::ResolvedQuery> ResolveQueryName(std::string_view name) const;
-  static absl::StatusOr<registry::ResolvedQuery> ResolveQueryIn(const registry::Snapshot& queries,
-                                                                std::string_view name);
+  // `choice` is null if there is no such query.
+  Found FindByChoice(const NameQuestion& name, const PreparedChoice* choice);
+  // The included instances that the viewer sees; nullopt if there are none.
+  std::optional<Candidates> OnlySeen(const Candidates& all);
   // Whether the viewer, if there is one, sees the instance.
   bool IsSeen(const registry::Instance& instance) const;
   // All of them, by the records made here.
   Candidates Choose(std::vector<const registry::Instance*> instances, uint32_t ttl_s);
+  // Keeps them alive for as long as this answer.
+  Candidates Keep(std::shared_ptr<const ChosenInstances> chosen, uint32_t ttl_s);
   const registry::Node* FindNearest(const std::string& near) const;
   Octets ClientSubnet() const;  // Data of the option; empty when the query has none.
   IpAddress ClientAddress() const;
@@ -190,11 +195,7 @@ class Answerer {
   registry::Freshness part_freshness_ = registry::Freshness::kFresh;  // Of what was looked for.
   Rcode chain_end_ = Rcode::kNoError;  // Of the name that a chain of CNAMEs ends at.
   // What candidates were chosen from, where the snapshot has nothing ready.
-  struct Chosen {
-    std::vector<const registry::Instance*> instances;
-    registry::RecordSet records;
-  };
-  std::vector<std::unique_ptr<const Chosen>> chosen_;
+  absl::InlinedVector<std::shared_ptr<const ChosenInstances>, 1> chosen_;
 };
 
 }  // namespace pharos::dns

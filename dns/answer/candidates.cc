@@ -20,15 +20,6 @@ using registry::InstanceList;
 constexpr std::string_view kNearClient = "_ip";
 constexpr uint16_t kFamilyV4 = 1, kFamilyV6 = 2;  // IANA Address Family Numbers.
 
-// `_<name>._<anything>` as the name of a query (RFC 2782's form); empty if it is not of that form.
-std::string_view NameInSrvForm(std::string_view name) {
-  const size_t last_dot = name.rfind('.');
-  if (last_dot == std::string_view::npos || !name.starts_with('_') || name[last_dot + 1] != '_') {
-    return {};
-  }
-  return name.substr(1, last_dot - 1);
-}
-
 }  // namespace
 
 Found Answerer::FindCandidates(const NameQuestion& name) {
@@ -61,23 +52,6 @@ Found Answerer::FindIngress(const NameQuestion& name) {
   return {.candidates = candidates};
 }
 
-// A query of that very name goes before the form of RFC 2782, and that before templates, which
-// might take any name.
-absl::StatusOr<registry::ResolvedQuery> Answerer::ResolveQueryName(std::string_view name) const {
-  return ResolveQueryIn(context_.query_snapshot == nullptr ? snapshot_ : *context_.query_snapshot,
-                        name);
-}
-
-absl::StatusOr<registry::ResolvedQuery> Answerer::ResolveQueryIn(const registry::Snapshot& queries,
-                                                                 std::string_view name) {
-  const std::string_view in_srv_form = NameInSrvForm(name);
-  if (!in_srv_form.empty() && queries.FindQueryByName(name) == nullptr) {
-    auto resolved = registry::ResolveQuery(queries, in_srv_form);
-    if (resolved.ok()) return resolved;
-  }
-  return registry::ResolveQuery(queries, name);
-}
-
 namespace {
 
 // The part of a catalog that a prepared query chooses from.
@@ -108,7 +82,7 @@ std::vector<std::string> Answerer::FailOverOrder(const QueryFailover& failover) 
 std::optional<Handled> Answerer::FailOver() {
   // What a query failed over to does not go on to others.
   if (context_.others == nullptr || context_.query_snapshot != nullptr) return std::nullopt;
-  const auto resolved = ResolveQueryName(question_.name);
+  const auto resolved = ResolveQueryName(snapshot_, question_.name);
   if (!resolved.ok()) return std::nullopt;
   const auto& selection = resolved->definition().service();
   const registry::RemoteCatalogs& catalogs = context_.others->catalogs;
@@ -169,31 +143,41 @@ void Answerer::KeepSeen(Found& found) {
 }
 
 Found Answerer::FindPreparedQuery(const NameQuestion& name) {
-  const auto resolved = ResolveQueryName(name.name);
-  if (!resolved.ok()) {
+  const registry::Snapshot* const queries = context_.query_snapshot;
+  PreparedChoiceCache* const cache = context_.scratch.prepared_choices;
+  if (cache != nullptr && queries == nullptr) {
+    return FindByChoice(name, cache->Find(snapshot_, name.name));
+  }
+  const std::optional<PreparedChoice> choice =
+      ChooseByQuery(queries == nullptr ? snapshot_ : *queries, snapshot_, name.name);
+  return FindByChoice(name, choice ? &*choice : nullptr);
+}
+
+Found Answerer::FindByChoice(const NameQuestion& name, const PreparedChoice* choice) {
+  if (choice == nullptr) {
     // Names may be below `_tcp`, whatever queries there are (RFC 8020).
     const bool above =
         snapshot_.HasQueryBelow(name.name) ||
         (name.name.starts_with('_') && name.name.find('.') == std::string_view::npos);
     return {.candidates = {}, .otherwise = NoErrorIf(above)};
   }
-  if (explains()) ExplainQuery(*resolved);
-  const auto& selection = resolved->definition().service();
+  if (explains()) ExplainQuery(choice->resolved);
+  const auto& selection = choice->resolved.definition().service();
   if (context_.parts != nullptr && Lacks(PartOfSelection(selection))) return {};
-  const std::optional<uint32_t>& own_ttl_s = resolved->query->dns_ttl_s;
+  if (choice->service == nullptr) return {};
+  const std::optional<uint32_t>& own_ttl_s = choice->resolved.query->dns_ttl_s;
   const uint32_t ttl_s = own_ttl_s ? *own_ttl_s : config_.service_ttls.Get(selection.service());
   std::optional<Candidates> candidates;
-  if (context_.viewer != nullptr || !registry::TakesEveryInstance(selection)) {
-    std::vector<const Instance*> instances = registry::SelectInstances(snapshot_, selection);
-    std::erase_if(instances, [this](const Instance* instance) { return !IsSeen(*instance); });
-    if (!instances.empty()) candidates = Choose(std::move(instances), ttl_s);
-  } else if (const auto* entry = registry::FindSelected(snapshot_, selection)) {
+  if (choice->chosen == nullptr) {
     candidates =
-        Candidates{.instances = InstanceList(entry->instances),
-                   .records = &entry->all,
+        Candidates{.instances = InstanceList(choice->service->instances),
+                   .records = &choice->service->all,
                    .include = selection.only_passing() ? Include::kPassing : Include::kHealthy,
                    .ttl_s = ttl_s};
+  } else if (!choice->chosen->instances.empty()) {
+    candidates = Keep(choice->chosen, ttl_s);
   }
+  if (candidates && context_.viewer != nullptr) candidates = OnlySeen(*candidates);
   if (candidates) candidates->nearest = FindNearest(selection.near());
   // RFC 7871 section 7.2.1: another client of the same network might get another order.
   if (candidates && selection.near() == kNearClient && !ClientSubnet().empty()) {
@@ -202,18 +186,28 @@ Found Answerer::FindPreparedQuery(const NameQuestion& name) {
   return {.candidates = candidates};
 }
 
+std::optional<Candidates> Answerer::OnlySeen(const Candidates& all) {
+  const std::span<const uint32_t> positions = all.records->everyone.Get(all.include);
+  const auto is_seen = [&](uint32_t position) { return IsSeen(all.instances[position]); };
+  if (!positions.empty() && std::ranges::all_of(positions, is_seen)) return all;
+  std::vector<const Instance*> seen;
+  for (const uint32_t position : positions) {
+    if (is_seen(position)) seen.push_back(&all.instances[position]);
+  }
+  if (seen.empty()) return std::nullopt;
+  return Choose(std::move(seen), all.ttl_s);
+}
+
 Candidates Answerer::Choose(std::vector<const Instance*> instances, uint32_t ttl_s) {
-  auto chosen = std::make_unique<Chosen>();
-  chosen->instances = std::move(instances);
-  std::vector<uint32_t> everyone(chosen->instances.size());
-  for (uint32_t i = 0; i < everyone.size(); ++i) everyone[i] = i;
-  const InstanceList list(chosen->instances);
-  registry::SelectionPool pool;
-  chosen->records = registry::MakeRecordSet(list, everyone, pool);
-  const Candidates candidates{
-      .instances = list, .records = &chosen->records, .include = Include::kAll, .ttl_s = ttl_s};
-  chosen_.push_back(std::move(chosen));
-  return candidates;
+  return Keep(std::make_shared<ChosenInstances>(std::move(instances)), ttl_s);
+}
+
+Candidates Answerer::Keep(std::shared_ptr<const ChosenInstances> chosen, uint32_t ttl_s) {
+  const ChosenInstances& kept = *chosen_.emplace_back(std::move(chosen));
+  return {.instances = InstanceList(kept.instances),
+          .records = &kept.records,
+          .include = Include::kAll,
+          .ttl_s = ttl_s};
 }
 
 // The node that a prepared query is to be near to; null when nobody is meant.

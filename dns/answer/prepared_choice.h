@@ -1,0 +1,80 @@
+// Which instances the name of a prepared query stands for, and a cache of that: filling in a
+// template and filtering a service cost far more than writing the answer.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/status/statusor.h"
+#include "base/counter.h"
+#include "registry/prepared_query.h"
+#include "registry/snapshot.h"
+
+namespace pharos::dns {
+
+// Some instances of a snapshot, with the records that the snapshot has only for whole services.
+struct ChosenInstances {
+  explicit ChosenInstances(std::vector<const registry::Instance*> chosen);
+
+  std::vector<const registry::Instance*> instances;
+  registry::RecordSet records;
+};
+
+// A query of exactly that name has priority over the form of RFC 2782, and that over templates,
+// which might match any name.
+absl::StatusOr<registry::ResolvedQuery> ResolveQueryName(const registry::Snapshot& queries,
+                                                         std::string_view name);
+
+// Borrows from the snapshots that it was made of.
+struct PreparedChoice {
+  registry::ResolvedQuery resolved;
+  const registry::ServiceEntry* service = nullptr;  // Null: it has no instances.
+  // Null if the query filters by health alone, so that the service's own records serve.
+  std::shared_ptr<const ChosenInstances> chosen;
+};
+
+// Looks the query up in `queries` and its instances in `catalog`. nullopt: no such query.
+std::optional<PreparedChoice> ChooseByQuery(const registry::Snapshot& queries,
+                                            const registry::Snapshot& catalog,
+                                            std::string_view name);
+
+// For one thread, and for published snapshots only. A choice is made again when its query or its
+// service has changed.
+class PreparedChoiceCache {
+ public:
+  static constexpr size_t kBytesMax = size_t{4} << 20;
+
+  // `bytes` is borrowed and shows the size. The cache is emptied when a new choice would take it
+  // beyond `bytes_max`; that choice is always kept.
+  explicit PreparedChoiceCache(Counter& bytes, size_t bytes_max = kBytesMax)
+      : bytes_(bytes), bytes_max_(bytes_max) {}
+
+  // As ChooseByQuery(snapshot, snapshot, name). Valid until the next call; null: no such query.
+  const PreparedChoice* Find(const registry::Snapshot& snapshot, std::string_view name);
+
+ private:
+  // `choice` may point to freed memory unless the identities match.
+  struct Entry {
+    PreparedChoice choice;
+    uint64_t snapshot_identity = 0, query_identity = 0, service_identity = 0;
+    size_t bytes = 0;
+  };
+
+  // Removes the entry from the cache, if there is one.
+  std::optional<Entry> Take(absl::string_view name);
+  const PreparedChoice* Refresh(const registry::Snapshot& snapshot, absl::string_view name);
+
+  Counter& bytes_;
+  const size_t bytes_max_;
+  absl::flat_hash_map<std::string, Entry> entries_;
+  // Of a service that does not exist. Not cached, as a template matches any number of such names.
+  std::optional<PreparedChoice> without_service_;
+};
+
+}  // namespace pharos::dns
