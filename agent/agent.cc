@@ -22,6 +22,7 @@
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
+#include "http/routes.h"
 #include "registry/records.h"
 #include "rpc/tls_failures.h"
 
@@ -270,6 +271,13 @@ http::ApiContext Agent::MakeApiContext() {
 }
 
 void Agent::AddCatalogRoutes(http::Api& api) const {
+  http::AddStatusRoutes(api);
+  http::AddCatalogRoutes(api);
+  http::AddHealthRoutes(api);
+  http::AddQueryRoutes(api);
+  http::AddConfigEntryRoutes(api);
+  http::AddOperatorRoutes(api);
+  http::AddSnapshotRoutes(api);
   AddAclRoutes(api, *api_);
   AddAuthorizeRoute(api);
   AddEventRoutes(api, *api_);

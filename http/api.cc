@@ -23,13 +23,6 @@ Api::Api(Loop& loop, const ApiContext& context)
       watchers_(loop, context.catalog, context.clock, context.cache_marks, SecureRandomU64()) {
   router_.SetGate(
       [this](Exchange& exchange, const Right& right) { return Admit(exchange, right); });
-  AddStatusRoutes(*this);
-  AddCatalogRoutes(*this);
-  AddHealthRoutes(*this);
-  AddQueryRoutes(*this);
-  AddConfigEntryRoutes(*this);
-  AddOperatorRoutes(*this);
-  AddSnapshotRoutes(*this);
 }
 
 Api::~Api() { mailbox_->Close(); }

@@ -68,7 +68,7 @@ struct ApiContext {
 
 class Api : public ThreadHandler {
  public:
-  // Has the routes of the catalog, health and status; others add theirs to router().
+  // Has no routes yet; they are added to router().
   Api(Loop& loop, const ApiContext& context);
   ~Api() override;
 
@@ -133,14 +133,6 @@ class Api : public ThreadHandler {
   Watchers watchers_;
 };
 
-// The routes of each group, one file each.
-void AddStatusRoutes(Api& api);
-void AddCatalogRoutes(Api& api);
-void AddHealthRoutes(Api& api);
-void AddQueryRoutes(Api& api);
-void AddConfigEntryRoutes(Api& api);
-void AddOperatorRoutes(Api& api);
 inline constexpr const char* kSnapshotPath = "/v1/snapshot";
-void AddSnapshotRoutes(Api& api);
 
 }  // namespace pharos::http

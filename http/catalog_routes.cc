@@ -12,6 +12,7 @@
 #include "http/errors.h"
 #include "http/filter/record_schemas.h"
 #include "http/read_filter.h"
+#include "http/routes.h"
 #include "http/shapes.h"
 #include "registry/records.h"
 

@@ -10,6 +10,7 @@
 #include "http/api.h"
 #include "http/errors.h"
 #include "http/query_body.h"
+#include "http/routes.h"
 #include "registry/records.h"
 
 namespace pharos::http {

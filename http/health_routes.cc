@@ -8,6 +8,7 @@
 #include "http/catalog_read.h"
 #include "http/filter/record_schemas.h"
 #include "http/read_filter.h"
+#include "http/routes.h"
 #include "http/shapes.h"
 #include "registry/records.h"
 

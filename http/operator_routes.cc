@@ -12,6 +12,7 @@
 #include "http/api.h"
 #include "http/errors.h"
 #include "http/json_body.h"
+#include "http/routes.h"
 #include "http/shapes.h"
 
 namespace pharos::http {

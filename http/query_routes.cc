@@ -15,6 +15,7 @@
 #include "http/catalog_read.h"
 #include "http/errors.h"
 #include "http/query_body.h"
+#include "http/routes.h"
 #include "http/shapes.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"

@@ -7,6 +7,7 @@
 #include "cluster/server_admin.h"
 #include "http/api.h"
 #include "http/errors.h"
+#include "http/routes.h"
 #include "http/shapes.h"
 #include "http/snapshot_archive.h"
 

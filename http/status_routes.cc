@@ -1,6 +1,7 @@
 // /v1/status: who leads, and who votes.
 
 #include "http/api.h"
+#include "http/routes.h"
 #include "http/shapes.h"
 
 namespace pharos::http {
