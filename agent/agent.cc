@@ -22,7 +22,7 @@
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
-#include "http/routes.h"
+#include "http/routes/routes.h"
 #include "registry/records.h"
 #include "rpc/tls_failures.h"
 

@@ -31,8 +31,8 @@
 #include "base/ip_address.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
-#include "http/api.h"
-#include "http/server.h"
+#include "http/api/api.h"
+#include "http/server/server.h"
 #include "rpc/server.h"
 
 namespace pharos::agent {

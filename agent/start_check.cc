@@ -15,8 +15,8 @@
 #include "agent/local/registration.h"
 #include "agent/role/cluster_setup.h"
 #include "base/status_macros.h"
+#include "base/tls_server.h"
 #include "cluster/peer/peer_tls.h"
-#include "http/tls.h"
 
 namespace pharos::agent {
 

@@ -11,8 +11,8 @@
 #include "agent/config/watch.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
-#include "http/api.h"
-#include "http/server.h"
+#include "http/api/api.h"
+#include "http/server/server.h"
 
 namespace pharos::agent {
 

@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "dns/answer/name_question.h"
 #include "dns/wire/type_names.h"
-#include "http/errors.h"
+#include "http/server/errors.h"
 
 namespace pharos::agent {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "http/access.h"
+#include "http/server/access.h"
 #include "proto/discovery.pb.h"
 #include "rpc/context.h"
 

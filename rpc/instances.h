@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "http/api/read_options.h"
+#include "http/filter/read_filter.h"
 #include "http/filter/record_schemas.h"
-#include "http/read_filter.h"
-#include "http/read_options.h"
 #include "proto/discovery.pb.h"
 #include "registry/snapshot.h"
 

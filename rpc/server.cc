@@ -25,7 +25,7 @@
 #include "base/status_macros.h"
 #include "cluster/peer/grpc_ports.h"
 #include "cluster/peer/peer_tls.h"
-#include "http/unix_socket.h"
+#include "http/server/unix_socket.h"
 #include "rpc/admin_service.h"
 #include "rpc/context.h"
 #include "rpc/discovery_service.h"

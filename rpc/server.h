@@ -11,7 +11,7 @@
 #include "base/loop.h"
 #include "cluster/catalog_access.h"
 #include "cluster/peer/grpc_ports.h"
-#include "http/server.h"
+#include "http/server/server.h"
 #include "rpc/admin_source.h"
 #include "rpc/counters.h"
 #include "rpc/registrar.h"

@@ -6,7 +6,7 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
-#include "http/access.h"
+#include "http/server/access.h"
 #include "registry/snapshot.h"
 
 namespace pharos::rpc {

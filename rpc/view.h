@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "http/access.h"
+#include "http/server/access.h"
 #include "proto/discovery.pb.h"
 #include "registry/snapshot.h"
 #include "registry/topic.h"

@@ -12,7 +12,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "google/protobuf/any.pb.h"
-#include "http/access.h"
+#include "http/server/access.h"
 #include "registry/snapshot.h"
 
 namespace pharos::rpc {

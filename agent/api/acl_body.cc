@@ -12,8 +12,8 @@
 #include "agent/api/acl_rules.h"
 #include "base/go_duration.h"
 #include "base/status_macros.h"
-#include "http/access.h"
-#include "http/json_body.h"
+#include "http/json/json_body.h"
+#include "http/server/access.h"
 
 namespace pharos::agent {
 namespace {

@@ -17,8 +17,8 @@
 #include "base/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "http/errors.h"
-#include "http/forward.h"
+#include "http/api/forward.h"
+#include "http/server/errors.h"
 #include "registry/acl/replication.h"
 
 namespace pharos::agent {

@@ -13,7 +13,7 @@
 #include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"
 #include "dns/answer/answer_config.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "registry/acl/access_control.h"
 #include "registry/freshness.h"
 

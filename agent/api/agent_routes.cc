@@ -25,7 +25,7 @@
 #include "agent/version.h"
 #include "base/go_duration.h"
 #include "base/trouble.h"
-#include "http/errors.h"
+#include "http/server/errors.h"
 #include "http/ui/pages.h"
 
 namespace pharos::agent {

@@ -8,8 +8,8 @@
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "base/status_macros.h"
-#include "http/errors.h"
-#include "http/json_body.h"
+#include "http/json/json_body.h"
+#include "http/server/errors.h"
 
 namespace pharos::agent {
 namespace {

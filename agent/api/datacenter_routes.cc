@@ -7,7 +7,7 @@
 
 #include "agent/api/agent_api.h"
 #include "cluster/follow/part_cache.h"
-#include "http/errors.h"
+#include "http/server/errors.h"
 
 namespace pharos::agent {
 

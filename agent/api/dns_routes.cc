@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/listen/dns_cache.h"
-#include "http/errors.h"
+#include "http/server/errors.h"
 
 namespace pharos::agent {
 namespace {

@@ -19,11 +19,11 @@
 #include "agent/pool/pools.h"
 #include "base/random.h"
 #include "cluster/gossip_tags.h"
-#include "http/errors.h"
+#include "http/api/read_options.h"
+#include "http/filter/read_filter.h"
 #include "http/filter/schema.h"
-#include "http/json_body.h"
-#include "http/read_filter.h"
-#include "http/read_options.h"
+#include "http/json/json_body.h"
+#include "http/server/errors.h"
 
 namespace pharos::agent {
 namespace {

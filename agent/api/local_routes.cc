@@ -12,10 +12,10 @@
 #include "agent/api/service_hash.h"
 #include "agent/local/registration.h"
 #include "base/status_macros.h"
-#include "http/errors.h"
+#include "http/filter/read_filter.h"
 #include "http/filter/record_schemas.h"
-#include "http/read_filter.h"
-#include "http/shapes.h"
+#include "http/json/shapes.h"
+#include "http/server/errors.h"
 #include "registry/make_records.h"
 
 namespace pharos::agent {

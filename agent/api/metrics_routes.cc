@@ -10,9 +10,9 @@
 #include "agent/api/agent_api.h"
 #include "agent/local/state.h"
 #include "base/status_macros.h"
-#include "http/catalog_read.h"
-#include "http/errors.h"
-#include "http/shapes.h"
+#include "http/api/catalog_read.h"
+#include "http/json/shapes.h"
+#include "http/server/errors.h"
 
 namespace pharos::agent {
 namespace {

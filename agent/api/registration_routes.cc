@@ -10,7 +10,7 @@
 #include "agent/local/body.h"
 #include "agent/local/sidecars.h"
 #include "base/status_macros.h"
-#include "http/errors.h"
+#include "http/server/errors.h"
 
 namespace pharos::agent {
 namespace {

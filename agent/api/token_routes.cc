@@ -9,8 +9,8 @@
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/local/own_tokens.h"
-#include "http/errors.h"
-#include "http/json_body.h"
+#include "http/json/json_body.h"
+#include "http/server/errors.h"
 
 namespace pharos::agent {
 namespace {

@@ -13,7 +13,7 @@
 #include "base/file.h"
 #include "base/status_macros.h"
 #include "base/url.h"
-#include "http/read_options.h"
+#include "http/api/read_options.h"
 
 namespace pharos::agent {
 namespace {

@@ -12,7 +12,7 @@
 #include "base/json_writer.h"
 #include "base/status_macros.h"
 #include "base/url.h"
-#include "http/check_body.h"
+#include "http/json/check_body.h"
 
 namespace pharos::agent {
 namespace {

@@ -11,7 +11,7 @@
 #include "base/file_owner.h"
 #include "base/status_macros.h"
 #include "cluster/raft/state_machine.h"
-#include "http/snapshot_archive.h"
+#include "http/routes/snapshot_archive.h"
 
 namespace pharos::agent {
 namespace {

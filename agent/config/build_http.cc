@@ -7,7 +7,7 @@
 #include "agent/config/int_max.h"
 #include "agent/config/ui_settings.h"
 #include "base/cidr.h"
-#include "http/origin.h"
+#include "http/server/origin.h"
 
 namespace pharos::agent {
 namespace {

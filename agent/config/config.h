@@ -121,7 +121,7 @@ struct HttpConfig {
   std::vector<std::string> block_endpoints;        // Path prefixes that are answered 403.
   TextPairs response_headers;                      // Added to every response.
   std::vector<std::string> allow_write_http_from;  // CIDR blocks; empty: from everywhere.
-  std::vector<std::string> allowed_origins;        // Of pages that may write (http/origin.h).
+  std::vector<std::string> allowed_origins;  // Of pages that may write (http/server/origin.h).
   int head_octets_max = 1 << 20;
   int connections_per_client_max = 200;  // 0: no limit.
   absl::Duration https_handshake_timeout = absl::Seconds(5);

@@ -15,7 +15,7 @@
 #include "agent/config/sidecar.h"
 #include "agent/config/value_json.h"
 #include "base/overloaded.h"
-#include "http/mesh_body.h"
+#include "http/json/mesh_body.h"
 
 namespace pharos::agent {
 namespace {

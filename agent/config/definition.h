@@ -37,7 +37,8 @@ struct ServiceDefinition {
   int weight_passing = 1, weight_warning = 1;
   std::string kind, socket_path, token;
   std::string proxy_destination;  // Of kind connect-proxy: the service it stands for.
-  std::string proxy;  // `Proxy` as clients read it back (http/mesh_body.h); empty without a kind.
+  std::string
+      proxy;  // `Proxy` as clients read it back (http/json/mesh_body.h); empty without a kind.
   bool connect_native = false;
   registry::Locality locality;
   std::vector<CheckDefinition> checks;

@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/ip_address.h"
-#include "http/mesh_body.h"
+#include "http/json/mesh_body.h"
 
 namespace pharos::agent {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "absl/strings/ascii.h"
 #include "base/descriptors.h"
-#include "http/api.h"
+#include "http/api/api.h"
 
 namespace pharos::agent {
 namespace {

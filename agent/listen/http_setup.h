@@ -2,9 +2,9 @@
 #pragma once
 
 #include "agent/config/config.h"
-#include "http/read_options.h"
-#include "http/router.h"
-#include "http/server.h"
+#include "http/api/read_options.h"
+#include "http/server/router.h"
+#include "http/server/server.h"
 
 namespace pharos::agent {
 

@@ -12,9 +12,9 @@
 #include "agent/local/sidecars.h"
 #include "base/ip_address.h"
 #include "base/status_macros.h"
-#include "http/check_body.h"
-#include "http/json_body.h"
-#include "http/mesh_body.h"
+#include "http/json/check_body.h"
+#include "http/json/json_body.h"
+#include "http/json/mesh_body.h"
 
 namespace pharos::agent {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include "http/check_body.h"
+#include "http/json/check_body.h"
 
 namespace pharos::agent {
 namespace {

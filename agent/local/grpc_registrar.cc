@@ -8,7 +8,7 @@
 #include "agent/local/body.h"
 #include "agent/local/leases.h"
 #include "base/json_writer.h"
-#include "http/shapes.h"
+#include "http/json/shapes.h"
 #include "rpc/errors.h"
 #include "rpc/instances.h"
 #include "rpc/validate.h"

@@ -10,7 +10,7 @@
 #include "agent/local/body.h"
 #include "base/log.h"
 #include "base/status_macros.h"
-#include "http/check_body.h"
+#include "http/json/check_body.h"
 
 namespace pharos::agent {
 namespace {

@@ -15,7 +15,7 @@
 #include "base/json_writer.h"
 #include "base/log.h"
 #include "base/status_macros.h"
-#include "http/shapes.h"
+#include "http/json/shapes.h"
 
 namespace pharos::agent {
 namespace {

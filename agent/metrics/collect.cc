@@ -15,9 +15,9 @@
 #include "agent/version.h"
 #include "dns/forward/uv_resolver.h"
 #include "dns/worker.h"
-#include "http/api.h"
-#include "http/server_thread.h"
-#include "http/shapes.h"
+#include "http/api/api.h"
+#include "http/json/shapes.h"
+#include "http/server/server_thread.h"
 #include "registry/check_definition.h"
 
 namespace pharos::agent {

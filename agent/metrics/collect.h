@@ -11,7 +11,7 @@
 #include "cluster/follow/part_cache.h"
 #include "dns/forward/shared_resolver.h"
 #include "dns/transport/server.h"
-#include "http/server.h"
+#include "http/server/server.h"
 #include "rpc/server.h"
 
 namespace pharos::agent {

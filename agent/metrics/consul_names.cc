@@ -9,7 +9,7 @@
 
 #include "absl/strings/str_replace.h"
 #include "dns/worker.h"
-#include "http/api.h"
+#include "http/api/api.h"
 
 namespace pharos::agent {
 namespace {

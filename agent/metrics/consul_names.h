@@ -11,7 +11,7 @@
 #include "agent/metrics/gossip_metrics.h"
 #include "cluster/catalog_access.h"
 #include "dns/transport/server.h"
-#include "http/server.h"
+#include "http/server/server.h"
 
 namespace pharos::agent {
 

@@ -19,7 +19,7 @@
 #include "cluster/catalog_access.h"
 #include "dns/forward/shared_resolver.h"
 #include "dns/transport/server.h"
-#include "http/server.h"
+#include "http/server/server.h"
 
 namespace pharos::discovery::v1 {
 class GetMetricsResponse;

@@ -17,7 +17,7 @@
 #include "agent/pool/wan_watch.h"
 #include "base/loop.h"
 #include "cluster/gossip/pool.h"
-#include "http/near.h"
+#include "http/api/near.h"
 
 namespace pharos::agent {
 

@@ -17,7 +17,7 @@
 #include "cluster/catalog_access.h"
 #include "cluster/follow/part_cache.h"
 #include "cluster/replica_catalog.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "registry/acl/access_control.h"
 #include "registry/freshness.h"
 

@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "cluster/departures.h"
-#include "http/forward.h"
+#include "http/api/forward.h"
 
 namespace pharos::agent {
 

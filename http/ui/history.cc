@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "http/shapes.h"
+#include "http/json/shapes.h"
 #include "http/ui/in_dns.h"
 #include "registry/check_output.h"
 #include "registry/records.h"

@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "http/ui/test_catalog.h"
+#include "http/testing/test_catalog.h"
 
 namespace pharos::http {
 namespace {

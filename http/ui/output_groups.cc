@@ -5,7 +5,7 @@
 #include <set>
 
 #include "absl/strings/ascii.h"
-#include "http/catalog_read.h"
+#include "http/api/catalog_read.h"
 #include "http/ui/row_parts.h"
 #include "registry/check_output.h"
 

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "http/api.h"
+#include "http/api/api.h"
 
 namespace pharos::http {
 

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "cluster/server_catalog.h"
-#include "http/test_exchange.h"
+#include "http/testing/test_exchange.h"
 #include "http/ui/files.h"
 
 namespace pharos::http {

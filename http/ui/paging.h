@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "http/message.h"
+#include "http/server/message.h"
 
 namespace pharos::http {
 

@@ -4,7 +4,7 @@
 #include <map>
 #include <set>
 
-#include "http/catalog_read.h"
+#include "http/api/catalog_read.h"
 #include "http/ui/row_parts.h"
 #include "registry/records.h"
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "dns/answer/answer_config.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/ui/history_keeper.h"
 #include "http/ui/rows.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "http/catalog_read.h"
+#include "http/api/catalog_read.h"
 #include "registry/check_output.h"
 
 namespace pharos::http {

@@ -6,7 +6,7 @@
 
 #include "absl/time/time.h"
 #include "base/json_writer.h"
-#include "http/shapes.h"
+#include "http/json/shapes.h"
 #include "http/ui/in_dns.h"
 #include "http/ui/rows.h"
 

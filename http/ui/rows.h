@@ -12,7 +12,7 @@
 
 #include "base/json_writer.h"
 #include "dns/answer/answer_config.h"
-#include "http/near.h"
+#include "http/api/near.h"
 #include "http/ui/history.h"
 #include "http/ui/paging.h"
 #include "http/ui/seen.h"

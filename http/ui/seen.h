@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <string_view>
 
-#include "http/access.h"
+#include "http/server/access.h"
 #include "registry/snapshot.h"
 
 namespace pharos::http {

@@ -6,8 +6,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "http/catalog_read.h"
-#include "http/shapes.h"
+#include "http/api/catalog_read.h"
+#include "http/json/shapes.h"
 #include "registry/records.h"
 
 namespace pharos::http {

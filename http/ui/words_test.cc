@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "http/ui/test_catalog.h"
+#include "http/testing/test_catalog.h"
 
 namespace pharos::http {
 namespace {

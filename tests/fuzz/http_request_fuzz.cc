@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "base/check.h"
-#include "http/request_parser.h"
-#include "http/response_writer.h"
+#include "http/server/request_parser.h"
+#include "http/server/response_writer.h"
 
 namespace {
 

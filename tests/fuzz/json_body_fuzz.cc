@@ -5,7 +5,7 @@
 
 #include "agent/local/body.h"
 #include "base/check.h"
-#include "http/catalog_write.h"
+#include "http/json/catalog_write.h"
 #include "registry/catalog.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

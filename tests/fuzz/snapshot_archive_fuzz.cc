@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "http/snapshot_archive.h"
+#include "http/routes/snapshot_archive.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view packed(reinterpret_cast<const char*>(data), size);

@@ -1,0 +1,219 @@
+#include "http/api/api.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "http/api/forward.h"
+#include "http/server/errors.h"
+#include "registry/records.h"
+
+namespace pharos::http {
+
+Distances ApiContext::DistancesFrom(const std::string& near) const {
+  return Distances(near == "_agent" ? node_name : registry::LowerCase(near),
+                   near.empty() ? nullptr : coordinates());
+}
+
+Api::Api(Loop& loop, const ApiContext& context)
+    : loop_(loop),
+      context_(context),
+      mailbox_(std::make_shared<LoopMailbox>(loop)),
+      random_(SecureRandomU64()),
+      router_(context.router),
+      watchers_(loop, context.catalog, context.clock, context.cache_marks, SecureRandomU64()) {
+  router_.SetGate(
+      [this](Exchange& exchange, const Right& right) { return Admit(exchange, right); });
+}
+
+Api::~Api() { mailbox_->Close(); }
+
+void Api::Handle(std::shared_ptr<Exchange> exchange) {
+  if (context_.forward == nullptr) return router_.Route(exchange);
+  std::optional<std::string> datacenter =
+      AnsweredElsewhere(exchange->request(), context_.defaults.datacenter, context_.answers);
+  if (!datacenter || IsKeptHere(exchange->request(), *datacenter)) return router_.Route(exchange);
+  if (!router_.Admits(exchange)) return;
+  // This agent's `translate_wan_addrs` decides, not the answering agent's.
+  const bool translate = context_.defaults.translate && *datacenter != context_.defaults.datacenter;
+  peer::v1::HttpRequest message =
+      ToMessage(exchange->request(), *std::move(datacenter), context_.node_name);
+  if (context_.access != nullptr && TokenOf(exchange->request()).empty()) {
+    // Whoever answers knows nothing of the tokens that this agent has for such requests.
+    peer::v1::HttpPair& header = *message.add_headers();
+    header.set_name("x-consul-token");
+    header.set_value(context_.access->own_token(acl::OwnToken::kDefault));
+    message.add_headers()->set_name(kLentHeader);
+  }
+  std::function<void()> give_up = context_.forward(
+      std::move(message),
+      [mailbox = mailbox_, exchange, translate](absl::StatusOr<peer::v1::HttpResponse> response) {
+        LoopMailbox::Post(mailbox, [exchange, translate, response = std::move(response)]() mutable {
+          if (!response.ok()) {
+            return exchange->Respond(
+                ErrorResponse(absl::InternalError(response.status().message())));
+          }
+          if (translate) response->set_body(WithWanAddresses(response->body()));
+          Response answer = FromMessage(*std::move(response));
+          std::erase_if(answer.headers,
+                        [](const auto& header) { return header.first == kTranslateHeader; });
+          if (translate) answer.headers.emplace_back(kTranslateHeader, "true");
+          exchange->Respond(std::move(answer));
+        });
+      });
+  if (give_up) exchange->OnGone(std::move(give_up));
+}
+
+absl::Status Api::Admit(Exchange& exchange, const Right& right) {
+  const acl::AccessControl* const control = context_.access;
+  if (control == nullptr || !control->enabled()) {
+    exchange.SetAccess(Access::Everything());
+    return absl::OkStatus();
+  }
+  if (right.kind() == Right::Kind::kNone) return absl::OkStatus();
+  std::string secret = TokenOf(exchange.request());
+  if (secret.empty() && !context_.forwarded) secret = control->own_token(acl::OwnToken::kDefault);
+  acl::AccessControl::Result authorizer = absl::InternalError("");
+  {
+    const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());
+    const absl::Time now = context_.clock.Now();
+    const std::string& path = exchange.request().path;
+    // What is answered from this agent's own memory, whatever becomes of the servers.
+    const bool here = path.starts_with("/v1/agent/") || path == "/v1/event/list";
+    authorizer = here ? control->ResolveHere(*snapshot, secret, now)
+                      : control->Resolve(*snapshot, secret, now);
+  }
+  if (!authorizer.ok()) {
+    const std::string& peer = exchange.request().peer;
+    if (!failed_logins_.Add(peer.substr(0, peer.rfind(':')), context_.clock.Now())) {
+      return absl::ResourceExhaustedError(
+          "Too many requests came from here with tokens that do not exist; try again later");
+    }
+    if (right.kind() != Right::Kind::kAny) return authorizer.status();
+  }
+  exchange.SetAccess(
+      std::make_shared<Access>(*control, context_.clock, std::move(secret),
+                               authorizer.ok() ? *authorizer : acl::Authorizer::Nothing()));
+  if (right.kind() != Right::Kind::kResource) return absl::OkStatus();
+  const bool of_agent = right.resource() == acl::Resource::kAgent;
+  return exchange.access()->Check(right.resource(), right.level(),
+                                  of_agent ? control->options().node_name : "");
+}
+
+bool Api::SeesThisAgent(const Access& access) const {
+  const acl::AccessControl* const control = context_.access;
+  return control == nullptr ||
+         access.May(acl::Resource::kAgent, acl::Level::kRead, control->options().node_name);
+}
+
+bool Api::IsKeptHere(const Request& request, const std::string& datacenter) const {
+  if (context_.answers != Answers::kOwnState || datacenter != context_.defaults.datacenter) {
+    return false;
+  }
+  const bool of_one_service = request.path.starts_with("/v1/health/service/") ||
+                              request.path.starts_with("/v1/catalog/service/");
+  return of_one_service && context_.defaults.use_cache && request.HasParameter("cached") &&
+         !request.HasParameter("consistent") && !request.Header("cache-control");
+}
+
+JsonWriter Api::MakeJson(const Request& request) const {
+  return JsonWriter(WantsPretty(request, context_.defaults) ? JsonWriter::Style::kIndented
+                                                            : JsonWriter::Style::kCompact);
+}
+
+void Api::Propose(const std::shared_ptr<Exchange>& exchange, catalog::v1::Command command,
+                  Response done) {
+  context_.catalog.Propose(std::move(command), exchange->access()->author(),
+                           [mailbox = mailbox_, exchange,
+                            done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
+                             LoopMailbox::Post(
+                                 mailbox, [exchange, done, status = outcome.status()] {
+                                   exchange->Respond(status.ok() ? done : ErrorResponse(status));
+                                 });
+                           });
+}
+
+void Api::WithStatus(std::function<void(cluster::ConsensusStatus)> then,
+                     cluster::CatalogAccess::View view) {
+  context_.catalog.WithStatus(
+      view, [mailbox = mailbox_, then = std::move(then)](cluster::ConsensusStatus status) {
+        LoopMailbox::Post(mailbox, [then, status = std::move(status)] { then(status); });
+      });
+}
+
+void Api::WhenReadable(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
+                       const std::vector<Topic>& topics, std::function<void()> then) {
+  cluster::CatalogAccess& catalog = context_.catalog;
+  const absl::Duration age = catalog.has_leader() ? absl::ZeroDuration() : catalog.last_contact();
+  const bool too_old =
+      options.max_stale > absl::ZeroDuration() && catalog.last_contact() > options.max_stale;
+  // The catalog here is what a cache would have.
+  const bool cached = options.cached && !options.must_revalidate;
+  const bool any_will_do = (options.consistency == Consistency::kStale && !too_old) ||
+                           (cached && age <= options.max_age);
+  const cluster::ReadMode mode = options.consistency == Consistency::kConsistent
+                                     ? cluster::ReadMode::kConsistent
+                                     : cluster::ReadMode::kDefault;
+  if (any_will_do ? catalog.knowledge() == cluster::Knowledge::kAll : catalog.IsReadable(mode)) {
+    return then();
+  }
+  const bool even_old = cached && age <= options.max_age + options.stale_if_error;
+  const auto answer = [&catalog, mailbox = mailbox_, exchange, even_old,
+                       then = std::move(then)](const absl::Status& status) {
+    const bool readable =
+        status.ok() || (even_old && catalog.knowledge() == cluster::Knowledge::kAll);
+    LoopMailbox::Post(mailbox, [exchange, then, readable, status] {
+      if (!readable) return exchange->Respond(ErrorResponse(status));
+      then();
+    });
+  };
+  if (any_will_do) return catalog.Fetch(topics, answer);
+  catalog.WhenReadable(mode, answer);
+}
+
+void Api::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
+                 const Reading& reading) {
+  const auto is_ahead = [&catalog = context_.catalog, index = options.index] {
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
+    return index > std::max<uint64_t>(snapshot->index(), 1);
+  };
+  if (options.index == 0 || !is_ahead()) return watchers_.Answer(exchange, options, reading);
+  // Either what is here is behind, as a stale read may find it, or the index is of another catalog,
+  // and who waits with it would never be told. The leader knows.
+  context_.catalog.WhenReadable(
+      cluster::ReadMode::kDefault,
+      [this, mailbox = mailbox_, exchange, options, reading, is_ahead](const absl::Status& status) {
+        LoopMailbox::Post(mailbox, [this, exchange, options, reading, is_ahead, ok = status.ok()] {
+          ReadOptions now = options;
+          if (ok && is_ahead()) now.index = 0;
+          watchers_.Answer(exchange, now, reading);
+        });
+      });
+}
+
+void Api::AddAdmin(Method method, const std::string& path, Right right, AdminHandler handler) {
+  router_.Add(method, path, right,
+              [this, handler](const std::shared_ptr<Exchange>& exchange, const std::string&) {
+                if (context_.catalog.admin() != nullptr) return handler(*this, exchange);
+                exchange->Respond(TextResponse(500, "This agent is a client; ask a server"));
+              });
+}
+
+void Api::AddRead(const std::string& path, Right right, MakeReading make) {
+  router_.Add(Method::kGet, path, right,
+              [this, make = std::move(make)](const std::shared_ptr<Exchange>& exchange,
+                                             const std::string& argument) {
+                const Request& request = exchange->request();
+                absl::StatusOr<ReadOptions> options = ParseReadOptions(request, context_.defaults);
+                if (!options.ok()) return exchange->Respond(ErrorResponse(options.status()));
+                options->access = exchange->access();
+                absl::StatusOr<Reading> reading = make(request, *options, argument);
+                if (!reading.ok()) return exchange->Respond(ErrorResponse(reading.status()));
+                const std::vector<Topic> topics = reading->topics;
+                WhenReadable(exchange, *options, topics,
+                             [this, exchange, options = *options, reading = *std::move(reading)] {
+                               Answer(exchange, options, reading);
+                             });
+              });
+}
+
+}  // namespace pharos::http

@@ -1,0 +1,211 @@
+#include "http/api/watchers.h"
+
+#include <algorithm>
+#include <array>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "http/server/errors.h"
+
+namespace pharos::http {
+namespace {
+
+// A wait is up to this part of itself longer, at random, so that clients that began together do not
+// come back together.
+constexpr int kJitterPart = 16;
+
+// How an answer of this kind was made, as clients are told.
+std::string EffectiveName(Consistency consistency) {
+  switch (consistency) {
+    case Consistency::kStale:
+      return "stale";
+    case Consistency::kConsistent:
+      return "consistent";
+    case Consistency::kDefault:
+      break;
+  }
+  return "leader";
+}
+
+TextPairs ReadHeaders(const ReadStyle& style, uint64_t index,
+                      const cluster::CatalogAccess& catalog) {
+  // What was read with the leader's word is as new as the leader has it.
+  const bool may_be_old = style.consistency == Consistency::kStale || style.cached;
+  const int64_t last_contact_ms =
+      may_be_old ? absl::ToInt64Milliseconds(catalog.last_contact()) : 0;
+  TextPairs headers = {{"X-Consul-Effective-Consistency", EffectiveName(style.consistency)},
+                       {"X-Consul-Index", absl::StrCat(std::max<uint64_t>(index, 1))},
+                       {"X-Consul-Knownleader", catalog.has_leader() ? "true" : "false"},
+                       {"X-Consul-Lastcontact", absl::StrCat(last_contact_ms)},
+                       {"X-Consul-Query-Backend", "blocking-query"}};
+  if (style.translate) headers.emplace_back(kTranslateHeader, "true");
+  return headers;
+}
+
+// Whether an answer names nothing at all, however it is indented.
+bool IsNothing(std::string_view json) {
+  constexpr std::array<std::string_view, 4> kNothing = {"[]", "{}", "null",
+                                                        R"({"Node":null,"Services":null})"};
+  constexpr size_t kOctetsMax = 80;
+  if (json.size() > kOctetsMax) return false;
+  std::string compact(json);
+  absl::StrReplaceAll({{" ", ""}, {"\n", ""}}, &compact);
+  return std::find(kNothing.begin(), kNothing.end(), compact) != kNothing.end();
+}
+
+// What was asked, without what only says how long to wait for it.
+std::string KeyOf(const Request& request, bool pretty) {
+  std::string key = request.path;
+  key += pretty ? '!' : '?';
+  for (const auto& [name, value] : request.query) {
+    if (name == "index" || name == "wait" || name == "stale" || name == "consistent") continue;
+    absl::StrAppend(&key, name, "=", value, "&");
+  }
+  return key;
+}
+
+}  // namespace
+
+Watchers::Watchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock,
+                   CacheMarks& cache_marks, uint64_t seed)
+    : catalog_(catalog),
+      clock_(clock),
+      cache_marks_(cache_marks),
+      random_(seed),
+      feed_(loop, catalog, [this](const std::set<Topic>& topics) { WakeChanged(topics); }),
+      timer_(loop.uv()) {}
+
+void Watchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
+                      Reading reading) {
+  ++counters_.asked;
+  reading.access = exchange->access();
+  if (options.index > 0) {
+    // From here on changes are told, so none can come between reading the index and waiting.
+    feed_.Want(true);
+  }
+  uint64_t read_index = 0;
+  {
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
+    if (options.index > 0) read_index = reading.index(*snapshot);
+    if (options.index == 0 || read_index > options.index) {
+      Encoded encoded;
+      return Respond(*exchange, reading, options, *snapshot, encoded);
+    }
+  }
+  const auto jitter_ms = static_cast<uint32_t>(
+      std::max<int64_t>(absl::ToInt64Milliseconds(options.wait) / kJitterPart, 1));
+  Add({.exchange = exchange,
+       .reading = std::move(reading),
+       .style = options,
+       .index = options.index,
+       .read_index = read_index,
+       .deadline = clock_.Now() + options.wait + absl::Milliseconds(random_.Below(jitter_ms)),
+       .id = next_id_++});
+}
+
+void Watchers::Add(Waiter waiter) {
+  const uint64_t id = waiter.id;
+  waiter.exchange->ForgetTheRest();
+  waiter.exchange->OnGone([this, id] { Remove(id); });
+  for (const Topic& topic : waiter.reading.topics) by_topic_[topic].insert(id);
+  by_deadline_.emplace(waiter.deadline, id);
+  waiters_.emplace(id, std::make_unique<Waiter>(std::move(waiter)));
+  ++counters_.waiting;
+  if (by_deadline_.begin()->second == id) SetTimer();
+}
+
+void Watchers::Remove(uint64_t id) {
+  const auto found = waiters_.find(id);
+  if (found == waiters_.end()) return;
+  for (const Topic& topic : found->second->reading.topics) {
+    const auto ids = by_topic_.find(topic);
+    ids->second.erase(id);
+    if (ids->second.empty()) by_topic_.erase(ids);
+  }
+  by_deadline_.erase({found->second->deadline, id});
+  waiters_.erase(found);
+  --counters_.waiting;
+  if (!waiters_.empty()) return;
+  timer_.Cancel();
+  feed_.Want(false);
+}
+
+void Watchers::SetTimer() {
+  if (by_deadline_.empty()) return;
+  const absl::Duration left = by_deadline_.begin()->first - clock_.Now();
+  timer_.Once(std::max(left, absl::ZeroDuration()), [this] { WakeExpired(); });
+}
+
+void Watchers::WakeChanged(const std::set<Topic>& topics) {
+  std::set<uint64_t> ids;
+  for (const Topic& topic : topics) {
+    const auto found = by_topic_.find(topic);
+    if (found != by_topic_.end()) ids.insert(found->second.begin(), found->second.end());
+  }
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
+  Encoded encoded;
+  for (const uint64_t id : ids) {
+    const auto found = waiters_.find(id);
+    if (found == waiters_.end()) continue;
+    const Waiter& waiter = *found->second;
+    const uint64_t index = waiter.reading.index(*snapshot);
+    if (index >= waiter.read_index && index <= waiter.index) continue;
+    ++counters_.woken;
+    const Waiter woken = waiter;
+    Remove(id);
+    Respond(*woken.exchange, woken.reading, woken.style, *snapshot, encoded);
+  }
+}
+
+void Watchers::WakeExpired() {
+  const absl::Time now = clock_.Now();
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
+  Encoded encoded;
+  while (!by_deadline_.empty() && by_deadline_.begin()->first <= now) {
+    const uint64_t id = by_deadline_.begin()->second;
+    const Waiter waiter = *waiters_.find(id)->second;
+    ++counters_.timed_out;
+    Remove(id);
+    Respond(*waiter.exchange, waiter.reading, waiter.style, *snapshot, encoded);
+  }
+  SetTimer();
+}
+
+void Watchers::Respond(Exchange& exchange, const Reading& reading, const ReadStyle& style,
+                       const registry::Snapshot& snapshot, Encoded& encoded) {
+  if (const absl::Status known = reading.access->Refresh(snapshot); !known.ok()) {
+    return exchange.Respond(ErrorResponse(known));
+  }
+  const std::string key = KeyOf(exchange.request(), style.pretty);
+  // Who comes with another token may see other things.
+  auto& [body, has_cut] = encoded[absl::StrCat(key, "\n", reading.access->secret())];
+  if (body == nullptr) {
+    JsonWriter json(style.pretty ? JsonWriter::Style::kIndented : JsonWriter::Style::kCompact);
+    const absl::Status written = reading.write(snapshot, json);
+    std::string text = json.Take();
+    // Whoever has heard of no leader since the start cannot say that there is nothing.
+    const bool nothing = written.ok() ? IsNothing(text) : absl::IsNotFound(written);
+    if (nothing && !catalog_.has_leader() && catalog_.knowledge() != cluster::Knowledge::kAll) {
+      return exchange.Respond(ErrorResponse(absl::UnavailableError("No cluster leader")));
+    }
+    if (!written.ok()) return exchange.Respond(ErrorResponse(written));
+    body = std::make_shared<const Body>(std::move(text));
+    has_cut = reading.access->TakeHasCut();
+    ++counters_.encoded;
+  }
+  Response response{.status = 200,
+                    .content_type = "application/json",
+                    .headers = ReadHeaders(style, reading.index(snapshot), catalog_),
+                    .body = body};
+  if (has_cut) response.headers.emplace_back(kCutHeader, "true");
+  if (style.cached) {
+    const bool cut_off = !catalog_.has_leader();
+    const bool hit = (cache_marks_.WasAsked(key) || cut_off) && !style.must_revalidate;
+    response.headers.emplace_back("X-Cache", hit ? "HIT" : "MISS");
+    const int64_t age_s = cut_off ? absl::ToInt64Seconds(catalog_.last_contact()) : 0;
+    if (hit) response.headers.emplace_back("Age", absl::StrCat(age_s));
+  }
+  exchange.Respond(std::move(response));
+}
+
+}  // namespace pharos::http

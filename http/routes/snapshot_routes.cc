@@ -1,0 +1,78 @@
+// /v1/snapshot: the whole catalog as a file, and a file in its place.
+
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "cluster/server_admin.h"
+#include "http/api/api.h"
+#include "http/json/shapes.h"
+#include "http/routes/routes.h"
+#include "http/routes/snapshot_archive.h"
+#include "http/server/errors.h"
+
+namespace pharos::http {
+namespace {
+
+using Shared = std::shared_ptr<Exchange>;
+
+SnapshotInfo InfoOf(const cluster::ConsensusStatus& status, uint64_t index) {
+  SnapshotInfo info{.index = index, .term = status.term, .time = absl::Now(), .servers = {}};
+  for (const cluster::AutopilotServer& server : status.autopilot.servers) {
+    info.servers.push_back({.id = server.server.node_id(),
+                            .address = server.server.address(),
+                            .votes = server.role == cluster::RaftRole::kVoter});
+  }
+  return info;
+}
+
+void Save(Api& api, const Shared& exchange) {
+  const absl::StatusOr<ReadOptions> options =
+      ParseReadOptions(exchange->request(), api.context().defaults);
+  if (!options.ok()) return exchange->Respond(ErrorResponse(options.status()));
+  const auto save = [&api, exchange](const cluster::ConsensusStatus& status) {
+    auto& catalog = api.context().catalog;
+    catalog.admin()->TakeBackup([mailbox = api.mailbox(), exchange, &catalog, status](
+                                    const absl::StatusOr<cluster::ServerAdmin::Backup>& backup) {
+      Response response = backup.ok() ? Response() : ErrorResponse(backup.status());
+      if (backup.ok()) {
+        response.status = 200;
+        response.content_type = "application/x-gzip";
+        response.headers = {{"X-Consul-Index", absl::StrCat(backup->index)},
+                            {"X-Consul-Knownleader", catalog.has_leader() ? "true" : "false"},
+                            {"X-Consul-Lastcontact",
+                             absl::StrCat(absl::ToInt64Milliseconds(catalog.last_contact()))}};
+        response.body = std::make_shared<const Body>(
+            PackSnapshot(InfoOf(status, backup->index), backup->parts));
+      }
+      LoopMailbox::Post(
+          mailbox, [exchange, response = std::move(response)] { exchange->Respond(response); });
+    });
+  };
+  api.WhenReadable(exchange, *options, {Topic::Nodes()}, [&api, save] { api.WithStatus(save); });
+}
+
+void Restore(Api& api, const Shared& exchange) {
+  absl::StatusOr<std::string> image = UnpackSnapshot(exchange->request().body);
+  if (!image.ok()) {
+    return exchange->Respond(TextResponse(
+        500,
+        absl::StrCat("failed to read snapshot file: ", std::string(image.status().message()))));
+  }
+  api.context().catalog.admin()->RestoreBackup(
+      *std::move(image), [mailbox = api.mailbox(), exchange](const absl::Status& status) {
+        LoopMailbox::Post(mailbox, [exchange, status] {
+          exchange->Respond(status.ok() ? EmptyResponse(200)
+                                        : TextResponse(500, std::string(status.message())));
+        });
+      });
+}
+
+}  // namespace
+
+void AddSnapshotRoutes(Api& api) {
+  api.AddAdmin(Method::kGet, kSnapshotPath, kWriteAcl, Save);
+  api.AddAdmin(Method::kPut, kSnapshotPath, kWriteAcl, Restore);
+}
+
+}  // namespace pharos::http

@@ -1,0 +1,68 @@
+#include "http/server/access.h"
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "http/server/message.h"
+
+namespace pharos::http {
+
+std::shared_ptr<Access> Access::Everything() {
+  static const std::shared_ptr<Access> kEverything(new Access(acl::Authorizer::Everything()));
+  return kEverything;
+}
+
+std::shared_ptr<Access> Access::Nothing() {
+  static const std::shared_ptr<Access> kNothing(new Access(acl::Authorizer::Nothing()));
+  return kNothing;
+}
+
+absl::Status Access::Refresh(const registry::Snapshot& catalog) {
+  if (control_ == nullptr) return absl::OkStatus();
+  const acl::AccessControl::Result now = control_->Resolve(catalog, secret_, clock_->Now());
+  authorizer_ = now.ok() ? *now : acl::Authorizer::Nothing();
+  return now.status();
+}
+
+absl::StatusOr<bool> Access::IsCurrent(const registry::Snapshot& catalog) const {
+  if (control_ == nullptr) return true;
+  const acl::AccessControl::Result now = control_->Resolve(catalog, secret_, clock_->Now());
+  if (!now.ok()) return now.status();
+  return *now == authorizer_ || (*now)->IsLike(*authorizer_);
+}
+
+std::string TextOf(const Right& right) {
+  switch (right.kind()) {
+    case Right::Kind::kNone:
+      return "none";
+    case Right::Kind::kKnown:
+    case Right::Kind::kAny:
+      return "a known token";
+    case Right::Kind::kResource:
+      break;
+  }
+  return absl::StrCat(std::string(acl::ResourceWord(right.resource())), ":",
+                      std::string(acl::LevelWord(right.level())));
+}
+
+acl::v1::Author Access::author() const {
+  acl::v1::Author author;
+  if (!secret_.empty()) author.add_secrets(secret_);
+  return author;
+}
+
+std::string TokenOf(const Request& request) {
+  if (const auto given = request.Parameter("token"); given && !given->empty()) {
+    return std::string(*given);
+  }
+  if (const auto given = request.Header("x-consul-token"); given && !given->empty()) {
+    return std::string(*given);
+  }
+  constexpr absl::string_view kBearer = "bearer ";
+  const std::string_view header = request.Header("authorization").value_or("");
+  const absl::string_view text(header.data(), header.size());
+  if (!absl::StartsWithIgnoreCase(text, kBearer)) return {};
+  return std::string(absl::StripAsciiWhitespace(text.substr(kBearer.size())));
+}
+
+}  // namespace pharos::http

@@ -1,0 +1,115 @@
+#include "http/server/origin.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "base/ip_address.h"
+
+namespace pharos::http {
+namespace {
+
+std::string Lower(std::string_view text) {
+  return absl::AsciiStrToLower(absl::string_view(text.data(), text.size()));
+}
+
+struct Authority {
+  std::string host;  // In lower case, without the brackets of IPv6 and without a final dot.
+  std::string port;  // Empty: none.
+};
+
+// RFC 3986 section 3.2, without user information.
+std::optional<Authority> ParseAuthority(std::string_view text) {
+  Authority authority;
+  std::string_view rest;
+  if (text.starts_with('[')) {
+    const size_t end = text.find(']');
+    if (end == std::string_view::npos) return std::nullopt;
+    authority.host = Lower(text.substr(1, end - 1));
+    rest = text.substr(end + 1);
+  } else {
+    const size_t colon = std::min(text.find(':'), text.size());
+    authority.host = Lower(text.substr(0, colon));
+    rest = text.substr(colon);
+    if (authority.host.ends_with('.')) authority.host.pop_back();
+  }
+  if (authority.host.empty() || authority.host.find_first_of("/@?# ") != std::string::npos) {
+    return std::nullopt;
+  }
+  if (rest.empty()) return authority;
+  uint32_t port = 0;
+  const std::string_view digits = rest.substr(1);
+  if (rest.front() != ':' ||
+      !absl::SimpleAtoi(absl::string_view(digits.data(), digits.size()), &port) ||
+      port > UINT16_MAX) {
+    return std::nullopt;
+  }
+  authority.port = absl::StrCat(port);
+  return authority;
+}
+
+struct Origin {
+  std::string scheme;
+  Authority authority;
+
+  std::string ToString() const {
+    const bool is_v6 = absl::StrContains(authority.host, ':');
+    return absl::StrCat(scheme, "://",
+                        is_v6 ? absl::StrCat("[", authority.host, "]") : authority.host,
+                        authority.port.empty() ? "" : ":", authority.port);
+  }
+};
+
+std::optional<Origin> Parse(std::string_view text) {
+  constexpr std::string_view kBetween = "://";
+  const size_t end = text.find(kBetween);
+  if (end == std::string_view::npos || end == 0) return std::nullopt;
+  auto authority = ParseAuthority(text.substr(end + kBetween.size()));
+  if (!authority) return std::nullopt;
+  Origin origin{.scheme = Lower(text.substr(0, end)), .authority = *std::move(authority)};
+  // Browsers leave out the port that the scheme has anyway.
+  const std::string& port = origin.authority.port;
+  if ((origin.scheme == "http" && port == "80") || (origin.scheme == "https" && port == "443")) {
+    origin.authority.port.clear();
+  }
+  return origin;
+}
+
+bool IsOurs(const std::string& host, const OriginRules& rules) {
+  const auto is_above = [&host](const std::string& domain) {
+    return !domain.empty() && absl::EndsWith(host, "." + domain);
+  };
+  return host == "localhost" || IpAddress::Parse(host) ||
+         std::find(rules.names.begin(), rules.names.end(), host) != rules.names.end() ||
+         std::any_of(rules.domains.begin(), rules.domains.end(), is_above);
+}
+
+}  // namespace
+
+absl::StatusOr<std::string> ParseOrigin(std::string_view text) {
+  if (const std::optional<Origin> origin = Parse(text)) return origin->ToString();
+  return absl::InvalidArgumentError(
+      absl::StrFormat("\"%s\" is no origin; expected SCHEME://HOST or SCHEME://HOST:PORT, such as "
+                      "https://ui.example.com",
+                      text));
+}
+
+bool IsFromTrustedOrigin(const Request& request, const OriginRules& rules) {
+  const std::optional<std::string_view> given = request.Header("origin");
+  if (!rules.checked || !given) return true;
+  const std::optional<Origin> origin = Parse(*given);
+  // `null`, say: of a page that hides where it is from.
+  if (!origin) return false;
+  if (std::find(rules.allowed.begin(), rules.allowed.end(), origin->ToString()) !=
+      rules.allowed.end()) {
+    return true;
+  }
+  const std::optional<Authority> host = ParseAuthority(request.Header("host").value_or(""));
+  return host && host->host == origin->authority.host && IsOurs(host->host, rules);
+}
+
+}  // namespace pharos::http

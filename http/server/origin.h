@@ -1,0 +1,33 @@
+// Which web pages may write. A browser sends a page's requests to whatever address the page names,
+// from the machine of whoever reads it, and with the page's origin in every one that writes (Fetch
+// standard, "append a request Origin header"). Programs send none.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "http/server/message.h"
+
+namespace pharos::http {
+
+struct OriginRules {
+  // As browsers write them, `SCHEME://HOST` or `SCHEME://HOST:PORT`, in lower case.
+  std::vector<std::string> allowed;
+  // What this agent is called, and domains below which all names are ours; in lower case, without
+  // the final dot.
+  std::vector<std::string> names, domains;
+  // Off: whoever sends the request on has asked.
+  bool checked = true;
+};
+
+// The origin as rules have it; InvalidArgument for what no browser sends.
+absl::StatusOr<std::string> ParseOrigin(std::string_view text);
+
+// Whether a request that writes comes from a program, from a page of this agent, or from one that
+// is allowed. A page is this agent's when its host is the one that the request is for, and no other
+// site can have made that name lead here: it is an address, `localhost` or one of ours.
+bool IsFromTrustedOrigin(const Request& request, const OriginRules& rules);
+
+}  // namespace pharos::http

@@ -1,0 +1,187 @@
+#include "http/server/router.h"
+
+#include <algorithm>
+#include <iterator>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "http/server/errors.h"
+#include "http/server/tenancy.h"
+
+namespace pharos::http {
+namespace {
+
+constexpr char kBlocked[] = "Endpoint is blocked by agent configuration";
+constexpr char kForeignPage[] =
+    "A web page of another site must not write here. If it is yours, name its origin (as in the "
+    "header Origin) in http_config.allowed_origins";
+
+// They remove what may have got such a name when that was possible.
+constexpr std::string_view kTakeControls[] = {"/v1/agent/service/deregister/",
+                                              "/v1/agent/check/deregister/"};
+
+Response WithAllow(Response response, std::string allowed) {
+  response.headers.emplace_back("Allow", std::move(allowed));
+  return response;
+}
+
+// As Go's servers, and so Consul's, have it: without empty segments, `.` and `..`.
+std::string CleanPath(const std::string& path) {
+  std::vector<absl::string_view> kept;
+  for (const absl::string_view part : absl::StrSplit(path, '/')) {
+    if (part == "..") {
+      if (!kept.empty()) kept.pop_back();
+    } else if (!part.empty() && part != ".") {
+      kept.push_back(part);
+    }
+  }
+  std::string clean = "/" + absl::StrJoin(kept, "/");
+  if (path.ends_with('/') && clean.size() > 1) clean += '/';
+  return clean;
+}
+
+// The text as a part of a URL: all but unreserved characters (RFC 3986 section 2.3) are encoded.
+std::string PercentEncode(std::string_view text) {
+  std::string encoded;
+  for (const char c : text) {
+    const auto octet = static_cast<unsigned char>(c);
+    if (absl::ascii_isalnum(octet) || c == '-' || c == '.' || c == '_' || c == '~') {
+      encoded += c;
+    } else {
+      absl::StrAppendFormat(&encoded, "%%%02X", octet);
+    }
+  }
+  return encoded;
+}
+
+// To the same without what is doubled in its path. Who writes is to write there, too (RFC 9110
+// section 15.4.9).
+Response LeadOn(const Request& request, std::string location) {
+  Response response = EmptyResponse(request.method == Method::kGet ? 301 : 308);
+  const char* before = "?";
+  for (const auto& [name, value] : request.query) {
+    absl::StrAppend(&location, std::exchange(before, "&"), PercentEncode(name));
+    if (!value.empty()) absl::StrAppend(&location, "=", PercentEncode(value));
+  }
+  response.headers.emplace_back("Location", std::move(location));
+  return response;
+}
+
+bool HasControls(std::string_view text) {
+  return std::any_of(text.begin(), text.end(), [](char c) {
+    return static_cast<unsigned char>(c) < 0x20 || static_cast<unsigned char>(c) == 0x7f;
+  });
+}
+
+}  // namespace
+
+void Router::Add(Method method, std::string path, Right right, Handler handler) {
+  routes_[std::move(path)].insert_or_assign(
+      method, RouteOfMethod{.right = right, .handler = std::move(handler)});
+}
+
+const Router::Methods* Router::Find(std::string_view path, size_t& argument_at) const {
+  argument_at = path.size();
+  if (const auto exact = routes_.find(path); exact != routes_.end()) return &exact->second;
+  for (size_t slash = path.rfind('/'); slash != std::string_view::npos && slash > 0;
+       slash = path.rfind('/', slash - 1)) {
+    const auto found = routes_.find(path.substr(0, slash + 1));
+    if (found == routes_.end()) continue;
+    argument_at = slash + 1;
+    return &found->second;
+  }
+  return nullptr;
+}
+
+bool Router::MayWrite(const Request& request) const {
+  // Who comes by a Unix socket is on this machine, and the socket's mode says who may.
+  if (options_.allow_writes_from.empty() || request.peer.empty()) return true;
+  const absl::StatusOr<SocketAddress> peer = ParseSocketAddress(request.peer, 0);
+  return peer.ok() &&
+         std::any_of(options_.allow_writes_from.begin(), options_.allow_writes_from.end(),
+                     [&](const Cidr& block) { return block.Contains(peer->ip); });
+}
+
+bool Router::IsBlocked(const Request& request) const {
+  return std::any_of(
+      options_.block_endpoints.begin(), options_.block_endpoints.end(),
+      [&request](const std::string& blocked) { return request.path.starts_with(blocked); });
+}
+
+bool Router::Admits(const std::shared_ptr<Exchange>& exchange) const {
+  const Request& request = exchange->request();
+  if (IsBlocked(request)) {
+    exchange->Respond(TextResponse(403, kBlocked));
+    return false;
+  }
+  const char* const why_not = WhyNot(request);
+  if (why_not == nullptr) return true;
+  exchange->Respond(TextResponse(403, why_not));
+  return false;
+}
+
+const char* Router::WhyNot(const Request& request) const {
+  if (request.method == Method::kGet || request.method == Method::kOptions) return nullptr;
+  if (!MayWrite(request)) return "Access is restricted";
+  return IsFromTrustedOrigin(request, options_.origins) ? nullptr : kForeignPage;
+}
+
+void Router::Route(const std::shared_ptr<Exchange>& exchange) const {
+  const Request& request = exchange->request();
+  if (IsBlocked(request)) return exchange->Respond(TextResponse(403, kBlocked));
+  size_t argument_at = 0;
+  const Methods* methods = Find(request.path, argument_at);
+  if (methods == nullptr) {
+    std::string clean = CleanPath(request.path);
+    if (clean == request.path || Find(clean, argument_at) == nullptr) {
+      return exchange->Respond(EmptyResponse(404));
+    }
+    return exchange->Respond(LeadOn(request, std::move(clean)));
+  }
+  std::string allowed = "OPTIONS";
+  for (const auto& [method, handler] : *methods) {
+    absl::StrAppendFormat(&allowed, ",%s", MethodName(method));
+  }
+  if (request.method == Method::kOptions) {
+    return exchange->Respond(WithAllow(EmptyResponse(200), std::move(allowed)));
+  }
+  const auto found = methods->find(request.method);
+  if (found == methods->end()) {
+    return exchange->Respond(
+        WithAllow(TextResponse(405, absl::StrFormat("method %s not allowed", request.method_name)),
+                  std::move(allowed)));
+  }
+  if (const char* const why_not = WhyNot(request)) {
+    return exchange->Respond(TextResponse(403, why_not));
+  }
+  const std::optional<std::string> argument =
+      PercentDecode(std::string_view(request.path).substr(argument_at), false);
+  if (!argument) {
+    return exchange->Respond(TextResponse(
+        400, "Invalid path: expected two hexadecimal digits behind each percent sign"));
+  }
+  if (const absl::Status tenancy = CheckTenancy(request); !tenancy.ok()) {
+    return exchange->Respond(ErrorResponse(tenancy));
+  }
+  const std::string_view route = std::string_view(request.path).substr(0, argument_at);
+  const bool takes_any = options_.allow_unprintable ||
+                         std::find(std::begin(kTakeControls), std::end(kTakeControls), route) !=
+                             std::end(kTakeControls);
+  if (!takes_any && HasControls(*argument)) {
+    return exchange->Respond(TextResponse(400, "Invalid path: it has control characters"));
+  }
+  const RouteOfMethod& route_of_method = found->second;
+  if (gate_ == nullptr) {
+    exchange->SetAccess(Access::Everything());
+  } else if (const absl::Status may = gate_(*exchange, route_of_method.right); !may.ok()) {
+    return exchange->Respond(ErrorResponse(may));
+  }
+  route_of_method.handler(exchange, *argument);
+}
+
+}  // namespace pharos::http
