@@ -9,7 +9,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "agent/api/acl_rules.h"
+#include "agent/acl/acl_rules.h"
 #include "base/go_duration.h"
 #include "base/status_macros.h"
 #include "http/json/json_body.h"

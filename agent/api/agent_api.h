@@ -6,9 +6,9 @@
 #include <string>
 
 #include "absl/status/status.h"
+#include "agent/acl/acl_replication.h"
 #include "agent/config/config.h"
 #include "agent/listen/dns_cache.h"
-#include "agent/local/acl_replication.h"
 #include "agent/local/local_agent.h"
 #include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"

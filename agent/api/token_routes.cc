@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "agent/acl/own_tokens.h"
 #include "agent/api/agent_api.h"
-#include "agent/local/own_tokens.h"
 #include "http/json/json_body.h"
 #include "http/server/errors.h"
 

@@ -9,7 +9,7 @@
 #include <fstream>
 
 #include "absl/strings/str_cat.h"
-#include "agent/checks/test_runner.h"
+#include "agent/checks/testing/test_runner.h"
 
 namespace pharos::agent {
 namespace {

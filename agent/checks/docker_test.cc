@@ -15,7 +15,7 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/checks/options.h"
-#include "agent/checks/test_runner.h"
+#include "agent/checks/testing/test_runner.h"
 
 namespace pharos::agent {
 namespace {

@@ -4,8 +4,8 @@
 #include <mutex>
 
 #include "absl/strings/str_format.h"
-#include "agent/checks/test_runner.h"
-#include "agent/checks/test_server.h"
+#include "agent/checks/testing/test_runner.h"
+#include "agent/checks/testing/test_server.h"
 
 namespace pharos::agent {
 namespace {

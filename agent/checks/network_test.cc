@@ -15,8 +15,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "agent/checks/stream.h"
-#include "agent/checks/test_runner.h"
-#include "agent/checks/test_server.h"
+#include "agent/checks/testing/test_runner.h"
+#include "agent/checks/testing/test_server.h"
 #include "base/ip_address.h"
 #include "base/octets.h"
 

@@ -10,8 +10,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "agent/config/template_hint.h"
 #include "agent/config/template_parser.h"
+#include "agent/syntax/template_hint.h"
 #include "base/status_macros.h"
 
 namespace pharos::agent {

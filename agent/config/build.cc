@@ -19,7 +19,7 @@
 #include "agent/config/home_path.h"
 #include "agent/config/int_max.h"
 #include "agent/config/names.h"
-#include "agent/config/template_hint.h"
+#include "agent/syntax/template_hint.h"
 #include "dns/wire/name.h"
 
 namespace pharos::agent {

@@ -8,8 +8,8 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "agent/config/address_template.h"
-#include "agent/config/template_hint.h"
 #include "agent/discover/discover.h"
+#include "agent/syntax/template_hint.h"
 #include "cluster/gossip/join_address.h"
 #include "cluster/gossip/keyring.h"
 

@@ -6,7 +6,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "agent/config/build.h"
-#include "agent/config/template_hint.h"
+#include "agent/syntax/template_hint.h"
 
 namespace pharos::agent {
 namespace {

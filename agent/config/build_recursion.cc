@@ -11,7 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "agent/config/recursor_address.h"
-#include "agent/config/template_hint.h"
+#include "agent/syntax/template_hint.h"
 
 namespace pharos::agent {
 namespace {

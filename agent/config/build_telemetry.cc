@@ -4,7 +4,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "agent/config/template_hint.h"
+#include "agent/syntax/template_hint.h"
 
 namespace pharos::agent {
 namespace {

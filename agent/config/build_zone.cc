@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "agent/config/problems.h"
-#include "agent/config/value_json.h"
+#include "agent/syntax/value_json.h"
 #include "agent/version.h"
 #include "base/siphash.h"
 

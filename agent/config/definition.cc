@@ -13,7 +13,7 @@
 #include "agent/config/int_max.h"
 #include "agent/config/names.h"
 #include "agent/config/sidecar.h"
-#include "agent/config/value_json.h"
+#include "agent/syntax/value_json.h"
 #include "base/overloaded.h"
 #include "http/json/mesh_body.h"
 

@@ -4,8 +4,8 @@
 
 #include <string>
 
-#include "agent/config/hcl.h"
-#include "agent/config/json_reader.h"
+#include "agent/syntax/hcl.h"
+#include "agent/syntax/json_reader.h"
 
 namespace pharos::agent {
 namespace {

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "agent/config/schema.h"
-#include "agent/config/template_hint.h"
+#include "agent/syntax/template_hint.h"
 #include "base/go_duration.h"
 
 namespace pharos::agent {

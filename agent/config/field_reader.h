@@ -9,7 +9,7 @@
 
 #include "absl/time/time.h"
 #include "agent/config/problems.h"
-#include "agent/config/value.h"
+#include "agent/syntax/value.h"
 
 namespace pharos::agent {
 

@@ -7,7 +7,7 @@
 #include "absl/status/statusor.h"
 #include "agent/config/build.h"
 #include "agent/config/config.h"
-#include "agent/config/value.h"
+#include "agent/syntax/value.h"
 
 namespace pharos::agent {
 

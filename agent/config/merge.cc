@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "agent/config/map_builder.h"
+#include "agent/syntax/map_builder.h"
 
 namespace pharos::agent {
 

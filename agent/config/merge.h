@@ -1,7 +1,7 @@
 // Putting the trees of several sources together.
 #pragma once
 
-#include "agent/config/value.h"
+#include "agent/syntax/value.h"
 
 namespace pharos::agent {
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/config/value.h"
+#include "agent/syntax/value.h"
 
 namespace pharos::agent {
 

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "agent/config/value.h"
+#include "agent/syntax/value.h"
 
 namespace pharos::agent {
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "agent/config/value.h"
+#include "agent/syntax/value.h"
 
 namespace pharos::agent {
 

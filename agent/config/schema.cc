@@ -10,9 +10,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "agent/config/map_builder.h"
 #include "agent/config/retired_keys.h"
-#include "agent/config/template_hint.h"
+#include "agent/syntax/map_builder.h"
+#include "agent/syntax/template_hint.h"
 #include "base/go_duration.h"
 #include "base/nearest_word.h"
 

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "agent/config/problems.h"
-#include "agent/config/value.h"
+#include "agent/syntax/value.h"
 
 namespace pharos::agent {
 

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <string>
 
-#include "agent/config/hcl.h"
 #include "agent/config/merge.h"
+#include "agent/syntax/hcl.h"
 
 namespace pharos::agent {
 namespace {

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "agent/config/hcl.h"
+#include "agent/syntax/hcl.h"
 
 namespace pharos::agent {
 namespace {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/local/token_keeper.h"
+#include "agent/acl/token_keeper.h"
 #include "agent/role/role.h"
 #include "cluster/follow/wan_paths.h"
 #include "cluster/gossip_catalog.h"

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "agent/api/acl_rules.h"
+#include "agent/acl/acl_rules.h"
 #include "registry/acl/authorizer.h"
 
 namespace {

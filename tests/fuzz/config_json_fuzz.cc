@@ -4,9 +4,9 @@
 #include <string>
 
 #include "agent/config/build.h"
-#include "agent/config/json_reader.h"
 #include "agent/config/schema.h"
-#include "agent/config/source_text.h"
+#include "agent/syntax/json_reader.h"
+#include "agent/syntax/source_text.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace pharos::agent;  // NOLINT(google-build-using-namespace): one function, no header.

@@ -1,4 +1,4 @@
-#include "agent/config/value.h"
+#include "agent/syntax/value.h"
 
 #include <algorithm>
 #include <utility>

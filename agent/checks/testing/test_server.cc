@@ -1,4 +1,4 @@
-#include "agent/checks/test_server.h"
+#include "agent/checks/testing/test_server.h"
 
 #include <gtest/gtest.h>
 #include <openssl/evp.h>

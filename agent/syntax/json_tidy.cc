@@ -1,4 +1,4 @@
-#include "agent/config/json_tidy.h"
+#include "agent/syntax/json_tidy.h"
 
 #include <algorithm>
 #include <optional>

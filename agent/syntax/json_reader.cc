@@ -1,4 +1,4 @@
-#include "agent/config/json_reader.h"
+#include "agent/syntax/json_reader.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -9,10 +9,10 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
-#include "agent/config/hcl.h"
-#include "agent/config/json_tidy.h"
-#include "agent/config/map_builder.h"
-#include "agent/config/template_hint.h"
+#include "agent/syntax/hcl.h"
+#include "agent/syntax/json_tidy.h"
+#include "agent/syntax/map_builder.h"
+#include "agent/syntax/template_hint.h"
 
 namespace pharos::agent {
 namespace {

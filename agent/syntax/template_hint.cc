@@ -1,4 +1,4 @@
-#include "agent/config/template_hint.h"
+#include "agent/syntax/template_hint.h"
 
 #include <utility>
 

@@ -1,4 +1,4 @@
-#include "agent/api/acl_rules.h"
+#include "agent/acl/acl_rules.h"
 
 #include <gtest/gtest.h>
 

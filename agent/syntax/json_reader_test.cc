@@ -1,4 +1,4 @@
-#include "agent/config/json_reader.h"
+#include "agent/syntax/json_reader.h"
 
 #include <gtest/gtest.h>
 

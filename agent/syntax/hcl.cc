@@ -1,13 +1,13 @@
-#include "agent/config/hcl.h"
+#include "agent/syntax/hcl.h"
 
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "agent/config/hcl_scanner.h"
-#include "agent/config/map_builder.h"
-#include "agent/config/template_hint.h"
+#include "agent/syntax/hcl_scanner.h"
+#include "agent/syntax/map_builder.h"
+#include "agent/syntax/template_hint.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
 

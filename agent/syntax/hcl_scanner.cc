@@ -1,4 +1,4 @@
-#include "agent/config/hcl_scanner.h"
+#include "agent/syntax/hcl_scanner.h"
 
 #include <charconv>
 #include <cmath>
@@ -9,7 +9,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "agent/config/source_text.h"
+#include "agent/syntax/source_text.h"
 #include "base/status_macros.h"
 
 namespace pharos::agent {

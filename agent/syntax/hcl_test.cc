@@ -1,10 +1,10 @@
-#include "agent/config/hcl.h"
+#include "agent/syntax/hcl.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 
-#include "agent/config/json_reader.h"
+#include "agent/syntax/json_reader.h"
 
 namespace pharos::agent {
 namespace {

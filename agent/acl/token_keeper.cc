@@ -1,4 +1,4 @@
-#include "agent/local/token_keeper.h"
+#include "agent/acl/token_keeper.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "agent/local/acl_replication.h"
+#include "agent/acl/acl_replication.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>

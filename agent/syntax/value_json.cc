@@ -1,4 +1,4 @@
-#include "agent/config/value_json.h"
+#include "agent/syntax/value_json.h"
 
 #include <nlohmann/json.hpp>
 

@@ -1,4 +1,4 @@
-#include "agent/api/acl_rules.h"
+#include "agent/acl/acl_rules.h"
 
 #include <string>
 #include <utility>
@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
-#include "agent/config/hcl.h"
-#include "agent/config/json_reader.h"
+#include "agent/syntax/hcl.h"
+#include "agent/syntax/json_reader.h"
 #include "base/status_macros.h"
 #include "registry/acl/rule.h"
 

@@ -3,7 +3,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 
-#include "agent/config/value.h"
+#include "agent/syntax/value.h"
 
 namespace pharos::agent {
 

@@ -1,4 +1,4 @@
-#include "agent/local/own_tokens.h"
+#include "agent/acl/own_tokens.h"
 
 #include <nlohmann/json.hpp>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "agent/config/source_text.h"
+#include "agent/syntax/source_text.h"
 
 #include <gtest/gtest.h>
 
