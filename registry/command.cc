@@ -206,7 +206,7 @@ absl::Status CheckOne(const Command& command) {
       return CheckRequired("Name", command.delete_ingress_gateway().name(), kNameBytesMax);
     case Command::kAcl:
       return absl::OkStatus();  // What it needs is said by whom it is applied
-                                // (registry/acl/state.h).
+                                // (registry/acl_state.h).
     case Command::kBatch:
       return absl::InvalidArgumentError("a batch holds a batch; expected single changes");
     case Command::CHANGE_NOT_SET:

@@ -13,7 +13,7 @@
 
 #include "base/ip_address.h"
 #include "proto/catalog.pb.h"
-#include "registry/acl/state.h"
+#include "registry/acl_state.h"
 #include "registry/address_index.h"
 #include "registry/identity.h"
 #include "registry/instances.h"

@@ -18,7 +18,7 @@
 #include "cluster/follow/part_cache.h"
 #include "proto/image.pb.h"
 #include "registry/acl/access_control.h"
-#include "registry/acl/state.h"
+#include "registry/acl_state.h"
 
 namespace pharos::agent {
 

@@ -11,7 +11,7 @@
 #include "agent/syntax/hcl.h"
 #include "agent/syntax/json_reader.h"
 #include "base/status_macros.h"
-#include "registry/acl/rule.h"
+#include "registry/acl_rule.h"
 
 namespace pharos::agent {
 namespace {

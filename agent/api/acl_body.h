@@ -7,7 +7,7 @@
 #include "absl/time/time.h"
 #include "base/json_writer.h"
 #include "proto/acl.pb.h"
-#include "registry/acl/state.h"
+#include "registry/acl_state.h"
 
 namespace pharos::agent {
 

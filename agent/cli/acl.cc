@@ -14,7 +14,7 @@
 #include "agent/cli/api_command.h"
 #include "base/file.h"
 #include "base/status_macros.h"
-#include "registry/acl/state.h"
+#include "registry/acl_state.h"
 
 namespace pharos::agent {
 namespace {

@@ -1,12 +1,12 @@
-// gossip_sim NODES SEED [PROFILE]: a pool in fake time (cluster/gossip/swim_sim.h). How many
-// packets a quiet node sends, how long a failure takes to be known to the first and to all, how
-// long a node that joins, and what a tenth of lost packets and a node that hardly runs do. Prints
-// one line for each.
+// gossip_sim NODES SEED [PROFILE]: a pool in fake time (cluster/gossip/testing/swim_sim.h). How
+// many packets a quiet node sends, how long a failure takes to be known to the first and to all,
+// how long a node that joins, and what a tenth of lost packets and a node that hardly runs do.
+// Prints one line for each.
 #include <cstdio>
 #include <string_view>
 
 #include "absl/strings/numbers.h"
-#include "cluster/gossip/swim_sim.h"
+#include "cluster/gossip/testing/swim_sim.h"
 
 namespace pharos::gossip {
 namespace {

@@ -23,7 +23,7 @@ gossip_lib = static_library('gossip',
 gossip = declare_dependency(link_with: gossip_lib, dependencies: [base, re2, zlib])
 
 # Simulated pools, for tests and for bench/gossip_sim.
-gossip_sim_sources = files('swim_sim.cc')
+gossip_sim_sources = files('testing/swim_sim.cc')
 
 gossip_test = executable('gossip_test',
   'broadcast_queue_test.cc',

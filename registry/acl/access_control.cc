@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "registry/acl/state.h"
+#include "registry/acl_state.h"
 
 namespace pharos::acl {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
-#include "registry/acl/rule.h"
+#include "registry/acl_rule.h"
 
 namespace pharos::acl {
 

@@ -9,7 +9,7 @@
 
 #include "absl/status/status.h"
 #include "proto/acl.pb.h"
-#include "registry/acl/rule.h"
+#include "registry/acl_rule.h"
 #include "registry/persistent_map.h"
 #include "registry/ref.h"
 

@@ -1,4 +1,4 @@
-#include "registry/acl/state.h"
+#include "registry/acl_state.h"
 
 #include <openssl/sha.h>
 

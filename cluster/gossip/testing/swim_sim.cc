@@ -1,4 +1,4 @@
-#include "cluster/gossip/swim_sim.h"
+#include "cluster/gossip/testing/swim_sim.h"
 
 #include <utility>
 

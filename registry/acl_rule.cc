@@ -1,4 +1,4 @@
-#include "registry/acl/rule.h"
+#include "registry/acl_rule.h"
 
 #include <algorithm>
 #include <array>
