@@ -44,11 +44,13 @@ library_options = ['unity=on', 'unity_size=8']
 # Half of a unit's time is reading other projects' headers. Clang does it once for all units; GCC gains
 # nothing by that. Whether a unit includes what it uses is seen where GCC builds, as for a release.
 outside = []
-if cpp.get_id() == 'clang' and get_option('b_sanitize') == 'none' and not meson.is_subproject()
+if cpp.get_id() == 'clang' and not get_option('fuzz') and not meson.is_subproject()
+  sanitize = get_option('b_sanitize') == 'none' ? [] : ['-fsanitize=' + get_option('b_sanitize')]
   add_project_arguments('-Xclang', '-fno-validate-pch', '-include-pch', 'outside.pch', language: 'cpp')
   precompiled = custom_target('outside',
     input: 'base/outside.h', output: ['outside.pch', 'outside_first.h'], depfile: 'outside.d',
-    command: [find_program('scripts/precompile'), '@INPUT@', '@OUTPUT0@', '@DEPFILE@', cpp.cmd_array()])
+    command: [find_program('scripts/precompile'), '@INPUT@', '@OUTPUT0@', '@DEPFILE@', cpp.cmd_array(),
+              sanitize])
   outside = declare_dependency(sources: precompiled[1])
 endif
 
