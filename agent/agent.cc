@@ -55,6 +55,30 @@ absl::StatusOr<std::unique_ptr<Agent>> Agent::Start(LoadedConfig loaded, HandedS
   return agent;
 }
 
+// Any part may be missing, as the start can fail at each step.
+Agent::~Agent() {
+  if (to_checks_ != nullptr) to_checks_->Close();
+  if (to_gossip_ != nullptr) to_gossip_->Close();
+  // Timers and listeners on other parts' threads end while those still run.
+  watches_.reset();
+  certificates_.reset();
+  counted_.End();
+  if (grpc_ != nullptr) grpc_->Stop();
+  if (http_ != nullptr) http_->Stop();
+  answering_.End();
+  ticking_.End();
+  dns_.Stop();
+  listen_addresses_.End();
+  network_.Stop();
+  if (visible_ != nullptr) visible_->Stop();
+  duties_.End();
+  if (gossip_ != nullptr) gossip_->Stop();
+  acl_replication_.reset();
+  if (local_ != nullptr) local_->Stop();
+  if (web_ != nullptr) web_->Stop();
+  if (role_ != nullptr) role_->Stop();
+}
+
 absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   const Config& config = loaded_.config;
   rpc::TakeGrpcLog();
@@ -67,6 +91,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   const bool goes_on = sockets != nullptr && !sockets->empty();
   ASSIGN_OR_RETURN(local_,
                    LocalAgent::Start(config, node_id_, catalog, clock_, access_.get(), goes_on));
+  to_checks_ = std::make_shared<LoopMailbox>(local_->loop());
   if (!AclDatacenter().empty() && role_->replica() == nullptr) {
     acl_replication_ = std::make_unique<AclReplication>(
         local_->loop(), catalog, role_->remote(), *access_, clock_,
@@ -161,7 +186,7 @@ void Agent::WatchStanding() {
                cause.empty() ? "" : ". The last try to join the pool: ", cause);
   };
   if (gossip_ == nullptr) return say("");
-  gossip_->lan()->loop().Post([pool = gossip_->lan(), say] {
+  LoopMailbox::Post(to_gossip_, [pool = gossip_->lan(), say] {
     say(pool->join_error());
     pool->JoinAgain();
   });
@@ -177,13 +202,14 @@ absl::Status Agent::StartGossip() {
     kill(getpid(), SIGTERM);
   };
   ASSIGN_OR_RETURN(gossip_, Pools::Start(loaded_.config, node_id_, events));
+  if (gossip_ != nullptr) to_gossip_ = std::make_shared<LoopMailbox>(gossip_->lan()->loop());
   return absl::OkStatus();
 }
 
 void Agent::OnUserEvent(const gossip::UserEvent& user_event) {
   std::optional<AgentEvent> event = ParseEvent(user_event);
   if (!event) return;
-  local_->loop().Post([this, event = *std::move(event)] {
+  LoopMailbox::Post(to_checks_, [this, event = *std::move(event)] {
     if (!IsFor(event, local_->node_name(), local_->state())) return;
     if (events_.Add(event)) {
       PHAROS_LOG(kDebug, "agent", "new event: event_name=%s event_id=%s", event.name, event.id);
@@ -303,36 +329,38 @@ void Agent::AddRoutes(http::Api& api) const {
 absl::Status Agent::StartHttp() {
   const Config& config = loaded_.config;
   const http::ApiContext context = MakeApiContext();
-  api_ = std::make_unique<AgentApi>(
-      AgentApi{.local = *local_,
-               .access = *access_,
-               .config = config,
-               .node_id = node_id_,
-               .metrics_text = [this] { return metrics_->Text(); },
-               .metrics_json = [this](JsonWriter json) { return metrics_->Json(std::move(json)); },
-               .answer_config = [this] { return dns_.answer_config(); },
-               .unresolved_hosts = dns_.unresolved_hosts(),
-               .freshness = &role_->freshness(),
-               .visible = visible_.get(),
-               .replica = role_->replica(),
-               .acl_replication = acl_replication_.get(),
-               .follow_metrics =
-                   [this](auto listener) {
-                     local_->loop().Post(
-                         [this, listener = std::move(listener)] { metrics_->Follow(listener); });
-                   },
-               .dns_cache = dns_.cache(),
-               .gossip = gossip_.get(),
-               .events = events_,
-               .take_tokens =
-                   [this](std::function<void()> done) {
-                     local_->SyncSoon();
-                     if (visible_ == nullptr) return done();
-                     visible_->LookAgain(std::move(done));
-                   },
-               .reload = [this](auto done) { RequestReload(std::move(done)); },
-               .restart = [this](auto done) { RequestRestart(std::move(done)); },
-               .leave = [this](auto done) { RequestLeave(std::move(done)); }});
+  api_ = std::make_unique<AgentApi>(AgentApi{
+      .local = *local_,
+      .to_checks = to_checks_,
+      .to_gossip = to_gossip_,
+      .access = *access_,
+      .config = config,
+      .node_id = node_id_,
+      .metrics_text = [this] { return metrics_->Text(); },
+      .metrics_json = [this](JsonWriter json) { return metrics_->Json(std::move(json)); },
+      .answer_config = [this] { return dns_.answer_config(); },
+      .unresolved_hosts = dns_.unresolved_hosts(),
+      .freshness = &role_->freshness(),
+      .visible = visible_.get(),
+      .replica = role_->replica(),
+      .acl_replication = acl_replication_.get(),
+      .follow_metrics =
+          [this](auto listener) {
+            LoopMailbox::Post(
+                to_checks_, [this, listener = std::move(listener)] { metrics_->Follow(listener); });
+          },
+      .dns_cache = dns_.cache(),
+      .gossip = gossip_.get(),
+      .events = events_,
+      .take_tokens =
+          [this](std::function<void()> done) {
+            local_->SyncSoon();
+            if (visible_ == nullptr) return done();
+            visible_->LookAgain(std::move(done));
+          },
+      .reload = [this](auto done) { RequestReload(std::move(done)); },
+      .restart = [this](auto done) { RequestRestart(std::move(done)); },
+      .leave = [this](auto done) { RequestLeave(std::move(done)); }});
   answering_ = role_->Answer(context, [this](http::Api& api) { AddCatalogRoutes(api); });
   const http::ServerOptions options = MakeHttpOptions(config);
   if (options.listen.empty()) return absl::OkStatus();

@@ -47,8 +47,8 @@ class Agent {
   static absl::StatusOr<std::unique_ptr<Agent>> Start(LoadedConfig loaded,
                                                       HandedSockets* sockets = nullptr,
                                                       const Opened& opened = nullptr);
-  // Stops answering, then everything else.
-  ~Agent() = default;
+  // Stops all threads first, and only then destroys the parts.
+  ~Agent();
 
   // Applies the keys that a reload changes. The log names those that wait for a restart, at each
   // reload until then. An error (in words for the operator) leaves everything as it was.
@@ -139,9 +139,10 @@ class Agent {
   int out_of_standing_ = 0;
   std::unique_ptr<Metrics> metrics_;
   std::unique_ptr<AgentApi> api_;
+  // For work of the agent and its routes on the threads `checks` and `gossip`.
+  std::shared_ptr<LoopMailbox> to_checks_, to_gossip_;
 
-  // Each member below uses some above it, and ends before them with its threads and calls.
-  // Callbacks that come last may still use the members above this line.
+  // Each member below uses some above it, and is stopped before them.
   std::unique_ptr<Role> role_;
   std::unique_ptr<WebInterface> web_;
   std::unique_ptr<LocalAgent> local_;
@@ -153,7 +154,6 @@ class Agent {
   NetworkWatch network_;
   Subscription listen_addresses_;
   DnsListener dns_;
-  // Its end waits for what those below have given the thread `checks` to do.
   Subscription ticking_;
   Subscription answering_;  // Other agents.
   std::unique_ptr<http::Server> http_;

@@ -49,6 +49,9 @@ class WebInterface {
   // the interface itself.
   void AddAgentRoutes(http::Api& api, const AgentApi& agent);
 
+  // Ends the thread `history`.
+  void Stop() { history_.Stop(); }
+
  private:
   http::UiPage MakePage() const;
   std::string NamesJson(bool failures, JsonWriter json);

@@ -1,4 +1,5 @@
-// A way to post work to something on a loop that may end before those who post.
+// The way to post work to a loop that one does not own. The mailbox stands for everything that the
+// work uses: whoever is about to destroy any of that closes it first.
 #pragma once
 
 #include <functional>
@@ -12,7 +13,7 @@
 
 namespace pharos {
 
-// Shared by its owner, which lives on the loop, and whoever posts to it.
+// Shared by its owner and whoever posts to it. It is closed before the loop is destroyed.
 class LoopMailbox {
  public:
   explicit LoopMailbox(Loop& loop) : loop_(&loop) {}
@@ -24,14 +25,19 @@ class LoopMailbox {
     const std::shared_lock lock(mailbox->mutex_);
     if (mailbox->loop_ == nullptr) return false;
     return mailbox->loop_->Post([mailbox, work = std::move(work)] {
+      const std::lock_guard running(mailbox->running_);
       if (mailbox->IsOpen()) work();
     });
   }
 
-  // On the loop's thread, or once it has ended: nothing posted runs any more.
+  // From any thread, also from posted work. Waits for work that is running on another thread;
+  // afterwards nothing posted runs any more.
   void Close() {
-    const std::lock_guard lock(mutex_);
-    loop_ = nullptr;
+    {
+      const std::lock_guard lock(mutex_);
+      loop_ = nullptr;
+    }
+    const std::lock_guard wait(running_);
   }
 
  private:
@@ -40,6 +46,7 @@ class LoopMailbox {
     return loop_ != nullptr;
   }
 
+  std::recursive_mutex running_;  // Held while work runs.
   std::shared_mutex mutex_;
   Loop* loop_ ABSL_GUARDED_BY(mutex_);
 };

@@ -113,7 +113,8 @@ void ReplicaCatalog::LoadKept() {
   GiveMemoryBack();
 }
 
-ReplicaCatalog::~ReplicaCatalog() {
+void ReplicaCatalog::Stop() {
+  if (std::exchange(stopped_, true)) return;
   proposals_.Close();
   loop_->PostAndWait([this] {
     closing_ = true;

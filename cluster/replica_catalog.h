@@ -23,9 +23,9 @@
 #include "base/loop.h"
 #include "cluster/catalog_access.h"
 #include "cluster/follow/catalog_follower.h"
+#include "cluster/follow/freshness_limits.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/server_choice.h"
-#include "cluster/freshness_limits.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_tls.h"
 #include "cluster/proposal_queue.h"
@@ -77,7 +77,8 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   static absl::StatusOr<std::unique_ptr<ReplicaCatalog>> Start(ReplicaOptions options,
                                                                const Clock& clock);
   // Writes the copy, and answers all that waits with Unavailable or Unknown.
-  ~ReplicaCatalog() override;
+  void Stop();
+  ~ReplicaCatalog() override { Stop(); }
 
   // What gossip says of the server at the address (IP:PORT): how it is, or that it has left for
   // good. From any thread.
@@ -232,6 +233,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   std::unique_ptr<Loop> keep_loop_;  // Writes the copy, which takes a while.
   std::unique_ptr<Loop> loop_;
   ProposalQueue proposals_;
+  bool stopped_ = false;
 };
 
 }  // namespace pharos::cluster

@@ -16,7 +16,7 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
-#include "cluster/freshness_limits.h"
+#include "cluster/follow/freshness_limits.h"
 #include "cluster/raft/memory_disk.h"
 
 namespace pharos::cluster {
@@ -77,7 +77,8 @@ ServerCatalog::ServerCatalog(ServerCatalogOptions options, const Clock& clock,
       loop_(std::make_unique<Loop>("raft")),
       proposals_(*loop_, clock_, counters_, [this] { Drain(); }) {}
 
-ServerCatalog::~ServerCatalog() {
+void ServerCatalog::Stop() {
+  if (std::exchange(stopped_, true)) return;
   proposals_.Close();
   StopNode();
   if (desk_ != nullptr) desk_->Stop();

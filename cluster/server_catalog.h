@@ -78,7 +78,8 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   // Proposals that have no outcome yet are answered with Unavailable or Unknown. With a disk, a
   // snapshot is written first (for at most 10 s), so that the next start has the whole catalog even
   // before there is a leader.
-  ~ServerCatalog() override;
+  void Stop();
+  ~ServerCatalog() override { Stop(); }
 
   // CatalogAccess.
   using CatalogAccess::Propose;
@@ -224,6 +225,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   std::unique_ptr<Loop> loop_;
   ProposalQueue proposals_;
   std::unique_ptr<PeerService> service_;  // Of the thread that starts and stops.
+  bool stopped_ = false;
 };
 
 }  // namespace pharos::cluster

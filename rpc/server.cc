@@ -195,7 +195,10 @@ absl::Status Server::Listen(const ServerOptions& options) {
   return absl::OkStatus();
 }
 
-Server::~Server() {
+Server::~Server() { Stop(); }
+
+void Server::Stop() {
+  if (std::exchange(stopped_, true)) return;
   stopping_ = true;
   ports_.reset();
   for (const std::string& path : unix_paths_) unlink(path.c_str());

@@ -59,6 +59,7 @@ class Server {
                                                        Registrar& registrar, AdminSource admin,
                                                        const acl::AccessControl* access = nullptr);
   // Ends every stream with Unavailable; what they hold stays with the registrar.
+  void Stop();
   ~Server();
 
   const RpcCounters& counters() const { return counters_; }
@@ -86,6 +87,7 @@ class Server {
   std::unique_ptr<::grpc::Server> server_;
   std::unique_ptr<cluster::GrpcPorts> ports_;
   std::vector<std::string> unix_paths_;  // Removed at the end.
+  bool stopped_ = false;
 };
 
 }  // namespace pharos::rpc

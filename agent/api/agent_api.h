@@ -29,6 +29,9 @@ class VisibleCatalog;
 // What the routes are about; outlives the HTTP server.
 struct AgentApi {
   LocalAgent& local;
+  // For work on the threads `checks` and `gossip` (null without a pool). Both are closed before any
+  // Api ends, so such work may use its Api.
+  std::shared_ptr<LoopMailbox> to_checks, to_gossip;
   acl::AccessControl& access;  // Who may do what, and the tokens that this agent has.
   Config config;               // As started: what a reload may change is asked of `local`.
   std::string node_id;

@@ -305,7 +305,7 @@ void AnswerSelf(http::Api& api, const AgentApi& agent, const Shared& exchange) {
                       });
     };
     if (agent.gossip == nullptr) return answer({});
-    agent.gossip->lan()->loop().Post([&agent, answer, mailbox = api.mailbox()] {
+    LoopMailbox::Post(agent.to_gossip, [&agent, answer, mailbox = api.mailbox()] {
       LoopMailbox::Post(mailbox, [answer, pools = ViewPools(*agent.gossip)] { answer(pools); });
     });
   });

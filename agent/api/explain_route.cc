@@ -484,8 +484,8 @@ std::vector<std::string> LostServers(const std::vector<gossip::Member>& members)
 }
 
 void AddLostServers(http::Api& api, const AgentApi& agent, const std::shared_ptr<Job>& job) {
-  Pools::ReadMembers(*agent.gossip->lan(), [&api, &agent, job, mailbox = api.mailbox()](
-                                               const std::vector<gossip::Member>& members) {
+  agent.gossip->ReadMembers(*agent.gossip->lan(), [&api, &agent, job, mailbox = api.mailbox()](
+                                                      const std::vector<gossip::Member>& members) {
     LoopMailbox::Post(mailbox, [&api, &agent, job, lost = LostServers(members)] {
       job->lost = lost;
       AnswerExplain(api, agent, job);
@@ -496,7 +496,7 @@ void AddLostServers(http::Api& api, const AgentApi& agent, const std::shared_ptr
 // First what speaks against any answer: how the catalog is, the servers, and the recursors. The
 // thread `checks` does the waiting for the threads that know.
 void BeginExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<Job>& job) {
-  agent.local.loop().Post([&api, &agent, job, mailbox = api.mailbox()] {
+  LoopMailbox::Post(agent.to_checks, [&api, &agent, job, mailbox = api.mailbox()] {
     const cluster::ConsensusStatus status = api.context().catalog.status();
     const CatalogState catalog = ReadCatalogState(agent, api.context().catalog, status);
     const std::string stats = agent.dns_cache.Stats(JsonWriter());

@@ -130,19 +130,20 @@ void AnswerMembers(http::Api& api, const AgentApi& agent, const Shared& exchange
   }
   Pool* const pool = ChoosePool(agent, exchange);
   if (pool == nullptr) return;
-  Pools::ReadMembers(*pool, [answer = Answer(api, exchange), filter = *std::move(filter),
-                             access = exchange->access(),
-                             json = api.MakeJson(exchange->request())](auto members) mutable {
-    WriteMembers(members, filter, *access, json);
-    answer(JsonResponse(json.Take()));
-  });
+  agent.gossip->ReadMembers(
+      *pool,
+      [answer = Answer(api, exchange), filter = *std::move(filter), access = exchange->access(),
+       json = api.MakeJson(exchange->request())](auto members) mutable {
+        WriteMembers(members, filter, *access, json);
+        answer(JsonResponse(json.Take()));
+      });
 }
 
 void AnswerJoin(http::Api& api, const AgentApi& agent, const Shared& exchange,
                 const std::string& address) {
   Pool* const pool = ChoosePool(agent, exchange);
   if (pool == nullptr) return;
-  pool->loop().Post([pool, address, answer = Answer(api, exchange)] {
+  LoopMailbox::Post(agent.to_gossip, [pool, address, answer = Answer(api, exchange)] {
     pool->Join({address}, [answer, address](int joined, const auto& errors) {
       if (joined > 0) return answer(http::EmptyResponse(200));
       const std::string why = errors.empty() ? "no address" : errors.begin()->second;
@@ -160,7 +161,7 @@ void AnswerForceLeave(http::Api& api, const AgentApi& agent, const Shared& excha
   Pool* const pool = ChoosePool(agent, exchange);
   if (pool == nullptr) return;
   const bool prune = exchange->request().HasParameter("prune");
-  pool->loop().Post([pool, node, prune, answer = Answer(api, exchange)] {
+  LoopMailbox::Post(agent.to_gossip, [pool, node, prune, answer = Answer(api, exchange)] {
     absl::Status status;
     pool->Run(
         [&](gossip::Serf& serf, absl::Time now) { status = serf.ForceLeave(node, prune, now); });
@@ -203,16 +204,16 @@ void FireEvent(http::Api& api, const AgentApi& agent, const Shared& exchange,
   if (status.ok()) status = CheckEvent(event);
   if (!status.ok()) return exchange->Respond(http::ErrorResponse(status));
   Pool* const pool = agent.gossip->lan();
-  pool->loop().Post(
-      [pool, event, answer = Answer(api, exchange), json = api.MakeJson(request)]() mutable {
-        absl::Status fired;
-        pool->Run([&](gossip::Serf& serf, absl::Time now) {
-          fired = serf.FireEvent(EventNameInPool(event.name), PackEvent(event), false, now);
-        });
-        if (!fired.ok()) return answer(http::TextResponse(500, std::string(fired.message())));
-        WriteEvent(event, json);
-        answer(JsonResponse(json.Take()));
-      });
+  LoopMailbox::Post(agent.to_gossip, [pool, event, answer = Answer(api, exchange),
+                                      json = api.MakeJson(request)]() mutable {
+    absl::Status fired;
+    pool->Run([&](gossip::Serf& serf, absl::Time now) {
+      fired = serf.FireEvent(EventNameInPool(event.name), PackEvent(event), false, now);
+    });
+    if (!fired.ok()) return answer(http::TextResponse(500, std::string(fired.message())));
+    WriteEvent(event, json);
+    answer(JsonResponse(json.Take()));
+  });
 }
 
 // Those that the request asks for.
@@ -341,7 +342,8 @@ Response CoordinatesOfNodes(http::Api& api, const AgentApi& agent, const http::R
   const bool any = TextParameter(request, "segment").empty();
   JsonWriter json = api.MakeJson(request);
   json.BeginArray();
-  for (const auto& [name, coordinate] : *ReadCoordinates(agent)) {
+  const auto coordinates = ReadCoordinates(agent);
+  for (const auto& [name, coordinate] : *coordinates) {
     const std::string node = NodeName(api, name);
     if (any && http::Fits(*filter, CoordinateView{node, ""}) && access.SeesNode(node)) {
       WriteNodeCoordinate(node, coordinate, json);
@@ -416,7 +418,7 @@ void AnswerDatacenters(http::Api& api, const AgentApi& agent, const Shared& exch
     json.EndArray();
     return exchange->Respond(JsonResponse(json.Take()));
   }
-  wan->loop().Post([wan, json, answer = Answer(api, exchange)]() mutable {
+  LoopMailbox::Post(agent.to_gossip, [wan, json, answer = Answer(api, exchange)]() mutable {
     const gossip::Serf& serf = wan->serf();
     std::map<std::string, std::vector<std::pair<std::string, gossip::Coordinate>>> datacenters;
     for (const auto& [name, member] : serf.members()) {
@@ -553,20 +555,21 @@ Response KeysResponse(const AgentApi& agent, KeyOperation operation, const KeyJo
 
 // On the thread `gossip`: `use` only where every node that is alive has the key, as the others
 // would no longer understand anybody.
-void RunKeyOperation(Pool& pool, KeyOperation operation, const std::string& key,
-                     uint8_t relay_factor, std::function<void(const KeyOutcome&)> done) {
+void RunKeyOperation(const AgentApi& agent, Pool& pool, KeyOperation operation,
+                     const std::string& key, uint8_t relay_factor,
+                     std::function<void(const KeyOutcome&)> done) {
   const auto start = [&pool, key, relay_factor](KeyOperation what, auto then) {
     pool.Run([&](gossip::Serf& serf, absl::Time now) {
       serf.StartKeyOperation(what, key, relay_factor, then, now);
     });
   };
   if (operation != KeyOperation::kUse) return start(operation, std::move(done));
-  start(KeyOperation::kList, [&pool, start, key, done](const KeyOutcome& listed) {
+  start(KeyOperation::kList, [&agent, start, key, done](const KeyOutcome& listed) {
     const auto having = listed.keys.find(gossip::FormatKey(key));
     const size_t count = having == listed.keys.end() ? 0 : having->second;
     if (count == listed.nodes) {
       // Not from within the call that ended the query before.
-      pool.loop().Post([start, done] { start(KeyOperation::kUse, done); });
+      LoopMailbox::Post(agent.to_gossip, [start, done] { start(KeyOperation::kUse, done); });
       return;
     }
     KeyOutcome refused = listed;
@@ -609,29 +612,30 @@ void AnswerKeys(http::Api& api, const AgentApi& agent, const Shared& exchange,
   const auto local_only = http::ParseBool(TextParameter(request, "local-only"));
   Pool* const lan = agent.gossip->lan();
   Pool* const wan = local_only.value_or(false) ? nullptr : agent.gossip->wan();
-  lan->loop().Post([lan, wan, operation, key, relay_factor, &agent, answer = Answer(api, exchange),
-                    json = api.MakeJson(request)] {
-    const auto job = std::make_shared<KeyJob>();
-    std::vector<std::pair<bool, Pool*>> pools;
-    if (wan != nullptr) pools.emplace_back(true, wan);
-    pools.emplace_back(false, lan);
-    job->open = pools.size();
-    if (lan->keyring().empty()) {
-      return answer(http::TextResponse(
-          500, "1 error occurred:\n\t* Keyring is empty (encryption not enabled)\n\n"));
-    }
-    for (const auto& [is_wan, pool] : pools) {
-      RunKeyOperation(
-          *pool, operation, key, static_cast<uint8_t>(relay_factor),
-          [job, is_wan = is_wan, answer, &agent, operation, json](const KeyOutcome& outcome) {
-            job->rings.push_back({is_wan, outcome});
-            if (--job->open > 0) return;
-            std::stable_sort(job->rings.begin(), job->rings.end(),
-                             [](const auto& a, const auto& b) { return a.wan > b.wan; });
-            answer(KeysResponse(agent, operation, *job, json));
-          });
-    }
-  });
+  LoopMailbox::Post(
+      agent.to_gossip, [lan, wan, operation, key, relay_factor, &agent,
+                        answer = Answer(api, exchange), json = api.MakeJson(request)] {
+        const auto job = std::make_shared<KeyJob>();
+        std::vector<std::pair<bool, Pool*>> pools;
+        if (wan != nullptr) pools.emplace_back(true, wan);
+        pools.emplace_back(false, lan);
+        job->open = pools.size();
+        if (lan->keyring().empty()) {
+          return answer(http::TextResponse(
+              500, "1 error occurred:\n\t* Keyring is empty (encryption not enabled)\n\n"));
+        }
+        for (const auto& [is_wan, pool] : pools) {
+          RunKeyOperation(
+              agent, *pool, operation, key, static_cast<uint8_t>(relay_factor),
+              [job, is_wan = is_wan, answer, &agent, operation, json](const KeyOutcome& outcome) {
+                job->rings.push_back({is_wan, outcome});
+                if (--job->open > 0) return;
+                std::stable_sort(job->rings.begin(), job->rings.end(),
+                                 [](const auto& a, const auto& b) { return a.wan > b.wan; });
+                answer(KeysResponse(agent, operation, *job, json));
+              });
+        }
+      });
 }
 
 }  // namespace

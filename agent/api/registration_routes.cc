@@ -26,14 +26,14 @@ using ErrorToResponse = http::Response (*)(const absl::Status&);
 
 void Write(http::Api& api, const AgentApi& agent, const Shared& exchange, Work work,
            ErrorToResponse respond) {
-  agent.local.loop().Post(
-      [&local = agent.local, mailbox = api.mailbox(), exchange, respond, work = std::move(work)] {
-        work(local, [mailbox, exchange, respond](const absl::Status& status) {
-          LoopMailbox::Post(mailbox, [exchange, respond, status] {
-            exchange->Respond(status.ok() ? http::EmptyResponse(200) : respond(status));
-          });
-        });
+  LoopMailbox::Post(agent.to_checks, [&local = agent.local, mailbox = api.mailbox(), exchange,
+                                      respond, work = std::move(work)] {
+    work(local, [mailbox, exchange, respond](const absl::Status& status) {
+      LoopMailbox::Post(mailbox, [exchange, respond, status] {
+        exchange->Respond(status.ok() ? http::EmptyResponse(200) : respond(status));
       });
+    });
+  });
 }
 
 // Whatever is wrong with the agent's own state is 500 in Consul, which has nothing that a program

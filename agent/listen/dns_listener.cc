@@ -116,6 +116,17 @@ void DnsListener::WaitForCatalog() const {
   }
 }
 
+void DnsListener::Stop() {
+  shown_cache_.End();
+  source_.End();
+  unresolved_hosts_.reset();
+  network_.reset();
+  server_.reset();
+  zones_.reset();
+  resolver_.reset();
+  taps_.reset();
+}
+
 void DnsListener::HandOver(HandedSockets& sockets) {
   if (server_ != nullptr) server_->HandOver(sockets);
 }

@@ -68,6 +68,9 @@ class DnsListener {
   // the rest, and cannot fail.
   absl::StatusOr<std::function<void()>> Prepare(const LoadedConfig& next);
 
+  // Closes the ports and ends the threads. The cache and the answer configuration remain.
+  void Stop();
+
   // Keeps its sockets open for the program that takes the place of this one.
   void HandOver(HandedSockets& sockets);
 

@@ -26,7 +26,8 @@ NetworkWatch::NetworkWatch() {
   });
 }
 
-NetworkWatch::~NetworkWatch() {
+void NetworkWatch::Stop() {
+  if (std::exchange(stopped_, true)) return;
   loop_.PostAndWait([this] {
     timer_.reset();
     if (poll_ == nullptr) return;

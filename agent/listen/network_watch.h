@@ -18,7 +18,9 @@ namespace pharos::agent {
 class NetworkWatch {
  public:
   NetworkWatch();
-  ~NetworkWatch();
+  // Ends the thread.
+  void Stop();
+  ~NetworkWatch() { Stop(); }
   NetworkWatch(const NetworkWatch&) = delete;
   NetworkWatch& operator=(const NetworkWatch&) = delete;
 
@@ -43,6 +45,7 @@ class NetworkWatch {
   uv_poll_t* poll_ = nullptr;  // Null: the kernel sends no notifications, so the timer polls.
   std::unique_ptr<LoopTimer> timer_;
   bool read_is_due_ = false;
+  bool stopped_ = false;
 };
 
 }  // namespace pharos::agent

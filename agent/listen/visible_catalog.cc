@@ -55,7 +55,8 @@ VisibleCatalog::VisibleCatalog(cluster::CatalogAccess& catalog, Source whole,
   caught_up_ = catalog_.OnCaughtUp([this] { LoopMailbox::Post(mailbox_, [this] { Look(); }); });
 }
 
-VisibleCatalog::~VisibleCatalog() {
+void VisibleCatalog::Stop() {
+  if (std::exchange(stopped_, true)) return;
   caught_up_.End();
   subscription_.End();
   mailbox_->Close();

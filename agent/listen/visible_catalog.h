@@ -40,7 +40,9 @@ class VisibleCatalog {
   // what the token sees now.
   VisibleCatalog(cluster::CatalogAccess& catalog, Source whole, const acl::AccessControl& access,
                  const Clock& clock);
-  ~VisibleCatalog();
+  // Ends the thread. Nothing is published afterwards.
+  void Stop();
+  ~VisibleCatalog() { Stop(); }
 
   // From any thread.
   Source source() const;
@@ -102,6 +104,7 @@ class VisibleCatalog {
   Source source_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<Loop> loop_;
   std::shared_ptr<LoopMailbox> mailbox_;
+  bool stopped_ = false;
 };
 
 }  // namespace pharos::agent

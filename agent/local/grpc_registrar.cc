@@ -75,11 +75,12 @@ absl::Status Unknown(const std::string& id) {
 }  // namespace
 
 void GrpcRegistrar::UseToken(const std::string& id, std::string token) {
-  local_.loop().Post([this, id, token = std::move(token)] { local_.NoteToken(id, token); });
+  LoopMailbox::Post(mailbox_,
+                    [this, id, token = std::move(token)] { local_.NoteToken(id, token); });
 }
 
 void GrpcRegistrar::Register(discovery::v1::RegisterRequest request, Done done) {
-  local_.loop().Post([this, request = std::move(request), done = std::move(done)] {
+  LoopMailbox::Post(mailbox_, [this, request = std::move(request), done = std::move(done)] {
     const std::string key =
         request.request_id().empty() ? "" : absl::StrCat("r", request.request_id());
     Once(
@@ -88,7 +89,7 @@ void GrpcRegistrar::Register(discovery::v1::RegisterRequest request, Done done) 
 }
 
 void GrpcRegistrar::Deregister(discovery::v1::DeregisterRequest request, Done done) {
-  local_.loop().Post([this, request = std::move(request), done = std::move(done)] {
+  LoopMailbox::Post(mailbox_, [this, request = std::move(request), done = std::move(done)] {
     const std::string key =
         request.request_id().empty() ? "" : absl::StrCat("d", request.request_id());
     Once(
@@ -97,7 +98,7 @@ void GrpcRegistrar::Deregister(discovery::v1::DeregisterRequest request, Done do
 }
 
 void GrpcRegistrar::UpdateHealth(discovery::v1::UpdateHealthRequest request, Done done) {
-  local_.loop().Post([this, request = std::move(request), done = std::move(done)] {
+  LoopMailbox::Post(mailbox_, [this, request = std::move(request), done = std::move(done)] {
     const std::string key =
         request.request_id().empty() ? "" : absl::StrCat("u", request.request_id());
     Once(
@@ -106,23 +107,26 @@ void GrpcRegistrar::UpdateHealth(discovery::v1::UpdateHealthRequest request, Don
 }
 
 void GrpcRegistrar::Open(discovery::v1::HoldOpen request, Taken taken, OpenDone done) {
-  local_.loop().Post([this, request = std::move(request), taken = std::move(taken),
-                      done = std::move(done)] { local_.leases().Open(request, taken, done); });
+  LoopMailbox::Post(mailbox_,
+                    [this, request = std::move(request), taken = std::move(taken),
+                     done = std::move(done)] { local_.leases().Open(request, taken, done); });
 }
 
 void GrpcRegistrar::Change(Session session, discovery::v1::HoldRequest request, Done done) {
-  local_.loop().Post([this, session, request = std::move(request), done = std::move(done)] {
-    local_.leases().Change(session, request, done);
-  });
+  LoopMailbox::Post(mailbox_,
+                    [this, session, request = std::move(request), done = std::move(done)] {
+                      local_.leases().Change(session, request, done);
+                    });
 }
 
 void GrpcRegistrar::Release(Session session, Done done) {
-  local_.loop().Post(
-      [this, session, done = std::move(done)] { local_.leases().Release(session, done); });
+  LoopMailbox::Post(mailbox_, [this, session, done = std::move(done)] {
+    local_.leases().Release(session, done);
+  });
 }
 
 void GrpcRegistrar::Lost(Session session) {
-  local_.loop().Post([this, session] { local_.leases().Lost(session); });
+  LoopMailbox::Post(mailbox_, [this, session] { local_.leases().Lost(session); });
 }
 
 void GrpcRegistrar::Once(const std::string& key, const std::function<void(Done)>& work, Done done) {

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <deque>
 #include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -18,8 +19,10 @@ class GrpcRegistrar final : public rpc::Registrar {
   // Answers that are kept for requests that are sent again.
   static constexpr size_t kRequestIdsMax = 4096;
 
-  // `local` outlives this.
-  explicit GrpcRegistrar(LocalAgent& local) : local_(local) {}
+  // `local` is stopped before this ends, as it keeps callbacks that use this.
+  explicit GrpcRegistrar(LocalAgent& local)
+      : local_(local), mailbox_(std::make_shared<LoopMailbox>(local.loop())) {}
+  ~GrpcRegistrar() override { mailbox_->Close(); }
 
   void UseToken(const std::string& id, std::string token) override;
   void Register(discovery::v1::RegisterRequest request, Done done) override;
@@ -48,6 +51,7 @@ class GrpcRegistrar final : public rpc::Registrar {
   LocalAgent::Done WhenVisible(Done done);
 
   LocalAgent& local_;
+  const std::shared_ptr<LoopMailbox> mailbox_;
   absl::flat_hash_map<std::string, Answer> answers_;
   std::deque<std::string> answered_;  // Keys, oldest first.
 };

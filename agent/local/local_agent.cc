@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <latch>
 #include <optional>
+#include <utility>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_format.h"
@@ -164,7 +165,10 @@ LocalAgent::LocalAgent(const Config& config, const std::string& node_id,
       service_waits_(*loop_),
       mailbox_(std::make_shared<LoopMailbox>(*loop_)) {}
 
-LocalAgent::~LocalAgent() {
+LocalAgent::~LocalAgent() { Stop(); }
+
+void LocalAgent::Stop() {
+  if (std::exchange(stopped_, true)) return;
   caught_up_.End();
   subscription_.End();
   loop_->PostAndWait([this] { Close(); });

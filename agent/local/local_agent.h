@@ -47,6 +47,7 @@ class LocalAgent {
       const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
       const Clock& clock, const acl::AccessControl* access = nullptr, bool goes_on = false);
   // Ends every check and the thread. What is registered stays in the catalog.
+  void Stop();
   ~LocalAgent();
 
   // From other threads: takes on the services, checks and metadata of a new configuration, which
@@ -227,6 +228,7 @@ class LocalAgent {
   std::unique_ptr<Leases> leases_;
   std::unique_ptr<CatalogSync> sync_;
   std::unique_ptr<LoopTimer> output_timer_, reap_timer_;
+  bool stopped_ = false;
 };
 
 }  // namespace pharos::agent

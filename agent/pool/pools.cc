@@ -214,7 +214,8 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
   return absl::OkStatus();
 }
 
-Pools::~Pools() {
+void Pools::Stop() {
+  if (std::exchange(stopped_, true)) return;
   if (loop_ == nullptr) return;
   loop_->PostAndWait([this] {
     publish_timer_.reset();
@@ -226,7 +227,7 @@ Pools::~Pools() {
 }
 
 void Pools::ReadMembers(Pool& pool, std::function<void(std::vector<Member>)> done) {
-  pool.loop().Post([&pool, done = std::move(done)] {
+  loop_->Post([&pool, done = std::move(done)] {
     std::vector<Member> members;
     members.reserve(pool.serf().members().size());
     for (const auto& [name, member] : pool.serf().members()) members.push_back(member);

@@ -59,15 +59,16 @@ class Pools {
   static absl::StatusOr<std::unique_ptr<Pools>> Start(const Config& config,
                                                       const std::string& node_id,
                                                       const Events& events);
-  ~Pools();
+  // Ends the pools and their thread. Afterwards only coordinates() may be called.
+  void Stop();
+  ~Pools() { Stop(); }
 
   // Any thread, as all below. Null: this agent has no such pool.
   gossip::Pool* lan() const { return lan_.get(); }
   gossip::Pool* wan() const { return wan_.get(); }
 
   // Calls back on the thread `gossip`, by name.
-  static void ReadMembers(gossip::Pool& pool,
-                          std::function<void(std::vector<gossip::Member>)> done);
+  void ReadMembers(gossip::Pool& pool, std::function<void(std::vector<gossip::Member>)> done);
   // From another thread: leaves the pools and waits until that is done.
   void Leave();
   // Of the nodes of the LAN pool, not more than a few seconds old.
@@ -116,6 +117,7 @@ class Pools {
   uint64_t coordinates_index_ ABSL_GUARDED_BY(mutex_) = 1;
   Coordinates other_coordinates_ ABSL_GUARDED_BY(mutex_);
   std::vector<PoolFigures> figures_ ABSL_GUARDED_BY(mutex_);
+  bool stopped_ = false;
 };
 
 }  // namespace pharos::agent

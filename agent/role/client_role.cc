@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "agent/role/cluster_setup.h"
+#include "base/loop_mailbox.h"
 #include "base/status_macros.h"
 #include "cluster/on_demand_catalog.h"
 
@@ -49,8 +50,15 @@ void ClientRole::OnMember(const gossip::MemberEvent& event) {
 Subscription ClientRole::Begin(const Config&, LocalAgent&, Pools* gossip) {
   if (gossip == nullptr) return Subscription();
   // Where a server answers its pool may be joined, whenever that would be tried next.
-  return catalog_->OnCaughtUp(
-      [pool = gossip->lan()] { pool->loop().Post([pool] { pool->JoinAgain(); }); });
+  const auto mailbox = std::make_shared<LoopMailbox>(gossip->lan()->loop());
+  const auto caught_up =
+      std::make_shared<Subscription>(catalog_->OnCaughtUp([mailbox, pool = gossip->lan()] {
+        LoopMailbox::Post(mailbox, [pool] { pool->JoinAgain(); });
+      }));
+  return Subscription([mailbox, caught_up] {
+    caught_up->End();
+    mailbox->Close();
+  });
 }
 
 }  // namespace pharos::agent

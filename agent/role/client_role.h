@@ -24,6 +24,10 @@ class ClientRole : public Role {
     return Subscription();
   }
   void Leave(absl::Duration) override {}
+  void Stop() override {
+    remote_->Stop();
+    replica_->Stop();
+  }
 
  private:
   explicit ClientRole(bool on_demand) : on_demand_(on_demand) {}

@@ -31,6 +31,8 @@ class Role {
                                                      const std::string& node_id, const Clock& clock,
                                                      const acl::AccessControl& access);
   virtual ~Role() = default;
+  // Ends its threads, after the tokens of Begin and Answer have ended.
+  virtual void Stop() = 0;
 
   virtual cluster::CatalogAccess& catalog() = 0;
   // How far what the catalog publishes may be believed.

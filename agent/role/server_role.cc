@@ -115,7 +115,7 @@ Subscription ServerRole::Begin(const Config& config, LocalAgent& local, Pools* g
         local.loop(), *catalog_,
         cluster::GossipCatalog::Sources{
             .read_members =
-                [gossip](auto done) { Pools::ReadMembers(*gossip->lan(), std::move(done)); },
+                [gossip](auto done) { gossip->ReadMembers(*gossip->lan(), std::move(done)); },
             .is_leader = [this] { return catalog_->is_leader() && catalog_->sees_pool(); }},
         cluster::GossipCatalogOptions{.node_name = config.node_name,
                                       .datacenter = config.datacenter,
@@ -136,6 +136,12 @@ Subscription ServerRole::Answer(const http::ApiContext& context,
   return catalog_->ServeHttp([forwarded](peer::v1::HttpRequest request, http::ForwardDone done) {
     return forwarded->Handle(std::move(request), std::move(done));
   });
+}
+
+void ServerRole::Stop() {
+  serving_remote_.End();
+  remote_->Stop();
+  catalog_->Stop();
 }
 
 void ServerRole::Leave(absl::Duration timeout) {

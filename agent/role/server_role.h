@@ -29,6 +29,7 @@ class ServerRole : public Role {
   Subscription Answer(const http::ApiContext& context,
                       std::function<void(http::Api&)> add_routes) override;
   void Leave(absl::Duration timeout) override;
+  void Stop() override;
 
  private:
   ServerRole(const Config& config, std::string node_id, const Clock& clock,

@@ -12,10 +12,10 @@
 #include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/follow/catalog_service.h"
+#include "cluster/follow/freshness_limits.h"
 #include "cluster/follow/kept_parts.h"
 #include "cluster/follow/server_choice.h"
 #include "cluster/follow/server_connection.h"
-#include "cluster/freshness_limits.h"
 #include "cluster/peer/peer_stream.h"
 
 namespace pharos::cluster {
@@ -105,7 +105,8 @@ PartCache::PartCache(PartCacheOptions options, PathFinder& paths, const Clock& c
       keep_loop_(std::make_unique<Loop>("remote-keep")),
       loop_(std::make_unique<Loop>("remote")) {}
 
-PartCache::~PartCache() {
+void PartCache::Stop() {
+  if (std::exchange(stopped_, true)) return;
   loop_->PostAndWait([this] {
     closing_ = true;
     ticker_.reset();

@@ -75,7 +75,9 @@ class PartCache {
   // `paths` and `clock` are borrowed. What was kept on disk is there from the beginning.
   static absl::StatusOr<std::unique_ptr<PartCache>> Start(PartCacheOptions options,
                                                           PathFinder& paths, const Clock& clock);
-  ~PartCache();
+  // Answers all that waits with Unavailable, stores the parts and ends the threads.
+  void Stop();
+  ~PartCache() { Stop(); }
 
   // Any thread, as all below.
   const Published<registry::RemoteCatalogs>& published() const { return published_; }
@@ -254,6 +256,7 @@ class PartCache {
   std::unique_ptr<LoopTimer> ticker_;
   std::unique_ptr<Loop> keep_loop_;  // Writes what is kept, which takes a while.
   std::unique_ptr<Loop> loop_;
+  bool stopped_ = false;
 };
 
 }  // namespace pharos::cluster

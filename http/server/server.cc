@@ -13,11 +13,12 @@
 namespace pharos::http {
 namespace {
 
-class ThreadedServer : public Server {
+class ThreadedServer final : public Server {
  public:
   explicit ThreadedServer(const ServerOptions& options)
       : options_(options), counts_(options.connections_max, options.connections_per_client_max) {}
-  ~ThreadedServer() override;
+  void Stop() override;
+  ~ThreadedServer() override { Stop(); }
 
   absl::Status StartAll(const MakeHandler& make_handler);
 
@@ -41,9 +42,11 @@ class ThreadedServer : public Server {
   ConnectionCounts counts_;
   TlsContext tls_;
   std::vector<Thread> threads_;
+  bool stopped_ = false;
 };
 
-ThreadedServer::~ThreadedServer() {
+void ThreadedServer::Stop() {
+  if (std::exchange(stopped_, true)) return;
   for (Thread& thread : threads_) {
     thread.loop->PostAndWait([&thread] { thread.server.reset(); });
     thread.loop->Stop();

@@ -63,7 +63,9 @@ class Server {
  public:
   using MakeHandler = std::function<std::unique_ptr<ThreadHandler>(Loop& loop, int thread)>;
 
-  virtual ~Server() = default;  // Closes every connection and ends the threads.
+  // Closes every connection, and ends the handlers and the threads. The destructor does so, too.
+  virtual void Stop() = 0;
+  virtual ~Server() = default;
 
   // Binds and listens before it returns. Errors are for the operator: the address in use, a TLS
   // file that is missing or no PEM, named with what is wrong.

@@ -21,7 +21,8 @@ HistoryKeeper::HistoryKeeper(cluster::CatalogAccess& catalog, const Clock& clock
   });
 }
 
-HistoryKeeper::~HistoryKeeper() {
+void HistoryKeeper::Stop() {
+  if (std::exchange(stopped_, true)) return;
   loop_.PostAndWait([this] { timer_.reset(); });
   loop_.Stop();
 }

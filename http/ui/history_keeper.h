@@ -23,7 +23,9 @@ class HistoryKeeper {
 
   // What is borrowed outlives this. Has a thread of its own, `history`.
   HistoryKeeper(cluster::CatalogAccess& catalog, const Clock& clock);
-  ~HistoryKeeper();
+  // Ends the thread.
+  void Stop();
+  ~HistoryKeeper() { Stop(); }
 
   // Any thread: calls `read` with the history, in which all is that is published by now. Others
   // wait meanwhile, but for the catalog's thread.
@@ -53,6 +55,7 @@ class HistoryKeeper {
   Subscription subscription_;
   Loop loop_;
   std::unique_ptr<LoopTimer> timer_;  // Of the loop.
+  bool stopped_ = false;
 };
 
 }  // namespace pharos::http
