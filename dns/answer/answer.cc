@@ -115,6 +115,11 @@ std::optional<Handled> Answerer::AnswerByRights() {
   }
   if (rights.has_token || context_.freshness != registry::Freshness::kAbsent) return std::nullopt;
   if (question_.form == NameForm::kApex) return AnswerApex();
+  // The token may be in what has not arrived yet.
+  const registry::Freshness known = rights.freshness.load(std::memory_order_relaxed);
+  if (known == registry::Freshness::kAbsent || known == registry::Freshness::kCatchingUp) {
+    return std::nullopt;
+  }
   return Refuse(Rcode::kServFail,
                 {InfoCode::kProhibited, "the agent's token for questions does not exist"});
 }

@@ -129,6 +129,7 @@ class QuestionRightsTest : public testing::Test {
     const Handled handled = HandleQuery(request, context, query, reply);
     const std::optional<Judged> judged = Judge(Octets(reply).first(handled.reply_octets));
     if (!judged) return "no reply";
+    last_reply_ = AsText(Octets(reply).first(handled.reply_octets));
     std::string text = RcodeName(static_cast<Rcode>(judged->rcode));
     for (const std::string& record : judged->answer) text += record.substr(record.rfind(' '));
     return text;
@@ -144,7 +145,8 @@ class QuestionRightsTest : public testing::Test {
 
   const RealClock clock_;
   const acl::AccessControl access_{Denying()};
-  const registry::SharedFreshness fresh_{registry::Freshness::kFresh};
+  std::string last_reply_;
+  registry::SharedFreshness fresh_{registry::Freshness::kFresh};
   const registry::Snapshot nothing_;
   std::unique_ptr<Published<registry::Snapshot>> whole_;
   std::atomic<bool> has_token_{true};
@@ -167,6 +169,18 @@ TEST_F(QuestionRightsTest, WithoutATokenNothingIsToldButThatTheZoneIsThere) {
     EXPECT_EQ(Ask(name), "SERVFAIL") << name;
   }
   EXPECT_EQ(Ask("consul", RrType::kNs), "NOERROR");
+}
+
+TEST_F(QuestionRightsTest, TheTokenIsBlamedOnlyOnceTheCatalogIsKnown) {
+  using registry::Freshness;
+  has_token_ = false;
+  for (const Freshness freshness :
+       {Freshness::kAbsent, Freshness::kCatchingUp, Freshness::kFresh, Freshness::kStale}) {
+    fresh_ = freshness;
+    EXPECT_EQ(Ask("web.service.consul"), "SERVFAIL");
+    EXPECT_EQ(last_reply_.find("token") != std::string::npos,
+              freshness == Freshness::kFresh || freshness == Freshness::kStale);
+  }
 }
 
 }  // namespace
