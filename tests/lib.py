@@ -141,6 +141,12 @@ def until(condition, what, seconds, pause=0.02):
         time.sleep(pause)
 
 
+def sanitizer_report(log):
+    """The first report of ASan, LSan or UBSan in an agent's log; empty if there is none."""
+    found = re.search(r"^.*(ERROR: \w+Sanitizer|: runtime error: )", log, re.MULTILINE)
+    return "\n".join(line[:220] for line in log[found.start():].splitlines()[:90]) if found else ""
+
+
 def answers(port):
     """Whether anything answers DNS there, however it answers."""
     query = b"\0\1\0\0\0\1\0\0\0\0\0\0\x06consul\0\0\6\0\1"
@@ -261,7 +267,8 @@ class AgentTest(unittest.TestCase):
 
 def main():
     """Runs the calling file's tests, or those that are named (`Class.test`); ends with `N passed, N
-    failed` and an exit status to match."""
+    failed` and an exit status to match. Before that, a line that begins with `skipped:` names each
+    test that lacks a prerequisite."""
     loader, module = unittest.defaultTestLoader, sys.modules["__main__"]
     names = sys.argv[1:]
     suite = loader.loadTestsFromNames(names, module) if names else loader.loadTestsFromModule(module)
@@ -272,5 +279,7 @@ def main():
         isinstance(test, unittest.TestCase)
         for test in {getattr(test, "test_case", test)
                      for test, _ in result.failures + result.errors}))
+    for test, reason in result.skipped:
+        print(f"skipped: {test.id()}: {reason}")
     print(f"{passed} passed, {failed} failed")
-    sys.exit(0 if failed == 0 and passed > 0 else 1)
+    sys.exit(0 if failed == 0 and passed + len(result.skipped) > 0 else 1)

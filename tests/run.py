@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Usage: tests/run.py FOLDER LOGS
+"""Usage: tests/run.py FOLDER LOGS [NAME...]
 
-Runs the test files (*_test.py) of tests/FOLDER, several at a time, each in a network of its own with
+Runs the test files (*_test.py) of tests/FOLDER, or the named ones, several at a time, each in a network of its own with
 nothing but loopback, so that they neither meet nor see each other's ports. Prints a line for each
 file, with the end of its log if anything failed, and ends with `N passed, N failed`. TEST_JOBS is how
 many run at a time (two for each processor, as most wait), TEST_SECONDS how long a file may take (300).
@@ -28,6 +28,7 @@ class Outcome:
     name: str
     passed: int
     failed: int
+    skipped: list[str]
     seconds: float
     log: pathlib.Path
 
@@ -52,14 +53,17 @@ def run_file(path: pathlib.Path, prefix: list[str], log: pathlib.Path) -> Outcom
     lines = log.read_text(encoding="utf-8", errors="replace").splitlines()
     count = COUNT.fullmatch(lines[-1]) if lines else None
     passed, failed = (int(count[1]), int(count[2])) if count else (0, 1)
+    skipped = [line for line in lines if line.startswith("skipped: ")]
     # A file that ends badly has failed, whatever it counted; so has one that counted nothing.
-    if failed == 0 and (status != 0 or passed == 0):
+    if failed == 0 and (status != 0 or passed + len(skipped) == 0):
         failed = 1
-    return Outcome(path.stem, passed, failed, time.monotonic() - started, log)
+    return Outcome(path.stem, passed, failed, skipped, time.monotonic() - started, log)
 
 
 def show(folder: str, outcome: Outcome, which: str) -> None:
     where = f"{folder}/{outcome.name}"
+    for line in outcome.skipped:
+        print(line.replace("__main__", where), flush=True)
     if outcome.failed == 0:
         print(f"ok    {where} ({outcome.passed}), {outcome.seconds:.0f} s, {which}", flush=True)
         return
@@ -69,11 +73,11 @@ def show(folder: str, outcome: Outcome, which: str) -> None:
 
 
 def main() -> int:
-    if len(sys.argv) != 3 or sys.argv[1] in ("-h", "--help"):
+    if len(sys.argv) < 3 or sys.argv[1] in ("-h", "--help"):
         sys.exit(__doc__)
     folder, logs = sys.argv[1], pathlib.Path(sys.argv[2])
     logs.mkdir(parents=True, exist_ok=True)
-    files = sorted((TESTS / folder).glob("*_test.py"))
+    files = [TESTS / folder / f"{name}.py" for name in sys.argv[3:]] or sorted((TESTS / folder).glob("*_test.py"))
     prefix = own_network()
     if not prefix:
         print("one after another, as no network of their own can be made here", flush=True)

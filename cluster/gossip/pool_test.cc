@@ -122,18 +122,20 @@ TEST(Pool, SaysWhyAJoinFails) {
 TEST(Pool, RetriesUntilSomebodyIsThere) {
   Loop loop("gossip");
   Journal a_journal, b_journal;
-  // Holds a port that nobody listens on until `a` does.
-  auto a = *Pool::Start(loop, OptionsOf("a"), a_journal.Events());
+  // Holds a port that nobody listens on until `a` does, at an address that no other test uses.
+  PoolOptions first = OptionsOf("a");
+  first.bind.ip = first.advertise.ip = IpAddress::V4({127, 0, 83, 1});
+  auto a = *Pool::Start(loop, std::move(first), a_journal.Events());
   const SocketAddress address = a->address();
   a.reset();
   PoolOptions options = OptionsOf("b");
   options.retry_join = {address.ToString()};
   auto b = *Pool::Start(loop, std::move(options), b_journal.Events());
   PoolOptions again = OptionsOf("a");
-  again.bind = address;
+  again.bind = again.advertise = address;
   absl::StatusOr<std::unique_ptr<Pool>> back =
       Pool::Start(loop, std::move(again), a_journal.Events());
-  if (!back.ok()) GTEST_SKIP() << "somebody else took the port: " << back.status();
+  ASSERT_TRUE(back.ok()) << back.status();
   EXPECT_TRUE(b_journal.WaitFor("join a"));
 }
 
