@@ -1,0 +1,107 @@
+"""An agent that restarts or stops while requests cross its threads. The stage `sanitized` runs this
+under ASan, which sees what would only sometimes crash."""
+import itertools
+import pathlib
+import sys
+import threading
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import grpc_client
+
+grpc_client.use_debian_python()
+STUBS = grpc_client.make_stubs()
+
+import grpc
+from proto import discovery_pb2, discovery_pb2_grpc
+
+import lib
+import servers
+
+PATHS = ["agent/self", "dns/explain?name=web.service.consul", "coordinate/nodes", "coordinate/datacenters",
+         "agent/members", "agent/metrics", "agent/services", "operator/keyring", "health/service/web?consistent"]
+ENDS = 4
+
+
+class EndUnderLoad(unittest.TestCase):
+    def setUp(self):
+        self.cluster = servers.Datacenter(1, 1, config={"performance": {"raft_multiplier": 1}})
+        self.server, self.client = self.cluster[0], self.cluster.clients[0]
+        for agent in self.server, self.client:
+            agent.ports["grpc"], = lib.free_ports(1)
+            (agent.folder / "config.json").write_text((agent.folder / "config.json").read_text().replace(
+                '"grpc": -1', f'"grpc": {agent.ports["grpc"]}'))
+        self.cluster.__enter__()
+        self.addCleanup(self.cluster.__exit__, None)
+        self.done = threading.Event()
+        self.answered = {"http": 0, "grpc": 0}
+
+    def read(self, agent, paths):
+        for path in itertools.cycle(paths):
+            if self.done.is_set():
+                return
+            try:
+                agent.ask("GET", f"/v1/{path}", seconds=2)
+                self.answered["http"] += 1
+            except OSError:
+                self.done.wait(0.02)
+
+    def register(self, agent):
+        options = [("grpc.enable_http_proxy", 0), ("grpc.initial_reconnect_backoff_ms", 100),
+                   ("grpc.max_reconnect_backoff_ms", 100)]
+        with grpc.insecure_channel(f"127.0.0.1:{agent.ports['grpc']}", options) as channel:
+            stub = discovery_pb2_grpc.RegistrationStub(channel)
+            for number in itertools.count():
+                if self.done.is_set():
+                    return
+                calls = [stub.Register.future(discovery_pb2.RegisterRequest(
+                    request_id=f"{number}-{i}", instance=discovery_pb2.InstanceSpec(
+                        id=f"web-{i}", service="web", port=number % 65536)), timeout=2) for i in range(16)]
+                if any([call.exception() for call in calls]):
+                    self.done.wait(0.02)
+                else:
+                    self.answered["grpc"] += 1
+
+    def end_under_load(self, agent, end):
+        threads = [threading.Thread(target=self.read, args=(agent, paths)) for paths in (PATHS, PATHS[:2], PATHS[1::-1])]
+        threads.append(threading.Thread(target=self.register, args=(agent,)))
+        for thread in threads:
+            thread.start()
+        try:
+            for _ in range(ENDS):
+                before = dict(self.answered)
+                self.cluster.wait(lambda: not agent.running or all(self.answered[way] > before[way] + 1 for way in before),
+                                  "requests are answered", 60)
+                self.assertTrue(agent.running, lib.sanitizer_report(agent.log()) or agent.log()[-3000:])
+                end(agent)
+        finally:
+            self.done.set()
+            for thread in threads:
+                thread.join()
+        self.assertEqual(lib.sanitizer_report(agent.log()), "")
+
+    def restart(self, agent):
+        starts = agent.log().count("agent running!")
+        self.assertEqual(agent.cli("reload", "-restart")[0], 0)
+        self.cluster.wait(lambda: not agent.running or agent.log().count("agent running!") > starts, "it is back", 60)
+        self.assertTrue(agent.running, lib.sanitizer_report(agent.log()) or agent.process.returncode)
+
+    def stop_and_start(self, agent):
+        self.assertIn(agent.stop(lib.STOP_SECONDS), (0, 1), lib.sanitizer_report(agent.log()))
+        agent.start()
+
+    def test_a_server_restarts(self):
+        self.end_under_load(self.server, self.restart)
+
+    def test_a_client_restarts(self):
+        self.end_under_load(self.client, self.restart)
+
+    def test_a_server_stops(self):
+        self.end_under_load(self.server, self.stop_and_start)
+
+    def test_a_client_stops(self):
+        self.end_under_load(self.client, self.stop_and_start)
+
+
+if __name__ == "__main__":
+    lib.main()
