@@ -3,7 +3,9 @@
 #include <grpcpp/generic/async_generic_service.h>
 #include <grpcpp/grpcpp.h>
 #include <gtest/gtest.h>
+#include <poll.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include <chrono>
@@ -61,17 +63,20 @@ TEST_F(GrpcPortsTest, TakesClientsAgainOnceThereAreDescriptors) {
   Serve(100);
   rlimit before{};
   ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &before), 0);
-  const auto client = NewClient();
-  // A socket that the client can still open takes the last one: the server's end finds none.
+  const Socket waiting(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  sockaddr_storage address;
+  const socklen_t length = ParseSocketAddress(address_, 0)->ToSockaddr(address);
+  // Only the standard streams are below the limit, so no descriptor that gRPC closes is of use.
   rlimit tight = before;
-  const Socket next(dup(0));
-  tight.rlim_cur = static_cast<rlim_t>(next.fd()) + 2;
-  std::vector<Socket> taken;
+  tight.rlim_cur = 3;
   ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &tight), 0);
-  EXPECT_FALSE(Connects(*client, std::chrono::seconds(2)));
+  EXPECT_EQ(connect(waiting.fd(), reinterpret_cast<const sockaddr*>(&address), length), 0);
+  // Once it has accepted, the server sends its HTTP/2 settings.
+  pollfd settings{.fd = waiting.fd(), .events = POLLIN, .revents = 0};
+  EXPECT_EQ(poll(&settings, 1, 1000), 0);
   EXPECT_EQ(ports_->counts().accepted, 0U);
   ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &before), 0);
-  EXPECT_TRUE(Connects(*client, std::chrono::seconds(30)));
+  EXPECT_TRUE(Connects(*NewClient(), std::chrono::seconds(30)));
 }
 
 TEST_F(GrpcPortsTest, RefusesWhoIsTooManyUntilAnotherHasGone) {

@@ -196,7 +196,7 @@ TEST_F(UpstreamPortsTest, AllThatWaitAtAPortLearnThatNobodyListens) {
   recursor_.Close();
   // The kernel tells of it in the next call at that port.
   EXPECT_TRUE(SendOnly(second.id));
-  while (errors_.empty()) uv_run(&loop_, UV_RUN_ONCE);
+  while (errors_.empty()) Turn();
   EXPECT_EQ(messages_, (std::vector<std::pair<uint64_t, uint16_t>>{{first.id, first.id}}));
   EXPECT_EQ(errors_, (std::set<uint64_t>{first.id, second.id}));
 }
@@ -212,7 +212,7 @@ TEST_F(UpstreamPortsTest, AnErrorThatASendIsToldOfIsTheEarlierQueries) {
   for (uint64_t exchange = 1000; exchange < 1000 + 8 * UpstreamPorts::kPortsMax; ++exchange) {
     EXPECT_NE(Send(exchange).port(), first.port());
   }
-  while (errors_.size() < 2) uv_run(&loop_, UV_RUN_ONCE);
+  while (errors_.size() < 2) Turn();
   EXPECT_EQ(errors_, (std::set<uint64_t>{first.id, second.id}));
 }
 
@@ -260,7 +260,7 @@ TEST_F(UpstreamPortsTest, AllQueriesOfABatchLearnThatNobodyListens) {
   const uint64_t first = MakeBusy();
   recursor_.Close();
   for (uint64_t exchange = first; exchange < first + 10; ++exchange) SendOnly(exchange);
-  while (errors_.size() < 10) uv_run(&loop_, UV_RUN_ONCE);
+  while (errors_.size() < 10) Turn();
   EXPECT_EQ(*errors_.begin(), first);
   EXPECT_EQ(*errors_.rbegin(), first + 9);
 }
