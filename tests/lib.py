@@ -240,9 +240,12 @@ class Agent:
     def metric(self, name):
         """What the sample of that name, with its labels if any, stands at."""
         url = f"http://127.0.0.1:{self.ports['http']}/v1/agent/metrics?format=prometheus"
-        with urllib.request.urlopen(url, timeout=5) as reply:
-            text = reply.read().decode()
-        return float(re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)[1])
+
+        def sample():
+            with urllib.request.urlopen(url, timeout=5) as reply:
+                return re.search(rf"^{re.escape(name)} (\S+)$", reply.read().decode(), re.MULTILINE)
+        # DNS answers a moment before its metrics are listed.
+        return float(until(sample, f"the metric {name}", READY_SECONDS)[1])
 
     def dig(self, name, type="A", *options, seconds=3):
         return dig(self.dns_port, name, type, *options, seconds=seconds)
