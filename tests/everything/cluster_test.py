@@ -1,0 +1,105 @@
+"""Two datacenters with everything on, through random faults.
+
+PHAROS_FAULT_SECONDS  how long faults go on (120)
+PHAROS_FAULT_SEED     which faults; the seed of each run is printed
+PHAROS                the binary, such as build-asan/agent/pharos
+PHAROS_OLD            an earlier version, for agents to be swapped with
+"""
+import contextlib
+import os
+import pathlib
+import random
+import sys
+import time
+import unittest
+
+sys.path[0] = str(pathlib.Path(__file__).resolve().parent.parent)
+import grpc_client
+
+grpc_client.use_debian_python()
+import namespace
+
+namespace.enter()
+STUBS = grpc_client.make_stubs()
+import lib
+from everything import asker, faults, healed, workload
+from everything.fleet import Fleet, say
+
+SECONDS = float(os.environ.get("PHAROS_FAULT_SECONDS", "120"))
+SEED = int(os.environ.get("PHAROS_FAULT_SEED", time.time()))
+CALM_SECONDS = 3
+
+
+class EverythingOn(unittest.TestCase):
+    def report(self, problem):
+        self.problems.append(problem)
+        if len(self.problems) <= 20:
+            say(f"PROBLEM {problem}")
+
+    def play(self, fleet, users, questions):
+        checks = healed.Healed(fleet, users)
+        for agent in fleet.agents:
+            agent.start()
+        healed.eventually(fleet.tokens.create_first, fleet.agents[0])
+        checks.check()
+        chance = random.Random(SEED)
+        trouble = faults.Faults(fleet, chance, os.environ.get("PHAROS_OLD"))
+        end = time.monotonic() + SECONDS
+        with questions:
+            while time.monotonic() < end and not self.problems:
+                users.start()
+                try:
+                    time.sleep(CALM_SECONDS)
+                    for _ in range(chance.randrange(3, 9)):
+                        say(trouble.step())
+                        time.sleep(chance.uniform(0.2, 4))
+                    trouble.heal()
+                finally:
+                    users.stop()
+                checks.check()
+                say(f"all is healed; {sum(questions.counts.values())} answers so far, "
+                    f"the largest agent has {checks.last_memory >> 20} MiB")
+        for agent in fleet.agents:
+            agent.stop()
+
+    def test_answers_are_right_and_nothing_is_lost_whatever_fails(self):
+        say(f"seed {SEED}")
+        self.problems = []
+        with contextlib.ExitStack() as stack:
+            fleet = Fleet(stack)
+            users = workload.Workload(fleet, SEED, self.report)
+            questions = asker.Asker(fleet, users.instances, SEED, self.report)
+            try:
+                self.play(fleet, users, questions)
+            except AssertionError as error:
+                self.report(str(error))
+            for agent in fleet.agents:
+                if found := lib.sanitizer_report(agent.log()):
+                    self.report(f"{agent.name}: {found}")
+            if self.problems:
+                self.keep_logs(fleet)
+            for counts in users.counts, questions.counts:
+                print(*(f"{key}: {count}" for key, count in sorted(counts.items(), key=str)), sep="; ")
+            self.assertFalse(self.problems[:3], f"seed {SEED}")
+            # A run in which nothing succeeds would show nothing.
+            for way in "catalog", "http", "grpc", "file":
+                self.assertTrue(users.counts[way, "acknowledged"], way)
+                self.assertTrue(questions.counts[way, 0, None], way)
+            self.assertTrue(users.counts["narrow read", "sees something"])
+            for agent in fleet.agents:
+                self.assertTrue((agent.folder / "queries").stat().st_size, f"the query log of {agent.name}")
+
+    @staticmethod
+    def keep_logs(fleet):
+        folder = lib.ROOT / "build-logs" / "everything"
+        folder.mkdir(parents=True, exist_ok=True)
+        for agent in fleet.agents:
+            (folder / f"{agent.name}.log").write_text(agent.log())
+        say(f"the agents' logs are in {folder}")
+
+
+if __name__ == "__main__":
+    namespace.put_empty_over("/run")
+    # ASan keeps freed memory, by default far more than the check of memory allows for.
+    os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=16"
+    lib.main()

@@ -1,0 +1,140 @@
+"""What goes wrong, and what operators do to a running cluster. A new feature adds its own to KINDS."""
+import threading
+
+import lib
+from . import credentials
+
+
+class Faults:
+    """Each kind returns what it did, or None if it is not possible now. The seed alone decides the
+    sequence, as no choice depends on what an agent answers."""
+
+    KINDS = ["cut_wan", "cut", "pause", "kill", "stop", "kill_servers", "start", "start", "restart", "reload",
+             "reload_restart", "fill_disk", "rotate_tokens", "rotate_certificates", "swap"]
+
+    def __init__(self, fleet, random, old_binary):
+        self.fleet, self.random, self.old_binary = fleet, random, old_binary
+        self.deck = []
+
+    def step(self):
+        """Every kind has its turn before any has a second one."""
+        self.fleet.calm_since = None
+        while True:
+            self.deck = self.deck or self.random.sample(self.KINDS, len(self.KINDS))
+            if done := getattr(self, self.deck.pop())():
+                return done
+
+    def heal(self):
+        self.fleet.set_wan(True)
+        for agent in self.fleet.agents:
+            if agent.cut:
+                agent.set_cut(False)
+            if agent.paused:
+                agent.set_paused(False)
+            if agent.disk_full:
+                agent.set_disk_full(False)
+            if not agent.running:
+                agent.start()
+
+    def _do(self, action, text, fits=lambda agent: True):
+        agents = [agent for agent in self.fleet.agents if agent.awake and fits(agent)]
+        if not agents:
+            return None
+        agent = self.random.choice(agents)
+        action(agent)
+        return f"{agent.name} {text}"
+
+    def _end_under_load(self, action, text):
+        """Requests that cross threads are under way while the agent ends."""
+        def under_load(agent):
+            done = threading.Event()
+
+            def ask(path):
+                while not done.is_set():
+                    if agent.call("GET", path, seconds=1)[0] != 200:
+                        done.wait(0.02)
+            askers = [threading.Thread(target=ask, args=(path,))
+                      for path in ("agent/self", "dns/explain?name=fixed.service.consul") * 2]
+            for asker in askers:
+                asker.start()
+            try:
+                action(agent)
+            finally:
+                done.set()
+                for asker in askers:
+                    asker.join()
+        # A server whose disk is full does not stop when it is told to.
+        return self._do(under_load, text, lambda agent: not agent.disk_full)
+
+    def cut_wan(self):
+        self.fleet.set_wan(not self.fleet.wan)
+        return f"the WAN is {'healed' if self.fleet.wan else 'cut'}"
+
+    def cut(self):
+        return self._do(lambda agent: agent.set_cut(True), "is cut off", lambda agent: not agent.cut)
+
+    def pause(self):
+        return self._do(lambda agent: agent.set_paused(True), "is paused")
+
+    def kill(self):
+        return self._do(lambda agent: agent.kill(), "is killed")
+
+    def stop(self):
+        return self._end_under_load(lambda agent: agent.stop(), "is stopped")
+
+    def kill_servers(self):
+        dc = self.random.choice((1, 2))
+        for agent in self.fleet.of(dc):
+            if agent.is_server and agent.running:
+                agent.kill()
+        return f"all servers of dc{dc} are killed"
+
+    def start(self):
+        dead = [agent for agent in self.fleet.agents if not agent.running]
+        if not dead:
+            return None
+        agent = self.random.choice(dead)
+        agent.start()
+        return f"{agent.name} is started"
+
+    def restart(self):
+        return self._do(lambda agent: (agent.kill(), agent.start()), "is killed and started")
+
+    def reload(self):
+        return self._do(lambda agent: agent.call("PUT", "agent/reload"), "is reloaded")
+
+    def reload_restart(self):
+        def restart(agent):
+            starts = agent.log().count("agent running!")
+            agent.new_life()
+            if agent.call("PUT", "agent/reload?restart")[0] == 200:
+                lib.until(lambda: agent.process.poll() is not None or agent.log().count("agent running!") > starts,
+                          f"{agent.name} is back", 60, pause=0.2)
+            agent.new_life()
+        return self._end_under_load(restart, "is restarted in its process")
+
+    def fill_disk(self):
+        return self._do(lambda agent: agent.set_disk_full(True), "has a full disk", lambda agent: not agent.disk_full)
+
+    def rotate_tokens(self):
+        """Begins it. Operators go on only when all agents know the new tokens (healed.py)."""
+        self.fleet.tokens.next = self.fleet.tokens.next or credentials.new_secrets()
+        self.fleet.tokens.create(self.fleet.agents[0], self.fleet.tokens.next)
+        return "new tokens are asked for"
+
+    def rotate_certificates(self):
+        with self.fleet.rotation:
+            self.fleet.certificates.renew()
+            for agent in self.fleet.agents:
+                self.fleet.certificates.install(agent)
+        for agent in self.fleet.agents:
+            if agent.awake:
+                agent.call("PUT", "agent/reload")
+        return "all certificates are replaced"
+
+    def swap(self):
+        def swap(agent):
+            agent.stop()
+            agent.binary = lib.PHAROS if agent.is_old else self.old_binary
+            agent.start()
+        return self.old_binary and self._do(swap, "runs the other version", lambda agent: not agent.disk_full)

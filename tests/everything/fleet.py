@@ -1,0 +1,279 @@
+"""Two datacenters in network namespaces, each with three servers, a full client and an on-demand
+client, and every security and DNS feature on. A third network, which never fails, reaches all agents."""
+import http.client
+import json
+import os
+import pathlib
+import re
+import signal
+import socket
+import subprocess
+import tempfile
+import threading
+import time
+
+import lib
+import secondaries
+import upstream
+import wire
+from . import credentials
+
+PORTS = {"dns": 8600, "http": 8500, "https": 8501, "grpc": -1, "grpc_tls": 8503, "server": 8300, "serf_lan": 8301,
+         "serf_wan": 8302}
+SERVERS, CLIENTS = 3, 2
+OWNERS = 2, 3  # The agents that have services: a server and the full client.
+TESTER = "10.99.0.254"
+SECONDARY_PORT = 5353
+DISK_BYTES = 512 << 20
+EXTERNAL_NAME, EXTERNAL_ADDRESS = "www.example", "192.0.2.9"
+
+
+def run(*words):
+    subprocess.run(words, check=True)
+
+
+def say(text):
+    print(f"{time.strftime('%T')} {text}", flush=True)
+
+
+def addresses_of_mine(dc):
+    return {f"10.{dc}.1.{number}" for number in OWNERS}
+
+
+def addresses_in(message):
+    return {socket.inet_ntoa(rdata) for section, rtype, _, _, rdata in wire.records(message)
+            if section == "answer" and rtype == wire.TYPES["A"]}
+
+
+def extended_error(message):
+    error = wire.options(message).get(wire.EXTENDED_ERROR)
+    return int.from_bytes(error[:2], "big") if error else None
+
+
+class Agent:
+    def __init__(self, folder, dc, number):
+        self.dc, self.number, self.name = dc, number, f"dc{dc}-{number}"
+        self.is_server, self.on_demand = number < SERVERS, number == SERVERS + 1
+        self.peer, self.host = f"10.91.{dc}.{number + 1}", f"10.99.{dc}.{number + 1}"
+        self.prefix = ["ip", "netns", "exec", self.name]
+        self.folder = folder / self.name
+        self.data = self.folder / "data"
+        self.data.mkdir(parents=True)
+        (self.folder / "conf.d").mkdir()
+        run("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "none", self.data)
+        self.binary, self.process = lib.PHAROS, None
+        self.cut = self.paused = self.disk_full = False
+        # A life ends when the agent is stopped, restarted or paused.
+        self.life, self.life_began = 0, 0.0
+        self._make_namespace()
+
+    def _make_namespace(self):
+        run("ip", "netns", "add", self.name)
+        run("ip", "-n", self.name, "link", "set", "lo", "up")
+        for link, bridge, address in ((f"link{self.name}", f"dc{self.dc}", f"{self.peer}/24"),
+                                      (f"ask{self.name}", "asks", f"{self.host}/16")):
+            run("ip", "link", "add", link, "type", "veth", "peer", "name", bridge, "netns", self.name)
+            run("ip", "link", "set", link, "master", bridge, "up")
+            run("ip", "-n", self.name, "addr", "add", address, "dev", bridge)
+            run("ip", "-n", self.name, "link", "set", bridge, "up")
+        run("ip", "-n", self.name, "route", "add", "default", "via", f"10.91.{self.dc}.254")
+
+    def write(self, name, content):
+        """Replaces a configuration file in one step; None removes it."""
+        path, new = self.folder / "conf.d" / f"{name}.json", self.folder / f"{name}.new"
+        if content is None:
+            return path.unlink(missing_ok=True)
+        new.write_text(json.dumps(content))
+        os.replace(new, path)
+
+    def configure(self, ca):
+        config = {
+            "node_name": self.name, "datacenter": f"dc{self.dc}", "primary_datacenter": "dc1",
+            "server": self.is_server, "data_dir": str(self.data), "bind_addr": self.peer, "client_addr": "0.0.0.0",
+            "ports": PORTS, "retry_join": [f"10.91.{self.dc}.{i + 1}" for i in range(SERVERS)],
+            "retry_interval": "1s", "retry_interval_wan": "1s", "leave_on_terminate": False, "log_level": "DEBUG",
+            "gossip_lan": {"profile": "local"}, "gossip_wan": {"profile": "local"}, "encrypt": credentials.GOSSIP_KEY,
+            "performance": {"raft_multiplier": 5, "rpc_hold_timeout": "2s"},
+            "acl": {"enabled": True, "default_policy": "deny"},
+            "tls": {"defaults": {"ca_file": str(ca), "cert_file": str(self.folder / "cert.pem"),
+                                 "key_file": str(self.folder / "key.pem"), "verify_incoming": True,
+                                 "verify_outgoing": True}},
+            "recursors": [TESTER], "dns_config": {"rate_limit": {"responses_per_second": 5000, "exempt": []}},
+            "query_log": {"file": str(self.folder / "queries"), "sample": 0.1},
+        }
+        if self.is_server:
+            config["bootstrap_expect"] = SERVERS
+            config["retry_join_wan"] = [f"10.91.{3 - self.dc}.{i + 1}" for i in range(SERVERS)]
+            config["acl"]["tokens"] = ({"initial_management": credentials.MANAGER} if self.dc == 1
+                                       else {"replication": credentials.REPLICATION})
+            config["dns_config"]["zone_transfer"] = {
+                "allow": ["127.0.0.1"], "keys": [secondaries.KEY_TEXT],
+                "notify": [f"127.0.0.1:{SECONDARY_PORT}"] if self.name == "dc1-0" else []}
+        if self.on_demand:
+            # Such an agent refuses to start with ACLs on. Without them it can read, but not register.
+            config.update(catalog_replica="on-demand", acl={})
+        if self.number in OWNERS:
+            config["services"] = [{"name": "mine", "port": 80, "address": f"10.{self.dc}.1.{self.number}",
+                                   "token": credentials.SERVICES}]
+        self.write("agent", config)
+
+    def set_tokens(self, secrets):
+        self.write("tokens", {"acl": {"tokens": {"agent": secrets["agent"], "dns": secrets["dns"]}}})
+
+    @property
+    def running(self):
+        """Whether it is meant to."""
+        return self.process is not None
+
+    @property
+    def awake(self):
+        return self.running and not self.paused
+
+    @property
+    def is_old(self):
+        return self.binary != lib.PHAROS
+
+    def new_life(self):
+        self.life_began = time.monotonic()
+        self.life += 1
+
+    def start(self):
+        self.new_life()
+        with open(self.folder / "log", "ab") as log:
+            self.process = subprocess.Popen([*self.prefix, self.binary, "agent", "-config-dir", self.folder / "conf.d"],
+                                            stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
+
+    def _end(self, how):
+        process, self.process, self.paused = self.process, None, False
+        self.new_life()
+        assert process.poll() is None, f"{self.name} ended by itself with {process.returncode}"
+        process.send_signal(how)
+        try:
+            return process.wait(lib.STOP_SECONDS)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            raise AssertionError(f"{self.name} still runs {lib.STOP_SECONDS} s after {how.name}") from None
+
+    def kill(self):
+        self._end(signal.SIGKILL)
+
+    def stop(self):
+        status = self._end(signal.SIGTERM)
+        # Without leaving, it ends with 1, as Consul does. Before it handles signals, SIGTERM ends it.
+        assert status in (0, 1, -signal.SIGTERM), f"{self.name} ended with {status}"
+
+    def set_paused(self, paused):
+        self.new_life()
+        self.paused = paused
+        self.process.send_signal(signal.SIGSTOP if paused else signal.SIGCONT)
+
+    def set_cut(self, cut):
+        self.cut = cut
+        run("ip", "link", "set", f"link{self.name}", "down" if cut else "up")
+
+    def set_disk_full(self, full):
+        self.disk_full = full
+        filler = self.data / "filler"
+        if not full:
+            run("mount", "-o", f"remount,size={DISK_BYTES}", self.data)
+            return filler.unlink()
+        space = os.statvfs(self.data)
+        run("mount", "-o", f"remount,size={(space.f_blocks - space.f_bfree) * space.f_frsize + (32 << 20)}", self.data)
+        subprocess.run(["dd", "if=/dev/zero", f"of={filler}", "bs=1M"], stderr=subprocess.DEVNULL, check=False)
+
+    def log(self):
+        return (self.folder / "log").read_text(errors="replace")
+
+    def resident_bytes(self):
+        status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
+        return int(re.search(r"RssAnon:\s+(\d+)", status)[1]) << 10
+
+    def call(self, method, path, body=None, token=credentials.MANAGER, seconds=5):
+        """The status, 0 without an answer, and the JSON or text that came with it."""
+        connection = http.client.HTTPConnection(self.host, PORTS["http"], timeout=seconds)
+        try:
+            connection.request(method, f"/v1/{path}", None if body is None else json.dumps(body), {"X-Consul-Token": token})
+            reply = connection.getresponse()
+            text = reply.read().decode()
+            return reply.status, json.loads(text) if text and "json" in reply.getheader("Content-Type", "") else text
+        except (OSError, http.client.HTTPException) as error:
+            return 0, str(error)
+        finally:
+            connection.close()
+
+    def get(self, path, **options):
+        status, value = self.call("GET", path, **options)
+        assert status == 200, f"{path} at {self.name}: {status} {value}"
+        return value
+
+    def ask(self, name):
+        with wire.udp(PORTS["dns"], self.host) as asker:
+            asker.send(wire.query(name, edns=wire.opt()))
+            return asker.recv(65535)
+
+    def addresses(self, name):
+        """Of an answer that is neither stale nor an error; empty for NXDOMAIN."""
+        message = self.ask(name)
+        rcode, error = wire.Head(message).rcode, extended_error(message)
+        assert rcode in (wire.NOERROR, wire.NXDOMAIN) and not error, f"{name} at {self.name}: RCODE {rcode}, EDE {error}"
+        return addresses_in(message)
+
+
+class Secondary(secondaries.Knot):
+    """On the machine of its primary."""
+
+    def __init__(self, primary):
+        super().__init__(PORTS["dns"], SECONDARY_PORT, key=True)
+        self.prefix = primary.prefix
+
+    def command(self):
+        return [*self.prefix, *super().command()]
+
+    def addresses(self, name):
+        asked = subprocess.run([*self.prefix, "dig", "-r", "+short", "+time=2", "@127.0.0.1", "-p", str(self.port), name],
+                               stdout=subprocess.PIPE, text=True, check=False)
+        return set(asked.stdout.split())
+
+
+class Fleet:
+    """Made in new network and mount namespaces. Nothing is started yet; `stack` ends everything."""
+
+    def __init__(self, stack):
+        folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pharos-everything-")))
+        for name, address in ("dc1", "10.91.1.254/24"), ("dc2", "10.91.2.254/24"), ("asks", f"{TESTER}/16"):
+            run("ip", "link", "add", name, "type", "bridge")
+            run("ip", "addr", "add", address, "dev", name)
+            run("ip", "link", "set", name, "up")
+        self.set_wan(True)
+        self.certificates, self.tokens = credentials.Certificates(folder), credentials.Tokens()
+        self.rotation = threading.Lock()  # Held while certificates and keys do not match.
+        self.agents = [Agent(folder, dc, number) for dc in (1, 2) for number in range(SERVERS + CLIENTS)]
+        stack.callback(self._end)
+        for agent in self.agents:
+            self.certificates.install(agent)
+            agent.configure(self.certificates.ca)
+            agent.set_tokens(self.tokens.current)
+        recursor = stack.enter_context(upstream.Upstream(53, TESTER))
+        recursor.add(EXTERNAL_NAME, "A", wire.record(EXTERNAL_NAME, "A", 2, socket.inet_aton(EXTERNAL_ADDRESS)))
+        self.secondary = Secondary(self.agents[0])
+        # When everything was found healed; None if anything has failed since.
+        self.calm_since = None
+
+    def set_wan(self, up):
+        self.wan = up
+        pathlib.Path("/proc/sys/net/ipv4/ip_forward").write_text("1" if up else "0")
+
+    def of(self, dc):
+        return [agent for agent in self.agents if agent.dc == dc]
+
+    def was_calm(self, at):
+        since = self.calm_since
+        return since is not None and since <= at
+
+    def _end(self):
+        self.secondary.__exit__()
+        for agent in self.agents:
+            if agent.running:
+                agent.process.kill()
+                agent.process.wait()
+            run("umount", "--lazy", agent.data)

@@ -1,0 +1,113 @@
+"""What must become true once nothing fails any more. A new feature adds its invariants to check()."""
+import socket
+import ssl
+import time
+
+from .fleet import CLIENTS, PORTS, SERVERS, addresses_of_mine, say
+
+PATIENCE_S = 60
+ALIVE = 1  # A member's status.
+# An agent's memory may grow by this factor and this much more from where it was at the first check.
+MEMORY_FACTOR, MEMORY_SLACK_BYTES = 1.5, 64 << 20
+
+
+def eventually(check, *arguments):
+    """Repeats the check until it raises nothing and does not return False."""
+    began, last = time.monotonic(), None
+    while True:
+        try:
+            assert check(*arguments) is not False, f"{check.__name__} does not succeed"
+            if time.monotonic() - began > 8:
+                say(f"for {time.monotonic() - began:.0f} s: {str(last)[:300]}")
+            return
+        except (AssertionError, OSError) as error:
+            last = error
+            if time.monotonic() - began > PATIENCE_S:
+                raise AssertionError(f"still after {PATIENCE_S} s: {error!r}") from error
+        time.sleep(0.2)
+
+
+class Healed:
+    def __init__(self, fleet, workload):
+        self.fleet, self.workload = fleet, workload
+        self.first_memory = self.last_memory = None
+
+    def check(self):
+        fleet = self.fleet
+        for agent in fleet.agents:
+            eventually(self.knows_members, agent)
+        self.finish_rotation()
+        # Before anything is written again, which would hide a lost write.
+        eventually(self.all_agree)
+        for instance in self.workload.instances:
+            instance.in_doubt = False
+            if instance.stays:
+                eventually(self.workload.write, fleet.of(instance.dc)[0], instance)
+        for agent in fleet.agents:
+            eventually(self.has_newest_credentials, agent)
+        eventually(self.all_agree)
+        eventually(self.secondary_agrees)
+        self.check_memory()
+        fleet.calm_since = time.monotonic()
+
+    def knows_members(self, agent):
+        members = {each["Name"]: each["Status"] for each in agent.get("agent/members")}
+        assert list(members.values()) == [ALIVE] * (SERVERS + CLIENTS), f"{agent.name} knows of {members}"
+
+    def finish_rotation(self):
+        fleet, tokens = self.fleet, self.fleet.tokens
+        if tokens.next is None:
+            return
+        eventually(tokens.create, fleet.agents[0], tokens.next)
+        for agent in fleet.agents:
+            eventually(lambda: agent.get("catalog/services?stale", token=tokens.next["narrow"]))
+        tokens.retired += tokens.current.values()
+        tokens.current, tokens.next = tokens.next, None
+        for agent in fleet.agents:
+            agent.set_tokens(tokens.current)
+            eventually(lambda: agent.call("PUT", "agent/reload")[0] == 200)
+        eventually(tokens.delete_retired, fleet.agents[0])
+
+    def has_newest_credentials(self, agent):
+        for secret in self.fleet.tokens.deleted[-3:]:
+            assert agent.call("GET", "catalog/services?stale", token=secret)[0] == 403, f"{agent.name} accepts a deleted token"
+        context = ssl.create_default_context(cafile=self.fleet.certificates.ca)
+        context.load_cert_chain(*self.fleet.certificates.pair(agent.dc, "cli"))
+        with socket.create_connection((agent.host, PORTS["https"]), 5) as plain:
+            with context.wrap_socket(plain, server_hostname="localhost") as secure:
+                shown = secure.getpeercert(binary_form=True)
+        if shown != ssl.PEM_cert_to_DER_cert((agent.folder / "cert.pem").read_text()):
+            # It was paused when the others were reloaded.
+            agent.call("PUT", "agent/reload")
+            raise AssertionError(f"{agent.name} shows an old certificate")
+
+    def all_agree(self):
+        def agreed(name):
+            answers = {agent.name: frozenset(agent.addresses(name)) for agent in self.fleet.agents}
+            assert len(set(answers.values())) == 1, f"the agents disagree about {name}: {answers}"
+            return answers.popitem()[1]
+        for dc in 1, 2:
+            assert agreed(f"mine.service.dc{dc}.consul") == addresses_of_mine(dc)
+            assert not agreed(f"none.service.dc{dc}.consul")
+            catalogs = [agent.get("catalog/services?stale") for agent in self.fleet.of(dc)]
+            assert all(each == catalogs[0] for each in catalogs), f"the catalogs of dc{dc} differ: {catalogs}"
+            checks = self.fleet.of(dc)[0].get("health/state/critical")
+            assert not checks, f"checks are critical: {checks}"
+        for instance in self.workload.instances:
+            addresses = agreed(instance.qname) or {None}
+            assert addresses <= instance.possible, \
+                f"a write is lost: {instance.qname} has {set(addresses)}; expected one of {instance.possible}"
+
+    def secondary_agrees(self):
+        if self.fleet.secondary.process is None:
+            self.fleet.secondary.__enter__()  # Not before there is a zone, or Knot waits long to try again.
+        name = "fixed.service.consul"
+        theirs, ours = self.fleet.secondary.addresses(name), self.fleet.agents[0].addresses(name)
+        assert theirs == ours, f"the secondary has {theirs}; expected {ours}\n{self.fleet.secondary.log(8)}"
+
+    def check_memory(self):
+        now = {agent.name: agent.resident_bytes() for agent in self.fleet.agents}
+        self.first_memory = self.first_memory or max(now.values())
+        self.last_memory = max(now.values())
+        assert self.last_memory <= self.first_memory * MEMORY_FACTOR + MEMORY_SLACK_BYTES, \
+            f"memory does not level off: {now}; at first {self.first_memory} at most"
