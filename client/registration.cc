@@ -9,6 +9,7 @@
 #include <map>
 #include <mutex>
 #include <thread>
+#include <tuple>
 #include <utility>
 
 #include "connection.h"
@@ -400,7 +401,7 @@ Registration::Registration(const Agents& agents, const std::vector<InstanceSpec>
                            RegistrationOptions options)
     : impl_(std::make_unique<Impl>(agents, instances, options)) {}
 Registration::~Registration() {
-  if (!impl_->is_here()) static_cast<void>(impl_.release());
+  if (!impl_->is_here()) std::ignore = impl_.release();
 }
 grpc::Status Registration::Wait(std::chrono::milliseconds timeout) {
   return impl_->is_here() ? impl_->Wait(timeout) : InForkedChild();

@@ -723,7 +723,7 @@ std::string ServerCatalog::NewClusterId() { return NewUuid(); }
 
 void ServerCatalog::OnFatal(const std::string& why) {
   PHAROS_LOG(kError, "agent.raft", "This server stops at once, so as to do no harm: %s", why);
-  std::cerr << "==> " << why << std::endl;
+  std::cerr << "==> " << why << '\n';
   // No destructor may run: what they would write is what must not be written.
   _exit(1);
 }

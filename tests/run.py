@@ -30,6 +30,7 @@ class Outcome:
     failed: int
     skipped: list[str]
     seconds: float
+    cpu_seconds: float
     log: pathlib.Path
 
 
@@ -48,8 +49,9 @@ def run_file(path: pathlib.Path, prefix: list[str], log: pathlib.Path) -> Outcom
     started = time.monotonic()
     with log.open("w", encoding="utf-8") as output:
         command = [*prefix, "timeout", str(SECONDS), sys.executable, str(path)]
-        status = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=output,
-                                stderr=subprocess.STDOUT, check=False).returncode
+        with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT) as process:
+            _, status, usage = os.wait4(process.pid, 0)
+            process.returncode = os.waitstatus_to_exitcode(status)
     lines = log.read_text(encoding="utf-8", errors="replace").splitlines()
     count = COUNT.fullmatch(lines[-1]) if lines else None
     passed, failed = (int(count[1]), int(count[2])) if count else (0, 1)
@@ -57,7 +59,8 @@ def run_file(path: pathlib.Path, prefix: list[str], log: pathlib.Path) -> Outcom
     # A file that ends badly has failed, whatever it counted; so has one that counted nothing.
     if failed == 0 and (status != 0 or passed + len(skipped) == 0):
         failed = 1
-    return Outcome(path.stem, passed, failed, skipped, time.monotonic() - started, log)
+    return Outcome(path.stem, passed, failed, skipped, time.monotonic() - started,
+                   usage.ru_utime + usage.ru_stime, log)
 
 
 def show(folder: str, outcome: Outcome, which: str) -> None:
@@ -65,7 +68,8 @@ def show(folder: str, outcome: Outcome, which: str) -> None:
     for line in outcome.skipped:
         print(line.replace("__main__", where), flush=True)
     if outcome.failed == 0:
-        print(f"ok    {where} ({outcome.passed}), {outcome.seconds:.0f} s, {which}", flush=True)
+        print(f"ok    {where} ({outcome.passed}), {outcome.seconds:.0f} s, {outcome.cpu_seconds:.0f} s of CPU, {which}",
+              flush=True)
         return
     print(f"FAIL  {where} ({outcome.passed} passed, {outcome.failed} failed); the end of {outcome.log}:")
     text = outcome.log.read_text(encoding="utf-8", errors="replace").splitlines()

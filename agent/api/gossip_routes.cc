@@ -133,7 +133,7 @@ void AnswerMembers(http::Api& api, const AgentApi& agent, const Shared& exchange
   agent.gossip->ReadMembers(
       *pool,
       [answer = Answer(api, exchange), filter = *std::move(filter), access = exchange->access(),
-       json = api.MakeJson(exchange->request())](auto members) mutable {
+       json = api.MakeJson(exchange->request())](const auto& members) mutable {
         WriteMembers(members, filter, *access, json);
         answer(JsonResponse(json.Take()));
       });

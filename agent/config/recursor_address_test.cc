@@ -10,7 +10,7 @@ namespace {
 
 TEST(ParseRecursor, ReadsTheFormsThatConsulAccepts) {
   const struct {
-    std::string_view text, want, host = "", interface = "";
+    std::string_view text, want, host = {}, interface = {};
   } kRows[] = {
       {"192.0.2.1", "192.0.2.1:53"},
       {"[192.0.2.1]:5353", "192.0.2.1:5353"},

@@ -143,8 +143,7 @@ int main(int argc, char** argv) {
   if (argc == 4 || with_acl) {
     for (const auto& kind : pharos::dns::kKinds) {
       if (kind.name == argv[1]) {
-        return pharos::dns::Run(kind, static_cast<size_t>(std::atoi(argv[2])), std::atoi(argv[3]),
-                                with_acl);
+        return pharos::dns::Run(kind, std::stoul(argv[2]), std::stoi(argv[3]), with_acl);
       }
     }
   }

@@ -11,6 +11,7 @@
 #include <string>
 #include <thread>
 
+#include "absl/strings/str_cat.h"
 #include "base/socket.h"
 
 namespace pharos::load {
@@ -28,8 +29,8 @@ TEST(ReadGroups, NamesTheLineThatIsWrong) {
   const std::string query = kQuery;
   for (const std::string& line :
        {std::string("zz"), query.substr(0, 30), query + ":0", query + ":0:x",
-        query + " " + query + " " + query, std::string()}) {
-    EXPECT_THAT(std::string(Read(query + "\n" + line + "\n").status().message()),
+        absl::StrCat(query, " ", query, " ", query), std::string()}) {
+    EXPECT_THAT(std::string(Read(absl::StrCat(query, "\n", line, "\n")).status().message()),
                 testing::StartsWith("line 2 is"))
         << line;
   }

@@ -340,6 +340,7 @@ TEST(CatalogStream, AtItsBoundFurtherFollowersAreRefused) {
   peer::v1::FollowRequest request;
   request.set_datacenter("dc1");
   std::vector<std::unique_ptr<CatalogStream::Follower>> followers;
+  followers.reserve(CatalogStream::kFollowersMax);
   for (size_t i = 0; i < CatalogStream::kFollowersMax; ++i) {
     followers.push_back(*server.stream.Follow(request, [] {}));
   }

@@ -77,7 +77,7 @@ uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry) {
 // entry. Each command gets what a proposal gets today: free text is repaired, and a command with an
 // invalid identifier changes nothing. The result depends on the bytes alone, so all agents agree.
 absl::StatusOr<log::v1::Entry> DecodeWithInvalidText(std::string_view bytes) {
-  const absl::Status damaged = absl::DataLossError("an entry of the log cannot be read");
+  absl::Status damaged = absl::DataLossError("an entry of the log cannot be read");
   log::v1::Entry entry;
   if (!registry::MergeWithInvalidText(bytes, entry)) return damaged;
   for (catalog::v1::Command& command : *entry.mutable_commands()) {

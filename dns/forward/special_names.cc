@@ -67,7 +67,8 @@ bool IsSpecialName(const Name& qname) {
   if (qname.size() < 4) return false;
   const Octets end = qname.wire().last(3);
   const auto ends_like = [end](const char* letters) {
-    return LowerOctet(end[0]) == letters[0] && LowerOctet(end[1]) == letters[1];
+    return LowerOctet(end[0]) == static_cast<uint8_t>(letters[0]) &&
+           LowerOctet(end[1]) == static_cast<uint8_t>(letters[1]);
   };
   // localhost, invalid, onion, arpa.
   if (!ends_like("st") && !ends_like("id") && !ends_like("on") && !ends_like("pa")) return false;

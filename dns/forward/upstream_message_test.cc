@@ -127,7 +127,6 @@ TEST_F(UpstreamReplyTest, NamesInRdataAreSpelledOut) {
   for (const char* text : kTexts) {
     const Record record = MakeRecord(text);
     // The same record, with the name's end in its RDATA replaced by a pointer to the question.
-    const std::string spelled(AsText(query_.spelled.wire()));
     const std::string lower(AsText(query_.question.qname.wire()));
     std::string rdata(AsText(record.rdata));
     for (size_t at; (at = rdata.find(lower)) != std::string::npos;) {
@@ -248,6 +247,7 @@ TEST(KeepChain, KeepsWhatTheQuestionLeadsTo) {
   };
   for (const auto& row : kRows) {
     std::vector<Record> records;
+    records.reserve(row.records.size());
     for (const std::string& text : row.records) records.push_back(MakeRecord(text));
     KeepChain(*Name::FromText("www.example."), records);
     EXPECT_EQ(Names(records), row.want) << row.shows;
@@ -256,6 +256,7 @@ TEST(KeepChain, KeepsWhatTheQuestionLeadsTo) {
 
 TEST(KeepChain, BoundsTheChain) {
   std::vector<Record> records;
+  records.reserve(2 * kChainNamesMax);
   for (size_t i = 0; i < 2 * kChainNamesMax; ++i) {
     records.push_back(
         MakeRecord("n" + std::to_string(i) + ". 1 IN CNAME n" + std::to_string(i + 1) + "."));

@@ -23,7 +23,7 @@ QueryLogEntry Entry() {
   return {.time = absl::FromUnixMicros(1'700'000'000'000'042),
           .client = {*IpAddress::Parse("192.0.2.1"), 5353},
           .transport = Transport::kUdp,
-          .qname = *Name::FromText("web.service.consul."),
+          .qname = Name::FromText("web.service.consul."),
           .qtype = RrType::kSrv,
           .rcode = Rcode::kNoError,
           .reply_octets = 93,

@@ -1,6 +1,7 @@
 """An agent that restarts or stops while requests cross its threads. The stage `sanitized` runs this
 under ASan, which sees what would only sometimes crash."""
 import itertools
+import os
 import pathlib
 import sys
 import threading
@@ -10,6 +11,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import grpc_client
 
 grpc_client.use_debian_python()
+# Python's gRPC takes 5 s to reconnect otherwise. The agents get os.environ, which putenv leaves alone.
+os.putenv("GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS", "100")
 STUBS = grpc_client.make_stubs()
 
 import grpc

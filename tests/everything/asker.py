@@ -15,6 +15,7 @@ ANSWER_S = 8.0  # A query is unanswered after that.
 SILENT_S = 60.0  # An agent has started after that, however busy the machine.
 # An agent that is cut off takes up to 7 s to notice it, and only then marks its answers as stale.
 NOTICE_S = 15.0
+SPREAD_S = 2.0  # While nothing fails, every agent knows a write after that.
 STALE_ANSWER, STALE_NXDOMAIN, NOT_READY, PROHIBITED, NO_AUTHORITY = 3, 19, 14, 18, 22
 
 Asked = collections.namedtuple("Asked", "agent life at kind dc name instance present_since")
@@ -127,7 +128,11 @@ class Asker:
             return seen if not addresses <= right or calm and addresses != right else None
         instance = asked.instance
         if addresses:
-            return None if len(addresses) == 1 and addresses <= instance.ever else f"{seen}, which was never written"
+            if len(addresses) > 1 or not addresses <= instance.ever:
+                return f"{seen}, which was never written"
+            age = asked.at - instance.replaced_at.get(min(addresses), asked.at)
+            is_late = age > SPREAD_S and self.fleet.was_calm(asked.at - SPREAD_S)
+            return f"{seen}, which was replaced {age:.0f} s before" if is_late else None
         since = asked.present_since
         is_present = since is not None and since == instance.present_since and asked.at > since + NOTICE_S
         is_healthy = instance.owner is None or calm

@@ -27,7 +27,7 @@ from everything.fleet import Fleet, say
 
 SECONDS = float(os.environ.get("PHAROS_FAULT_SECONDS", "120"))
 SEED = int(os.environ.get("PHAROS_FAULT_SEED", time.time()))
-CALM_SECONDS = 3
+CALM_SECONDS = 4
 
 
 class EverythingOn(unittest.TestCase):

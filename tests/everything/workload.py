@@ -26,6 +26,7 @@ class Instance:
         # The last acknowledged address, and one that was sent after it without success. None: absent.
         self.possible = {None}
         self.ever = set()
+        self.replaced_at = {}  # By address: when a later write was acknowledged.
         self.present_since = None  # From an acknowledgement until a deregistration is sent.
         # A write whose outcome is unknown may still arrive, so no other follows it before the healing.
         self.in_doubt = False
@@ -114,6 +115,7 @@ class Workload:
         self.counts[instance.way, "acknowledged" if acknowledged else "failed"] += 1
         instance.in_doubt = not acknowledged
         if acknowledged:
+            instance.replaced_at.update(dict.fromkeys(instance.possible - {address}, time.monotonic()))
             instance.possible = {address}
             if address and instance.present_since is None:
                 instance.present_since = time.monotonic()
