@@ -4,7 +4,7 @@
 Runs the test files (*_test.py) of tests/FOLDER, or the named ones, several at a time, each in a network of its own with
 nothing but loopback, so that they neither meet nor see each other's ports. Prints a line for each
 file, with the end of its log if anything failed, and ends with `N passed, N failed`. TEST_JOBS is how
-many run at a time (two for each processor, as most wait), TEST_SECONDS how long a file may take (300).
+many run at a time (four for each processor, as most wait), TEST_SECONDS how long a file may take (300).
 Logs are LOGS/FOLDER-NAME.log. The exit status is 0 if something ran and nothing failed.
 """
 import concurrent.futures
@@ -20,7 +20,7 @@ TESTS = pathlib.Path(__file__).resolve().parent
 COUNT = re.compile(r"(\d+) passed, (\d+) failed")
 LOG_LINES = int(os.environ.get("LOG_LINES", "100"))
 SECONDS = float(os.environ.get("TEST_SECONDS", "300"))
-JOBS = int(os.environ.get("TEST_JOBS", "0")) or 2 * (os.cpu_count() or 1)
+JOBS = int(os.environ.get("TEST_JOBS", "0")) or 4 * (os.cpu_count() or 1)
 
 
 @dataclasses.dataclass
@@ -81,7 +81,9 @@ def main() -> int:
         sys.exit(__doc__)
     folder, logs = sys.argv[1], pathlib.Path(sys.argv[2])
     logs.mkdir(parents=True, exist_ok=True)
-    files = [TESTS / folder / f"{name}.py" for name in sys.argv[3:]] or sorted((TESTS / folder).glob("*_test.py"))
+    files = [TESTS / folder / f"{name}.py" for name in sys.argv[3:]] or list((TESTS / folder).glob("*_test.py"))
+    # Large files tend to take long, so they start first and short ones fill the end.
+    files.sort(key=lambda path: -path.stat().st_size)
     prefix = own_network()
     if not prefix:
         print("one after another, as no network of their own can be made here", flush=True)

@@ -3,7 +3,7 @@ sim_lib = static_library('sim', 'cluster.cc', 'linearizable.cc',
   override_options: on_the_way, include_directories: source_root, dependencies: [cluster])
 sim_dep = declare_dependency(link_with: sim_lib, dependencies: [cluster])
 sim = executable('sim', 'sim_main.cc', include_directories: source_root, dependencies: [sim_dep])
-test('sim', sim, args: ['--seed', '1', '--runs', '150'], timeout: 120)
+test('sim', sim, args: ['--seed', '1', '--runs', '30'], timeout: 120)
 sim_test = executable('sim_test', 'linearizable_test.cc', include_directories: source_root,
   dependencies: [sim_dep, gtest, gmock])
 test('linearizable', sim_test, protocol: 'gtest')

@@ -1,5 +1,5 @@
-"""An agent that restarts or stops while requests cross its threads. The stage `sanitized` runs this
-under ASan, which sees what would only sometimes crash."""
+"""An agent that restarts or stops while requests cross its threads. ASan sees what would only
+sometimes crash."""
 import itertools
 import os
 import pathlib
