@@ -274,6 +274,8 @@ def main():
     test that lacks a prerequisite."""
     loader, module = unittest.defaultTestLoader, sys.modules["__main__"]
     names = sys.argv[1:]
+    if names in (["-h"], ["--help"]):
+        return print(module.__doc__)
     suite = loader.loadTestsFromNames(names, module) if names else loader.loadTestsFromModule(module)
     result = unittest.TextTestRunner(stream=sys.stdout, verbosity=2).run(suite)
     failed = len({test.id() for test, _ in result.failures + result.errors})

@@ -83,7 +83,7 @@ class Asker:
         process = agent.process
         if process is not None and process.poll() is not None and process is agent.process and process not in self._ended:
             self._ended.add(process)
-            self.report(f"{agent.name} ended by itself with {process.returncode}")
+            self.report(f"{agent.name} ended by itself with {process.returncode} ({agent.binary})")
 
     def _receive(self, waiting):
         while True:

@@ -1,5 +1,7 @@
 """Two datacenters with everything on, through random faults.
 
+Needs root; it makes its own network namespaces.
+
 PHAROS_FAULT_SECONDS  how long faults go on (120)
 PHAROS_FAULT_SEED     which faults; the seed of each run is printed
 PHAROS                the binary, such as build-asan/agent/pharos
@@ -56,6 +58,8 @@ class EverythingOn(unittest.TestCase):
                     trouble.heal()
                 finally:
                     users.stop()
+                if any(agent.process.poll() is not None for agent in fleet.agents):
+                    return self.report("an agent is gone, so the cluster cannot heal")
                 checks.check()
                 say(f"all is healed; {sum(questions.counts.values())} answers so far, "
                     f"the largest agent has {checks.last_memory >> 20} MiB")

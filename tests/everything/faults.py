@@ -44,9 +44,11 @@ class Faults:
         action(agent)
         return f"{agent.name} {text}"
 
-    def _end_under_load(self, action, text):
+    def _end_under_load(self, action, text, fits=lambda agent: True):
         """Requests that cross threads are under way while the agent ends."""
         def under_load(agent):
+            if agent.is_old:  # Version 50b9580 crashes then.
+                return action(agent)
             done = threading.Event()
 
             def ask(path):
@@ -64,7 +66,7 @@ class Faults:
                 for asker in askers:
                     asker.join()
         # A server whose disk is full does not stop when it is told to.
-        return self._do(under_load, text, lambda agent: not agent.disk_full)
+        return self._do(under_load, text, lambda agent: not agent.disk_full and fits(agent))
 
     def cut_wan(self):
         self.fleet.set_wan(not self.fleet.wan)
@@ -107,11 +109,12 @@ class Faults:
         def restart(agent):
             starts = agent.log().count("agent running!")
             agent.new_life()
-            if agent.call("PUT", "agent/reload?restart")[0] == 200:
+            # A reload may be running, so the answer can take long.
+            if agent.call("PUT", "agent/reload?restart", seconds=60)[0] == 200:
                 lib.until(lambda: agent.process.poll() is not None or agent.log().count("agent running!") > starts,
                           f"{agent.name} is back", 60, pause=0.2)
             agent.new_life()
-        return self._end_under_load(restart, "is restarted in its process")
+        return self._end_under_load(restart, "is restarted in its process", lambda agent: not agent.is_old)
 
     def fill_disk(self):
         return self._do(lambda agent: agent.set_disk_full(True), "has a full disk", lambda agent: not agent.disk_full)
