@@ -120,6 +120,12 @@ std::optional<Handled> Answerer::AnswerByRights() {
   if (known == registry::Freshness::kAbsent || known == registry::Freshness::kCatchingUp) {
     return std::nullopt;
   }
+  // Or it has just arrived, and the thread that sets has_token is still to see it.
+  const Published<registry::Snapshot>::ReadGuard whole(rights.whole);
+  const std::string secret = rights.access.own_token(acl::OwnToken::kDns);
+  if (!secret.empty() && rights.access.Resolve(*whole, secret, rights.clock.Now()).ok()) {
+    return std::nullopt;
+  }
   return Refuse(Rcode::kServFail,
                 {InfoCode::kProhibited, "the agent's token for questions does not exist"});
 }

@@ -144,7 +144,7 @@ class QuestionRightsTest : public testing::Test {
   }
 
   const RealClock clock_;
-  const acl::AccessControl access_{Denying()};
+  acl::AccessControl access_{Denying()};
   std::string last_reply_;
   registry::SharedFreshness fresh_{registry::Freshness::kFresh};
   const registry::Snapshot nothing_;
@@ -169,6 +169,15 @@ TEST_F(QuestionRightsTest, WithoutATokenNothingIsToldButThatTheZoneIsThere) {
     EXPECT_EQ(Ask(name), "SERVFAIL") << name;
   }
   EXPECT_EQ(Ask("consul", RrType::kNs), "NOERROR");
+}
+
+TEST_F(QuestionRightsTest, ATokenThatHasJustArrivedIsNotBlamed) {
+  has_token_ = false;
+  for (const std::string secret : {"narrow", "gone"}) {
+    access_.SetOwnToken(acl::OwnToken::kDns, secret);
+    EXPECT_EQ(Ask("web.service.consul"), "SERVFAIL");
+    EXPECT_EQ(last_reply_.find("token") != std::string::npos, secret == "gone");
+  }
 }
 
 TEST_F(QuestionRightsTest, TheTokenIsBlamedOnlyOnceTheCatalogIsKnown) {
