@@ -1,27 +1,27 @@
 #include "base/standard_output.h"
 
 #include <pthread.h>
+#include <unistd.h>
 
-#include <cstdio>
 #include <mutex>
 #include <string>
 #include <utility>
 
 #include "absl/base/thread_annotations.h"
+#include "base/queued_output.h"
 
 namespace pharos {
 namespace {
 
 struct OutputGate {
+  QueuedOutput output{STDOUT_FILENO, size_t{4} << 20};
   std::mutex mutex;
   bool holding ABSL_GUARDED_BY(mutex) = false;
   std::string lines ABSL_GUARDED_BY(mutex);
 
   void Release() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
     holding = false;
-    const std::string text = std::exchange(lines, {});
-    // There is nowhere to report a failure.
-    if (std::fwrite(text.data(), 1, text.size(), stdout) > 0) std::fflush(stdout);
+    output.Write(std::exchange(lines, {}));
   }
 };
 
@@ -31,6 +31,10 @@ OutputGate& TheOutputGate() {
 }
 
 }  // namespace
+
+void WriteToStandardOutput(std::string_view lines) { TheOutputGate().output.Write(lines); }
+void FlushStandardOutput() { TheOutputGate().output.Flush(absl::Seconds(1)); }
+uint64_t DroppedOutputLines() { return TheOutputGate().output.dropped_lines(); }
 
 void WriteLogLineToStandardOutput(std::string_view line) {
   OutputGate& gate = TheOutputGate();

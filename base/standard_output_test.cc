@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <cstdio>
 #include <string>
 
 namespace pharos {
@@ -14,7 +13,7 @@ TEST(HeldLogLines, FollowWhatWasPrintedMeanwhile) {
     const HeldLogLines held(absl::Hours(1));
     WriteLogLineToStandardOutput("one\n");
     WriteLogLineToStandardOutput("two\n");
-    std::fputs("banner\n", stdout);
+    WriteToStandardOutput("banner\n");
   }
   WriteLogLineToStandardOutput("three\n");
   EXPECT_EQ(testing::internal::GetCapturedStdout(), "banner\none\ntwo\nthree\n");

@@ -3,7 +3,10 @@
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 
+#include <sys/stat.h>
+
 #include <array>
+#include <filesystem>
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
@@ -126,21 +129,74 @@ absl::Status TlsClient::Prepare() {
   return loaded;
 }
 
+std::vector<std::string> TlsClient::AuthorityFiles() const {
+  std::vector<std::string> paths;
+  if (!files_.ca_file.empty()) paths.push_back(files_.ca_file);
+  std::error_code error, ignored;
+  for (std::filesystem::recursive_directory_iterator file(files_.ca_path, error), end;
+       !error && file != end; file.increment(error)) {
+    if (file->is_regular_file(ignored)) paths.push_back(file->path());
+  }
+  return paths;
+}
+
+std::string TlsClient::DescribeFiles() const {
+  const bool of_system = files_.ca_file.empty() && files_.ca_path.empty();
+  std::string description;
+  for (const char* const path :
+       {of_system ? X509_get_default_cert_dir() : files_.ca_path.c_str(), files_.ca_file.c_str(),
+        files_.cert_file.c_str(), files_.key_file.c_str()}) {
+    struct stat found {};
+    if (*path != '\0') stat(path, &found);
+    absl::StrAppendFormat(&description, "%d %d %d.%d,", found.st_ino, found.st_size,
+                          found.st_mtim.tv_sec, found.st_mtim.tv_nsec);
+  }
+  return description;
+}
+
+void TlsClient::ForgetChangedFiles() {
+  if (context_ != nullptr && DescribeFiles() != loaded_files_) context_.reset();
+}
+
+absl::Status TlsClient::ApplyTo(SSL_CTX* other) {
+  RETURN_IF_ERROR(Prepare());
+  SSL_CTX* const own = context_.get();
+  SSL_CTX_set1_verify_cert_store(other, SSL_CTX_get_cert_store(own));
+  X509* const certificate = SSL_CTX_get0_certificate(own);
+  if (certificate == nullptr) return absl::OkStatus();
+  STACK_OF(X509)* chain = nullptr;
+  SSL_CTX_get0_chain_certs(own, static_cast<void*>(&chain));
+  const int used =
+      SSL_CTX_use_cert_and_key(other, certificate, SSL_CTX_get0_privatekey(own), chain, 1);
+  return used == 1 ? absl::OkStatus() : FileError(files_.cert_file);
+}
+
+absl::Status TlsClient::LoadAuthorities() {
+  SSL_CTX* const context = context_.get();
+  // As in Go, an intermediate authority that is listed is trusted without its root.
+  X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN);
+  if (files_.ca_file.empty() && files_.ca_path.empty()) {
+    SSL_CTX_set_default_verify_paths(context);
+    return absl::OkStatus();
+  }
+  for (const std::string& path : AuthorityFiles()) {
+    // The folder may hold other files, too.
+    if (SSL_CTX_load_verify_file(context, path.c_str()) != 1 && path == files_.ca_file) {
+      return FileError(path);
+    }
+    ERR_clear_error();
+  }
+  return absl::OkStatus();
+}
+
 absl::Status TlsClient::Load() {
   ERR_clear_error();
   context_.reset(SSL_CTX_new(TLS_client_method()));
   SSL_CTX* context = context_.get();
   CHECK(context != nullptr);
   SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
-  if (files_.ca_file.empty() && files_.ca_path.empty()) {
-    SSL_CTX_set_default_verify_paths(context);
-  }
-  if (!files_.ca_file.empty() && SSL_CTX_load_verify_file(context, files_.ca_file.c_str()) != 1) {
-    return FileError(files_.ca_file);
-  }
-  if (!files_.ca_path.empty() && SSL_CTX_load_verify_dir(context, files_.ca_path.c_str()) != 1) {
-    return FileError(files_.ca_path);
-  }
+  loaded_files_ = DescribeFiles();
+  RETURN_IF_ERROR(LoadAuthorities());
   if (!files_.cert_file.empty() &&
       SSL_CTX_use_certificate_chain_file(context, files_.cert_file.c_str()) != 1) {
     return FileError(files_.cert_file);

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -63,11 +64,21 @@ class TlsClient {
   absl::StatusOr<std::unique_ptr<TlsSession>> NewSession(const TlsRequest& request);
   // Reads the files now, unless they have been.
   absl::Status Prepare();
+  // Makes the next use read the files again if one of them has changed since they were read.
+  void ForgetChangedFiles();
+  // Gives another library's context our authorities and certificate, which saves parsing them.
+  absl::Status ApplyTo(SSL_CTX* other);
+  // The files of `ca_file` and `ca_path`.
+  std::vector<std::string> AuthorityFiles() const;
+  const TlsClientFiles& files() const { return files_; }
 
  private:
   absl::Status Load();
+  absl::Status LoadAuthorities();
+  std::string DescribeFiles() const;
 
   TlsClientFiles files_;
+  std::string loaded_files_;  // What DescribeFiles said before they were read.
   std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> context_;
 };
 

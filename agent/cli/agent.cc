@@ -29,10 +29,12 @@
 #include "base/file_owner.h"
 #include "base/handed_sockets.h"
 #include "base/log.h"
+#include "base/monotonic.h"
 #include "base/service_manager.h"
 #include "base/socket.h"
 #include "base/standard_output.h"
 #include "base/status_macros.h"
+#include "base/stop_deadline.h"
 #include "base/trouble.h"
 
 namespace pharos::agent {
@@ -124,13 +126,13 @@ void LetSignalsKill(const std::string& pid_file) {
 int PortOrOff(const SocketAddress& address) { return address.port == 0 ? -1 : int{address.port}; }
 
 // In one write, so that no line of the log can come between its lines.
-void PrintBanner(const Agent& agent, std::ostream& out) {
+void PrintBanner(const Agent& agent) {
   const BannerFacts facts = {.node_id = agent.node_id(),
                              .lan_port = PortOrOff(agent.lan_address()),
                              .wan_port = PortOrOff(agent.wan_address()),
                              .gossip_encrypted = agent.IsGossipEncrypted()};
-  out << FormatBanner(agent.config(), facts) + "\n==> Log data will now stream in as it occurs:\n\n"
-      << std::flush;
+  WriteToStandardOutput(FormatBanner(agent.config(), facts) +
+                        "\n==> Log data will now stream in as it occurs:\n\n");
 }
 
 void LogNotes(const LoadedConfig& loaded) {
@@ -157,12 +159,8 @@ constexpr absl::Duration kLogHeldMax = absl::Seconds(10);
 class AgentRun {
  public:
   AgentRun(const ConfigRequest& request, LoadedConfig loaded, const sigset_t& taken,
-           ServiceManager& manager, std::ostream& out)
-      : request_(request),
-        loaded_(std::move(loaded)),
-        taken_(taken),
-        manager_(manager),
-        out_(out) {}
+           ServiceManager& manager)
+      : request_(request), loaded_(std::move(loaded)), taken_(taken), manager_(manager) {}
 
   absl::Status Start();
   // Until a signal ends it. `left`: whether it was told to leave its cluster.
@@ -187,7 +185,6 @@ class AgentRun {
   const LoadedConfig loaded_;
   const sigset_t& taken_;
   ServiceManager& manager_;
-  std::ostream& out_;
   HandedSockets sockets_ = HandedSockets::FromEnvironment();
   std::unique_ptr<Agent> agent_;
   std::unique_ptr<PidFile> pid_file_;
@@ -238,10 +235,10 @@ absl::Status AgentRun::Start() {
   std::optional<HeldLogLines> held(std::in_place, kLogHeldMax);
   RETURN_IF_ERROR(StartLog(config().log));
   AllowManyFiles();
-  out_ << "==> Starting Pharos agent...\n" << std::flush;
+  WriteToStandardOutput("==> Starting Pharos agent...\n");
   // Whoever waits for a DNS answer then finds the log of the start.
   RETURN_IF_ERROR(StartAgent([&](const Agent& agent) {
-    PrintBanner(agent, out_);
+    PrintBanner(agent);
     held.reset();
     LogNotes(loaded_);
   }));
@@ -253,7 +250,7 @@ absl::Status AgentRun::Start() {
   ReportTrouble("agent", "The pid_file is not written", pid_file.status());
   if (pid_file.ok()) pid_file_ = *std::move(pid_file);
   agent_->LogStarted();
-  out_ << "==> Pharos agent running!\n" << std::flush;
+  WriteToStandardOutput("==> Pharos agent running!\n");
   ShowStatus();
   manager_.Ready();
   return absl::OkStatus();
@@ -330,15 +327,24 @@ absl::Status AgentRun::Restart(const std::vector<std::function<void(absl::Status
   agent_.reset();
   pid_file_.reset();
   manager_.ToEnvironment();
+  FlushStandardOutput();
   return sockets.ReplaceProcess();
 }
 
 absl::Status AgentRun::Run(bool& left) {
+  uint64_t ticked_ms = NowMs();
   while (true) {
-    const int signal = TakeSignal(taken_, TickInterval());
+    // Signals that come more often than ticks must not put these off.
+    const absl::Duration until_tick =
+        TickInterval() - absl::Milliseconds(static_cast<int64_t>(NowMs() - ticked_ms));
+    if (until_tick <= absl::ZeroDuration()) {
+      RETURN_IF_ERROR(OnTick());
+      ticked_ms = NowMs();
+      continue;
+    }
+    const int signal = TakeSignal(taken_, until_tick);
     switch (signal) {
       case 0:
-        RETURN_IF_ERROR(OnTick());
         break;
       case SIGHUP:
         if (const auto restarts = agent_->TakeRestarts(); !restarts.empty()) {
@@ -354,19 +360,20 @@ absl::Status AgentRun::Run(bool& left) {
         manager_.Stopping();
         LetSignalsKill(config().pid_file);
         RETURN_IF_ERROR(agent_->failure());
-        out_ << "==> Caught a signal to stop; stopping the agent\n" << std::flush;
+        WriteToStandardOutput("==> Caught a signal to stop; stopping the agent\n");
         if (LeavesAt(signal, config(), *agent_)) {
-          out_ << "==> Gracefully shutting down agent...\n" << std::flush;
+          WriteToStandardOutput("==> Gracefully shutting down agent...\n");
           agent_->Leave();
         }
         left = agent_->left();
+        EndIfStopTakesTooLong();
         return absl::OkStatus();
     }
   }
 }
 
 // `left`: whether the agent ended because it was told to leave its cluster.
-absl::Status Run(const ParsedFlags& parsed, std::ostream& out, bool& left) {
+absl::Status Run(const ParsedFlags& parsed, bool& left) {
   ServiceManager manager = ServiceManager::FromEnvironment();
   // The Raft log is written by libuv's pool of threads; others may keep some of them waiting.
   // Before libuv is first used.
@@ -381,7 +388,8 @@ absl::Status Run(const ParsedFlags& parsed, std::ostream& out, bool& left) {
       PHAROS_LOG(kWarn, "agent", "%s", std::string(given.message()));
     }
   };
-  AgentRun run(request, std::move(loaded), taken, manager, out);
+  EndIfStopSignalIsIgnored();
+  AgentRun run(request, std::move(loaded), taken, manager);
   RETURN_IF_ERROR(run.Start());
   return run.Run(left);
 }
@@ -395,7 +403,9 @@ int RunAgent(Arguments arguments, const Streams& streams) {
       AgentFlags(), arguments, streams, parsed);
   if (done) return *done;
   bool left = false;
-  if (const absl::Status ended = Run(parsed, streams.out, left); !ended.ok()) {
+  const absl::Status ended = Run(parsed, left);
+  FlushStandardOutput();
+  if (!ended.ok()) {
     streams.err << "==> " << std::string(ended.message()) << "\n";
     return kExitError;
   }

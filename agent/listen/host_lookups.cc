@@ -1,14 +1,10 @@
 #include "agent/listen/host_lookups.h"
 
 #include <netdb.h>
-#include <pthread.h>
 
 #include <algorithm>
-#include <cstring>
-#include <thread>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 
 namespace pharos::agent {
@@ -19,37 +15,16 @@ constexpr absl::Duration kLookupRetryMax = absl::Seconds(4);
 constexpr absl::Duration kLookupRefresh = absl::Seconds(30);
 constexpr size_t kHostAddressesMax = 16;
 
-// The C library does not find a name with a final dot in /etc/hosts; Go, and so Consul, does.
-// Returns null unless the name is found without the dot, and without a search domain.
-addrinfo* LookUpWithoutFinalDot(const std::string& name, addrinfo hints) {
-  hints.ai_flags = AI_CANONNAME;
-  addrinfo* found = nullptr;
-  const std::string relative = name.substr(0, name.size() - 1);
-  if (getaddrinfo(relative.c_str(), nullptr, &hints, &found) != 0) return nullptr;
-  if (absl::EqualsIgnoreCase(found->ai_canonname, relative)) return found;
-  freeaddrinfo(found);
-  return nullptr;
-}
-
-// Blocks.
-HostLookups::Addresses LookUpHost(const std::string& name) {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_DGRAM;
-  addrinfo* found = nullptr;
-  if (const int error = getaddrinfo(name.c_str(), nullptr, &hints, &found); error != 0) {
-    found = name.ends_with('.') ? LookUpWithoutFinalDot(name, hints) : nullptr;
-    if (found == nullptr) {
-      return absl::UnavailableError(absl::StrFormat("its lookup failed: %s", gai_strerror(error)));
-    }
+HostLookups::Addresses ChooseAddresses(const HostAddresses& found) {
+  if (found.error != 0) {
+    return absl::UnavailableError(
+        absl::StrFormat("its lookup failed: %s", gai_strerror(found.error)));
   }
   std::map<std::string, IpAddress> v4, v6;  // By text: each once, in an order that stays.
-  for (const addrinfo* entry = found; entry != nullptr; entry = entry->ai_next) {
-    sockaddr_storage storage{};
-    std::memcpy(&storage, entry->ai_addr, std::min<size_t>(entry->ai_addrlen, sizeof storage));
-    const IpAddress ip = SocketAddress::FromSockaddr(storage).ip;
+  for (const sockaddr_storage& address : found.addresses) {
+    const IpAddress ip = SocketAddress::FromSockaddr(address).ip;
     (ip.is_v4() ? v4 : v6).emplace(ip.ToString(), ip);
   }
-  freeaddrinfo(found);
   std::vector<IpAddress> addresses;
   for (const auto& [text, ip] : v4.empty() ? v6 : v4) {
     if (addresses.size() < kHostAddressesMax) addresses.push_back(ip);
@@ -60,11 +35,7 @@ HostLookups::Addresses LookUpHost(const std::string& name) {
 }  // namespace
 
 HostLookups::HostLookups(Loop& loop, std::function<void()> changed)
-    : changed_(std::move(changed)),
-      mailbox_(std::make_shared<LoopMailbox>(loop)),
-      timer_(loop.uv()) {}
-
-HostLookups::~HostLookups() { mailbox_->Close(); }
+    : loop_(loop.uv()), changed_(std::move(changed)), timer_(loop.uv()) {}
 
 HostLookups::Addresses HostLookups::Find(const std::string& name) {
   if (hosts_.empty()) timer_.Every(kLookupTick, [this] { OnTick(); });
@@ -88,21 +59,17 @@ void HostLookups::RetryNow() {
   }
 }
 
-// A thread of its own rather than libuv's pool: a loop cannot end while it has a request there, and
-// a lookup that gets no reply would delay the agent's stop by the resolver's timeouts.
 void HostLookups::Start(const std::string& name, Host& host) {
-  host.in_flight = true;
-  std::thread([this, name, mailbox = mailbox_] {
-    pthread_setname_np(pthread_self(), "host-lookup");
-    LoopMailbox::Post(mailbox, [this, name, found = LookUpHost(name)] { Finish(name, found); });
-  }).detach();
+  host.in_flight = std::make_unique<HostLookup>(
+      loop_, name,
+      [this, name](const HostAddresses& found) { Finish(name, ChooseAddresses(found)); });
 }
 
 void HostLookups::Finish(const std::string& name, Addresses found) {
   const auto entry = hosts_.find(name);
   if (entry == hosts_.end()) return;
   Host& host = entry->second;
-  host.in_flight = false;
+  host.in_flight.reset();
   host.has_result = true;
   host.retry_interval = found.ok()
                             ? absl::ZeroDuration()

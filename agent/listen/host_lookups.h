@@ -11,9 +11,9 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "base/host_lookup.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
-#include "base/loop_mailbox.h"
 
 namespace pharos::agent {
 
@@ -24,7 +24,6 @@ class HostLookups {
 
   // Calls `changed` whenever Find returns something else for a name.
   HostLookups(Loop& loop, std::function<void()> changed);
-  ~HostLookups();
   HostLookups(const HostLookups&) = delete;
   HostLookups& operator=(const HostLookups&) = delete;
 
@@ -41,7 +40,7 @@ class HostLookups {
  private:
   struct Host {
     Addresses addresses = absl::UnavailableError("the lookup has not finished");
-    bool in_flight = false;
+    std::unique_ptr<HostLookup> in_flight;
     bool has_result = false;
     absl::Duration wait;  // Until the next lookup.
     absl::Duration retry_interval;
@@ -51,8 +50,8 @@ class HostLookups {
   void Finish(const std::string& name, Addresses found);
   void OnTick();
 
+  uv_loop_t* const loop_;
   std::function<void()> changed_;
-  std::shared_ptr<LoopMailbox> mailbox_;  // Shared with the threads, which may outlive this.
   std::map<std::string, Host> hosts_;
   LoopTimer timer_;
 };

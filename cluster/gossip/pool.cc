@@ -82,15 +82,6 @@ struct Pool::JoinJob {
   JoinDone done;
 };
 
-struct Pool::Resolution {
-  uv_getaddrinfo_t request;
-  Pool* pool;
-  std::shared_ptr<std::atomic<bool>> alive;
-  std::shared_ptr<JoinJob> job;
-  std::string given;
-  uint16_t port;
-};
-
 struct Pool::Discovery {
   uv_work_t request;
   Pool* pool;
@@ -227,6 +218,7 @@ void Pool::CloseAll() {
   snapshot_timer_.reset();
   retry_timer_.reset();
   streams_.clear();
+  lookups_.clear();
   if (udp_poll_ != nullptr) {
     uv_close(reinterpret_cast<uv_handle_t*>(&udp_poll_->poll),
              [](uv_handle_t* handle) { delete static_cast<Poll*>(handle->data); });
@@ -615,40 +607,23 @@ void Pool::Resolve(const std::shared_ptr<JoinJob>& job, const std::string& given
   if (const std::optional<IpAddress> ip = IpAddress::Parse(address->host)) {
     return JoinResolved(job, given, {{*ip, address->port}});
   }
-  auto* const resolution = new Resolution{.request = {},
-                                          .pool = this,
-                                          .alive = alive_,
-                                          .job = job,
-                                          .given = given,
-                                          .port = address->port};
-  resolution->request.data = resolution;
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_DGRAM;
-  const int error = uv_getaddrinfo(
-      loop_.uv(), &resolution->request,
-      [](uv_getaddrinfo_t* request, int failed, addrinfo* found) {
-        const std::unique_ptr<Resolution> ended(static_cast<Resolution*>(request->data));
+  const auto place = lookups_.emplace(lookups_.end());
+  *place = std::make_unique<HostLookup>(
+      loop_.uv(), address->host,
+      [this, place, job, given, port = address->port](const HostAddresses& found) {
+        lookups_.erase(place);
         std::vector<SocketAddress> addresses;
-        for (const addrinfo* at = found; at != nullptr; at = at->ai_next) {
-          sockaddr_storage storage{};
-          std::memcpy(&storage, at->ai_addr, at->ai_addrlen);
-          addresses.push_back({SocketAddress::FromSockaddr(storage).ip, ended->port});
+        addresses.reserve(found.addresses.size());
+        for (const sockaddr_storage& each : found.addresses) {
+          addresses.push_back({SocketAddress::FromSockaddr(each).ip, port});
         }
-        uv_freeaddrinfo(found);
-        if (!*ended->alive) return;
-        if (failed != 0) {
-          ended->job->errors[ended->given] =
-              absl::StrFormat("Failed to resolve %s: %s", ended->given, uv_strerror(failed));
+        if (found.error != 0) {
+          job->errors[given] =
+              absl::StrFormat("Failed to resolve %s: %s", given, gai_strerror(found.error));
         }
-        ended->pool->JoinResolved(ended->job, ended->given, addresses);
-        ended->pool->Flush();
-      },
-      address->host.c_str(), nullptr, &hints);
-  if (error != 0) {
-    delete resolution;
-    job->errors[given] = uv_strerror(error);
-    FinishAddress(job);
-  }
+        JoinResolved(job, given, addresses);
+        Flush();
+      });
 }
 
 void Pool::JoinResolved(const std::shared_ptr<JoinJob>& job, const std::string& given,

@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <string>
@@ -15,6 +16,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/cidr.h"
+#include "base/host_lookup.h"
 #include "base/loop.h"
 #include "base/socket.h"
 #include "cluster/gossip/line_limit.h"
@@ -117,7 +119,6 @@ class Pool {
  private:
   struct Poll;
   struct JoinJob;
-  struct Resolution;
   struct Discovery;
 
   Pool(Loop& loop, PoolOptions options, PoolEvents events);
@@ -197,6 +198,7 @@ class Pool {
   bool left_ = false;
   // False once this is closed.
   std::shared_ptr<std::atomic<bool>> alive_ = std::make_shared<std::atomic<bool>>(true);
+  std::list<std::unique_ptr<HostLookup>> lookups_;  // Of names to join.
 
   absl::Time refused_logged_ = absl::InfinitePast();
   uint64_t refused_since_ = 0;
