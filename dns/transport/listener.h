@@ -28,6 +28,7 @@ struct ReplyPath {
   // UDP on a wildcard address: the address that was asked, which the answer must leave from.
   IpAddress local_ip;
   bool local_ip_known = false;
+  uint32_t local_interface = 0;  // The index, if that address is link-local.
   // TCP: which connection, whose number is never used again for another, and how long it is kept
   // open without a query.
   uint64_t connection_id = 0;

@@ -16,17 +16,21 @@ namespace {
 // Enough for a burst of some thousand queries while a batch is answered; the kernel's default holds
 // about two hundred.
 constexpr int kReceiveBufferOctets = 4 << 20;
+// Replies to a client that does not answer ARP wait in the kernel for 3 s and count against the
+// send buffer, up to 208 KiB for each such client. That is also the default size of the buffer.
+constexpr int kSendBufferBytes = 8 << 20;
 
 // The address a datagram was sent to, from its control data.
-bool ReadLocalAddress(const msghdr& header, IpAddress& local) {
+bool ReadLocalAddress(const msghdr& header, ReplyPath& path) {
   for (cmsghdr* c = CMSG_FIRSTHDR(&header); c != nullptr;
        c = CMSG_NXTHDR(const_cast<msghdr*>(&header), c)) {
     if (c->cmsg_level == IPPROTO_IP && c->cmsg_type == IP_PKTINFO) {
       in_pktinfo info;
       std::memcpy(&info, CMSG_DATA(c), sizeof info);
       std::array<uint8_t, 4> octets;
-      std::memcpy(octets.data(), &info.ipi_addr, octets.size());
-      local = IpAddress::V4(octets);
+      // For a broadcast, ipi_addr is no address that a reply can leave from.
+      std::memcpy(octets.data(), &info.ipi_spec_dst, octets.size());
+      path.local_ip = IpAddress::V4(octets);
       return true;
     }
     if (c->cmsg_level == IPPROTO_IPV6 && c->cmsg_type == IPV6_PKTINFO) {
@@ -34,7 +38,8 @@ bool ReadLocalAddress(const msghdr& header, IpAddress& local) {
       std::memcpy(&info, CMSG_DATA(c), sizeof info);
       std::array<uint8_t, 16> octets;
       std::memcpy(octets.data(), &info.ipi6_addr, octets.size());
-      local = IpAddress::V6(octets);
+      path.local_ip = IpAddress::V6(octets);
+      path.local_interface = IN6_IS_ADDR_LINKLOCAL(&info.ipi6_addr) ? info.ipi6_ifindex : 0;
       return true;
     }
   }
@@ -65,8 +70,10 @@ absl::Time ReadArrival(const msghdr& header) {
   return absl::InfinitePast();
 }
 
-// Writes control data that makes a datagram leave from `local`; returns its length.
-size_t WriteLocalAddress(const IpAddress& local, MutableOctets control) {
+// Writes control data that makes a datagram leave from the path's local address; returns its
+// length.
+size_t WriteLocalAddress(const ReplyPath& path, MutableOctets control) {
+  const IpAddress& local = path.local_ip;
   std::memset(control.data(), 0, control.size());
   auto* c = reinterpret_cast<cmsghdr*>(control.data());
   if (local.is_v4()) {
@@ -80,6 +87,7 @@ size_t WriteLocalAddress(const IpAddress& local, MutableOctets control) {
   }
   in6_pktinfo info{};
   std::memcpy(&info.ipi6_addr, local.octets().data(), 16);
+  info.ipi6_ifindex = path.local_interface;
   c->cmsg_level = IPPROTO_IPV6;
   c->cmsg_type = IPV6_PKTINFO;
   c->cmsg_len = CMSG_LEN(sizeof info);
@@ -108,6 +116,10 @@ UdpListener::UdpListener(uv_loop_t* loop, Socket socket, QueryHandler& handler)
   // As much as the host allows; net.core.rmem_max bounds it without an error.
   setsockopt(socket_.fd(), SOL_SOCKET, SO_RCVBUF, &kReceiveBufferOctets,
              sizeof kReceiveBufferOctets);
+  // The first needs CAP_NET_ADMIN; net.core.wmem_max bounds the second.
+  for (const int option : {SO_SNDBUFFORCE, SO_SNDBUF}) {
+    if (setsockopt(socket_.fd(), SOL_SOCKET, option, &kSendBufferBytes, sizeof(int)) == 0) break;
+  }
   for (size_t i = 0; i < kBatch; ++i) {
     requests_[i].vector = {requests_[i].octets.data(), kRequestOctetsMax};
     received_[i].msg_hdr.msg_name = &requests_[i].from;
@@ -212,12 +224,12 @@ void UdpListener::HandleBatch(int count) {
       continue;
     }
     ReadClient(request.from, path.client);
-    if (wildcard_) path.local_ip_known = ReadLocalAddress(header, path.local_ip);
+    if (wildcard_) path.local_ip_known = ReadLocalAddress(header, path);
     const size_t octets = handler_.HandleAhead(i, messages_[i], path, replies_.Room()).value_or(0);
     if (octets == 0) continue;
     ReplyTarget target{&request.from, header.msg_namelen, {}};
     if (path.local_ip_known) {
-      const size_t control_octets = WriteLocalAddress(path.local_ip, request.control.octets);
+      const size_t control_octets = WriteLocalAddress(path, request.control.octets);
       target.local = Octets(request.control.octets).first(control_octets);
     }
     replies_.Add(target, octets);
@@ -236,7 +248,7 @@ void UdpListener::Send(const ReplyPath& path, Octets message) {
   Late& late = late_[late_next_++ % kBatch];
   ReplyTarget target{&late.to, path.client.ToSockaddr(late.to), {}};
   if (path.local_ip_known) {
-    const size_t octets = WriteLocalAddress(path.local_ip, late.control.octets);
+    const size_t octets = WriteLocalAddress(path, late.control.octets);
     target.local = Octets(late.control.octets).first(octets);
   }
   replies_.Add(target, message.size());
@@ -258,7 +270,7 @@ void UdpListener::SendAtOnce(const ReplyPath& path, Octets message) {
   header.msg_iovlen = 1;
   if (path.local_ip_known) {
     header.msg_control = control.octets.data();
-    header.msg_controllen = WriteLocalAddress(path.local_ip, control.octets);
+    header.msg_controllen = WriteLocalAddress(path, control.octets);
   }
   const bool sent = sendmsg(socket_.fd(), &header, MSG_DONTWAIT) >= 0;
   (sent ? counters_.replies.sent : counters_.replies.send_failed).Add();
