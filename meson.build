@@ -100,8 +100,15 @@ raft = declare_dependency(dependencies: [
   dependency('raft', version: ['>= 0.22.1', '< 0.23'], include_type: 'system').partial_dependency(
     compile_args: true, includes: true),
   cpp.find_library('raft', static: true), dependency('liblz4', include_type: 'system'), libuv],
-  # cluster/raft/named_temp_files.cc
-  link_args: ['-Wl,--wrap=UvOsOpen,--wrap=UvOsClose,--wrap=UvOsLinkat'])
+  link_args: [
+    # cluster/raft/named_temp_files.cc
+    '-Wl,--wrap=UvOsOpen,--wrap=UvOsClose,--wrap=UvOsLinkat',
+    # cluster/raft/plain_writes.cc
+    '-Wl,--wrap=UvFsProbeCapabilities,--wrap=UvOsIoSetup,--wrap=UvOsIoDestroy',
+    '-Wl,--wrap=UvOsIoSubmit,--wrap=UvOsIoGetevents',
+    # cluster/raft/file_errors.cc
+    '-Wl,--wrap=UvFsAllocateFile,--wrap=UvFsCreateTempFile,--wrap=UvFsFinalizeTempFile',
+    '-Wl,--wrap=UvFsFileSize,--wrap=UvFsReadFile'])
 re2 = dependency('re2', include_type: 'system')
 spdlog = dependency('spdlog', version: '>= 1.10', include_type: 'system')
 urcu = dependency('liburcu-memb', version: '>= 0.13', include_type: 'system')

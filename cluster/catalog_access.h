@@ -40,7 +40,8 @@ struct ConsensusCounters {
   std::atomic<bool> healthy{true};
   std::atomic<uint64_t> leader_changes{0}, forwarded{0}, unknown_outcomes{0}, confirm_rounds{0};
   std::atomic<uint64_t> snapshots_taken{0}, snapshots_installed{0}, snapshots_sent{0};
-  std::atomic<uint64_t> messages_dropped{0}, disk_full{0};
+  std::atomic<uint64_t> messages_dropped{0}, disk_full{0}, snapshots_failed{0};
+  std::atomic<uint64_t> log_bytes{0}, proposal_bytes{0};
   // From a proposal until it is visible: of all, and of those that register or deregister.
   DurationHistogram commit, registration, deregistration;
 };

@@ -27,11 +27,14 @@ void ProposalQueue::Add(catalog::v1::Command command, CatalogAccess::Author auth
       if (!IsUtf8(secret)) secret = ToUtf8(secret);
     }
   }
+  const size_t bytes = command.ByteSizeLong();
   std::unique_lock lock(mutex_);
+  const uint64_t waiting_bytes = counters_.proposal_bytes.load(std::memory_order_relaxed);
   absl::Status refused;
   if (closed_) {
     refused = absl::UnavailableError("the agent is stopping; nothing was changed");
-  } else if (outstanding_.load(std::memory_order_relaxed) >= kProposalsMax) {
+  } else if (outstanding_.load(std::memory_order_relaxed) >= kProposalsMax ||
+             (waiting_bytes > 0 && waiting_bytes + bytes > kBytesMax)) {
     ++counters_.refused;
     refused = absl::ResourceExhaustedError(
         "too many changes are waiting; nothing was changed, try again");
@@ -42,8 +45,9 @@ void ProposalQueue::Add(catalog::v1::Command command, CatalogAccess::Author auth
   }
   ++counters_.proposals;
   outstanding_.fetch_add(1, std::memory_order_relaxed);
+  counters_.proposal_bytes.fetch_add(bytes, std::memory_order_relaxed);
   const bool wake = waiting_.empty();
-  CatalogAccess::Done counted = Counted(command, std::move(done));
+  CatalogAccess::Done counted = Counted(command, bytes, std::move(done));
   waiting_.push_back({std::move(command), std::move(author), std::move(counted)});
   lock.unlock();
   // Whoever finds the queue empty wakes the thread; those who come before it runs join in. Without
@@ -51,14 +55,15 @@ void ProposalQueue::Add(catalog::v1::Command command, CatalogAccess::Author auth
   if (wake) loop_.Post(drain_);
 }
 
-CatalogAccess::Done ProposalQueue::Counted(const catalog::v1::Command& command,
+CatalogAccess::Done ProposalQueue::Counted(const catalog::v1::Command& command, size_t bytes,
                                            CatalogAccess::Done done) {
   // A batch is made by an agent about its own registrations; what it begins with says which way.
   const catalog::v1::Command& first =
       command.batch().commands_size() > 0 ? command.batch().commands(0) : command;
-  return [this, registers = first.has_register_(), deregisters = first.has_deregister(),
+  return [this, bytes, registers = first.has_register_(), deregisters = first.has_deregister(),
           added_ns = uv_hrtime(), done = std::move(done)](absl::StatusOr<uint64_t> outcome) {
     outstanding_.fetch_sub(1, std::memory_order_relaxed);
+    counters_.proposal_bytes.fetch_sub(bytes, std::memory_order_relaxed);
     if (outcome.ok()) {
       const uint64_t took_ns = uv_hrtime() - added_ns;
       counters_.commit.Add(took_ns);

@@ -19,6 +19,8 @@ class ProposalQueue {
  public:
   // Proposals without an outcome, taken or not; one more is refused.
   static constexpr size_t kProposalsMax = 16384;
+  // The same of their encoded size. A single larger one is accepted while no other waits.
+  static constexpr size_t kBytesMax = size_t{64} << 20;
 
   struct Proposal {
     catalog::v1::Command command;
@@ -39,7 +41,8 @@ class ProposalQueue {
   void Close();
 
  private:
-  CatalogAccess::Done Counted(const catalog::v1::Command& command, CatalogAccess::Done done);
+  CatalogAccess::Done Counted(const catalog::v1::Command& command, size_t bytes,
+                              CatalogAccess::Done done);
 
   Loop& loop_;
   const Clock& clock_;

@@ -17,18 +17,19 @@
 #include "base/status_macros.h"
 #include "base/utf8.h"
 #include "cluster/follow/freshness_limits.h"
+#include "cluster/raft/image_file.h"
 #include "cluster/raft/memory_disk.h"
 
 namespace pharos::cluster {
 namespace {
 
-constexpr absl::Duration kLastSnapshotMax = absl::Seconds(10);
+constexpr absl::Duration kLastSnapshotMax = absl::Seconds(4);
 constexpr uint64_t kPulseMs = 1000;
 constexpr absl::Duration kStaleAfter = absl::Milliseconds(kStaleAfterMs);
 constexpr absl::Duration kOwnChangesAfter = absl::Milliseconds(kOwnChangesAfterMs);
 constexpr uint64_t kRecordContactMs = 10'000;
 // Of messages that the raft thread has not read yet.
-constexpr size_t kInboxOctetsMax = size_t{256} << 20;
+constexpr size_t kInboxOctetsMax = size_t{64} << 20;
 
 ServerCatalogOptions InMemory(std::string datacenter) {
   ServerCatalogOptions options;
@@ -38,6 +39,12 @@ ServerCatalogOptions InMemory(std::string datacenter) {
 
 LastContact::LogPosition PositionOf(const RaftEngine& engine) {
   return {.applied = engine.last_applied(), .last = engine.last_index()};
+}
+
+// libraft has no checksum for a snapshot, and stores one that it receives before it is read.
+absl::Status CheckSnapshot(const RaftBuffer& data) {
+  return ReadImageFile({data.data(), data.size()},
+                       [](std::string_view) { return absl::OkStatus(); });
 }
 
 // DataLoss with the way out of it.
@@ -136,7 +143,9 @@ absl::Status ServerCatalog::MakeNode() {
                     .election_timeout_ms = options_.election_timeout_ms,
                     .heartbeat_ms = options_.heartbeat_ms,
                     .snapshot_entries = options_.snapshot_entries,
-                    .trailing_entries = options_.trailing_entries};
+                    .snapshot_octets = options_.snapshot_bytes,
+                    .trailing_entries = options_.trailing_entries,
+                    .trailing_bytes = options_.trailing_bytes};
   options.hold = options_.hold;
   options.autopilot = options_.autopilot;
   options.seed = SecureRandomU64();
@@ -260,11 +269,12 @@ void ServerCatalog::StopNode() {
   if (directory_ != nullptr && engine_started_) {
     const absl::Time deadline = absl::Now() + kLastSnapshotMax;
     bool pending = false;
+    const uint64_t full_count = disk_->full_count();
     loop_->PostAndWait([&] {
       pending = node_->snapshot_pending();
       if (pending) node_->RequestSnapshot();
     });
-    while (pending && absl::Now() < deadline) {
+    while (pending && absl::Now() < deadline && disk_->full_count() == full_count) {
       absl::SleepFor(absl::Milliseconds(5));
       loop_->PostAndWait(
           [&] { pending = node_->snapshot_pending() && node_->is_snapshot_under_way(); });
@@ -486,6 +496,8 @@ void ServerCatalog::UpdateGauges() {
   counters_.snapshots_taken = engine.counters().snapshots_taken;
   counters_.snapshots_installed = engine.counters().snapshots_installed;
   counters_.snapshots_sent = engine.counters().snapshots_sent;
+  counters_.snapshots_failed = engine.counters().snapshots_failed;
+  counters_.log_bytes = engine.log_bytes();
   counters_.disk_full = disk_->full_count();
   if (directory_ != nullptr && !node_->state_machine().cluster_id().empty() &&
       (directory_->reached_index() == 0 || engine.snapshot_index() > directory_->reached_index())) {
@@ -586,6 +598,14 @@ void ServerCatalog::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
   const auto sent = [this, to] { loop_->Post([this, to] { node_->SnapshotSent(to); }); };
   const std::optional<peer::v1::Server> server = node_->FindServer(to);
   if (client_ == nullptr || !server || server->address().empty()) return sent();
+  if (const absl::Status sound = CheckSnapshot(*data); !sound.ok()) {
+    PHAROS_LOG(kError, "agent.raft",
+               "The snapshot on this server's disk is damaged, so a new one is written. Check the "
+               "disk: %s",
+               std::string(sound.message()));
+    node_->ReplaceSnapshot();
+    return sent();
+  }
   PHAROS_LOG(kInfo, "agent.server", "Sending a snapshot: server=%s octets=%d", server->name(),
              data->size());
   client_->SendSnapshot(to, server->address(), std::move(info), std::move(data), sent);
@@ -614,6 +634,7 @@ absl::Status ServerCatalog::OnPeer(const peer::v1::Server& from, uint64_t to,
   if (cluster_id.empty()) {
     known = absl::FailedPreconditionError("a server of no cluster has nothing to say");
   } else if (ours.empty()) {
+    // Holds up a thread of gRPC's, but only once, and before this server takes part in Raft.
     loop_->PostAndWait([&] { known = AdoptCluster(cluster_id); });
   } else if (cluster_id != ours) {
     known = absl::FailedPreconditionError(
@@ -667,6 +688,12 @@ void ServerCatalog::ReadInbox() {
 
 void ServerCatalog::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, RaftBuffer data,
                                std::function<void(absl::Status)> done) {
+  // Leaders of earlier versions send it unchecked.
+  if (const absl::Status sound = CheckSnapshot(data); !sound.ok()) {
+    PHAROS_LOG(kError, "agent.raft", "Refused a damaged snapshot. Check the leader's disk: %s",
+               std::string(sound.message()));
+    return done(sound);
+  }
   auto shared = std::make_shared<RaftBuffer>(std::move(data));
   const bool posted = loop_->Post([this, from, info = std::move(info), shared, done] {
     PHAROS_LOG(kInfo, "agent.server", "Received a snapshot: index=%d octets=%d", info.last_index(),
@@ -723,6 +750,7 @@ std::string ServerCatalog::NewClusterId() { return NewUuid(); }
 
 void ServerCatalog::OnFatal(const std::string& why) {
   PHAROS_LOG(kError, "agent.raft", "This server stops at once, so as to do no harm: %s", why);
+  alarm(5);  // Standard error may be a pipe that nobody reads.
   std::cerr << "==> " << why << '\n';
   // No destructor may run: what they would write is what must not be written.
   _exit(1);

@@ -63,6 +63,8 @@ struct ServerCatalogOptions {
   uint32_t heartbeat_ms = 100;
   uint32_t snapshot_entries = 16384;
   uint32_t trailing_entries = 8192;
+  uint64_t snapshot_bytes = RaftEngineOptions().snapshot_octets;
+  uint64_t trailing_bytes = RaftEngineOptions().trailing_bytes;
   AutopilotOptions autopilot;
   // Who may change what. Borrowed; null: everybody everything.
   const acl::AccessControl* access = nullptr;

@@ -59,6 +59,8 @@ void BuildCluster(const Settings& settings, Config& config) {
   settings.Read("performance.rpc_hold_timeout", cluster.hold_timeout);
   settings.ReadInt("raft_snapshot_threshold", 1, kIntMax, cluster.snapshot_threshold);
   settings.ReadInt("raft_trailing_logs", 1, kIntMax, cluster.trailing_logs);
+  settings.ReadInt("raft_snapshot_bytes", kOctetsLeast, kOctetsMost, cluster.snapshot_bytes);
+  settings.ReadInt("raft_trailing_bytes", kOctetsLeast, kOctetsMost, cluster.trailing_bytes);
   settings.Read("autopilot.cleanup_dead_servers", cluster.autopilot.cleanup_dead_servers);
   settings.Read("autopilot.last_contact_threshold", cluster.autopilot.last_contact_threshold);
   settings.ReadInt("autopilot.max_trailing_logs", 0, kIntMax, cluster.autopilot.max_trailing_logs);

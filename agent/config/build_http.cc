@@ -69,6 +69,7 @@ void BuildHttp(const Settings& settings, Config& config) {
   settings.Read("http_config.allow_write_http_from", http.allow_write_http_from);
   CheckCidrs(settings, http);
   ReadOrigins(settings, http);
+  settings.ReadInt("limits.http_max_body_bytes", 1 << 20, 1 << 30, http.body_bytes_max);
   int head_octets_max = 0;  // 0: ours.
   settings.ReadInt("http_config.max_header_bytes", 0, kIntMax, head_octets_max);
   if (head_octets_max > 0) http.head_octets_max = std::max(head_octets_max, kHeadOctetsMin);

@@ -123,6 +123,7 @@ struct HttpConfig {
   std::vector<std::string> allow_write_http_from;  // CIDR blocks; empty: from everywhere.
   std::vector<std::string> allowed_origins;  // Of pages that may write (http/server/origin.h).
   int head_octets_max = 1 << 20;
+  int body_bytes_max = 16 << 20;
   int connections_per_client_max = 200;  // 0: no limit.
   absl::Duration https_handshake_timeout = absl::Seconds(5);
   absl::Duration query_time = absl::Minutes(5);  // That a blocking query waits unless it says.
@@ -151,7 +152,7 @@ struct ChecksConfig {
   bool discard_output = false;
   bool agent_tls = false;  // Checks over TLS show the agent's certificate.
   // How long a change of output alone waits for further ones.
-  absl::Duration update_interval = absl::Seconds(3);
+  absl::Duration update_interval = absl::Minutes(5);
 };
 
 struct TelemetryConfig {
@@ -206,6 +207,8 @@ struct ClusterConfig {
   absl::Duration hold_timeout = absl::Seconds(7);  // That requests wait for a leader.
   uint32_t snapshot_threshold = 16384;             // Log entries.
   uint32_t trailing_logs = 10240;                  // Log entries kept behind a snapshot.
+  int64_t snapshot_bytes = int64_t{64} << 20;      // The same two limits in bytes.
+  int64_t trailing_bytes = int64_t{32} << 20;
   AutopilotConfig autopilot;
   CatalogReplica replica = CatalogReplica::kFull;
   std::vector<std::string> prefetch_services;  // Of which an on-demand agent always has all.

@@ -13,6 +13,7 @@
 #include "absl/strings/ascii.h"
 #include "agent/local/leases.h"
 #include "agent/version.h"
+#include "base/standard_output.h"
 #include "dns/forward/uv_resolver.h"
 #include "dns/worker.h"
 #include "http/api/api.h"
@@ -266,6 +267,10 @@ void CollectRaft(const cluster::CatalogAccess& catalog, Families& families) {
   gauge("pharos_raft_last_index", "Newest log entry.", static_cast<double>(counters.last_index));
   gauge("pharos_raft_snapshot_index", "Newest log entry in the last snapshot.",
         static_cast<double>(counters.snapshot_index));
+  gauge("pharos_raft_log_bytes", "Size of the log entries in memory.",
+        static_cast<double>(counters.log_bytes));
+  gauge("pharos_raft_proposal_bytes", "Size of the changes that wait for their outcome.",
+        static_cast<double>(counters.proposal_bytes));
   gauge("pharos_raft_voters", "Servers that vote.", static_cast<double>(counters.voters));
   counter("pharos_raft_leader_changes_total", "Leaders that this server has known.",
           counters.leader_changes);
@@ -278,6 +283,8 @@ void CollectRaft(const cluster::CatalogAccess& catalog, Families& families) {
   counter("pharos_raft_snapshots_installed_total", "Snapshots taken over from a leader.",
           counters.snapshots_installed);
   counter("pharos_raft_snapshots_sent_total", "Snapshots sent to others.", counters.snapshots_sent);
+  counter("pharos_raft_snapshots_failed_total", "Snapshots that could not be written.",
+          counters.snapshots_failed);
   counter("pharos_raft_messages_dropped_total",
           "Messages to other servers dropped because too many were waiting, or nobody was there.",
           counters.messages_dropped);
@@ -635,6 +642,9 @@ void CollectLocal(const LocalAgent& local, absl::Time now, Families& families) {
 void CollectProcess(absl::Time started, Families& families) {
   rusage usage{};
   getrusage(RUSAGE_SELF, &usage);
+  families.Counter("pharos_log_dropped_lines_total",
+                   "Log lines dropped because standard output was not read.",
+                   static_cast<double>(DroppedOutputLines()));
   families.Gauge("process_resident_memory_bytes", "Resident memory.", ResidentOctets());
   families.Counter("process_cpu_seconds_total", "CPU time spent, user and system.",
                    Seconds(usage.ru_utime) + Seconds(usage.ru_stime));

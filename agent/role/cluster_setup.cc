@@ -118,6 +118,8 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
   options.heartbeat_ms = options.election_timeout_ms / kHeartbeatsInElection;
   options.snapshot_entries = config.cluster.snapshot_threshold;
   options.trailing_entries = config.cluster.trailing_logs;
+  options.snapshot_bytes = static_cast<uint64_t>(config.cluster.snapshot_bytes);
+  options.trailing_bytes = static_cast<uint64_t>(config.cluster.trailing_bytes);
   const AutopilotConfig& autopilot = config.cluster.autopilot;
   options.autopilot = {
       .cleanup_dead_servers = autopilot.cleanup_dead_servers,

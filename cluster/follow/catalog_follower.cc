@@ -85,7 +85,7 @@ absl::Status CatalogFollower::TakeChange(const peer::v1::Change& change) {
 }
 
 absl::Status CatalogFollower::Load(Octets image) {
-  RETURN_IF_ERROR(state_.Restore(image));
+  RETURN_IF_ERROR(state_.Restore(image, datacenter_));
   has_catalog_ = true;
   return absl::OkStatus();
 }

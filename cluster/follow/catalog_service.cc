@@ -78,10 +78,14 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
   }
 
   void OnWriteDone(bool ok) override {
+    bool ended = false;
     {
       const std::lock_guard lock(mutex_);
       writing_ = false;
+      ended = ended_;
     }
+    // Only a cancellation ends it during a write.
+    if (ended) return Finish(grpc::Status::CANCELLED);
     if (ok) {
       Send();
     } else {
@@ -114,7 +118,8 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
   void End(const grpc::Status& status) {
     {
       const std::lock_guard lock(mutex_);
-      if (std::exchange(ended_, true)) return;
+      // gRPC forbids Finish while a write is in flight.
+      if (std::exchange(ended_, true) || writing_) return;
     }
     Finish(status);
   }

@@ -68,8 +68,8 @@ struct PeerClient::Shared {
 // something to say.
 class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
  public:
-  Pipe(std::shared_ptr<Shared> shared, uint64_t to, std::string address)
-      : shared_(std::move(shared)), to_(to), address_(std::move(address)) {
+  Pipe(std::shared_ptr<Shared> shared, uint64_t to, std::string address, bool is_main)
+      : shared_(std::move(shared)), to_(to), address_(std::move(address)), is_main_(is_main) {
     stub_ = peer::v1::Peers::NewStub(MakePeerChannel(address_, shared_->credentials, "pipe"));
   }
 
@@ -81,7 +81,9 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
     Stream* write = nullptr;
     {
       const std::lock_guard lock(mutex_);
-      if (closed_ || queued_octets_ + octets > kQueueOctetsMax) return CountDropped();
+      // A single larger message passes, or an entry of that size would block the log for good.
+      const bool is_full = queued_octets_ > 0 && queued_octets_ + octets > kQueueOctetsMax;
+      if (closed_ || is_full) return CountDropped();
       if (stream_ == nullptr) {
         begin = NewStream();
         if (begin == nullptr) return CountDropped();
@@ -258,14 +260,14 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
       queued_octets_ = 0;
       backoff_ms_ = sent ? kReconnectFirstMs : std::min(backoff_ms_ * 2, kReconnectMaxMs);
       retry_at_ms_ = NowMs() + static_cast<uint64_t>(backoff_ms_);
-      log = !closed_ && status != nullptr &&
+      log = is_main_ && !closed_ && status != nullptr &&
             std::exchange(last_error_, status->error_message()) != status->error_message();
     }
     if (log) {
       PHAROS_LOG(kWarn, "agent.server", "Connection to server at %s ended: %s", address_,
                  WhyEnded(*status));
     }
-    if (shared_->options.on_lost != nullptr) shared_->options.on_lost(to_);
+    if (is_main_ && shared_->options.on_lost != nullptr) shared_->options.on_lost(to_);
   }
 
   // False, as its caller returns.
@@ -278,6 +280,7 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
   const std::shared_ptr<Shared> shared_;
   const uint64_t to_;
   const std::string address_;
+  const bool is_main_;  // Else it carries only heartbeats, whose loss concerns nobody.
   std::unique_ptr<peer::v1::Peers::Stub> stub_;
   std::mutex mutex_;
   Stream* stream_ ABSL_GUARDED_BY(mutex_) = nullptr;  // Deletes itself when it is done.
@@ -302,8 +305,7 @@ absl::StatusOr<std::unique_ptr<PeerClient>> PeerClient::Make(PeerClientOptions o
 }
 
 PeerClient::~PeerClient() {
-  for (auto& [id, pipe] : pipes_) pipe->Close();
-  pipes_.clear();
+  KeepOnly({});
   std::unique_lock lock(shared_->mutex);
   shared_->stopped = true;
   for (grpc::ClientContext* context : shared_->contexts) context->TryCancel();
@@ -316,30 +318,37 @@ void PeerClient::SetClusterId(const std::string& cluster_id) {
 }
 
 bool PeerClient::Send(uint64_t to, const std::string& address, peer::v1::Message message) {
-  return PipeTo(to, address).Send(std::move(message));
+  if (message.raft().overtakes()) {
+    return PipeTo(heartbeat_pipes_, to, address).Send(std::move(message));
+  }
+  Pipe& pipe = PipeTo(pipes_, to, address);
+  // Connects ahead of need, as that takes too long once a large entry fills the link.
+  if (message.raft().has_append_entries() && pipe.Reaches()) {
+    PipeTo(heartbeat_pipes_, to, address).Reaches();
+  }
+  return pipe.Send(std::move(message));
 }
 
 bool PeerClient::Reaches(uint64_t to, const std::string& address) {
-  return PipeTo(to, address).Reaches();
+  return PipeTo(pipes_, to, address).Reaches();
 }
 
-PeerClient::Pipe& PeerClient::PipeTo(uint64_t to, const std::string& address) {
-  std::shared_ptr<Pipe>& pipe = pipes_[to];
+PeerClient::Pipe& PeerClient::PipeTo(Pipes& pipes, uint64_t to, const std::string& address) {
+  std::shared_ptr<Pipe>& pipe = pipes[to];
   if (pipe == nullptr || pipe->address() != address) {
     if (pipe != nullptr) pipe->Close();
-    pipe = std::make_shared<Pipe>(shared_, to, address);
+    pipe = std::make_shared<Pipe>(shared_, to, address, &pipes == &pipes_);
   }
   return *pipe;
 }
 
 void PeerClient::KeepOnly(const std::map<uint64_t, std::string>& members) {
-  for (auto at = pipes_.begin(); at != pipes_.end();) {
-    if (members.contains(at->first)) {
-      ++at;
-      continue;
-    }
-    at->second->Close();
-    at = pipes_.erase(at);
+  for (Pipes* const pipes : {&pipes_, &heartbeat_pipes_}) {
+    std::erase_if(*pipes, [&members](const auto& entry) {
+      if (members.contains(entry.first)) return false;
+      entry.second->Close();
+      return true;
+    });
   }
 }
 

@@ -61,10 +61,12 @@ class PeerClient {
   class Pipe;
   struct Shared;
   explicit PeerClient(PeerClientOptions options);
-  Pipe& PipeTo(uint64_t to, const std::string& address);
+  using Pipes = std::map<uint64_t, std::shared_ptr<Pipe>>;
+  Pipe& PipeTo(Pipes& pipes, uint64_t to, const std::string& address);
 
   std::shared_ptr<Shared> shared_;
-  std::map<uint64_t, std::shared_ptr<Pipe>> pipes_;
+  Pipes pipes_;
+  Pipes heartbeat_pipes_;  // For messages that overtake.
 };
 
 }  // namespace pharos::cluster

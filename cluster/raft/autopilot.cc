@@ -6,6 +6,8 @@
 namespace pharos::cluster {
 namespace {
 
+constexpr absl::Duration kBehindMax = absl::Seconds(5);
+
 bool IsTrailing(const AutopilotOptions& options, const AutopilotServer& server,
                 uint64_t last_index) {
   return server.last_index + options.max_trailing_logs < last_index;
@@ -44,6 +46,7 @@ peer::v1::AutopilotResult ToProto(const AutopilotState& state) {
     member.set_last_contact_ms(absl::ToInt64Milliseconds(server.last_contact));
     member.set_last_index(server.last_index);
     member.set_last_term(server.last_term);
+    member.set_behind_ms(absl::ToInt64Milliseconds(server.behind_for));
     member.set_stable_ms(absl::ToInt64Milliseconds(server.stable_for));
   }
   return result;
@@ -63,6 +66,7 @@ AutopilotState FromProto(const peer::v1::AutopilotResult& result) {
     server.last_contact = absl::Milliseconds(member.last_contact_ms());
     server.last_index = member.last_index();
     server.last_term = member.last_term();
+    server.behind_for = absl::Milliseconds(member.behind_ms());
     server.stable_for = absl::Milliseconds(member.stable_ms());
     state.servers.push_back(std::move(server));
   }
@@ -75,6 +79,7 @@ void JudgeHealth(const AutopilotOptions& options, uint64_t leader_last_index,
   state.healthy = true;
   for (AutopilotServer& server : state.servers) {
     server.healthy = server.leader || (server.last_contact <= options.last_contact_threshold &&
+                                       server.behind_for <= kBehindMax &&
                                        !IsTrailing(options, server, leader_last_index));
     state.healthy = state.healthy && server.healthy;
     if (server.role != RaftRole::kVoter) continue;

@@ -39,6 +39,8 @@ struct AutopilotServer {
   absl::Duration last_contact;
   uint64_t last_index = 0;
   uint64_t last_term = 0;
+  // For how long it has lacked an entry that the leader has. Few entries may be many bytes.
+  absl::Duration behind_for;
   bool healthy = false;
   absl::Time stable_since;  // InfinitePast while it is not healthy.
   absl::Duration stable_for;

@@ -102,6 +102,19 @@ TEST(NextChange, KeepsTheDeadWhenToldTo) {
   EXPECT_EQ(NextChange({.min_quorum = 3}, state, {}, 100, 0), std::nullopt);
 }
 
+TEST(JudgeHealth, CallsAServerUnhealthyThatStaysAFewEntriesBehind) {
+  AutopilotState state;
+  AutopilotServer& server = state.servers.emplace_back();
+  server.last_index = 99;
+  server.behind_for = absl::Seconds(1);
+  JudgeHealth({}, 100, state);
+  EXPECT_TRUE(state.healthy);
+  server.behind_for = absl::Seconds(6);
+  state = FromProto(ToProto(state));
+  JudgeHealth({}, 100, state);
+  EXPECT_FALSE(state.healthy);
+}
+
 TEST(JudgeHealth, CountsWhatMayStillFail) {
   AutopilotState state;
   state.servers = {Leader(), Member(2, RaftRole::kVoter, kLately),

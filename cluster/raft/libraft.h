@@ -24,4 +24,9 @@ extern "C" {
 // What raft_uv calls in every turn of its loop to hand requests that are done back to who made
 // them. A disk of another kind has to call it, too, and libraft declares it nowhere in public.
 void LegacyFireCompletedRequests(struct raft* raft);
+// Of its progress.h: what a leader knows of the server at a position of the configuration.
+enum { kProgressProbe = 0, kProgressPipeline = 1 };
+int progressState(struct raft* raft, unsigned position);
+raft_index progressNextIndex(struct raft* raft, unsigned position);
+void progressSetNextIndex(struct raft* raft, unsigned position, raft_index next_index);
 }

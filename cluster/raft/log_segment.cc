@@ -133,8 +133,8 @@ absl::Status CheckMetadata(const std::string& directory) {
     const Octets octets = AsOctets(*file);
     // The two are written in turn, each with the next version.
     const uint64_t version = LoadLittle64(&octets[kFormatOctets]);
-    if (LoadLittle64(octets.data()) == kSegmentFormat && version != 0 &&
-        version % 2 == number % 2) {
+    if (octets.size() == kMetadataOctets && LoadLittle64(octets.data()) == kSegmentFormat &&
+        version != 0 && version % 2 == number % 2) {
       continue;
     }
     return absl::DataLossError(

@@ -56,8 +56,12 @@ bool IsUnsupported(int code) {
 }  // namespace
 
 int __wrap_UvOsOpen(const char* path, int flags, int mode, uv_file* file) {
-  const int code = __real_UvOsOpen(path, flags, mode, file);
-  if ((flags & O_TMPFILE) != O_TMPFILE || !IsUnsupported(code)) return code;
+  const bool unnamed = (flags & O_TMPFILE) == O_TMPFILE;
+  // Such a file gets its name by way of /proc, which a chroot may lack.
+  if (!unnamed || access(kDescriptors, X_OK) == 0) {
+    const int code = __real_UvOsOpen(path, flags, mode, file);
+    if (!unnamed || !IsUnsupported(code)) return code;
+  }
   static std::atomic<uint64_t> count{0};
   const uint64_t number = count.fetch_add(1);
   if (number == 0) {

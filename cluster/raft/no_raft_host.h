@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <cstdlib>
 #include <functional>
+#include <iostream>
 #include <memory>
 #include <string>
 #include <vector>
@@ -22,7 +23,10 @@ class NoRaftHost : public RaftEngineHost {
   std::function<std::vector<std::string>()> TakeImage() override { return {}; }
   absl::Status Restore(Octets) override { return absl::OkStatus(); }
   void RunElsewhere(std::function<void()>, std::function<void()>) override {}
-  [[noreturn]] void OnFatal(const std::string&) override { std::abort(); }
+  [[noreturn]] void OnFatal(const std::string& why) override {
+    std::cerr << "==> " << why << '\n';
+    std::_Exit(1);
+  }
 };
 
 }  // namespace pharos::cluster

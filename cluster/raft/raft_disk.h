@@ -28,6 +28,8 @@ class RaftDisk {
   virtual uint64_t NowMs() const = 0;
   // How often a write found the disk full, and how many writes are tried again now.
   virtual uint64_t full_count() const { return 0; }
+  // Why an operation on a file failed last, once; empty if that is not known.
+  virtual std::string TakeLastError() { return {}; }
 };
 
 // In `directory`, which exists, by libraft's own raft_uv. `loop` outlives it, and has run until the

@@ -12,12 +12,14 @@
 #include "base/trouble.h"
 #include "cluster/raft/disk_traces.h"
 #include "cluster/raft/libraft.h"
+#include "cluster/raft/log_sizes.h"
 #include "cluster/raft/raft_messages.h"
+#include "cluster/raft/send_window.h"
 
 namespace pharos::cluster {
 namespace {
 
-// Entries on their way to one server; libraft counts entries, not octets.
+// Entries on their way to one server; SendWindow limits their bytes.
 constexpr unsigned kInflightEntriesMax = 256;
 // Of a snapshot whose end libraft does not hear of. A big catalog may take longer; it is then not
 // sent again, as one is on its way.
@@ -30,6 +32,9 @@ constexpr uint64_t kFullMs = 3000;
 constexpr uint64_t kHandOverMs = 10'000;
 // Room that a server needs to lead in the place of one that has none: that of a part of the log.
 constexpr uint32_t kRoomKilobytes = 8192;
+// Each attempt at a snapshot ends a segment of the log.
+constexpr uint64_t kSnapshotRetryMs = 10'000;
+constexpr char kSnapshotFails[] = "No snapshot can be written, so the Raft log keeps growing";
 // How often libraft may take a snapshot of its own accord; ours is the choice when.
 constexpr unsigned kNeverTakeSnapshot = 1U << 30;
 
@@ -200,7 +205,9 @@ struct RaftEngine::Impl {
                        : *snapshot == nullptr ? 0
                                               : (*snapshot)->index;
     const raft_entry* change = nullptr;
+    self.sizes.Reset(self.last_stored + 1 - *count);
     for (size_t i = 0; i < *count; ++i) {
+      self.sizes.Append((*entries)[i].term, (*entries)[i].buf.len);
       if ((*entries)[i].type == RAFT_CHANGE) change = &(*entries)[i];
     }
     Configuration last;
@@ -232,12 +239,14 @@ struct RaftEngine::Impl {
                     unsigned count, raft_io_append_cb done) {
     Impl& self = Of(io);
     self.last_stored += count;
+    for (unsigned i = 0; i < count; ++i) self.sizes.Append(entries[i].term, entries[i].buf.len);
     self.CheckWritten(self.disk_append(io, request, entries, count, done));
     return 0;
   }
   static int Truncate(raft_io* io, raft_index index) {
     Impl& self = Of(io);
     self.last_stored = index - 1;
+    self.sizes.Truncate(index);
     self.CheckWritten(self.disk_truncate(io, index));
     return 0;
   }
@@ -258,6 +267,8 @@ struct RaftEngine::Impl {
     if (message->type == RAFT_INSTALL_SNAPSHOT) {
       // The message is libraft's copy for this request alone, and it frees what is left in it.
       SendSnapshot(engine, Of(io).loaded_term, *const_cast<raft_message*>(message));
+    } else if (message->type == RAFT_APPEND_ENTRIES) {
+      Of(io).SendEntries(*message);
     } else {
       peer::v1::Raft out = MessageToProto(*message);
       // A refusal to vote has to tell the candidate of a later term; libraft's repeats what term
@@ -269,6 +280,42 @@ struct RaftEngine::Impl {
     }
     done(request, 0);
     return 0;
+  }
+
+  // Sends the entries that fit the follower's window, and makes libraft continue after them.
+  void SendEntries(raft_message message) {
+    raft_append_entries& entries = message.append_entries;
+    unsigned position = 0;
+    const raft_configuration& members = raft.configuration;
+    while (position < members.n && members.servers[position].id != message.server_id) ++position;
+    // The step that made the message may also have ended the leadership, or removed the server.
+    if (raft.state != RAFT_LEADER || position == members.n) return;
+    const bool pipelined = progressState(&raft, position) == kProgressPipeline;
+    const SendWindow::Append append = {.to = message.server_id,
+                                       .previous_index = entries.prev_log_index,
+                                       .count = entries.n_entries,
+                                       .match_index = engine.match_index(message.server_id),
+                                       .probes = !pipelined};
+    entries.n_entries = static_cast<unsigned>(window.Admit(append, engine.NowMs()));
+    const raft_index next = entries.prev_log_index + entries.n_entries + 1;
+    if (pipelined && entries.n_entries < append.count &&
+        next < progressNextIndex(&raft, position)) {
+      progressSetNextIndex(&raft, position, next);
+    }
+    engine.host_.Send(append.to, MessageToProto(message));
+
+    // Refers to an entry that the follower has, so that it is not rejected when it arrives first.
+    const uint64_t term = sizes.TermAt(append.match_index);
+    if (term == 0 ||
+        !window.TakeHeartbeat(append, engine.NowMs(), engine.options_.heartbeat_ms / 2)) {
+      return;
+    }
+    entries.n_entries = 0;
+    entries.prev_log_index = append.match_index;
+    entries.prev_log_term = term;
+    peer::v1::Raft heartbeat = MessageToProto(message);
+    heartbeat.set_overtakes(true);
+    engine.host_.Send(append.to, std::move(heartbeat));
   }
 
   static void SendSnapshot(RaftEngine& engine, uint64_t loaded_term, raft_message& message) {
@@ -351,10 +398,11 @@ struct RaftEngine::Impl {
       ++self.engine.counters_.snapshots_installed;
       self.engine.snapshot_index_ = snapshot->index;
       self.last_stored = snapshot->index;
+      self.sizes.Reset(snapshot->index + 1);
       return self.PutInstalled(request, snapshot, done);
     }
     auto* const put = new Put{.impl = self,
-                              .trailing = trailing,
+                              .trailing = self.ChooseTrailing(snapshot->index),
                               .request = request,
                               .done = done,
                               .snapshot = *snapshot,
@@ -362,9 +410,20 @@ struct RaftEngine::Impl {
                               .buffers = {},
                               .disk_request = {}};
     request->cb = done;
-    ++self.puts;
+    ++self.images_being_made;
     self.engine.host_.RunElsewhere([put] { MakeImage(*put); }, [put] { PutImage(put); });
     return 0;
+  }
+
+  // How many entries stay behind a snapshot. libraft reads its setting again once it is written.
+  unsigned ChooseTrailing(raft_index index) {
+    const RaftEngineOptions& options = engine.options_;
+    const uint64_t fitting =
+        sizes.CountFitting(index, std::max(options.trailing_bytes, engine.image_octets_ / 2));
+    const auto trailing = static_cast<unsigned>(
+        std::max<uint64_t>(std::min<uint64_t>(fitting, options.trailing_entries), 1));
+    raft_set_snapshot_trailing(&raft, trailing);
+    return trailing;
   }
 
   struct Installation {
@@ -415,6 +474,7 @@ struct RaftEngine::Impl {
     put->snapshot.bufs = put->buffers.data();
     put->snapshot.n_bufs = static_cast<unsigned>(put->buffers.size());
     put->disk_request.data = put;
+    --self.images_being_made;
     int code = RAFT_CANCELED;
     if (!self.closing) {
       code = self.disk_snapshot_put(self.io, put->trailing, &put->disk_request, &put->snapshot,
@@ -438,6 +498,13 @@ struct RaftEngine::Impl {
       ++engine.counters_.snapshots_taken;
       engine.image_octets_ = octets;
       engine.snapshot_index_ = put->snapshot.index;
+      self.sizes.DropThrough(put->snapshot.index -
+                             std::min<uint64_t>(put->snapshot.index, put->trailing));
+      ReportTrouble("agent.raft", kSnapshotFails, absl::OkStatus());
+    } else if (status != RAFT_CANCELED) {
+      ++engine.counters_.snapshots_failed;
+      self.snapshot_retry_ms = engine.NowMs() + kSnapshotRetryMs;
+      ReportTrouble("agent.raft", kSnapshotFails, absl::InternalError(self.Cause(status)));
     }
     // Forbids the next one until there is a reason for it.
     engine.snapshot_wanted_ = false;
@@ -445,9 +512,13 @@ struct RaftEngine::Impl {
     raft_io_snapshot_put* const request = put->request;
     const raft_io_snapshot_put_cb done = put->done;
     delete put;
-    --self.puts;
     done(request, status);
     self.MaybeClose();
+  }
+
+  std::string Cause(int status) const {
+    const std::string cause = engine.disk_.TakeLastError();
+    return cause.empty() ? raft_strerror(status) : cause;
   }
 
   struct Get {
@@ -472,7 +543,8 @@ struct RaftEngine::Impl {
           // libraft would free what it has not set yet, where it should free its request alone.
           if (status != 0) {
             raft_free(of->request->data);
-            PHAROS_LOG(kError, "agent.raft", "A snapshot cannot be read: %s", impl.io->errmsg);
+            PHAROS_LOG(kError, "agent.raft", "A snapshot cannot be read: %s", impl.Cause(status));
+            ++impl.engine.counters_.snapshots_unreadable;
             return;
           }
           impl.loaded_term = snapshot->term;
@@ -485,9 +557,10 @@ struct RaftEngine::Impl {
     return code;
   }
 
-  // libraft is closed only when no image is being made for it any more.
+  // libraft is closed only when no image is being made for it any more. It cancels one that waits
+  // for room on the disk.
   void MaybeClose() {
-    if (!closing || puts > 0 || closed_raft) return;
+    if (!closing || images_being_made > 0 || closed_raft) return;
     closed_raft = true;
     raft_close(&raft, [](struct raft* closed) {
       auto& self = *static_cast<Impl*>(closed->data);
@@ -657,7 +730,10 @@ struct RaftEngine::Impl {
   raft_io_recv_cb recv = nullptr;
   std::function<std::vector<std::string>()> make_image;
   absl::Status restore_error;
-  size_t puts = 0;
+  size_t images_being_made = 0;
+  LogSizes sizes;
+  SendWindow window{sizes};
+  uint64_t snapshot_retry_ms = 0;  // After a failure; 0: the last snapshot did not fail.
   uint64_t stored_term = 0;
   uint64_t last_stored = 0;      // The last entry that the disk has, or was given.
   uint64_t loaded_term = 0;      // Of the snapshot that was read last.
@@ -683,7 +759,11 @@ RaftEngine::RaftEngine(const RaftEngineOptions& options, RaftDisk& disk, RaftEng
   CHECK(options_.id != 0);
   impl_->Install();
   struct raft& raft = impl_->raft;
-  CHECK(raft_init(&raft, impl_->io, &impl_->fsm, options_.id, options_.address.c_str()) == 0);
+  if (raft_init(&raft, impl_->io, &impl_->fsm, options_.id, options_.address.c_str()) != 0) {
+    host_.OnFatal(absl::StrFormat(
+        "cannot open the Raft log: %s. Check that data_dir is writable and has room",
+        raft_errmsg(&raft)));
+  }
   impl_->initialized = true;
   raft.data = impl_.get();
   raft.tracer = nullptr;  // It formats every line, whether or not anybody reads it.
@@ -786,7 +866,7 @@ bool RaftEngine::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot&
   raft_buffer encoded{.base = const_cast<char*>(info.configuration().data()),
                       .len = info.configuration().size()};
   if (raft_configuration_decode(&encoded, configuration.get()) != 0) return false;
-  raft_message in{};
+  raft_message in{};  // NOLINT(bugprone-invalid-enum-default-initialization): set below.
   const std::string address = absl::StrFormat("%d", from);
   in.type = RAFT_INSTALL_SNAPSHOT;
   in.server_id = from;
@@ -900,6 +980,11 @@ void RaftEngine::Settle() {
   impl_->EndForgottenChange();
   impl_->HandOverWhenFull();
   if (taking_snapshot_ || snapshot_wanted_) return;
+  if (impl_->snapshot_retry_ms != 0) {
+    if (NowMs() < impl_->snapshot_retry_ms) return;
+    impl_->snapshot_retry_ms = 0;
+    return RequestSnapshot();
+  }
   const uint64_t since = commit_index() - std::min(commit_index(), snapshot_index_);
   if (since >= options_.snapshot_entries ||
       log_octets_ >= std::max(options_.snapshot_octets, image_octets_ / 2)) {
@@ -932,6 +1017,7 @@ uint64_t RaftEngine::leader() const {
   return id;
 }
 
+uint64_t RaftEngine::log_bytes() const { return impl_->sizes.bytes(); }
 uint64_t RaftEngine::commit_index() const { return raft_commit_index(&impl_->raft); }
 uint64_t RaftEngine::last_index() const { return raft_last_index(&impl_->raft); }
 uint64_t RaftEngine::last_applied() const { return raft_last_applied(&impl_->raft); }

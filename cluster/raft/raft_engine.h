@@ -37,10 +37,12 @@ struct RaftEngineOptions {
   uint32_t election_timeout_ms = 500;  // Of a follower: 1 to 2 times that.
   uint32_t heartbeat_ms = 100;
   // A snapshot is taken after so many log entries, or so many octets of them, whichever comes
-  // first; so many entries are kept behind it for servers that are not far back.
+  // first; so many entries, or bytes, are kept behind it for servers that are not far back. Both
+  // sizes are raised to half the size of the last snapshot.
   uint32_t snapshot_entries = 16384;
   uint64_t snapshot_octets = uint64_t{64} << 20;
   uint32_t trailing_entries = 8192;
+  uint64_t trailing_bytes = uint64_t{32} << 20;
 };
 
 // What the engine asks of its surroundings; all calls are on its thread, from within a call of the
@@ -128,6 +130,8 @@ class RaftEngine {
   uint64_t last_applied() const;
   uint64_t snapshot_index() const { return snapshot_index_; }
   uint64_t log_octets() const { return log_octets_; }
+  // Of all entries in memory.
+  uint64_t log_bytes() const;
   // Of another server, while this one leads; 0 where it is not known.
   uint64_t match_index(uint64_t id) const;
   std::vector<RaftServer> configuration() const;
@@ -139,6 +143,7 @@ class RaftEngine {
   // Counted since the start.
   struct Counters {
     uint64_t snapshots_taken = 0, snapshots_installed = 0, snapshots_sent = 0;
+    uint64_t snapshots_failed = 0, snapshots_unreadable = 0;
     uint64_t snapshots_refused = 0;    // By ReceiveSnapshot.
     uint64_t rejections_softened = 0;  // Overtaken, or while a snapshot is on its way.
   };

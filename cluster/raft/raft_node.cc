@@ -25,6 +25,7 @@ constexpr uint64_t kAutopilotMs = 500;
 constexpr uint64_t kFullDisksMs = 10'000;
 // No answer is overtaken by others for so long.
 constexpr uint64_t kLostEntriesMs = 3'000;
+constexpr uint64_t kCommitTimesMs = 60'000;
 constexpr uint64_t kViewMs = 2'000;
 // A leader that asks counts as led by for so much of the election time since a follower's word.
 constexpr uint32_t kLeaseParts = 2;
@@ -141,14 +142,47 @@ void RaftNode::Tick() {
   // 5.4.2). libraft puts an empty entry into the log when a server is elected, but not if its disk
   // is full just then; so it is made up for, as often as it takes.
   if (led_term_ != 0 && !is_ready() && inflight_.empty() && engine_.last_index() == ready_index_) {
-    const std::string octets = EncodeEntry(log::v1::Entry());
-    RaftBuffer buffer(octets.size());
-    std::copy(octets.begin(), octets.end(), buffer.data());
     // What is refused is tried again at the next tick.
-    static_cast<void>(engine_.Propose(std::move(buffer), [](const absl::Status&) {}));
+    static_cast<void>(ProposeEmptyEntry([](const absl::Status&) {}));
   }
+  RenewSnapshot();
+  RecordCommitTime();
   RunAutopilot();
   Settle();
+}
+
+absl::Status RaftNode::ProposeEmptyEntry(RaftEngine::Done done) {
+  const std::string octets = EncodeEntry(log::v1::Entry());
+  RaftBuffer buffer(octets.size());
+  std::copy(octets.begin(), octets.end(), buffer.data());
+  return engine_.Propose(std::move(buffer), std::move(done));
+}
+
+// libraft takes a snapshot only when there is an entry after the last one.
+void RaftNode::RenewSnapshot() {
+  const uint64_t unreadable = engine_.counters().snapshots_unreadable;
+  if (std::exchange(snapshots_unreadable_, unreadable) != unreadable) replaces_snapshot_ = true;
+  if (!replaces_snapshot_ || !is_ready()) return;
+  const auto take = [this](const absl::Status& status) {
+    if (status.ok()) engine_.RequestSnapshot();
+  };
+  replaces_snapshot_ = !ProposeEmptyEntry(take).ok();
+}
+
+void RaftNode::RecordCommitTime() {
+  if (led_term_ == 0) return committed_ms_.clear();
+  committed_ms_.try_emplace(engine_.commit_index(), Now());
+  // One old record stays, for a server that lacks even that entry.
+  while (committed_ms_.size() > 1 &&
+         Now() - std::next(committed_ms_.begin())->second > kCommitTimesMs) {
+    committed_ms_.erase(committed_ms_.begin());
+  }
+}
+
+absl::Duration RaftNode::BehindFor(uint64_t last_index) const {
+  const auto lacked = committed_ms_.upper_bound(last_index);
+  if (lacked == committed_ms_.end()) return absl::ZeroDuration();
+  return absl::Milliseconds(static_cast<int64_t>(Now() - lacked->second));
 }
 
 void RaftNode::NoticeLeadership() {
@@ -1020,6 +1054,7 @@ AutopilotState RaftNode::autopilot_state() const {
     } else if (contact != contacts_.end()) {
       server.last_index = std::max(contact->second.last_index, engine_.match_index(member.id));
       server.last_term = contact->second.term;
+      server.behind_for = BehindFor(server.last_index);
       server.last_contact =
           absl::Milliseconds(static_cast<int64_t>(now - std::min(now, contact->second.heard_ms)));
     } else {

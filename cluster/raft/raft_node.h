@@ -137,6 +137,8 @@ class RaftNode : private RaftEngineHost {
   // Hands the leadership over if this server has it.
   void TransferLeadership(uint64_t to, ReadDone done);
   void RequestSnapshot() { engine_.RequestSnapshot(); }
+  // Takes a new snapshot even if nothing has changed, as the one on the disk is damaged.
+  void ReplaceSnapshot() { replaces_snapshot_ = true; }
   // The work of making an image of all that was applied, for another thread.
   std::function<std::vector<std::string>()> MakeImage(
       int64_t time_unix_ms, registry::Secrets secrets = registry::Secrets::kPlain);
@@ -210,6 +212,10 @@ class RaftNode : private RaftEngineHost {
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override;
   [[noreturn]] void OnFatal(const std::string& why) override;
 
+  absl::Status ProposeEmptyEntry(RaftEngine::Done done);
+  void RenewSnapshot();
+  void RecordCommitTime();
+  absl::Duration BehindFor(uint64_t last_index) const;
   void PublishApplied();
   void AnswerVisible();
   void NoticeLeadership();
@@ -297,6 +303,8 @@ class RaftNode : private RaftEngineHost {
   };
   std::map<uint64_t, Contact> contacts_;  // Of other servers, while we lead.
   std::map<uint64_t, uint64_t> stable_since_ms_;
+  // When the commit index had reached a value, by that value; one for each tick of the last minute.
+  std::map<uint64_t, uint64_t> committed_ms_;
   uint64_t autopilot_ms_ = 0;
 
   uint64_t heard_leader_ms_ = 0;
@@ -308,6 +316,8 @@ class RaftNode : private RaftEngineHost {
   std::map<uint64_t, Known> known_;
   std::set<uint64_t> members_;  // As NoticeRemovals saw them last.
   bool retired_ = false;
+  bool replaces_snapshot_ = false;
+  uint64_t snapshots_unreadable_ = 0;  // As RenewSnapshot saw the engine's count last.
 };
 
 // A server as its Raft address says it, and back: name, node id and network address.

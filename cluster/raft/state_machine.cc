@@ -4,6 +4,7 @@
 #include <string_view>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/log.h"
@@ -299,9 +300,14 @@ absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(Octets image, uint64_
   return read;
 }
 
-absl::Status StateMachine::Restore(Octets image) {
+absl::Status StateMachine::Restore(Octets image, const std::string& datacenter) {
   if (!IsImageFile(image)) return absl::DataLossError("its snapshot is no catalog image");
   ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX));
+  if (!datacenter.empty() && !absl::EqualsIgnoreCase(read.header.datacenter(), datacenter)) {
+    return absl::FailedPreconditionError(
+        absl::StrFormat("it is the catalog of datacenter \"%s\"; expected \"%s\"",
+                        read.header.datacenter(), datacenter));
+  }
   cluster_id_ = read.info.cluster_id();
   last_index_ = std::max<uint64_t>(read.info.index(), 1);
   fingerprint_ = read.info.fingerprint();

@@ -77,7 +77,8 @@ class StateMachine {
   std::function<std::vector<std::string>()> TakeImage(
       uint64_t term, int64_t time_unix_ms, registry::Secrets secrets = registry::Secrets::kPlain);
   // Puts the state of an image in the place of this one. An error leaves it as it was.
-  absl::Status Restore(Octets image);
+  // Given a datacenter, it refuses the image of another one.
+  absl::Status Restore(Octets image, const std::string& datacenter = "");
   // What an image says of itself, once all of it was found to be whole.
   struct Contents {
     log::v1::ImageInfo info;

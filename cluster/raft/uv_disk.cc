@@ -10,6 +10,7 @@
 #include "base/status_macros.h"
 #include "base/trouble.h"
 #include "cluster/raft/disk_traces.h"
+#include "cluster/raft/file_errors.h"
 #include "cluster/raft/libraft.h"
 #include "cluster/raft/log_segment.h"
 #include "cluster/raft/raft_disk.h"
@@ -67,8 +68,14 @@ class UvRaftDisk : public RaftDisk {
   bool needs_ticks() const override { return false; }
   uint64_t NowMs() const override { return uv_hrtime() / 1'000'000; }
   uint64_t full_count() const override { return full_.load(std::memory_order_relaxed); }
+  std::string TakeLastError() override { return TakeLibraftFileError(); }
 
  private:
+  std::string Cause() {
+    const std::string cause = TakeLastError();
+    return cause.empty() ? io_.errmsg : cause;
+  }
+
   void OnTrace(const decltype(raft_tracer_info::diagnostic)& trace) {
     const std::string message = trace.message;
     switch (traces_.Judge(message)) {
@@ -77,13 +84,12 @@ class UvRaftDisk : public RaftDisk {
       case DiskTraces::Verdict::kWriteFailed:
         return fatal_(absl::StrFormat("a write to the Raft log failed: %s", message));
       case DiskTraces::Verdict::kFailed:
-        return fatal_(
-            absl::StrFormat("the Raft log cannot be written: %s: %s", message, io_.errmsg));
+        return fatal_(absl::StrFormat("the Raft log cannot be written: %s: %s", message, Cause()));
       case DiskTraces::Verdict::kRetried:
         full_.fetch_add(1, std::memory_order_relaxed);
         ReportTrouble("agent.raft", kDiskTakesNothing,
                       absl::UnavailableError(absl::StrFormat("%s is full or fails: %s: %s",
-                                                             directory_, message, io_.errmsg)));
+                                                             directory_, message, Cause())));
     }
   }
 

@@ -1,0 +1,48 @@
+// Limits the bytes of log entries that a leader has in flight to each follower. libraft counts only
+// entries, so a follower that catches up would get hundreds of megabytes in one message.
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "cluster/raft/log_sizes.h"
+
+namespace pharos::cluster {
+
+class SendWindow {
+ public:
+  // A single larger entry is sent alone.
+  static constexpr uint64_t kBytesMax = uint64_t{1} << 20;
+  // With more than this in flight, a heartbeat must not wait behind the entries.
+  static constexpr uint64_t kBusyBytes = uint64_t{128} << 10;
+
+  // An AppendEntries message that libraft wants to send.
+  struct Append {
+    uint64_t to = 0;
+    uint64_t previous_index = 0;
+    uint64_t count = 0;
+    uint64_t match_index = 0;
+    // The leader repeats this message with each heartbeat until it is acknowledged.
+    bool probes = false;
+  };
+
+  // `sizes` is borrowed.
+  explicit SendWindow(const LogSizes& sizes) : sizes_(sizes) {}
+
+  // How many of the message's entries are sent now.
+  uint64_t Admit(const Append& append, uint64_t now_ms);
+  // Whether to send a heartbeat past the entries in flight. True at most once in `interval_ms`.
+  bool TakeHeartbeat(const Append& append, uint64_t now_ms, uint64_t interval_ms);
+
+ private:
+  struct Follower {
+    // Of the last large probe: the entry before its own, and when it may be repeated.
+    uint64_t probed_index = 0, repeat_ms = 0;
+    uint64_t heartbeat_ms = 0;
+  };
+
+  const LogSizes& sizes_;
+  std::map<uint64_t, Follower> followers_;
+};
+
+}  // namespace pharos::cluster

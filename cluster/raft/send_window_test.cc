@@ -1,0 +1,54 @@
+#include "cluster/raft/send_window.h"
+
+#include <gtest/gtest.h>
+
+namespace pharos::cluster {
+namespace {
+
+LogSizes EntriesOf(uint64_t bytes) {
+  LogSizes sizes;
+  for (int i = 0; i < 300; ++i) sizes.Append(1, bytes);
+  return sizes;
+}
+
+TEST(SendWindow, LetsSmallEntriesPass) {
+  const LogSizes sizes = EntriesOf(100);
+  SendWindow window(sizes);
+  const SendWindow::Append append = {.to = 2, .previous_index = 9, .count = 256, .match_index = 9};
+  EXPECT_EQ(window.Admit(append, 0), 256);
+  EXPECT_FALSE(window.TakeHeartbeat(append, 1000, 50));
+}
+
+TEST(SendWindow, CountsWhatIsInFlight) {
+  const LogSizes sizes = EntriesOf(SendWindow::kBytesMax / 4);
+  SendWindow window(sizes);
+  EXPECT_EQ(window.Admit({.to = 2, .previous_index = 9, .count = 99, .match_index = 9}, 0), 4);
+  EXPECT_EQ(window.Admit({.to = 2, .previous_index = 13, .count = 99, .match_index = 9}, 0), 0);
+  EXPECT_EQ(window.Admit({.to = 2, .previous_index = 13, .count = 99, .match_index = 10}, 0), 1);
+}
+
+TEST(SendWindow, SendsAnOversizedEntryAloneWithHeartbeatsBesideIt) {
+  const LogSizes sizes = EntriesOf(10 * SendWindow::kBytesMax);
+  SendWindow window(sizes);
+  EXPECT_EQ(window.Admit({.to = 2, .previous_index = 9, .count = 99, .match_index = 9}, 0), 1);
+  const SendWindow::Append heartbeat = {.to = 2, .previous_index = 10, .match_index = 9};
+  EXPECT_TRUE(window.TakeHeartbeat(heartbeat, 1000, 50));
+  EXPECT_FALSE(window.TakeHeartbeat(heartbeat, 1049, 50));
+  EXPECT_TRUE(window.TakeHeartbeat(heartbeat, 1050, 50));
+}
+
+TEST(SendWindow, RepeatsALargeProbeOnlyWhenItCouldHaveArrived) {
+  const LogSizes sizes = EntriesOf(2'000'000);
+  SendWindow window(sizes);
+  SendWindow::Append probe = {
+      .to = 2, .previous_index = 9, .count = 99, .match_index = 9, .probes = true};
+  EXPECT_EQ(window.Admit(probe, 1000), 1);
+  EXPECT_TRUE(window.TakeHeartbeat(probe, 1000, 50));
+  EXPECT_EQ(window.Admit(probe, 2999), 0);
+  EXPECT_EQ(window.Admit(probe, 3000), 1);
+  probe.previous_index = 5;
+  EXPECT_EQ(window.Admit(probe, 3001), 1);
+}
+
+}  // namespace
+}  // namespace pharos::cluster

@@ -1,0 +1,100 @@
+"""Servers under large writes: they catch up, keep their leader, and their memory levels off.
+
+PHAROS_WRITE_SECONDS is how long the last test writes (20); a server is away for a tenth of that at a time.
+"""
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import time
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import namespace
+
+namespace.enter()
+import lib
+import servers
+
+SECONDS = float(os.environ.get("PHAROS_WRITE_SECONDS", "20"))
+MEMORY_MAX = 512 << 20
+
+
+def write(server, number, checks=100, size=4000):
+    outputs = [{"Name": f"c{i}", "Output": str(number).ljust(size, "x")} for i in range(checks)]
+    return server.ask("PUT", "/v1/catalog/register", {"Node": "busy", "Address": "10.0.0.9", "Checks": outputs}, 30)[0]
+
+
+def term(server):
+    return int(server.get("/v1/agent/self")["Stats"]["raft"]["term"])
+
+
+def memory(server, field):
+    return int(re.search(rf"{field}:\s+(\d+)", pathlib.Path(f"/proc/{server.process.pid}/status").read_text())[1]) << 10
+
+
+class LargeWrites(unittest.TestCase):
+    def start(self, **config):
+        self.cluster = self.enterContext(servers.Servers(3, config={"autopilot": {"cleanup_dead_servers": False}, **config}))
+        self.leader = self.cluster.wait_leader()
+        self.follower = next(server for server in self.cluster if server is not self.leader)
+
+    def limit_bandwidth(self, rate):
+        subprocess.run("ip link set lo mtu 1500".split(), check=True)
+        subprocess.run(f"tc qdisc add dev lo root tbf rate {rate} burst 256k latency 20ms".split(), check=True)
+        self.addCleanup(subprocess.run, "tc qdisc del dev lo root".split(), check=True)
+
+    def healthy(self):
+        return self.leader.ask("GET", "/v1/operator/autopilot/health")[0] == 200
+
+    def wait_until_caught_up(self, port):
+        self.assertEqual(self.leader.register("web", port), 200)
+        self.cluster.wait(lambda: self.follower.port_of("web", "stale", 1) == port, "it catches up", 90)
+
+    def test_a_server_that_catches_up_slowly_is_unhealthy_until_it_has(self):
+        self.start()
+        self.follower.kill()
+        for number in range(100):
+            self.assertEqual(write(self.leader, number), 200)
+        self.limit_bandwidth("30mbit")
+        self.follower.start()
+        self.cluster.wait(lambda: self.follower.metric("pharos_raft_applied_index") > 30, "it begins to catch up", 60)
+        self.cluster.wait(lambda: self.follower.metric("pharos_raft_applied_index") > 60, "it goes on", 60)
+        self.assertFalse(self.healthy())
+        self.wait_until_caught_up(1)
+        self.cluster.wait(self.healthy, "it is healthy")
+
+    def test_an_entry_that_takes_seconds_to_send_causes_no_election(self):
+        self.start()
+        self.limit_bandwidth("40mbit")
+        before = term(self.leader)
+        self.assertEqual(write(self.leader, 0, checks=100, size=60000), 200)
+        self.wait_until_caught_up(1)
+        self.assertEqual([term(server) for server in self.cluster], [before] * 3)
+
+    def test_memory_levels_off_while_a_server_comes_and_goes(self):
+        small = {"raft_snapshot_bytes": 4 << 20, "raft_trailing_bytes": 2 << 20} if SECONDS < 60 else {}
+        self.start(**small)
+        end, number, logs = time.monotonic() + SECONDS, 0, []
+        before = term(self.leader)
+        while time.monotonic() < end:
+            for away in True, False:
+                self.follower.kill() if away else self.follower.start()
+                until = time.monotonic() + SECONDS / 10
+                while time.monotonic() < until:
+                    number += 1
+                    self.assertEqual(write(self.leader, number), 200)
+                    self.assertEqual(self.leader.register("small", number % 65536), 200)
+                    time.sleep(0.05)
+            self.wait_until_caught_up(number % 65536)
+            logs.append(self.leader.metric("pharos_raft_log_bytes"))
+            print(f"{number} writes; MiB in use: {[memory(server, 'RssAnon') >> 20 for server in self.cluster]}", flush=True)
+            self.assertLess(max(memory(server, "VmHWM") for server in self.cluster), MEMORY_MAX)
+        self.assertGreater(self.leader.metric("pharos_raft_snapshots_taken_total"), 1)
+        self.assertLess(max(logs), 2 * (sum(small.values()) or 96 << 20))
+        self.assertEqual(term(self.leader), before)
+
+
+if __name__ == "__main__":
+    lib.main()
