@@ -56,6 +56,7 @@ http::ServerOptions MakeHttpOptions(const Config& config) {
   options.threads = config.http.threads;
   options.handshake_timeout = config.http.https_handshake_timeout;
   options.head_octets_max = static_cast<size_t>(config.http.head_octets_max);
+  options.body_octets_max = static_cast<size_t>(config.http.body_bytes_max);
   options.large_path = http::kSnapshotPath;
   options.connections_max =
       std::min(options.connections_max, DescriptorsForClients(DescriptorLimit()));

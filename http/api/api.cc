@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "http/api/forward.h"
 #include "http/server/errors.h"
 #include "registry/records.h"
@@ -61,6 +62,32 @@ void Api::Handle(std::shared_ptr<Exchange> exchange) {
         });
       });
   if (give_up) exchange->OnGone(std::move(give_up));
+}
+
+// The exact permission depends on the body, but a token without any write permission needs none
+// read.
+absl::Status Api::CheckLargeRequest(const Request& head) {
+  const acl::AccessControl* const control = context_.access;
+  if (control == nullptr || !control->enabled()) return absl::OkStatus();
+  std::string secret = TokenOf(head);
+  // Another datacenter has tokens and policies of its own.
+  const bool is_remote = !absl::EqualsIgnoreCase(std::string(head.Parameter("dc").value_or("")),
+                                                 context_.defaults.datacenter) &&
+                         !head.Parameter("dc").value_or("").empty();
+  if (secret.empty()) secret = control->own_token(acl::OwnToken::kDefault);
+  if (is_remote && !secret.empty()) return absl::OkStatus();
+  const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());
+  const acl::AccessControl::Result authorizer =
+      control->ResolveHere(*snapshot, secret, context_.clock.Now());
+  // A client agent may not know the token yet; the server that it asks does.
+  if (!authorizer.ok()) {
+    return context_.answers == Answers::kAll ? authorizer.status() : absl::OkStatus();
+  }
+  if (head.path == kSnapshotPath) {
+    return (*authorizer)->Check(acl::Resource::kAcl, acl::Level::kWrite);
+  }
+  if ((*authorizer)->MayWriteAnything()) return absl::OkStatus();
+  return absl::PermissionDeniedError("Permission denied: the token has no write permission");
 }
 
 absl::Status Api::Admit(Exchange& exchange, const Right& right) {

@@ -74,6 +74,7 @@ class Api : public ThreadHandler {
 
   // By another agent, where one is to answer.
   void Handle(std::shared_ptr<Exchange> exchange) override;
+  absl::Status CheckLargeRequest(const Request& head) override;
 
   Loop& loop() { return loop_; }
   Router& router() { return router_; }

@@ -7,6 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "base/go_duration.h"
 #include "base/utf8.h"
+#include "http/server/json_size.h"
 
 namespace pharos::http {
 namespace {
@@ -34,21 +35,6 @@ std::string_view GoTypeOf(const json& value) {
   return "object";
 }
 
-// Builds the tree and stops where it is nested too deep.
-class DepthLimit {
- public:
-  bool operator()(int depth, json::parse_event_t event, const json&) {
-    const bool opens =
-        event == json::parse_event_t::object_start || event == json::parse_event_t::array_start;
-    if (opens && depth >= kJsonDepthMax) too_deep_ = true;
-    return !too_deep_;
-  }
-  bool too_deep() const { return too_deep_; }
-
- private:
-  bool too_deep_ = false;
-};
-
 }  // namespace
 
 absl::StatusOr<json> ParseJsonBody(std::string_view body) {
@@ -59,16 +45,11 @@ absl::StatusOr<json> ParseJsonBody(std::string_view body) {
   if (const size_t bad = FindInvalidUtf8(body); bad != body.size()) {
     return DecodeFailed(absl::StrFormat("octet %d is no UTF-8; expected JSON in UTF-8", bad));
   }
-  DepthLimit limit;
-  json value = json::parse(
-      body,
-      [&limit](int depth, json::parse_event_t event, const json& parsed) {
-        return limit(depth, event, parsed);
-      },
-      /*allow_exceptions=*/false);
-  if (limit.too_deep()) {
+  if (MeasureJson(body).depth > kJsonDepthMax) {
     return DecodeFailed(absl::StrFormat("expected values nested at most %d deep", kJsonDepthMax));
   }
+  // Without a callback, with which nlohmann takes quadratic time for a list of objects.
+  json value = json::parse(body, nullptr, /*allow_exceptions=*/false);
   if (value.is_discarded()) {
     const absl::string_view text(body.data(), body.size());
     const char first = absl::StripLeadingAsciiWhitespace(text)[0];

@@ -3,7 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "http/server/errors.h"
+#include "http/server/json_size.h"
 #include "http/server/server.h"
 #include "http/server/server_thread.h"
 
@@ -14,8 +17,15 @@ namespace {
 // in the kernel.
 constexpr size_t kPipelinedOctetsMax = size_t{64} * 1024;
 // How long, and how many of, a refused client's octets are read and dropped.
-constexpr uint64_t kLingerMs = 1000;
-constexpr size_t kLingerOctetsMax = size_t{1} << 20;
+constexpr uint64_t kLingerMs = 1000;  // Without a byte from the client.
+constexpr uint64_t kLingerMaxMs = 10'000;
+// Many clients send the whole body before they read the answer, and would see a reset instead.
+constexpr size_t kLingerOctetsMax = size_t{96} << 20;
+// From this size on, a body needs the handler's consent and counts against the thread's limit.
+constexpr size_t kLargeBodyBytes = size_t{256} << 10;
+// Multiples of the limit of one body: for its parsed JSON, and for all bodies that are arriving.
+constexpr size_t kParsedFactor = 8;
+constexpr size_t kArrivingFactor = 4;
 // The buffer that a connection keeps between its requests.
 constexpr size_t kKeptOctets = 4096;
 constexpr std::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
@@ -115,7 +125,9 @@ void Connection::OnRead(uv_stream_t* stream, ssize_t octets, const uv_buf_t* buf
   if (octets == 0) return;
   if (self.lingering_) {
     self.lingered_octets_ += static_cast<size_t>(octets);
-    if (self.lingered_octets_ > kLingerOctetsMax) self.Close();
+    self.waiting_since_ms_ = uv_now(stream->loop);
+    const bool overdue = self.waiting_since_ms_ - self.progress_ms_ > kLingerMaxMs;
+    if (self.lingered_octets_ > kLingerOctetsMax || overdue) self.Close();
     return;
   }
   self.thread_.counters().octets_in += static_cast<uint64_t>(octets);
@@ -166,14 +178,14 @@ void Connection::Parse() {
     input_.erase(0, used);
     switch (parser_.state()) {
       case RequestParser::State::kComplete:
-        Dispatch();
+        if (AdmitBody()) Dispatch();
         break;
       case RequestParser::State::kRefused:
         Refuse();
         break;
       case RequestParser::State::kBody:
         SetWaiting(Waiting::kForBody);
-        MaybeContinue();
+        if (AdmitBody()) MaybeContinue();
         break;
       case RequestParser::State::kHead:
       case RequestParser::State::kIdle:
@@ -195,6 +207,41 @@ void Connection::Parse() {
   }
 }
 
+bool Connection::AdmitBody() {
+  const Request& request = parser_.partial_request();
+  if (request.body.size() < kLargeBodyBytes) return true;
+  const ServerOptions& options = thread_.options();
+  const auto refuse = [this](const Response& response) {
+    RefuseAndClose(response);
+    return false;
+  };
+  if (arriving_bytes_ == 0) {
+    const absl::Status may = thread_.handler().CheckLargeRequest(request);
+    if (!may.ok()) return refuse(ErrorResponse(may));
+  }
+  SetArrivingBytes(request.body.size());
+  const size_t others = thread_.arriving_bytes() - arriving_bytes_;
+  if (others > kArrivingFactor * options.body_octets_max) {
+    ++thread_.counters().too_large;
+    return refuse(TextResponse(429, "Too many large requests are arriving at once; try again"));
+  }
+  if (parser_.state() != RequestParser::State::kComplete || request.path == options.large_path) {
+    return true;
+  }
+  const size_t parsed = MeasureJson(request.body).parsed_bytes;
+  const size_t parsed_max = kParsedFactor * options.body_octets_max;
+  if (parsed <= parsed_max) return true;
+  ++thread_.counters().too_large;
+  return refuse(TextResponse(
+      413, absl::StrFormat("Request body has too many JSON values: they would take %d bytes, max "
+                           "size: %d bytes, which is %d times limits.http_max_body_bytes.",
+                           parsed, parsed_max, kParsedFactor)));
+}
+
+void Connection::SetArrivingBytes(size_t bytes) {
+  thread_.arriving_bytes() += bytes - std::exchange(arriving_bytes_, bytes);
+}
+
 void Connection::MaybeContinue() {
   if (!parser_.expects_continue() || std::exchange(continued_, true)) return;
   Send(kContinue, {});
@@ -211,6 +258,10 @@ void Connection::RefuseAndClose(const Response& response) {
   const ServerOptions& options = thread_.options();
   const Encoded encoded =
       EncodeResponse(response, {.keep_alive = false}, thread_.Date(), options.response_headers);
+  if (arriving_bytes_ > 0) {
+    SetArrivingBytes(0);
+    parser_.DropBody();
+  }
   Send(encoded.head, encoded.body);
   CloseWhenSent(true);
 }
@@ -218,6 +269,7 @@ void Connection::RefuseAndClose(const Response& response) {
 void Connection::Dispatch() {
   ++thread_.counters().requests;
   continued_ = false;
+  SetArrivingBytes(0);
   SetWaiting(Waiting::kForHandler);
   close_after_ = client_ended_ || !parser_.keeps_alive();
   dispatched_ns_ = uv_hrtime();
@@ -425,6 +477,7 @@ void Connection::CloseIfOverdue(uint64_t now_ms) {
 
 void Connection::Close() {
   if (std::exchange(closing_, true)) return;
+  SetArrivingBytes(0);
   thread_.Forget(*this);
   if (exchange_ != nullptr) std::exchange(exchange_, nullptr)->Leave();
   uv_close(&handle_.handle,

@@ -63,6 +63,9 @@ class Connection {
   void Parse();
   void SetWaiting(Waiting waiting);
   void Dispatch();
+  // False, and refused, if the body so far must not be stored or parsed.
+  bool AdmitBody();
+  void SetArrivingBytes(size_t bytes);
   void MaybeContinue();
   void Refuse();
 
@@ -101,7 +104,8 @@ class Connection {
   uint64_t progress_ms_ = 0;    // When octets last went out.
   uint64_t dispatched_ns_ = 0;  // When the present request was handed on.
   size_t lingered_octets_ = 0;
-  size_t unsent_octets_ = 0;  // Handed to libuv, and not yet to the kernel.
+  size_t arriving_bytes_ = 0;  // Of a large body, as counted by the thread.
+  size_t unsent_octets_ = 0;   // Handed to libuv, and not yet to the kernel.
   bool counted_ = false;
   bool reading_ = false;
   bool parsing_ = false;

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <utility>
 
+#include "absl/status/status.h"
 #include "base/loop.h"
 #include "http/server/access.h"
 #include "http/server/message.h"
@@ -57,6 +58,9 @@ class ThreadHandler {
   virtual ~ThreadHandler() = default;
   // Every exchange is answered once, now or later, on this thread.
   virtual void Handle(std::shared_ptr<Exchange> exchange) = 0;
+  // Asked once while a large body is still arriving. An error is the answer, and the rest of the
+  // body is not stored.
+  virtual absl::Status CheckLargeRequest(const Request& /*head*/) { return absl::OkStatus(); }
 };
 
 }  // namespace pharos::http

@@ -190,8 +190,8 @@ bool RequestParser::FinishHead() {
   const bool large = !limits_.large_path.empty() && request.path == limits_.large_path;
   body_octets_max_ = large ? limits_.large_body_octets_max : limits_.body_octets_max;
   if (parser_.content_length > body_octets_max_ && (parser_.flags & F_CONTENT_LENGTH) != 0) {
-    Refuse(413, absl::StrFormat("Request body(%d bytes) too large, max size: %d bytes.",
-                                parser_.content_length, body_octets_max_));
+    Refuse(413, absl::StrFormat("Request body(%d bytes) too large, max size: %d bytes.%s",
+                                parser_.content_length, body_octets_max_, LimitHint()));
     return false;
   }
   const std::string_view expect = request.Header("expect").value_or("");
@@ -201,11 +201,15 @@ bool RequestParser::FinishHead() {
   return true;
 }
 
+std::string_view RequestParser::LimitHint() const {
+  return body_octets_max_ == limits_.body_octets_max ? " See limits.http_max_body_bytes." : "";
+}
+
 int RequestParser::OnBody(llhttp_t* parser, const char* at, size_t length) {
   RequestParser& self = Self(parser);
   if (self.request().body.size() + length > self.body_octets_max_) {
-    self.Refuse(
-        413, absl::StrFormat("Request body too large, max size: %d bytes.", self.body_octets_max_));
+    self.Refuse(413, absl::StrFormat("Request body too large, max size: %d bytes.%s",
+                                     self.body_octets_max_, self.LimitHint()));
     return -1;
   }
   self.request().body.append(at, length);

@@ -49,6 +49,14 @@ class RequestParser {
   bool keeps_alive() const { return keeps_alive_; }
   bool is_http_1_0() const { return parser_.http_major == 1 && parser_.http_minor == 0; }
 
+  // The request with as much of its body as has come; in the states kBody and kComplete.
+  const Request& partial_request() const { return under_way_->request; }
+
+  // Frees the body of a request that will not be taken.
+  void DropBody() {
+    if (under_way_ != nullptr) std::string().swap(request().body);
+  }
+
   // The request, and the state is kIdle again: nothing is kept of it.
   Request TakeRequest();
 
@@ -62,6 +70,8 @@ class RequestParser {
   void Refuse(int status, std::string_view reason);
   // Looks at the head as a whole; false (and refused) when it cannot be answered.
   bool FinishHead();
+  // The end of a 413's text.
+  std::string_view LimitHint() const;
   Request& request() { return under_way_->request; }
 
   // Apart, as most connections have none most of the time.

@@ -34,8 +34,10 @@ struct ServerOptions {
   TlsOptions tls;
   UnixSocketOptions unix_sockets;
   int threads = 2;
-  size_t head_octets_max = 1 << 20;          // Request line and headers together; more is 431.
-  size_t body_octets_max = 64 << 20;         // More is 413, said as soon as it is known.
+  size_t head_octets_max = 1 << 20;  // Request line and headers together; more is 431.
+  // More is 413, said as soon as it is known. The limits of a parsed body, and of all bodies that
+  // a thread is receiving, are multiples of it (connection.cc).
+  size_t body_octets_max = 16 << 20;
   std::string large_path;                    // Whose requests may have bodies of
   size_t large_body_octets_max = 512 << 20;  // so many octets; empty: none.
   size_t unsent_octets_max = 1 << 20;        // Of a stream, before Write refuses.

@@ -88,6 +88,8 @@ class ServerThread {
   const std::string& Date();
   // For reads of all connections, one after the other.
   std::string& read_buffer() { return read_buffer_; }
+  // Of the large bodies that its connections are receiving.
+  size_t& arriving_bytes() { return arriving_bytes_; }
   void Forget(Connection& connection);
 
  private:
@@ -109,6 +111,7 @@ class ServerThread {
   absl::flat_hash_map<uint64_t, IpAddress>
       clients_;  // Of connections that are not on a Unix socket.
   uint64_t last_id_ = 0;
+  size_t arriving_bytes_ = 0;
   LoopTimer sweep_;
   std::string read_buffer_;
   int64_t date_s_ = 0;

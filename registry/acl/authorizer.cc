@@ -67,6 +67,15 @@ Level Authorizer::LevelOf(Resource resource, std::string_view name) const {
   return allowed ? Level::kWrite : Level::kDeny;
 }
 
+bool Authorizer::MayWriteAnything() const {
+  const auto writes = [](const auto& rule) { return rule.second >= Level::kWrite; };
+  return everything_ || otherwise_ == Otherwise::kAllow ||
+         std::ranges::any_of(rules_, [&](const Rules& of) {
+           return std::any_of(of.exact.begin(), of.exact.end(), writes) ||
+                  std::any_of(of.prefixes.begin(), of.prefixes.end(), writes);
+         });
+}
+
 bool Authorizer::MayAll(Resource resource, Level level) const {
   if (everything_) return true;
   const Rules& of = rules_[static_cast<size_t>(resource)];

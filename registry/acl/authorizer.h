@@ -35,6 +35,7 @@ class Authorizer {
   }
   // The same of whatever name there is or will be.
   bool MayAll(Resource resource, Level level) const;
+  bool MayWriteAnything() const;
   // PermissionDenied, in words that name the token and what it lacks.
   absl::Status Check(Resource resource, Level level, std::string_view name = {}) const;
 
