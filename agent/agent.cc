@@ -377,9 +377,17 @@ absl::Status Agent::StartGrpc() {
   if (options.addresses.empty() && options.tls_addresses.empty()) return absl::OkStatus();
   registrar_ = std::make_unique<GrpcRegistrar>(*local_);
   rpc::AdminSource admin;
-  admin.leader = [this] { return role_->catalog().status().leader.address(); };
-  admin.metrics = [this](const std::string& prefix, discovery::v1::GetMetricsResponse& response) {
-    local_->loop().PostAndWait([&] { metrics_->List(prefix, response); });
+  admin.leader = [this](const auto& done) {
+    role_->catalog().WithStatus(
+        cluster::CatalogAccess::View::kOwn,
+        [done](const cluster::ConsensusStatus& status) { done(status.leader.address()); });
+  };
+  admin.metrics = [this](const std::string& prefix, const auto& done) {
+    LoopMailbox::Post(to_checks_, [this, prefix, done] {
+      discovery::v1::GetMetricsResponse response;
+      metrics_->List(prefix, response);
+      done(std::move(response));
+    });
   };
   ASSIGN_OR_RETURN(grpc_, rpc::Server::Start(options, role_->catalog(), *registrar_,
                                              std::move(admin), access_.get()));

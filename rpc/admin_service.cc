@@ -68,12 +68,13 @@ void AdminService::FillMembers(const http::Access& access,
                                                     discovery::v1::GetLeaderResponse* response) {
   ++context_.counters.calls;
   const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  const std::string leader = source_.leader();
-  if (leader.empty()) {
-    answer->Fail(absl::UnavailableError("no server leads at present; try again"));
-  } else {
-    answer->Answer([&] { response->set_address(leader); });
-  }
+  source_.leader([answer, response](const std::string& leader) {
+    if (leader.empty()) {
+      answer->Fail(absl::UnavailableError("no server leads at present; try again"));
+    } else {
+      answer->Answer([&] { response->set_address(leader); });
+    }
+  });
   return answer.get();
 }
 
@@ -90,7 +91,9 @@ void AdminService::FillMembers(const http::Access& access,
   if (!may.ok()) {
     answer->Fail(may);
   } else {
-    answer->Answer([&] { source_.metrics(request->prefix(), *response); });
+    source_.metrics(request->prefix(), [answer, response](discovery::v1::GetMetricsResponse found) {
+      answer->Answer([&] { *response = std::move(found); });
+    });
   }
   return answer.get();
 }

@@ -9,12 +9,15 @@
 namespace pharos::rpc {
 
 // Called on gRPC's threads.
+// Neither function waits, as gRPC's threads also carry Raft's messages. `done` may run on any
+// thread.
 struct AdminSource {
   // `IP:PORT`; empty while there is none.
-  std::function<std::string()> leader;
-  // Adds what is counted under names that begin with the prefix, by name; may wait for other
-  // threads.
-  std::function<void(const std::string& prefix, discovery::v1::GetMetricsResponse&)> metrics;
+  std::function<void(std::function<void(const std::string&)> done)> leader;
+  // What is counted under names that begin with the prefix, by name.
+  std::function<void(const std::string& prefix,
+                     std::function<void(discovery::v1::GetMetricsResponse)> done)>
+      metrics;
 };
 
 }  // namespace pharos::rpc

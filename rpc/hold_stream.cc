@@ -52,7 +52,8 @@ void HoldStream::OnReadDone(bool ok) {
 
 void HoldStream::OnWriteDone(bool ok) {
   Post([ok](HoldStream& self) {
-    if (self.finished_) return;
+    self.writing_ = false;
+    if (self.finished_) return self.Finish(self.end_);
     if (!ok) return self.End(absl::CancelledError("the holder is gone"));
     if (self.released_) return self.End(absl::OkStatus());
     self.StartRead(&self.request_);
@@ -174,21 +175,22 @@ void HoldStream::Respond(const absl::StatusOr<uint64_t>& outcome) {
 
 void HoldStream::Write() {
   context_.counters.hold_changes.Add(uv_hrtime() - taken_ns_);
+  writing_ = true;
   StartWrite(&response_);
 }
 
 void HoldStream::End(const absl::Status& status) {
   if (finished_) return;
   finished_ = true;
-  if (context_.stopping) {
-    Finish(ToGrpcStatus(absl::UnavailableError("the agent is stopping; try again, or elsewhere")));
-    return;
-  }
-  if (session_ && !released_) {
+  end_ = ToGrpcStatus(context_.stopping
+                          ? absl::UnavailableError("the agent is stopping; try again, or elsewhere")
+                          : status);
+  if (!context_.stopping && session_ && !released_) {
     ++context_.counters.lost_streams;
     context_.registrar.Lost(*session_);
   }
-  Finish(ToGrpcStatus(status));
+  // gRPC forbids Finish while a write is in flight.
+  if (!writing_) Finish(end_);
 }
 
 }  // namespace pharos::rpc

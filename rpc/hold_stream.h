@@ -62,7 +62,9 @@ class HoldStream final
   discovery::v1::HoldResponse response_;
   std::optional<Registrar::Session> session_;
   bool released_ = false;
+  bool writing_ = false;
   bool finished_ = false;
+  ::grpc::Status end_;           // Once finished.
   uint64_t request_number_ = 0;  // Of the request that is being taken.
   uint64_t taken_ns_ = 0;
 };

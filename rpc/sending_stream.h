@@ -39,6 +39,7 @@ class SendingStream : public Reactor,
   void OnWriteDone(bool ok) override {
     Post([ok](SendingStream& self) {
       self.sending_ = false;
+      if (self.finished_) return self.Finish(self.end_);
       if (!ok) return self.End(absl::CancelledError("the client is gone"));
       self.SendNext();
     });
@@ -56,7 +57,7 @@ class SendingStream : public Reactor,
   }
   void OnAccessChanged(const absl::Status& why) override { End(why); }
   void CheckProgress(uint64_t now_ns) override {
-    if (finished_ || !sending_ || now_ns - sending_since_ns_ < Streams::kStallNs) return;
+    if (!sending_ || now_ns - sending_since_ns_ < Streams::kStallNs) return;
     ++context_.counters.stalled;
     call_->TryCancel();
   }
@@ -111,7 +112,9 @@ class SendingStream : public Reactor,
     if (finished_) return;
     finished_ = true;
     context_.hub.Remove(wake_id_);
-    this->Finish(ToGrpcStatus(status));
+    end_ = ToGrpcStatus(status);
+    // gRPC forbids Finish while a write is in flight.
+    if (!sending_) this->Finish(end_);
   }
 
  private:
@@ -130,6 +133,7 @@ class SendingStream : public Reactor,
   ::grpc::CallbackServerContext* call_;
   StreamCount count_;
   std::shared_ptr<SendingStream> self_;
+  ::grpc::Status end_;  // Once finished.
   uint64_t wake_id_ = 0;
   bool sending_ = false, finished_ = false, lacks_ = false;
   uint64_t sending_since_ns_ = 0;
