@@ -206,7 +206,8 @@ void Watches::Watch::CallEndpoint() {
     const std::optional<HttpReply> reply = transfer_->SoFar();
     TakeEnd(reply ? ProblemOf(*reply) : "it did not answer in time");
   });
-  transfer_->Start(request, RunnerOptions(), [this](const absl::StatusOr<HttpReply>& reply) {
+  state_.tls.ForgetChangedFiles();
+  transfer_->Start(request, state_.tls, [this](const absl::StatusOr<HttpReply>& reply) {
     timer_.Cancel();
     if (!reply.ok()) return TakeEnd(std::string(reply.status().message()));
     TakeEnd(ProblemOf(*reply));

@@ -11,6 +11,7 @@
 #include "agent/config/watch.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "base/tls_client.h"
 #include "http/api/api.h"
 #include "http/server/server.h"
 
@@ -42,6 +43,7 @@ class Watches {
     std::shared_ptr<LoopMailbox> asked;  // Of the API.
     Children children;
     CurlMulti curl;
+    TlsClient tls{TlsClientFiles()};  // With the system's authorities.
     std::vector<std::unique_ptr<Watch>> watches;
   };
 

@@ -107,7 +107,7 @@ class DockerProbe : public Probe {
     // The transfer before this one is ending, in whose callback we are: it is kept until then.
     last_transfer_ = std::move(transfer_);
     transfer_ = std::make_unique<HttpTransfer>(context_.curl, octets_max);
-    transfer_->Start(request, context_.options,
+    transfer_->Start(request, context_.tls,
                      [this, want, then = std::move(next)](const absl::StatusOr<HttpReply>& reply) {
                        if (!reply.ok()) {
                          FinishCritical(reply.status().message());

@@ -14,8 +14,11 @@ struct Endpoint {
   uint16_t port = 0;
 };
 
-// Reads `name:port`, `a.b.c.d:port` or `[v6]:port`. The error says what was given and what was
-// expected.
+// What a target without a host means.
+inline constexpr char kThisMachine[] = "127.0.0.1";
+
+// Reads what Go dials: `name:port`, `a.b.c.d:port`, `[v6]:port` or `:port`, where the port may be a
+// service name. The error says what was given and what was expected.
 absl::StatusOr<Endpoint> ParseEndpoint(std::string_view text);
 
 }  // namespace pharos::agent

@@ -10,9 +10,9 @@ TEST(ParseEndpoint, ReadsNamesAndAddressesWithAPort) {
     std::string_view text, host;
     uint16_t port;
   } kRows[] = {
-      {"localhost:80", "localhost", 80},
-      {"127.0.0.1:65535", "127.0.0.1", 65535},
-      {"[::1]:443", "::1", 443},
+      {"localhost:80", "localhost", 80}, {"127.0.0.1:65535", "127.0.0.1", 65535},
+      {"[::1]:443", "::1", 443},         {"[fe80::1%eth0]:80", "fe80::1%eth0", 80},
+      {":9000", "127.0.0.1", 9000},      {"web:https", "web", 443},
   };
   for (const auto& row : kRows) {
     const absl::StatusOr<Endpoint> endpoint = ParseEndpoint(row.text);
@@ -24,8 +24,8 @@ TEST(ParseEndpoint, ReadsNamesAndAddressesWithAPort) {
 
 TEST(ParseEndpoint, RefusesEverythingElse) {
   for (const std::string_view text :
-       {"", "localhost", ":80", "localhost:", "localhost:0", "localhost:65536", "localhost:8x",
-        "::1:80", "[]:80", "localhost:-1"}) {
+       {"", "localhost", "localhost:", "localhost:0", "localhost:65536", "localhost:8x", "::1:80",
+        "localhost:-1"}) {
     const absl::StatusOr<Endpoint> endpoint = ParseEndpoint(text);
     EXPECT_EQ(endpoint.status().code(), absl::StatusCode::kInvalidArgument) << text;
   }

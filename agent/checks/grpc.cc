@@ -38,24 +38,33 @@ absl::StatusOr<std::string> ReadPem(const std::string& path) {
   return ReadFile(path, kPemOctetsMax);
 }
 
-// Verified TLS. Of the trusted authorities gRPC knows files only: `ca_path` is not looked at.
-absl::StatusOr<Credentials> VerifyingCredentials(const RunnerOptions& options) {
-  ::grpc::SslCredentialsOptions ssl;
-  ASSIGN_OR_RETURN(ssl.pem_root_certs, ReadPem(options.ca_file));
-  ASSIGN_OR_RETURN(ssl.pem_cert_chain, ReadPem(options.cert_file));
-  ASSIGN_OR_RETURN(ssl.pem_private_key, ReadPem(options.key_file));
-  return ::grpc::SslCredentials(ssl);
-}
-
 absl::StatusOr<Credentials> CredentialsFor(const CheckDefinition& definition,
-                                           const RunnerOptions& options) {
+                                           const TlsClient& own) {
   if (!definition.grpc_use_tls) return ::grpc::InsecureChannelCredentials();
-  if (!definition.tls_skip_verify) return VerifyingCredentials(options);
+  ::grpc::SslCredentialsOptions ssl;
+  ASSIGN_OR_RETURN(ssl.pem_cert_chain, ReadPem(own.files().cert_file));
+  ASSIGN_OR_RETURN(ssl.pem_private_key, ReadPem(own.files().key_file));
+  if (!definition.tls_skip_verify) {
+    for (const std::string& path : own.AuthorityFiles()) {
+      ASSIGN_OR_RETURN(const std::string pem, ReadPem(path));
+      ssl.pem_root_certs += pem + '\n';
+    }
+    // gRPC would trust the system's authorities.
+    if (ssl.pem_root_certs.empty() && !own.files().ca_path.empty()) {
+      return absl::FailedPreconditionError("no certificate in ca_path " + own.files().ca_path);
+    }
+    return ::grpc::SslCredentials(ssl);
+  }
   namespace experimental = ::grpc::experimental;
   experimental::TlsChannelCredentialsOptions tls;
   tls.set_verify_server_certs(false);
   tls.set_check_call_host(false);
   tls.set_certificate_verifier(std::make_shared<experimental::NoOpCertificateVerifier>());
+  if (!ssl.pem_cert_chain.empty()) {
+    tls.set_certificate_provider(std::make_shared<experimental::StaticDataCertificateProvider>(
+        std::vector<experimental::IdentityKeyCertPair>{{ssl.pem_private_key, ssl.pem_cert_chain}}));
+    tls.watch_identity_key_cert_pairs();
+  }
   return experimental::TlsCredentials(tls);
 }
 
@@ -146,10 +155,11 @@ class GrpcProbe : public Probe {
  protected:
   std::optional<ProbeResult> Begin() override {
     const size_t slash = definition_.grpc.find('/');
-    const std::string target = definition_.grpc.substr(0, slash);
+    std::string target = definition_.grpc.substr(0, slash);
+    if (target.starts_with(':')) target.insert(0, kThisMachine);
     const std::string service =
         slash == std::string::npos ? "" : definition_.grpc.substr(slash + 1);
-    const absl::StatusOr<Credentials> credentials = CredentialsFor(definition_, context_.options);
+    const absl::StatusOr<Credentials> credentials = CredentialsFor(definition_, context_.tls);
     if (!credentials.ok()) return Failure(credentials.status().message());
     call_ = std::make_shared<Call>(
         context_.loop, MakeChannel(target, timeout_, definition_, context_.options, *credentials),

@@ -4,6 +4,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
+#include "agent/checks/http_target.h"
 #include "agent/checks/http_transfer.h"
 #include "agent/checks/probe.h"
 
@@ -11,6 +12,8 @@ namespace pharos::agent {
 namespace {
 
 using registry::Health;
+
+constexpr int kRedirectsMax = 10;
 
 Health HealthOf(int code) {
   if (code >= 200 && code <= 299) return Health::kPassing;
@@ -31,31 +34,40 @@ class HttpProbe : public Probe {
       : context_(context),
         definition_(definition),
         method_(definition.method.empty() ? "GET" : definition.method),
-        transfer_(context.curl, octets_max) {}
+        octets_max_(octets_max) {}
 
   ProbeResult TimedOut(absl::Duration) override {
     // The status is what is judged: a body that comes slowly, or never ends, changes nothing in it.
-    if (const std::optional<HttpReply> reply = transfer_.SoFar()) return Judge(*reply);
+    const std::optional<HttpReply> reply = transfer_->SoFar();
+    if (reply && !Follows(*reply)) return Judge(*reply);
     return Failure("context deadline exceeded (Client.Timeout exceeded while awaiting headers)");
   }
 
  protected:
   std::optional<ProbeResult> Begin() override {
     if (!IsToken(method_)) return Failure(absl::StrFormat("\"%s\" is no HTTP method", method_));
-    HttpRequest request{.url = definition_.http,
-                        .method = method_,
-                        .body = definition_.body,
-                        .follow_redirects = !definition_.disable_redirects,
-                        .tls_skip_verify = definition_.tls_skip_verify,
-                        .tls_server_name = definition_.tls_server_name};
-    const std::string why_not = AddHeaders(request);
+    request_ = {.url = CompleteUrl(definition_.http),
+                .method = method_,
+                .body = definition_.body,
+                .tls_skip_verify = definition_.tls_skip_verify,
+                .tls_server_name = definition_.tls_server_name};
+    const std::string why_not = AddHeaders(request_);
     if (!why_not.empty()) return Failure(why_not);
-    transfer_.Start(request, context_.options,
-                    [this](absl::StatusOr<HttpReply> reply) { TakeReply(std::move(reply)); });
+    Send();
     return std::nullopt;
   }
 
  private:
+  void Send() {
+    transfer_ = std::make_unique<HttpTransfer>(context_.curl, octets_max_);
+    transfer_->Start(request_, context_.tls,
+                     [this](absl::StatusOr<HttpReply> reply) { TakeReply(std::move(reply)); });
+  }
+
+  bool Follows(const HttpReply& reply) const {
+    return !definition_.disable_redirects && IsRedirect(reply);
+  }
+
   // Returns why the definition's header fields cannot be sent, or nothing.
   std::string AddHeaders(HttpRequest& request) const {
     bool has_user_agent = false, has_accept = false;
@@ -82,7 +94,14 @@ class HttpProbe : public Probe {
       Finish(Failure(std::string(reply.status().message())));
       return;
     }
-    Finish(Judge(*reply));
+    if (!Follows(*reply)) return Finish(Judge(*reply));
+    if (++redirects_ > kRedirectsMax) {
+      return Finish(Failure(absl::StrFormat("stopped after %d redirects", kRedirectsMax)));
+    }
+    absl::StatusOr<HttpRequest> next = Redirect(request_, *reply);
+    if (!next.ok()) return Finish(Failure(std::string(next.status().message())));
+    request_ = *std::move(next);
+    Send();
   }
 
   ProbeResult Judge(const HttpReply& reply) const {
@@ -100,7 +119,10 @@ class HttpProbe : public Probe {
   const ProbeContext& context_;
   const CheckDefinition& definition_;
   const std::string method_;
-  HttpTransfer transfer_;
+  const size_t octets_max_;
+  HttpRequest request_;  // The present one.
+  int redirects_ = 0;
+  std::unique_ptr<HttpTransfer> transfer_;
 };
 
 }  // namespace

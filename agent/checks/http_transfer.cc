@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/check.h"
@@ -12,7 +13,6 @@ namespace {
 
 constexpr size_t kHeaderOctetsMax = size_t{64} * 1024;
 constexpr size_t kBodyReadOctetsMax = size_t{1024} * 1024;
-constexpr long kRedirectsMax = 10;
 
 bool Names(const std::vector<std::string>& headers, std::string_view name) {
   return std::any_of(headers.begin(), headers.end(), [&](const std::string& header) {
@@ -21,7 +21,8 @@ bool Names(const std::vector<std::string>& headers, std::string_view name) {
   });
 }
 
-// A part of a URL, or empty.
+}  // namespace
+
 std::string UrlPart(CURLU* url, CURLUPart part, unsigned flags) {
   char* text = nullptr;
   if (curl_url_get(url, part, &text, flags) != CURLUE_OK) return {};
@@ -29,8 +30,6 @@ std::string UrlPart(CURLU* url, CURLUPart part, unsigned flags) {
   curl_free(text);
   return copy;
 }
-
-}  // namespace
 
 HttpTransfer::~HttpTransfer() {
   if (easy_ != nullptr) {
@@ -41,23 +40,21 @@ HttpTransfer::~HttpTransfer() {
   curl_slist_free_all(connect_to_);
 }
 
-void HttpTransfer::Start(const HttpRequest& request, const RunnerOptions& options, Done done) {
+void HttpTransfer::Start(const HttpRequest& request, TlsClient& tls, Done done) {
   done_ = std::move(done);
-  follows_redirects_ = request.follow_redirects;
+  tls_ = &tls;
   easy_ = curl_easy_init();
   CHECK(easy_ != nullptr);
   SetUp(request);
   SetUpMethod(request);
-  SetUpTls(request, options);
+  SetUpTls(request);
   curl_.Add(easy_, [this](CURLcode code) { TakeEnd(code); });
 }
 
 void HttpTransfer::SetUp(const HttpRequest& request) {
   curl_easy_setopt(easy_, CURLOPT_URL, request.url.c_str());
   curl_easy_setopt(easy_, CURLOPT_PROTOCOLS_STR, "http,https");
-  curl_easy_setopt(easy_, CURLOPT_REDIR_PROTOCOLS_STR, "http,https");
-  curl_easy_setopt(easy_, CURLOPT_FOLLOWLOCATION, request.follow_redirects ? 1L : 0L);
-  curl_easy_setopt(easy_, CURLOPT_MAXREDIRS, kRedirectsMax);
+  curl_easy_setopt(easy_, CURLOPT_DNS_CACHE_TIMEOUT, 0L);  // Else 60 s, whatever the TTL.
   curl_easy_setopt(easy_, CURLOPT_HTTP_VERSION, long{CURL_HTTP_VERSION_1_1});
   curl_easy_setopt(easy_, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(easy_, CURLOPT_PROXY, "");  // Not the environment's.
@@ -97,14 +94,18 @@ void HttpTransfer::SetUpMethod(const HttpRequest& request) {
   }
 }
 
-void HttpTransfer::SetUpTls(const HttpRequest& request, const RunnerOptions& options) {
-  const auto set_path = [&](CURLoption option, const std::string& path) {
-    if (!path.empty()) curl_easy_setopt(easy_, option, path.c_str());
-  };
-  set_path(CURLOPT_CAINFO, options.ca_file);
-  set_path(CURLOPT_CAPATH, options.ca_path);
-  set_path(CURLOPT_SSLCERT, options.cert_file);
-  set_path(CURLOPT_SSLKEY, options.key_file);
+CURLcode HttpTransfer::OnTlsContext(CURL*, void* context, void* self) {
+  auto& transfer = *static_cast<HttpTransfer*>(self);
+  transfer.tls_error_ = transfer.tls_->ApplyTo(static_cast<SSL_CTX*>(context));
+  return transfer.tls_error_.ok() ? CURLE_OK : CURLE_SSL_CERTPROBLEM;
+}
+
+void HttpTransfer::SetUpTls(const HttpRequest& request) {
+  // libcurl would parse the system's authorities for each request, and trust them beside ours.
+  curl_easy_setopt(easy_, CURLOPT_CAINFO, nullptr);
+  curl_easy_setopt(easy_, CURLOPT_CAPATH, nullptr);
+  CHECK(curl_easy_setopt(easy_, CURLOPT_SSL_CTX_FUNCTION, &HttpTransfer::OnTlsContext) == CURLE_OK);
+  curl_easy_setopt(easy_, CURLOPT_SSL_CTX_DATA, this);
   curl_easy_setopt(easy_, CURLOPT_SSL_VERIFYPEER, request.tls_skip_verify ? 0L : 1L);
   curl_easy_setopt(easy_, CURLOPT_SSL_VERIFYHOST, request.tls_skip_verify ? 0L : 2L);
   if (!request.tls_server_name.empty()) UseServerName(request);
@@ -147,9 +148,14 @@ size_t HttpTransfer::OnHeader(char* text, size_t, size_t octets, void* self) {
   while (!line.empty() && (line.back() == '\r' || line.back() == '\n')) line.remove_suffix(1);
   const size_t space = line.find(' ');
   if (line.starts_with("HTTP/") && space != std::string_view::npos) {
-    // A redirect's target answers anew.
+    // A final response follows an informational one.
     transfer->reply_.status = line.substr(space + 1, transfer->octets_max_);
     transfer->reply_.body.clear();
+  }
+  const std::string field(line);
+  if (absl::StartsWithIgnoreCase(field, "location:")) {
+    transfer->reply_.location =
+        std::string(absl::StripAsciiWhitespace(field.substr(field.find(':') + 1)));
   }
   return octets;
 }
@@ -171,8 +177,8 @@ int HttpTransfer::ResponseCode() const {
 
 std::optional<HttpReply> HttpTransfer::SoFar() const {
   const int code = easy_ == nullptr || !header_complete_ ? 0 : ResponseCode();
-  // Those below 200 announce another response, and so does a redirect that is followed.
-  if (code < 200 || (follows_redirects_ && code >= 300 && code < 400)) return std::nullopt;
+  // Those below 200 announce another response.
+  if (code < 200) return std::nullopt;
   HttpReply reply = reply_;
   reply.code = code;
   return reply;
@@ -190,6 +196,10 @@ void HttpTransfer::TakeEnd(CURLcode code) {
   if (std::optional<HttpReply> cut = SoFar()) {
     cut->cut = error_[0] != '\0' ? error_.data() : curl_easy_strerror(code);
     done(*std::move(cut));
+    return;
+  }
+  if (!tls_error_.ok()) {
+    done(absl::UnavailableError(tls_error_.message()));
     return;
   }
   if (header_octets_ > kHeaderOctetsMax) {

@@ -11,7 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "agent/checks/curl_multi.h"
-#include "agent/checks/options.h"
+#include "base/tls_client.h"
 
 namespace pharos::agent {
 
@@ -20,18 +20,21 @@ struct HttpRequest {
   std::string method = "GET";
   std::vector<std::string> headers{};  // `Name: value`; what libcurl adds by itself is left out.
   std::string body{};
-  std::string unix_socket{};      // A path: what is connected to, whatever the URL says.
-  bool follow_redirects = false;  // At most ten, within http and https.
+  std::string unix_socket{};  // A path: what is connected to, whatever the URL says.
   bool tls_skip_verify = false;
   std::string tls_server_name{};  // Asked for and verified in place of the URL's host.
 };
 
 struct HttpReply {
   int code = 0;
-  std::string status;  // `200 OK`: of the last response's status line.
-  std::string body;    // The first `octets_max` octets.
-  std::string cut;     // Why the body ended early, in libcurl's words; empty: it is whole.
+  std::string status;    // `200 OK`: of the last response's status line.
+  std::string body;      // The first `octets_max` octets.
+  std::string cut;       // Why the body ended early, in libcurl's words; empty: it is whole.
+  std::string location;  // The Location field, as it came.
 };
+
+// A part of a URL, or empty.
+std::string UrlPart(CURLU* url, CURLUPart part, unsigned flags);
 
 // All calls are on the loop's thread.
 class HttpTransfer {
@@ -48,9 +51,9 @@ class HttpTransfer {
   HttpTransfer(const HttpTransfer&) = delete;
   HttpTransfer& operator=(const HttpTransfer&) = delete;
 
-  // Sends the request; `done` is called once, later. TLS files are those of `options`. There is no
-  // time limit but the transfer's destruction. Once.
-  void Start(const HttpRequest& request, const RunnerOptions& options, Done done);
+  // Sends the request; `done` is called once, later. Redirects are not followed. `tls` is
+  // borrowed. There is no time limit but the transfer's destruction. Once.
+  void Start(const HttpRequest& request, TlsClient& tls, Done done);
 
   // While it runs: the response whose body is still coming; nullopt before its header is complete.
   std::optional<HttpReply> SoFar() const;
@@ -60,13 +63,16 @@ class HttpTransfer {
   static size_t OnBody(char* text, size_t one, size_t octets, void* self);
   void SetUp(const HttpRequest& request);
   void SetUpMethod(const HttpRequest& request);
-  void SetUpTls(const HttpRequest& request, const RunnerOptions& options);
+  void SetUpTls(const HttpRequest& request);
+  static CURLcode OnTlsContext(CURL* easy, void* context, void* self);
   void UseServerName(const HttpRequest& request);
   void TakeEnd(CURLcode code);
   int ResponseCode() const;
 
   CurlMulti& curl_;
   size_t octets_max_;
+  TlsClient* tls_ = nullptr;
+  absl::Status tls_error_;
   CURL* easy_ = nullptr;
   curl_slist* headers_ = nullptr;
   curl_slist* connect_to_ = nullptr;
@@ -76,7 +82,6 @@ class HttpTransfer {
   size_t header_octets_ = 0;
   size_t body_octets_ = 0;
   bool stopped_reading_ = false;
-  bool follows_redirects_ = false;
   bool header_complete_ = false;  // Of the last response.
 };
 

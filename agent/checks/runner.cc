@@ -58,7 +58,8 @@ struct CheckRunner::Check {
   LoopTimer timer;
   std::unique_ptr<Probe> probe;                        // While it runs.
   Pool* pool = nullptr;                                // Of a timed check.
-  std::optional<std::list<Check*>::iterator> waiting;  // Its place in the pool's queue.
+  Lane* lane = nullptr;                                // Of the pool, for its present or next run.
+  std::optional<std::list<Check*>::iterator> waiting;  // Its place in the lane's queue.
 };
 
 CheckRunner::CheckRunner(Loop& loop, const Clock& clock, RunnerOptions options, Report report,
@@ -123,6 +124,7 @@ void CheckRunner::Schedule(Check& check, absl::Time ttl_deadline) {
                check.definition.id, FormatGoDuration(options_.interval_min));
   }
   check.pool = check.run == CheckRun::kProcess ? &processes_ : &network_;
+  check.lane = &check.pool->prompt;
   check.pause = check.interval;
   check.timer.Once(RandomPart(check.interval), [this, &check] { WaitForTurn(check); });
 }
@@ -141,10 +143,6 @@ void CheckRunner::RunNow(std::string_view id) {
 }
 
 void CheckRunner::SetTlsFiles(const TlsClientFiles& files) {
-  options_.ca_file = files.ca_file;
-  options_.ca_path = files.ca_path;
-  options_.cert_file = files.cert_file;
-  options_.key_file = files.key_file;
   tls_ = TlsClient(files);  // Which reads them anew.
 }
 
@@ -153,24 +151,25 @@ void CheckRunner::Remove(std::string_view id) {
   if (found == checks_.end()) return;
   const std::unique_ptr<Check> check = std::move(found->second);
   checks_.erase(found);
-  if (check->waiting) check->pool->waiting.erase(*check->waiting);
+  if (check->waiting) check->lane->waiting.erase(*check->waiting);
   if (check->probe == nullptr) return;
   EndRun(*check);
   StartWaiting(*check->pool);
 }
 
 void CheckRunner::WaitForTurn(Check& check) {
-  Pool& pool = *check.pool;
-  check.waiting = pool.waiting.insert(pool.waiting.end(), &check);
-  StartWaiting(pool);
+  check.waiting = check.lane->waiting.insert(check.lane->waiting.end(), &check);
+  StartWaiting(*check.pool);
 }
 
 void CheckRunner::StartWaiting(Pool& pool) {
   if (starting_) return;  // Called by `report`, from below: the loop there goes on.
   starting_ = true;
-  while (pool.running < pool.runs_max && !pool.waiting.empty()) {
-    Check& next = *pool.waiting.front();
-    pool.waiting.pop_front();
+  while (pool.running() < pool.runs_max && pool.waiting() > 0) {
+    Lane& lane = pool.prompt.waiting.empty() ? pool.hanging : pool.prompt;
+    if (&lane == &pool.hanging && 2 * lane.running >= pool.runs_max) break;
+    Check& next = *lane.waiting.front();
+    lane.waiting.pop_front();
     next.waiting.reset();
     Begin(next);
   }
@@ -179,12 +178,14 @@ void CheckRunner::StartWaiting(Pool& pool) {
 
 void CheckRunner::Begin(Check& check) {
   ++runs_;
-  ++check.pool->running;
+  ++check.lane->running;
+  tls_.ForgetChangedFiles();
   check.probe = MakeProbe(check);
   check.timer.Once(check.timeout, [this, &check] { TakeTimeout(check); });
-  std::optional<ProbeResult> result =
-      check.probe->Start([this, &check](ProbeResult done) { TakeResult(check, std::move(done)); });
-  if (result) Complete(check, *std::move(result));
+  std::optional<ProbeResult> result = check.probe->Start([this, &check](ProbeResult done) {
+    TakeResult(check, std::move(done), /*timed_out=*/false);
+  });
+  if (result) Complete(check, *std::move(result), /*timed_out=*/false);
 }
 
 std::unique_ptr<Probe> CheckRunner::MakeProbe(const Check& check) const {
@@ -215,20 +216,21 @@ std::unique_ptr<Probe> CheckRunner::MakeProbe(const Check& check) const {
   return nullptr;  // Never reached, which a compiler does not see when it does not optimise.
 }
 
-void CheckRunner::TakeResult(Check& check, ProbeResult result) {
+void CheckRunner::TakeResult(Check& check, ProbeResult result, bool timed_out) {
   Pool& pool = *check.pool;
-  Complete(check, std::move(result));
+  Complete(check, std::move(result), timed_out);
   StartWaiting(pool);
 }
 
 void CheckRunner::TakeTimeout(Check& check) {
   ++timeouts_;
-  TakeResult(check, check.probe->TimedOut(check.timeout));
+  TakeResult(check, check.probe->TimedOut(check.timeout), /*timed_out=*/true);
 }
 
 // `report` may remove the check: nothing may follow.
-void CheckRunner::Complete(Check& check, ProbeResult result) {
+void CheckRunner::Complete(Check& check, ProbeResult result, bool timed_out) {
   EndRun(check);
+  check.lane = timed_out ? &check.pool->hanging : &check.pool->prompt;
   check.timer.Once(std::exchange(check.pause, check.interval),
                    [this, &check] { WaitForTurn(check); });
   const std::optional<Health> moved = check.thresholds.Take(result.status);
@@ -241,7 +243,7 @@ void CheckRunner::Complete(Check& check, ProbeResult result) {
 
 void CheckRunner::EndRun(Check& check) {
   check.probe.reset();
-  --check.pool->running;
+  --check.lane->running;
 }
 
 void CheckRunner::Tell(Check& check, Health status, std::string output) {
@@ -313,8 +315,8 @@ RunnerCounts CheckRunner::Counts() const {
   }
   counts.runs = runs_;
   counts.timeouts = timeouts_;
-  counts.running = network_.running + processes_.running;
-  counts.waiting = network_.waiting.size() + processes_.waiting.size();
+  counts.running = network_.running() + processes_.running();
+  counts.waiting = network_.waiting() + processes_.waiting();
   counts.children = children_.count();
   return counts;
 }

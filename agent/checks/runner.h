@@ -98,11 +98,17 @@ class CheckRunner {
 
  private:
   struct Check;
-  // Runs of one sort at the same time, and what waits for its turn, first come first.
-  struct Pool {
-    size_t runs_max = 0;
+  // Runs of one sort at the same time, and what waits for its turn, first come first. Checks whose
+  // last run timed out come after the others and get at most half of the runs.
+  struct Lane {
     size_t running = 0;
     std::list<Check*> waiting;
+  };
+  struct Pool {
+    size_t running() const { return prompt.running + hanging.running; }
+    size_t waiting() const { return prompt.waiting.size() + hanging.waiting.size(); }
+    size_t runs_max = 0;
+    Lane prompt, hanging;
   };
 
   void Schedule(Check& check, absl::Time ttl_deadline);
@@ -111,9 +117,9 @@ class CheckRunner {
   void StartWaiting(Pool& pool);
   void Begin(Check& check);
   std::unique_ptr<Probe> MakeProbe(const Check& check) const;
-  void TakeResult(Check& check, ProbeResult result);
+  void TakeResult(Check& check, ProbeResult result, bool timed_out);
   void TakeTimeout(Check& check);
-  void Complete(Check& check, ProbeResult result);
+  void Complete(Check& check, ProbeResult result, bool timed_out);
   void EndRun(Check& check);
   void ExpireTtl(Check& check);
   void ReadAliases();

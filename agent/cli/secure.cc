@@ -229,8 +229,10 @@ absl::Status Setup::MakeFolder(const CertificateAndKey& authority, const Secured
   RETURN_IF_ERROR(CreateDirectories(folder));
   ASSIGN_OR_RETURN(const std::string key, ReadFile(state_ + "/gossip-key", kFileOctetsMax));
   // What was on before the first step stays as it is.
-  NodeSecrets secrets = {
-      .node = node.name, .gossip_key = key, .tls = secrets_ ? secrets_->tls : !agent_.tls};
+  NodeSecrets secrets;
+  secrets.node = node.name;
+  secrets.gossip_key = key;
+  secrets.tls = secrets_ ? secrets_->tls : !agent_.tls;
   if (secrets_ ? secrets_->acl() : !agent_.acl) {
     secrets.agent_token = NewUuid();
     secrets.default_token = NewUuid();

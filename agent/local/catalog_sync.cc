@@ -284,7 +284,9 @@ void CatalogSync::Compare(Done done) {
     const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
     const registry::NodeEntry* entry = snapshot->FindNode(registry::LowerCase(node_name()));
     if (entry != nullptr) parts_.adopt(*entry);
-    command = MakeSync(entry, MakeRegistration(parts_.node, parts_.state));
+    catalog::v1::Register wanted = MakeRegistration(parts_.node, parts_.state);
+    if (entry != nullptr) KeepWaitingOutputs(*entry, parts_.state, wanted);
+    command = MakeSync(entry, wanted);
   }
   std::vector<std::string> synced = command ? SyncedLines(*command) : std::vector<std::string>();
   const auto finish = [this, synced = std::move(synced),

@@ -16,8 +16,10 @@
 #include "agent/local/leases.h"
 #include "agent/local/registration.h"
 #include "agent/local/sidecars.h"
+#include "base/descriptors.h"
 #include "base/ip_address.h"
 #include "base/log.h"
+#include "base/monotonic.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
@@ -77,6 +79,9 @@ catalog::v1::Command DeregisterOf(const std::string& node, const std::string& se
   return command;
 }
 
+constexpr absl::Duration kFirstOutputDelay = absl::Seconds(3);
+constexpr size_t kOutputBytesPerChange = size_t{256} << 10;
+
 RunnerOptions MakeRunnerOptions(const Config& config) {
   RunnerOptions options;
   options.output_octets_max = static_cast<size_t>(config.checks_config.output_octets_max);
@@ -86,6 +91,10 @@ RunnerOptions MakeRunnerOptions(const Config& config) {
     options.cert_file = config.tls.cert_file;
     options.key_file = config.tls.key_file;
   }
+  // Each run takes a descriptor or two, and checks that hang must leave room for the others.
+  const auto descriptors = static_cast<size_t>(DescriptorLimit());
+  options.network_runs_max = std::clamp<size_t>(descriptors / 8, options.network_runs_max, 8192);
+  options.process_runs_max = std::clamp<size_t>(descriptors / 64, options.process_runs_max, 512);
   options.seed = SecureRandomU64();
   // As Docker's own programs are told where the daemon is.
   const char* const docker_host = std::getenv("DOCKER_HOST");
@@ -535,7 +544,7 @@ void LocalAgent::RemoveCheck(const std::string& id) {
   LogLeft("Check", id, RemoveKept(found->second));
   if (found->second.type == "ttl") store_.RemoveTtl(id);
   runner_->Remove(id);
-  changed_outputs_.erase(id);
+  state_.changed_outputs.erase(id);
   state_.EraseCheck(id);
 }
 
@@ -838,6 +847,7 @@ void LocalAgent::OnReport(CheckReport report) {
   if (discard_output_) report.output.clear();
   const bool new_status = check.status != report.status;
   const bool new_output = check.output != report.output;
+  const bool is_first_output = !std::exchange(check.has_reported, true);
   if (new_status) {
     const bool critical = report.status == registry::Health::kCritical;
     check.critical_since = critical ? clock_.Now() : absl::InfiniteFuture();
@@ -852,12 +862,22 @@ void LocalAgent::OnReport(CheckReport report) {
   check.status = report.status;
   check.output = std::move(report.output);
   if (new_status) {
-    changed_outputs_.erase(report.id);
+    state_.changed_outputs.erase(report.id);
     return PushCheck(check, [](const absl::Status&) {});
   }
   if (!new_output) return;
-  if (changed_outputs_.empty()) output_timer_->Once(output_delay_, [this] { PushOutputs(); });
-  changed_outputs_.insert(report.id);
+  PushOutputLater(report.id, is_first_output);
+}
+
+void LocalAgent::PushOutputLater(const std::string& id, bool is_first) {
+  // A new check that fails from the start should soon say why.
+  const absl::Duration delay =
+      is_first ? std::min(output_delay_, kFirstOutputDelay) : output_delay_;
+  const uint64_t due_ms = NowMs() + static_cast<uint64_t>(absl::ToInt64Milliseconds(delay));
+  state_.changed_outputs.insert(id);
+  if (outputs_due_ms_ != 0 && outputs_due_ms_ <= due_ms) return;
+  outputs_due_ms_ = due_ms;
+  output_timer_->Once(delay, [this] { PushOutputs(); });
 }
 
 AliasResult LocalAgent::ReadAlias(const CheckDefinition& definition) const {
@@ -918,14 +938,17 @@ void LocalAgent::PushCheck(const LocalCheck& check, Done done) {
 }
 
 void LocalAgent::PushOutputs() {
-  catalog::v1::Command command;
-  catalog::v1::Register& change = *command.mutable_register_();
-  *change.mutable_node() = node_.node();
-  for (const std::string& id : changed_outputs_) {
-    *change.add_checks() = MakeCheckRecord(state_.checks[id]);
+  outputs_due_ms_ = 0;
+  const std::set<std::string> ids = std::exchange(state_.changed_outputs, {});
+  for (auto id = ids.begin(); id != ids.end();) {
+    catalog::v1::Command command;
+    catalog::v1::Register& change = *command.mutable_register_();
+    *change.mutable_node() = node_.node();
+    for (size_t bytes = 0; id != ids.end() && bytes < kOutputBytesPerChange; ++id) {
+      bytes += (*change.add_checks() = MakeCheckRecord(state_.checks[*id])).ByteSizeLong();
+    }
+    Push(std::move(command), [](const absl::Status&) {});
   }
-  changed_outputs_.clear();
-  if (change.checks_size() > 0) Push(std::move(command), [](const absl::Status&) {});
 }
 
 // What the catalog has of a service whose tags others may change, we take over.

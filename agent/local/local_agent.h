@@ -187,6 +187,7 @@ class LocalAgent {
   void ForgetOldMaintenance();
   void RenewMaintenance(const std::string& service_id, catalog::v1::Register& change);
   void PushCheck(const LocalCheck& check, Done done);
+  void PushOutputLater(const std::string& id, bool is_first);
   void PushOutputs();
   void AdoptTags(const registry::NodeEntry& entry);
 
@@ -207,7 +208,7 @@ class LocalAgent {
   RegistrationTokens tokens_;
   // Those of the files that stand outside of a service; one whose service is not there waits.
   std::vector<CheckDefinition> file_checks_;
-  std::set<std::string> changed_outputs_;  // Ids of checks whose output alone has changed.
+  uint64_t outputs_due_ms_ = 0;  // When changed outputs are pushed; 0: none wait.
   GatheredChanges held_changes_{[this](catalog::v1::Command command, Done done) {
     sync_->Propose(std::move(command), std::move(done));
   }};

@@ -198,6 +198,19 @@ catalog::v1::Register MakeRegistration(const catalog::v1::Register& node, const 
   return change;
 }
 
+void KeepWaitingOutputs(const registry::NodeEntry& entry, const LocalState& state,
+                        catalog::v1::Register& wanted) {
+  if (state.changed_outputs.empty()) return;
+  const auto checks = ById(entry.checks);
+  for (catalog::v1::HealthCheck& check : *wanted.mutable_checks()) {
+    if (!state.changed_outputs.contains(check.id())) continue;
+    const auto there = checks.find(registry::LowerCase(check.id()));
+    if (there != checks.end() && there->second->status == state.checks.at(check.id()).status) {
+      check.set_output(there->second->output.get());
+    }
+  }
+}
+
 std::optional<catalog::v1::Command> MakeSync(const registry::NodeEntry* entry,
                                              const catalog::v1::Register& wanted) {
   static const registry::NodeEntry kNone{};

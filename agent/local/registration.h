@@ -34,6 +34,11 @@ absl::Status ValidateCheck(const catalog::v1::Node& node, const CheckDefinition&
 // `node`, and everything of the state.
 catalog::v1::Register MakeRegistration(const catalog::v1::Register& node, const LocalState& state);
 
+// Gives checks whose new output waits the output that `entry` has, so that a sync leaves them
+// alone.
+void KeepWaitingOutputs(const registry::NodeEntry& entry, const LocalState& state,
+                        catalog::v1::Register& wanted);
+
 // One command that makes the catalog's entry of this node (null: there is none) what is wanted:
 // what differs is registered anew, what is not wanted removed; but its serfHealth is left as it is.
 // nullopt when nothing differs.

@@ -28,12 +28,15 @@ struct LocalCheck {
   std::string type;  // http, tcp, ttl ... maintenance, lease
   registry::Health status = registry::Health::kCritical;
   std::string output;
+  bool has_reported = false;
   absl::Time critical_since = absl::InfiniteFuture();  // Of a critical one.
 };
 
 struct LocalState {
   std::map<std::string, LocalService> services;  // By id.
   std::map<std::string, LocalCheck> checks;      // By id; changed by SetCheck and EraseCheck.
+  // Ids of checks whose output alone has changed, and waits for check_update_interval.
+  std::set<std::string> changed_outputs;
   std::map<std::string, std::set<std::string>> check_ids;  // By the id of their service.
   std::map<std::string, std::string> check_spellings;  // Ids of checks by themselves in lower case.
 

@@ -1,0 +1,120 @@
+"""Checks reach what Consul's would reach, and trust exactly the configured authorities."""
+import http.server
+import pathlib
+import ssl
+import subprocess
+import sys
+import tempfile
+import threading
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import namespace
+
+namespace.enter()
+import lib
+import servers
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.answer(200 if self.server.server_address[0] == "127.0.0.1" else 500)
+
+    def do_PUT(self):
+        self.answer(int(self.path[1:]) if self.path[1:].isdigit() else 405)
+
+    def answer(self, status):
+        self.send_response(status)
+        self.send_header("Location", "/result")
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+    def log_message(self, *unused):
+        pass
+
+
+class CheckTargets(unittest.TestCase):
+    def serve(self, host="127.0.0.1", port=0, tls=None):
+        server = http.server.ThreadingHTTPServer((host, port), Handler)
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        return server.server_address[1]
+
+    def start(self, env=None, **config):
+        self.cluster = self.enterContext(servers.Servers(1, config=config, start=False))
+        self.agent = self.cluster[0]
+        self.agent.env = env
+        self.agent.start()
+        self.cluster.wait_ready()
+
+    def check(self, name):
+        return self.agent.get("/v1/agent/checks")[name]
+
+    def first_status(self, name, **check):
+        self.assertEqual(self.agent.ask("PUT", "/v1/agent/check/register", {"Name": name, "Interval": "1s", **check})[0], 200)
+        self.cluster.wait(lambda: self.check(name)["Output"], f"{name} has run")
+        return self.check(name)["Status"]
+
+    def authority(self):
+        """A folder with a new CA and a certificate for localhost, and a server's context with them."""
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        subprocess.run([lib.PHAROS, "tls", "create"], cwd=folder, check=True, stdout=subprocess.DEVNULL)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(folder / "dc1-server-consul-0.pem", folder / "dc1-server-consul-0-key.pem")
+        return folder, context
+
+    def test_a_target_without_a_host_is_this_machine(self):
+        port = self.serve()
+        self.start()
+        self.assertEqual(self.first_status("tcp", TCP=f":{port}"), "passing")
+        self.assertEqual(self.first_status("http", HTTP=f"http://:{port}/a b"), "passing")
+
+    def test_only_307_and_308_keep_the_method(self):
+        port = self.serve()
+        self.start()
+        self.assertEqual(self.first_status("see", HTTP=f"http://127.0.0.1:{port}/303", Method="PUT"), "passing")
+        self.assertEqual(self.first_status("same", HTTP=f"http://127.0.0.1:{port}/307", Method="PUT"), "critical")
+        self.assertIn("405", self.check("same")["Output"])
+
+    def test_a_check_follows_its_name_to_a_new_address(self):
+        hosts = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "hosts"
+        hosts.write_text("127.0.0.1 web.example\n")
+        namespace.put_over("/etc/hosts", hosts)
+        self.addCleanup(namespace.take_off, "/etc/hosts")
+        port = self.serve("127.0.0.2", self.serve())
+        self.start()
+        self.assertEqual(self.first_status("web", HTTP=f"http://web.example:{port}/"), "passing")
+        hosts.write_text("127.0.0.2 web.example\n")
+        self.cluster.wait(lambda: ": 500 " in self.check("web")["Output"], "the new address is asked")
+
+    def test_with_agent_tls_a_check_trusts_the_agents_authority_alone_and_shows_its_certificate(self):
+        (own, own_server), (public, public_server) = self.authority(), self.authority()
+        own_server.load_verify_locations(own / "consul-agent-ca.pem")
+        own_server.verify_mode = ssl.CERT_REQUIRED
+        urls = [f"https://localhost:{self.serve(tls=context)}/" for context in (own_server, public_server)]
+        system = {"SSL_CERT_FILE": str(public / "consul-agent-ca.pem")}
+        self.start(system)
+        self.assertEqual([self.first_status(f"c{i}", HTTP=url) for i, url in enumerate(urls)], ["critical", "passing"])
+        for trust in {"ca_file": str(own / "consul-agent-ca.pem")}, {"ca_path": str(own)}:
+            self.start(system, enable_agent_tls_for_checks=True, cert_file=str(own / "dc1-server-consul-0.pem"),
+                       key_file=str(own / "dc1-server-consul-0-key.pem"), **trust)
+            self.assertEqual([self.first_status(f"c{i}", HTTP=url) for i, url in enumerate(urls)], ["passing", "critical"])
+
+    def test_later_output_waits_for_check_update_interval_even_through_a_sync(self):
+        self.start()
+
+        def tell(state, note):
+            self.assertEqual(self.agent.ask("PUT", f"/v1/agent/check/{state}/ttl?note={note}")[0], 200)
+            self.assertEqual(self.agent.ask("PUT", "/v1/agent/reload")[0], 200)  # Which syncs.
+            return [each["Output"] for each in self.agent.get("/v1/health/node/server-0") if each["CheckID"] == "ttl"]
+        self.assertEqual(self.agent.ask("PUT", "/v1/agent/check/register", {"Name": "ttl", "TTL": "1h"})[0], 200)
+        self.assertEqual(tell("pass", "one"), ["one"])
+        self.assertEqual(tell("pass", "two"), ["one"])
+        self.assertEqual(tell("warn", "three"), ["three"])
+
+
+if __name__ == "__main__":
+    lib.main()
