@@ -65,8 +65,7 @@ class Faults:
                 done.set()
                 for asker in askers:
                     asker.join()
-        # A server whose disk is full does not stop when it is told to.
-        return self._do(under_load, text, lambda agent: not agent.disk_full and fits(agent))
+        return self._do(under_load, text, lambda agent: fits(agent) and not (agent.is_old and agent.disk_full))
 
     def cut_wan(self):
         self.fleet.set_wan(not self.fleet.wan)

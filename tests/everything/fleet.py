@@ -79,10 +79,8 @@ class Agent:
         run("ip", "-n", self.name, "route", "add", "default", "via", f"10.91.{self.dc}.254")
 
     def write(self, name, content):
-        """Replaces a configuration file in one step; None removes it."""
+        """Replaces a configuration file in one step."""
         path, new = self.folder / "conf.d" / f"{name}.json", self.folder / f"{name}.new"
-        if content is None:
-            return path.unlink(missing_ok=True)
         new.write_text(json.dumps(content))
         os.replace(new, path)
 
@@ -161,6 +159,7 @@ class Agent:
         status = self._end(signal.SIGTERM)
         # Without leaving, it ends with 1, as Consul does. Before it handles signals, SIGTERM ends it.
         assert status in (0, 1, -signal.SIGTERM), f"{self.name} ended with {status}"
+        assert "did not stop in time" not in self.log(), f"{self.name} hung while it stopped"
 
     def set_paused(self, paused):
         self.new_life()

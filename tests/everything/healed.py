@@ -3,12 +3,15 @@ import socket
 import ssl
 import time
 
+import lib
 from .fleet import CLIENTS, PORTS, SERVERS, addresses_of_mine, say
 
 PATIENCE_S = 60
 ALIVE = 1  # A member's status.
 # An agent's memory may grow by this factor and this much more from where it was at the first check.
-MEMORY_FACTOR, MEMORY_SLACK_BYTES = 1.5, 64 << 20
+# ASan's own memory doubles in the first minutes; there, its check at exit finds leaks.
+MEMORY_FACTOR = 4 if b"__asan_init" in lib.PHAROS.read_bytes() else 1.5
+MEMORY_SLACK_BYTES = 64 << 20
 
 
 def eventually(check, *arguments):

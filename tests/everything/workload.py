@@ -101,7 +101,8 @@ class Workload:
 
     def _by_file(self, agent, instance, address):
         service = {"name": instance.name, "address": address, "token": credentials.SERVICES}
-        agent.write(instance.name, {"service": service} if address else None)
+        # Emptied, not removed: an agent that is starting fails on a file that vanishes after it was listed.
+        agent.write(instance.name, {"service": service} if address else {})
         return agent.call("PUT", "agent/reload")[0] == 200
 
     def write(self, agent, instance, remove=False):
