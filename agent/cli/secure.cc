@@ -301,7 +301,7 @@ absl::StatusOr<std::string> Setup::MakeFirstToken() {
   const std::string path = state_ + "/management-token";
   // Kept before it exists, so that it cannot be lost.
   if (!Exists(path)) RETURN_IF_ERROR(ReplaceFile(path, NewUuid()));
-  ASSIGN_OR_RETURN(const std::string secret, ReadFile(path, kFileOctetsMax));
+  ASSIGN_OR_RETURN(std::string secret, ReadFile(path, kFileOctetsMax));
   if (Client(secret).Get("acl/token/self").ok()) return secret;
   RETURN_IF_ERROR(PutJson(Client(), "acl/bootstrap", {{"BootstrapSecret", secret}}));
   out_ << "==> The first token, which may do everything, is in " << path << "\n";
