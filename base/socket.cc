@@ -9,7 +9,6 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "base/status_macros.h"
 
 namespace pharos {
 namespace {
@@ -61,11 +60,8 @@ SocketAddress BoundAddress(const Socket& socket) {
 
 absl::Status CheckAddressIsFree(Transport transport, const SocketAddress& address,
                                 AbsentAddress absent) {
-  ASSIGN_OR_RETURN(const Socket probe, OpenListeningSocket(transport, address, false, absent));
-  if (transport == Transport::kTcp && listen(probe.fd(), 1) != 0) {
-    return ListenError(transport, address, errno);
-  }
-  return absl::OkStatus();
+  // The probe does not listen: a client that waits for the port would take it for the server.
+  return OpenListeningSocket(transport, address, false, absent).status();
 }
 
 bool IsAbsentAddress(const IpAddress& ip) {
