@@ -2,7 +2,6 @@
 
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/base_sink.h>
-#include <spdlog/sinks/syslog_sink.h>
 #include <spdlog/spdlog.h>
 #include <syslog.h>
 
@@ -18,6 +17,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "base/queued_syslog.h"
 #include "base/repeated_lines.h"
 #include "base/standard_output.h"
 #include "base/status_macros.h"
@@ -206,10 +206,7 @@ absl::Status SetUpLog(const LogOptions& options) {
       spdlog::pattern_time_type::utc));
   if (const std::optional<int> facility = FacilityOf(options.syslog_facility)) {
     // It has times of its own.
-    sinks.push_back(std::make_shared<spdlog::sinks::syslog_sink_mt>("pharos", LOG_PID, *facility,
-                                                                    /*enable_formatting=*/true));
-    sinks.back()->set_formatter(std::make_unique<spdlog::pattern_formatter>(
-        options.json ? "{%v}" : "%v", spdlog::pattern_time_type::utc, ""));
+    sinks.push_back(MakeSyslogSink(*facility, options.json ? "{%v}" : "%v"));
   }
   auto logger = std::make_shared<spdlog::logger>("pharos", sinks.begin(), sinks.end());
   json_lines = options.json;
@@ -218,6 +215,13 @@ absl::Status SetUpLog(const LogOptions& options) {
   spdlog::set_default_logger(std::move(logger));
   return absl::OkStatus();
 }
+
+void FlushLog() {
+  FlushStandardOutput();
+  FlushSyslog();
+}
+
+uint64_t DroppedLogLines() { return DroppedOutputLines() + DroppedSyslogLines(); }
 
 void SetLogLevel(LogLevel level) { spdlog::default_logger_raw()->set_level(ToSpdlog(level)); }
 
