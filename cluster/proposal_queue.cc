@@ -11,8 +11,12 @@
 namespace pharos::cluster {
 
 ProposalQueue::ProposalQueue(Loop& loop, const Clock& clock, ConsensusCounters& counters,
-                             std::function<void()> drain)
-    : loop_(loop), clock_(clock), counters_(counters), drain_(std::move(drain)) {}
+                             std::function<void()> drain, uint64_t bytes_max)
+    : loop_(loop),
+      clock_(clock),
+      counters_(counters),
+      drain_(std::move(drain)),
+      bytes_max_(bytes_max) {}
 
 void ProposalQueue::Add(catalog::v1::Command command, CatalogAccess::Author author,
                         CatalogAccess::Done done) {
@@ -34,7 +38,7 @@ void ProposalQueue::Add(catalog::v1::Command command, CatalogAccess::Author auth
   if (closed_) {
     refused = absl::UnavailableError("the agent is stopping; nothing was changed");
   } else if (outstanding_.load(std::memory_order_relaxed) >= kProposalsMax ||
-             (waiting_bytes > 0 && waiting_bytes + bytes > kBytesMax)) {
+             (waiting_bytes > 0 && waiting_bytes + bytes > bytes_max_)) {
     ++counters_.refused;
     refused = absl::ResourceExhaustedError(
         "too many changes are waiting; nothing was changed, try again");

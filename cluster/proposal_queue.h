@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/loop.h"
 #include "cluster/catalog_access.h"
+#include "cluster/peer/byte_limits.h"
 #include "proto/catalog.pb.h"
 
 namespace pharos::cluster {
@@ -19,8 +20,6 @@ class ProposalQueue {
  public:
   // Proposals without an outcome, taken or not; one more is refused.
   static constexpr size_t kProposalsMax = 16384;
-  // The same of their encoded size. A single larger one is accepted while no other waits.
-  static constexpr size_t kBytesMax = size_t{64} << 20;
 
   struct Proposal {
     catalog::v1::Command command;
@@ -29,9 +28,10 @@ class ProposalQueue {
   };
 
   // `drain` runs on the loop after something was added, and is to call TakeAll. The loop, the clock
-  // and the counters are borrowed.
+  // and the counters are borrowed. `bytes_max` limits the encoded size of proposals without an
+  // outcome; a single larger one is accepted while no other waits.
   ProposalQueue(Loop& loop, const Clock& clock, ConsensusCounters& counters,
-                std::function<void()> drain);
+                std::function<void()> drain, uint64_t bytes_max = kDefaultQueueBytes);
 
   // Does what CatalogAccess::Propose says, up to the outcome. From any thread.
   void Add(catalog::v1::Command command, CatalogAccess::Author author, CatalogAccess::Done done);
@@ -48,6 +48,7 @@ class ProposalQueue {
   const Clock& clock_;
   ConsensusCounters& counters_;
   const std::function<void()> drain_;
+  const uint64_t bytes_max_;
   std::atomic<size_t> outstanding_{0};
   std::mutex mutex_;
   std::vector<Proposal> waiting_ ABSL_GUARDED_BY(mutex_);

@@ -72,10 +72,13 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
                   static_cast<uint64_t>(absl::ToInt64Milliseconds(options_.join_after))),
       keep_loop_(std::make_unique<Loop>("replica-keep")),
       loop_(std::make_unique<Loop>("replica")),
-      proposals_(*loop_, clock_, counters_, [this] {
-        Drain();
-        Settle();
-      }) {}
+      proposals_(
+          *loop_, clock_, counters_,
+          [this] {
+            Drain();
+            Settle();
+          },
+          options_.queue_bytes) {}
 
 absl::Status ReplicaCatalog::Open() {
   RETURN_IF_ERROR(PeerChannelCredentials(options_.tls).status());

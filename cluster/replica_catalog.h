@@ -48,6 +48,7 @@ struct ReplicaOptions {
       absl::InfiniteDuration();  // Beyond, nothing is answered from the copy.
   // There is no copy: a server is followed for what it says of itself, and takes changes.
   bool pulses_only = false;
+  uint64_t queue_bytes = kDefaultQueueBytes;
 };
 
 class ReplicaCatalog : public CatalogAccess, public PathFinder {

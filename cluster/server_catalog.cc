@@ -1,5 +1,6 @@
 #include "cluster/server_catalog.h"
 
+#include <malloc.h>
 #include <unistd.h>
 #include <uv.h>
 
@@ -28,8 +29,6 @@ constexpr uint64_t kPulseMs = 1000;
 constexpr absl::Duration kStaleAfter = absl::Milliseconds(kStaleAfterMs);
 constexpr absl::Duration kOwnChangesAfter = absl::Milliseconds(kOwnChangesAfterMs);
 constexpr uint64_t kRecordContactMs = 10'000;
-// Of messages that the raft thread has not read yet.
-constexpr size_t kInboxOctetsMax = size_t{64} << 20;
 
 ServerCatalogOptions InMemory(std::string datacenter) {
   ServerCatalogOptions options;
@@ -82,7 +81,8 @@ ServerCatalog::ServerCatalog(ServerCatalogOptions options, const Clock& clock,
       clock_(clock),
       directory_(std::move(directory)),
       loop_(std::make_unique<Loop>("raft")),
-      proposals_(*loop_, clock_, counters_, [this] { Drain(); }) {}
+      proposals_(
+          *loop_, clock_, counters_, [this] { Drain(); }, options_.queue_bytes) {}
 
 void ServerCatalog::Stop() {
   if (std::exchange(stopped_, true)) return;
@@ -102,8 +102,11 @@ absl::Status ServerCatalog::StartNode() {
     std::vector<std::unique_ptr<grpc::Service>> others;
     others.push_back(desk_->MakeService());
     ASSIGN_OR_RETURN(const SocketAddress address, ParseSocketAddress(options_.listen, 0));
-    auto service =
-        PeerService::Start(address, options_.tls, *this, std::move(others), options_.admits);
+    auto service = PeerService::Start({.address = address,
+                                       .tls = options_.tls,
+                                       .admits = options_.admits,
+                                       .incoming_snapshot_bytes = options_.incoming_snapshot_bytes},
+                                      *this, std::move(others));
     if (!service.ok() && !options_.alone) return service.status();
     if (service.ok()) {
       service_ = *std::move(service);
@@ -145,7 +148,8 @@ absl::Status ServerCatalog::MakeNode() {
                     .snapshot_entries = options_.snapshot_entries,
                     .snapshot_octets = options_.snapshot_bytes,
                     .trailing_entries = options_.trailing_entries,
-                    .trailing_bytes = options_.trailing_bytes};
+                    .trailing_bytes = options_.trailing_bytes,
+                    .inflight_bytes = options_.inflight_bytes};
   options.hold = options_.hold;
   options.autopilot = options_.autopilot;
   options.seed = SecureRandomU64();
@@ -192,6 +196,7 @@ absl::Status ServerCatalog::MakeClient() {
   PeerClientOptions client;
   client.self = node_->self();
   client.tls = options_.tls;
+  client.queue_bytes = options_.queue_bytes;
   client.on_lost = [this](uint64_t id) { loop_->Post([this, id] { node_->PeerLost(id); }); };
   // Whatever comes to the loop, Settle follows it.
   client.on_connected = [this](uint64_t) { loop_->Post([] {}); };
@@ -469,7 +474,20 @@ void ServerCatalog::OnRestored(uint64_t index) {
   desk_->OnRestored(index);
 }
 
+void ServerCatalog::SetHealthGauges(const AutopilotState& state) {
+  counters_.healthy = state.known && state.healthy;
+  counters_.failure_tolerance = state.known ? static_cast<uint64_t>(state.failure_tolerance) : 0;
+}
+
+// Only the leader hears from all servers.
+void ServerCatalog::AskLeaderForHealth() {
+  if (is_leader() || NowMs() - health_asked_ms_ < kPulseMs) return;
+  health_asked_ms_ = NowMs();
+  node_->AskAutopilot([this](const AutopilotState& state) { SetHealthGauges(state); });
+}
+
 void ServerCatalog::UpdateGauges() {
+  AskLeaderForHealth();
   membership_->WatchPool();
   WatchContact();
   const RaftEngine& engine = node_->engine();
@@ -486,10 +504,7 @@ void ServerCatalog::UpdateGauges() {
     if (server.role == RaftRole::kVoter) ++voters;
   }
   counters_.voters = voters;
-  // Only the leader hears from all.
-  counters_.healthy = autopilot.healthy || !autopilot.known;
-  counters_.failure_tolerance =
-      autopilot.known ? static_cast<uint64_t>(autopilot.failure_tolerance) : 0;
+  if (autopilot.known) SetHealthGauges(autopilot);
   counters_.forwarded = node_->counters().forwarded;
   counters_.unknown_outcomes = node_->counters().unknown_outcomes;
   counters_.confirm_rounds = node_->counters().confirm_rounds;
@@ -662,7 +677,7 @@ void ServerCatalog::OnMessages(uint64_t from, peer::v1::Envelope envelope) {
   const size_t octets = envelope.ByteSizeLong();
   const std::lock_guard lock(mutex_);
   // As a network would: what was lost is sent again.
-  if (inbox_octets_ + octets > kInboxOctetsMax && !inbox_.empty()) {
+  if (inbox_octets_ + octets > options_.queue_bytes && !inbox_.empty()) {
     ++counters_.inbox_dropped;
     return;
   }
@@ -718,6 +733,7 @@ void ServerCatalog::RunElsewhere(std::function<void()> work, std::function<void(
   if (elsewhere_.joinable()) elsewhere_.join();
   elsewhere_ = std::thread([this, work = std::move(work), done = std::move(done)] {
     pthread_setname_np(pthread_self(), "raft-snapshot");
+    malloc_trim(0);  // Of the log entries that the last snapshot made needless.
     work();
     loop_->Post(done);
   });

@@ -65,6 +65,9 @@ struct ServerCatalogOptions {
   uint32_t trailing_entries = 8192;
   uint64_t snapshot_bytes = RaftEngineOptions().snapshot_octets;
   uint64_t trailing_bytes = RaftEngineOptions().trailing_bytes;
+  uint64_t inflight_bytes = RaftEngineOptions().inflight_bytes;
+  uint64_t queue_bytes = kDefaultQueueBytes;
+  uint64_t incoming_snapshot_bytes = kDefaultIncomingSnapshotBytes;
   AutopilotOptions autopilot;
   // Who may change what. Borrowed; null: everybody everything.
   const acl::AccessControl* access = nullptr;
@@ -174,6 +177,8 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   // Makes changes of this server's own node visible here while there is no leader to commit them.
   void ApplyOwnChanges();
   void UpdateGauges();
+  void SetHealthGauges(const AutopilotState& state);
+  void AskLeaderForHealth();
   // Tells followers of the catalog how this server stands, about once a second.
   void Pulse();
 
@@ -224,6 +229,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   std::unique_ptr<ServerAdmin> admin_;
   std::unique_ptr<AgentDesk> desk_;  // Null where no other agent is served.
   uint64_t pulsed_ms_ = 0;
+  uint64_t health_asked_ms_ = 0;
   std::unique_ptr<Loop> loop_;
   ProposalQueue proposals_;
   std::unique_ptr<PeerService> service_;  // Of the thread that starts and stops.

@@ -202,6 +202,13 @@ void HttpTransfer::TakeEnd(CURLcode code) {
     done(absl::UnavailableError(tls_error_.message()));
     return;
   }
+  // In TLS 1.3 a server refuses a client after the handshake, and libcurl then says only this.
+  if (absl::StartsWith(error_.data(), "getpeername() failed")) {
+    done(absl::UnavailableError(
+        "the server closed the connection; over TLS it may require a client certificate "
+        "(enable_agent_tls_for_checks)"));
+    return;
+  }
   if (header_octets_ > kHeaderOctetsMax) {
     done(absl::UnavailableError(
         absl::StrFormat("the response's header is longer than %d octets", kHeaderOctetsMax)));

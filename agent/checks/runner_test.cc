@@ -190,6 +190,29 @@ TEST(CheckRunner, RunsAThousandChecksWithinItsBounds) {
   EXPECT_GE(test.Counts().runs, 1000u);
 }
 
+TEST(CheckRunner, LeavesHalfOfTheRunsToChecksThatDidNotTimeOut) {
+  RunnerOptions options;
+  options.process_runs_max = 4;
+  TestRunner test(options);
+  constexpr int kHanging = 8;
+  for (int i = 0; i < kHanging; ++i) {
+    CheckDefinition check;
+    check.id = absl::StrCat(i);
+    check.args = {"sleep", "60"};
+    check.interval = absl::Milliseconds(1);
+    check.timeout = absl::Milliseconds(50);
+    test.Set(check);
+  }
+  for (int i = 0; i < kHanging; ++i) {
+    EXPECT_EQ(test.Next(absl::StrCat(i)).status, Health::kCritical);
+  }
+  const uint64_t runs = test.Counts().runs;
+  for (RunnerCounts counts; counts.runs < runs + kHanging;) {
+    counts = test.Counts();
+    ASSERT_LE(counts.running, 2u);
+  }
+}
+
 TEST(CheckRunner, LetsReportsChangeTheChecks) {
   ClosedPort port;
   Loop loop("checks");

@@ -1,4 +1,5 @@
 // `pharos agent`: start, signals, orderly stop.
+#include <malloc.h>
 #include <pthread.h>
 #include <signal.h>
 #include <unistd.h>
@@ -74,6 +75,13 @@ void AllowManyFiles() {
                     "this process may open %d files; expected at least %d (LimitNOFILE= in its "
                     "unit, or ulimit -n)",
                     limit, kDescriptorsWanted)));
+}
+
+// By default glibc raises its threshold to the largest block that was freed, up to 32 MiB. Large
+// messages then fragment the heaps, and a server keeps twice the memory that it uses.
+void GiveLargeBlocksBack() {
+  mallopt(M_MMAP_THRESHOLD, 256 << 10);
+  mallopt(M_TRIM_THRESHOLD, 4 << 20);
 }
 
 // What its disk does not take goes to standard output.
@@ -327,7 +335,7 @@ absl::Status AgentRun::Restart(const std::vector<std::function<void(absl::Status
   agent_.reset();
   pid_file_.reset();
   manager_.ToEnvironment();
-  FlushStandardOutput();
+  FlushLog();
   return sockets.ReplaceProcess();
 }
 
@@ -378,6 +386,7 @@ absl::Status Run(const ParsedFlags& parsed, bool& left) {
   // The Raft log is written by libuv's pool of threads; others may keep some of them waiting.
   // Before libuv is first used.
   setenv("UV_THREADPOOL_SIZE", "8", 0);
+  GiveLargeBlocksBack();
   const sigset_t taken = BlockSignals();
   ASSIGN_OR_RETURN(const ConfigRequest request, MakeConfigRequest(parsed));
   ASSIGN_OR_RETURN(LoadedConfig loaded, LoadConfig(request, ReadMachine()));
@@ -404,7 +413,7 @@ int RunAgent(Arguments arguments, const Streams& streams) {
   if (done) return *done;
   bool left = false;
   const absl::Status ended = Run(parsed, left);
-  FlushStandardOutput();
+  FlushLog();
   if (!ended.ok()) {
     streams.err << "==> " << std::string(ended.message()) << "\n";
     return kExitError;

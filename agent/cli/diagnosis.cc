@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "cluster/raft/disk_traces.h"
 
 namespace pharos::agent {
 namespace {
@@ -291,6 +292,7 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
          "DNS does not name these services.", "pharos status"});
   }
   for (const Evidence::File& trouble : seen.troubles) {
+    if (StopsServer(trouble.path)) continue;
     findings.push_back({false, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
                         "The agent goes on without it.", "journalctl -u pharos -n 20"});
   }
@@ -298,8 +300,20 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
 
 }  // namespace
 
+bool StopsServer(std::string_view trouble) {
+  return trouble == cluster::kDiskTakesNothing || trouble.starts_with("This server has no part");
+}
+
 std::vector<Finding> Diagnose(const Evidence& seen) {
   Findings findings;
+  // First, as it is the cause of most that follows.
+  for (const Evidence::File& trouble : seen.troubles) {
+    if (!StopsServer(trouble.path)) continue;
+    findings.push_back(
+        {true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
+         "This server stores no changes. Without a majority of others, nothing can be registered.",
+         absl::StrFormat("df -h %s; journalctl -u pharos -n 20", seen.data_dir)});
+  }
   const bool down = !seen.agent_error.empty();
   if (!down) JudgeBootstrap(seen, findings);
   JudgeMachine(seen, down, findings);

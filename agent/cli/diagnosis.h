@@ -83,6 +83,9 @@ struct Finding {
   std::string mend;       // A command for a shell.
 };
 
+// Whether an entry of the agent's `troubles` says that this server cannot store changes.
+bool StopsServer(std::string_view trouble);
+
 // The gravest first.
 std::vector<Finding> Diagnose(const Evidence& seen);
 

@@ -24,11 +24,13 @@ absl::StatusOr<int> ListPeers(const ApiClient& client, const ParsedFlags&, std::
   std::vector<std::vector<std::string>> rows = {
       {"Node", "ID", "Address", "State", "Voter", "RaftProtocol", "Commit Index"}};
   for (const json& server : value.value("Servers", json::array())) {
+    // Only the leader knows it of other servers.
+    const uint64_t index = server.value("LastIndex", uint64_t{0});
     rows.push_back({server.value("Node", ""), server.value("ID", ""), server.value("Address", ""),
                     server.value("Leader", false) ? "leader" : "follower",
                     server.value("Voter", false) ? "true" : "false",
                     server.value("ProtocolVersion", ""),
-                    absl::StrFormat("%d", server.value("LastIndex", uint64_t{0}))});
+                    index == 0 ? "unknown" : absl::StrFormat("%d", index)});
   }
   PrintTable(rows, out);
   return kExitOk;

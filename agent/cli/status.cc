@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "agent/cli/api_command.h"
+#include "agent/cli/diagnosis.h"
 #include "base/status_macros.h"
 #include "registry/check_output.h"
 
@@ -110,6 +111,18 @@ void ShowCluster(const json& self, const json& leader, const json& members, std:
   }
 }
 
+void ShowTroubles(const json& self, std::ostream& out, Reasons& reasons) {
+  const json troubles = self.value("Stats", json::object()).value("troubles", json::object());
+  for (const auto& [what, why] : troubles.items()) {
+    const std::string text = absl::StrCat(what, ": ", why.get<std::string>());
+    if (StopsServer(what)) {
+      reasons.push_back(text);
+    } else {
+      out << FormatProse({{"Warning:", text}});
+    }
+  }
+}
+
 void ShowRecursors(const json& cache, std::ostream& out, Reasons& reasons) {
   Reasons down;
   const json upstreams = cache.value("Upstreams", json::array());
@@ -141,6 +154,7 @@ absl::StatusOr<int> Show(const ApiClient& client, const ParsedFlags&, std::ostre
                          config.value("Datacenter", ""),
                          config.value("Server", false) ? "server" : "client",
                          config.value("Version", ""));
+  ShowTroubles(self, out, reasons);
   ShowCluster(self, leader, members, out, reasons);
   out << absl::StrFormat("DNS:      port %d, zone %s\n", debug.value("DNSPort", -1),
                          debug.value("DNSDomain", ""));

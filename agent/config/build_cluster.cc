@@ -10,6 +10,7 @@ namespace pharos::agent {
 namespace {
 
 constexpr int kTopicsMax = 65'536;
+constexpr int64_t kInflightBytesLeast = int64_t{64} << 10;
 constexpr int64_t kOctetsLeast = int64_t{1} << 20;
 constexpr int64_t kOctetsMost = int64_t{16} << 30;
 
@@ -61,6 +62,10 @@ void BuildCluster(const Settings& settings, Config& config) {
   settings.ReadInt("raft_trailing_logs", 1, kIntMax, cluster.trailing_logs);
   settings.ReadInt("raft_snapshot_bytes", kOctetsLeast, kOctetsMost, cluster.snapshot_bytes);
   settings.ReadInt("raft_trailing_bytes", kOctetsLeast, kOctetsMost, cluster.trailing_bytes);
+  settings.ReadInt("raft_inflight_bytes", kInflightBytesLeast, kOctetsMost, cluster.inflight_bytes);
+  settings.ReadInt("raft_queue_bytes", kOctetsLeast, kOctetsMost, cluster.queue_bytes);
+  settings.ReadInt("raft_incoming_snapshot_bytes", kOctetsLeast, kOctetsMost,
+                   cluster.incoming_snapshot_bytes);
   settings.Read("autopilot.cleanup_dead_servers", cluster.autopilot.cleanup_dead_servers);
   settings.Read("autopilot.last_contact_threshold", cluster.autopilot.last_contact_threshold);
   settings.ReadInt("autopilot.max_trailing_logs", 0, kIntMax, cluster.autopilot.max_trailing_logs);

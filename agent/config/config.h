@@ -209,6 +209,9 @@ struct ClusterConfig {
   uint32_t trailing_logs = 10240;                  // Log entries kept behind a snapshot.
   int64_t snapshot_bytes = int64_t{64} << 20;      // The same two limits in bytes.
   int64_t trailing_bytes = int64_t{32} << 20;
+  int64_t inflight_bytes = int64_t{1} << 20;  // Of entries on their way to one follower.
+  int64_t queue_bytes = int64_t{64} << 20;    // Of each queue of changes.
+  int64_t incoming_snapshot_bytes = int64_t{16} << 30;
   AutopilotConfig autopilot;
   CatalogReplica replica = CatalogReplica::kFull;
   std::vector<std::string> prefetch_services;  // Of which an on-demand agent always has all.

@@ -15,6 +15,7 @@
 #include "base/json_writer.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/trouble.h"
 #include "http/json/shapes.h"
 
 namespace pharos::agent {
@@ -84,8 +85,10 @@ absl::Status Store::Put(Kept kept, const std::string& id, std::string_view body)
     RETURN_IF_ERROR(CreateDirectories(folder));
     return ReplaceFileLoosely(path, Encode(id, body));
   }
-  RETURN_IF_ERROR(CreateDirectories(folder));
-  return ReplaceFile(PathOf(folder, id), Encode(id, body));
+  absl::Status put = CreateDirectories(folder);
+  if (put.ok()) put = ReplaceFile(PathOf(folder, id), Encode(id, body));
+  ReportTrouble("agent", "The last registration was refused, as it could not be stored", put);
+  return put;
 }
 
 absl::Status Store::Remove(Kept kept, const std::string& id) {

@@ -13,7 +13,7 @@
 #include "absl/strings/ascii.h"
 #include "agent/local/leases.h"
 #include "agent/version.h"
-#include "base/standard_output.h"
+#include "base/log.h"
 #include "dns/forward/uv_resolver.h"
 #include "dns/worker.h"
 #include "http/api/api.h"
@@ -484,6 +484,8 @@ void CollectParts(const cluster::PartCacheCounters& counters, Families& families
           counters.keep_failures);
   counter("pharos_forwarded_http_total", "HTTP requests that another agent was asked to answer.",
           counters.http);
+  families.Gauge("pharos_forwarded_http_bytes", "Size of the bodies of those that are under way.",
+                 static_cast<double>(counters.http_bytes));
 }
 
 namespace {
@@ -643,8 +645,8 @@ void CollectProcess(absl::Time started, Families& families) {
   rusage usage{};
   getrusage(RUSAGE_SELF, &usage);
   families.Counter("pharos_log_dropped_lines_total",
-                   "Log lines dropped because standard output was not read.",
-                   static_cast<double>(DroppedOutputLines()));
+                   "Log lines dropped because standard output or syslog did not take them.",
+                   static_cast<double>(DroppedLogLines()));
   families.Gauge("process_resident_memory_bytes", "Resident memory.", ResidentOctets());
   families.Counter("process_cpu_seconds_total", "CPU time spent, user and system.",
                    Seconds(usage.ru_utime) + Seconds(usage.ru_stime));

@@ -77,6 +77,7 @@ cluster::ReplicaOptions MakeReplicaOptions(const Config& config) {
   options.hold = config.cluster.hold_timeout;
   options.max_stale = config.dns.max_stale;
   options.pulses_only = IsOnDemand(config);
+  options.queue_bytes = static_cast<uint64_t>(config.cluster.queue_bytes);
   return options;
 }
 
@@ -94,6 +95,7 @@ cluster::PartCacheOptions MakePartCacheOptions(const Config& config) {
   }
   options.parts_max = static_cast<size_t>(config.cluster.parts.topics_max);
   options.octets_max = static_cast<size_t>(config.cluster.parts.octets_max);
+  options.forwarded_bytes_max = static_cast<uint64_t>(config.cluster.queue_bytes);
   if (IsClient(config)) options.data_dir = config.data_dir;
   if (!IsOnDemand(config)) return options;
   options.own = true;
@@ -120,6 +122,9 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
   options.trailing_entries = config.cluster.trailing_logs;
   options.snapshot_bytes = static_cast<uint64_t>(config.cluster.snapshot_bytes);
   options.trailing_bytes = static_cast<uint64_t>(config.cluster.trailing_bytes);
+  options.inflight_bytes = static_cast<uint64_t>(config.cluster.inflight_bytes);
+  options.queue_bytes = static_cast<uint64_t>(config.cluster.queue_bytes);
+  options.incoming_snapshot_bytes = static_cast<uint64_t>(config.cluster.incoming_snapshot_bytes);
   const AutopilotConfig& autopilot = config.cluster.autopilot;
   options.autopilot = {
       .cleanup_dead_servers = autopilot.cleanup_dead_servers,

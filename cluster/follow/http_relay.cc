@@ -18,6 +18,8 @@ namespace {
 
 constexpr int kSeconds = 660;  // Blocking queries wait for 10 min at most.
 constexpr int kAttemptsMax = 3;
+// So that one snapshot does not hold up ordinary registrations.
+constexpr uint64_t kSmallBodyBytes = uint64_t{16} << 10;
 
 // Whether a request cannot have arrived, so that it may be sent elsewhere whatever it changes.
 bool IsUnsent(const grpc::Status& status) {
@@ -50,8 +52,12 @@ std::function<void()> HttpRelay::Send(peer::v1::HttpRequest request, Done done, 
     done(absl::NotFoundError("No path to datacenter"));
     return nullptr;
   }
-  if (running_.fetch_add(1) >= kRequestsMax) {
+  const uint64_t bytes = request.body().size();
+  const uint64_t others = bytes_.fetch_add(bytes);
+  const bool is_full = bytes > kSmallBodyBytes && others > bytes_max_;
+  if (running_.fetch_add(1) >= kRequestsMax || is_full) {
     running_.fetch_sub(1);
+    bytes_.fetch_sub(bytes);
     done(absl::ResourceExhaustedError(
         "too many requests to other datacenters are under way; try again"));
     return nullptr;
@@ -59,7 +65,9 @@ std::function<void()> HttpRelay::Send(peer::v1::HttpRequest request, Done done, 
   auto call = std::make_shared<Call>();
   call->only_direct = only_direct;
   call->request = std::move(request);
-  call->done = [this, done = std::move(done)](absl::StatusOr<peer::v1::HttpResponse> response) {
+  call->done = [this, bytes,
+                done = std::move(done)](absl::StatusOr<peer::v1::HttpResponse> response) {
+    bytes_.fetch_sub(bytes);
     running_.fetch_sub(1);
     done(std::move(response));
   };

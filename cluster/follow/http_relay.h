@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
@@ -19,8 +20,11 @@ class HttpRelay {
  public:
   static constexpr size_t kRequestsMax = 8192;  // Under way.
 
-  // Both are borrowed.
-  HttpRelay(PathFinder& paths, ServerConnections& servers) : paths_(paths), servers_(servers) {}
+  // `bytes` counts the bodies under way; beyond `bytes_max`, only small ones are taken. The
+  // references are borrowed.
+  HttpRelay(PathFinder& paths, ServerConnections& servers, std::atomic<uint64_t>& bytes,
+            uint64_t bytes_max)
+      : paths_(paths), servers_(servers), bytes_(bytes), bytes_max_(bytes_max) {}
 
   // Has a request answered there, as PartCache::Http.
   using Done = std::function<void(absl::StatusOr<peer::v1::HttpResponse>)>;
@@ -34,6 +38,8 @@ class HttpRelay {
 
   PathFinder& paths_;
   ServerConnections& servers_;
+  std::atomic<uint64_t>& bytes_;
+  const uint64_t bytes_max_;
   PeerCalls calls_;
   std::atomic<size_t> running_{0};
 };

@@ -98,7 +98,7 @@ PartCache::PartCache(PartCacheOptions options, PathFinder& paths, const Clock& c
       paths_(paths),
       clock_(clock),
       servers_(options_.tls),
-      http_(paths_, servers_),
+      http_(paths_, servers_, counters_.http_bytes, options_.forwarded_bytes_max),
       published_(std::make_unique<registry::RemoteCatalogs>()),
       own_published_(std::make_unique<registry::Snapshot>()),
       started_ms_(NowMs()),

@@ -27,6 +27,7 @@
 #include "cluster/follow/part_watcher.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/server_connections.h"
+#include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_tls.h"
 #include "proto/peer.pb.h"
@@ -54,13 +55,14 @@ struct PartCacheOptions {
   // Of its own datacenter, too, the agent has no more than parts; these ones at all times.
   bool own = false;
   std::vector<registry::Topic> own_always;
-  std::string data_dir;  // Where parts are kept; empty: nowhere.
+  std::string data_dir;                               // Where parts are kept; empty: nowhere.
+  uint64_t forwarded_bytes_max = kDefaultQueueBytes;  // Of the bodies of HTTP requests.
 };
 
 struct PartCacheCounters {
   std::atomic<uint64_t> parts{0}, part_octets{0}, wanted{0}, refused{0}, failed{0};
   std::atomic<uint64_t> idle{0}, evicted{0};
-  std::atomic<uint64_t> messages{0}, octets{0}, http{0};
+  std::atomic<uint64_t> messages{0}, octets{0}, http{0}, http_bytes{0};
   std::atomic<uint64_t> kept{0}, keep_failures{0};
 };
 

@@ -82,7 +82,8 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
     {
       const std::lock_guard lock(mutex_);
       // A single larger message passes, or an entry of that size would block the log for good.
-      const bool is_full = queued_octets_ > 0 && queued_octets_ + octets > kQueueOctetsMax;
+      const bool is_full =
+          queued_octets_ > 0 && queued_octets_ + octets > shared_->options.queue_bytes;
       if (closed_ || is_full) return CountDropped();
       if (stream_ == nullptr) {
         begin = NewStream();

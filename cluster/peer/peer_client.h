@@ -11,6 +11,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
+#include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_tls.h"
 #include "cluster/raft/raft_buffer.h"
 #include "proto/peer.pb.h"
@@ -20,6 +21,8 @@ namespace pharos::cluster {
 struct PeerClientOptions {
   peer::v1::Server self;
   PeerTls tls;
+  // Of messages that wait for one server; beyond, they are dropped, as by a network.
+  uint64_t queue_bytes = kDefaultQueueBytes;
   // Called on gRPC's threads when what was sent to a server may be lost, and when a connection to
   // it has come to work.
   std::function<void(uint64_t raft_id)> on_lost, on_connected;
@@ -27,8 +30,6 @@ struct PeerClientOptions {
 
 class PeerClient {
  public:
-  // Octets that wait for one server; beyond, messages are dropped, as by a network.
-  static constexpr size_t kQueueOctetsMax = size_t{64} << 20;
   static constexpr size_t kSnapshotChunkOctets = size_t{1} << 20;
 
   static absl::StatusOr<std::unique_ptr<PeerClient>> Make(PeerClientOptions options);

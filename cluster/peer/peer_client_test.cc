@@ -21,7 +21,7 @@ constexpr uint64_t kServer = 2;
 class Server : public PeerEvents {
  public:
   Server() {
-    auto service = PeerService::Start({*IpAddress::Parse("127.0.0.1"), 0}, {}, *this, {});
+    auto service = PeerService::Start({.address = {*IpAddress::Parse("127.0.0.1"), 0}}, *this, {});
     EXPECT_TRUE(service.ok()) << service.status();
     service_ = *std::move(service);
   }

@@ -2,7 +2,10 @@
 
 #include <grpcpp/grpcpp.h>
 
+#include <algorithm>
+#include <atomic>
 #include <cstring>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_format.h"
@@ -51,10 +54,20 @@ class PipeReader : public grpc::ServerReadReactor<peer::v1::Envelope> {
   peer::v1::Envelope envelope_;
 };
 
+// The sizes of the snapshots that are arriving.
+struct IncomingSnapshots {
+  const uint64_t bytes_max;
+  std::atomic<uint64_t> bytes{0};
+};
+
 // Puts the chunks of a snapshot together.
 class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
  public:
-  explicit SnapshotReader(PeerEvents& events) : events_(events) { StartRead(&chunk_); }
+  SnapshotReader(PeerEvents& events, IncomingSnapshots& incoming)
+      : events_(events), incoming_(incoming) {
+    StartRead(&chunk_);
+  }
+  ~SnapshotReader() override { incoming_.bytes -= counted_bytes_; }
 
   void OnReadDone(bool ok) override {
     if (!ok) return End();
@@ -75,13 +88,21 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
  private:
   absl::Status Begin() {
     RETURN_IF_ERROR(events_.OnPeer(chunk_.from(), chunk_.to(), chunk_.cluster_id()));
-    if (chunk_.snapshot().octets() > PeerService::kSnapshotOctetsMax) {
-      return absl::InvalidArgumentError(
-          absl::StrFormat("a snapshot of %d octets is too large", chunk_.snapshot().octets()));
+    const uint64_t bytes = chunk_.snapshot().octets();
+    counted_bytes_ = std::min(bytes, incoming_.bytes_max + 1);
+    if ((incoming_.bytes += counted_bytes_) > incoming_.bytes_max) {
+      return absl::ResourceExhaustedError(absl::StrFormat(
+          "a snapshot of %d bytes exceeds this server's raft_incoming_snapshot_bytes (%d)", bytes,
+          incoming_.bytes_max));
     }
+    std::optional<RaftBuffer> buffer = RaftBuffer::TryAllocate(bytes);
+    if (!buffer) {
+      return absl::ResourceExhaustedError(
+          absl::StrFormat("this server has no memory for a snapshot of %d bytes", bytes));
+    }
+    buffer_ = *std::move(buffer);
     from_ = chunk_.from().raft_id();
     info_ = std::move(*chunk_.mutable_snapshot());
-    buffer_ = RaftBuffer(info_.octets());
     return absl::OkStatus();
   }
   void End() {
@@ -93,6 +114,8 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
   }
 
   PeerEvents& events_;
+  IncomingSnapshots& incoming_;
+  uint64_t counted_bytes_ = 0;
   uint64_t from_ = 0;
   peer::v1::SnapshotChunk chunk_;
   peer::v1::InstallSnapshot info_;
@@ -102,7 +125,8 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
 
 class Service : public peer::v1::Peers::CallbackService {
  public:
-  explicit Service(PeerEvents& events) : events_(events) {}
+  Service(PeerEvents& events, uint64_t incoming_snapshot_bytes)
+      : events_(events), incoming_{.bytes_max = incoming_snapshot_bytes} {}
 
   grpc::ServerReadReactor<peer::v1::Envelope>* Pipe(grpc::CallbackServerContext*,
                                                     peer::v1::PipeEnd*) override {
@@ -110,7 +134,7 @@ class Service : public peer::v1::Peers::CallbackService {
   }
   grpc::ServerReadReactor<peer::v1::SnapshotChunk>* Snapshot(grpc::CallbackServerContext*,
                                                              peer::v1::SnapshotTaken*) override {
-    return new SnapshotReader(events_);
+    return new SnapshotReader(events_, incoming_);
   }
   grpc::ServerUnaryReactor* Introduce(grpc::CallbackServerContext* context,
                                       const peer::v1::IntroduceRequest* request,
@@ -125,12 +149,14 @@ class Service : public peer::v1::Peers::CallbackService {
 
  private:
   PeerEvents& events_;
+  IncomingSnapshots incoming_;
 };
 
 class GrpcPeerService : public PeerService {
  public:
-  GrpcPeerService(PeerEvents& events, std::vector<std::unique_ptr<grpc::Service>> others)
-      : service_(events), others_(std::move(others)) {}
+  GrpcPeerService(const Options& options, PeerEvents& events,
+                  std::vector<std::unique_ptr<grpc::Service>> others)
+      : service_(events, options.incoming_snapshot_bytes), others_(std::move(others)) {}
   ~GrpcPeerService() override {
     ports_.reset();
     if (server_ == nullptr) return;
@@ -195,11 +221,10 @@ class GrpcPeerService : public PeerService {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<PeerService>> PeerService::Start(
-    const SocketAddress& address, const PeerTls& tls, PeerEvents& events,
-    std::vector<std::unique_ptr<grpc::Service>> others,
-    std::function<bool(const IpAddress&)> admits) {
-  auto service = std::make_unique<GrpcPeerService>(events, std::move(others));
-  RETURN_IF_ERROR(service->Listen(address, tls, std::move(admits)));
+    const Options& options, PeerEvents& events,
+    std::vector<std::unique_ptr<grpc::Service>> others) {
+  auto service = std::make_unique<GrpcPeerService>(options, events, std::move(others));
+  RETURN_IF_ERROR(service->Listen(options.address, options.tls, options.admits));
   return service;
 }
 

@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/ip_address.h"
+#include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_tls.h"
 #include "cluster/raft/raft_buffer.h"
 #include "proto/peer.pb.h"
@@ -35,15 +36,17 @@ class PeerEvents {
 
 class PeerService {
  public:
-  // More than this is no catalog.
-  static constexpr uint64_t kSnapshotOctetsMax = uint64_t{16} << 30;
+  struct Options {
+    SocketAddress address;  // With port 0: any free one.
+    PeerTls tls{};
+    std::function<bool(const IpAddress&)> admits = nullptr;  // As GrpcPorts has it.
+    uint64_t incoming_snapshot_bytes = kDefaultIncomingSnapshotBytes;
+  };
 
-  // `admits`: as GrpcPorts has it. Listens on `address`; with port 0 on any free one. `events` is
-  // borrowed; `others` are served at the same port.
+  // `events` is borrowed; `others` are served at the same port.
   static absl::StatusOr<std::unique_ptr<PeerService>> Start(
-      const SocketAddress& address, const PeerTls& tls, PeerEvents& events,
-      std::vector<std::unique_ptr<grpc::Service>> others,
-      std::function<bool(const IpAddress&)> admits = nullptr);
+      const Options& options, PeerEvents& events,
+      std::vector<std::unique_ptr<grpc::Service>> others);
   // Ends all calls.
   virtual ~PeerService() = default;
   virtual int port() const = 0;

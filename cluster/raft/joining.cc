@@ -12,6 +12,11 @@ constexpr size_t kHeardMax = 256;
 }  // namespace
 
 std::vector<Joining::Ask> Joining::Due(uint64_t now_ms, const Own& own) {
+  // A leader adds the servers that had no data, so their last answers say nothing of a later
+  // election.
+  if (own.leader != 0) {
+    for (auto& [id, heard] : heard_) heard.blank = false;
+  }
   const uint64_t interval = own.is_member ? kAskMemberMs : kAskMs;
   if (asked_ && now_ms - asked_ms_ < interval) return {};
   asked_ = true;

@@ -17,6 +17,21 @@ peer::v1::Server ServerOf(uint64_t id, int expect) {
   return server;
 }
 
+TEST(Joining, DoesNotBlameAServerThatHadNoDataBeforeTheLastLeader) {
+  Joining joining(ServerOf(1, 2), {}, false);
+  peer::v1::IntroduceResponse blank;
+  *blank.mutable_self() = ServerOf(2, 2);
+  blank.mutable_self()->set_name("s2");
+  joining.OnAnswer(1000, blank.self().address(), blank);
+  Joining::Own own;
+  own.has_state = true;
+  EXPECT_NE(joining.WhyNoElection(1000, own), "");
+  own.leader = 1;
+  joining.Due(2000, own);
+  own.leader = 0;
+  EXPECT_EQ(joining.WhyNoElection(3000, own), "");
+}
+
 // Servers that ask each other in turn, one second after the other.
 class World {
  public:

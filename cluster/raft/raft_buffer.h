@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <utility>
 
 #include "base/octets.h"
@@ -13,6 +14,8 @@ class RaftBuffer {
   RaftBuffer() = default;
   // `size` octets, not filled in.
   explicit RaftBuffer(size_t size);
+  // The same for a size that another server names; nullopt if there is not enough memory.
+  static std::optional<RaftBuffer> TryAllocate(size_t size);
   // Owns what libraft allocated.
   RaftBuffer(void* base, size_t size) : base_(base), size_(size) {}
   RaftBuffer(RaftBuffer&& other) noexcept

@@ -123,6 +123,12 @@ RaftBuffer::RaftBuffer(size_t size) : base_(raft_malloc(std::max<size_t>(size, 1
   CHECK(base_ != nullptr);
 }
 
+std::optional<RaftBuffer> RaftBuffer::TryAllocate(size_t size) {
+  void* const base = raft_malloc(std::max<size_t>(size, 1));
+  if (base == nullptr) return std::nullopt;
+  return RaftBuffer(base, size);
+}
+
 RaftBuffer::~RaftBuffer() { raft_free(base_); }
 
 struct RaftEngine::Impl {
@@ -732,7 +738,7 @@ struct RaftEngine::Impl {
   absl::Status restore_error;
   size_t images_being_made = 0;
   LogSizes sizes;
-  SendWindow window{sizes};
+  SendWindow window{sizes, engine.options_.inflight_bytes};
   uint64_t snapshot_retry_ms = 0;  // After a failure; 0: the last snapshot did not fail.
   uint64_t stored_term = 0;
   uint64_t last_stored = 0;      // The last entry that the disk has, or was given.

@@ -43,6 +43,7 @@ struct RaftEngineOptions {
   uint64_t snapshot_octets = uint64_t{64} << 20;
   uint32_t trailing_entries = 8192;
   uint64_t trailing_bytes = uint64_t{32} << 20;
+  uint64_t inflight_bytes = uint64_t{1} << 20;  // Of entries on their way to one follower.
 };
 
 // What the engine asks of its surroundings; all calls are on its thread, from within a call of the

@@ -143,7 +143,7 @@ void RaftNode::Tick() {
   // is full just then; so it is made up for, as often as it takes.
   if (led_term_ != 0 && !is_ready() && inflight_.empty() && engine_.last_index() == ready_index_) {
     // What is refused is tried again at the next tick.
-    static_cast<void>(ProposeEmptyEntry([](const absl::Status&) {}));
+    static_cast<void>(ProposeEntry({}, [](const absl::Status&) {}));
   }
   RenewSnapshot();
   RecordCommitTime();
@@ -151,8 +151,8 @@ void RaftNode::Tick() {
   Settle();
 }
 
-absl::Status RaftNode::ProposeEmptyEntry(RaftEngine::Done done) {
-  const std::string octets = EncodeEntry(log::v1::Entry());
+absl::Status RaftNode::ProposeEntry(const log::v1::Entry& entry, RaftEngine::Done done) {
+  const std::string octets = EncodeEntry(entry);
   RaftBuffer buffer(octets.size());
   std::copy(octets.begin(), octets.end(), buffer.data());
   return engine_.Propose(std::move(buffer), std::move(done));
@@ -166,7 +166,7 @@ void RaftNode::RenewSnapshot() {
   const auto take = [this](const absl::Status& status) {
     if (status.ok()) engine_.RequestSnapshot();
   };
-  replaces_snapshot_ = !ProposeEmptyEntry(take).ok();
+  replaces_snapshot_ = !ProposeEntry({}, take).ok();
 }
 
 void RaftNode::RecordCommitTime() {
@@ -222,13 +222,9 @@ void RaftNode::NoticeLeadership() {
     entry.set_cluster_id(host_.NewClusterId());
     // What the first leader was configured with is the cluster's until somebody changes it there.
     *entry.mutable_set_autopilot()->mutable_autopilot() = ToProto(options_.autopilot);
-    const std::string octets = EncodeEntry(entry);
-    RaftBuffer buffer(octets.size());
-    std::copy(octets.begin(), octets.end(), buffer.data());
-    const absl::Status proposed =
-        engine_.Propose(std::move(buffer), [this](const absl::Status& status) {
-          if (!status.ok()) first_entry_proposed_ = false;
-        });
+    const absl::Status proposed = ProposeEntry(entry, [this](const absl::Status& status) {
+      if (!status.ok()) first_entry_proposed_ = false;
+    });
     if (!proposed.ok()) first_entry_proposed_ = false;
   }
 }
@@ -383,19 +379,15 @@ void RaftNode::ProposeBatch(Batch batch) {
   const uint64_t number = (engine_.term() << 32) + ++batches_;
   entry.set_proposer(engine_.id());
   entry.set_batch(number);
-  const std::string octets = EncodeEntry(entry);
-  RaftBuffer buffer(octets.size());
-  std::copy(octets.begin(), octets.end(), buffer.data());
   inflight_.emplace(number, std::move(batch));
-  const absl::Status proposed =
-      engine_.Propose(std::move(buffer), [this, number](const absl::Status& status) {
-        // Applied, it was answered by Apply.
-        const auto found = inflight_.find(number);
-        if (status.ok() || found == inflight_.end()) return;
-        Batch lost = std::move(found->second);
-        inflight_.erase(found);
-        Fail(lost, OutcomeUnknown());
-      });
+  const absl::Status proposed = ProposeEntry(entry, [this, number](const absl::Status& status) {
+    // Applied, it was answered by Apply.
+    const auto found = inflight_.find(number);
+    if (status.ok() || found == inflight_.end()) return;
+    Batch lost = std::move(found->second);
+    inflight_.erase(found);
+    Fail(lost, OutcomeUnknown());
+  });
   if (proposed.ok()) {
     ++counters_.entries;
     return;

@@ -212,7 +212,7 @@ class RaftNode : private RaftEngineHost {
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override;
   [[noreturn]] void OnFatal(const std::string& why) override;
 
-  absl::Status ProposeEmptyEntry(RaftEngine::Done done);
+  absl::Status ProposeEntry(const log::v1::Entry& entry, RaftEngine::Done done);
   void RenewSnapshot();
   void RecordCommitTime();
   absl::Duration BehindFor(uint64_t last_index) const;

@@ -13,7 +13,7 @@ uint64_t SendWindow::Admit(const Append& append, uint64_t now_ms) {
   const uint64_t acknowledged = append.probes ? append.previous_index : append.match_index;
   uint64_t count = acknowledged >= append.previous_index ? 1 : 0;
   while (count < append.count &&
-         sizes_.Bytes(acknowledged, append.previous_index + count + 1) <= kBytesMax) {
+         sizes_.Bytes(acknowledged, append.previous_index + count + 1) <= bytes_max_) {
     ++count;
   }
   const uint64_t bytes = sizes_.Bytes(acknowledged, acknowledged + count);

@@ -11,8 +11,6 @@ namespace pharos::cluster {
 
 class SendWindow {
  public:
-  // A single larger entry is sent alone.
-  static constexpr uint64_t kBytesMax = uint64_t{1} << 20;
   // With more than this in flight, a heartbeat must not wait behind the entries.
   static constexpr uint64_t kBusyBytes = uint64_t{128} << 10;
 
@@ -26,8 +24,8 @@ class SendWindow {
     bool probes = false;
   };
 
-  // `sizes` is borrowed.
-  explicit SendWindow(const LogSizes& sizes) : sizes_(sizes) {}
+  // `sizes` is borrowed. A single entry larger than `bytes_max` is sent alone.
+  SendWindow(const LogSizes& sizes, uint64_t bytes_max) : sizes_(sizes), bytes_max_(bytes_max) {}
 
   // How many of the message's entries are sent now.
   uint64_t Admit(const Append& append, uint64_t now_ms);
@@ -42,6 +40,7 @@ class SendWindow {
   };
 
   const LogSizes& sizes_;
+  const uint64_t bytes_max_;
   std::map<uint64_t, Follower> followers_;
 };
 

@@ -5,6 +5,8 @@
 namespace pharos::cluster {
 namespace {
 
+constexpr uint64_t kWindowBytes = uint64_t{1} << 20;
+
 LogSizes EntriesOf(uint64_t bytes) {
   LogSizes sizes;
   for (int i = 0; i < 300; ++i) sizes.Append(1, bytes);
@@ -13,23 +15,23 @@ LogSizes EntriesOf(uint64_t bytes) {
 
 TEST(SendWindow, LetsSmallEntriesPass) {
   const LogSizes sizes = EntriesOf(100);
-  SendWindow window(sizes);
+  SendWindow window(sizes, kWindowBytes);
   const SendWindow::Append append = {.to = 2, .previous_index = 9, .count = 256, .match_index = 9};
   EXPECT_EQ(window.Admit(append, 0), 256);
   EXPECT_FALSE(window.TakeHeartbeat(append, 1000, 50));
 }
 
 TEST(SendWindow, CountsWhatIsInFlight) {
-  const LogSizes sizes = EntriesOf(SendWindow::kBytesMax / 4);
-  SendWindow window(sizes);
+  const LogSizes sizes = EntriesOf(kWindowBytes / 4);
+  SendWindow window(sizes, kWindowBytes);
   EXPECT_EQ(window.Admit({.to = 2, .previous_index = 9, .count = 99, .match_index = 9}, 0), 4);
   EXPECT_EQ(window.Admit({.to = 2, .previous_index = 13, .count = 99, .match_index = 9}, 0), 0);
   EXPECT_EQ(window.Admit({.to = 2, .previous_index = 13, .count = 99, .match_index = 10}, 0), 1);
 }
 
 TEST(SendWindow, SendsAnOversizedEntryAloneWithHeartbeatsBesideIt) {
-  const LogSizes sizes = EntriesOf(10 * SendWindow::kBytesMax);
-  SendWindow window(sizes);
+  const LogSizes sizes = EntriesOf(10 * kWindowBytes);
+  SendWindow window(sizes, kWindowBytes);
   EXPECT_EQ(window.Admit({.to = 2, .previous_index = 9, .count = 99, .match_index = 9}, 0), 1);
   const SendWindow::Append heartbeat = {.to = 2, .previous_index = 10, .match_index = 9};
   EXPECT_TRUE(window.TakeHeartbeat(heartbeat, 1000, 50));
@@ -39,7 +41,7 @@ TEST(SendWindow, SendsAnOversizedEntryAloneWithHeartbeatsBesideIt) {
 
 TEST(SendWindow, RepeatsALargeProbeOnlyWhenItCouldHaveArrived) {
   const LogSizes sizes = EntriesOf(2'000'000);
-  SendWindow window(sizes);
+  SendWindow window(sizes, kWindowBytes);
   SendWindow::Append probe = {
       .to = 2, .previous_index = 9, .count = 99, .match_index = 9, .probes = true};
   EXPECT_EQ(window.Admit(probe, 1000), 1);

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "http/api/forward.h"
 #include "http/server/errors.h"
 #include "registry/records.h"
@@ -64,18 +63,23 @@ void Api::Handle(std::shared_ptr<Exchange> exchange) {
   if (give_up) exchange->OnGone(std::move(give_up));
 }
 
+std::string Api::SecretOf(const Request& request) const {
+  std::string secret = TokenOf(request);
+  if (!secret.empty() || context_.forwarded) return secret;
+  return context_.access->own_token(acl::OwnToken::kDefault);
+}
+
 // The exact permission depends on the body, but a token without any write permission needs none
 // read.
 absl::Status Api::CheckLargeRequest(const Request& head) {
   const acl::AccessControl* const control = context_.access;
   if (control == nullptr || !control->enabled()) return absl::OkStatus();
-  std::string secret = TokenOf(head);
+  const std::string secret = SecretOf(head);
   // Another datacenter has tokens and policies of its own.
-  const bool is_remote = !absl::EqualsIgnoreCase(std::string(head.Parameter("dc").value_or("")),
-                                                 context_.defaults.datacenter) &&
-                         !head.Parameter("dc").value_or("").empty();
-  if (secret.empty()) secret = control->own_token(acl::OwnToken::kDefault);
-  if (is_remote && !secret.empty()) return absl::OkStatus();
+  if (!secret.empty() && MayBeForAnotherDatacenter(head, context_.defaults.datacenter) &&
+      context_.datacenters().size() > 1) {
+    return absl::OkStatus();
+  }
   const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());
   const acl::AccessControl::Result authorizer =
       control->ResolveHere(*snapshot, secret, context_.clock.Now());
@@ -97,8 +101,7 @@ absl::Status Api::Admit(Exchange& exchange, const Right& right) {
     return absl::OkStatus();
   }
   if (right.kind() == Right::Kind::kNone) return absl::OkStatus();
-  std::string secret = TokenOf(exchange.request());
-  if (secret.empty() && !context_.forwarded) secret = control->own_token(acl::OwnToken::kDefault);
+  std::string secret = SecretOf(exchange.request());
   acl::AccessControl::Result authorizer = absl::InternalError("");
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());

@@ -115,6 +115,8 @@ class Api : public ThreadHandler {
   void AddAdmin(Method method, const std::string& path, Right right, AdminHandler handler);
 
  private:
+  // The request's token, or this agent's default token. Only with ACLs on.
+  std::string SecretOf(const Request& request) const;
   // As Router::Gate.
   absl::Status Admit(Exchange& exchange, const Right& right);
   // Whether an agent that has parts of the catalog answers from them: it keeps the services that it

@@ -86,6 +86,10 @@ void TakeWan(Json& value) {
 
 namespace {
 
+bool BodyNamesDatacenter(std::string_view path) {
+  return path == "/v1/catalog/register" || path == "/v1/catalog/deregister";
+}
+
 // What a body says of where it belongs, in lower case; empty: nothing that can be read.
 std::string DatacenterOf(const std::string& body) {
   if (!absl::StrContains(body, "atacenter")) return {};  // However it is written.
@@ -110,6 +114,11 @@ std::string WithWanAddresses(const std::string& body) {
   return json.dump(pretty ? kIndent : -1, ' ', false, Json::error_handler_t::replace);
 }
 
+bool MayBeForAnotherDatacenter(const Request& head, const std::string& own) {
+  const std::string given(head.Parameter("dc").value_or(""));
+  return given.empty() ? BodyNamesDatacenter(head.path) : !absl::EqualsIgnoreCase(given, own);
+}
+
 std::optional<std::string> AnsweredElsewhere(const Request& request, const std::string& own,
                                              Answers answers) {
   const std::string_view path = request.path;
@@ -121,8 +130,7 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
   }
   const std::string_view given = request.Parameter("dc").value_or("");
   std::string datacenter = absl::AsciiStrToLower(absl::string_view(given.data(), given.size()));
-  const bool has_body = path == "/v1/catalog/register" || path == "/v1/catalog/deregister";
-  if (datacenter.empty() && has_body) datacenter = DatacenterOf(request.body);
+  if (datacenter.empty() && BodyNamesDatacenter(path)) datacenter = DatacenterOf(request.body);
   if (!datacenter.empty() && datacenter != own) return datacenter;
   const bool servers_only = path.starts_with("/v1/snapshot") ||
                             (path.starts_with("/v1/operator/") && path != "/v1/operator/keyring") ||

@@ -24,6 +24,9 @@ using ForwardDone = std::function<void(absl::StatusOr<peer::v1::HttpResponse>)>;
 std::optional<std::string> AnsweredElsewhere(const Request& request, const std::string& own,
                                              Answers answers);
 
+// For a request whose body has not arrived yet.
+bool MayBeForAnotherDatacenter(const Request& head, const std::string& own);
+
 // Whom `near=_agent` means is said by the name of this agent's node.
 peer::v1::HttpRequest ToMessage(const Request& request, std::string datacenter,
                                 const std::string& node_name);

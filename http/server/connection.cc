@@ -218,14 +218,15 @@ bool Connection::AdmitBody() {
   if (arriving_bytes_ == 0) {
     const absl::Status may = thread_.handler().CheckLargeRequest(request);
     if (!may.ok()) return refuse(ErrorResponse(may));
+    to_large_path_ = request.path == options.large_path;
   }
   SetArrivingBytes(request.body.size());
-  const size_t others = thread_.arriving_bytes() - arriving_bytes_;
+  const size_t others = thread_.arriving_bytes(to_large_path_) - arriving_bytes_;
   if (others > kArrivingFactor * options.body_octets_max) {
     ++thread_.counters().too_large;
     return refuse(TextResponse(429, "Too many large requests are arriving at once; try again"));
   }
-  if (parser_.state() != RequestParser::State::kComplete || request.path == options.large_path) {
+  if (parser_.state() != RequestParser::State::kComplete || to_large_path_) {
     return true;
   }
   const size_t parsed = MeasureJson(request.body).parsed_bytes;
@@ -239,7 +240,7 @@ bool Connection::AdmitBody() {
 }
 
 void Connection::SetArrivingBytes(size_t bytes) {
-  thread_.arriving_bytes() += bytes - std::exchange(arriving_bytes_, bytes);
+  thread_.arriving_bytes(to_large_path_) += bytes - std::exchange(arriving_bytes_, bytes);
 }
 
 void Connection::MaybeContinue() {

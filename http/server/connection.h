@@ -104,8 +104,9 @@ class Connection {
   uint64_t progress_ms_ = 0;    // When octets last went out.
   uint64_t dispatched_ns_ = 0;  // When the present request was handed on.
   size_t lingered_octets_ = 0;
-  size_t arriving_bytes_ = 0;  // Of a large body, as counted by the thread.
-  size_t unsent_octets_ = 0;   // Handed to libuv, and not yet to the kernel.
+  size_t arriving_bytes_ = 0;   // Of a large body, as counted by the thread.
+  bool to_large_path_ = false;  // Where that body goes.
+  size_t unsent_octets_ = 0;    // Handed to libuv, and not yet to the kernel.
   bool counted_ = false;
   bool reading_ = false;
   bool parsing_ = false;

@@ -88,8 +88,9 @@ class ServerThread {
   const std::string& Date();
   // For reads of all connections, one after the other.
   std::string& read_buffer() { return read_buffer_; }
-  // Of the large bodies that its connections are receiving.
-  size_t& arriving_bytes() { return arriving_bytes_; }
+  // Of the large bodies that its connections are receiving. Those for `large_path` are counted
+  // apart, as one of them may exceed the limit of all others.
+  size_t& arriving_bytes(bool large_path) { return arriving_bytes_[large_path ? 1 : 0]; }
   void Forget(Connection& connection);
 
  private:
@@ -111,7 +112,7 @@ class ServerThread {
   absl::flat_hash_map<uint64_t, IpAddress>
       clients_;  // Of connections that are not on a Unix socket.
   uint64_t last_id_ = 0;
-  size_t arriving_bytes_ = 0;
+  std::array<size_t, 2> arriving_bytes_{};
   LoopTimer sweep_;
   std::string read_buffer_;
   int64_t date_s_ = 0;

@@ -72,7 +72,11 @@ class BadDisks(unittest.TestCase):
         for port in range(25):
             self.assertEqual(server.register("web", port), 200)
         self.cluster.wait(lambda: "not enough space" in server.log(), "the log has the cause")
+        self.assertEqual(server.ask("PUT", "/v1/agent/service/register", {"Name": "db"})[0], 500)
+        self.assertRegex(server.cli("status")[1], "could not be stored")
         self.assertIn(server.stop(lib.STOP_SECONDS), (0, 1))
+        server.start()
+        self.cluster.wait(lambda: "NOT healthy: This server has no part" in server.cli("status")[1], "status names the disk")
         self.assertNotIn("did not stop in time", server.log())
 
     def test_a_damaged_snapshot_is_replaced_and_not_sent(self):

@@ -79,6 +79,30 @@ class BadNeighbours(unittest.TestCase):
             self.assertEqual(server.ask("PUT", "/v1/agent/service/register", body, 5)[0], 200)
         self.assertIn(server.stop(lib.STOP_SECONDS), (0, 1))
 
+    def test_the_agent_works_and_stops_while_syslog_does_not_read(self):
+        devices = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        syslog = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        syslog.bind(str(devices / "log"))
+        syslog.settimeout(20)
+        own_devices = ["unshare", "--mount", "sh", "-c", f'mount --bind {devices} /dev && exec "$@"', "sh"]
+        server = self.alone(own_devices, enable_syslog=True)
+        self.assertRegex(syslog.recv(9999), rb"pharos\[\d+\]: \[\w+\] +agent")
+        for number in range(1200):
+            self.assertEqual(server.ask("PUT", "/v1/agent/service/register", {"Name": f"s{number}"}, 5)[0], 200)
+        self.assertGreater(server.metric("pharos_log_dropped_lines_total"), 0)
+        self.assertIn(server.stop(lib.STOP_SECONDS), (0, 1))
+        self.assertNotIn("did not stop in time", server.log())
+
+    def test_sigterm_ends_an_agent_that_hangs_on_a_file(self):
+        pipe = self.enterContext(tempfile.TemporaryDirectory()) + "/pharos.log"
+        os.mkfifo(pipe)
+        self.cluster = self.enterContext(servers.Servers(1, config={"pid_file": pipe, "log_file": pipe}, start=False))
+        server = self.cluster[0].start()
+        tasks = pathlib.Path(f"/proc/{server.process.pid}/task")
+        self.cluster.wait(lambda: "stop-signal\n" in [each.read_text() for each in tasks.glob("*/comm")], "it has begun")
+        self.assertEqual(server.stop(2 * lib.STOP_SECONDS), 1)
+        self.assertIn("did not stop in time", server.log())
+
     def test_frequent_reloads_do_not_starve_the_watchdog(self):
         manager = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
         path = self.enterContext(tempfile.TemporaryDirectory()) + "/notify"

@@ -66,12 +66,33 @@ class LargeWrites(unittest.TestCase):
         self.cluster.wait(self.healthy, "it is healthy")
 
     def test_an_entry_that_takes_seconds_to_send_causes_no_election(self):
-        self.start()
+        # The limit drops packets, and TCP takes 200 ms or more to send a heartbeat again.
+        self.start(performance={"raft_multiplier": 10})
         self.limit_bandwidth("40mbit")
         before = term(self.leader)
         self.assertEqual(write(self.leader, 0, checks=100, size=60000), 200)
         self.wait_until_caught_up(1)
         self.assertEqual([term(server) for server in self.cluster], [before] * 3)
+
+    def test_a_link_so_slow_that_pings_wait_behind_an_entry_still_carries_it(self):
+        self.start(performance={"raft_multiplier": 10, "rpc_hold_timeout": "60s"})
+        self.follower.kill()
+        self.assertEqual(write(self.leader, 0, checks=40, size=60000), 200)
+        self.limit_bandwidth("2mbit")
+        self.follower.start()
+        self.wait_until_caught_up(1)
+
+    def test_a_snapshot_above_the_limit_is_refused_with_the_name_of_the_limit(self):
+        self.start(raft_snapshot_bytes=1 << 20, raft_trailing_logs=1, raft_incoming_snapshot_bytes=1 << 20)
+        self.follower.kill()
+        for number in range(4):
+            self.assertEqual(write(self.leader, number, size=20000), 200)
+        self.cluster.wait(lambda: self.leader.metric("pharos_raft_snapshots_taken_total") > 0, "a snapshot")
+        other = next(server for server in self.cluster if server not in (self.leader, self.follower))
+        self.cluster.wait(lambda: other.metric("consul_autopilot_healthy") == 0, "the other follower knows")
+        self.follower.start()
+        self.cluster.wait(lambda: "exceeds this server's raft_incoming_snapshot_bytes" in self.leader.log(), "it is refused")
+        self.cluster.wait(lambda: not self.healthy(), "it is unhealthy")
 
     def test_memory_levels_off_while_a_server_comes_and_goes(self):
         small = {"raft_snapshot_bytes": 4 << 20, "raft_trailing_bytes": 2 << 20} if SECONDS < 60 else {}

@@ -69,6 +69,19 @@ class ChangingNetwork(unittest.TestCase):
         ip("route add local 198.51.100.0/24 dev late0")
         self.assertEqual(self.external("127.0.0.1", "-b", "198.51.100.7"), "REFUSED")
 
+    def test_queries_to_a_link_local_or_a_broadcast_address_are_answered(self):
+        self.add_interface("10.9.0.1/24", "fe80::53/64", "2001:db8::1/64")
+        self.start(addresses={"dns": "0.0.0.0 ::"})
+        link_local = ("fe80::53", self.agent.dns_port, 0, socket.if_nametoindex("late0"))
+        for family, source, target in ((socket.AF_INET, "10.9.0.1", ("10.9.0.255", self.agent.dns_port)),
+                                       (socket.AF_INET6, "2001:db8::1", link_local)):
+            with self.subTest(target), socket.socket(family, socket.SOCK_DGRAM) as asker:
+                asker.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
+                asker.settimeout(10)
+                asker.bind((source, 0))
+                asker.sendto(wire.query("consul", "SOA"), target)
+                self.assertTrue(wire.Head(asker.recv(512)).has(wire.QR))
+
     def test_a_given_allow_recursion_is_not_extended(self):
         self.add_interface("203.0.113.5/32")
         self.start(addresses={"dns": "0.0.0.0"}, dns_config={"allow_recursion": ["127.0.0.0/8"]})

@@ -1,4 +1,5 @@
 """Checks reach what Consul's would reach, and trust exactly the configured authorities."""
+import concurrent.futures
 import http.server
 import pathlib
 import ssl
@@ -9,11 +10,18 @@ import threading
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import grpc_client
+
+grpc_client.use_debian_python()
 import namespace
 
 namespace.enter()
+import grpc
+
 import lib
 import servers
+
+SERVING = b"\x08\x01"  # A HealthCheckResponse.
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -102,6 +110,21 @@ class CheckTargets(unittest.TestCase):
             self.start(system, enable_agent_tls_for_checks=True, cert_file=str(own / "dc1-server-consul-0.pem"),
                        key_file=str(own / "dc1-server-consul-0-key.pem"), **trust)
             self.assertEqual([self.first_status(f"c{i}", HTTP=url) for i, url in enumerate(urls)], ["passing", "critical"])
+
+    def test_a_grpc_check_shows_the_agents_certificate_also_when_it_does_not_verify(self):
+        own, _ = self.authority()
+        ca, cert, key = (own / name for name in ("consul-agent-ca.pem", "dc1-server-consul-0.pem", "dc1-server-consul-0-key.pem"))
+        service = grpc.server(concurrent.futures.ThreadPoolExecutor(2), [grpc.method_handlers_generic_handler(
+            "grpc.health.v1.Health", {"Check": grpc.unary_unary_rpc_method_handler(lambda request, context: SERVING)})])
+        port = service.add_secure_port("127.0.0.1:0", grpc.ssl_server_credentials(
+            [(key.read_bytes(), cert.read_bytes())], ca.read_bytes(), require_client_auth=True))
+        service.start()
+        self.addCleanup(service.stop, 0)
+        for with_agent_tls, expected in (False, "critical"), (True, "passing"):
+            self.start(enable_agent_tls_for_checks=with_agent_tls, ca_path=str(own), cert_file=str(cert), key_file=str(key))
+            for skip in False, True:
+                status = self.first_status(f"skip-{skip}", GRPC=f"127.0.0.1:{port}", GRPCUseTLS=True, TLSSkipVerify=skip)
+                self.assertEqual(status, expected, self.check(f"skip-{skip}")["Output"])
 
     def test_later_output_waits_for_check_update_interval_even_through_a_sync(self):
         self.start()

@@ -18,7 +18,7 @@ def registration(checks, size=0):
 
 
 class RequestLimits(lib.AgentTest):
-    config = {"limits": {"http_max_body_bytes": LIMIT},
+    config = {"limits": {"http_max_body_bytes": LIMIT}, "http_config": {"threads": 1},
               "acl": {"enabled": True, "default_policy": "deny", "tokens": {"initial_management": MANAGER}}}
 
     def setUp(self):
@@ -53,6 +53,18 @@ class RequestLimits(lib.AgentTest):
     def test_without_permission_the_answer_comes_before_the_body_has(self):
         for path, length in ("/v1/catalog/register", LIMIT), ("/v1/snapshot", 400 << 20):
             self.assertIn(b" 403 ", self.begin(path, length, 300 << 10).recv(999), path)
+
+    def test_large_bodies_that_arrive_slowly_are_limited_together(self):
+        stalled = [self.begin("/v1/catalog/register", LIMIT, LIMIT - 1, MANAGER) for _ in range(5)]
+        lib.until(lambda: self.put(registration(100, 4000))[0] == 429, "a further one is refused", 20)
+        self.assertEqual(self.put(registration(1))[0], 200)
+        for link in stalled:
+            link.close()
+        lib.until(lambda: self.put(registration(100, 4000))[0] == 200, "there is room again", 20)
+
+    def test_a_snapshot_that_is_arriving_leaves_room_for_other_bodies(self):
+        self.begin("/v1/snapshot", 400 << 20, 40 << 20, MANAGER)
+        self.assertEqual(self.put(registration(100, 4000))[0], 200)
 
 
 if __name__ == "__main__":

@@ -89,6 +89,7 @@ class EverythingOn(unittest.TestCase):
             for way in "catalog", "http", "grpc", "file":
                 self.assertTrue(users.counts[way, "acknowledged"], way)
                 self.assertTrue(questions.counts[way, 0, None], way)
+            self.assertTrue(users.counts["large", "acknowledged"])
             self.assertTrue(users.counts["narrow read", "sees something"])
             for agent in fleet.agents:
                 self.assertTrue((agent.folder / "queries").stat().st_size, f"the query log of {agent.name}")

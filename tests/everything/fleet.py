@@ -25,6 +25,7 @@ OWNERS = 2, 3  # The agents that have services: a server and the full client.
 TESTER = "10.99.0.254"
 SECONDARY_PORT = 5353
 DISK_BYTES = 512 << 20
+LOG_BYTES = 1 << 20
 EXTERNAL_NAME, EXTERNAL_ADDRESS = "www.example", "192.0.2.9"
 
 
@@ -137,6 +138,8 @@ class Agent:
 
     def start(self):
         self.new_life()
+        # So that servers which were away need snapshots. Earlier versions do not know the keys.
+        self.write("log", {} if self.is_old else {"raft_snapshot_bytes": LOG_BYTES, "raft_trailing_bytes": LOG_BYTES})
         with open(self.folder / "log", "ab") as log:
             self.process = subprocess.Popen([*self.prefix, self.binary, "agent", "-config-dir", self.folder / "conf.d"],
                                             stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)

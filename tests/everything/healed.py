@@ -50,6 +50,8 @@ class Healed:
             eventually(self.has_newest_credentials, agent)
         eventually(self.all_agree)
         eventually(self.secondary_agrees)
+        for dc in 1, 2:
+            eventually(self.servers_have_caught_up, dc)
         self.check_memory()
         fleet.calm_since = time.monotonic()
 
@@ -100,6 +102,10 @@ class Healed:
             addresses = agreed(instance.qname) or {None}
             assert addresses <= instance.possible, \
                 f"a write is lost: {instance.qname} has {set(addresses)}; expected one of {instance.possible}"
+
+    def servers_have_caught_up(self, dc):
+        for server in self.fleet.of(dc)[:SERVERS]:
+            assert server.get("operator/autopilot/health")["Healthy"]
 
     def secondary_agrees(self):
         if self.fleet.secondary.process is None:

@@ -35,7 +35,7 @@ class Instance:
 class Workload:
     """Runs on a thread of its own between start() and stop()."""
 
-    OPERATIONS = ["change"] * 4 + ["read", "overstep"]
+    OPERATIONS = ["change"] * 16 + ["read", "overstep"] * 4 + ["write_large"]
 
     def __init__(self, fleet, seed, report):
         self.fleet, self.random, self.report = fleet, random.Random(seed), report
@@ -141,6 +141,17 @@ class Workload:
                 return
             if not addresses_in(message) and wire.Head(message).rcode == wire.NXDOMAIN and not extended_error(message):
                 self.report(f"{agent.name} denies {instance.qname}, which it has just acknowledged")
+
+    def write_large(self):
+        """A body above the size at which its permission is checked early, for either datacenter."""
+        self.serial += 1
+        agent, dc = self._any_agent(), self.random.choice((1, 2))
+        checks = [{"Name": f"c{i}", "Status": "passing", "Output": str(self.serial).ljust(4000)} for i in range(70)]
+        body = {"Node": "busy", "Address": "192.0.2.2", "Checks": checks, "Datacenter": f"dc{dc}"}
+        status, text = agent.call("PUT", "catalog/register", body)
+        self.counts["large", "acknowledged" if status == 200 else "failed"] += 1
+        if status == 413:
+            self.report(f"{agent.name} refuses a body of 300 KB: {text}")
 
     def read(self):
         agent, instance = self._any_agent(), self.random.choice(self.instances)
