@@ -17,6 +17,7 @@
 #include "agent/local/registration.h"
 #include "agent/local/standing.h"
 #include "agent/node_id.h"
+#include "agent/role/cluster_setup.h"
 #include "agent/start_check.h"
 #include "base/log.h"
 #include "base/socket.h"
@@ -84,7 +85,9 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   rpc::TakeGrpcLog();
   RETURN_IF_ERROR(CheckCanStart(config));
   ASSIGN_OR_RETURN(node_id_, LoadNodeId(config.node_id, config.data_dir, config.node_name));
-  access_ = std::make_unique<acl::AccessControl>(MakeAccessOptions(config));
+  acl::AccessOptions access = MakeAccessOptions(config);
+  access.follows_servers = IsClient(config);
+  access_ = std::make_unique<acl::AccessControl>(std::move(access));
   TakeOwnTokens(config, *access_);
   ASSIGN_OR_RETURN(role_, Role::Start(config, node_id_, clock_, *access_));
   cluster::CatalogAccess& catalog = role_->catalog();
@@ -99,8 +102,9 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
                                 .tokens_stay = ReadTokensStay(loaded_.settings)});
   }
   metrics_ = std::make_unique<Metrics>(catalog, *local_, clock_, MakeTelemetryOptions(config));
-  if (access_->enabled()) {
-    visible_ = std::make_unique<VisibleCatalog>(catalog, whole_catalog(), *access_, clock_);
+  if (access_->may_be_enabled()) {
+    visible_ = std::make_unique<VisibleCatalog>(catalog, whole_catalog(), *access_, clock_,
+                                                role_->is_on_demand());
     local_->AcknowledgeVia(visible_->mailbox());
   }
   web_ = std::make_unique<WebInterface>(
@@ -144,6 +148,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
     metrics_->Tick();
     web_->Tick();
     WatchStanding();
+    if (role_->replica() == nullptr) ReportServerName(role_->tls());
     access_->SetDown((role_->replica() != nullptr && !role_->catalog().has_leader()) ||
                      (acl_replication_ != nullptr && acl_replication_->IsPrimaryLost()));
   });
@@ -362,7 +367,8 @@ absl::Status Agent::StartHttp() {
       .restart = [this](auto done) { RequestRestart(std::move(done)); },
       .leave = [this](auto done) { RequestLeave(std::move(done)); }});
   answering_ = role_->Answer(context, [this](http::Api& api) { AddCatalogRoutes(api); });
-  const http::ServerOptions options = MakeHttpOptions(config);
+  http::ServerOptions options = MakeHttpOptions(config);
+  options.changing_headers = MakeResponseHeaders(config, *access_);
   if (options.listen.empty()) return absl::OkStatus();
   ASSIGN_OR_RETURN(http_, http::Server::Start(options, [&](Loop& loop, int) {
                      auto api = std::make_unique<http::Api>(loop, context);
@@ -435,17 +441,25 @@ void Agent::WaitForThreads() {
 }
 
 void Agent::LogStarted() const {
-  const AclConfig& acl = loaded_.config.acl;
+  const acl::Policy policy = access_->policy();
   PHAROS_LOG(kInfo, "agent", "Access control is %s",
-             !acl.enabled ? "off: everybody who reaches this agent may read and write everything "
-                            "(docs/security.md)"
-             : acl.deny   ? "on: nobody may do anything without a token that allows it"
-                        : "on: everybody may do what no policy denies, but for tokens and backups");
-  if (acl.enabled && acl.deny && access_->own_token(acl::OwnToken::kDns).empty()) {
+             policy == acl::Policy::kOff
+                 ? "off: everybody who reaches this agent may read and write everything "
+                   "(docs/security.md)"
+             : policy == acl::Policy::kDeny
+                 ? "on: nobody may do anything without a token that allows it"
+                 : "on: everybody may do what no policy denies, but for tokens and backups");
+  if (policy == acl::Policy::kDeny && access_->own_token(acl::OwnToken::kDns).empty()) {
     PHAROS_LOG(
         kWarn, "agent.dns",
         "DNS answers no name of the catalog until this agent has a token: set acl.tokens.default, "
         "or run pharos acl set-agent-token default");
+  }
+  const cluster::PeerTls& tls = role_->tls();
+  if (loaded_.config.server && tls.verify_incoming && !tls.verify_server_hostname) {
+    PHAROS_LOG(
+        kWarn, "agent.tls",
+        "Any machine with a certificate of the CA can act as a server: set verify_server_hostname");
   }
   for (const SocketAddress& address : dns_addresses()) {
     if (IsAbsentAddress(address.ip)) continue;
@@ -469,17 +483,36 @@ void Agent::LogStarted() const {
   }
 }
 
+absl::StatusOr<std::function<void()>> Agent::PrepareTls(const Config& next) {
+  std::vector<std::pair<TlsSource*, TlsSettings>> sources = {
+      {role_->tls().source.get(), next.cluster.tls}};
+  if (grpc_ != nullptr && grpc_->tls() != nullptr)
+    sources.emplace_back(grpc_->tls(), next.grpc.tls);
+  // Under unchanged names, files that cannot be used are reported, and the old ones stay in use.
+  for (const auto& [source, settings] : sources) {
+    if (settings != source->settings()) RETURN_IF_ERROR(source->Check(settings));
+  }
+  if (http_ != nullptr && next.tls.has_certificate()) {
+    RETURN_IF_ERROR(http_->tls().Check(next.tls));
+    sources.emplace_back(&http_->tls(), next.tls);
+  }
+  return [sources] {
+    for (const auto& [source, settings] : sources) source->Set(settings);
+  };
+}
+
 absl::Status Agent::Reload(const LoadedConfig& fresh) {
   ASSIGN_OR_RETURN(LoadedConfig reloaded, ReloadedConfig(loaded_, fresh));
   const Config& next = reloaded.config;
   ASSIGN_OR_RETURN(const std::function<void()> change_dns, dns_.Prepare(reloaded));
   RETURN_IF_ERROR(ValidateRegistration(next));
-  // The last that can fail, and the first to change anything.
-  const http::TlsOptions tls = MakeHttpOptions(next).tls;
-  if (http_ != nullptr && !tls.cert_file.empty()) RETURN_IF_ERROR(http_->ReloadTls(tls));
+  ASSIGN_OR_RETURN(const std::function<void()> change_tls, PrepareTls(next));
 
-  // Tokens that were set by request stay, unless the files say something new.
-  if (next.acl != loaded_.config.acl) TakeOwnTokens(next, *access_);
+  // Nothing fails from here on.
+  change_tls();
+  ReloadOwnTokens(loaded_.config, next, *access_);
+  if (visible_ != nullptr) visible_->LookAgain([] {});
+  role_->Reload(next);
   local_->Reload(next);
   SetLogLevel(next.log.level);
   metrics_->SetFilter(next.telemetry.prefix_filter);

@@ -107,6 +107,8 @@ class Agent {
   absl::Status StartGossip();
   absl::Status StartHttp();
   absl::Status StartGrpc();
+  // Checks the TLS settings of a reload; what is returned applies them.
+  absl::StatusOr<std::function<void()>> PrepareTls(const Config& next);
   // Warns of listen addresses that the machine does not have, for as long as that is so.
   void WatchListenAddresses();
   // What everybody may ask of a server, whichever agent they ask.

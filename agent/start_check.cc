@@ -15,7 +15,7 @@
 #include "agent/local/registration.h"
 #include "agent/role/cluster_setup.h"
 #include "base/status_macros.h"
-#include "base/tls_server.h"
+#include "base/tls_context.h"
 #include "cluster/peer/peer_tls.h"
 
 namespace pharos::agent {
@@ -55,6 +55,11 @@ class UnreadableFiles {
     if ((no_file || no_path) && ca_file.empty() && ca_path.empty()) verify = false;
   }
 
+  void DropFrom(TlsSettings& tls, bool& verify) {
+    DropAuthorities(tls.ca_file, tls.ca_path, verify);
+    if (!tls.issued) DropIdentity(tls.cert_file, tls.key_file);
+  }
+
   std::vector<std::string> TakeWarnings() { return std::move(warnings_); }
 
  private:
@@ -74,34 +79,22 @@ absl::Status CheckDnsCanStart(const Config& config, UnreadableFiles& unreadable)
 }
 
 absl::Status CheckHttpsCanStart(const Config& config, UnreadableFiles& unreadable) {
-  http::TlsOptions tls = MakeHttpOptions(config).tls;
-  unreadable.DropIdentity(tls.cert_file, tls.key_file);
-  unreadable.DropAuthorities(tls.ca_file, tls.ca_path, tls.verify_clients);
-  return http::MakeTlsContext(tls).status();
+  http::ServerOptions https = MakeHttpOptions(config);
+  unreadable.DropFrom(https.tls, https.verify_clients);
+  return MakeTlsContext(https.tls, https.tls_role()).status();
 }
 
 absl::Status CheckGrpcCanStart(const Config& config, UnreadableFiles& unreadable) {
-  const rpc::ServerOptions grpc = MakeGrpcOptions(config);
+  rpc::ServerOptions grpc = MakeGrpcOptions(config);
   if (grpc.tls_addresses.empty()) return absl::OkStatus();
-  cluster::PeerTls tls = {.ca_file = grpc.tls.ca_file,
-                          .ca_path = {},
-                          .cert_file = grpc.tls.cert_file,
-                          .key_file = grpc.tls.key_file,
-                          .verify_incoming = grpc.tls.verify_clients};
-  unreadable.DropAuthorities(tls.ca_file, tls.ca_path, tls.verify_incoming);
-  // To verify without any authority is an error that is reported before a file is read.
-  if (!tls.verify_incoming || !tls.ca_file.empty()) {
-    unreadable.DropIdentity(tls.cert_file, tls.key_file);
-  }
-  return cluster::PeerServerCredentials(tls).status();
+  unreadable.DropFrom(grpc.tls, grpc.verify_clients);
+  return rpc::CheckTls(grpc);
 }
 
-absl::Status CheckPeersCanStart(const Config& config, UnreadableFiles& unreadable) {
-  cluster::PeerTls tls =
-      IsClient(config) ? MakeReplicaOptions(config).tls : MakeServerCatalogOptions(config, "").tls;
-  unreadable.DropAuthorities(tls.ca_file, tls.ca_path, tls.verify_incoming);
-  unreadable.DropIdentity(tls.cert_file, tls.key_file);
-  return cluster::PeerChannelCredentials(tls).status();
+absl::Status CheckPeersCanStart(Config config, UnreadableFiles& unreadable) {
+  if (!config.server && !IsClient(config)) return absl::OkStatus();
+  unreadable.DropFrom(config.cluster.tls, config.cluster.verify_incoming);
+  return cluster::CheckPeerTls(MakePeerTls(config));
 }
 
 absl::Status CheckAllCanStart(const Config& config, UnreadableFiles& unreadable) {

@@ -43,7 +43,7 @@ class Watches {
     std::shared_ptr<LoopMailbox> asked;  // Of the API.
     Children children;
     CurlMulti curl;
-    TlsClient tls{TlsClientFiles()};  // With the system's authorities.
+    TlsClient tls{TlsSettings()};  // With the system's authorities.
     std::vector<std::unique_ptr<Watch>> watches;
   };
 

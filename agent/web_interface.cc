@@ -110,8 +110,7 @@ http::UiPage WebInterface::MakePage() const {
           .dns_address = (asked.IsUnspecified() ? config_.advertise_addr : asked).ToString(),
           .dns_port = config_.ports.dns,
           .dashboard_url = settings_.dashboard_url,
-          .counts_names = settings_.count_names,
-          .access_control = config_.acl.enabled};
+          .counts_names = settings_.count_names};
 }
 
 void WebInterface::AddAgentRoutes(http::Api& api, const AgentApi& agent) {

@@ -3,10 +3,7 @@
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 
-#include <sys/stat.h>
-
 #include <array>
-#include <filesystem>
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
@@ -33,6 +30,7 @@ absl::Status FileError(const std::string& path) {
 }
 
 bool SetServerName(SSL* ssl, const std::string& name) {
+  if (name.empty()) return true;
   if (IpAddress::Parse(name)) {
     return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name.c_str()) == 1;
   }
@@ -44,23 +42,30 @@ bool SetServerName(SSL* ssl, const std::string& name) {
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<TlsSession>> TlsSession::Make(SSL_CTX* context,
-                                                             const TlsRequest& request) {
-  SSL* ssl = SSL_new(context);
+absl::StatusOr<SSL*> NewClientSsl(SSL_CTX* context, const TlsRequest& request) {
+  SSL* const ssl = SSL_new(context);
   CHECK(ssl != nullptr);
-  std::unique_ptr<TlsSession> session(new TlsSession(ssl));
-  session->from_peer_ = BIO_new(BIO_s_mem());
-  session->to_peer_ = BIO_new(BIO_s_mem());
-  SSL_set_bio(ssl, session->from_peer_, session->to_peer_);
   SSL_set_connect_state(ssl);
   SSL_set_verify(ssl, request.skip_verify ? SSL_VERIFY_NONE : SSL_VERIFY_PEER, nullptr);
   if (!SetServerName(ssl, request.server_name)) {
     ERR_clear_error();
+    SSL_free(ssl);
     return absl::InvalidArgumentError(
         absl::StrFormat("TLS: \"%s\" is no server name", request.server_name));
   }
-  session->http2_ = request.http2;
   if (request.http2) SSL_set_alpn_protos(ssl, kOfferHttp2.data(), kOfferHttp2.size());
+  return ssl;
+}
+
+absl::StatusOr<std::unique_ptr<TlsSession>> TlsSession::Make(SSL_CTX* context,
+                                                             const TlsRequest& request) {
+  if (request.server_name.empty()) return absl::InvalidArgumentError("TLS: \"\" is no server name");
+  ASSIGN_OR_RETURN(SSL* const ssl, NewClientSsl(context, request));
+  std::unique_ptr<TlsSession> session(new TlsSession(ssl));
+  session->from_peer_ = BIO_new(BIO_s_mem());
+  session->to_peer_ = BIO_new(BIO_s_mem());
+  SSL_set_bio(ssl, session->from_peer_, session->to_peer_);
+  session->http2_ = request.http2;
   return session;
 }
 
@@ -129,37 +134,18 @@ absl::Status TlsClient::Prepare() {
   return loaded;
 }
 
-std::vector<std::string> TlsClient::AuthorityFiles() const {
-  std::vector<std::string> paths;
-  if (!files_.ca_file.empty()) paths.push_back(files_.ca_file);
-  std::error_code error, ignored;
-  for (std::filesystem::recursive_directory_iterator file(files_.ca_path, error), end;
-       !error && file != end; file.increment(error)) {
-    if (file->is_regular_file(ignored)) paths.push_back(file->path());
-  }
-  return paths;
-}
-
-std::string TlsClient::DescribeFiles() const {
-  const bool of_system = files_.ca_file.empty() && files_.ca_path.empty();
-  std::string description;
-  for (const char* const path :
-       {of_system ? X509_get_default_cert_dir() : files_.ca_path.c_str(), files_.ca_file.c_str(),
-        files_.cert_file.c_str(), files_.key_file.c_str()}) {
-    struct stat found {};
-    if (*path != '\0') stat(path, &found);
-    absl::StrAppendFormat(&description, "%d %d %d.%d,", found.st_ino, found.st_size,
-                          found.st_mtim.tv_sec, found.st_mtim.tv_nsec);
-  }
-  return description;
+absl::StatusOr<TlsContext> TlsClient::Share() {
+  RETURN_IF_ERROR(Prepare());
+  return context_;
 }
 
 void TlsClient::ForgetChangedFiles() {
-  if (context_ != nullptr && DescribeFiles() != loaded_files_) context_.reset();
+  if (context_ != nullptr && StampOfTlsFiles(files_) != loaded_files_) context_.reset();
 }
 
 absl::Status TlsClient::ApplyTo(SSL_CTX* other) {
   RETURN_IF_ERROR(Prepare());
+  RETURN_IF_ERROR(UseTlsProtocol(files_, other));
   SSL_CTX* const own = context_.get();
   SSL_CTX_set1_verify_cert_store(other, SSL_CTX_get_cert_store(own));
   X509* const certificate = SSL_CTX_get0_certificate(own);
@@ -179,7 +165,7 @@ absl::Status TlsClient::LoadAuthorities() {
     SSL_CTX_set_default_verify_paths(context);
     return absl::OkStatus();
   }
-  for (const std::string& path : AuthorityFiles()) {
+  for (const std::string& path : AuthorityFilesOf(files_)) {
     // The folder may hold other files, too.
     if (SSL_CTX_load_verify_file(context, path.c_str()) != 1 && path == files_.ca_file) {
       return FileError(path);
@@ -191,12 +177,13 @@ absl::Status TlsClient::LoadAuthorities() {
 
 absl::Status TlsClient::Load() {
   ERR_clear_error();
-  context_.reset(SSL_CTX_new(TLS_client_method()));
+  context_.reset(SSL_CTX_new(TLS_client_method()), SSL_CTX_free);
   SSL_CTX* context = context_.get();
   CHECK(context != nullptr);
-  SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
-  loaded_files_ = DescribeFiles();
+  RETURN_IF_ERROR(UseTlsProtocol(files_, context));
+  loaded_files_ = StampOfTlsFiles(files_);
   RETURN_IF_ERROR(LoadAuthorities());
+  if (files_.issued && !CanShowCertificate(files_)) return absl::OkStatus();
   if (!files_.cert_file.empty() &&
       SSL_CTX_use_certificate_chain_file(context, files_.cert_file.c_str()) != 1) {
     return FileError(files_.cert_file);

@@ -7,11 +7,11 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/octets.h"
+#include "base/tls_context.h"
 
 namespace pharos {
 
@@ -21,11 +21,8 @@ struct TlsRequest {
   bool http2 = false;  // Offer h2 by ALPN (RFC 7301), and insist on it.
 };
 
-// PEM files: the authorities trusted (none: the system's) and the certificate shown (none: none).
-struct TlsClientFiles {
-  std::string ca_file, ca_path, cert_file, key_file;
-  friend bool operator==(const TlsClientFiles&, const TlsClientFiles&) = default;
-};
+// A connection that has not begun; the caller frees it. Without a name, any is accepted.
+absl::StatusOr<SSL*> NewClientSsl(SSL_CTX* context, const TlsRequest& request);
 
 // One connection.
 class TlsSession {
@@ -57,8 +54,7 @@ class TlsSession {
 // What our connections have in common: whom we trust and who we are, read when first needed.
 class TlsClient {
  public:
-  explicit TlsClient(TlsClientFiles files)
-      : files_(std::move(files)), context_(nullptr, &SSL_CTX_free) {}
+  explicit TlsClient(TlsSettings files) : files_(std::move(files)) {}
 
   // FailedPrecondition names the file that cannot be used.
   absl::StatusOr<std::unique_ptr<TlsSession>> NewSession(const TlsRequest& request);
@@ -68,18 +64,16 @@ class TlsClient {
   void ForgetChangedFiles();
   // Gives another library's context our authorities and certificate, which saves parsing them.
   absl::Status ApplyTo(SSL_CTX* other);
-  // The files of `ca_file` and `ca_path`.
-  std::vector<std::string> AuthorityFiles() const;
-  const TlsClientFiles& files() const { return files_; }
+  // For connections that other threads make.
+  absl::StatusOr<TlsContext> Share();
 
  private:
   absl::Status Load();
   absl::Status LoadAuthorities();
-  std::string DescribeFiles() const;
 
-  TlsClientFiles files_;
-  std::string loaded_files_;  // What DescribeFiles said before they were read.
-  std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> context_;
+  TlsSettings files_;
+  std::string loaded_files_;  // Their stamp before they were read.
+  TlsContext context_;
 };
 
 }  // namespace pharos

@@ -7,26 +7,9 @@
 #include <string>
 #include <string_view>
 
-#include "absl/status/status.h"
-#include "absl/status/statusor.h"
+#include "base/tls_context.h"
 
 namespace pharos::http {
-
-struct TlsOptions {
-  std::string cert_file, key_file;    // PEM. Both empty: no handshake succeeds.
-  std::string ca_file, ca_path;       // Who may sign clients' certificates.
-  bool verify_clients = false;        // A client without a good certificate is refused.
-  std::string min_version = "tls12";  // tls10, tls11, tls12, tls13, or TLSv1_0 ... TLSv1_3.
-  // Names of IANA, with commas between them, for TLS 1.2 and before; empty: OpenSSL's choice.
-  std::string cipher_suites;
-  bool prefer_server_cipher_suites = false;
-};
-
-// What connections share; immutable. Connections keep the context they began with.
-using TlsContext = std::shared_ptr<SSL_CTX>;
-
-// Reads the files. Errors are for the operator: which file, and what is wrong with it.
-absl::StatusOr<TlsContext> MakeTlsContext(const TlsOptions& options);
 
 // One connection. One thread.
 class TlsStream {

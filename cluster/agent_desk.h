@@ -36,6 +36,7 @@ class AgentDesk : private CatalogEvents {
     std::string datacenter;
     CatalogAccess& catalog;
     const registry::SharedFreshness& freshness;
+    acl::Policy policy = acl::Policy::kOff;
     // Makes an image of the catalog without secrets, and calls back on any thread.
     std::function<void(CatalogStream::ImageDone)> make_image;
     // Calls back on any thread with the index that a read in this mode has to see.
@@ -46,7 +47,9 @@ class AgentDesk : private CatalogEvents {
   void Stop() { loop_.Stop(); }
 
   // To be added to a gRPC server, which ends before this.
-  std::unique_ptr<grpc::Service> MakeService() { return MakeCatalogService(stream_, *this); }
+  std::unique_ptr<grpc::Service> MakeService() {
+    return MakeCatalogService(stream_, *this, server_.policy);
+  }
 
   // As ServerCatalog has them. From any thread.
   Subscription ServeRemote(PartCache& remote);

@@ -9,5 +9,7 @@ inline constexpr const char* kRole = "pharos";
 // `1` on servers; what else they have is as Consul's servers have it (`port`, `bootstrap`, `expect`
 // ...).
 inline constexpr const char* kServerTag = "server";
+// `1` on agents with verify_server_hostname.
+inline constexpr const char* kVerifiesNamesTag = "tls_names";
 
 }  // namespace pharos::cluster

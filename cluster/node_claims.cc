@@ -96,14 +96,14 @@ size_t NodeClaims::living_count() const {
   return living_.size();
 }
 
-absl::Status NodeClaims::Admit(const registry::Snapshot& catalog, absl::Time now,
-                               Command& command) {
+absl::Status NodeClaims::Admit(const registry::Snapshot& catalog, absl::Time now, Command& command,
+                               const MayRemove& may_remove) {
   {
     const std::lock_guard lock(mutex_);
     has_pool_ = pool_since_ != absl::InfiniteFuture();
     settled_ = has_pool_ && now - pool_since_ >= kSettling;
   }
-  std::vector<std::string> renamed;
+  std::vector<Renaming> renamed;
   if (command.has_batch()) {
     for (Command& single : *command.mutable_batch()->mutable_commands()) {
       RETURN_IF_ERROR(AdmitOne(catalog, single, renamed));
@@ -112,12 +112,22 @@ absl::Status NodeClaims::Admit(const registry::Snapshot& catalog, absl::Time now
     RETURN_IF_ERROR(AdmitOne(catalog, command, renamed));
   }
   DropProof(command);
-  if (renamed.empty()) return absl::OkStatus();
   Command whole;
   whole.set_time_unix_ms(command.time_unix_ms());
-  for (const std::string& name : renamed) {
-    whole.mutable_batch()->add_commands()->mutable_deregister()->set_node(name);
+  for (const auto& [name, node] : renamed) {
+    Command removal;
+    removal.mutable_deregister()->set_node(name);
+    if (may_remove && !may_remove(removal)) {
+      PHAROS_LOG(kWarn, "agent.server",
+                 "Node %s has the id of %s, which stays: the token has no node:write on it",
+                 node.name(), name);
+      continue;
+    }
+    PHAROS_LOG(kInfo, "agent.server", "A node was renamed: id=%s address=%s from=%s to=%s",
+               node.id(), node.address(), name, node.name());
+    *whole.mutable_batch()->add_commands() = std::move(removal);
   }
+  if (!whole.has_batch()) return absl::OkStatus();
   if (command.has_batch()) {
     for (Command& single : *command.mutable_batch()->mutable_commands()) {
       whole.mutable_batch()->add_commands()->Swap(&single);
@@ -130,7 +140,7 @@ absl::Status NodeClaims::Admit(const registry::Snapshot& catalog, absl::Time now
 }
 
 absl::Status NodeClaims::AdmitOne(const registry::Snapshot& catalog, Command& command,
-                                  std::vector<std::string>& renamed) {
+                                  std::vector<Renaming>& renamed) {
   if (command.has_register_()) {
     return AdmitRegistration(catalog, *command.mutable_register_(), renamed);
   }
@@ -139,7 +149,7 @@ absl::Status NodeClaims::AdmitOne(const registry::Snapshot& catalog, Command& co
 
 absl::Status NodeClaims::AdmitRegistration(const registry::Snapshot& catalog,
                                            catalog::v1::Register& change,
-                                           std::vector<std::string>& renamed) {
+                                           std::vector<Renaming>& renamed) {
   const catalog::v1::Node& node = change.node();
   if (node.id().empty()) return absl::OkStatus();  // By hand, or by the leader itself.
   const std::string key = LowerCase(node.name());
@@ -171,9 +181,7 @@ absl::Status NodeClaims::AdmitRegistration(const registry::Snapshot& catalog,
     return absl::OkStatus();
   }
   if (std::optional<std::string> former = FormerName(catalog, node, key)) {
-    PHAROS_LOG(kInfo, "agent.server", "A node was renamed: id=%s address=%s from=%s to=%s",
-               node.id(), node.address(), *former, node.name());
-    renamed.push_back(*std::move(former));
+    renamed.push_back({.former = *std::move(former), .node = node});
   }
   return absl::OkStatus();
 }

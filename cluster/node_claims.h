@@ -15,6 +15,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -61,9 +62,10 @@ class NodeClaims {
 
   // On the catalog's thread. Aborted, in words that name both machines, for a change by one that
   // may not speak for the node. May add to the command what a renaming needs. `catalog` is the
-  // newest that is published.
+  // newest that is published. A former name stays unless `may_remove` (null: always) allows it.
+  using MayRemove = std::function<bool(const catalog::v1::Command& removal)>;
   absl::Status Admit(const registry::Snapshot& catalog, absl::Time now,
-                     catalog::v1::Command& command);
+                     catalog::v1::Command& command, const MayRemove& may_remove = nullptr);
   // On the catalog's thread, after each publication.
   void OnPublished(const registry::Snapshot& catalog, const registry::Changes& changes);
 
@@ -72,11 +74,15 @@ class NodeClaims {
     std::string name, id;
     IpAddress ip;
   };
+  struct Renaming {
+    std::string former;
+    catalog::v1::Node node;
+  };
 
   absl::Status AdmitOne(const registry::Snapshot& catalog, catalog::v1::Command& command,
-                        std::vector<std::string>& renamed);
+                        std::vector<Renaming>& renamed);
   absl::Status AdmitRegistration(const registry::Snapshot& catalog, catalog::v1::Register& change,
-                                 std::vector<std::string>& renamed);
+                                 std::vector<Renaming>& renamed);
   // Whether the machine had another name before: that.
   std::optional<std::string> FormerName(const registry::Snapshot& catalog,
                                         const catalog::v1::Node& node, const std::string& key);

@@ -13,6 +13,7 @@
 #include "base/monotonic.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
+#include "cluster/follow/catalog_service.h"
 #include "cluster/follow/older_follower.h"
 #include "cluster/freshness_stamp.h"
 #include "cluster/peer/peer_grpc.h"
@@ -81,7 +82,7 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
           options_.queue_bytes) {}
 
 absl::Status ReplicaCatalog::Open() {
-  RETURN_IF_ERROR(PeerChannelCredentials(options_.tls).status());
+  RETURN_IF_ERROR(CheckPeerTls(options_.tls));
   if (!options_.data_dir.empty() && !options_.pulses_only) {
     kept_path_ = options_.data_dir + "/replica/catalog";
   }
@@ -208,7 +209,7 @@ void ReplicaCatalog::Settle() {
 // Following -------------------------------------------------------------------------------------
 
 void ReplicaCatalog::Follow(const std::string& address) {
-  if (remote_ == nullptr || remote_->address != address) {
+  if (std::exchange(connects_anew_, false) || remote_ == nullptr || remote_->address != address) {
     auto credentials = PeerChannelCredentials(options_.tls);
     if (!credentials.ok()) {
       PHAROS_LOG(kError, "agent.client", "No server can be followed: %s",
@@ -288,6 +289,7 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
   if (!std::exchange(heard_from_stream_, true)) {
     PHAROS_LOG(kInfo, "agent.client", "Following the catalog of a server: address=%s",
                remote_->address);
+    TakePolicy();
   }
   const bool had_diverged = follower_->has_diverged();
   if (const absl::Status taken = follower_->Take(response); !taken.ok()) {
@@ -354,6 +356,15 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
   if (begins) caught_up_.Emit();
 }
 
+void ReplicaCatalog::TakePolicy() const {
+  const auto& metadata = stream_->GetServerInitialMetadata();
+  const auto found = metadata.find(kAclPolicyKey);
+  if (found == metadata.end() || !options_.on_policy) return;
+  // A word of a later version is taken for the strictest.
+  options_.on_policy(
+      acl::ParsePolicy({found->second.data(), found->second.size()}).value_or(acl::Policy::kDeny));
+}
+
 void ReplicaCatalog::FollowAnew(const absl::Status& why) {
   PHAROS_LOG(kWarn, "agent.client", "The copy of the catalog is given up: %s",
              std::string(why.message()));
@@ -365,6 +376,8 @@ void ReplicaCatalog::OnStreamEnded(uint64_t number, const absl::Status& why) {
   if (number != streams_) return;
   OnNoServer();
   if (closing_) return;
+  // The connection was made before auto_encrypt had a certificate.
+  connects_anew_ = absl::IsUnauthenticated(why);
   AddUnreached(LastCause(why));
   ++replica_counters_.failures;
   choice_.OnFailed(remote_->address, NowMs());

@@ -30,6 +30,7 @@
 #include "cluster/peer/peer_tls.h"
 #include "cluster/proposal_queue.h"
 #include "proto/peer.pb.h"
+#include "registry/acl/policy.h"
 #include "registry/freshness.h"
 
 namespace pharos::cluster {
@@ -49,6 +50,9 @@ struct ReplicaOptions {
   // There is no copy: a server is followed for what it says of itself, and takes changes.
   bool pulses_only = false;
   uint64_t queue_bytes = kDefaultQueueBytes;
+  // Told the ACL policy of each server that is followed, before anything of its catalog is
+  // published. On the replica's thread; may be null.
+  std::function<void(acl::Policy)> on_policy;
 };
 
 class ReplicaCatalog : public CatalogAccess, public PathFinder {
@@ -164,6 +168,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   // The server that is followed was tried in vain.
   void AddUnreached(std::string_view why);
   void OnResponse(uint64_t number, const peer::v1::FollowResponse& response);
+  void TakePolicy() const;
   void FollowAnew(const absl::Status& why);
   void OnStreamEnded(uint64_t number, const absl::Status& why);
   void Publish();
@@ -206,6 +211,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   std::shared_ptr<grpc::ClientContext> stream_;  // That of its stream; null: there is none.
   uint64_t streams_ = 0;                         // The number of the present one.
   bool heard_from_stream_ = false;
+  bool connects_anew_ = false;
   bool following_ = false;     // The catalog is a server's.
   uint64_t cut_off_ms_ = 0;    // Since when it is not.
   uint64_t confirmed_ms_ = 0;  // When a leader last confirmed the catalog; 0: not since the start.

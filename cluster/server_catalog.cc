@@ -18,6 +18,7 @@
 #include "base/status_macros.h"
 #include "base/utf8.h"
 #include "cluster/follow/freshness_limits.h"
+#include "cluster/peer/certificate_service.h"
 #include "cluster/raft/image_file.h"
 #include "cluster/raft/memory_disk.h"
 
@@ -101,12 +102,16 @@ absl::Status ServerCatalog::StartNode() {
   if (!options_.listen.empty()) {
     std::vector<std::unique_ptr<grpc::Service>> others;
     others.push_back(desk_->MakeService());
+    if (options_.tls.issues) others.push_back(MakeIssuer());
     ASSIGN_OR_RETURN(const SocketAddress address, ParseSocketAddress(options_.listen, 0));
-    auto service = PeerService::Start({.address = address,
-                                       .tls = options_.tls,
-                                       .admits = options_.admits,
-                                       .incoming_snapshot_bytes = options_.incoming_snapshot_bytes},
-                                      *this, std::move(others));
+    auto service =
+        PeerService::Start({.address = address,
+                            .tls = options_.tls,
+                            .admits = options_.admits,
+                            .incoming_snapshot_bytes = options_.incoming_snapshot_bytes,
+                            .connections_per_client_max = options_.connections_per_client_max,
+                            .handshake_timeout = options_.handshake_timeout},
+                           *this, std::move(others));
     if (!service.ok() && !options_.alone) return service.status();
     if (service.ok()) {
       service_ = *std::move(service);
@@ -210,6 +215,7 @@ std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
       .datacenter = options_.datacenter,
       .catalog = *this,
       .freshness = freshness_,
+      .policy = options_.access == nullptr ? acl::Policy::kOff : options_.access->policy(),
       .make_image =
           [this](CatalogStream::ImageDone done) {
             admin_->TakeImage(registry::Secrets::kDigests,
@@ -229,6 +235,23 @@ std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
               done(absl::UnavailableError("the agent is stopping"));
             }
           }});
+}
+
+std::unique_ptr<grpc::Service> ServerCatalog::MakeIssuer() {
+  const auto may_have = [this](const std::string& token, const std::string& node) -> absl::Status {
+    if (options_.access == nullptr) return absl::OkStatus();
+    if (options_.access->enabled() && knowledge() == Knowledge::kNothing) {
+      return absl::FailedPreconditionError("the server does not know the tokens yet");
+    }
+    const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
+    ASSIGN_OR_RETURN(const auto holder, options_.access->Resolve(*snapshot, token, clock_.Now()));
+    return holder->Check(acl::Resource::kNode, acl::Level::kWrite, node);
+  };
+  return MakeCertificateService(
+      {.own = options_.tls.source,
+       .authority = {.certificate = options_.tls.issuer, .key = options_.issuer_key},
+       .lifetime = options_.issued_lifetime,
+       .may_have = may_have});
 }
 
 Subscription ServerCatalog::ServeRemote(PartCache& remote) {
@@ -318,13 +341,16 @@ void ServerCatalog::Drain() {
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
     std::erase_if(proposals, [&](ProposalQueue::Proposal& proposal) {
-      absl::Status may;
-      if (proposal.author && options_.access != nullptr) {
-        may = options_.access->CheckChange(*snapshot, *proposal.author, proposal.command,
-                                           clock_.Now());
-      }
+      const auto check = [&](const catalog::v1::Command& command) {
+        if (!proposal.author || options_.access == nullptr) return absl::OkStatus();
+        return options_.access->CheckChange(*snapshot, *proposal.author, command, clock_.Now());
+      };
+      const auto may_remove = [&check](const catalog::v1::Command& removal) {
+        return check(removal).ok();
+      };
+      absl::Status may = check(proposal.command);
       const bool is_own = !proposal.author && !IsLed() && own_changes_.IsOwn(proposal.command);
-      if (may.ok()) may = claims_.Admit(*snapshot, clock_.Now(), proposal.command);
+      if (may.ok()) may = claims_.Admit(*snapshot, clock_.Now(), proposal.command, may_remove);
       if (!may.ok()) proposal.done(may);
       if (may.ok() && is_own && engine_started_) own_changes_.Add(proposal.command);
       return !may.ok();

@@ -51,6 +51,11 @@ struct ServerCatalogOptions {
   PeerTls tls;
   // Who may connect to it, by the address; null: everybody. Any thread.
   std::function<bool(const IpAddress&)> admits = nullptr;
+  size_t connections_per_client_max = 0;  // As PeerService has them.
+  absl::Duration handshake_timeout;
+  // For `tls.issues`: the key of `tls.issuer`, and how long a certificate is valid.
+  std::string issuer_key;
+  absl::Duration issued_lifetime;
   std::string version;
   // It takes no others in: it listens for agents of other datacenters alone, if it can.
   bool alone = false;
@@ -155,6 +160,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   absl::Status MakeClient();
   std::unique_ptr<Membership> MakeMembership();
   std::unique_ptr<AgentDesk> MakeDesk();
+  std::unique_ptr<grpc::Service> MakeIssuer();
   // Starts it, once it is known how: alone, with others, or with what the disk has.
   absl::Status StartEngine(bool bootstrap);
   void ReadInbox();

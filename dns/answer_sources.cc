@@ -23,20 +23,21 @@ void AnswerSources::BeginBatch() {
   // order could present an empty or partial snapshot as fresh.
   batch_freshness_ = freshness_ == nullptr ? registry::Freshness::kFresh
                                            : freshness_->load(std::memory_order_acquire);
-  guard_.emplace(*catalog_);
-  if (config_->recursion_available) cache_guard_.emplace();
+  // Also before it: the snapshot has a part before that is listed here.
   if (remote_.published != nullptr) {
     remote_guard_.emplace(*remote_.published);
     others_.emplace(OtherDatacenters{**remote_guard_, other_configs_});
   }
+  guard_.emplace(*catalog_);
+  if (config_->recursion_available) cache_guard_.emplace();
 }
 
 void AnswerSources::EndBatch() {
   if (--batch_depth_ > 0) return;
-  others_.reset();
-  remote_guard_.reset();
   cache_guard_.reset();
   guard_.reset();
+  others_.reset();
+  remote_guard_.reset();
 }
 
 void AnswerSources::SetConfig(std::shared_ptr<const AnswerConfig> config) {

@@ -65,7 +65,7 @@ class Worker : public ThreadHandler {
   void SetFreshness(const registry::SharedFreshness& freshness) {
     sources_.SetFreshness(freshness);
   }
-  // Before the first query: whose rights questions go by; else everybody may know everything.
+  // Between queries: whose rights questions go by; else everybody may know everything.
   // Borrowed.
   void SetRights(const QuestionRights* rights) { sources_.SetRights(rights); }
   // Before the first query. What is borrowed outlives the worker.

@@ -18,6 +18,7 @@ using registry::Ref;
 
 constexpr size_t kPolicyNameMax = 128;
 constexpr size_t kRoleNameMax = 256;
+constexpr size_t kDeletedDigestsMax = 1024;
 
 constexpr char kManagementText[] = R"(acl = "write"
 keyring = "write"
@@ -133,6 +134,11 @@ std::vector<const PolicyRecord*> State::Policies() const {
 std::vector<const RoleRecord*> State::Roles() const {
   return Sorted(
       roles_, [](const RoleRecord& role) -> const std::string& { return role.definition.name(); });
+}
+
+const std::vector<std::string>& State::deleted_digests() const {
+  static const std::vector<std::string>& none = *new const std::vector<std::string>();
+  return deleted_digests_ == nullptr ? none : *deleted_digests_;
 }
 
 void State::PutPolicy(Ref<const PolicyRecord> policy) {
@@ -349,6 +355,14 @@ absl::Status State::DeleteToken(const std::string& id) {
     return absl::InvalidArgumentError("Delete operation not permitted on the anonymous token");
   }
   if (const TokenRecord* token = FindToken(id)) {
+    if (std::ranges::count(token->definition.grants().policies(), kManagementPolicyId) > 0 ||
+        token->create_index == bootstrap_index_) {
+      std::vector<std::string> digests = deleted_digests();
+      std::erase(digests, token->definition.secret_digest());
+      if (digests.size() >= kDeletedDigestsMax) digests.erase(digests.begin());
+      digests.push_back(token->definition.secret_digest());
+      deleted_digests_ = std::make_shared<const std::vector<std::string>>(std::move(digests));
+    }
     tokens_by_digest_.Erase(std::string(token->definition.secret_digest()));
     tokens_.Erase(id);
   }
@@ -396,6 +410,8 @@ absl::Status State::AddFromImage(const v1::ImageAcl& record) {
     }
     case v1::ImageAcl::kBootstrapIndex:
       bootstrap_index_ = record.bootstrap_index();
+      deleted_digests_ = std::make_shared<const std::vector<std::string>>(
+          record.deleted_digests().begin(), record.deleted_digests().end());
       return absl::OkStatus();
     case v1::ImageAcl::RECORD_NOT_SET:
       break;

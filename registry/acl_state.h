@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -56,6 +57,10 @@ class State {
   std::vector<const PolicyRecord*> Policies() const;
   std::vector<const RoleRecord*> Roles() const;
 
+  // The digests of the management tokens that were deleted last, so that a configuration which
+  // still names one does not bring it back.
+  const std::vector<std::string>& deleted_digests() const;
+
   // On the catalog's thread. All or nothing; errors are for the author of the change, in Consul's
   // words. Deterministic.
   absl::Status Apply(uint64_t index, const v1::Change& change);
@@ -83,6 +88,7 @@ class State {
 
   uint64_t index_ = 0;
   uint64_t bootstrap_index_ = 0;
+  std::shared_ptr<const std::vector<std::string>> deleted_digests_;  // Oldest first; null: none.
   Map<PolicyRecord> policies_, policies_by_name_;
   Map<RoleRecord> roles_, roles_by_name_;
   Map<TokenRecord> tokens_, tokens_by_digest_;

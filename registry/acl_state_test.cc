@@ -4,6 +4,10 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
+
+#include "registry/catalog.h"
+#include "registry/image.h"
 
 namespace pharos::acl {
 namespace {
@@ -36,6 +40,24 @@ v1::Change Bootstrap(const std::string& id, uint64_t reset_index) {
   change.mutable_bootstrap()->mutable_token()->set_secret("secret of " + id);
   change.mutable_bootstrap()->set_reset_index(reset_index);
   return change;
+}
+
+TEST(AclState, ServersRememberADeletedManagementTokenInTheirImages) {
+  registry::Catalog catalog("dc1");
+  catalog::v1::Command command;
+  *command.mutable_acl() = Bootstrap(kId, 0);
+  ASSERT_TRUE(catalog.Apply(1, command).ok());
+  command.mutable_acl()->mutable_delete_token()->set_id(kId);
+  ASSERT_TRUE(catalog.Apply(2, command).ok());
+  const auto digests_in_image = [&catalog](registry::Secrets secrets) {
+    registry::ImageReader reader;
+    const auto add = [&reader](const std::string& chunk) { EXPECT_TRUE(reader.Add(chunk).ok()); };
+    registry::WriteImage(*catalog.MakeSnapshot(), add, secrets);
+    return std::vector((*reader.Finish())->MakeSnapshot()->acl().deleted_digests());
+  };
+  EXPECT_EQ(digests_in_image(registry::Secrets::kPlain),
+            std::vector{DigestOf(std::string("secret of ") + kId)});
+  EXPECT_TRUE(digests_in_image(registry::Secrets::kDigests).empty());
 }
 
 TEST(AclState, FindsATokenByItsSecretAndGivesItWhatItsPoliciesAllowNow) {

@@ -719,6 +719,12 @@ void Catalog::AddFromImage(const catalog::v1::ImageServiceIndex& given) {
   if (found != changes.end()) found->second.index = given.modify_index();
 }
 
+void Catalog::ReplaceAcl(uint64_t index, acl::State state) {
+  head_.acl_ = std::move(state);
+  head_.acl_.MoveTo(index);
+  head_.index_ = index;
+}
+
 absl::Status Catalog::AddFromImage(const acl::v1::ImageAcl& given) {
   return head_.acl_.AddFromImage(given);
 }

@@ -46,6 +46,9 @@ class Catalog {
   // After all records: the indexes of the whole. What was added is part of the next snapshot.
   void FinishImage(const catalog::v1::ImageHeader& header);
 
+  // For a catalog that is put together from parts; `state` has an index.
+  void ReplaceAcl(uint64_t index, acl::State state);
+
   // Every index of the whole and of its services becomes `index`: all of it changed there.
   void MoveTo(uint64_t index);
   // Makes the changes up to the next snapshot those from another catalog to this one, which takes

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "base/check.h"
 #include "base/status_macros.h"
 #include "registry/records.h"
 
@@ -188,6 +189,10 @@ void WriteAcl(const acl::State& state, Secrets secrets, ChunkWriter& writer) {
   acl::v1::ImageAcl& last = *writer.Add().mutable_acl();
   last.set_bootstrap_index(state.bootstrap_index());
   last.set_modify_index(state.index());
+  if (secrets == Secrets::kPlain) {
+    last.mutable_deleted_digests()->Assign(state.deleted_digests().begin(),
+                                           state.deleted_digests().end());
+  }
   writer.Added();
 }
 
@@ -285,6 +290,15 @@ void WriteWholeNodePart(const Snapshot& snapshot, std::string_view lower_name,
                         catalog::v1::ImageChunk& part) {
   const NodeEntry* entry = snapshot.FindNode(lower_name);
   if (entry != nullptr) CopyEntry(*entry, *part.add_records()->mutable_node());
+}
+
+void WriteAclPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part) {
+  const std::function<void(std::string)> take = [&part](const std::string& chunk) {
+    CHECK(part.MergeFromString(chunk));
+  };
+  ChunkWriter writer(take);
+  WriteAcl(snapshot.acl(), Secrets::kDigests, writer);
+  writer.Flush();
 }
 
 void WriteQueriesPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part) {

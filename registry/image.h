@@ -39,6 +39,8 @@ void WriteNodePart(const Snapshot& snapshot, std::string_view lower_name,
                    catalog::v1::ImageChunk& part);
 void WriteWholeNodePart(const Snapshot& snapshot, std::string_view lower_name,
                         catalog::v1::ImageChunk& part);
+// Tokens, policies and roles, without secrets.
+void WriteAclPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part);
 void WriteQueriesPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part);
 void WriteIngressPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part);
 

@@ -185,7 +185,22 @@ void PartialCatalog::Prune(const Topic& name, const Part& before, const Part& ke
   }
 }
 
+size_t PartialCatalog::SetAcl(const catalog::v1::ImageChunk& records) {
+  // Gives the state an index even if it is empty: that tells readers that it has arrived.
+  acl::v1::ImageAcl first;
+  first.set_bootstrap_index(0);
+  first.set_modify_index(1);
+  acl::State state;
+  size_t left_out = state.AddFromImage(first).ok() ? 0 : 1;
+  for (const auto& record : records.records()) {
+    if (!state.AddFromImage(record.acl()).ok()) ++left_out;
+  }
+  catalog_.ReplaceAcl(++index_, std::move(state));
+  return left_out;
+}
+
 size_t PartialCatalog::Set(const Topic& part, const catalog::v1::ImageChunk& records) {
+  if (part == Topic::Acl()) return SetAcl(records);
   const Part before = parts_[part];
   Part now;
   size_t left_out = 0;
@@ -220,6 +235,7 @@ size_t PartialCatalog::Set(const Topic& part, const catalog::v1::ImageChunk& rec
 }
 
 void PartialCatalog::Remove(const Topic& part) {
+  if (part == Topic::Acl()) return catalog_.ReplaceAcl(++index_, acl::State());
   const auto found = parts_.find(part);
   if (found == parts_.end()) return;
   const Part before = std::move(found->second);

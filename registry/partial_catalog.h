@@ -43,6 +43,7 @@ class PartialCatalog {
   };
   bool Apply(const catalog::v1::Command& command);
   void Deregister(const std::string& node, const std::string& service, const std::string& check);
+  size_t SetAcl(const catalog::v1::ImageChunk& records);
   bool AddNode(catalog::v1::ImageNode node, Part& part);
   // Takes away what the part had and `kept` has not.
   void Prune(const Topic& name, const Part& before, const Part& kept);

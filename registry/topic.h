@@ -23,6 +23,7 @@ class Topic {
     kChecks = 'C',
     kQueries = 'Q',
     kIngress = 'I',
+    kAcl = 'A',
     kNode = 'n',
     kWholeNode = 'w',
     kService = 's',
@@ -40,6 +41,8 @@ class Topic {
   static Topic Checks() { return Of(Kind::kChecks); }
   static Topic Queries() { return Of(Kind::kQueries); }
   static Topic Ingress() { return Of(Kind::kIngress); }
+  // All tokens, policies and roles.
+  static Topic Acl() { return Of(Kind::kAcl); }
   // A node alone, and a node with its services and checks.
   static Topic Node(std::string_view name) { return Of(Kind::kNode, name); }
   static Topic WholeNode(std::string_view name) { return Of(Kind::kWholeNode, name); }

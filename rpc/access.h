@@ -10,7 +10,6 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "http/server/access.h"
-#include "proto/discovery.pb.h"
 #include "rpc/context.h"
 
 namespace pharos::rpc {
@@ -21,16 +20,6 @@ using SharedAccess = std::shared_ptr<http::Access>;
 // On gRPC's threads, as the call may be over later.
 absl::StatusOr<SharedAccess> AccessOf(const Context& context,
                                       const ::grpc::CallbackServerContext& call);
-
-// Whether the caller may do what it asks. What it registers goes by its token from then on.
-absl::Status CheckRights(const Context& context, const http::Access& access,
-                         const discovery::v1::RegisterRequest& request);
-absl::Status CheckRights(const Context& context, const http::Access& access,
-                         const discovery::v1::DeregisterRequest& request);
-absl::Status CheckRights(const Context& context, const http::Access& access,
-                         const discovery::v1::UpdateHealthRequest& request);
-absl::Status CheckRights(const Context& context, const http::Access& access,
-                         const discovery::v1::HoldRequest& request);
 
 // The caller's view of a service: null where it sees no instance, as if there were none.
 const registry::ServiceEntry* FindVisible(const http::Access& access,

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/status_macros.h"
+#include "registry/records.h"
 #include "rpc/errors.h"
 #include "rpc/validate.h"
 
@@ -88,29 +89,35 @@ void HoldStream::Take() {
     if (opens) return End(valid);
     return Respond(valid);
   }
-  const absl::Status may = CheckAccess();
-  if (!may.ok()) {
-    if (opens) return End(may);
-    return Respond(may);
-  }
+  if (const absl::Status known = RefreshAccess(); !known.ok()) return End(known);
   if (opens) return Open();
   if (request_.has_release()) return Release();
   Change();
 }
 
-absl::Status HoldStream::CheckAccess() {
+absl::Status HoldStream::RefreshAccess() const {
   if (!access_.ok()) return access_.status();
-  // The stream may be open for months; what it holds stays held without its token.
-  if (request_.has_open() || request_.has_register_()) {
-    const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());
-    RETURN_IF_ERROR((*access_)->Refresh(*snapshot));
+  http::Access& access = **access_;
+  const acl::Authorizer* const before = &access.authorizer();
+  RETURN_IF_ERROR(
+      access.Refresh(*Published<registry::Snapshot>::ReadGuard(context_.catalog.published())));
+  if (&access.authorizer() == before) return absl::OkStatus();
+  for (const auto& [id, service] : held_) {
+    RETURN_IF_ERROR(access.Check(acl::Resource::kService, acl::Level::kWrite, service));
   }
-  return CheckRights(context_, **access_, request_);
+  return absl::OkStatus();
+}
+
+void HoldStream::OnAccessChanged(const absl::Status&) {
+  if (const absl::Status may = RefreshAccess(); !may.ok()) End(may);
 }
 
 void HoldStream::Open() {
+  for (const discovery::v1::InstanceSpec& instance : request_.open().instances()) {
+    held_[registry::LowerCase(IdOf(instance))] = instance.service();
+  }
   context_.registrar.Open(
-      std::move(*request_.mutable_open()),
+      *access_, std::move(*request_.mutable_open()),
       [weak = weak_from_this()](const absl::Status& why) {
         if (const auto self = weak.lock()) {
           self->Post([why](HoldStream& stream) { stream.OnTaken(why); });
@@ -136,11 +143,20 @@ void HoldStream::OnOpened(const absl::StatusOr<Registrar::Opened>& opened) {
 }
 
 void HoldStream::Change() {
-  context_.registrar.Change(
-      *session_, std::move(request_),
-      [self = shared_from_this()](const absl::StatusOr<uint64_t>& outcome) {
-        self->Post([outcome](HoldStream& stream) { stream.Respond(outcome); });
-      });
+  context_.registrar.Change(*access_, *session_, request_,
+                            [self = shared_from_this()](const absl::StatusOr<uint64_t>& outcome) {
+                              self->Post([outcome](HoldStream& stream) {
+                                if (outcome.ok()) stream.NoteHeld();
+                                stream.Respond(outcome);
+                              });
+                            });
+}
+
+void HoldStream::NoteHeld() {
+  if (request_.has_deregister()) held_.erase(registry::LowerCase(request_.deregister().id()));
+  if (!request_.has_register_()) return;
+  const discovery::v1::InstanceSpec& instance = request_.register_().instance();
+  held_[registry::LowerCase(IdOf(instance))] = instance.service();
 }
 
 void HoldStream::Release() {

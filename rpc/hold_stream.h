@@ -4,8 +4,10 @@
 #include <grpcpp/support/server_callback.h>
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
+#include <string>
 
 #include "absl/status/status.h"
 #include "proto/discovery.pb.h"
@@ -36,16 +38,20 @@ class HoldStream final
   void Stop() override { End(absl::OkStatus()); }
   // One response waits at most, and nothing is read until it is taken.
   void CheckProgress(uint64_t) override {}
+  const http::Access* access() const override { return access_.ok() ? access_->get() : nullptr; }
+  // It goes on for as long as its token may write all that it holds.
+  void OnAccessChanged(const absl::Status&) override;
 
  private:
   template <typename Step>
   void Post(Step step);
 
   void Take();
-  // Whether the holder may do what it asks.
-  absl::Status CheckAccess();
+  absl::Status RefreshAccess() const;
   void Open();
   void Change();
+  // The change in `request_` was made.
+  void NoteHeld();
   void Release();
   void OnOpened(const absl::StatusOr<Registrar::Opened>& opened);
   void OnTaken(const absl::Status& why);
@@ -61,6 +67,7 @@ class HoldStream final
   discovery::v1::HoldRequest request_;
   discovery::v1::HoldResponse response_;
   std::optional<Registrar::Session> session_;
+  std::map<std::string, std::string> held_;  // The service of each id, which is in lower case.
   bool released_ = false;
   bool writing_ = false;
   bool finished_ = false;

@@ -5,10 +5,12 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "http/server/access.h"
 #include "proto/discovery.pb.h"
 
 namespace pharos::rpc {
@@ -22,11 +24,13 @@ class Registrar {
 
   virtual ~Registrar() = default;
 
-  // The token that an instance goes by (empty: none), before it is registered.
-  virtual void UseToken(const std::string& id, std::string token) = 0;
-  virtual void Register(discovery::v1::RegisterRequest request, Done done) = 0;
-  virtual void Deregister(discovery::v1::DeregisterRequest request, Done done) = 0;
-  virtual void UpdateHealth(discovery::v1::UpdateHealthRequest request, Done done) = 0;
+  // Who asks. Each method checks its permissions, and what it registers goes by its token.
+  using Caller = std::shared_ptr<const http::Access>;
+
+  virtual void Register(Caller caller, discovery::v1::RegisterRequest request, Done done) = 0;
+  virtual void Deregister(Caller caller, discovery::v1::DeregisterRequest request, Done done) = 0;
+  virtual void UpdateHealth(Caller caller, discovery::v1::UpdateHealthRequest request,
+                            Done done) = 0;
 
   // One stream's time with a lease; never used again.
   using Session = uint64_t;
@@ -39,10 +43,11 @@ class Registrar {
   using Taken = std::function<void(const absl::Status&)>;
 
   // Begins or resumes a lease.
-  virtual void Open(discovery::v1::HoldOpen request, Taken taken, OpenDone done) = 0;
+  virtual void Open(Caller caller, discovery::v1::HoldOpen request, Taken taken, OpenDone done) = 0;
   // register, deregister or health of an open session, in the order called. Aborted when the
   // session is over.
-  virtual void Change(Session session, discovery::v1::HoldRequest request, Done done) = 0;
+  virtual void Change(Caller caller, Session session, discovery::v1::HoldRequest request,
+                      Done done) = 0;
   // Gives all of it up.
   virtual void Release(Session session, Done done) = 0;
   // The stream broke: the lease's grace begins.

@@ -9,8 +9,8 @@ namespace pharos::rpc {
 
 template <typename Request, typename Response>
 ::grpc::ServerUnaryReactor* RegistrationService::Forward(
-    void (Registrar::*method)(Request, Registrar::Done), const ::grpc::CallbackServerContext& from,
-    const Request& request, Response* response) {
+    void (Registrar::*method)(Registrar::Caller, Request, Registrar::Done),
+    const ::grpc::CallbackServerContext& from, const Request& request, Response* response) {
   ++context_.counters.calls;
   const std::shared_ptr<UnaryCall> call = UnaryCall::Make();
   if (const absl::Status valid = Validate(request); !valid.ok()) {
@@ -19,15 +19,15 @@ template <typename Request, typename Response>
     return call.get();
   }
   const absl::StatusOr<SharedAccess> access = AccessOf(context_, from);
-  const absl::Status may = access.ok() ? CheckRights(context_, **access, request) : access.status();
-  if (!may.ok()) {
-    call->Fail(may);
+  if (!access.ok()) {
+    call->Fail(access.status());
     return call.get();
   }
-  (context_.registrar.*method)(request, [call, response](const absl::StatusOr<uint64_t>& outcome) {
-    if (!outcome.ok()) return call->Fail(outcome.status());
-    call->Answer([&] { response->set_index(*outcome); });
-  });
+  (context_.registrar.*method)(*access, request,
+                               [call, response](const absl::StatusOr<uint64_t>& outcome) {
+                                 if (!outcome.ok()) return call->Fail(outcome.status());
+                                 call->Answer([&] { response->set_index(*outcome); });
+                               });
   return call.get();
 }
 

@@ -25,7 +25,8 @@ class RegistrationService final : public discovery::v1::Registration::CallbackSe
 
  private:
   template <typename Request, typename Response>
-  ::grpc::ServerUnaryReactor* Forward(void (Registrar::*method)(Request, Registrar::Done),
+  ::grpc::ServerUnaryReactor* Forward(void (Registrar::*method)(Registrar::Caller, Request,
+                                                                Registrar::Done),
                                       const ::grpc::CallbackServerContext& from,
                                       const Request& request, Response* response);
 

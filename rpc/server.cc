@@ -4,8 +4,6 @@
 #include <grpcpp/ext/channelz_service_plugin.h>
 #include <grpcpp/ext/proto_server_reflection_plugin.h>
 #include <grpcpp/security/server_credentials.h>
-#include <grpcpp/security/tls_certificate_provider.h>
-#include <grpcpp/security/tls_credentials_options.h>
 #include <grpcpp/server.h>
 #include <grpcpp/server_builder.h>
 #include <unistd.h>
@@ -48,19 +46,6 @@ constexpr std::string_view kUnix = "unix:";
 
 int Milliseconds(absl::Duration duration) {
   return static_cast<int>(absl::ToInt64Milliseconds(duration));
-}
-
-// What can be told before anything is read.
-absl::Status CheckTls(const TlsOptions& tls) {
-  if (tls.cert_file.empty() || tls.key_file.empty()) {
-    return absl::InvalidArgumentError(
-        "ports.grpc_tls is set without tls.grpc.cert_file and key_file; expected both");
-  }
-  if (tls.verify_clients && tls.ca_file.empty()) {
-    return absl::InvalidArgumentError(
-        "tls.grpc.verify_incoming is set without a ca_file; expected one that signs clients");
-  }
-  return absl::OkStatus();
 }
 
 void SetLimits(const ServerOptions& options, ::grpc::ServerBuilder& builder) {
@@ -113,11 +98,20 @@ uint64_t NewEpoch() {
 
 }  // namespace
 
+absl::Status CheckTls(const ServerOptions& options) {
+  if (options.tls_addresses.empty()) return absl::OkStatus();
+  if (options.verify_clients && !options.tls.has_authorities()) {
+    return absl::InvalidArgumentError(
+        "tls.grpc.verify_incoming is set but ca_file is not; expected a CA that signs clients");
+  }
+  return CheckTlsFiles(options.tls);
+}
+
 absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options,
                                                       cluster::CatalogAccess& catalog,
                                                       Registrar& registrar, AdminSource admin,
                                                       const acl::AccessControl* access) {
-  if (!options.tls_addresses.empty()) RETURN_IF_ERROR(CheckTls(options.tls));
+  RETURN_IF_ERROR(CheckTls(options));
   std::unique_ptr<Server> server(new Server(options, catalog, registrar, std::move(admin), access));
   RETURN_IF_ERROR(server->Listen(options));
   return server;
@@ -174,12 +168,11 @@ absl::Status Server::Listen(const ServerOptions& options) {
     RETURN_IF_ERROR(listen(address, ::grpc::InsecureServerCredentials()));
   }
   if (!options.tls_addresses.empty()) {
-    const TlsOptions& tls = options.tls;
-    ASSIGN_OR_RETURN(const auto credentials,
-                     cluster::PeerServerCredentials({.ca_file = tls.ca_file,
-                                                     .cert_file = tls.cert_file,
-                                                     .key_file = tls.key_file,
-                                                     .verify_incoming = tls.verify_clients}));
+    tls_ = std::make_shared<TlsSource>("gRPC", options.tls);
+    const TlsRole role = {
+        .verify = options.verify_clients ? TlsRole::Verify::kAlways : TlsRole::Verify::kNever,
+        .http2 = true};
+    ASSIGN_OR_RETURN(const auto credentials, cluster::ServerCredentialsOf(tls_, role));
     for (const std::string& address : options.tls_addresses) {
       RETURN_IF_ERROR(listen(address, credentials));
     }

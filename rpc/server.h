@@ -9,6 +9,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/loop.h"
+#include "base/tls_source.h"
 #include "cluster/catalog_access.h"
 #include "cluster/peer/grpc_ports.h"
 #include "http/server/server.h"
@@ -33,22 +34,21 @@ class XdsResources;
 class XdsService;
 struct Context;
 
-struct TlsOptions {
-  std::string ca_file, cert_file, key_file;  // PEM; read again when they change.
-  bool verify_clients = false;  // A client without a certificate of ca_file's is refused.
-};
-
 struct ServerOptions {
   // As gRPC names them: `127.0.0.1:8502`, `[::1]:8502`, `unix:/run/pharos.sock`.
   std::vector<std::string> addresses, tls_addresses;
-  TlsOptions tls;
-  std::string datacenter;  // Lower case.
+  TlsSettings tls;
+  bool verify_clients = false;  // A TLS client without a certificate of the authorities is refused.
+  std::string datacenter;       // Lower case.
   http::UnixSocketOptions unix_sockets;
   // A connection that is silent for so long is pinged, and given up when the ping is not answered
   // in time: how soon a holder is missed whose machine has vanished, or that hangs.
   absl::Duration keepalive_interval = absl::Seconds(10);
   absl::Duration keepalive_timeout = absl::Seconds(30);
 };
+
+// What is wrong with the TLS settings, as far as that can be told before a handshake.
+absl::Status CheckTls(const ServerOptions& options);
 
 class Server {
  public:
@@ -62,6 +62,8 @@ class Server {
   void Stop();
   ~Server();
 
+  // Null without TLS.
+  TlsSource* tls() const { return tls_.get(); }
   const RpcCounters& counters() const { return counters_; }
   cluster::GrpcPorts::Counts connections() const { return ports_->counts(); }
 
@@ -85,6 +87,7 @@ class Server {
   std::unique_ptr<XdsResources> xds_resources_;
   std::unique_ptr<XdsService> xds_;
   std::unique_ptr<::grpc::Server> server_;
+  std::shared_ptr<TlsSource> tls_;
   std::unique_ptr<cluster::GrpcPorts> ports_;
   std::vector<std::string> unix_paths_;  // Removed at the end.
   bool stopped_ = false;

@@ -1,11 +1,13 @@
 #include "agent/acl/own_tokens.h"
 
+#include <algorithm>
+#include <map>
+#include <mutex>
 #include <nlohmann/json.hpp>
 #include <utility>
 
 #include "base/file.h"
 #include "base/log.h"
-#include "base/status_macros.h"
 
 namespace pharos::agent {
 namespace {
@@ -37,6 +39,59 @@ constexpr size_t kTokensOctetsMax = 64 << 10;
 
 std::string PathIn(const std::string& data_dir) { return data_dir + "/acl-tokens.json"; }
 
+using Tokens = std::map<OwnToken, std::string>;
+
+std::string NameOf(OwnToken token) {
+  return std::string(std::ranges::find(kKinds, token, &Kind::token)->name);
+}
+
+Tokens TokensOf(const AclConfig& acl) {
+  return {{OwnToken::kDefault, acl.default_token},
+          {OwnToken::kAgent, acl.agent_token},
+          {OwnToken::kAgentRecovery, acl.agent_recovery_token},
+          {OwnToken::kReplication, acl.replication_token},
+          {OwnToken::kDns, acl.dns_token},
+          {OwnToken::kConfigFileServiceRegistration, acl.file_registration_token}};
+}
+
+bool StoresTokens(const Config& config) {
+  return config.acl.keep_tokens && !config.data_dir.empty();
+}
+
+Tokens ReadStoredTokens(const Config& config) {
+  if (!StoresTokens(config)) return {};
+  const absl::StatusOr<std::string> text = ReadFile(PathIn(config.data_dir), kTokensOctetsMax);
+  if (absl::IsNotFound(text.status())) return {};
+  const nlohmann::json kept =
+      text.ok() ? nlohmann::json::parse(*text, nullptr, false) : nlohmann::json();
+  if (!kept.is_object()) {
+    PHAROS_LOG(kError, "agent",
+               "The tokens in %s cannot be read: those of the configuration are used",
+               PathIn(config.data_dir));
+    return {};
+  }
+  Tokens stored;
+  for (const auto& [name, secret] : kept.items()) {
+    const std::optional<OwnToken> token = ParseOwnToken(name);
+    if (token && secret.is_string()) stored[*token] = secret.get<std::string>();
+  }
+  return stored;
+}
+
+absl::Status StoreTokens(const Config& config, const Tokens& tokens) {
+  nlohmann::json kept = nlohmann::json::object();
+  for (const auto& [token, secret] : tokens) {
+    if (!secret.empty()) kept[NameOf(token)] = secret;
+  }
+  return ReplaceFile(PathIn(config.data_dir), kept.dump(1) + "\n");
+}
+
+void WarnOfStoredToken(const Config& config, OwnToken token) {
+  PHAROS_LOG(kWarn, "agent",
+             "acl.tokens.%s is not used: the token that was set by request, in %s, comes first",
+             NameOf(token), PathIn(config.data_dir));
+}
+
 }  // namespace
 
 std::optional<OwnToken> ParseOwnToken(std::string_view kind) {
@@ -61,41 +116,40 @@ acl::AccessOptions MakeAccessOptions(const Config& config) {
 }
 
 void TakeOwnTokens(const Config& config, acl::AccessControl& access) {
-  const AclConfig& acl = config.acl;
-  access.SetOwnToken(OwnToken::kDefault, acl.default_token);
-  access.SetOwnToken(OwnToken::kAgent, acl.agent_token);
-  access.SetOwnToken(OwnToken::kAgentRecovery, acl.agent_recovery_token);
-  access.SetOwnToken(OwnToken::kReplication, acl.replication_token);
-  access.SetOwnToken(OwnToken::kDns, acl.dns_token);
-  access.SetOwnToken(OwnToken::kConfigFileServiceRegistration, acl.file_registration_token);
-  if (!acl.enabled || !acl.keep_tokens || config.data_dir.empty()) return;
-  const absl::StatusOr<std::string> text = ReadFile(PathIn(config.data_dir), kTokensOctetsMax);
-  if (absl::IsNotFound(text.status())) return;
-  const nlohmann::json kept =
-      text.ok() ? nlohmann::json::parse(*text, nullptr, false) : nlohmann::json();
-  if (!kept.is_object()) {
-    PHAROS_LOG(kError, "agent",
-               "The tokens in %s cannot be read: those of the configuration are used",
-               PathIn(config.data_dir));
-    return;
+  Tokens stored = ReadStoredTokens(config);
+  const size_t count = stored.size();
+  for (const auto& [token, secret] : TokensOf(config.acl)) {
+    // Earlier versions stored the tokens of the files, too, which then hid new ones.
+    if (stored.contains(token) && stored[token] == secret) stored.erase(token);
+    if (stored.contains(token) && !secret.empty()) WarnOfStoredToken(config, token);
+    access.SetOwnToken(token, stored.contains(token) ? stored[token] : secret);
   }
-  for (const auto& [name, secret] : kept.items()) {
-    const std::optional<OwnToken> token = ParseOwnToken(name);
-    if (token && secret.is_string()) access.SetOwnToken(*token, secret.get<std::string>());
+  if (stored.size() == count) return;
+  if (const absl::Status written = StoreTokens(config, stored); !written.ok()) {
+    PHAROS_LOG(kWarn, "agent", "The stored tokens cannot be updated: %s", written.message());
   }
 }
 
-absl::Status KeepOwnTokens(const acl::AccessControl& access, const std::string& data_dir) {
-  if (data_dir.empty()) return absl::OkStatus();
-  nlohmann::json kept = nlohmann::json::object();
-  std::optional<OwnToken> before;
-  for (const auto& [name, token] : kKinds) {
-    if (before == token) continue;
-    before = token;
-    std::string secret = access.own_token_alone(token);
-    if (!secret.empty()) kept[std::string(name)] = std::move(secret);
+void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessControl& access) {
+  const Tokens stored = ReadStoredTokens(next), old = TokensOf(before.acl);
+  for (const auto& [token, secret] : TokensOf(next.acl)) {
+    if (secret == old.at(token)) continue;
+    if (!stored.contains(token)) {
+      access.SetOwnToken(token, secret);
+    } else if (!secret.empty() && secret != stored.at(token)) {
+      WarnOfStoredToken(next, token);
+    }
   }
-  return ReplaceFile(PathIn(data_dir), kept.dump(1) + "\n");
+}
+
+absl::Status KeepOwnToken(const Config& config, OwnToken which, const std::string& secret) {
+  if (!StoresTokens(config)) return absl::OkStatus();
+  // Requests come on several threads.
+  static std::mutex file_mutex;
+  const std::lock_guard lock(file_mutex);
+  Tokens stored = ReadStoredTokens(config);
+  stored[which] = secret;
+  return StoreTokens(config, stored);
 }
 
 }  // namespace pharos::agent

@@ -16,11 +16,13 @@ std::optional<acl::OwnToken> ParseOwnToken(std::string_view kind);
 
 acl::AccessOptions MakeAccessOptions(const Config& config);
 
-// Takes those of the configuration, and in their place those that were kept.
+// At the start: those of the configuration, and in their place those that were stored.
 void TakeOwnTokens(const Config& config, acl::AccessControl& access);
+// At a reload: those that have changed in the files, unless one is stored in their place.
+void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessControl& access);
 
-// Keeps all that are set now in `acl-tokens.json` of the data directory, which its owner alone may
-// read.
-absl::Status KeepOwnTokens(const acl::AccessControl& access, const std::string& data_dir);
+// With `acl.enable_token_persistence`, stores a token that was set by request in `acl-tokens.json`
+// of the data directory, which only its owner may read. An empty one is removed there. Any thread.
+absl::Status KeepOwnToken(const Config& config, acl::OwnToken which, const std::string& secret);
 
 }  // namespace pharos::agent

@@ -40,16 +40,28 @@ TokenKeeper::~TokenKeeper() {
   loop_.PostAndWait([this] { timer_.reset(); });
 }
 
+void TokenKeeper::SetInitialManagement(const std::string& secret) {
+  loop_.PostAndWait([&] {
+    if (std::exchange(initial_management_, secret) != secret) told_deleted_ = false;
+  });
+}
+
 void TokenKeeper::Look() {
-  if (!catalog_.is_leader()) return;
+  // A new leader may not have applied a deletion yet.
+  if (!catalog_.is_leader() || !catalog_.IsReadable(cluster::ReadMode::kDefault)) return;
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   MakeFirst(snapshot->acl());
   RemoveExpired(snapshot->acl());
 }
 
 void TokenKeeper::MakeFirst(const acl::State& state) {
-  if (initial_management_.empty() ||
-      state.FindTokenByDigest(acl::DigestOf(initial_management_)) != nullptr) {
+  const std::string digest = acl::DigestOf(initial_management_);
+  if (initial_management_.empty() || state.FindTokenByDigest(digest) != nullptr) return;
+  if (std::ranges::count(state.deleted_digests(), digest) > 0) {
+    if (std::exchange(told_deleted_, true)) return;
+    PHAROS_LOG(kWarn, "agent.server",
+               "The token in acl.tokens.initial_management was deleted, and is not created again: "
+               "remove the key, or give it a new secret");
     return;
   }
   acl::v1::Change change;

@@ -19,8 +19,9 @@ class TokenKeeper {
   // token; empty: none is made. What is borrowed outlives this.
   TokenKeeper(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock,
               std::string initial_management);
-  // From another thread.
+  // From another thread, both.
   ~TokenKeeper();
+  void SetInitialManagement(const std::string& secret);
 
  private:
   void Look();
@@ -30,7 +31,8 @@ class TokenKeeper {
   Loop& loop_;
   cluster::CatalogAccess& catalog_;
   const Clock& clock_;
-  const std::string initial_management_;
+  std::string initial_management_;
+  bool told_deleted_ = false;  // The log has said that it stays deleted.
   std::unique_ptr<LoopTimer> timer_;
   uint64_t seen_index_ = 0;                          // Of the state for which it is known
   absl::Time next_expiry_ = absl::InfiniteFuture();  // when the next token expires.

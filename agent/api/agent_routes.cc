@@ -95,7 +95,10 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
                           : absl::StrCat(absl::ToInt64Seconds(absl::Now() - local.last_sync()))},
       {"services", absl::StrCat(local.state().services.size())},
       {"not_healthy", against}};
-  if (agent.visible != nullptr) all["agent"]["dns_token_error"] = agent.visible->WhyNothingIsSeen();
+  if (agent.access.enabled()) {
+    all["agent"]["dns_token_error"] = agent.visible->WhyNothingIsSeen();
+    all["agent"]["permission_error"] = local.tokens().DescribeRefusals();
+  }
   if (agent.unresolved_hosts != nullptr) {
     if (const std::optional<UnresolvedHost> example = agent.unresolved_hosts->Example()) {
       all["dns"] = {{"unresolved_service", example->service}, {"unresolved_host", example->host}};
@@ -110,11 +113,15 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
                                   ? "never"
                                   : absl::StrCat(absl::ToInt64Seconds(catalog.age));
   }
-  all["consul"] = {{"acl", agent.config.acl.enabled ? "enabled" : "disabled"},
+  all["consul"] = {{"acl", agent.access.enabled() ? "enabled" : "disabled"},
                    {"bootstrap", BoolText(agent.config.bootstrap)},
                    {"leader", BoolText(server && raft.is_leader)},
                    {"leader_addr", raft.leader.address()},
                    {"server", BoolText(server)}};
+  if (agent.replica != nullptr) {
+    const std::optional<acl::Policy> policy = agent.access.servers_policy();
+    all["catalog"]["servers_acl_policy"] = policy ? acl::PolicyWord(*policy) : "unknown";
+  }
   if (server) all["raft"] = RaftStatistics(raft);
   all["runtime"] = {{"arch", "amd64"},
                     {"cpu_count", absl::StrCat(std::thread::hardware_concurrency())},

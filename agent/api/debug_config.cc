@@ -164,13 +164,19 @@ void WriteTls(const Config& config, JsonWriter& json) {
   json.BoolField("VerifyIncomingHTTPS", config.http.verify_incoming);
   json.BoolField("VerifyIncomingRPC", config.cluster.verify_incoming);
   json.BoolField("VerifyOutgoing", config.cluster.verify_outgoing);
+  json.BoolField("VerifyServerHostname", config.cluster.verify_server_hostname);
+  json.BoolField("AutoEncryptTLS", config.cluster.tls.issued);
+  json.BoolField("AutoEncryptAllowTLS", config.cluster.auto_encrypt.allow_tls);
 }
 
 }  // namespace
 
 void WriteDebugConfig(const Config& config, const std::string& node_id, JsonWriter& json) {
   json.BeginObject();
+  json.Field("ACLDefaultPolicy", config.acl.deny ? "deny" : "allow");
   json.BoolField("ACLsEnabled", config.acl.enabled);
+  json.Field("CatalogReplica",
+             config.cluster.replica == CatalogReplica::kOnDemand ? "on-demand" : "full");
   json.BoolField("Bootstrap", config.bootstrap);
   json.IntField("BootstrapExpect", config.bootstrap_expect);
   json.BoolField("ConnectEnabled", false);

@@ -159,10 +159,11 @@ struct Job {
   std::string other_clusters;     // As in ConsensusStatus.
   std::vector<std::string> lost;  // Servers that the pool holds for dead.
   std::string node, standing;     // This node, and what the catalog has against it; empty: nothing.
-  // Services that are registered here, by name in lower case: their ids; and why the catalog may
-  // not have them.
-  std::map<std::string, std::string> here;
-  std::string sync_error;
+  // Services that are registered here, and that the asker may read, by name in lower case.
+  struct Registered {
+    std::string id, why_missing;
+  };
+  std::map<std::string, Registered> here;
   // What keeps the servers from other datacenters: by datacenter, `10.0.0.1:8300 no answer`.
   std::map<std::string, std::string> unreached;
   bool knows_unreached = false;
@@ -188,10 +189,9 @@ void TellCatalog(const CatalogState& catalog, const std::vector<std::string>& lo
   }
 }
 
-// Who may read the agent may have every answer explained. Others may, too, where that tells of
-// nothing but a service that they see with all nodes.
-absl::Status CheckAsker(const dns::NameQuestion& question, const registry::Snapshot& catalog,
-                        const http::Access& asker, const std::string& agent_node) {
+// Whether the answer is about nothing but a service that the asker sees, with all nodes.
+bool SeesServiceAsked(const dns::NameQuestion& question, const registry::Snapshot& catalog,
+                      const http::Access& asker) {
   const registry::ServiceEntry* const service =
       question.form == dns::NameForm::kService ? catalog.FindService(question.name) : nullptr;
   const bool sees_service =
@@ -200,8 +200,35 @@ absl::Status CheckAsker(const dns::NameQuestion& question, const registry::Snaps
                              return asker.May(acl::Resource::kService, acl::Level::kRead,
                                               instance->service->name.str());
                            });
-  if (sees_service && asker.SeesAll(acl::Resource::kNode)) return absl::OkStatus();
-  return asker.Check(acl::Resource::kAgent, acl::Level::kRead, agent_node);
+  return sees_service && asker.SeesAll(acl::Resource::kNode);
+}
+
+// The answer is worked out with the token of DNS. Of its steps the asker gets those that say no
+// more than the reply's code, and the others as far as its own token may read what they are about.
+std::vector<dns::Explanation::Step> StepsFor(const http::Access& asker,
+                                             const dns::NameQuestion& question, bool sees_records,
+                                             const dns::Explanation& explanation) {
+  constexpr std::string_view kWithoutRecords[] = {"catalog", "servers", "this node", "datacenter",
+                                                  "access",  "name",    "reply"};
+  const bool sees_query = asker.May(acl::Resource::kQuery, acl::Level::kRead, question.name);
+  std::vector<dns::Explanation::Step> steps;
+  bool has_cut = false;
+  for (const dns::Explanation::Step& step : explanation.steps()) {
+    const bool is_seen = step.topic == "query" ? sees_records && sees_query : sees_records;
+    if (is_seen || std::ranges::count(kWithoutRecords, step.topic) > 0) {
+      steps.push_back(step);
+    } else {
+      has_cut = true;
+    }
+    // What follows is about another name.
+    if (step.topic == "chain" && !acl::SeesAll(asker.authorizer())) sees_records = false;
+  }
+  if (has_cut) {
+    steps.push_back({"access",
+                     "some steps are left out: your token needs service:read and node:read, and "
+                     "query:read for a prepared query"});
+  }
+  return steps;
 }
 
 // What somebody may see, and questions may not: the answer does not tell that it is there.
@@ -283,13 +310,14 @@ void TellNode(const Job& job, const registry::Snapshot& catalog, dns::Explanatio
     if (here == job.here.end()) continue;
     const bool known =
         node != nullptr && std::ranges::any_of(node->services, [&](const auto& each) {
-          return each->id == here->second;
+          return each->id == here->second.id;
         });
     if (known) continue;
     explanation.Add(
         "this node",
-        absl::StrFormat("\"%s\" is registered on it, and the catalog lacks it: %s", here->second,
-                        job.sync_error.empty() ? "it is on its way" : job.sync_error));
+        absl::StrFormat(
+            "\"%s\" is registered on it, and the catalog lacks it: %s", here->second.id,
+            here->second.why_missing.empty() ? "it is on its way" : here->second.why_missing));
   }
 }
 
@@ -317,7 +345,10 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
   if (asked.edns_octets == 0) query.edns.reset();
   if (query.edns) query.edns->udp_octets = static_cast<uint16_t>(asked.edns_octets);
 
+  const Published<registry::RemoteCatalogs>::ReadGuard catalogs(api.remote->published());
   const Published<registry::Snapshot>::ReadGuard snapshot(api.catalog.published());
+  // The request may have waited.
+  RETURN_IF_ERROR(job.exchange->access()->Refresh(*snapshot));
   // What questions are answered from may be less than that.
   const VisibleCatalog::Source source =
       agent.visible == nullptr ? VisibleCatalog::Source{&api.catalog.published(), agent.freshness}
@@ -329,11 +360,15 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
   dns::NameQuestion question;
   dns::ParseNameQuestion(query.qname, query.qtype, config, question);
 
-  RETURN_IF_ERROR(CheckAsker(question, *snapshot, asker, agent.access.options().node_name));
+  const bool sees_service = SeesServiceAsked(question, *snapshot, asker);
+  if (!sees_service) {
+    RETURN_IF_ERROR(
+        asker.Check(acl::Resource::kAgent, acl::Level::kRead, agent.access.options().node_name));
+  }
+  const bool sees_records = sees_service || question.form == dns::NameForm::kOutside;
   const bool sees_agent =
       asker.May(acl::Resource::kAgent, acl::Level::kRead, agent.access.options().node_name);
 
-  const Published<registry::RemoteCatalogs>::ReadGuard catalogs(api.remote->published());
   std::map<std::string, std::shared_ptr<const dns::AnswerConfig>, std::less<>> configs;
   const dns::OtherDatacenters others{*catalogs, configs};
   dns::Explanation explanation;
@@ -348,18 +383,17 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
   dns::AnswerScratch scratch;
   Random random(SecureRandomU64());
   const std::vector<dns::ExternalAnswer> nothing;
-  dns::AnswerContext context{
-      .config = config,
-      .snapshot = *seen,
-      .transport = asked.transport,
-      .random = random,
-      .scratch = scratch,
-      .external = nothing,
-      .client = asked.client,
-      .others = &others,
-      .rights = agent.visible == nullptr ? nullptr : &agent.visible->rights(),
-      .unavailable = &job.unavailable,
-      .explanation = &explanation};
+  dns::AnswerContext context{.config = config,
+                             .snapshot = *seen,
+                             .transport = asked.transport,
+                             .random = random,
+                             .scratch = scratch,
+                             .external = nothing,
+                             .client = asked.client,
+                             .others = &others,
+                             .rights = source.rights,
+                             .unavailable = &job.unavailable,
+                             .explanation = &explanation};
   if (source.freshness != nullptr) context.freshness = source.freshness->load();
   const bool only_parts = api.answers == http::Answers::kOwnState;
   std::optional<dns::AnswerContext> of_parts;
@@ -384,7 +418,7 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
   json.Field("Name", query.qname.ToText());
   json.Key("Steps");
   json.BeginArray();
-  for (const dns::Explanation::Step& step : explanation.steps()) {
+  for (const dns::Explanation::Step& step : StepsFor(asker, question, sees_records, explanation)) {
     json.BeginObject();
     json.Field("Topic", step.topic);
     json.Field("Text", step.text);
@@ -400,7 +434,7 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
     json.Field("Rcode", rcode ? dns::RcodeName(*rcode) : "");
     ASSIGN_OR_RETURN(const LookupReply read,
                      ReadLookupReply(Octets(reply).first(handled.reply_octets), query.id, false));
-    json.Field("Reply", read.text);
+    if (sees_records) json.Field("Reply", read.text);
   }
   json.EndObject();
   return Explained{json.Take(), nullptr};
@@ -503,9 +537,12 @@ void BeginExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<J
     // Nobody else looks at it before it is posted back.
     job->node = registry::LowerCase(agent.local.node_name());
     job->other_clusters = status.other_clusters;
-    job->sync_error = agent.local.sync_error();
     for (const auto& [id, service] : agent.local.state().services) {
-      job->here[registry::LowerCase(service.definition.name)] = id;
+      const std::string& name = service.definition.name;
+      if (!job->exchange->access()->May(acl::Resource::kService, acl::Level::kRead, name)) continue;
+      const std::string refused = agent.local.tokens().WhyRefused(id);
+      job->here[registry::LowerCase(name)] = {id,
+                                              refused.empty() ? agent.local.sync_error() : refused};
     }
     {
       const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());

@@ -345,7 +345,7 @@ Response CoordinatesOfNodes(http::Api& api, const AgentApi& agent, const http::R
   const auto coordinates = ReadCoordinates(agent);
   for (const auto& [name, coordinate] : *coordinates) {
     const std::string node = NodeName(api, name);
-    if (any && http::Fits(*filter, CoordinateView{node, ""}) && access.SeesNode(node)) {
+    if (any && access.SeesNode(node) && http::Fits(*filter, CoordinateView{node, ""})) {
       WriteNodeCoordinate(node, coordinate, json);
     }
   }

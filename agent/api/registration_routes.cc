@@ -4,12 +4,11 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/local/body.h"
+#include "agent/local/permissions.h"
 #include "agent/local/sidecars.h"
-#include "base/status_macros.h"
 #include "http/server/errors.h"
 
 namespace pharos::agent {
@@ -54,54 +53,13 @@ http::Response NotFoundIs404(const absl::Status& error) {
   return absl::IsNotFound(error) ? http::ErrorResponse(error) : InternalError(error);
 }
 
-// What a request may see and do.
-using Asker = std::shared_ptr<http::Access>;
-
-absl::Status MayWriteService(const Asker& asker, const std::string& name) {
-  return asker->Check(acl::Resource::kService, acl::Level::kWrite, name);
-}
-
-// What has an id belongs to the service that has it now, or with an empty one to the node. One that
-// is not there is nobody's.
-absl::Status MayWrite(const Asker& asker, const LocalAgent& local, const std::string& service_id) {
-  if (service_id.empty()) {
-    return asker->Check(acl::Resource::kNode, acl::Level::kWrite, local.node_name());
-  }
-  const LocalService* const service = local.state().FindService(service_id);
-  return service == nullptr ? absl::OkStatus() : MayWriteService(asker, service->definition.name);
-}
-
-absl::Status MayWriteCheck(const Asker& asker, const LocalAgent& local, const std::string& id) {
-  const auto found = local.state().checks.find(id);
-  return found == local.state().checks.end()
-             ? absl::OkStatus()
-             : MayWrite(asker, local, found->second.definition.service_id);
-}
-
-// The check that says whether the node lives is the servers', so this agent does not find its id
-// taken.
-absl::Status MayTakeId(const Asker& asker, const LocalAgent& local, const CheckDefinition& check) {
-  return absl::EqualsIgnoreCase(check.id, "serfHealth") ? MayWrite(asker, local, "")
-                                                        : absl::OkStatus();
-}
-
-absl::Status MayRegister(const Asker& asker, const LocalAgent& local,
-                         const registry::Snapshot& catalog, const ServiceDefinition& service) {
-  for (const std::string& name :
-       acl::ServicesWrittenBy(catalog, service.name, service.proxy_destination)) {
-    RETURN_IF_ERROR(MayWriteService(asker, name));
-  }
-  RETURN_IF_ERROR(MayWrite(asker, local, service.id));
-  for (const CheckDefinition& check : service.checks)
-    RETURN_IF_ERROR(MayTakeId(asker, local, check));
-  return service.sidecar.empty() ? absl::OkStatus()
-                                 : MayRegister(asker, local, catalog, service.sidecar[0]);
-}
-
 // Does the work if `may` says so.
-Work IfAllowed(std::function<absl::Status(const LocalAgent&)> may, Work work) {
-  return [may = std::move(may), work = std::move(work)](LocalAgent& local, LocalAgent::Done done) {
-    if (const absl::Status allowed = may(local); !allowed.ok()) return done(allowed);
+Work IfAllowed(const Shared& exchange, std::function<absl::Status(const Permissions&)> may,
+               Work work) {
+  return [asker = exchange->access(), may = std::move(may), work = std::move(work)](
+             LocalAgent& local, LocalAgent::Done done) {
+    if (const absl::Status allowed = may(Permissions(*asker, local)); !allowed.ok())
+      return done(allowed);
     work(local, std::move(done));
   };
 }
@@ -117,14 +75,12 @@ void RegisterService(http::Api& api, const AgentApi& agent, const Shared& exchan
   for (ServiceDefinition& sidecar : service->sidecar) sidecar.token = service->token;
   const std::optional<std::string_view> given = request.Parameter("replace-existing-checks");
   const bool replace = given && (given->empty() || *given == "true");
-  const auto may = [asker = exchange->access(), &catalog = api.context().catalog,
-                    service = *service](const LocalAgent& local) {
-    const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
-    return MayRegister(asker, local, *snapshot, service);
+  const auto may = [given = *service](const Permissions& asker) {
+    return asker.MayRegister(given);
   };
   auto kept = WithToken(request.body, service->token);
   Write(api, agent, exchange,
-        IfAllowed(may,
+        IfAllowed(exchange, may,
                   [body = std::move(kept), replace, ports = agent.config.ports,
                    service = *std::move(service)](LocalAgent& local, LocalAgent::Done done) {
                     RegisterWithSidecar(local, ports, service, body, replace, std::move(done));
@@ -150,24 +106,23 @@ absl::Status CheckIsKnown(const LocalAgent& local, const CheckAsRead& check) {
 
 void RegisterCheck(http::Api& api, const AgentApi& agent, const Shared& exchange) {
   if (const std::optional<CheckAsRead> read = ParseCheckAsRead(exchange->request().body)) {
-    return Write(
-        api, agent, exchange,
-        [check = *read](const LocalAgent& local, const LocalAgent::Done& done) {
-          done(CheckIsKnown(local, check));
-        },
-        InternalError);
+    return Write(api, agent, exchange,
+                 IfAllowed(
+                     exchange,
+                     [id = read->id](const Permissions& asker) { return asker.MayChangeCheck(id); },
+                     [check = *read](const LocalAgent& local, const LocalAgent::Done& done) {
+                       done(CheckIsKnown(local, check));
+                     }),
+                 InternalError);
   }
   absl::StatusOr<CheckDefinition> check =
       ParseCheckBody(exchange->request().body, agent.config.enable_script_checks);
   if (!check.ok()) return exchange->Respond(http::ErrorResponse(check.status()));
   check->token = http::TokenOf(exchange->request());
-  const auto may = [asker = exchange->access(), given = *check](const LocalAgent& local) {
-    RETURN_IF_ERROR(MayTakeId(asker, local, given));
-    return MayWrite(asker, local, given.service_id);
-  };
+  const auto may = [given = *check](const Permissions& asker) { return asker.MayRegister(given); };
   auto kept = WithToken(exchange->request().body, check->token);
   Write(api, agent, exchange,
-        IfAllowed(may,
+        IfAllowed(exchange, may,
                   [body = std::move(kept), check = *std::move(check)](LocalAgent& local,
                                                                       LocalAgent::Done done) {
                     local.RegisterCheck(check, body, std::move(done));
@@ -181,7 +136,7 @@ void UpdateTtl(http::Api& api, const AgentApi& agent, const Shared& exchange, co
       api, agent, exchange,
       [asker = exchange->access(), secured = agent.access.enabled(), id, status,
        output = std::move(output)](LocalAgent& local, LocalAgent::Done done) {
-        const absl::Status may = MayWriteCheck(asker, local, id);
+        const absl::Status may = Permissions(*asker, local).MayChangeCheck(id);
         if (!may.ok()) return done(may);
         if (secured && !local.state().checks.contains(id)) {
           return done(absl::InternalError(absl::StrFormat("Unknown check \"%s\"", id)));
@@ -225,11 +180,11 @@ void SetMaintenance(http::Api& api, const AgentApi& agent, const Shared& exchang
   const std::string reason(request.Parameter("reason").value_or(""));
   Write(
       api, agent, exchange,
-      IfAllowed([asker = exchange->access(), service_id](
-                    const LocalAgent& local) { return MayWrite(asker, local, service_id); },
-                [service_id, enable = *enabled, reason](LocalAgent& local, LocalAgent::Done done) {
-                  local.SetMaintenance(service_id, enable, reason, std::move(done));
-                }),
+      IfAllowed(
+          exchange, [service_id](const Permissions& asker) { return asker.MayChange(service_id); },
+          [service_id, enable = *enabled, reason](LocalAgent& local, LocalAgent::Done done) {
+            local.SetMaintenance(service_id, enable, reason, std::move(done));
+          }),
       NotFoundIs404);
 }
 
@@ -242,22 +197,22 @@ void SetServiceMaintenance(http::Api& api, const AgentApi& agent, const Shared& 
 void DeregisterService(http::Api& api, const AgentApi& agent, const Shared& exchange,
                        const std::string& id) {
   Write(api, agent, exchange,
-        IfAllowed([asker = exchange->access(),
-                   id](const LocalAgent& local) { return MayWrite(asker, local, id); },
-                  [id](LocalAgent& local, LocalAgent::Done done) {
-                    local.DeregisterService(id, std::move(done));
-                  }),
+        IfAllowed(
+            exchange, [id](const Permissions& asker) { return asker.MayChange(id); },
+            [id](LocalAgent& local, LocalAgent::Done done) {
+              local.DeregisterService(id, std::move(done));
+            }),
         NotFoundIsFine);
 }
 
 void DeregisterCheck(http::Api& api, const AgentApi& agent, const Shared& exchange,
                      const std::string& id) {
   Write(api, agent, exchange,
-        IfAllowed([asker = exchange->access(),
-                   id](const LocalAgent& local) { return MayWriteCheck(asker, local, id); },
-                  [id](LocalAgent& local, LocalAgent::Done done) {
-                    local.DeregisterCheck(id, std::move(done));
-                  }),
+        IfAllowed(
+            exchange, [id](const Permissions& asker) { return asker.MayChangeCheck(id); },
+            [id](LocalAgent& local, LocalAgent::Done done) {
+              local.DeregisterCheck(id, std::move(done));
+            }),
         NotFoundIsFine);
 }
 

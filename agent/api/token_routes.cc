@@ -32,10 +32,8 @@ void SetToken(http::Api& api, const AgentApi& agent, const Shared& exchange,
   std::string secret;
   const absl::Status read = http::ObjectReader(*body, "").String("Token", secret).Finish();
   if (!read.ok()) return exchange->Respond(http::ErrorResponse(read));
-  agent.access.SetOwnToken(*which, std::move(secret));
-  const absl::Status kept = agent.config.acl.keep_tokens
-                                ? KeepOwnTokens(agent.access, agent.config.data_dir)
-                                : absl::OkStatus();
+  agent.access.SetOwnToken(*which, secret);
+  const absl::Status kept = KeepOwnToken(agent.config, *which, secret);
   if (!kept.ok()) {
     return exchange->Respond(http::TextResponse(
         500,

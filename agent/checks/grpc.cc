@@ -2,7 +2,6 @@
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/impl/codegen/proto_utils.h>
-#include <grpcpp/security/tls_credentials_options.h>
 
 #include <algorithm>
 #include <limits>
@@ -14,9 +13,9 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "agent/checks/probe.h"
-#include "base/file.h"
 #include "base/status_macros.h"
 #include "cluster/peer/callback_threads.h"
+#include "cluster/peer/grpc_tls.h"
 #include "proto/health.pb.h"
 
 namespace pharos::agent {
@@ -29,43 +28,22 @@ using Stub = ::grpc::TemplatedGenericStub<HealthCheckRequest, HealthCheckRespons
 using Credentials = std::shared_ptr<::grpc::ChannelCredentials>;
 
 constexpr char kMethod[] = "/grpc.health.v1.Health/Check";
-constexpr size_t kPemOctetsMax = size_t{4} * 1024 * 1024;
 // What a call lasts beyond the time that its check has.
 constexpr absl::Duration kGrace = absl::Seconds(1);
 
-absl::StatusOr<std::string> ReadPem(const std::string& path) {
-  if (path.empty()) return std::string();
-  return ReadFile(path, kPemOctetsMax);
-}
-
+// `target` is HOST:PORT.
 absl::StatusOr<Credentials> CredentialsFor(const CheckDefinition& definition,
-                                           const TlsClient& own) {
+                                           const std::string& target, TlsClient& own) {
   if (!definition.grpc_use_tls) return ::grpc::InsecureChannelCredentials();
-  ::grpc::SslCredentialsOptions ssl;
-  ASSIGN_OR_RETURN(ssl.pem_cert_chain, ReadPem(own.files().cert_file));
-  ASSIGN_OR_RETURN(ssl.pem_private_key, ReadPem(own.files().key_file));
-  if (!definition.tls_skip_verify) {
-    for (const std::string& path : own.AuthorityFiles()) {
-      ASSIGN_OR_RETURN(const std::string pem, ReadPem(path));
-      ssl.pem_root_certs += pem + '\n';
-    }
-    // gRPC would trust the system's authorities.
-    if (ssl.pem_root_certs.empty() && !own.files().ca_path.empty()) {
-      return absl::FailedPreconditionError("no certificate in ca_path " + own.files().ca_path);
-    }
-    return ::grpc::SslCredentials(ssl);
-  }
-  namespace experimental = ::grpc::experimental;
-  experimental::TlsChannelCredentialsOptions tls;
-  tls.set_verify_server_certs(false);
-  tls.set_check_call_host(false);
-  tls.set_certificate_verifier(std::make_shared<experimental::NoOpCertificateVerifier>());
-  if (!ssl.pem_cert_chain.empty()) {
-    tls.set_certificate_provider(std::make_shared<experimental::StaticDataCertificateProvider>(
-        std::vector<experimental::IdentityKeyCertPair>{{ssl.pem_private_key, ssl.pem_cert_chain}}));
-    tls.watch_identity_key_cert_pairs();
-  }
-  return experimental::TlsCredentials(tls);
+  ASSIGN_OR_RETURN(TlsContext context, own.Share());
+  std::string host = target.starts_with('[') ? target.substr(1, target.find(']') - 1)
+                                             : target.substr(0, target.rfind(':'));
+  if (!definition.tls_server_name.empty()) host = definition.tls_server_name;
+  const TlsRequest request = {
+      .server_name = host, .skip_verify = definition.tls_skip_verify, .http2 = true};
+  return cluster::GrpcChannelCredentials([context = std::move(context), request] {
+    return NewClientSsl(context.get(), request).value_or(nullptr);
+  });
 }
 
 // A channel of one run: it neither shares a connection nor asks the environment for a proxy. It
@@ -86,7 +64,7 @@ std::shared_ptr<::grpc::Channel> MakeChannel(const std::string& target, absl::Du
     arguments.SetSslTargetNameOverride(definition.tls_server_name);
   }
   cluster::KeepCallbackThreads();
-  return ::grpc::CreateCustomChannel(target, credentials, arguments);
+  return cluster::MakeGrpcChannel(target, credentials, arguments);
 }
 
 // One call. Shared by the probe and gRPC, whose threads may hold it when the probe is gone.
@@ -159,7 +137,8 @@ class GrpcProbe : public Probe {
     if (target.starts_with(':')) target.insert(0, kThisMachine);
     const std::string service =
         slash == std::string::npos ? "" : definition_.grpc.substr(slash + 1);
-    const absl::StatusOr<Credentials> credentials = CredentialsFor(definition_, context_.tls);
+    const absl::StatusOr<Credentials> credentials =
+        CredentialsFor(definition_, target, context_.tls);
     if (!credentials.ok()) return Failure(credentials.status().message());
     call_ = std::make_shared<Call>(
         context_.loop, MakeChannel(target, timeout_, definition_, context_.options, *credentials),

@@ -224,7 +224,7 @@ TEST(HttpCheck, VerifiesCertificatesUnlessToldNotTo) {
   const TestCertificate certificate;
   HttpServer server(&certificate);
   RunnerOptions trusting;
-  trusting.ca_file = certificate.certificate_file;
+  trusting.tls.ca_file = certificate.certificate_file;
   TestRunner runner, trusting_runner(trusting);
   CheckDefinition check;
   check.http = "https://" + server.address() + "/";
@@ -246,7 +246,7 @@ TEST(HttpCheck, TrustsWhomItIsToldToFromThenOn) {
   CheckDefinition check;
   check.http = "https://" + server.address() + "/";
   EXPECT_EQ(runner.RunOnce(check).status, Health::kCritical);
-  TlsClientFiles files;
+  TlsSettings files;
   files.ca_file = certificate.certificate_file;
   runner.Do([&](CheckRunner& its) { its.SetTlsFiles(files); });
   EXPECT_EQ(runner.RunOnce(check).status, Health::kPassing);

@@ -121,7 +121,7 @@ TEST(TcpCheck, ShakesHandsUnderTls) {
   const TestCertificate certificate;
   TestServer server(DoNothing, &certificate);
   RunnerOptions trusting;
-  trusting.ca_file = certificate.certificate_file;
+  trusting.tls.ca_file = certificate.certificate_file;
   TestRunner runner, trusting_runner(trusting);
   CheckDefinition check;
   check.tcp = server.address();
@@ -228,7 +228,7 @@ TEST(H2PingCheck, PassesWhenThePingIsAnswered) {
   const TestCertificate certificate;
   TestServer plain(ServeHttp2), secure(ServeHttp2, &certificate);
   RunnerOptions trusting;
-  trusting.ca_file = certificate.certificate_file;
+  trusting.tls.ca_file = certificate.certificate_file;
   TestRunner runner(trusting);
   CheckDefinition check;
   check.h2ping = secure.address();
@@ -317,7 +317,7 @@ TEST(GrpcCheck, SpeaksTlsAndVerifiesUnlessToldNotTo) {
   tls.pem_key_cert_pairs.push_back({certificate.key_pem, certificate.certificate_pem});
   GrpcServer server(::grpc::SslServerCredentials(tls));
   RunnerOptions trusting;
-  trusting.ca_file = certificate.certificate_file;
+  trusting.tls.ca_file = certificate.certificate_file;
   TestRunner runner, trusting_runner(trusting);
   CheckDefinition check;
   check.grpc = server.address();

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "absl/time/time.h"
+#include "base/tls_settings.h"
 
 namespace pharos::agent {
 
@@ -13,9 +14,8 @@ struct RunnerOptions {
   std::string user_agent = "Consul Health Check";
   size_t output_octets_max = 4096;  // Of a check that does not say otherwise.
   bool discard_output = false;      // Reports have no output.
-  // PEM files for checks over TLS: the authorities trusted (none: the system's) and the certificate
-  // shown (none: none), as enable_agent_tls_for_checks asks.
-  std::string ca_file, ca_path, cert_file, key_file;
+  // As enable_agent_tls_for_checks asks; without authorities, the system's are trusted.
+  TlsSettings tls;
   uint64_t seed = 0;                                   // Of the spread of first runs.
   std::string docker_socket = "/var/run/docker.sock";  // Or tcp://HOST:PORT, without TLS.
   // Shorter intervals are raised to this.

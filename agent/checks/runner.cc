@@ -71,7 +71,7 @@ CheckRunner::CheckRunner(Loop& loop, const Clock& clock, RunnerOptions options, 
       alias_state_(std::move(alias_state)),
       random_(options_.seed),
       curl_(loop.uv()),
-      tls_(TlsFilesOf(options_)),
+      tls_(options_.tls),
       children_(loop.uv()),
       context_{loop_, curl_, tls_, children_, options_},
       aliases_timer_(loop.uv()) {
@@ -142,7 +142,7 @@ void CheckRunner::RunNow(std::string_view id) {
   check.timer.Once(absl::ZeroDuration(), [this, &check] { WaitForTurn(check); });
 }
 
-void CheckRunner::SetTlsFiles(const TlsClientFiles& files) {
+void CheckRunner::SetTlsFiles(const TlsSettings& files) {
   tls_ = TlsClient(files);  // Which reads them anew.
 }
 

@@ -80,7 +80,7 @@ class CheckRunner {
   // stay spread. Nothing for any other id.
   void RunNow(std::string_view id);
   // What checks show and trust over TLS from their next run on, in place of that in the options.
-  void SetTlsFiles(const TlsClientFiles& files);
+  void SetTlsFiles(const TlsSettings& files);
   // Ends the check, its run too; nothing if there is none.
   void Remove(std::string_view id);
 

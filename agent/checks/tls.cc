@@ -8,11 +8,4 @@ TlsRequest TlsRequestOf(const CheckDefinition& definition, const Endpoint& endpo
           .skip_verify = definition.tls_skip_verify};
 }
 
-TlsClientFiles TlsFilesOf(const RunnerOptions& options) {
-  return {.ca_file = options.ca_file,
-          .ca_path = options.ca_path,
-          .cert_file = options.cert_file,
-          .key_file = options.key_file};
-}
-
 }  // namespace pharos::agent

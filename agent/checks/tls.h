@@ -10,7 +10,5 @@ namespace pharos::agent {
 
 // For a check of `endpoint`: its definition's server name, else the host.
 TlsRequest TlsRequestOf(const CheckDefinition& definition, const Endpoint& endpoint);
-// What all checks' connections show and trust.
-TlsClientFiles TlsFilesOf(const RunnerOptions& options);
 
 }  // namespace pharos::agent

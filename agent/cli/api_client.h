@@ -46,6 +46,7 @@ using QueryPairs = std::vector<std::pair<std::string, std::string>>;
 class ApiClient {
  public:
   explicit ApiClient(ApiOptions options) : options_(std::move(options)) {}
+  const ApiOptions& options() const { return options_; }
 
   // `path` stands behind /v1/ and is encoded already; `query` is not. Unavailable when nobody
   // answers, in the form `Get "URL": REASON`.

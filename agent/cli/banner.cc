@@ -30,7 +30,7 @@ BannerListener MakeBannerListener(std::string_view label, int port,
 }
 
 std::string FormatListeners(const Config& config) {
-  const auto port_with = [](int port, const TlsFiles& tls) {
+  const auto port_with = [](int port, const TlsSettings& tls) {
     return tls.cert_file.empty() || tls.key_file.empty() ? -1 : port;
   };
   std::vector<ListenAddress> dns_addresses;
@@ -71,12 +71,13 @@ std::string FormatBanner(const Config& config, const BannerFacts& facts) {
       "%s"
       "      Cluster Addr: %s (LAN: %d, WAN: %d)\n"
       "           Encrypt: Gossip: %s, TLS-Outgoing: %s, TLS-Incoming: %s, "
-      "Auto-Encrypt-TLS: false\n",
+      "Auto-Encrypt-TLS: %s\n",
       kVersion, facts.node_id, config.node_name, config.datacenter, config.server ? "<all>" : "",
       word(config.server), word(config.bootstrap), FormatListeners(config),
       config.advertise_addr.ToString(), facts.lan_port, facts.wan_port,
       word(facts.gossip_encrypted), word(config.cluster.verify_outgoing),
-      word(config.cluster.verify_incoming));
+      word(config.cluster.verify_incoming),
+      word(config.cluster.tls.issued || config.cluster.auto_encrypt.allow_tls));
 }
 
 }  // namespace pharos::agent

@@ -298,6 +298,22 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
   }
 }
 
+void JudgeSecurity(const Evidence& seen, Findings& findings) {
+  if (!seen.permission_error.empty()) {
+    findings.push_back({false, "permission",
+                        absl::StrCat("A permission is missing: ", seen.permission_error),
+                        "DNS does not answer with what is refused. A service of a file goes by its "
+                        "own `token`, else by acl.tokens.config_file_service_registration.",
+                        "pharos acl token create -service-identity NAME"});
+  }
+  for (const std::string& warning : seen.unenforced) {
+    findings.push_back({false, "not-enforced", warning,
+                        "The protection that this setting promises is missing.",
+                        absl::StrCat("pharos validate ", seen.config_path)});
+  }
+  findings.insert(findings.end(), seen.probed.begin(), seen.probed.end());
+}
+
 }  // namespace
 
 bool StopsServer(std::string_view trouble) {
@@ -326,6 +342,7 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
     JudgeCluster(seen, findings);
     JudgeAgent(seen, findings);
   }
+  JudgeSecurity(seen, findings);
   std::stable_partition(findings.begin(), findings.end(),
                         [](const Finding& finding) { return finding.critical; });
   return findings;

@@ -9,6 +9,14 @@
 
 namespace pharos::agent {
 
+struct Finding {
+  bool critical = false;  // Names are not answered, or nothing can be registered; else a warning.
+  std::string name;       // Stays the same from version to version, for monitoring.
+  std::string what;       // A sentence.
+  std::string means;      // What follows from it.
+  std::string mend;       // A command for a shell.
+};
+
 struct Evidence {
   // The configuration.
   std::string config_path = "/etc/pharos.d";
@@ -27,8 +35,9 @@ struct Evidence {
     std::string path, error;
   };
   std::vector<File> certificates;
-  std::vector<std::string> recursors;  // As configured.
-  std::string recursors_error;         // Why they are none: this agent itself is one.
+  std::vector<std::string> unenforced;  // Warnings of security settings that do not hold.
+  std::vector<std::string> recursors;   // As configured.
+  std::string recursors_error;          // Why they are none: this agent itself is one.
 
   // The machine.
   std::string listen_error;  // Why a listener has no address at all; empty: each has one.
@@ -44,10 +53,12 @@ struct Evidence {
   bool resolver_asks_us = true;          // The machine's resolver knows the names of the domain.
 
   // The running agent; nothing below is known unless it answers.
-  std::string agent_error;      // Why it does not answer; empty: it does.
-  std::string dns_error;        // The same for DNS.
-  std::string refusal;          // It answers, but tells this token nothing.
-  std::string dns_token_error;  // Why its token lets DNS answer no service; empty: it does.
+  std::string agent_error;       // Why it does not answer; empty: it does.
+  std::string dns_error;         // The same for DNS.
+  std::string refusal;           // It answers, but tells this token nothing.
+  std::string dns_token_error;   // Why its token lets DNS answer no service; empty: it does.
+  std::string permission_error;  // What ACLs keep out of the catalog.
+  std::vector<Finding> probed;   // By agent/cli/security_probes.h.
   int64_t open_files = 0, open_files_max = 0;
   bool in_pool = false;        // It has a gossip pool.
   std::string join_error;      // Why nobody was joined.
@@ -73,14 +84,6 @@ struct Evidence {
   std::vector<std::string> failing_checks;
   // What the agent itself says that it cannot do, each with the reason.
   std::vector<File> troubles;
-};
-
-struct Finding {
-  bool critical = false;  // Names are not answered, or nothing can be registered; else a warning.
-  std::string name;       // Stays the same from version to version, for monitoring.
-  std::string what;       // A sentence.
-  std::string means;      // What follows from it.
-  std::string mend;       // A command for a shell.
 };
 
 // Whether an entry of the agent's `troubles` says that this server cannot store changes.

@@ -19,6 +19,7 @@
 #include <sstream>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -28,6 +29,8 @@
 #include "agent/cli/node_commands.h"
 #include "agent/cli/port_holder.h"
 #include "agent/cli/resolver_setup.h"
+#include "agent/cli/secure_steps.h"
+#include "agent/cli/security_probes.h"
 #include "agent/config/load.h"
 #include "agent/listen/absent_addresses.h"
 #include "agent/listen/certificates.h"
@@ -182,6 +185,10 @@ void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence
   if (!loaded.ok()) {
     seen.config_error = std::string(loaded.status().message());
     return;
+  }
+  for (const std::string& warning : loaded->warnings) {
+    if (absl::StrContains(warning, "is not enforced") || absl::StrContains(warning, "auto_config"))
+      seen.unenforced.push_back(warning);
   }
   const Config& config = loaded->config;
   seen.server = config.server;
@@ -367,6 +374,7 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   seen.in_pool = !Text(statistics, "serf_lan", "members").empty();
   seen.join_error = Text(statistics, "serf_lan", "join_error");
   seen.dns_token_error = Text(statistics, "agent", "dns_token_error");
+  seen.permission_error = Text(statistics, "agent", "permission_error");
   const std::string catalog_state = Text(statistics, "catalog", "state");
   seen.catalog_served = catalog_state != "absent" && catalog_state != "expired";
   seen.catalog_why = Text(statistics, "catalog", "why");
@@ -392,6 +400,27 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   }
 }
 
+// Only what is claimed is tried: a cluster without protection is no fault.
+void LookAtSecurity(const ApiClient& client, const json& self, Evidence& seen) {
+  const json config = self.value("DebugConfig", json::object());
+  const bool was_secured = Text(config, "NodeMeta", kSecureMeta) == absl::StrCat(kSecureSteps);
+  const bool denies =
+      config.value("ACLsEnabled", false) && config.value("ACLDefaultPolicy", "") == "deny";
+  if (was_secured || denies) seen.probed = ProbeAnonymousWrite(client.options(), self);
+  if (was_secured && !config.value("VerifyServerHostname", false)) {
+    seen.probed.push_back(
+        {false, "server-names", "verify_server_hostname is off",
+         "Any machine with a certificate of the CA can act as a server, and read all tokens.",
+         "pharos setup secure -yes"});
+  }
+  if (!was_secured && !config.value("VerifyOutgoing", false) &&
+      !config.value("VerifyIncomingRPC", false))
+    return;
+  if (!seen.in_pool) return;
+  std::ranges::move(ProbeWithoutCertificate(LivingServersOf(Ask(client, "agent/members"))),
+                    std::back_inserter(seen.probed));
+}
+
 Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
   Evidence seen;
   const absl::StatusOr<ApiReply> reply = client.Ask("GET", "agent/self");
@@ -413,6 +442,7 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
     LookAtAgent(client, self, seen);
     LookAtDns(self, seen);
     LookAtFiles(seen);
+    LookAtSecurity(client, self, seen);
   }
   LookAtMachine(seen);
   if (self.is_object()) LookAtHostNames(self, seen);

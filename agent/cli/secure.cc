@@ -2,6 +2,7 @@
 // of one agent at a time. Each agent says in its node's metadata how far it is, so whoever runs
 // this, wherever and whenever, sees what is next.
 
+#include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -21,17 +22,20 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "agent/cli/api_command.h"
-#include "agent/cli/certificate_authority.h"
 #include "agent/cli/node_commands.h"
 #include "agent/cli/secure_steps.h"
+#include "agent/cli/security_probes.h"
+#include "base/certificate_authority.h"
 #include "base/file.h"
 #include "base/octets.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "cluster/gossip_tags.h"
 
 namespace pharos::agent {
 namespace {
@@ -58,7 +62,9 @@ bool Exists(const std::string& path) {
 struct OwnAgent {
   std::string name, datacenter, domain, data_dir;
   bool acl = false, tls = false, gossip = false;  // On already.
+  bool verifies_names = false;
   int step = 0;
+  json self{};  // Its answer to /v1/agent/self.
 };
 
 int StepOf(const json& meta) {
@@ -77,6 +83,8 @@ class Setup {
         out_(out) {}
 
   absl::StatusOr<int> Run(bool yes);
+  // Makes the folder and the tokens of a machine that is to join a secure cluster.
+  absl::StatusOr<int> Add(const std::string& name, bool server, bool yes);
 
  private:
   // Asks with `token`; an empty one: as the command line and the environment say.
@@ -92,19 +100,30 @@ class Setup {
   absl::Status ReadOwnSecrets();
   absl::Status LookAtAgent();
   absl::Status LookAtCluster();
+  absl::StatusOr<json> GetAsAgent(const std::string& path, const QueryPairs& query = {}) const;
   void ShowCluster() const;
+  absl::Status CheckCanBegin() const;
+  absl::Status Advance(bool yes);
+  // Says whose turn it is, or tries whether the cluster is secure.
+  absl::StatusOr<int> Conclude();
 
   // Of the machine where it begins.
   absl::Status MakeFolders();
   absl::Status MakeFolder(const CertificateAndKey& authority, const SecuredNode& node);
   absl::Status MakeTokens();
-  absl::StatusOr<std::string> MakeFirstToken();
+  absl::StatusOr<ApiClient> ManagementClient();
   absl::Status MakeToken(const ApiClient& client, const std::string& secret,
                          const std::string& description, const std::string& policy,
                          const std::string& rules);
-  void SayWhereFoldersGo() const;
+  void SayWhereFoldersGo(const std::vector<SecuredNode>& nodes) const;
 
   absl::Status TakeStep(int step);
+  absl::StatusOr<int> JoinLate(bool yes, bool agent_runs);
+  // For a cluster that an earlier version has secured.
+  absl::Status TurnOnServerNames(bool yes);
+  absl::Status CheckServerNames() const;
+  absl::Status WriteSettings(const std::string& settings) const;
+  absl::Status RestartWith(const std::string& settings, int step);
   absl::Status GiveToAgent(const std::string& path) const;
   absl::Status WaitUntilBack(int step);
 
@@ -163,7 +182,9 @@ absl::Status Setup::LookAtAgent() {
       .acl = config.value("ACLsEnabled", false),
       .tls = config.value("VerifyIncomingRPC", false) || config.value("VerifyOutgoing", false),
       .gossip = !config.value("EncryptKey", "").empty(),
-      .step = StepOf(config.value("NodeMeta", json::object()))};
+      .verifies_names = config.value("VerifyServerHostname", false),
+      .step = StepOf(config.value("NodeMeta", json::object())),
+      .self = *self};
   if (secrets_ && secrets_->node != agent_.name) {
     return absl::FailedPreconditionError(
         absl::StrFormat("%s is the folder of %s, and this is %s; expected that of this node",
@@ -172,13 +193,18 @@ absl::Status Setup::LookAtAgent() {
   return absl::OkStatus();
 }
 
+// In the last step a request needs a token that may see all nodes.
+absl::StatusOr<json> Setup::GetAsAgent(const std::string& path, const QueryPairs& query) const {
+  const std::string token = secrets_ && agent_.step >= kSecureSteps ? secrets_->agent_token : "";
+  absl::StatusOr<json> answer = GetJson(Client(token), path, query);
+  // The operator may have replaced that token since.
+  return answer.ok() || token.empty() ? answer : GetJson(Client(), path, query);
+}
+
 absl::Status Setup::LookAtCluster() {
-  // In the last step a question needs a token that may see all nodes.
-  const ApiClient client =
-      Client(secrets_ && agent_.step >= kSecureSteps ? secrets_->agent_token : "");
-  ASSIGN_OR_RETURN(const json members, GetJson(client, "agent/members"));
+  ASSIGN_OR_RETURN(const json members, GetAsAgent("agent/members"));
   // As new as the leader has it: who runs this next must see what was done just now.
-  ASSIGN_OR_RETURN(const json entries, GetJson(client, "catalog/nodes", {{"consistent", "1"}}));
+  ASSIGN_OR_RETURN(const json entries, GetAsAgent("catalog/nodes", {{"consistent", "1"}}));
   constexpr int kAlive = 1, kLeft = 3;
   nodes_.clear();
   for (const json& member : members) {
@@ -189,7 +215,8 @@ absl::Status Setup::LookAtCluster() {
                         .address = member.value("Addr", ""),
                         .server = tags.value("role", "") == "consul",
                         .alive = status == kAlive,
-                        .step = 0};
+                        .step = 0,
+                        .verifies_names = tags.contains(cluster::kVerifiesNamesTag)};
     for (const json& entry : entries) {
       if (absl::EqualsIgnoreCase(entry.value("Node", ""), node.name)) {
         node.step = StepOf(entry.value("Meta", json::object()));
@@ -224,13 +251,21 @@ void Setup::ShowCluster() const {
 absl::Status Setup::MakeFolder(const CertificateAndKey& authority, const SecuredNode& node) {
   const std::string folder = NodeFolder(node.name);
   // Written last: with it the folder is whole.
-  if (Exists(folder + "/secure.json")) return absl::OkStatus();
+  const bool late = node.step == 0 && IsClosed(nodes_);
+  if (Exists(folder + "/secure.json")) {
+    if (!late) return absl::OkStatus();
+    ASSIGN_OR_RETURN(const std::string text, ReadFile(folder + "/secure.json", kFileOctetsMax));
+    ASSIGN_OR_RETURN(NodeSecrets made, ReadNodeSecrets(text));
+    made.late = true;
+    return ReplaceFile(folder + "/secure.json", WriteNodeSecrets(made));
+  }
   RETURN_IF_ERROR(CheckCertificateName(node.name));
   RETURN_IF_ERROR(CreateDirectories(folder));
   ASSIGN_OR_RETURN(const std::string key, ReadFile(state_ + "/gossip-key", kFileOctetsMax));
   // What was on before the first step stays as it is.
   NodeSecrets secrets;
   secrets.node = node.name;
+  secrets.late = late;
   secrets.gossip_key = key;
   secrets.tls = secrets_ ? secrets_->tls : !agent_.tls;
   if (secrets_ ? secrets_->acl() : !agent_.acl) {
@@ -246,7 +281,8 @@ absl::Status Setup::MakeFolder(const CertificateAndKey& authority, const Secured
   options.dns_names = {options.common_name, absl::StrCat(node.name, ".", options.common_name),
                        "localhost"};
   options.ip_addresses = {"127.0.0.1"};
-  if (node.address != "127.0.0.1") options.ip_addresses.push_back(node.address);
+  if (!node.address.empty() && node.address != "127.0.0.1")
+    options.ip_addresses.push_back(node.address);
   ASSIGN_OR_RETURN(const CertificateAndKey pem, CreateCertificate(authority, options));
   RETURN_IF_ERROR(ReplaceFile(folder + "/ca.pem", authority.certificate));
   RETURN_IF_ERROR(ReplaceFile(folder + "/agent.pem", pem.certificate));
@@ -285,27 +321,35 @@ absl::Status Setup::MakeFolders() {
   return ReadOwnSecrets();
 }
 
-void Setup::SayWhereFoldersGo() const {
-  out_ << "Each of the others needs its folder, which holds secrets:\n";
-  for (const SecuredNode& node : nodes_) {
-    if (node.name == agent_.name) continue;
-    out_ << absl::StrFormat("  scp -rp %s root@%s:%s\n", NodeFolder(node.name), node.address,
-                            folder_);
+void Setup::SayWhereFoldersGo(const std::vector<SecuredNode>& nodes) const {
+  std::string lines;
+  for (const SecuredNode& node : nodes) {
+    if (node.name == agent_.name || node.step > 0) continue;
+    absl::StrAppendFormat(&lines, "  scp -rp %s root@%s:%s\n", NodeFolder(node.name),
+                          node.address.empty() ? node.name : node.address, folder_);
   }
-  out_ << "\n";
+  if (!lines.empty())
+    out_ << "Each of the others needs its folder, which holds secrets:\n" << lines << "\n";
 }
 
 // Tokens --------------------------------------------------------------------------------------
 
-absl::StatusOr<std::string> Setup::MakeFirstToken() {
+absl::StatusOr<ApiClient> Setup::ManagementClient() {
   const std::string path = state_ + "/management-token";
+  // The first token may have been replaced.
+  if (!options_.token.empty() && Client().Get("acl/policies").ok()) return Client();
   // Kept before it exists, so that it cannot be lost.
   if (!Exists(path)) RETURN_IF_ERROR(ReplaceFile(path, NewUuid()));
-  ASSIGN_OR_RETURN(std::string secret, ReadFile(path, kFileOctetsMax));
-  if (Client(secret).Get("acl/token/self").ok()) return secret;
+  ASSIGN_OR_RETURN(const std::string secret, ReadFile(path, kFileOctetsMax));
+  if (Client(secret).Get("acl/token/self").ok()) return Client(secret);
+  if (IsClosed(nodes_)) {
+    return absl::PermissionDeniedError(absl::StrFormat(
+        "the token in %s does not exist any more; expected -token-file with one that has acl:write",
+        path));
+  }
   RETURN_IF_ERROR(PutJson(Client(), "acl/bootstrap", {{"BootstrapSecret", secret}}));
   out_ << "==> The first token, which may do everything, is in " << path << "\n";
-  return secret;
+  return Client(secret);
 }
 
 absl::Status Setup::MakeToken(const ApiClient& client, const std::string& secret,
@@ -328,13 +372,14 @@ absl::Status Setup::MakeTokens() {
   std::optional<ApiClient> client;
   for (const SecuredNode& node : nodes_) {
     const std::string path = NodeFolder(node.name) + "/secure.json";
-    if (!Exists(path)) continue;
+    // Tokens are made once: one that is gone later was deleted on purpose.
+    const std::string mark = NodeFolder(node.name) + "/tokens-made";
+    if (!Exists(path) || Exists(mark) || node.step >= kSecureSteps || !node.alive) continue;
     ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kFileOctetsMax));
     ASSIGN_OR_RETURN(const NodeSecrets secrets, ReadNodeSecrets(text));
     if (!secrets.acl()) continue;
     if (!client) {
-      ASSIGN_OR_RETURN(const std::string first, MakeFirstToken());
-      client.emplace(Client(first));
+      ASSIGN_OR_RETURN(client, ManagementClient());
     }
     RETURN_IF_ERROR(MakeToken(*client, secrets.default_token, "questions of " + node.name,
                               "questions", kReads));
@@ -342,7 +387,8 @@ absl::Status Setup::MakeTokens() {
     std::string rules =
         absl::StrFormat("node \"%s\" { policy = \"write\" }\n%s", node.name, kReads);
     ASSIGN_OR_RETURN(const json entry, GetJson(*client, "catalog/node/" + node.name));
-    const json services = entry.value("Services", json::object());
+    const json services =
+        entry.is_object() ? entry.value("Services", json::object()) : json::object();
     for (const auto& [id, service] : services.items()) {
       const std::string name = service.value("Service", "");
       if (name.empty() || name == "consul") continue;
@@ -350,6 +396,7 @@ absl::Status Setup::MakeTokens() {
     }
     RETURN_IF_ERROR(MakeToken(*client, secrets.agent_token, "agent of " + node.name,
                               "agent-" + absl::StrReplaceAll(node.name, {{".", "-"}}), rules));
+    RETURN_IF_ERROR(ReplaceFile(mark, ""));
   }
   if (client) out_ << "==> Every agent has its tokens\n";
   return absl::OkStatus();
@@ -359,7 +406,14 @@ absl::Status Setup::MakeTokens() {
 
 absl::Status Setup::GiveToAgent(const std::string& path) const {
   struct stat owner {};
-  if (geteuid() != 0 || stat(agent_.data_dir.c_str(), &owner) != 0) return absl::OkStatus();
+  if (geteuid() != 0) return absl::OkStatus();
+  if (stat(agent_.data_dir.c_str(), &owner) != 0) {
+    // Of an agent that does not run: the user of the package.
+    const passwd* const user = agent_.name.empty() ? getpwnam("pharos") : nullptr;
+    if (user == nullptr) return absl::OkStatus();
+    owner.st_uid = user->pw_uid;
+    owner.st_gid = user->pw_gid;
+  }
   if (lchown(path.c_str(), owner.st_uid, owner.st_gid) == 0) return absl::OkStatus();
   return absl::InternalError(absl::StrCat(path, ": ", std::strerror(errno)));
 }
@@ -374,7 +428,7 @@ absl::Status Setup::WaitUntilBack(int step) {
       why = std::string(looked.message());
       continue;
     }
-    if (agent_.step != step) {
+    if (agent_.step != step || (step == kSecureSteps && secrets_->tls && !agent_.verifies_names)) {
       why = absl::StrFormat("the agent does not read %s (its -config-dir)", config_);
       continue;
     }
@@ -393,6 +447,18 @@ absl::Status Setup::TakeStep(int step) {
         "the tokens of this node are not made yet: run `pharos setup secure -yes` on the machine "
         "where you began");
   }
+  const bool servers_are_older =
+      agent_.self.value("/Stats/catalog/servers_acl_policy"_json_pointer, "") == "unknown";
+  if (servers_are_older && secrets_->acl() &&
+      agent_.self.value("/DebugConfig/CatalogReplica"_json_pointer, "") == "on-demand") {
+    return absl::FailedPreconditionError(
+        "this agent is on-demand, and its servers are too old to send it tokens; upgrade them "
+        "first");
+  }
+  return RestartWith(SecureSettings(*secrets_, folder_, step), step);
+}
+
+absl::Status Setup::WriteSettings(const std::string& settings) const {
   RETURN_IF_ERROR(GiveToAgent(folder_));
   for (const char* file : kFilesOfNode) {
     const std::string path = folder_ + "/" + file;
@@ -402,11 +468,21 @@ absl::Status Setup::TakeStep(int step) {
     RETURN_IF_ERROR(GiveToAgent(path));
   }
   const std::string path = config_ + "/secure.json";
-  const absl::StatusOr<std::string> before = ReadFile(path, kFileOctetsMax);
-  RETURN_IF_ERROR(ReplaceFile(path, SecureSettings(*secrets_, folder_, step)));
+  RETURN_IF_ERROR(ReplaceFile(path, settings));
   RETURN_IF_ERROR(GiveToAgent(path));
-  out_ << "==> Wrote " << path << "\n==> Restarting the agent; DNS questions wait\n" << std::flush;
-  absl::Status restarted = Client().Put("agent/reload", {{"restart", "1"}});
+  out_ << "==> Wrote " << path << "\n";
+  return absl::OkStatus();
+}
+
+absl::Status Setup::RestartWith(const std::string& settings, int step) {
+  const std::string path = config_ + "/secure.json";
+  const absl::StatusOr<std::string> before = ReadFile(path, kFileOctetsMax);
+  RETURN_IF_ERROR(WriteSettings(settings));
+  out_ << "==> Restarting the agent; DNS questions wait\n" << std::flush;
+  const QueryPairs restart = {{"restart", "1"}};
+  absl::Status restarted = Client().Put("agent/reload", restart);
+  if (!restarted.ok() && agent_.step > 0 && secrets_->acl())
+    restarted = Client(secrets_->recovery_token).Put("agent/reload", restart);
   if (!restarted.ok()) {
     // It goes on as it was, and so does the file.
     RETURN_IF_ERROR(before.ok() ? ReplaceFile(path, *before) : RemoveFile(path));
@@ -416,26 +492,168 @@ absl::Status Setup::TakeStep(int step) {
   return WaitUntilBack(step);
 }
 
-absl::StatusOr<int> Setup::Run(bool yes) {
+absl::StatusOr<int> Setup::JoinLate(bool yes, bool agent_runs) {
+  if (!yes) {
+    out_ << "The cluster was secured before this node came.\nNothing was changed. `pharos setup "
+            "secure -yes` gives it all settings at once.\n";
+    return kExitOk;
+  }
+  const std::string settings = SecureSettings(*secrets_, folder_, kSecureSteps);
+  if (!agent_runs) {
+    RETURN_IF_ERROR(WriteSettings(settings));
+    out_ << "No agent answers here. Start it, and run this command again to check it:\n  systemctl "
+            "start pharos\n";
+    return kExitOk;
+  }
+  RETURN_IF_ERROR(RestartWith(settings, kSecureSteps));
+  out_ << "==> This node has joined\n\n";
+  return Conclude();
+}
+
+absl::Status Setup::CheckServerNames() const {
+  ASSIGN_OR_RETURN(const json members, GetAsAgent("agent/members"));
+  std::vector<ProbedServer> servers = LivingServersOf(members);
+  if (self().server) {
+    for (ProbedServer& far :
+         LivingServersOf(GetAsAgent("agent/members", {{"wan", "1"}}).value_or(json::array()))) {
+      if (far.datacenter != agent_.datacenter) servers.push_back(std::move(far));
+    }
+  }
+  const TlsSettings files = {.ca_file = folder_ + "/ca.pem",
+                             .cert_file = folder_ + "/agent.pem",
+                             .key_file = folder_ + "/agent-key.pem"};
+  return ProbeServerNames(servers, files, agent_.domain);
+}
+
+absl::Status Setup::TurnOnServerNames(bool yes) {
+  if (!yes) {
+    out_ << "This agent takes any certificate of the CA for a server's.\nNothing was changed. "
+            "`pharos setup secure -yes` turns on verify_server_hostname.\n";
+    return absl::OkStatus();
+  }
+  if (!agent_.self.contains("/DebugConfig/VerifyServerHostname"_json_pointer)) {
+    return absl::FailedPreconditionError(
+        "the running agent is too old for verify_server_hostname; restart it first: pharos reload "
+        "-restart");
+  }
+  SecuredNode before_last = self();
+  before_last.step = 1;
+  if (const std::string waits = WaitsFor(nodes_, before_last); !waits.empty()) {
+    return absl::FailedPreconditionError("this node waits for " + waits);
+  }
+  RETURN_IF_ERROR(CheckServerNames());
+  const std::string path = config_ + "/secure.json";
+  ASSIGN_OR_RETURN(const std::string before, ReadFile(path, kFileOctetsMax));
+  const absl::StatusOr<std::string> settings = WithServerNames(before);
+  if (!settings.ok())
+    return absl::DataLossError(absl::StrCat(path, ": ", settings.status().message()));
+  RETURN_IF_ERROR(RestartWith(*settings, kSecureSteps));
+  out_ << "==> verify_server_hostname is on here\n\n";
+  return absl::OkStatus();
+}
+
+// One run -------------------------------------------------------------------------------------
+
+absl::StatusOr<int> Setup::Conclude() {
+  const bool begun =
+      std::ranges::any_of(nodes_, [](const SecuredNode& node) { return node.step > 0; });
+  const bool has_all = !begun && agent_.acl && agent_.tls && agent_.gossip;
+  const bool done = std::ranges::all_of(
+      nodes_, [](const SecuredNode& node) { return node.step >= kSecureSteps; });
+  std::vector<std::string> without_names;
+  for (const SecuredNode& node : nodes_) {
+    if (done && secrets_ && secrets_->tls && node.alive && !node.verifies_names)
+      without_names.push_back(node.name);
+  }
+  const std::string next = done ? absl::StrJoin(without_names, ", ") : WhoIsNext(nodes_);
+  if (!has_all && !next.empty()) out_ << "Next: `pharos setup secure -yes` on " << next << ".\n";
+  if (!has_all && (!done || !next.empty())) return kExitOk;
+  // A client may have heard of the servers' last step only just now.
+  RETURN_IF_ERROR(LookAtAgent());
+  ASSIGN_OR_RETURN(const json members, GetAsAgent("agent/members"));
+  const std::vector<Finding> open = FindOpenings(options_, agent_.self, members);
+  if (open.empty()) {
+    if (has_all) out_ << "This cluster has access control, TLS and encrypted gossip already.\n";
+    out_ << "==> A write without a token and connections without a certificate were refused\n"
+            "The cluster is secure. Who registers a service needs a token for it now:\n"
+            "  pharos acl token create -service-identity NAME\n";
+    return kExitOk;
+  }
+  out_ << "NOT SECURE. This command keeps the settings that you have made yourself; change them:\n";
+  for (const Finding& finding : open)
+    out_ << FormatProse({{"  *", absl::StrCat(finding.what, ". ", finding.means)}});
+  return kExitError;
+}
+
+absl::Status Setup::CheckCanBegin() const {
+  if (!self().server)
+    return absl::FailedPreconditionError("this agent is no server; expected to begin on one");
+  ASSIGN_OR_RETURN(const json datacenters, GetAsAgent("catalog/datacenters"));
+  if (datacenters.size() <= 1) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrFormat(
+      "this cluster has several datacenters, %s, and securing one would cut it off from the "
+      "others. Nothing was changed; see \"Several datacenters\" in docs/security.md",
+      datacenters.dump()));
+}
+
+absl::StatusOr<int> Setup::Add(const std::string& name, bool server, bool yes) {
+  RETURN_IF_ERROR(CheckCertificateName(name));
+  if (!is_first_machine()) {
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "%s has no CA; expected the -state-dir of the machine where you began", state_));
+  }
   RETURN_IF_ERROR(ReadOwnSecrets());
   RETURN_IF_ERROR(LookAtAgent());
   RETURN_IF_ERROR(LookAtCluster());
-  ShowCluster();
-  const bool begun = std::any_of(nodes_.begin(), nodes_.end(),
-                                 [](const SecuredNode& node) { return node.step > 0; });
-  if (!begun && agent_.acl && agent_.tls && agent_.gossip) {
-    out_ << "This cluster has access control, TLS and encrypted gossip already.\n";
+  if (!IsClosed(nodes_)) {
+    return absl::FailedPreconditionError(
+        "no server has taken the last step yet; let the machine join as usual, and run this "
+        "command without -add");
+  }
+  const auto known = std::ranges::find_if(
+      nodes_, [&name](const SecuredNode& node) { return absl::EqualsIgnoreCase(node.name, name); });
+  if (known != nodes_.end() && known->alive && known->step > 0) {
+    return absl::AlreadyExistsError(absl::StrFormat("%s is in the cluster already", known->name));
+  }
+  if (!yes) {
+    out_ << "Would make " << NodeFolder(name) << ".\nNothing was changed. With -yes it is done.\n";
     return kExitOk;
   }
+  if (known != nodes_.end()) nodes_.erase(known);
+  nodes_.push_back({.name = name, .address = {}, .server = server, .alive = true});
+  RETURN_IF_ERROR(MakeFolders());
+  RETURN_IF_ERROR(MakeTokens());
+  SayWhereFoldersGo({nodes_.back()});
+  out_ << "Next: `pharos setup secure -yes` on " << name << ".\n";
+  return kExitOk;
+}
+
+absl::StatusOr<int> Setup::Run(bool yes) {
+  RETURN_IF_ERROR(ReadOwnSecrets());
+  const absl::Status looked = LookAtAgent();
+  if (secrets_ && secrets_->late && agent_.step < kSecureSteps) {
+    if (looked.ok()) return JoinLate(yes, true);
+    if (absl::IsUnavailable(looked) && !Exists(config_ + "/secure.json"))
+      return JoinLate(yes, false);
+  }
+  RETURN_IF_ERROR(looked);
+  RETURN_IF_ERROR(LookAtCluster());
+  ShowCluster();
+  RETURN_IF_ERROR(Advance(yes));
+  return Conclude();
+}
+
+absl::Status Setup::Advance(bool yes) {
+  const bool begun = std::any_of(nodes_.begin(), nodes_.end(),
+                                 [](const SecuredNode& node) { return node.step > 0; });
+  if (!begun && agent_.acl && agent_.tls && agent_.gossip) return absl::OkStatus();
   const bool first = is_first_machine() || (!begun && !secrets_);
   if (!first && !secrets_) {
     return absl::FailedPreconditionError(
         absl::StrFormat("%s is missing: copy it from the machine where you began (%s there)",
                         folder_, NodeFolder(agent_.name)));
   }
-  if (first && !is_first_machine() && !self().server) {
-    return absl::FailedPreconditionError("this agent is no server; expected to begin on one");
-  }
+  if (first && !begun) RETURN_IF_ERROR(CheckCanBegin());
   const int step = agent_.step + 1;
   const std::string waits = step > kSecureSteps ? "" : WaitsFor(nodes_, self());
   if (!yes) {
@@ -462,18 +680,12 @@ absl::StatusOr<int> Setup::Run(bool yes) {
       out_ << absl::StrFormat("==> Step %d of %d is done here\n\n", step, kSecureSteps);
       RETURN_IF_ERROR(LookAtCluster());
     }
-    if (first && !begun) SayWhereFoldersGo();
+    if (first && (!begun || IsClosed(nodes_))) SayWhereFoldersGo(nodes_);
   }
   if (step <= kSecureSteps && !waits.empty()) out_ << "This node waits for " << waits << ".\n";
-  const std::string next = WhoIsNext(nodes_);
-  if (!next.empty()) {
-    out_ << "Next: `pharos setup secure -yes` on " << next << ".\n";
-  } else if (std::all_of(nodes_.begin(), nodes_.end(),
-                         [](const SecuredNode& node) { return node.step >= kSecureSteps; })) {
-    out_ << "The cluster is secure. Who registers a service needs a token for it now:\n"
-            "  pharos acl token create -service-identity NAME\n";
-  }
-  return kExitOk;
+  const bool lacks_names =
+      step > kSecureSteps && secrets_ && secrets_->tls && !agent_.verifies_names;
+  return lacks_names ? TurnOnServerNames(yes) : absl::OkStatus();
 }
 
 }  // namespace
@@ -484,7 +696,11 @@ int RunSetupSecure(Arguments arguments, const Streams& streams) {
       "control, TLS and encrypted gossip, without a gap in DNS. Run it on a server first, then on "
       "every machine until it says that all is done; it can be left at any time. Shows what is "
       "next; with -yes does it.",
-      {{"config-dir", "folder", "The agent's -config-dir; /etc/pharos.d unless given."},
+      {{"add", "node",
+        "On the first machine: make the folder and the tokens of a machine that is to join the "
+        "secure cluster."},
+       {"server", "", "With -add: that machine is a server."},
+       {"config-dir", "folder", "The agent's -config-dir; /etc/pharos.d unless given."},
        {"state-dir", "folder",
         "Where the first machine keeps the CA, the first token and the folders of the nodes; "
         "/var/lib/pharos-setup/secure unless given."},
@@ -492,7 +708,9 @@ int RunSetupSecure(Arguments arguments, const Streams& streams) {
       "FAILED", arguments, streams,
       [](const ApiClient&, const ParsedFlags& parsed, std::ostream& out) -> absl::StatusOr<int> {
         ASSIGN_OR_RETURN(ApiOptions options, ReadApiOptions(parsed, ReadProcessEnvironment));
-        return Setup(std::move(options), parsed, out).Run(parsed.Has("yes"));
+        Setup setup(std::move(options), parsed, out);
+        if (parsed.Last("add").empty()) return setup.Run(parsed.Has("yes"));
+        return setup.Add(std::string(parsed.Last("add")), parsed.Has("server"), parsed.Has("yes"));
       });
 }
 

@@ -29,7 +29,8 @@ std::string WriteNodeSecrets(const NodeSecrets& secrets) {
                {"TLS", secrets.tls},
                {"AgentToken", secrets.agent_token},
                {"DefaultToken", secrets.default_token},
-               {"RecoveryToken", secrets.recovery_token}})
+               {"RecoveryToken", secrets.recovery_token},
+               {"Late", secrets.late}})
              .dump(2) +
          "\n";
 }
@@ -51,6 +52,7 @@ absl::StatusOr<NodeSecrets> ReadNodeSecrets(const std::string& text) {
       read("TLS", secrets.tls) && read("AgentToken", secrets.agent_token) &&
       read("DefaultToken", secrets.default_token) && read("RecoveryToken", secrets.recovery_token);
   if (!whole) return absl::DataLossError("it is not what `pharos setup secure` wrote");
+  read("Late", secrets.late);  // Earlier versions did not write it.
   return secrets;
 }
 
@@ -63,11 +65,10 @@ std::string SecureSettings(const NodeSecrets& secrets, const std::string& folder
     settings["encrypt_verify_incoming"] = demands;
   }
   if (secrets.tls) {
-    settings["tls"]["internal_rpc"] = {{"ca_file", folder + "/ca.pem"},
-                                       {"cert_file", folder + "/agent.pem"},
-                                       {"key_file", folder + "/agent-key.pem"},
-                                       {"verify_outgoing", uses},
-                                       {"verify_incoming", demands}};
+    settings["tls"]["internal_rpc"] = {
+        {"ca_file", folder + "/ca.pem"},         {"cert_file", folder + "/agent.pem"},
+        {"key_file", folder + "/agent-key.pem"}, {"verify_outgoing", uses},
+        {"verify_server_hostname", uses},        {"verify_incoming", demands}};
   }
   if (secrets.acl()) {
     // Tokens come with the last step: whoever has one may do what it allows and no more.
@@ -80,6 +81,21 @@ std::string SecureSettings(const NodeSecrets& secrets, const std::string& folder
         {"enabled", true}, {"default_policy", demands ? "deny" : "allow"}, {"tokens", tokens}};
   }
   return settings.dump(2) + "\n";
+}
+
+absl::StatusOr<std::string> WithServerNames(const std::string& settings) {
+  json given = json::parse(settings, nullptr, false);
+  const json::json_pointer port("/tls/internal_rpc");
+  if (!given.is_object() || !given.contains(port) || !given[port].is_object()) {
+    return absl::DataLossError("it has no tls.internal_rpc, as `pharos setup secure` writes it");
+  }
+  given[port]["verify_server_hostname"] = true;
+  return given.dump(2) + "\n";
+}
+
+bool IsClosed(const std::vector<SecuredNode>& nodes) {
+  return std::ranges::any_of(
+      nodes, [](const SecuredNode& node) { return node.server && node.step >= kSecureSteps; });
 }
 
 std::string WaitsFor(const std::vector<SecuredNode>& nodes, const SecuredNode& self) {
@@ -97,6 +113,8 @@ std::string WaitsFor(const std::vector<SecuredNode>& nodes, const SecuredNode& s
   }
   const auto behind = NamesOf(nodes, [&](const SecuredNode& node) {
     if (!is_other(node)) return false;
+    // One that has come late begins with the last step, and holds nobody up.
+    if (node.step == 0 && IsClosed(nodes)) return false;
     if (node.step < next - 1) return true;
     // Access control begins at the servers, which have the tokens, and refuses at the others first,
     // as those need their tokens before any server asks for one.

@@ -25,6 +25,7 @@ struct NodeSecrets {
   bool tls = false;        // False: the same of TLS.
   // Empty: access control was on already.
   std::string agent_token, default_token, recovery_token;
+  bool late = false;  // The cluster is secure already, so the node begins with the last step.
 
   bool acl() const { return !agent_token.empty(); }
 };
@@ -34,11 +35,19 @@ absl::StatusOr<NodeSecrets> ReadNodeSecrets(const std::string& text);
 // The configuration after `step`, as JSON. `folder` is where the node's certificates are.
 std::string SecureSettings(const NodeSecrets& secrets, const std::string& folder, int step);
 
+// `settings` as an earlier version wrote them, with verify_server_hostname. Other keys stay as they
+// are.
+absl::StatusOr<std::string> WithServerNames(const std::string& settings);
+
 struct SecuredNode {
   std::string name, address;
   bool server = false, alive = false;
   int step = 0;
+  bool verifies_names = false;  // verify_server_hostname
 };
+
+// Whether a node that has taken no step can no longer reach the servers.
+bool IsClosed(const std::vector<SecuredNode>& nodes);
 
 // Why `self` cannot take its next step yet; empty: it can.
 std::string WaitsFor(const std::vector<SecuredNode>& nodes, const SecuredNode& self);

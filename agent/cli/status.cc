@@ -163,7 +163,7 @@ absl::StatusOr<int> Show(const ApiClient& client, const ParsedFlags&, std::ostre
 
   const json statistics = self.value("Stats", json::object());
   const json of_agent = statistics.value("agent", json::object());
-  for (const char* key : {"not_healthy", "dns_token_error"}) {
+  for (const char* key : {"not_healthy", "dns_token_error", "permission_error"}) {
     if (const std::string why = of_agent.value(key, ""); !why.empty()) reasons.push_back(why);
   }
   // A server may be the first of its pool; a client has nobody to notice its end.

@@ -11,8 +11,8 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "agent/cli/api_command.h"
-#include "agent/cli/certificate_authority.h"
 #include "agent/cli/node_commands.h"
+#include "base/certificate_authority.h"
 #include "base/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
@@ -235,6 +235,7 @@ std::string Advice(const Holder& holder) {
       "    verify_incoming = true\n"
       "    verify_outgoing = true\n"
       "  }\n"
+      "  internal_rpc { verify_server_hostname = true }\n"
       "}\n",
       AuthorityName(holder.domain), holder.datacenter, holder.domain);
 }

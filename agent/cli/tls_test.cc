@@ -11,8 +11,8 @@
 #include <memory>
 #include <sstream>
 
-#include "agent/cli/certificate_authority.h"
 #include "agent/cli/node_commands.h"
+#include "base/certificate_authority.h"
 #include "base/file.h"
 
 namespace pharos::agent {

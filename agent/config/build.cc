@@ -15,6 +15,7 @@
 #include "agent/config/build_limits.h"
 #include "agent/config/build_recursion.h"
 #include "agent/config/build_telemetry.h"
+#include "agent/config/build_tls.h"
 #include "agent/config/build_zone.h"
 #include "agent/config/home_path.h"
 #include "agent/config/int_max.h"
@@ -224,27 +225,6 @@ void BuildDns(const Settings& settings, const Machine& machine, Config& config) 
   }
 }
 
-void BuildTls(const Settings& settings, Config& config, BuildNotes& notes) {
-  const auto read = [&](const std::string& name, std::string& target) {
-    settings.Read(name, target);
-    settings.Read(absl::StrCat("tls.defaults.", name), target);
-    settings.Read(absl::StrCat("tls.https.", name), target);
-  };
-  read("ca_file", config.tls.ca_file);
-  read("ca_path", config.tls.ca_path);
-  read("cert_file", config.tls.cert_file);
-  read("key_file", config.tls.key_file);
-  const bool no_certificate = config.tls.cert_file.empty() || config.tls.key_file.empty();
-  if (config.ports.https > 0 && no_certificate) {
-    const std::string_view missing = !config.tls.key_file.empty()    ? "cert_file is"
-                                     : !config.tls.cert_file.empty() ? "key_file is"
-                                                                     : "cert_file and key_file are";
-    notes.warnings.push_back(settings.Located(
-        "ports.https", absl::StrFormat("ports.https is %d but %s not set: HTTPS is not started",
-                                       config.ports.https, missing)));
-  }
-}
-
 void BuildDefinitions(const Settings& settings, const SourceNames& names, Problems& problems,
                       Config& config, BuildNotes& notes) {
   settings.Read("enable_script_checks", config.enable_script_checks);
@@ -293,7 +273,7 @@ Config BuildConfig(const Value& tree, const SourceNames& names, const Machine& m
   BuildDnsLimits(settings, config);
   BuildQueryTaps(settings, config);
   BuildHttp(settings, config);
-  BuildGrpc(settings, config, notes);
+  BuildGrpc(settings, config);
   BuildGossip(settings, machine, config);
   BuildTls(settings, config, notes);
   BuildLog(settings, config);

@@ -60,16 +60,11 @@ void BuildAcl(const Settings& settings, Config& config, BuildNotes& notes) {
   settings.Read("acl.tokens.config_file_service_registration", acl.file_registration_token);
   ReadEither(settings, "acl_master_token", "acl.tokens.master", acl.initial_management_token);
   settings.Read("acl.tokens.initial_management", acl.initial_management_token);
-  if (acl.enabled && config.cluster.replica == CatalogReplica::kOnDemand) {
-    settings.Problem("acl.enabled",
-                     "acl.enabled is true, and catalog_replica is \"on-demand\": such an agent "
-                     "knows no tokens; expected catalog_replica = \"full\"");
-  }
   if (acl.deny && !acl.enabled) {
     notes.warnings.push_back(settings.Located(
         "acl.default_policy",
         "acl.default_policy is \"deny\" and has no effect: acl.enabled is not true, and whoever "
-        "reaches this agent may read and write everything"));
+        "reaches this agent may read and write everything, unless its servers have ACLs on"));
   }
 }
 

@@ -14,24 +14,6 @@ constexpr int64_t kInflightBytesLeast = int64_t{64} << 10;
 constexpr int64_t kOctetsLeast = int64_t{1} << 20;
 constexpr int64_t kOctetsMost = int64_t{16} << 30;
 
-// Files and rules of TLS between servers: those of all, or their own.
-void BuildInternalTls(const Settings& settings, ClusterConfig& cluster) {
-  const auto read = [&settings](std::string_view name, auto& target) {
-    for (const char* where : {"", "tls.defaults.", "tls.internal_rpc."}) {
-      settings.Read(absl::StrCat(where, std::string(name)), target);
-    }
-  };
-  read("ca_file", cluster.tls.ca_file);
-  read("ca_path", cluster.tls.ca_path);
-  read("cert_file", cluster.tls.cert_file);
-  read("key_file", cluster.tls.key_file);
-  read("verify_incoming", cluster.verify_incoming);
-  read("verify_outgoing", cluster.verify_outgoing);
-  bool rpc = false;
-  settings.Read("verify_incoming_rpc", rpc);
-  cluster.verify_incoming |= rpc;
-}
-
 void BuildReplica(const Settings& settings, const Config& config, ClusterConfig& cluster) {
   std::string replica = "full";
   settings.Read("catalog_replica", replica);
@@ -72,7 +54,9 @@ void BuildCluster(const Settings& settings, Config& config) {
   settings.ReadInt("autopilot.min_quorum", 0, kIntMax, cluster.autopilot.min_quorum);
   settings.Read("autopilot.server_stabilization_time", cluster.autopilot.server_stabilization_time);
   BuildReplica(settings, config, cluster);
-  BuildInternalTls(settings, cluster);
+  settings.ReadInt("limits.rpc_max_conns_per_client", std::numeric_limits<int>::min(), kIntMax,
+                   cluster.connections_per_client_max);
+  settings.Read("limits.rpc_handshake_timeout", cluster.handshake_timeout);
 }
 
 }  // namespace pharos::agent

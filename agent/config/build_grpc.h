@@ -8,6 +8,6 @@
 namespace pharos::agent {
 
 // Reads tls.grpc and grpc_config into `config`, whose ports are known.
-void BuildGrpc(const Settings& settings, Config& config, BuildNotes& notes);
+void BuildGrpc(const Settings& settings, Config& config);
 
 }  // namespace pharos::agent

@@ -16,26 +16,6 @@ constexpr int kHeadOctetsMin = 1024;
 constexpr int kThreadsMax = 256;
 constexpr int kOutputOctetsMax = 64 * 1024;
 
-void BuildHttpTls(const Settings& settings, HttpConfig& http) {
-  bool everywhere = false;
-  settings.Read("verify_incoming", everywhere);
-  settings.Read("tls.defaults.verify_incoming", everywhere);
-  http.verify_incoming = everywhere;
-  settings.Read("tls.https.verify_incoming", http.verify_incoming);
-  bool https = false;
-  settings.Read("verify_incoming_https", https);
-  http.verify_incoming |= https;
-  for (const char* path :
-       {"tls_min_version", "tls.defaults.tls_min_version", "tls.https.tls_min_version"}) {
-    settings.Read(path, http.tls_min_version);
-  }
-  for (const char* path :
-       {"tls_cipher_suites", "tls.defaults.tls_cipher_suites", "tls.https.tls_cipher_suites"}) {
-    settings.Read(path, http.tls_cipher_suites);
-  }
-  settings.Read("tls_prefer_server_cipher_suites", http.tls_prefer_server_cipher_suites);
-}
-
 void CheckCidrs(const Settings& settings, const HttpConfig& http) {
   for (const std::string& block : http.allow_write_http_from) {
     if (Cidr::Parse(block)) continue;
@@ -84,7 +64,6 @@ void BuildHttp(const Settings& settings, Config& config) {
   settings.Read("unix_sockets.user", http.unix_user);
   settings.Read("unix_sockets.group", http.unix_group);
   settings.Read("unix_sockets.mode", http.unix_mode);
-  BuildHttpTls(settings, http);
   (void)ReadUiSettings(settings);  // For what is wrong with them.
 
   ChecksConfig& checks = config.checks_config;

@@ -13,6 +13,7 @@
 #include "base/cidr.h"
 #include "base/ip_address.h"
 #include "base/log.h"
+#include "base/tls_settings.h"
 #include "cluster/gossip/profile.h"
 #include "dns/forward/forward_zone.h"
 #include "dns/querylog/observer_options.h"
@@ -113,10 +114,6 @@ struct DnsConfig {
   dns::QueryLogOptions query_log;
 };
 
-struct TlsFiles {
-  std::string ca_file, ca_path, cert_file, key_file;
-};
-
 struct HttpConfig {
   std::vector<std::string> block_endpoints;        // Path prefixes that are answered 403.
   TextPairs response_headers;                      // Added to every response.
@@ -128,10 +125,7 @@ struct HttpConfig {
   absl::Duration https_handshake_timeout = absl::Seconds(5);
   absl::Duration query_time = absl::Minutes(5);  // That a blocking query waits unless it says.
   absl::Duration query_time_max = absl::Minutes(10);
-  bool verify_incoming = false;  // HTTPS clients need a certificate of ours.
-  std::string tls_min_version = "tls12";
-  std::string tls_cipher_suites;  // Names of IANA for TLS 1.2 and before; empty: OpenSSL's choice.
-  bool tls_prefer_server_cipher_suites = false;
+  bool verify_incoming = false;                  // HTTPS clients need a certificate of ours.
   std::string unix_user, unix_group, unix_mode;  // Of Unix sockets.
   bool use_cache = true;                         // Whether ?cached is listened to.
   bool allow_unprintable_paths = false;
@@ -140,7 +134,7 @@ struct HttpConfig {
 };
 
 struct GrpcConfig {
-  TlsFiles tls;                  // Of ports.grpc_tls.
+  TlsSettings tls;               // Of ports.grpc_tls.
   bool verify_incoming = false;  // Its clients need a certificate of ours.
   // A connection that is silent for so long is pinged, and given up when no answer comes in time.
   absl::Duration keepalive_interval = absl::Milliseconds(400);
@@ -201,6 +195,13 @@ struct PartsConfig {
   int64_t octets_max = int64_t{64} << 20;
 };
 
+struct AutoEncryptConfig {
+  std::vector<std::string> dns_san, ip_san;  // Of a client; `tls.issued` says whether it asks.
+  bool allow_tls = false;                    // Of a server, as is the rest.
+  std::string root_cert, private_key;        // PEM; empty: it signs with its own key.
+  absl::Duration lifetime = absl::Hours(72);
+};
+
 struct ClusterConfig {
   std::vector<std::string> retry_join;  // Addresses or host names, with or without a port.
   int raft_multiplier = 5;              // 1 to 10: of the times of elections.
@@ -216,8 +217,11 @@ struct ClusterConfig {
   CatalogReplica replica = CatalogReplica::kFull;
   std::vector<std::string> prefetch_services;  // Of which an on-demand agent always has all.
   PartsConfig parts;
-  TlsFiles tls;  // Between servers.
-  bool verify_incoming = false, verify_outgoing = false;
+  TlsSettings tls;  // Between servers.
+  bool verify_incoming = false, verify_outgoing = false, verify_server_hostname = false;
+  AutoEncryptConfig auto_encrypt;
+  int connections_per_client_max = 0;  // On the servers' port; 0: no limit.
+  absl::Duration handshake_timeout;    // Zero: not given.
 };
 
 // What counts while no server can be reached (`acl.down_policy`).
@@ -266,7 +270,7 @@ struct Config {
   HttpConfig http;
   GrpcConfig grpc;
   ChecksConfig checks_config;
-  TlsFiles tls;
+  TlsSettings tls;
   GossipConfig gossip;
   AclConfig acl;
   LogOptions log;

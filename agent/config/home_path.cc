@@ -52,7 +52,7 @@ void ExpandHomePaths(const std::string& home, Config& config, std::vector<std::s
   expand("dnstap.socket", config.dns.dnstap.socket);
   expand("dns_config.recursor_ca_file", config.dns.recursor_ca_file);
   expand("dns_config.recursor_ca_path", config.dns.recursor_ca_path);
-  for (TlsFiles* tls : {&config.tls, &config.grpc.tls, &config.cluster.tls}) {
+  for (TlsSettings* tls : {&config.tls, &config.grpc.tls, &config.cluster.tls}) {
     expand("ca_file", tls->ca_file);
     expand("ca_path", tls->ca_path);
     expand("cert_file", tls->cert_file);

@@ -187,9 +187,18 @@ void KeepWhatWasStarted(const Config& running, Config& next) {
   next.tagged_addresses = running.tagged_addresses;
   next.addresses = running.addresses;
   next.gossip = running.gossip;
-  // gRPC reads its certificates anew, but from where they were.
+  // Whether a port has TLS at all is settled at the start.
+  const auto reloaded = [](const TlsSettings& before, const TlsSettings& after) {
+    const bool is_alike =
+        before.has_certificate() == after.has_certificate() && before.issued == after.issued;
+    return is_alike ? after : before;
+  };
+  TlsSettings peers = reloaded(running.cluster.tls, next.cluster.tls);
+  TlsSettings grpc = reloaded(running.grpc.tls, next.grpc.tls);
   next.cluster = running.cluster;
+  next.cluster.tls = std::move(peers);
   next.grpc = running.grpc;
+  next.grpc.tls = std::move(grpc);
 }
 
 void SetPosition(Value& value, const Position& at) {

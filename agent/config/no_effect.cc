@@ -16,28 +16,21 @@ struct Consequence {
   std::string_view follows;
 };
 
-constexpr std::string_view kAnyCertificate =
-    "the name in a server's certificate is not looked at: any certificate that the authority of "
-    "ca_file has signed passes for a server's";
+constexpr std::string_view kNoRateLimit = "the rate limit is not enforced";
 constexpr std::string_view kNotSent =
     "no metrics are sent there; they are at /v1/agent/metrics, also for Prometheus";
 constexpr std::string_view kVotes =
     "this server votes as every other does, and counts for the quorum";
 
-// Of a group (GroupOf) the first that is set is named.
 constexpr Consequence kConsequences[] = {
     {"audit", "no audit log is written"},
-    {"auto_config", "this agent is given no configuration by the servers; write it into its files"},
-    {"auto_encrypt.tls",
-     "this agent is given no certificate by the servers; where they have verify_incoming, set "
-     "cert_file and key_file"},
-    {"auto_encrypt.allow_tls",
-     "this server gives no certificates to other agents; where it has verify_incoming, they need "
-     "cert_file and key_file"},
+    {"auto_config",
+     "the servers give this agent no gossip key, token or certificate; set encrypt, "
+     "acl.tokens.agent and auto_encrypt.tls in its files"},
     {"auto_reload_config", "files are not watched; a change needs a reload"},
-    {"verify_server_hostname", kAnyCertificate},
-    {"tls.defaults.verify_server_hostname", kAnyCertificate},
-    {"tls.internal_rpc.verify_server_hostname", kAnyCertificate},
+    {"limits.request_limits.read_rate", kNoRateLimit},
+    {"limits.request_limits.write_rate", kNoRateLimit},
+    {"limits.rpc_rate", kNoRateLimit},
     {"non_voting_server", kVotes},
     {"read_replica", kVotes},
     {"segment", "there are no network segments; this agent is in the pool of all"},
@@ -67,6 +60,8 @@ bool IsFalse(const Value* value) {
 // Whether what a key asks for is so without it.
 bool IsSoAnyway(const Value& tree, std::string_view path, const Value& value) {
   if (path.starts_with("acl.") && IsFalse(tree.FindPath("acl.enabled"))) return true;
+  // Consul needs it for auto_encrypt, which reads its `ca_config`.
+  if (path == "connect" && tree.FindPath("auto_encrypt.allow_tls") != nullptr) return true;
   if (value.is(Value::Kind::kBool)) {
     const bool so = std::ranges::find(kSoWhenTrue, path) != std::end(kSoWhenTrue);
     return value.boolean == so;
@@ -76,12 +71,6 @@ bool IsSoAnyway(const Value& tree, std::string_view path, const Value& value) {
   return (value.is(Value::Kind::kText) && value.text.empty()) ||
          (value.is(Value::Kind::kList) && value.list.empty()) ||
          (value.is(Value::Kind::kMap) && value.map.empty());
-}
-
-// The keys of the schema that others stand in: `auto_encrypt` is warned of as a whole.
-std::string_view GroupOf(std::string_view path) {
-  constexpr std::string_view kGroup = "auto_encrypt";
-  return path.starts_with(kGroup) ? kGroup : path;
 }
 
 }  // namespace
@@ -98,12 +87,12 @@ NoEffect FindNoEffect(const Value& tree, const SourceNames& names, uint32_t igno
   };
   std::vector<std::string_view> warned;
   const auto was_warned_of = [&warned](std::string_view path) {
-    return std::ranges::find(warned, GroupOf(path)) != warned.end();
+    return std::ranges::find(warned, path) != warned.end();
   };
   for (const auto& [path, follows] : kConsequences) {
     const Value* value = find_vain(path);
-    if (value == nullptr || was_warned_of(path)) continue;
-    warned.push_back(GroupOf(path));
+    if (value == nullptr) continue;
+    warned.push_back(path);
     found.warnings.push_back(AtPosition(names[value->at.source], value->at,
                                         absl::StrFormat("%s has no effect: %s", path, follows)));
   }

@@ -93,15 +93,14 @@ TEST(PublishedConfigurations, Load) {
           acl { enabled = true  default_policy = "deny"  enable_token_persistence = true }
           performance { raft_multiplier = 1 }
           retry_join = ["10.0.2.11"])",
-       {"auto_encrypt.allow_tls has no effect: this server gives no certificates",
-        "verify_server_hostname has no effect: the name in a server's certificate"}},
+       {}},
       {"its client",
        "consul.hcl",
        R"(data_dir = "/opt/consul"
           tls { defaults { ca_file = "/etc/consul.d/ca.pem" verify_outgoing = true } }
           auto_encrypt = { tls = true }
           retry_join = ["server.example"])",
-       {"auto_encrypt.tls has no effect: this agent is given no certificate"}},
+       {}},
       {"the configuration of a Helm chart",
        "server.json",
        R"({"bind_addr":"0.0.0.0","bootstrap_expect":1,"client_addr":"0.0.0.0",

@@ -22,7 +22,7 @@ struct ConfiguredListener {
 };
 
 std::vector<ConfiguredListener> EnabledListeners(const Config& config) {
-  const auto port_with = [](int port, const TlsFiles& tls) {
+  const auto port_with = [](int port, const TlsSettings& tls) {
     return tls.cert_file.empty() || tls.key_file.empty() ? -1 : port;
   };
   std::vector<ConfiguredListener> listeners = {

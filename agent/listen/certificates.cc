@@ -52,14 +52,14 @@ std::string StampOf(const std::string& path) {
 
 std::vector<CertificateFile> CertificatesOf(const Config& config) {
   std::vector<CertificateFile> files;
-  const auto add = [&files](const std::string& part, const TlsFiles& tls, bool shows_ca) {
+  const auto add = [&files](const std::string& part, const TlsSettings& tls, bool shows_ca) {
     const auto add_one = [&](const char* key, const std::string& path, bool authorities) {
       const bool known = std::any_of(files.begin(), files.end(),
                                      [&path](const auto& file) { return file.path == path; });
       if (!path.empty() && !known) files.push_back({part + key, path, authorities});
     };
     if (tls.cert_file.empty() || tls.key_file.empty()) return;
-    add_one("cert_file", tls.cert_file, false);
+    if (!tls.issued) add_one("cert_file", tls.cert_file, false);
     if (shows_ca) add_one("ca_file", tls.ca_file, true);
   };
   if (config.ports.grpc_tls > 0) add("tls.grpc.", config.grpc.tls, config.grpc.verify_incoming);

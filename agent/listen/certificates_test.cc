@@ -64,7 +64,8 @@ TEST(JudgeCertificates, SaysWhatHasExpiredOrSoonWill) {
 
 TEST(CertificatesOf, NamesEachFileInUseOnce) {
   Config config;
-  const TlsFiles files = {.ca_file = "ca", .ca_path = "", .cert_file = "cert", .key_file = "key"};
+  const TlsSettings files = {
+      .ca_file = "ca", .ca_path = "", .cert_file = "cert", .key_file = "key"};
   config.grpc.tls = config.cluster.tls = files;
   config.cluster.verify_incoming = true;
   config.ports.grpc_tls = -1;

@@ -71,21 +71,24 @@ absl::Status DnsListener::Serve(const Config& config) {
   dns::ServerOptions options = MakeServerOptions(config);
   options.handed = &sockets;
   if (restarted_) WaitForCatalog();
+  // A change of the source waits until the threads are there to take it.
+  const auto starting = std::make_shared<std::mutex>();
+  const auto take = [this, starting](const VisibleCatalog::Source& next) {
+    const std::lock_guard started(*starting);
+    if (server_ == nullptr) return;
+    server_->ForEachThread([&next](dns::ThreadHandler& handler, int) {
+      WorkerOf(handler).SetCatalog(*next.catalog, *next.freshness);
+      WorkerOf(handler).SetRights(next.rights);
+    });
+  };
+  if (sources_->visible != nullptr) source_ = sources_->visible->OnSource(take);
+  const std::lock_guard lock(*starting);
   const VisibleCatalog::Source source = ShownSource();
   ASSIGN_OR_RETURN(server_, dns::Server::Start(options, [&](Loop& loop, int thread) {
                      return MakeWorker(config, source, loop, thread);
                    }));
   shown_cache_ = cache_.Serve(*server_, *resolver_);
   FollowNetwork();
-  VisibleCatalog* const visible = sources_->visible;
-  if (visible == nullptr) return absl::OkStatus();
-  const auto take = [this](const VisibleCatalog::Source& next) {
-    server_->ForEachThread([&next](dns::ThreadHandler& handler, int) {
-      WorkerOf(handler).SetCatalog(*next.catalog, *next.freshness);
-    });
-  };
-  source_ = visible->OnSource(take);
-  take(visible->source());  // As it may have changed since.
   return absl::OkStatus();
 }
 
@@ -140,7 +143,7 @@ std::unique_ptr<dns::Worker> DnsListener::MakeWorker(const Config& config,
   worker->SetOptions(MakeWorkerOptions(config));
   worker->SetRemote(MakeRemoteSource(loop));
   worker->SetFreshness(*source.freshness);
-  if (sources_->visible != nullptr) worker->SetRights(&sources_->visible->rights());
+  worker->SetRights(source.rights);
   worker->SetObservers(taps_->MakeObservers(thread));
   worker->SetNames(names_[static_cast<size_t>(thread)]);
   return worker;

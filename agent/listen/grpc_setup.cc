@@ -23,11 +23,9 @@ std::vector<std::string> GrpcAddresses(const std::vector<ListenAddress>& address
 rpc::ServerOptions MakeGrpcOptions(const Config& config) {
   rpc::ServerOptions options;
   options.addresses = GrpcAddresses(config.addresses.grpc, config.ports.grpc);
-  options.tls = {.ca_file = config.grpc.tls.ca_file,
-                 .cert_file = config.grpc.tls.cert_file,
-                 .key_file = config.grpc.tls.key_file,
-                 .verify_clients = config.grpc.verify_incoming};
-  if (!options.tls.cert_file.empty() && !options.tls.key_file.empty()) {
+  options.tls = config.grpc.tls;
+  options.verify_clients = config.grpc.verify_incoming;
+  if (options.tls.has_certificate()) {
     options.tls_addresses = GrpcAddresses(config.addresses.grpc_tls, config.ports.grpc_tls);
   }
   options.datacenter = config.datacenter;

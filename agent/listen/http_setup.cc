@@ -27,19 +27,6 @@ void AddListeners(const std::vector<ListenAddress>& addresses, int port, bool tl
 
 }  // namespace
 
-http::TlsOptions MakeHttpTlsOptions(const Config& config) {
-  http::TlsOptions tls;
-  tls.cert_file = config.tls.cert_file;
-  tls.key_file = config.tls.key_file;
-  tls.ca_file = config.tls.ca_file;
-  tls.ca_path = config.tls.ca_path;
-  tls.verify_clients = config.http.verify_incoming;
-  tls.min_version = config.http.tls_min_version;
-  tls.cipher_suites = config.http.tls_cipher_suites;
-  tls.prefer_server_cipher_suites = config.http.tls_prefer_server_cipher_suites;
-  return tls;
-}
-
 http::ServerOptions MakeHttpOptions(const Config& config) {
   http::ServerOptions options;
   const bool has_certificate = !config.tls.cert_file.empty() && !config.tls.key_file.empty();
@@ -48,7 +35,8 @@ http::ServerOptions MakeHttpOptions(const Config& config) {
   }
   if (config.ports.https > 0 && has_certificate) {
     AddListeners(config.addresses.https, config.ports.https, true, options.listen);
-    options.tls = MakeHttpTlsOptions(config);
+    options.tls = config.tls;
+    options.verify_clients = config.http.verify_incoming;
   }
   options.unix_sockets = {.user = config.http.unix_user,
                           .group = config.http.unix_group,
@@ -61,11 +49,20 @@ http::ServerOptions MakeHttpOptions(const Config& config) {
   options.connections_max =
       std::min(options.connections_max, DescriptorsForClients(DescriptorLimit()));
   options.connections_per_client_max = config.http.connections_per_client_max;
-  options.response_headers = config.http.response_headers;
-  // Which clients look at before they trust a list.
-  options.response_headers.emplace_back("X-Consul-Default-Acl-Policy",
-                                        config.acl.enabled && config.acl.deny ? "deny" : "allow");
   return options;
+}
+
+std::function<const TextPairs&()> MakeResponseHeaders(const Config& config,
+                                                      const acl::AccessControl& access) {
+  const auto with_policy = [&config](const char* policy) {
+    TextPairs headers = config.http.response_headers;
+    // Which clients look at before they trust a list.
+    headers.emplace_back("X-Consul-Default-Acl-Policy", policy);
+    return headers;
+  };
+  return [&access, allow = with_policy("allow"), deny = with_policy("deny")]() -> const TextPairs& {
+    return access.policy() == acl::Policy::kDeny ? deny : allow;
+  };
 }
 
 http::ReadDefaults MakeReadDefaults(const Config& config) {

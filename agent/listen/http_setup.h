@@ -10,7 +10,9 @@ namespace pharos::agent {
 
 // Nothing to listen on where `ports.http` and `ports.https` are off. HTTPS needs a certificate.
 http::ServerOptions MakeHttpOptions(const Config& config);
-http::TlsOptions MakeHttpTlsOptions(const Config& config);
+// For ServerOptions::changing_headers; `access` is borrowed.
+std::function<const TextPairs&()> MakeResponseHeaders(const Config& config,
+                                                      const acl::AccessControl& access);
 http::ReadDefaults MakeReadDefaults(const Config& config);
 http::RouterOptions MakeRouterOptions(const Config& config);
 

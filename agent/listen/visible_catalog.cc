@@ -26,16 +26,14 @@ catalog::v1::Command DeregisterOf(const std::string& node, const std::string& se
 }  // namespace
 
 VisibleCatalog::VisibleCatalog(cluster::CatalogAccess& catalog, Source whole,
-                               const acl::AccessControl& access, const Clock& clock)
+                               const acl::AccessControl& access, const Clock& clock, bool on_demand)
     : catalog_(catalog),
       whole_(whole),
       access_(access),
       clock_(clock),
-      rights_{.access = access,
-              .clock = clock,
-              .has_token = has_token_,
-              .whole = *whole.catalog,
-              .freshness = *whole.freshness},
+      on_demand_(on_demand),
+      rights_(MakeRights(false)),
+      rights_to_all_(MakeRights(true)),
       source_(whole),
       loop_(std::make_unique<Loop>("dns-catalog")),
       mailbox_(std::make_shared<LoopMailbox>(*loop_)) {
@@ -45,18 +43,22 @@ VisibleCatalog::VisibleCatalog(cluster::CatalogAccess& catalog, Source whole,
     // all.
     Apply(DeregisterOf("-", "", ""));
     published_ = std::make_unique<Published<registry::Snapshot>>(shown_->MakeSnapshot());
-    Look();
-    timer_ = std::make_unique<LoopTimer>(loop_->uv());
-    timer_->Every(kLookInterval, [this] { Look(); });
   });
+  // It waits, as the catalog that the policy protects is published next.
+  policy_ = access_.OnPolicy([this] { loop_->PostAndWait([this] { Look(); }); });
   subscription_ = catalog_.Subscribe([this](const registry::Changes& changes) {
+    if (!access_.enabled()) return;
+    // It waits, as a part is taken to be complete as soon as it is published.
+    if (on_demand_) return loop_->PostAndWait([&] { OnChanges(changes); });
     LoopMailbox::Post(mailbox_, [this, changes] { OnChanges(changes); });
   });
+  loop_->PostAndWait([this] { Look(); });
   caught_up_ = catalog_.OnCaughtUp([this] { LoopMailbox::Post(mailbox_, [this] { Look(); }); });
 }
 
 void VisibleCatalog::Stop() {
   if (std::exchange(stopped_, true)) return;
+  policy_.End();
   caught_up_.End();
   subscription_.End();
   mailbox_->Close();
@@ -92,12 +94,38 @@ void VisibleCatalog::LookAgain(std::function<void()> done) {
   });
 }
 
+dns::QuestionRights VisibleCatalog::MakeRights(bool sees_all) const {
+  return {.access = access_,
+          .clock = clock_,
+          .has_token = has_token_,
+          .whole = *whole_.catalog,
+          .freshness = *whole_.freshness,
+          .sees_all = sees_all};
+}
+
+acl::AccessControl::Result VisibleCatalog::FindToken(const registry::Snapshot& catalog) const {
+  // An on-demand agent may have services before it knows what the anonymous token may read.
+  if (on_demand_ && catalog.acl().index() == 0 && access_.policy() == acl::Policy::kDeny) {
+    return absl::UnavailableError("the tokens have not arrived");
+  }
+  return access_.Resolve(catalog, access_.own_token(acl::OwnToken::kDns), clock_.Now());
+}
+
 void VisibleCatalog::Look() {
+  if (!access_.enabled()) {
+    has_token_ = true;
+    authorizer_ = acl::Authorizer::Everything();
+    return Choose(whole_);
+  }
+  if (timer_ == nullptr) {
+    timer_ = std::make_unique<LoopTimer>(loop_->uv());
+    timer_->Every(kLookInterval, [this] { Look(); });
+  }
   acl::AccessControl::Result found = absl::InternalError("");
   bool knows_tokens = false;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-    found = access_.Resolve(*snapshot, access_.own_token(acl::OwnToken::kDns), clock_.Now());
+    found = FindToken(*snapshot);
     knows_tokens = snapshot->acl().index() != 0;
   }
   has_token_ = found.ok();
@@ -106,7 +134,10 @@ void VisibleCatalog::Look() {
       found.ok() ? *std::move(found) : acl::Authorizer::Nothing();
   const bool changed = authorizer != authorizer_;
   authorizer_ = std::move(authorizer);
-  if (acl::SeesAll(*authorizer_)) return Choose(whole_);
+  if (acl::SeesAll(*authorizer_)) {
+    return Choose(
+        {.catalog = whole_.catalog, .freshness = whole_.freshness, .rights = &rights_to_all_});
+  }
   using registry::Freshness;
   // Without a token it is as if nothing were known: whoever asks is told to ask another agent.
   const Freshness freshness = has_token_ ? whole_.freshness->load() : Freshness::kAbsent;
@@ -122,20 +153,20 @@ void VisibleCatalog::Look() {
                "DNS answers no name of the catalog: its token (acl.tokens.dns, or default) does "
                "not exist");
   }
-  Choose({.catalog = published_.get(), .freshness = &freshness_});
+  Choose({.catalog = published_.get(), .freshness = &freshness_, .rights = &rights_});
 }
 
 void VisibleCatalog::Choose(const Source& source) {
   {
     const std::lock_guard lock(mutex_);
-    if (source_.catalog == source.catalog && source_.freshness == source.freshness) return;
+    if (source_ == source) return;
     source_ = source;
   }
   chosen_.Emit(source);
 }
 
 void VisibleCatalog::OnChanges(const registry::Changes& changes) {
-  if (changes.acl) Look();
+  if (changes.acl || authorizer_ == nullptr) Look();
   if (acl::SeesAll(*authorizer_)) return;
   const std::set<std::string> nodes(changes.node_names.begin(), changes.node_names.end());
   if (!nodes.empty() || changes.queries || changes.ingress) Update(&nodes);

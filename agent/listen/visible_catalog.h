@@ -35,11 +35,13 @@ class VisibleCatalog {
   struct Source {
     const Published<registry::Snapshot>* catalog = nullptr;
     const registry::SharedFreshness* freshness = nullptr;
+    const dns::QuestionRights* rights = nullptr;  // Null while ACLs are off.
+    friend bool operator==(const Source&, const Source&) = default;
   };
   // `whole` is the catalog itself. What is borrowed outlives this. When it returns, source() is
-  // what the token sees now.
+  // what the token sees now. `on_demand`: the catalog consists of parts.
   VisibleCatalog(cluster::CatalogAccess& catalog, Source whole, const acl::AccessControl& access,
-                 const Clock& clock);
+                 const Clock& clock, bool on_demand);
   // Ends the thread. Nothing is published afterwards.
   void Stop();
   ~VisibleCatalog() { Stop(); }
@@ -49,8 +51,6 @@ class VisibleCatalog {
   // From any thread: why the token lets questions see no service at all; empty if it does, or there
   // is none.
   std::string WhyNothingIsSeen() const;
-  // For whoever answers questions.
-  const dns::QuestionRights& rights() const { return rights_; }
   // From any thread: looks at the token anew, and calls `done` on the thread once it counts.
   void LookAgain(std::function<void()> done);
   // What is posted here runs once DNS sees all changes that were published before.
@@ -67,6 +67,8 @@ class VisibleCatalog {
     std::set<std::string> services, checks;
   };
 
+  dns::QuestionRights MakeRights(bool sees_all) const;
+  acl::AccessControl::Result FindToken(const registry::Snapshot& catalog) const;
   void Look();
   void OnChanges(const registry::Changes& changes);
   // Brings what is shown of the nodes up to date (null: of all), and publishes it.
@@ -82,7 +84,8 @@ class VisibleCatalog {
   const acl::AccessControl& access_;
   const Clock& clock_;
   std::atomic<bool> has_token_{false};
-  const dns::QuestionRights rights_;
+  const bool on_demand_;
+  const dns::QuestionRights rights_, rights_to_all_;
 
   // Of the thread.
   std::shared_ptr<const acl::Authorizer> authorizer_;  // Null: nobody has looked yet.
@@ -98,7 +101,7 @@ class VisibleCatalog {
   registry::SharedFreshness freshness_{registry::Freshness::kAbsent};
   Signal<const Source&> chosen_;
   std::unique_ptr<LoopTimer> timer_;
-  Subscription subscription_, caught_up_;
+  Subscription subscription_, caught_up_, policy_;
 
   mutable std::mutex mutex_;
   Source source_ ABSL_GUARDED_BY(mutex_);

@@ -53,7 +53,7 @@ class VisibleCatalogTest : public ::testing::Test {
     access_.SetOwnToken(acl::OwnToken::kDns, "secret");
   }
   VisibleCatalog Make() {
-    return VisibleCatalog(catalog_, {&catalog_.published(), &fresh_}, access_, clock_);
+    return VisibleCatalog(catalog_, {&catalog_.published(), &fresh_}, access_, clock_, false);
   }
   static std::string Seen(const VisibleCatalog& visible) {
     const Published<registry::Snapshot>::ReadGuard snapshot(*visible.source().catalog);
@@ -100,7 +100,7 @@ TEST_F(VisibleCatalogTest, KnowsNothingForATokenThatDoesNotExist) {
   access_.SetOwnToken(acl::OwnToken::kDns, "unknown");
   const VisibleCatalog visible = Make();
   EXPECT_EQ(*visible.source().freshness, registry::Freshness::kAbsent);
-  EXPECT_FALSE(visible.rights().has_token);
+  EXPECT_FALSE(visible.source().rights->has_token);
   EXPECT_EQ(Seen(visible), "----");
 }
 

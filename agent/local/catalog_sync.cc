@@ -225,6 +225,8 @@ void CatalogSync::RepairOverwritten() {
   if (!is_quiet()) return look_timer_.Once(kRetryMin, [this] { RepairOverwritten(); });
   look_due_ = false;
   if (replaced_) return Sync([](const absl::Status&) {});
+  // A token may have arrived while a change that lacked it was under way.
+  RepairLoss();
   std::optional<std::string> id;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
@@ -288,6 +290,7 @@ void CatalogSync::Compare(Done done) {
     if (entry != nullptr) KeepWaitingOutputs(*entry, parts_.state, wanted);
     command = MakeSync(entry, wanted);
   }
+  if (command) parts_.tokens.LeaveOutRefused(node_name(), *command);
   std::vector<std::string> synced = command ? SyncedLines(*command) : std::vector<std::string>();
   const auto finish = [this, synced = std::move(synced),
                        done = std::move(done)](const absl::Status& status) {
@@ -296,7 +299,6 @@ void CatalogSync::Compare(Done done) {
     done(status);
   };
   if (!command) return finish(absl::OkStatus());
-  parts_.tokens.LeaveOutRefused(node_name(), *command);
   parts_.catalog.Propose(*std::move(command), parts_.tokens.MakeAuthor(),
                          [mailbox = mailbox_, finish](const absl::StatusOr<uint64_t>& outcome) {
                            LoopMailbox::Post(

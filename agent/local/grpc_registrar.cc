@@ -7,7 +7,9 @@
 #include "absl/strings/str_format.h"
 #include "agent/local/body.h"
 #include "agent/local/leases.h"
+#include "agent/local/permissions.h"
 #include "base/json_writer.h"
+#include "base/status_macros.h"
 #include "http/json/shapes.h"
 #include "rpc/errors.h"
 #include "rpc/instances.h"
@@ -74,13 +76,29 @@ absl::Status Unknown(const std::string& id) {
 
 }  // namespace
 
-void GrpcRegistrar::UseToken(const std::string& id, std::string token) {
-  LoopMailbox::Post(mailbox_,
-                    [this, id, token = std::move(token)] { local_.NoteToken(id, token); });
+absl::Status GrpcRegistrar::Admit(const http::Access& caller,
+                                  const discovery::v1::InstanceSpec& instance) {
+  if (!caller.everything())
+    RETURN_IF_ERROR(Permissions(caller, local_).MayRegister(MakeDefinition(instance)));
+  local_.NoteToken(rpc::IdOf(instance), caller.secret());
+  return absl::OkStatus();
 }
 
-void GrpcRegistrar::Register(discovery::v1::RegisterRequest request, Done done) {
-  LoopMailbox::Post(mailbox_, [this, request = std::move(request), done = std::move(done)] {
+absl::Status GrpcRegistrar::Admit(const http::Access& caller,
+                                  const discovery::v1::HoldOpen& request) {
+  // Resuming a lease changes or removes all that it holds.
+  for (const std::string& id : local_.leases().HeldBy(request.lease_id())) {
+    RETURN_IF_ERROR(Permissions(caller, local_).MayChange(id));
+  }
+  for (const discovery::v1::InstanceSpec& instance : request.instances())
+    RETURN_IF_ERROR(Admit(caller, instance));
+  return absl::OkStatus();
+}
+
+void GrpcRegistrar::Register(Caller caller, discovery::v1::RegisterRequest request, Done done) {
+  LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), request = std::move(request),
+                               done = std::move(done)] {
+    if (const absl::Status may = Admit(*caller, request.instance()); !may.ok()) return done(may);
     const std::string key =
         request.request_id().empty() ? "" : absl::StrCat("r", request.request_id());
     Once(
@@ -88,8 +106,11 @@ void GrpcRegistrar::Register(discovery::v1::RegisterRequest request, Done done) 
   });
 }
 
-void GrpcRegistrar::Deregister(discovery::v1::DeregisterRequest request, Done done) {
-  LoopMailbox::Post(mailbox_, [this, request = std::move(request), done = std::move(done)] {
+void GrpcRegistrar::Deregister(Caller caller, discovery::v1::DeregisterRequest request, Done done) {
+  LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), request = std::move(request),
+                               done = std::move(done)] {
+    if (const absl::Status may = Permissions(*caller, local_).MayChange(request.id()); !may.ok())
+      return done(may);
     const std::string key =
         request.request_id().empty() ? "" : absl::StrCat("d", request.request_id());
     Once(
@@ -97,8 +118,12 @@ void GrpcRegistrar::Deregister(discovery::v1::DeregisterRequest request, Done do
   });
 }
 
-void GrpcRegistrar::UpdateHealth(discovery::v1::UpdateHealthRequest request, Done done) {
-  LoopMailbox::Post(mailbox_, [this, request = std::move(request), done = std::move(done)] {
+void GrpcRegistrar::UpdateHealth(Caller caller, discovery::v1::UpdateHealthRequest request,
+                                 Done done) {
+  LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), request = std::move(request),
+                               done = std::move(done)] {
+    if (const absl::Status may = Permissions(*caller, local_).MayChange(request.id()); !may.ok())
+      return done(may);
     const std::string key =
         request.request_id().empty() ? "" : absl::StrCat("u", request.request_id());
     Once(
@@ -106,17 +131,26 @@ void GrpcRegistrar::UpdateHealth(discovery::v1::UpdateHealthRequest request, Don
   });
 }
 
-void GrpcRegistrar::Open(discovery::v1::HoldOpen request, Taken taken, OpenDone done) {
-  LoopMailbox::Post(mailbox_,
-                    [this, request = std::move(request), taken = std::move(taken),
-                     done = std::move(done)] { local_.leases().Open(request, taken, done); });
+void GrpcRegistrar::Open(Caller caller, discovery::v1::HoldOpen request, Taken taken,
+                         OpenDone done) {
+  LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), request = std::move(request),
+                               taken = std::move(taken), done = std::move(done)] {
+    if (const absl::Status may = Admit(*caller, request); !may.ok()) return done(may);
+    local_.leases().Open(request, taken, done);
+  });
 }
 
-void GrpcRegistrar::Change(Session session, discovery::v1::HoldRequest request, Done done) {
-  LoopMailbox::Post(mailbox_,
-                    [this, session, request = std::move(request), done = std::move(done)] {
-                      local_.leases().Change(session, request, done);
-                    });
+void GrpcRegistrar::Change(Caller caller, Session session, discovery::v1::HoldRequest request,
+                           Done done) {
+  LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), session,
+                               request = std::move(request), done = std::move(done)] {
+    // What else a stream asks for is about what it holds.
+    if (request.has_register_()) {
+      if (const absl::Status may = Admit(*caller, request.register_().instance()); !may.ok())
+        return done(may);
+    }
+    local_.leases().Change(session, request, done);
+  });
 }
 
 void GrpcRegistrar::Release(Session session, Done done) {

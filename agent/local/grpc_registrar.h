@@ -24,12 +24,12 @@ class GrpcRegistrar final : public rpc::Registrar {
       : local_(local), mailbox_(std::make_shared<LoopMailbox>(local.loop())) {}
   ~GrpcRegistrar() override { mailbox_->Close(); }
 
-  void UseToken(const std::string& id, std::string token) override;
-  void Register(discovery::v1::RegisterRequest request, Done done) override;
-  void Deregister(discovery::v1::DeregisterRequest request, Done done) override;
-  void UpdateHealth(discovery::v1::UpdateHealthRequest request, Done done) override;
-  void Open(discovery::v1::HoldOpen request, Taken taken, OpenDone done) override;
-  void Change(Session session, discovery::v1::HoldRequest request, Done done) override;
+  void Register(Caller caller, discovery::v1::RegisterRequest request, Done done) override;
+  void Deregister(Caller caller, discovery::v1::DeregisterRequest request, Done done) override;
+  void UpdateHealth(Caller caller, discovery::v1::UpdateHealthRequest request, Done done) override;
+  void Open(Caller caller, discovery::v1::HoldOpen request, Taken taken, OpenDone done) override;
+  void Change(Caller caller, Session session, discovery::v1::HoldRequest request,
+              Done done) override;
   void Release(Session session, Done done) override;
   void Lost(Session session) override;
 
@@ -44,6 +44,9 @@ class GrpcRegistrar final : public rpc::Registrar {
   // On the thread `checks`, as is everything below: runs `work` unless a request of the same key
   // was, and gives `done` what came of it.
   void Once(const std::string& key, const std::function<void(Done)>& work, Done done);
+  // If the caller may register the instance, that goes by its token from now on.
+  absl::Status Admit(const http::Access& caller, const discovery::v1::InstanceSpec& instance);
+  absl::Status Admit(const http::Access& caller, const discovery::v1::HoldOpen& request);
   void DoRegister(const discovery::v1::RegisterRequest& request, Done done);
   void DoDeregister(const std::string& id, Done done);
   void DoUpdateHealth(const discovery::v1::UpdateHealthRequest& request, Done done);

@@ -363,6 +363,14 @@ void Leases::Lost(Registrar::Session session) {
   if (lease->grace_ms == 0) Expire();
 }
 
+std::vector<std::string> Leases::HeldBy(const std::string& lease_id) const {
+  std::vector<std::string> ids;
+  const auto found = leases_.find(lease_id);
+  if (found == leases_.end()) return ids;
+  for (const auto& [key, instance] : found->second->instances) ids.push_back(rpc::IdOf(instance));
+  return ids;
+}
+
 bool Leases::Holds(const std::string& id) const { return owners_.contains(Key(id)); }
 
 absl::Status Leases::CheckFree(const std::string& id) const {

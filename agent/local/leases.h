@@ -68,6 +68,8 @@ class Leases {
   void Release(rpc::Registrar::Session session, rpc::Registrar::Done done);
   void Lost(rpc::Registrar::Session session);
 
+  // The ids of the instances of a lease; none if there is no such lease.
+  std::vector<std::string> HeldBy(const std::string& lease_id) const;
   // Whether a lease holds an instance of this id.
   bool Holds(const std::string& id) const;
   // Whether somebody else may register or deregister the id; AlreadyExists while its holder is

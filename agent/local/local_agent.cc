@@ -9,7 +9,6 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
-#include "agent/checks/tls.h"
 #include "agent/config/sidecar.h"
 #include "agent/local/body.h"
 #include "agent/local/check_ids.h"
@@ -85,12 +84,7 @@ constexpr size_t kOutputBytesPerChange = size_t{256} << 10;
 RunnerOptions MakeRunnerOptions(const Config& config) {
   RunnerOptions options;
   options.output_octets_max = static_cast<size_t>(config.checks_config.output_octets_max);
-  if (config.checks_config.agent_tls) {
-    options.ca_file = config.tls.ca_file;
-    options.ca_path = config.tls.ca_path;
-    options.cert_file = config.tls.cert_file;
-    options.key_file = config.tls.key_file;
-  }
+  if (config.checks_config.agent_tls) options.tls = config.tls;
   // Each run takes a descriptor or two, and checks that hang must leave room for the others.
   const auto descriptors = static_cast<size_t>(DescriptorLimit());
   options.network_runs_max = std::clamp<size_t>(descriptors / 8, options.network_runs_max, 8192);
@@ -258,7 +252,7 @@ void LocalAgent::Reload(const Config& config) {
     node_ = MakeNodeRegistration(config, node_id_);
     output_delay_ = config.checks_config.update_interval;
     discard_output_ = config.checks_config.discard_output;
-    runner_->SetTlsFiles(TlsFilesOf(MakeRunnerOptions(config)));
+    runner_->SetTlsFiles(MakeRunnerOptions(config).tls);
     TakeDefinitions(config);
     // Once the services of the files are there, too.
     if (!std::exchange(has_kept_checks_, true)) LoadKeptChecks();
@@ -422,6 +416,7 @@ void LocalAgent::AddService(ServiceDefinition definition, Source source) {
   if (source != Source::kLease && has_kept_checks_) ForgetMaintenance(id);
   service_waits_.OnChange(id);
   const std::vector<CheckDefinition> checks = definition.checks;
+  state_.service_spellings[registry::LowerCase(id)].insert(id);
   LocalService& service = state_.services[id];
   // What the files say takes the place of a request, for good.
   if (source == Source::kConfig && service.source == Source::kApi) {
@@ -557,6 +552,10 @@ void LocalAgent::RemoveService(const std::string& id) {
   std::vector<std::string> checks;
   for (const LocalCheck* check : state_.ChecksOf(id)) checks.push_back(check->definition.id);
   for (const std::string& check : checks) RemoveCheck(check);
+  const auto spellings = state_.service_spellings.find(registry::LowerCase(id));
+  spellings->second.erase(id);
+  if (spellings->second.empty()) state_.service_spellings.erase(spellings);
+  tokens_.Forget(id);
   state_.services.erase(found);
   service_waits_.OnChange(id);
 }

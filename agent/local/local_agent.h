@@ -105,6 +105,8 @@ class LocalAgent {
   void SetMaintenance(const std::string& service_id, bool enable, const std::string& reason,
                       Done done);
 
+  const RegistrationTokens& tokens() const { return tokens_; }
+  const cluster::CatalogAccess& catalog() const { return catalog_; }
   // The token (empty: none) that the service of an id goes by, if its definition has none.
   void NoteToken(const std::string& service_id, const std::string& token) {
     tokens_.Note(service_id, token);

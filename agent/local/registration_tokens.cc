@@ -4,6 +4,7 @@
 #include <functional>
 #include <optional>
 
+#include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "registry/records.h"
 
@@ -47,9 +48,26 @@ cluster::CatalogAccess::Author RegistrationTokens::MakeAuthor() {
   return author;
 }
 
+std::string RegistrationTokens::WhyRefused(const std::string& service_id) const {
+  const auto found = refusals_.find(service_id);
+  return found == refusals_.end() ? "" : found->second;
+}
+
+std::string RegistrationTokens::DescribeRefusals() const {
+  const auto first = refusals_.upper_bound("");
+  if (first != refusals_.end()) {
+    const auto more = std::distance(first, refusals_.end()) - 1;
+    return absl::StrFormat("service \"%s\" is not in the catalog as registered here: %s%s",
+                           first->first, first->second,
+                           more == 0 ? "" : absl::StrFormat("; %d more are refused", more));
+  }
+  if (refusals_.empty() || state_.ChecksOf("").empty()) return {};
+  return "this agent cannot report the checks of its node: " + refusals_.begin()->second;
+}
+
 void RegistrationTokens::LeaveOutRefused(const std::string& node_name,
-                                         catalog::v1::Command& command) const {
-  if (access_ == nullptr || !access_->enabled()) return;
+                                         catalog::v1::Command& command) {
+  if (access_ == nullptr || !access_->enabled()) return refusals_.clear();
   if (command.has_batch()) {
     for (catalog::v1::Command& single : *command.mutable_batch()->mutable_commands()) {
       LeaveOutRefused(node_name, single);
@@ -60,21 +78,41 @@ void RegistrationTokens::LeaveOutRefused(const std::string& node_name,
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node_name));
   const absl::Time now = clock_.Now();
-  const auto may = [&](const std::string& token, acl::Resource resource, const std::string& name) {
+  // Empty if nothing is.
+  const auto what_is_missing = [&](const std::string& token, acl::Resource resource,
+                                   const std::string& name) -> std::string {
     const acl::AccessControl::Result holder = access_->Resolve(*snapshot, token, now);
-    return holder.ok() && (*holder)->May(resource, acl::Level::kWrite, name);
+    if (!holder.ok()) return "its token does not exist";
+    if ((*holder)->May(resource, acl::Level::kWrite, name)) return {};
+    return absl::StrFormat(
+        "%s lacks permission '%s:write' on \"%s\"",
+        token.empty() ? "it has no token, and the anonymous token"
+                      : absl::StrFormat("its token (AccessorID %s)", (*holder)->accessor_id()),
+        acl::ResourceWord(resource), name);
   };
-  const bool owns_node =
-      is_server_ || may(access_->own_token(acl::OwnToken::kAgent), acl::Resource::kNode, node_name);
+  const std::string missing_for_node =
+      is_server_ ? ""
+                 : what_is_missing(access_->own_token(acl::OwnToken::kAgent), acl::Resource::kNode,
+                                   node_name);
+  const bool owns_node = missing_for_node.empty();
+  // Before the tokens have arrived, none seems to exist.
+  const bool knows_tokens = snapshot->acl().index() != 0;
+  if (owns_node || !knows_tokens) {
+    refusals_.erase("");
+  } else {
+    refusals_[""] = missing_for_node;
+  }
   // Who registers services needs no right to the node; the leader knows that it is there.
   if (!owns_node && entry != nullptr) change.set_skip_node_update(true);
 
   std::set<std::string> refused;
-  const auto refuse = [&](const std::string& id, const std::string& token) {
-    const acl::AccessControl::Result holder = access_->Resolve(*snapshot, token, now);
-    PHAROS_LOG(kWarn, "agent", "Service registration blocked by ACLs: service=%s accessorID=%s", id,
-               holder.ok() ? (*holder)->accessor_id() : "");
+  const auto refuse = [&](const std::string& id, const std::string& token, const std::string& why) {
     refused.insert(id);
+    if (!knows_tokens && !token.empty()) return;
+    refusals_[id] = why;
+    const acl::AccessControl::Result holder = access_->Resolve(*snapshot, token, now);
+    PHAROS_LOG(kWarn, "agent", "Service registration blocked by ACLs: service=%s accessorID=%s: %s",
+               id, holder.ok() ? (*holder)->accessor_id() : "", why);
   };
   // What the catalog has already goes on with the right to the node: so that a token which is gone
   // leaves nothing behind.
@@ -87,10 +125,14 @@ void RegistrationTokens::LeaveOutRefused(const std::string& node_name,
     const LocalService* const local = state_.FindService(service.id());
     if (local == nullptr) continue;  // Of the node itself.
     const std::string token = TokenOf(*local);
-    const bool allowed = std::ranges::all_of(
-        acl::ServicesWrittenBy(*snapshot, service.name(), service.proxy_destination()),
-        [&](const std::string& name) { return may(token, acl::Resource::kService, name); });
-    if (!allowed && !(is_server_ && is_there(service.id()))) refuse(service.id(), token);
+    std::string missing;
+    for (const std::string& name :
+         acl::ServicesWrittenBy(*snapshot, service.name(), service.proxy_destination())) {
+      if (missing.empty()) missing = what_is_missing(token, acl::Resource::kService, name);
+    }
+    refusals_.erase(service.id());
+    if (missing.empty() || (is_server_ && is_there(service.id()))) continue;
+    refuse(service.id(), token, missing);
   }
   auto& services = *change.mutable_services();
   services.erase(std::remove_if(services.begin(), services.end(),

@@ -30,7 +30,14 @@ class RegistrationTokens {
 
   // Takes out of a change what the token of its registration does not allow, and says so in the
   // log.
-  void LeaveOutRefused(const std::string& node_name, catalog::v1::Command& command) const;
+  void LeaveOutRefused(const std::string& node_name, catalog::v1::Command& command);
+  // The permission that was missing for the service of an id, or with an empty one for the node's
+  // own checks; empty if none was.
+  std::string WhyRefused(const std::string& service_id) const;
+  // The same of one that is refused, with their number; empty if none is.
+  std::string DescribeRefusals() const;
+  // The service is no longer registered.
+  void Forget(const std::string& service_id) { refusals_.erase(service_id); }
 
  private:
   std::string TokenOf(const LocalService& service) const;
@@ -44,7 +51,8 @@ class RegistrationTokens {
   // All that were ever used, as what is removed goes by the same; no more than so many.
   static constexpr size_t kTokensMax = 256;
   std::set<std::string> used_;
-  std::map<std::string, std::string> noted_;  // By the id of a service that has none.
+  std::map<std::string, std::string> noted_;     // By the id of a service that has none.
+  std::map<std::string, std::string> refusals_;  // As WhyRefused gives them.
 };
 
 }  // namespace pharos::agent

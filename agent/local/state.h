@@ -38,6 +38,8 @@ struct LocalState {
   // Ids of checks whose output alone has changed, and waits for check_update_interval.
   std::set<std::string> changed_outputs;
   std::map<std::string, std::set<std::string>> check_ids;  // By the id of their service.
+  // Ids of services by themselves in lower case.
+  std::map<std::string, std::set<std::string>> service_spellings;
   std::map<std::string, std::string> check_spellings;  // Ids of checks by themselves in lower case.
 
   LocalCheck& SetCheck(LocalCheck check);

@@ -40,6 +40,7 @@ Tags MakeTags(const Config& config, const std::string& node_id) {
                {"vsn", "2"},
                {"vsn_max", "3"},
                {"vsn_min", "2"}};
+  if (config.cluster.verify_server_hostname) tags[cluster::kVerifiesNamesTag] = "1";
   if (!config.server) return tags;
   tags[cluster::kServerTag] = "1";
   tags["port"] = absl::StrCat(config.ports.server);

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "agent/acl/servers_policy.h"
 #include "agent/role/cluster_setup.h"
 #include "base/loop_mailbox.h"
 #include "base/status_macros.h"
@@ -9,19 +10,63 @@
 
 namespace pharos::agent {
 
-absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(const Config& config, const Clock& clock) {
-  std::unique_ptr<ClientRole> role(new ClientRole(IsOnDemand(config)));
-  ASSIGN_OR_RETURN(auto replica, cluster::ReplicaCatalog::Start(MakeReplicaOptions(config), clock));
+ClientRole::ClientRole(const Config& config) : Role(config), on_demand_(IsOnDemand(config)) {}
+
+absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(const Config& config, const Clock& clock,
+                                                        acl::AccessControl& access) {
+  std::unique_ptr<ClientRole> role(new ClientRole(config));
+  LoadServersPolicy(config.data_dir, access);
+  cluster::ReplicaOptions options = MakeReplicaOptions(config, role->tls());
+  options.on_policy = [&access, data_dir = config.data_dir](acl::Policy policy) {
+    TakeServersPolicy(policy, data_dir, access);
+  };
+  ASSIGN_OR_RETURN(auto replica, cluster::ReplicaCatalog::Start(options, clock));
   role->replica_ = replica.get();
-  ASSIGN_OR_RETURN(role->remote_,
-                   cluster::PartCache::Start(MakePartCacheOptions(config), *replica, clock));
+  ASSIGN_OR_RETURN(role->remote_, cluster::PartCache::Start(
+                                      MakePartCacheOptions(config, role->tls()), *replica, clock));
   if (role->on_demand_) {
     role->catalog_ = std::make_unique<cluster::OnDemandCatalog>(config.datacenter,
                                                                 std::move(replica), role->remote_);
+    const auto watch = [role = role.get(), datacenter = config.datacenter, &access] {
+      role->WatchTokens(datacenter, access);
+    };
+    role->policy_ = access.OnPolicy(watch);
+    watch();
   } else {
     role->catalog_ = std::move(replica);
   }
+  if (config.cluster.tls.issued) role->StartRenewal(config, options.join, access);
   return std::unique_ptr<Role>(std::move(role));
+}
+
+void ClientRole::StartRenewal(const Config& config, std::vector<std::string> join,
+                              const acl::AccessControl& access) {
+  cluster::CertificateRenewal::Options options = {
+      .tls = tls(),
+      .node = config.node_name,
+      .dns_names = config.cluster.auto_encrypt.dns_san,
+      .ip_addresses = config.cluster.auto_encrypt.ip_san,
+      .serves = (config.tls.issued && config.ports.https > 0) || config.grpc.tls.issued,
+      .join = std::move(join),
+      .token = [&access] { return access.own_token(acl::OwnToken::kAgent); },
+      .is_connected = [this] { return replica_->replica_counters()->connected != 0; }};
+  // As in Consul.
+  options.dns_names.emplace_back("localhost");
+  options.ip_addresses.insert(options.ip_addresses.end(), {"127.0.0.1", "::1"});
+  renewal_ = std::make_unique<cluster::CertificateRenewal>(std::move(options));
+}
+
+void ClientRole::WatchTokens(const std::string& datacenter, const acl::AccessControl& access) {
+  const std::lock_guard lock(mutex_);
+  tokens_ =
+      access.enabled() ? remote_->Watch(datacenter, registry::Topic::Acl(), false, [] {}) : nullptr;
+}
+
+void ClientRole::Stop() {
+  policy_.End();
+  if (renewal_ != nullptr) renewal_->Stop();
+  remote_->Stop();
+  replica_->Stop();
 }
 
 const registry::SharedFreshness& ClientRole::freshness() const {
@@ -43,8 +88,12 @@ void ClientRole::OnMember(const gossip::MemberEvent& event) {
   const std::string& name = event.member.name;
   if (const auto left = gone ? servers_.Remove(name) : servers_.Set(name, *address)) {
     replica_->OnServerGone(*left);
+    if (renewal_ != nullptr) renewal_->OnServer(*left, false);
   }
-  if (!gone) replica_->OnServer(*address, event.member.status == gossip::MemberStatus::kAlive);
+  if (gone) return;
+  const bool alive = event.member.status == gossip::MemberStatus::kAlive;
+  replica_->OnServer(*address, alive);
+  if (renewal_ != nullptr) renewal_->OnServer(*address, alive);
 }
 
 Subscription ClientRole::Begin(const Config&, LocalAgent&, Pools* gossip) {

@@ -3,15 +3,21 @@
 #pragma once
 
 #include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
 
+#include "absl/base/thread_annotations.h"
 #include "agent/role/role.h"
 #include "cluster/follow/server_addresses.h"
+#include "cluster/peer/certificate_renewal.h"
 
 namespace pharos::agent {
 
 class ClientRole : public Role {
  public:
-  static absl::StatusOr<std::unique_ptr<Role>> Start(const Config& config, const Clock& clock);
+  static absl::StatusOr<std::unique_ptr<Role>> Start(const Config& config, const Clock& clock,
+                                                     acl::AccessControl& access);
 
   cluster::CatalogAccess& catalog() override { return *catalog_; }
   const registry::SharedFreshness& freshness() const override;
@@ -24,13 +30,13 @@ class ClientRole : public Role {
     return Subscription();
   }
   void Leave(absl::Duration) override {}
-  void Stop() override {
-    remote_->Stop();
-    replica_->Stop();
-  }
+  void Stop() override;
 
  private:
-  explicit ClientRole(bool on_demand) : on_demand_(on_demand) {}
+  explicit ClientRole(const Config& config);
+  void StartRenewal(const Config& config, std::vector<std::string> join,
+                    const acl::AccessControl& access);
+  void WatchTokens(const std::string& datacenter, const acl::AccessControl& access);
   void OnMember(const gossip::MemberEvent& event);
 
   const bool on_demand_;
@@ -38,6 +44,11 @@ class ClientRole : public Role {
   std::unique_ptr<cluster::CatalogAccess> catalog_;
   cluster::ReplicaCatalog* replica_ = nullptr;  // That is the catalog, or stands behind it.
   std::shared_ptr<cluster::PartCache> remote_;  // Also the catalog's where that is on demand.
+  std::unique_ptr<cluster::CertificateRenewal> renewal_;  // Null without auto_encrypt.
+  std::mutex mutex_;
+  // Of an on-demand agent, while ACLs are on.
+  std::unique_ptr<cluster::PartWatcher> tokens_ ABSL_GUARDED_BY(mutex_);
+  Subscription policy_;
 };
 
 }  // namespace pharos::agent

@@ -4,8 +4,13 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/strip.h"
 #include "agent/version.h"
+#include "base/certificate_authority.h"
+#include "base/file.h"
 #include "base/ip_address.h"
+#include "base/trouble.h"
 #include "cluster/gossip_tags.h"
 #include "registry/records.h"
 #include "registry/remote_catalogs.h"
@@ -23,16 +28,34 @@ constexpr absl::Duration kGossipTakes = absl::Seconds(2);
 // The same for other datacenters, before they are said not to exist.
 constexpr absl::Duration kWanJoinTakes = absl::Minutes(10);
 
-cluster::PeerTls MakePeerTls(const ClusterConfig& config) {
-  return {.ca_file = config.tls.ca_file,
-          .ca_path = config.tls.ca_path,
-          .cert_file = config.tls.cert_file,
-          .key_file = config.tls.key_file,
-          .verify_incoming = config.verify_incoming,
-          .verify_outgoing = config.verify_outgoing};
+}  // namespace
+
+cluster::PeerTls MakePeerTls(const Config& config) {
+  const ClusterConfig& cluster = config.cluster;
+  return {.source = std::make_shared<TlsSource>("the servers' port", cluster.tls),
+          .verify_incoming = cluster.verify_incoming,
+          .verify_outgoing = cluster.verify_outgoing,
+          .verify_server_hostname = cluster.verify_server_hostname,
+          .datacenter = config.datacenter,
+          .domain = std::string(absl::StripSuffix(config.dns.domain, ".")),
+          .issues = cluster.auto_encrypt.allow_tls,
+          .issuer = cluster.auto_encrypt.root_cert};
 }
 
-}  // namespace
+void ReportServerName(const cluster::PeerTls& tls) {
+  if (!tls.verify_server_hostname || !tls.has_certificate()) return;
+  constexpr size_t kCertificateBytesMax = size_t{1} << 20;
+  const std::string path = tls.source->settings().cert_file;
+  const absl::StatusOr<std::string> pem = ReadFile(path, kCertificateBytesMax);
+  // TlsSource reports a file that cannot be read.
+  if (!pem.ok()) return;
+  ReportTrouble(
+      "agent.tls", "Other agents do not accept this server",
+      CanBeServer(*pem, tls.ServerName())
+          ? absl::OkStatus()
+          : absl::FailedPreconditionError(absl::StrFormat(
+                "%s is no certificate for %s (verify_server_hostname)", path, tls.ServerName())));
+}
 
 std::string JoinAddress(const std::string& given, const Ports& ports) {
   std::string host = given, port;
@@ -64,7 +87,7 @@ std::optional<std::string> ServerAddressOf(const gossip::Member& member) {
   return SocketAddress{.ip = member.address.ip, .port = static_cast<uint16_t>(port)}.ToString();
 }
 
-cluster::ReplicaOptions MakeReplicaOptions(const Config& config) {
+cluster::ReplicaOptions MakeReplicaOptions(const Config& config, const cluster::PeerTls& tls) {
   cluster::ReplicaOptions options;
   options.datacenter = config.datacenter;
   options.node_name = config.node_name;
@@ -73,7 +96,7 @@ cluster::ReplicaOptions MakeReplicaOptions(const Config& config) {
     options.join.push_back(JoinAddress(join, config.ports));
   }
   options.join_after = config.ports.serf_lan > 0 ? kGossipTakes : absl::ZeroDuration();
-  options.tls = MakePeerTls(config.cluster);
+  options.tls = tls;
   options.hold = config.cluster.hold_timeout;
   options.max_stale = config.dns.max_stale;
   options.pulses_only = IsOnDemand(config);
@@ -81,10 +104,10 @@ cluster::ReplicaOptions MakeReplicaOptions(const Config& config) {
   return options;
 }
 
-cluster::PartCacheOptions MakePartCacheOptions(const Config& config) {
+cluster::PartCacheOptions MakePartCacheOptions(const Config& config, const cluster::PeerTls& tls) {
   cluster::PartCacheOptions options;
   options.datacenter = config.datacenter;
-  options.tls = MakePeerTls(config.cluster);
+  options.tls = tls;
   options.translate = config.translate_wan_addrs;
   options.max_stale = config.dns.max_stale;
   options.idle = config.cluster.parts.idle_timeout;
@@ -107,7 +130,8 @@ cluster::PartCacheOptions MakePartCacheOptions(const Config& config) {
 }
 
 cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
-                                                       const std::string& node_id) {
+                                                       const std::string& node_id,
+                                                       const cluster::PeerTls& tls) {
   cluster::ServerCatalogOptions options;
   options.datacenter = config.datacenter;
   options.node_name = config.node_name;
@@ -125,6 +149,11 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
   options.inflight_bytes = static_cast<uint64_t>(config.cluster.inflight_bytes);
   options.queue_bytes = static_cast<uint64_t>(config.cluster.queue_bytes);
   options.incoming_snapshot_bytes = static_cast<uint64_t>(config.cluster.incoming_snapshot_bytes);
+  options.connections_per_client_max =
+      static_cast<size_t>(std::max(config.cluster.connections_per_client_max, 0));
+  options.handshake_timeout = config.cluster.handshake_timeout;
+  options.issuer_key = config.cluster.auto_encrypt.private_key;
+  options.issued_lifetime = config.cluster.auto_encrypt.lifetime;
   const AutopilotConfig& autopilot = config.cluster.autopilot;
   options.autopilot = {
       .cleanup_dead_servers = autopilot.cleanup_dead_servers,
@@ -137,7 +166,7 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
   if (config.data_dir.empty() && config.ports.server > 0) {
     const auto port = static_cast<uint16_t>(config.ports.server);
     options.listen = SocketAddress{.ip = config.bind_addr, .port = port}.ToString();
-    options.tls = MakePeerTls(config.cluster);
+    options.tls = tls;
     options.alone = true;
   }
   if (config.ports.server > 0) {
@@ -156,7 +185,7 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
       }
     }
   }
-  options.tls = MakePeerTls(config.cluster);
+  options.tls = tls;
   options.bootstrap = config.bootstrap;
   options.bootstrap_expect = config.bootstrap_expect;
   return options;

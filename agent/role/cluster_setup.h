@@ -19,11 +19,16 @@ bool IsOnDemand(const Config& config);
 
 // An agent in development mode is a cluster of its own in memory.
 cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
-                                                       const std::string& node_id);
+                                                       const std::string& node_id,
+                                                       const cluster::PeerTls& tls);
 
-cluster::ReplicaOptions MakeReplicaOptions(const Config& config);
+// With a new TlsSource, which all parts of one agent share.
+cluster::PeerTls MakePeerTls(const Config& config);
+// For a server: reports a trouble while its own certificate lacks the name that others ask for.
+void ReportServerName(const cluster::PeerTls& tls);
+cluster::ReplicaOptions MakeReplicaOptions(const Config& config, const cluster::PeerTls& tls);
 
-cluster::PartCacheOptions MakePartCacheOptions(const Config& config);
+cluster::PartCacheOptions MakePartCacheOptions(const Config& config, const cluster::PeerTls& tls);
 
 // Where a member of the pool takes the calls of other agents, IP:PORT; nullopt: it is no server.
 std::optional<std::string> ServerAddressOf(const gossip::Member& member);

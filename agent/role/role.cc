@@ -6,10 +6,11 @@
 
 namespace pharos::agent {
 
+Role::Role(const Config& config) : tls_(MakePeerTls(config)) {}
+
 absl::StatusOr<std::unique_ptr<Role>> Role::Start(const Config& config, const std::string& node_id,
-                                                  const Clock& clock,
-                                                  const acl::AccessControl& access) {
-  if (IsClient(config)) return ClientRole::Start(config, clock);
+                                                  const Clock& clock, acl::AccessControl& access) {
+  if (IsClient(config)) return ClientRole::Start(config, clock, access);
   return ServerRole::Start(config, node_id, clock, access);
 }
 

@@ -29,7 +29,7 @@ class Role {
   // That of the configuration. `clock` and `access` outlive it. An error leaves nothing running.
   static absl::StatusOr<std::unique_ptr<Role>> Start(const Config& config,
                                                      const std::string& node_id, const Clock& clock,
-                                                     const acl::AccessControl& access);
+                                                     acl::AccessControl& access);
   virtual ~Role() = default;
   // Ends its threads, after the tokens of Begin and Answer have ended.
   virtual void Stop() = 0;
@@ -57,6 +57,16 @@ class Role {
                               std::function<void(http::Api&)> add_routes) = 0;
   // Takes a server out of its cluster, for at most `timeout`; what fails is said in the log.
   virtual void Leave(absl::Duration timeout) = 0;
+  // Takes the keys of a new configuration that concern it, except those of TLS.
+  virtual void Reload(const Config&) {}
+  // Of all connections to and from other agents.
+  const cluster::PeerTls& tls() const { return tls_; }
+
+ protected:
+  explicit Role(const Config& config);
+
+ private:
+  const cluster::PeerTls tls_;
 };
 
 }  // namespace pharos::agent

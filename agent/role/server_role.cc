@@ -26,7 +26,8 @@ bool LetsInByAddress(const Config& config) {
 
 ServerRole::ServerRole(const Config& config, std::string node_id, const Clock& clock,
                        const acl::AccessControl& access)
-    : in_cluster_(config.server),
+    : Role(config),
+      in_cluster_(config.server),
       node_id_(std::move(node_id)),
       clock_(clock),
       access_(access),
@@ -37,7 +38,7 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
                                                         const Clock& clock,
                                                         const acl::AccessControl& access) {
   std::unique_ptr<ServerRole> role(new ServerRole(config, node_id, clock, access));
-  cluster::ServerCatalogOptions options = MakeServerCatalogOptions(config, node_id);
+  cluster::ServerCatalogOptions options = MakeServerCatalogOptions(config, node_id, role->tls());
   options.access = &access;
   if (LetsInByAddress(config)) {
     role->members_.Set("self", config.advertise_addr);
@@ -46,8 +47,9 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
     };
   }
   ASSIGN_OR_RETURN(role->catalog_, cluster::ServerCatalog::Start(std::move(options), clock));
-  ASSIGN_OR_RETURN(role->remote_, cluster::PartCache::Start(MakePartCacheOptions(config),
-                                                            role->wan_paths_, clock));
+  ASSIGN_OR_RETURN(role->remote_,
+                   cluster::PartCache::Start(MakePartCacheOptions(config, role->tls()),
+                                             role->wan_paths_, clock));
   role->serving_remote_ = role->catalog_->ServeRemote(*role->remote_);
   return std::unique_ptr<Role>(std::move(role));
 }
@@ -136,6 +138,11 @@ Subscription ServerRole::Answer(const http::ApiContext& context,
   return catalog_->ServeHttp([forwarded](peer::v1::HttpRequest request, http::ForwardDone done) {
     return forwarded->Handle(std::move(request), std::move(done));
   });
+}
+
+void ServerRole::Reload(const Config& config) {
+  if (token_keeper_ != nullptr)
+    token_keeper_->SetInitialManagement(config.acl.initial_management_token);
 }
 
 void ServerRole::Stop() {

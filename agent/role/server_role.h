@@ -29,6 +29,7 @@ class ServerRole : public Role {
   Subscription Answer(const http::ApiContext& context,
                       std::function<void(http::Api&)> add_routes) override;
   void Leave(absl::Duration timeout) override;
+  void Reload(const Config& config) override;
   void Stop() override;
 
  private:

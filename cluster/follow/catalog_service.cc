@@ -194,11 +194,13 @@ using Methods = Rpc::WithRawCallbackMethod_Follow<
 
 class CatalogService : public Methods {
  public:
-  CatalogService(CatalogStream& stream, CatalogEvents& events) : stream_(stream), events_(events) {}
+  CatalogService(CatalogStream& stream, CatalogEvents& events, acl::Policy policy)
+      : stream_(stream), events_(events), policy_(policy) {}
 
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Follow(grpc::CallbackServerContext* context,
                                                      const grpc::ByteBuffer* request) override {
     if (!context->client_metadata().contains(kReadsLogVersion)) return FollowOlder(*request);
+    context->AddInitialMetadata(kAclPolicyKey, std::string(acl::PolicyWord(policy_)));
     return StreamCall<peer::v1::FollowRequest, CatalogStream::Follower>::Make(
         *request, [this](const peer::v1::FollowRequest& asked, std::function<void()> ready) {
           return stream_.Follow(asked, std::move(ready));
@@ -251,12 +253,14 @@ class CatalogService : public Methods {
  private:
   CatalogStream& stream_;
   CatalogEvents& events_;
+  const acl::Policy policy_;
 };
 
 }  // namespace
 
-std::unique_ptr<grpc::Service> MakeCatalogService(CatalogStream& stream, CatalogEvents& events) {
-  return std::make_unique<CatalogService>(stream, events);
+std::unique_ptr<grpc::Service> MakeCatalogService(CatalogStream& stream, CatalogEvents& events,
+                                                  acl::Policy policy) {
+  return std::make_unique<CatalogService>(stream, events, policy);
 }
 
 }  // namespace pharos::cluster

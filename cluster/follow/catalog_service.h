@@ -9,6 +9,7 @@
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/follow/part_watcher.h"
 #include "proto/peer.pb.h"
+#include "registry/acl/policy.h"
 
 namespace grpc {
 class Service;
@@ -20,6 +21,10 @@ namespace pharos::cluster {
 // there itself. It gets only what comes from that datacenter directly, as else two servers could
 // give each other back their own words.
 inline constexpr const char* kOnlyDirect = "pharos-only-direct";
+
+// Initial metadata of Follow: the server's ACL policy (acl::PolicyWord). It arrives before any of
+// the catalog. Servers of earlier versions send none.
+inline constexpr const char* kAclPolicyKey = "pharos-acl-policy";
 
 class CatalogEvents {
  public:
@@ -40,6 +45,7 @@ class CatalogEvents {
 };
 
 // To be added to a gRPC server, which ends before what is borrowed.
-std::unique_ptr<grpc::Service> MakeCatalogService(CatalogStream& stream, CatalogEvents& events);
+std::unique_ptr<grpc::Service> MakeCatalogService(CatalogStream& stream, CatalogEvents& events,
+                                                  acl::Policy policy);
 
 }  // namespace pharos::cluster

@@ -86,7 +86,7 @@ void HttpRelay::Try(const std::shared_ptr<Call>& call, const std::string& except
   const std::optional<Path> path = paths_.PathTo(datacenter, except);
   auto attempt = std::make_shared<Call::Attempt>();
   const bool usable = path && !(path->by_neighbour && call->only_direct);
-  if (usable) attempt->server = servers_.To(path->address);
+  if (usable) attempt->server = servers_.To(*path);
   if (attempt->server == nullptr) return call->done(NoPathTo(datacenter));
   attempt->path = *path;
   {

@@ -22,6 +22,8 @@ absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot,
   const std::string_view name = part.name();
   if (part == registry::Topic::Queries()) {
     registry::WriteQueriesPart(snapshot, *response.mutable_part());
+  } else if (part == registry::Topic::Acl()) {
+    registry::WriteAclPart(snapshot, *response.mutable_part());
   } else if (part == registry::Topic::Ingress()) {
     registry::WriteIngressPart(snapshot, *response.mutable_part());
   } else if (!name.empty() && part == registry::Topic::Service(name)) {
@@ -34,7 +36,8 @@ absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot,
     registry::WriteWholeNodePart(snapshot, name, *response.mutable_part());
   } else {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "\"%s\" is no part of a catalog; expected s, m, n or w and a name, Q, or I", part.text()));
+        "\"%s\" is no part of a catalog; expected s, m, n or w and a name, A, Q, or I",
+        part.text()));
   }
   return std::make_shared<const std::string>(response.SerializeAsString());
 }
@@ -72,6 +75,7 @@ bool LocalParts::OnChanges(const registry::Changes& changes) {
     change(registry::Topic::WholeNode(name));
   }
   if (changes.queries) change(registry::Topic::Queries());
+  if (changes.acl) change(registry::Topic::Acl());
   if (changes.ingress) change(registry::Topic::Ingress());
   return !changed_.empty();
 }

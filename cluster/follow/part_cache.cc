@@ -80,7 +80,7 @@ struct PartCache::Watcher : PartWatcher {
 
 absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(PartCacheOptions options,
                                                             PathFinder& paths, const Clock& clock) {
-  RETURN_IF_ERROR(PeerChannelCredentials(options.tls).status());
+  RETURN_IF_ERROR(CheckPeerTls(options.tls));
   std::unique_ptr<PartCache> catalog(new PartCache(std::move(options), paths, clock));
   if (const std::string& folder = catalog->options_.data_dir; !folder.empty()) {
     catalog->kept_path_ = folder + "/replica/parts";
@@ -263,7 +263,7 @@ void PartCache::Open(const std::string& datacenter, const registry::Topic& topic
 void PartCache::OpenBy(const Path& path, const std::string& datacenter,
                        const registry::Topic& topic, Part& part) {
   part.retry_ms = NowMs() + kRetryMs;
-  const std::shared_ptr<ServerConnection> server = servers_.To(path.address);
+  const std::shared_ptr<ServerConnection> server = servers_.To(path);
   if (server == nullptr) return;
   const uint64_t number = ++streams_;
   using Stream = PeerStream<peer::v1::WatchRequest, peer::v1::WatchResponse>;
@@ -422,7 +422,7 @@ void PartCache::ConnectEarly() {
     if (++count > kEarlyMax) return;
     const std::optional<Path> path = paths_.PathTo(name);
     if (!path || path->by_neighbour) continue;
-    const std::shared_ptr<ServerConnection> server = servers_.To(path->address);
+    const std::shared_ptr<ServerConnection> server = servers_.To(*path);
     if (server != nullptr && server->channel->GetState(true) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
       paths_.OnFailed(name, path->address);
     }

@@ -13,7 +13,10 @@ struct Path {
   std::string address;  // IP:PORT of the server to ask.
   // It is of the agent's own datacenter, and asks on: this agent itself has no way there.
   bool by_neighbour = false;
-  bool operator==(const Path&) const = default;
+  std::string datacenter{};  // Of that server; empty: this agent's.
+  bool operator==(const Path& other) const {
+    return address == other.address && by_neighbour == other.by_neighbour;
+  }
 };
 
 // Where datacenters are reached: servers of theirs, or of ours that ask on. Any thread.

@@ -5,17 +5,17 @@
 
 namespace pharos::cluster {
 
-std::shared_ptr<ServerConnection> ServerConnections::To(const std::string& address) {
+std::shared_ptr<ServerConnection> ServerConnections::To(const Path& path) {
   const std::lock_guard lock(mutex_);
   if (connections_.size() >= kMax) {
     std::erase_if(connections_, [](const auto& each) { return each.second.use_count() <= 1; });
   }
-  std::shared_ptr<ServerConnection>& server = connections_[address];
+  std::shared_ptr<ServerConnection>& server = connections_[{path.datacenter, path.address}];
   if (server == nullptr) {
-    auto credentials = PeerChannelCredentials(tls_);
+    auto credentials = PeerChannelCredentials(tls_, {.datacenter = path.datacenter});
     if (!credentials.ok()) return nullptr;
     server = std::make_shared<ServerConnection>();
-    server->channel = MakePeerChannel(address, *credentials, "remote", kConnectFar);
+    server->channel = MakePeerChannel(path.address, *credentials, "remote", kConnectFar);
     server->stub = peer::v1::CatalogServer::NewStub(server->channel);
   }
   return server;

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/base/thread_annotations.h"
+#include "cluster/follow/path_finder.h"
 #include "cluster/peer/peer_tls.h"
 
 namespace pharos::cluster {
@@ -23,12 +24,14 @@ class ServerConnections {
   explicit ServerConnections(PeerTls tls) : tls_(std::move(tls)) {}
 
   // From any thread. Null where the TLS files cannot be used.
-  std::shared_ptr<ServerConnection> To(const std::string& address);
+  std::shared_ptr<ServerConnection> To(const Path& path);
 
  private:
   const PeerTls tls_;
   std::mutex mutex_;
-  std::map<std::string, std::shared_ptr<ServerConnection>> connections_ ABSL_GUARDED_BY(mutex_);
+  // By datacenter and address: a connection is verified for one datacenter.
+  std::map<std::pair<std::string, std::string>, std::shared_ptr<ServerConnection>> connections_
+      ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace pharos::cluster

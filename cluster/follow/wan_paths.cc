@@ -86,7 +86,8 @@ std::optional<Path> WanPaths::PathTo(const std::string& datacenter, const std::s
   const auto found = datacenters_.find(datacenter);
   if (found == datacenters_.end()) return std::nullopt;
   const uint64_t now = NowMs();
-  if (const auto server = found->second.servers.Pick(now, except)) return Path{*server, false};
+  if (const auto server = found->second.servers.Pick(now, except))
+    return Path{*server, false, datacenter};
   if (const auto server = found->second.neighbours.Pick(now, except)) return Path{*server, true};
   return std::nullopt;
 }

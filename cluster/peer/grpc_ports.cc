@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <system_error>
 #include <utility>
@@ -54,6 +55,7 @@ using Acceptor = grpc::experimental::ExternalConnectionAcceptor;
 struct GrpcPorts::Port {
   GrpcPorts* ports = nullptr;
   Socket socket;
+  std::shared_ptr<grpc::ServerCredentials> credentials;
   std::unique_ptr<Acceptor> acceptor;
   std::unique_ptr<Acceptor> plain;  // For who begins without TLS; null: there is one way.
   uv_poll_t readable{};
@@ -87,6 +89,7 @@ absl::Status GrpcPorts::Add(Socket bound,
     return builder.experimental().AddExternalConnectionAcceptor(
         grpc::ServerBuilder::experimental_type::ExternalConnectionType::FROM_FD, by);
   };
+  port.credentials = credentials;
   port.acceptor = accept(credentials);
   if (or_plain) port.plain = accept(grpc::InsecureServerCredentials());
   return absl::OkStatus();
@@ -150,7 +153,15 @@ void GrpcPorts::Accept(Port& port) {
                    options_.connections_max);
         continue;
       }
-      connections_.push_back({client.fd(), InodeOf(client.fd())});
+      if (HasTooMany(address)) {
+        ++refused_;
+        PHAROS_LOG(
+            kWarn, "grpc",
+            "A connection from %s is refused: it has %d already (limits.rpc_max_conns_per_client)",
+            address.ToString(), options_.connections_per_client_max);
+        continue;
+      }
+      connections_.push_back({client.fd(), InodeOf(client.fd()), address});
     }
     ++accepted_;
     SetTcpOptions(client.fd(), options_.silence_max);
@@ -169,6 +180,15 @@ void GrpcPorts::HandOn(const Port& port, Socket client, bool tls) {
   taken.listener_fd = port.socket.fd();
   taken.fd = client.Release();
   (tls ? port.acceptor : port.plain)->HandleNewConnection(&taken);
+}
+
+bool GrpcPorts::HasTooMany(const IpAddress& client) const {
+  if (options_.connections_per_client_max == 0) return false;
+  std::erase_if(connections_, [&client](const Connection& each) {
+    return each.client == client && InodeOf(each.fd) != each.inode;
+  });
+  const auto open = std::ranges::count(connections_, client, &Connection::client);
+  return static_cast<size_t>(open) >= options_.connections_per_client_max;
 }
 
 void GrpcPorts::ForgetEnded() const {

@@ -39,6 +39,7 @@ class GrpcPorts {
     absl::Duration silence_max;
     // Whether somebody at the address may connect; null: everybody may. On the thread.
     std::function<bool(const IpAddress&)> admits = nullptr;
+    size_t connections_per_client_max = 0;  // Of one address; 0: no limit.
   };
   struct Counts {
     uint64_t accepted = 0, refused = 0, open = 0;
@@ -67,11 +68,13 @@ class GrpcPorts {
   struct Connection {
     int fd;
     ino_t inode;
+    IpAddress client;
   };
 
   void Watch();
   void Accept(Port& port);
   static void HandOn(const Port& port, Socket client, bool tls);
+  bool HasTooMany(const IpAddress& client) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void ForgetEnded() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Options options_;

@@ -30,11 +30,14 @@ inline std::string LastCause(const absl::Status& status) {
   constexpr std::pair<std::string_view, std::string_view> kInWords[] = {
       {"wrong version number",
        "does not speak TLS, and this agent does (verify_outgoing, verify_incoming)"},
-      {"certificate verify failed", "has a certificate that no CA of ours has signed (ca_file)"},
+      {"certificate verify failed",
+       "has a certificate that no CA of ours has signed (ca_file), that has expired, or that is "
+       "not for a server (verify_server_hostname)"},
       {"unknown ca", "does not take our certificate: its CAs (ca_file) have not signed it"},
       {"certificate required", "wants a certificate of ours (cert_file, key_file)"},
       // As the cause of a failure to connect. By itself it is the end of a connection that stood.
-      {": Socket closed", "ends the connection; it may want TLS (verify_outgoing)"},
+      {": Socket closed",
+       "ends the connection; it may want TLS (verify_outgoing), or refuse our certificate"},
   };
   const std::string text(status.message());
   for (const auto& [said, words] : kInWords) {

@@ -3,6 +3,7 @@
 #include <grpcpp/grpcpp.h>
 
 #include "cluster/peer/callback_threads.h"
+#include "cluster/peer/grpc_tls.h"
 
 namespace pharos::cluster {
 namespace {
@@ -35,7 +36,7 @@ std::shared_ptr<grpc::Channel> MakePeerChannel(
   // A connection of its own, not one that is shared with what else goes to this address.
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetString("pharos.purpose", purpose);
-  return grpc::CreateCustomChannel(address, credentials, arguments);
+  return MakeGrpcChannel(address, credentials, arguments);
 }
 
 bool PeerCalls::Begin(grpc::ClientContext* context) {

@@ -45,10 +45,11 @@ TEST(LastCause, IsWhatAnOperatorCanActOn) {
        "does not speak TLS, and this agent does (verify_outgoing, verify_incoming)"},
       {"Tls handshake failed: SSL_ERROR_SSL: error:0A000086:SSL routines::certificate verify "
        "failed",
-       "has a certificate that no CA of ours has signed (ca_file)"},
+       "has a certificate that no CA of ours has signed (ca_file), that has expired, or that is "
+       "not for a server (verify_server_hostname)"},
       {"failed to connect to all addresses; last error: UNAVAILABLE: ipv4:10.0.0.1:8300: Socket "
        "closed",
-       "ends the connection; it may want TLS (verify_outgoing)"},
+       "ends the connection; it may want TLS (verify_outgoing), or refuse our certificate"},
       {"Socket closed", "socket closed"},
       {"no answer", "no answer"},
   };

@@ -299,6 +299,7 @@ PeerClient::PeerClient(PeerClientOptions options) : shared_(std::make_shared<Sha
 }
 
 absl::StatusOr<std::unique_ptr<PeerClient>> PeerClient::Make(PeerClientOptions options) {
+  RETURN_IF_ERROR(CheckPeerTls(options.tls));
   ASSIGN_OR_RETURN(auto credentials, PeerChannelCredentials(options.tls));
   std::unique_ptr<PeerClient> client(new PeerClient(std::move(options)));
   client->shared_->credentials = std::move(credentials);

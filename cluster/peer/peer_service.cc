@@ -164,8 +164,8 @@ class GrpcPeerService : public PeerService {
     server_->Wait();
   }
 
-  absl::Status Listen(const SocketAddress& address, const PeerTls& tls,
-                      std::function<bool(const IpAddress&)> admits) {
+  absl::Status Listen(const Options& options) {
+    const PeerTls& tls = options.tls;
     absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> credentials =
         PeerServerCredentials(tls);
     // With a certificate that nobody has to show yet, both ways of speaking are taken.
@@ -179,7 +179,7 @@ class GrpcPeerService : public PeerService {
     }
     RETURN_IF_ERROR(credentials.status());
     grpc::ServerBuilder builder;
-    absl::StatusOr<Socket> bound = OpenListeningSocket(Transport::kTcp, address, false);
+    absl::StatusOr<Socket> bound = OpenListeningSocket(Transport::kTcp, options.address, false);
     if (!bound.ok()) {
       return absl::UnavailableError(
           absl::StrFormat("%s, for other servers (ports.server)", bound.status().message()));
@@ -190,11 +190,17 @@ class GrpcPeerService : public PeerService {
                            // Client agents come here, too, and are what the others are open for.
                            .connections_max = static_cast<size_t>(DescriptorLimit() / 2),
                            .silence_max = absl::Milliseconds(kKeepaliveMs),
-                           .admits = std::move(admits)});
+                           .admits = options.admits,
+                           .connections_per_client_max = options.connections_per_client_max});
     RETURN_IF_ERROR(ports_->Add(*std::move(bound), *credentials, builder, or_plain));
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, kPingMinMs);
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);
     builder.SetMaxReceiveMessageSize(-1);
+    if (options.handshake_timeout > absl::ZeroDuration()) {
+      builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS,
+                                 static_cast<int>(absl::ToInt64Milliseconds(
+                                     std::min(options.handshake_timeout, absl::Hours(1)))));
+    }
     // A follower whose connection is dead takes no place for long.
     builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, kKeepaliveMs);
     builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kKeepaliveMs);
@@ -224,7 +230,7 @@ absl::StatusOr<std::unique_ptr<PeerService>> PeerService::Start(
     const Options& options, PeerEvents& events,
     std::vector<std::unique_ptr<grpc::Service>> others) {
   auto service = std::make_unique<GrpcPeerService>(options, events, std::move(others));
-  RETURN_IF_ERROR(service->Listen(options.address, options.tls, options.admits));
+  RETURN_IF_ERROR(service->Listen(options));
   return service;
 }
 

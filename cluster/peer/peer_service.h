@@ -11,6 +11,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "base/ip_address.h"
 #include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_tls.h"
@@ -41,6 +42,8 @@ class PeerService {
     PeerTls tls{};
     std::function<bool(const IpAddress&)> admits = nullptr;  // As GrpcPorts has it.
     uint64_t incoming_snapshot_bytes = kDefaultIncomingSnapshotBytes;
+    size_t connections_per_client_max = 0;  // 0: no limit.
+    absl::Duration handshake_timeout{};     // Zero: gRPC's two minutes.
   };
 
   // `events` is borrowed; `others` are served at the same port.

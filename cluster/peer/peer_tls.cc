@@ -1,123 +1,119 @@
 #include "cluster/peer/peer_tls.h"
 
+#include <grpc/grpc_security_constants.h>
 #include <grpcpp/grpcpp.h>
-#include <grpcpp/security/tls_certificate_provider.h>
-#include <grpcpp/security/tls_certificate_verifier.h>
-#include <grpcpp/security/tls_credentials_options.h>
+#include <grpcpp/security/auth_metadata_processor.h>
 
-#include <filesystem>
+#include <string_view>
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/file.h"
+#include "base/certificate_authority.h"
+#include "base/log.h"
 #include "base/status_macros.h"
+#include "base/tls_client.h"
+#include "cluster/peer/grpc_tls.h"
 
 namespace pharos::cluster {
 namespace {
 
-namespace experimental = grpc::experimental;
+// Who may make which call of proto/peer.proto. What is not listed is for servers only.
+constexpr std::string_view kCallForAnybody = "/pharos.peer.v1.Certificates/Issue";
+constexpr std::string_view kCallsForAgents = "/pharos.peer.v1.CatalogServer/";
 
-constexpr size_t kPemOctetsMax = size_t{4} << 20;
-constexpr unsigned kRefreshSeconds = 1;
+// Runs before gRPC reads a call's messages. OpenSSL has verified any certificate that was shown.
+class PeerGate : public grpc::AuthMetadataProcessor {
+ public:
+  explicit PeerGate(std::string server_name) : server_name_(std::move(server_name)) {}
 
-// What can be told before the first handshake.
-absl::Status CheckFiles(const PeerTls& tls) {
-  for (const std::string& path : {tls.ca_file, tls.cert_file, tls.key_file}) {
-    if (!path.empty()) RETURN_IF_ERROR(ReadFile(path, kPemOctetsMax).status());
+  bool IsBlocking() const override { return false; }
+  grpc::Status Process(const InputMetadata& metadata, grpc::AuthContext* peer, OutputMetadata*,
+                       OutputMetadata*) override {
+    const auto found = metadata.find(":path");
+    const std::string_view path =
+        found == metadata.end() ? std::string_view() : ViewOf(found->second);
+    if (path == kCallForAnybody) return grpc::Status::OK;
+    const std::vector<grpc::string_ref> shown =
+        peer->FindPropertyValues(GRPC_X509_PEM_CERT_PROPERTY_NAME);
+    if (shown.empty()) {
+      return {grpc::StatusCode::UNAUTHENTICATED,
+              "the server requires a certificate (verify_incoming)"};
+    }
+    if (path.starts_with(kCallsForAgents) || CanBeServer(ViewOf(shown[0]), server_name_)) {
+      return grpc::Status::OK;
+    }
+    const std::string why =
+        server_name_.empty()
+            ? "a certificate from auto_encrypt does not make a server"
+            : absl::StrFormat("a server needs a certificate for %s (verify_server_hostname)",
+                              server_name_);
+    const std::vector<grpc::string_ref> names =
+        peer->FindPropertyValues(GRPC_X509_CN_PROPERTY_NAME);
+    PHAROS_LOG(kWarn, "agent.server", "Refused a server: certificate=%s: %s",
+               names.empty() ? std::string_view() : ViewOf(names[0]), why);
+    return {grpc::StatusCode::PERMISSION_DENIED, why};
   }
-  return absl::OkStatus();
-}
 
-// Looks at the files every second and takes what has changed, if certificate and key fit.
-std::shared_ptr<experimental::CertificateProviderInterface> WatchFiles(const PeerTls& tls) {
-  using Watcher = experimental::FileWatcherCertificateProvider;
-  if (!tls.has_certificate()) return std::make_shared<Watcher>(tls.ca_file, kRefreshSeconds);
-  if (tls.ca_file.empty()) {
-    return std::make_shared<Watcher>(tls.key_file, tls.cert_file, kRefreshSeconds);
-  }
-  return std::make_shared<Watcher>(tls.key_file, tls.cert_file, tls.ca_file, kRefreshSeconds);
-}
+ private:
+  static std::string_view ViewOf(grpc::string_ref text) { return {text.data(), text.size()}; }
 
-// gRPC takes the authorities as one text, so those of a directory are put together.
-absl::StatusOr<std::string> ReadAuthorities(const std::string& directory) {
-  std::error_code failed;
-  std::string all;
-  for (std::filesystem::directory_iterator next(directory, failed), end; !failed && next != end;
-       next.increment(failed)) {
-    if (!next->is_regular_file(failed)) continue;
-    ASSIGN_OR_RETURN(const std::string text, ReadFile(next->path(), kPemOctetsMax));
-    if (absl::StrContains(text, "-----BEGIN CERTIFICATE-----")) absl::StrAppend(&all, text, "\n");
-  }
-  if (failed) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("ca_path \"%s\" cannot be read: %s", directory, failed.message()));
-  }
-  if (all.empty()) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("ca_path \"%s\" has no certificate; expected files in PEM", directory));
-  }
-  return all;
-}
-
-absl::StatusOr<std::shared_ptr<experimental::CertificateProviderInterface>> ReadFiles(
-    const PeerTls& tls) {
-  ASSIGN_OR_RETURN(const std::string authorities, ReadAuthorities(tls.ca_path));
-  std::vector<experimental::IdentityKeyCertPair> identity;
-  if (tls.has_certificate()) {
-    ASSIGN_OR_RETURN(std::string key, ReadFile(tls.key_file, kPemOctetsMax));
-    ASSIGN_OR_RETURN(std::string certificate, ReadFile(tls.cert_file, kPemOctetsMax));
-    identity.push_back({std::move(key), std::move(certificate)});
-  }
-  return std::make_shared<experimental::StaticDataCertificateProvider>(authorities, identity);
-}
-
-absl::StatusOr<std::shared_ptr<experimental::CertificateProviderInterface>> ProvideFiles(
-    const PeerTls& tls) {
-  return tls.ca_file.empty() && !tls.ca_path.empty() ? ReadFiles(tls) : WatchFiles(tls);
-}
+  const std::string server_name_;
+};
 
 }  // namespace
 
-absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> PeerServerCredentials(const PeerTls& tls) {
-  if (!tls.listens_by_tls()) return grpc::InsecureServerCredentials();
-  const bool has_authorities = !tls.ca_file.empty() || !tls.ca_path.empty();
-  if (tls.verify_incoming && !has_authorities) {
+std::string PeerTls::ServerName(const std::string& of_datacenter) const {
+  if (!verify_server_hostname) return {};
+  return absl::StrCat("server.", of_datacenter.empty() ? datacenter : of_datacenter, ".", domain);
+}
+
+absl::Status CheckPeerTls(const PeerTls& tls) {
+  return tls.connects_by_tls() ? CheckTlsFiles(tls.source->settings()) : absl::OkStatus();
+}
+
+absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> ServerCredentialsOf(
+    const std::shared_ptr<TlsSource>& source, const TlsRole& role) {
+  const TlsSettings settings = source->settings();
+  if (role.verify != TlsRole::Verify::kNever && !settings.has_authorities()) {
     return absl::InvalidArgumentError(
         "verify_incoming is set but ca_file is not: there is nothing to verify servers by");
   }
-  RETURN_IF_ERROR(CheckFiles(tls));
-  ASSIGN_OR_RETURN(const auto files, ProvideFiles(tls));
-  experimental::TlsServerCredentialsOptions options(files);
-  options.watch_identity_key_cert_pairs();
-  if (has_authorities) options.watch_root_certs();
-  options.set_cert_request_type(tls.verify_incoming
-                                    ? GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY
-                                    : GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE);
-  return experimental::TlsServerCredentials(options);
+  RETURN_IF_ERROR(CheckTlsFiles(settings));
+  // Reports what is wrong with the files now, not at the first connection.
+  source->ContextFor(role).IgnoreError();
+  return GrpcServerCredentials([source, role]() -> SSL* {
+    const absl::StatusOr<TlsContext> context = source->ContextFor(role);
+    return context.ok() ? SSL_new(context->get()) : nullptr;
+  });
+}
+
+absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> PeerServerCredentials(const PeerTls& tls) {
+  if (!tls.listens_by_tls()) return grpc::InsecureServerCredentials();
+  TlsRole role = {.http2 = true, .accepts_issued = tls.issues, .issuer = tls.issuer};
+  if (!tls.verify_incoming) return ServerCredentialsOf(tls.source, role);
+  role.verify = tls.issues ? TlsRole::Verify::kIfShown : TlsRole::Verify::kAlways;
+  ASSIGN_OR_RETURN(auto credentials, ServerCredentialsOf(tls.source, role));
+  credentials->SetAuthMetadataProcessor(std::make_shared<PeerGate>(tls.ServerName()));
+  return credentials;
 }
 
 absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> PeerChannelCredentials(
-    const PeerTls& tls) {
+    const PeerTls& tls, const PeerTarget& target) {
   if (!tls.connects_by_tls()) return grpc::InsecureChannelCredentials();
-  RETURN_IF_ERROR(CheckFiles(tls));
-  const bool has_authorities = !tls.ca_file.empty() || !tls.ca_path.empty();
-  experimental::TlsChannelCredentialsOptions options;
-  if (tls.has_certificate() || has_authorities) {
-    ASSIGN_OR_RETURN(const auto files, ProvideFiles(tls));
-    options.set_certificate_provider(files);
-  }
-  if (tls.has_certificate()) options.watch_identity_key_cert_pairs();
-  // Without any, those that the system trusts.
-  if (tls.verify_outgoing && has_authorities) options.watch_root_certs();
-  options.set_verify_server_certs(tls.verify_outgoing);
-  // Servers are found by address, and certificates say names: which authority signed is what
-  // counts.
-  options.set_check_call_host(false);
-  options.set_certificate_verifier(std::make_shared<experimental::NoOpCertificateVerifier>());
-  return experimental::TlsCredentials(options);
+  const TlsRole role = {
+      .is_server = false,
+      .verify = tls.verify_outgoing ? TlsRole::Verify::kAlways : TlsRole::Verify::kNever,
+      .http2 = true,
+      .shows_certificate = target.shows_certificate};
+  const TlsRequest request = {.server_name = tls.ServerName(target.datacenter),
+                              .skip_verify = !tls.verify_outgoing,
+                              .http2 = true};
+  return GrpcChannelCredentials([source = tls.source, role, request]() -> SSL* {
+    const absl::StatusOr<TlsContext> context = source->ContextFor(role);
+    return context.ok() ? NewClientSsl(context->get(), request).value_or(nullptr) : nullptr;
+  });
 }
 
 }  // namespace pharos::cluster

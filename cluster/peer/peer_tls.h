@@ -1,10 +1,12 @@
-// How servers prove to each other who they are.
+// How agents prove to each other who they are, on the servers' port.
 #pragma once
 
 #include <memory>
 #include <string>
 
+#include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "base/tls_source.h"
 
 namespace grpc {
 class ChannelCredentials;
@@ -14,23 +16,45 @@ class ServerCredentials;
 namespace pharos::cluster {
 
 struct PeerTls {
-  // PEM. `ca_path` is a directory of authorities, read once, and used without a `ca_file`.
-  std::string ca_file, ca_path, cert_file, key_file;
-  // Others must show a certificate of these authorities, as clients and as servers.
+  std::shared_ptr<TlsSource> source{};  // Null: no TLS.
+  // Others must show a certificate of the authorities, as clients and as servers.
   bool verify_incoming = false;
   bool verify_outgoing = false;
-  bool has_certificate() const { return !cert_file.empty() && !key_file.empty(); }
+  // Only a certificate for ServerName makes a server. For incoming connections that needs
+  // `verify_incoming`.
+  bool verify_server_hostname = false;
+  std::string datacenter{}, domain{};  // This agent's; without a final dot.
+  // A server gives certificates to clients (auto_encrypt), signed by `issuer` (PEM) or by itself.
+  bool issues = false;
+  std::string issuer{};
+
+  bool has_certificate() const { return source != nullptr && source->settings().has_certificate(); }
   // A server without a certificate is spoken to in the clear; one that has it takes both, until
   // it verifies who comes.
   bool listens_by_tls() const { return has_certificate(); }
   // Whoever verifies servers needs no certificate of its own. A certificate alone may be for HTTPS,
   // and other servers may have none yet.
   bool connects_by_tls() const { return verify_outgoing || (verify_incoming && has_certificate()); }
+  // What the servers of a datacenter (empty: this one) must have a certificate for; empty:
+  // anything.
+  std::string ServerName(const std::string& of_datacenter = "") const;
 };
 
-// An error for files that cannot be read or do not fit together.
+// Whether the files that outgoing connections need can be read.
+absl::Status CheckPeerTls(const PeerTls& tls);
+
+// Also decides, for each call, whether the caller's certificate allows it.
 absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> PeerServerCredentials(const PeerTls& tls);
+// For a port whose clients are no agents. Files that are read but do not fit are reported in the
+// log.
+absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> ServerCredentialsOf(
+    const std::shared_ptr<TlsSource>& source, const TlsRole& role);
+
+struct PeerTarget {
+  std::string datacenter{};  // Of the server; empty: this agent's.
+  bool shows_certificate = true;
+};
 absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> PeerChannelCredentials(
-    const PeerTls& tls);
+    const PeerTls& tls, const PeerTarget& target = {});
 
 }  // namespace pharos::cluster

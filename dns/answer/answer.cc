@@ -93,7 +93,10 @@ AnswerContext WithOwnParts(const AnswerContext& context) {
   static const registry::PartUses& none = *new const registry::PartUses();
   const auto* const own = context.others->catalogs.Find(context.config.datacenter);
   const bool any = own != nullptr && own->snapshot != nullptr;
-  AnswerContext of_parts = WithSnapshot(context, any ? *own->snapshot : context.snapshot);
+  // What a narrow token sees of the parts is published before they are.
+  const bool is_filtered = context.rights != nullptr && !context.rights->sees_all;
+  AnswerContext of_parts =
+      WithSnapshot(context, any && !is_filtered ? *own->snapshot : context.snapshot);
   of_parts.parts = any ? own->parts.get() : &none;
   return of_parts;
 }
@@ -143,8 +146,7 @@ std::shared_ptr<const acl::Authorizer> Answerer::ViewerElsewhere(
       if (own.ok()) return *own;
     }
   }
-  // Questions are answered from the whole catalog only if their token sees everything.
-  if (&*whole == &snapshot_) return nullptr;
+  if (rights.sees_all) return nullptr;
   return rights.access.ForQuestions(*whole, rights.clock.Now());
 }
 

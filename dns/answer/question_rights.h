@@ -21,6 +21,7 @@ struct QuestionRights {
   // All that there is: a prepared query with a token of its own finds what that one sees.
   const Published<registry::Snapshot>& whole;
   const registry::SharedFreshness& freshness;  // Of that.
+  bool sees_all = false;                       // Then queries are answered from `whole`.
 };
 
 }  // namespace pharos::dns

@@ -73,7 +73,7 @@ struct ResolverOptions {
   // are sent as the client spelled them.
   bool randomize_case = true;
   size_t cache_octets = size_t{16} << 20;
-  TlsClientFiles tls;      // Whom upstreams by TLS are trusted by.
+  TlsSettings tls;         // Whom upstreams by TLS are trusted by.
   std::string loop_token;  // As LoopProbe takes it.
   IsOwnUpstream
       is_own;  // Of servers that files name; may be null. Called on the resolver's thread.

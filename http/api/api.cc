@@ -23,15 +23,25 @@ Api::Api(Loop& loop, const ApiContext& context)
       watchers_(loop, context.catalog, context.clock, context.cache_marks, SecureRandomU64()) {
   router_.SetGate(
       [this](Exchange& exchange, const Right& right) { return Admit(exchange, right); });
+  if (context_.access != nullptr && context_.access->may_be_enabled()) {
+    open_ = std::make_unique<OpenRequests>(loop, context_.catalog.published(), *context_.access);
+  }
 }
 
 Api::~Api() { mailbox_->Close(); }
 
+void Api::Route(const std::shared_ptr<Exchange>& exchange) {
+  const bool reads = exchange->request().method == Method::kGet;
+  router_.Route(exchange);
+  const bool needs_token = exchange->right().kind() != Right::Kind::kNone;
+  if (open_ != nullptr && reads && needs_token && !exchange->gone()) open_->Add(exchange);
+}
+
 void Api::Handle(std::shared_ptr<Exchange> exchange) {
-  if (context_.forward == nullptr) return router_.Route(exchange);
+  if (context_.forward == nullptr) return Route(exchange);
   std::optional<std::string> datacenter =
       AnsweredElsewhere(exchange->request(), context_.defaults.datacenter, context_.answers);
-  if (!datacenter || IsKeptHere(exchange->request(), *datacenter)) return router_.Route(exchange);
+  if (!datacenter || IsKeptHere(exchange->request(), *datacenter)) return Route(exchange);
   if (!router_.Admits(exchange)) return;
   // This agent's `translate_wan_addrs` decides, not the answering agent's.
   const bool translate = context_.defaults.translate && *datacenter != context_.defaults.datacenter;
@@ -43,6 +53,11 @@ void Api::Handle(std::shared_ptr<Exchange> exchange) {
     header.set_name("x-consul-token");
     header.set_value(context_.access->own_token(acl::OwnToken::kDefault));
     message.add_headers()->set_name(kLentHeader);
+  }
+  if (context_.answers != Answers::kAll && context_.access != nullptr &&
+      message.datacenter() == context_.defaults.datacenter &&
+      context_.access->own_policy() == acl::Policy::kDeny) {
+    message.add_headers()->set_name(kDefaultDenyHeader);
   }
   std::function<void()> give_up = context_.forward(
       std::move(message),
@@ -96,37 +111,30 @@ absl::Status Api::CheckLargeRequest(const Request& head) {
 
 absl::Status Api::Admit(Exchange& exchange, const Right& right) {
   const acl::AccessControl* const control = context_.access;
-  if (control == nullptr || !control->enabled()) {
+  const Request& request = exchange.request();
+  const bool via_deny = context_.forwarded && request.Header(kDefaultDenyHeader);
+  if (control == nullptr || (!control->may_be_enabled() && !via_deny)) {
     exchange.SetAccess(Access::Everything());
     return absl::OkStatus();
   }
   if (right.kind() == Right::Kind::kNone) return absl::OkStatus();
-  std::string secret = SecretOf(exchange.request());
-  acl::AccessControl::Result authorizer = absl::InternalError("");
-  {
-    const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());
-    const absl::Time now = context_.clock.Now();
-    const std::string& path = exchange.request().path;
-    // What is answered from this agent's own memory, whatever becomes of the servers.
-    const bool here = path.starts_with("/v1/agent/") || path == "/v1/event/list";
-    authorizer = here ? control->ResolveHere(*snapshot, secret, now)
-                      : control->Resolve(*snapshot, secret, now);
-  }
-  if (!authorizer.ok()) {
-    const std::string& peer = exchange.request().peer;
+  // What is answered from this agent's own memory, whatever becomes of the servers.
+  const bool here = request.path.starts_with("/v1/agent/") || request.path == "/v1/event/list";
+  const Access::Lookup lookup = {.here = here && !via_deny,
+                                 .at_least = via_deny ? acl::Policy::kDeny : acl::Policy::kOff};
+  exchange.SetAccess(std::make_shared<Access>(*control, context_.clock, SecretOf(request), lookup));
+  exchange.SetRight(right);
+  const absl::Status known = exchange.access()->Refresh(
+      *Published<registry::Snapshot>::ReadGuard(context_.catalog.published()));
+  if (!known.ok()) {
+    const std::string& peer = request.peer;
     if (!failed_logins_.Add(peer.substr(0, peer.rfind(':')), context_.clock.Now())) {
       return absl::ResourceExhaustedError(
           "Too many requests came from here with tokens that do not exist; try again later");
     }
-    if (right.kind() != Right::Kind::kAny) return authorizer.status();
+    if (right.kind() != Right::Kind::kAny) return known;
   }
-  exchange.SetAccess(
-      std::make_shared<Access>(*control, context_.clock, std::move(secret),
-                               authorizer.ok() ? *authorizer : acl::Authorizer::Nothing()));
-  if (right.kind() != Right::Kind::kResource) return absl::OkStatus();
-  const bool of_agent = right.resource() == acl::Resource::kAgent;
-  return exchange.access()->Check(right.resource(), right.level(),
-                                  of_agent ? control->options().node_name : "");
+  return CheckRouteRight(exchange, *control);
 }
 
 bool Api::SeesThisAgent(const Access& access) const {
@@ -187,12 +195,15 @@ void Api::WhenReadable(const std::shared_ptr<Exchange>& exchange, const ReadOpti
     return then();
   }
   const bool even_old = cached && age <= options.max_age + options.stale_if_error;
-  const auto answer = [&catalog, mailbox = mailbox_, exchange, even_old,
+  const auto answer = [this, &catalog, mailbox = mailbox_, exchange, even_old,
                        then = std::move(then)](const absl::Status& status) {
     const bool readable =
         status.ok() || (even_old && catalog.knowledge() == cluster::Knowledge::kAll);
-    LoopMailbox::Post(mailbox, [exchange, then, readable, status] {
+    LoopMailbox::Post(mailbox, [this, exchange, then, readable, status] {
       if (!readable) return exchange->Respond(ErrorResponse(status));
+      // The servers' policy may have arrived together with the catalog.
+      const absl::Status may = open_ == nullptr ? absl::OkStatus() : open_->Recheck(*exchange);
+      if (!may.ok()) return exchange->Respond(ErrorResponse(may));
       then();
     });
   };

@@ -16,6 +16,7 @@
 #include "http/api/cache_marks.h"
 #include "http/api/failed_logins.h"
 #include "http/api/near.h"
+#include "http/api/open_requests.h"
 #include "http/api/read_options.h"
 #include "http/api/service_query_counts.h"
 #include "http/api/watchers.h"
@@ -117,6 +118,7 @@ class Api : public ThreadHandler {
  private:
   // The request's token, or this agent's default token. Only with ACLs on.
   std::string SecretOf(const Request& request) const;
+  void Route(const std::shared_ptr<Exchange>& exchange);
   // As Router::Gate.
   absl::Status Admit(Exchange& exchange, const Right& right);
   // Whether an agent that has parts of the catalog answers from them: it keeps the services that it
@@ -134,6 +136,7 @@ class Api : public ThreadHandler {
   FailedLogins failed_logins_;
   Router router_;
   Watchers watchers_;
+  std::unique_ptr<OpenRequests> open_;  // Null where ACLs cannot be on.
 };
 
 inline constexpr const char* kSnapshotPath = "/v1/snapshot";

@@ -13,8 +13,9 @@ namespace {
 constexpr size_t kUuidOctets = 36;
 
 bool Fits(const registry::Instance& instance, const ReadScope& scope) {
-  return HasMeta(*instance.node, scope.node_meta) && HasTags(*instance.service, scope.tags) &&
-         scope.access->Sees(instance);
+  // The permission comes first everywhere, or the header about hidden results would tell what fits.
+  return scope.access->Sees(instance) && HasMeta(*instance.node, scope.node_meta) &&
+         HasTags(*instance.service, scope.tags);
 }
 
 std::vector<const registry::Instance*> Fitting(const registry::ServiceEntry* service,
@@ -46,7 +47,7 @@ std::vector<const registry::NodeEntry*> NodesWith(const registry::Snapshot& snap
                                                   const ReadScope& scope) {
   std::vector<const registry::NodeEntry*> nodes;
   snapshot.ForEachNode([&](const registry::NodeEntry& entry) {
-    if (HasMeta(*entry.node, scope.node_meta) && scope.access->SeesNode(entry.node->name)) {
+    if (scope.access->SeesNode(entry.node->name) && HasMeta(*entry.node, scope.node_meta)) {
       nodes.push_back(&entry);
     }
   });

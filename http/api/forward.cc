@@ -219,6 +219,10 @@ class ForwardedRequests::ForwardedExchange : public Exchange {
     streamed_.body = std::make_shared<const Body>(std::move(text_));
     Respond(std::move(streamed_));
   }
+  void Abort(Response response) override {
+    Respond(std::move(response));
+    if (const auto on_gone = std::exchange(on_gone_, nullptr)) on_gone();
+  }
   bool gone() const override { return !done_; }
   void OnGone(std::function<void()> callback) override { on_gone_ = std::move(callback); }
   // Nobody waits for the answer any more.

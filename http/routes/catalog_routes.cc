@@ -47,11 +47,16 @@ std::map<std::string, std::set<std::string>> TagsByName(
     const Snapshot& snapshot, const ReadScope& scope,
     const ReadFilter<CatalogServiceView>& filter) {
   std::map<std::string, std::set<std::string>> tags_by_name;
+  const registry::Node hidden_node{};
   snapshot.ForEachService([&](const registry::ServiceEntry& entry) {
     for (const auto& instance : entry.instances) {
-      const CatalogServiceView view{instance->node.get(), instance->service.get()};
-      if (!HasMeta(*instance->node, scope.node_meta) || !Fits(filter, view)) continue;
       if (!scope.access->SeesService(instance->service->name.str())) continue;
+      // The service is listed without permission for its node, but filters must not see that.
+      const bool sees_node =
+          scope.access->May(acl::Resource::kNode, acl::Level::kRead, instance->node->name);
+      const registry::Node& node = sees_node ? *instance->node : hidden_node;
+      const CatalogServiceView view{&node, instance->service.get()};
+      if (!HasMeta(node, scope.node_meta) || !Fits(filter, view)) continue;
       std::set<std::string>& tags = tags_by_name[instance->service->name.str()];
       tags.insert(instance->service->tags.begin(), instance->service->tags.end());
     }
@@ -142,7 +147,7 @@ void WriteNodeServices(const registry::NodeEntry* entry, ServicesAs as,
   }
   as == ServicesAs::kMap ? json.BeginObject() : json.BeginArray();
   for (const auto& service : entry->services) {
-    if (!Fits(filter, *service) || !access.SeesService(service->name.str())) continue;
+    if (!access.SeesService(service->name.str()) || !Fits(filter, *service)) continue;
     if (as == ServicesAs::kMap) json.Key(service->id);
     WriteService(*service, json);
   }

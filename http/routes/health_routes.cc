@@ -216,8 +216,8 @@ absl::StatusOr<Reading> ReadState(const Api& api, const ReadOptions& options,
                          WriteChecksOf(
                              *node, filter,
                              [&](const HealthCheck& check) {
-                               return (state == "any" || HealthName(check.status) == state) &&
-                                      scope.access->Sees(check, node->node->name);
+                               return scope.access->Sees(check, node->node->name) &&
+                                      (state == "any" || HealthName(check.status) == state);
                              },
                              json);
                        }

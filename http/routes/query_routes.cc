@@ -310,10 +310,11 @@ void TakeQueryToken(Api& api, Exchange& exchange, const std::string& name_or_id)
   const auto resolved = registry::ResolveQuery(*snapshot, name_or_id);
   if (!resolved.ok() || resolved->definition().token().empty()) return;
   const std::string& token = resolved->definition().token();
-  const acl::AccessControl::Result may =
-      control->Resolve(*snapshot, token, api.context().clock.Now());
-  exchange.SetAccess(std::make_shared<Access>(*control, api.context().clock, token,
-                                              may.ok() ? *may : acl::Authorizer::Nothing()));
+  exchange.SetAccess(
+      std::make_shared<Access>(*control, api.context().clock, token, exchange.access()->lookup()));
+  // If that token does not exist, it sees nothing.
+  exchange.SetRight(Right::Any());
+  exchange.access()->Refresh(*snapshot).IgnoreError();
 }
 
 void Get(Api& api, const std::shared_ptr<Exchange>& exchange, ReadOptions options,

@@ -1,5 +1,7 @@
 #include "http/server/access.h"
 
+#include <algorithm>
+
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -8,27 +10,36 @@
 namespace pharos::http {
 
 std::shared_ptr<Access> Access::Everything() {
-  static const std::shared_ptr<Access> kEverything(new Access(acl::Authorizer::Everything()));
+  static const std::shared_ptr<Access> kEverything(new Access(*acl::Authorizer::Everything()));
   return kEverything;
 }
 
 std::shared_ptr<Access> Access::Nothing() {
-  static const std::shared_ptr<Access> kNothing(new Access(acl::Authorizer::Nothing()));
+  static const std::shared_ptr<Access> kNothing(new Access(*acl::Authorizer::Nothing()));
   return kNothing;
+}
+
+acl::AccessControl::Result Access::Resolve(const registry::Snapshot& catalog) const {
+  return lookup_.here ? control_->ResolveHere(catalog, secret_, clock_->Now())
+                      : control_->Resolve(catalog, secret_, clock_->Now(), lookup_.at_least);
 }
 
 absl::Status Access::Refresh(const registry::Snapshot& catalog) {
   if (control_ == nullptr) return absl::OkStatus();
-  const acl::AccessControl::Result now = control_->Resolve(catalog, secret_, clock_->Now());
-  authorizer_ = now.ok() ? *now : acl::Authorizer::Nothing();
-  return now.status();
+  const acl::AccessControl::Result found = Resolve(catalog);
+  const std::shared_ptr<const acl::Authorizer> now = found.value_or(acl::Authorizer::Nothing());
+  if (owned_.empty() || (now != owned_.back() && !now->IsLike(*owned_.back()))) {
+    owned_.push_back(now);
+    authorizer_.store(now.get(), std::memory_order_release);
+  }
+  return found.status();
 }
 
 absl::StatusOr<bool> Access::IsCurrent(const registry::Snapshot& catalog) const {
   if (control_ == nullptr) return true;
-  const acl::AccessControl::Result now = control_->Resolve(catalog, secret_, clock_->Now());
+  const acl::AccessControl::Result now = Resolve(catalog);
   if (!now.ok()) return now.status();
-  return *now == authorizer_ || (*now)->IsLike(*authorizer_);
+  return now->get() == &authorizer() || (*now)->IsLike(authorizer());
 }
 
 std::string TextOf(const Right& right) {
@@ -48,6 +59,8 @@ std::string TextOf(const Right& right) {
 acl::v1::Author Access::author() const {
   acl::v1::Author author;
   if (!secret_.empty()) author.add_secrets(secret_);
+  author.set_default_deny(control_ != nullptr &&
+                          std::max(control_->own_policy(), lookup_.at_least) == acl::Policy::kDeny);
   return author;
 }
 

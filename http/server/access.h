@@ -1,10 +1,12 @@
 // What a request may see and do, by the token that came with it.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -18,28 +20,39 @@ namespace pharos::http {
 // Says to a server that an agent has lent its own token to a request that came without one.
 inline constexpr char kLentHeader[] = "x-pharos-lent-token";
 
+// Says to a server that the request came through an agent with default_policy = "deny".
+inline constexpr char kDefaultDenyHeader[] = "x-pharos-default-deny";
+
 // Says to clients that a list lacks what their token does not let them see.
 inline constexpr char kCutHeader[] = "X-Consul-Results-Filtered-By-ACLs";
 
 // Of one request. What it may see is asked while it is answered, on whatever thread does that.
 class Access {
  public:
-  // Of a token that was found to be one. `control` and `clock` are borrowed.
-  Access(const acl::AccessControl& control, const Clock& clock, std::string secret,
-         std::shared_ptr<const acl::Authorizer> authorizer)
+  // How a token is looked up.
+  struct Lookup {
+    bool here = false;  // The request is about this agent, so its recovery token will do.
+    acl::Policy at_least = acl::Policy::kOff;
+  };
+  // Sees nothing until it is refreshed. `control` and `clock` are borrowed.
+  Access(const acl::AccessControl& control, const Clock& clock, std::string secret, Lookup lookup)
       : control_(&control),
         clock_(&clock),
         secret_(std::move(secret)),
-        authorizer_(std::move(authorizer)) {}
+        lookup_(lookup),
+        authorizer_(acl::Authorizer::Nothing().get()) {}
+  // It never changes. `authorizer` is borrowed.
+  explicit Access(const acl::Authorizer& authorizer, std::string secret = "")
+      : secret_(std::move(secret)), authorizer_(&authorizer) {}
   // Where there is no access control, and before anybody has asked for the token.
   static std::shared_ptr<Access> Everything();
   static std::shared_ptr<Access> Nothing();
 
   bool May(acl::Resource resource, acl::Level level, std::string_view name = {}) const {
-    return authorizer_->May(resource, level, name);
+    return authorizer().May(resource, level, name);
   }
   absl::Status Check(acl::Resource resource, acl::Level level, std::string_view name = {}) const {
-    return authorizer_->Check(resource, level, name);
+    return authorizer().Check(resource, level, name);
   }
 
   // Whether it may see a record. One that it may not is left out of an answer, which is noted.
@@ -51,11 +64,11 @@ class Access {
   bool SeesNode(std::string_view name) const { return Sees(acl::Resource::kNode, name); }
   bool SeesService(std::string_view name) const { return Sees(acl::Resource::kService, name); }
   bool Sees(const registry::Instance& instance) const {
-    if (authorizer_->everything()) return true;
+    if (authorizer().everything()) return true;
     return SeesNode(instance.node->name) && SeesService(instance.service->name.str());
   }
   bool Sees(const registry::HealthCheck& check, std::string_view node) const {
-    if (authorizer_->everything()) return true;
+    if (authorizer().everything()) return true;
     return SeesNode(node) && (check.service_id.empty() || SeesService(check.service_name.get()));
   }
   // Whether something was left out since it was last asked, of an answer to a token: one without
@@ -63,17 +76,18 @@ class Access {
   bool TakeHasCut() const { return std::exchange(has_cut_, false) && !secret_.empty(); }
 
   // A request may wait for minutes, and its token may be gone by then (an error, and it sees
-  // nothing any more), or be allowed something else.
+  // nothing any more), or be allowed something else. Always on the same thread.
   absl::Status Refresh(const registry::Snapshot& catalog);
   // What this is to a server that is asked for a change.
   acl::v1::Author author() const;
+  const Lookup& lookup() const { return lookup_; }
   // Empty: none came, and the agent has none for such.
   const std::string& secret() const { return secret_; }
-  bool everything() const { return authorizer_->everything(); }
-  const acl::Authorizer& authorizer() const { return *authorizer_; }
+  bool everything() const { return authorizer().everything(); }
+  const acl::Authorizer& authorizer() const { return *authorizer_.load(std::memory_order_acquire); }
   // Whether it sees all names of a resource that there are or will be.
   bool SeesAll(acl::Resource resource) const {
-    return authorizer_->MayAll(resource, acl::Level::kRead);
+    return authorizer().MayAll(resource, acl::Level::kRead);
   }
 
   // Whether its token still allows just what it did; the error where the token does not exist any
@@ -81,13 +95,15 @@ class Access {
   absl::StatusOr<bool> IsCurrent(const registry::Snapshot& catalog) const;
 
  private:
-  explicit Access(std::shared_ptr<const acl::Authorizer> authorizer)
-      : authorizer_(std::move(authorizer)) {}
+  acl::AccessControl::Result Resolve(const registry::Snapshot& catalog) const;
 
   const acl::AccessControl* control_ = nullptr;  // Null: it never changes.
   const Clock* clock_ = nullptr;
   std::string secret_;
-  std::shared_ptr<const acl::Authorizer> authorizer_;
+  Lookup lookup_;
+  std::atomic<const acl::Authorizer*> authorizer_;
+  // All that it has been, as another thread may still read an earlier one.
+  std::vector<std::shared_ptr<const acl::Authorizer>> owned_;
   mutable bool has_cut_ = false;
 };
 

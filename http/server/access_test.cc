@@ -36,7 +36,7 @@ TEST(Access, TellsOfWhatItLeftOutOnceAndOnlyATokensHolder) {
   EXPECT_FALSE(Access::Nothing()->TakeHasCut());
   const acl::AccessControl control({});
   const RealClock clock;
-  const Access access(control, clock, "secret", acl::Authorizer::Nothing());
+  const Access access(control, clock, "secret", {});
   EXPECT_FALSE(access.SeesNode("a"));
   EXPECT_TRUE(access.TakeHasCut());
   EXPECT_FALSE(access.TakeHasCut());

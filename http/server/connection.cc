@@ -48,6 +48,7 @@ class ConnectionExchange : public Exchange {
     if (connection_ != nullptr) connection_->Respond(response);
   }
   void BeginStream(Response head) override {
+    streams_ = true;
     if (connection_ != nullptr) connection_->BeginStream(head);
   }
   bool Write(std::string_view piece) override {
@@ -55,6 +56,11 @@ class ConnectionExchange : public Exchange {
   }
   void EndStream() override {
     if (connection_ != nullptr) connection_->EndStream();
+  }
+  void Abort(Response response) override {
+    const std::function<void()> on_gone = std::exchange(on_gone_, nullptr);
+    streams_ ? EndStream() : Respond(std::move(response));
+    if (on_gone) on_gone();
   }
   bool gone() const override { return connection_ == nullptr; }
   void OnGone(std::function<void()> callback) override { on_gone_ = std::move(callback); }
@@ -81,6 +87,7 @@ class ConnectionExchange : public Exchange {
   Connection* connection_;
   Loop& loop_;
   Request request_;
+  bool streams_ = false;
   std::function<void()> on_gone_;
 };
 
@@ -258,7 +265,7 @@ void Connection::Refuse() {
 void Connection::RefuseAndClose(const Response& response) {
   const ServerOptions& options = thread_.options();
   const Encoded encoded =
-      EncodeResponse(response, {.keep_alive = false}, thread_.Date(), options.response_headers);
+      EncodeResponse(response, {.keep_alive = false}, thread_.Date(), options.added_headers());
   if (arriving_bytes_ > 0) {
     SetArrivingBytes(0);
     parser_.DropBody();
@@ -306,7 +313,7 @@ void Connection::Respond(const Response& response) {
   if (closing_ || streaming_) return;
   Count(response.status);
   const Encoded encoded = EncodeResponse(response, MakeDelivery(exchange_->request(), false),
-                                         thread_.Date(), thread_.options().response_headers);
+                                         thread_.Date(), thread_.options().added_headers());
   Send(encoded.head, encoded.body);
   FinishExchange();
 }
@@ -327,7 +334,7 @@ void Connection::BeginStream(const Response& head) {
   if (!chunked_) close_after_ = true;
   streaming_ = true;
   const Encoded encoded = EncodeResponse(head, MakeDelivery(exchange_->request(), true),
-                                         thread_.Date(), thread_.options().response_headers);
+                                         thread_.Date(), thread_.options().added_headers());
   Send(encoded.head, {});
 }
 

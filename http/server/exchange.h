@@ -35,6 +35,10 @@ class Exchange {
   virtual bool Write(std::string_view piece) = 0;
   virtual void EndStream() = 0;
 
+  // Ends it behind its handler's back: with `response`, or a stream where it stands. The handler is
+  // told as if the client had left.
+  virtual void Abort(Response response) { Respond(std::move(response)); }
+
   // Whether nobody is there any more to answer.
   virtual bool gone() const = 0;
   // For who keeps a request for long and knows what it asks: all but its path and its query may be
@@ -47,8 +51,12 @@ class Exchange {
   // What it may see and do, which the router finds out before a handler has it.
   const std::shared_ptr<Access>& access() const { return access_; }
   void SetAccess(std::shared_ptr<Access> access) { access_ = std::move(access); }
+  // What its route asks for.
+  const Right& right() const { return right_; }
+  void SetRight(const Right& right) { right_ = right; }
 
  private:
+  Right right_ = Right::None();
   std::shared_ptr<Access> access_ = Access::Nothing();
 };
 

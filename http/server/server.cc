@@ -23,7 +23,7 @@ class ThreadedServer final : public Server {
   absl::Status StartAll(const MakeHandler& make_handler);
 
   std::vector<Listen> addresses() const override { return options_.listen; }
-  absl::Status ReloadTls(const TlsOptions& tls) override;
+  TlsSource& tls() override { return tls_; }
   void SetConnectionsPerClientMax(int max) override { counts_.SetPerClientMax(max); }
   ServerCounters counters() const override;
   void ForEachEndpoint(const VisitEndpoint& visit) const override;
@@ -40,7 +40,7 @@ class ThreadedServer final : public Server {
 
   ServerOptions options_;
   ConnectionCounts counts_;
-  TlsContext tls_;
+  TlsSource tls_{"HTTPS", options_.tls};
   std::vector<Thread> threads_;
   bool stopped_ = false;
 };
@@ -86,7 +86,7 @@ absl::Status ThreadedServer::ListenOn(ServerThread& thread, const Listen& listen
 
 absl::Status ThreadedServer::StartAll(const MakeHandler& make_handler) {
   RETURN_IF_ERROR(PickPorts());
-  ASSIGN_OR_RETURN(tls_, MakeTlsContext(options_.tls));
+  RETURN_IF_ERROR(tls_.ContextFor(options_.tls_role()).status());
   for (const Listen& listen : options_.listen) {
     if (!listen.tls || !options_.tls.cert_file.empty()) continue;
     PHAROS_LOG(kWarn, "agent.http",
@@ -107,14 +107,6 @@ absl::Status ThreadedServer::StartAll(const MakeHandler& make_handler) {
       }
     });
     RETURN_IF_ERROR(status);
-  }
-  return absl::OkStatus();
-}
-
-absl::Status ThreadedServer::ReloadTls(const TlsOptions& tls) {
-  ASSIGN_OR_RETURN(tls_, MakeTlsContext(tls));
-  for (Thread& thread : threads_) {
-    thread.loop->PostAndWait([&] { thread.server->SetTls(tls_); });
   }
   return absl::OkStatus();
 }

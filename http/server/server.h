@@ -13,7 +13,7 @@
 #include "absl/time/time.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
-#include "base/tls_server.h"
+#include "base/tls_source.h"
 #include "http/server/exchange.h"
 
 namespace pharos::http {
@@ -31,7 +31,8 @@ struct UnixSocketOptions {
 
 struct ServerOptions {
   std::vector<Listen> listen;
-  TlsOptions tls;
+  TlsSettings tls;              // Without a certificate no handshake succeeds.
+  bool verify_clients = false;  // A TLS client without a good certificate is refused.
   UnixSocketOptions unix_sockets;
   int threads = 2;
   size_t head_octets_max = 1 << 20;  // Request line and headers together; more is 431.
@@ -50,6 +51,15 @@ struct ServerOptions {
   absl::Duration idle_timeout = absl::Minutes(2);    // Between requests.
   absl::Duration write_timeout = absl::Seconds(30);  // Without an octet taken by the client.
   TextPairs response_headers;                        // Added to every response.
+  // Takes their place if they change while the server runs. Any thread.
+  std::function<const TextPairs&()> changing_headers;
+
+  TlsRole tls_role() const {
+    return {.verify = verify_clients ? TlsRole::Verify::kAfterHandshake : TlsRole::Verify::kNever};
+  }
+  const TextPairs& added_headers() const {
+    return changing_headers ? changing_headers() : response_headers;
+  }
 };
 
 // Counts by one writer thread each, summed when read.
@@ -76,8 +86,7 @@ class Server {
 
   // As bound, in the order of ServerOptions::listen; port 0 replaced by the kernel's.
   virtual std::vector<Listen> addresses() const = 0;
-  // Reads the certificate files again, for connections to come. An error leaves those in use.
-  virtual absl::Status ReloadTls(const TlsOptions& tls) = 0;
+  virtual TlsSource& tls() = 0;
   virtual void SetConnectionsPerClientMax(int max) = 0;
   virtual ServerCounters counters() const = 0;
   // Calls `visit` for each thread's counts by endpoint.

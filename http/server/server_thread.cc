@@ -127,7 +127,8 @@ absl::Status ServerThread::ListenUnix(const std::string& path, bool tls) {
 
 void ServerThread::Accept(Listener& listener) {
   auto* connection =
-      new Connection(*this, ++last_id_, listener.is_pipe, listener.tls ? tls_ : nullptr);
+      new Connection(*this, ++last_id_, listener.is_pipe,
+                     listener.tls ? *tls_->ContextFor(options().tls_role()) : nullptr);
   connections_.emplace(connection->id(), connection);
   if (uv_accept(&listener.stream, connection->stream()) != 0) {
     connections_.erase(connection->id());

@@ -78,7 +78,8 @@ class ServerThread {
   absl::Status Listen(Socket socket, bool tls);
   // Binds the path.
   absl::Status ListenUnix(const std::string& path, bool tls);
-  void SetTls(TlsContext tls) { tls_ = std::move(tls); }
+  // Borrowed; it has given a context before.
+  void SetTls(TlsSource& tls) { tls_ = &tls; }
 
   Loop& loop() { return loop_; }
   const ServerOptions& options() const { return options_; }
@@ -104,7 +105,7 @@ class ServerThread {
   const ServerOptions& options_;
   ConnectionCounts& counts_;
   std::unique_ptr<ThreadHandler> handler_;
-  TlsContext tls_;
+  TlsSource* tls_ = nullptr;
   std::vector<Listener*> listeners_;
   absl::flat_hash_map<uint64_t, Connection*> connections_;
   // Those of them beyond the bounds, which are told so and not counted.

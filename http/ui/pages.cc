@@ -158,7 +158,9 @@ void AddUiPages(Api& api, const UiPage& page) {
     }
     // An old page asks for files that are gone: it is to load itself anew.
     if (below.starts_with("assets/")) return exchange->Respond(EmptyResponse(404));
-    std::string html = MakeHtml(page, request, api.context().router);
+    UiPage now = page;
+    now.access_control = api.context().access != nullptr && api.context().access->enabled();
+    std::string html = MakeHtml(now, request, api.context().router);
     std::string tag = TagOf(html);
     Response response{.status = 200,
                       .content_type = "text/html; charset=utf-8",

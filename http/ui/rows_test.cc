@@ -156,14 +156,11 @@ TEST_F(RowsTest, AReaderFindsAndCountsOnlyWhatItSees) {
   Register("b-1", "web", "CRITICAL", "refused", "tags: \"hidden\"");
   Register("a-1", "ledger", "CRITICAL", "secret");
   Fail("b-1");
-  const acl::AccessControl control({});
-  const RealClock clock;
-  const Access reader(
-      control, clock, "secret",
-      std::make_shared<const acl::Authorizer>(
-          std::vector<acl::Rule>{{acl::Resource::kService, false, "web", acl::Level::kRead},
-                                 {acl::Resource::kNode, false, "a-1", acl::Level::kRead}},
-          acl::Authorizer::Otherwise::kDeny, "id"));
+  const acl::Authorizer rules(
+      std::vector<acl::Rule>{{acl::Resource::kService, false, "web", acl::Level::kRead},
+                             {acl::Resource::kNode, false, "a-1", acl::Level::kRead}},
+      acl::Authorizer::Otherwise::kDeny, "id");
+  const Access reader(rules, "secret");
   const RowSource seen{catalog_.now(), config_, history_, &reader};
   const auto read = [&](const auto& write) { return Read(write).dump(); };
   const std::string all = absl::StrCat(

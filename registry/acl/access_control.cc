@@ -22,6 +22,23 @@ bool IsSame(std::string_view a, std::string_view b) {
 
 }  // namespace
 
+Policy AccessControl::own_policy() const {
+  if (!options_.enabled) return Policy::kOff;
+  return options_.otherwise == Authorizer::Otherwise::kDeny ? Policy::kDeny : Policy::kAllow;
+}
+
+std::optional<Policy> AccessControl::servers_policy() const {
+  return knows_servers_ ? std::optional(servers_.load()) : std::nullopt;
+}
+
+void AccessControl::SetServersPolicy(Policy policy) {
+  const bool changes = servers_.exchange(policy) != policy;
+  knows_servers_ = true;
+  if (!changes) return;
+  ++version_;
+  policy_set_.Emit();
+}
+
 void AccessControl::SetOwnToken(OwnToken which, std::string secret) {
   const std::lock_guard lock(mutex_);
   own_tokens_[static_cast<size_t>(which)] = std::move(secret);
@@ -42,19 +59,25 @@ std::string AccessControl::own_token(OwnToken which) const {
 }
 
 AccessControl::Result AccessControl::Resolve(const registry::Snapshot& catalog,
-                                             std::string_view secret, absl::Time now) const {
-  if (!options_.enabled) return Authorizer::Everything();
+                                             std::string_view secret, absl::Time now,
+                                             Policy at_least) const {
+  const Policy counts = std::max(policy(), at_least);
+  if (counts == Policy::kOff) return Authorizer::Everything();
   if (down_ && options_.down == AccessOptions::Down::kAllow) return Authorizer::Everything();
   if (down_ && options_.down == AccessOptions::Down::kDeny) return Authorizer::Nothing();
   if (IsRootWord(secret)) return absl::PermissionDeniedError("Cannot resolve root ACL");
-  return ResolveDigest(catalog.acl(), DigestOf(secret.empty() ? kAnonymousSecret : secret), now);
+  return ResolveDigest(catalog.acl(), DigestOf(secret.empty() ? kAnonymousSecret : secret), counts,
+                       now);
 }
 
 AccessControl::Result AccessControl::ResolveDigest(const State& state, const std::string& digest,
-                                                   absl::Time now) const {
+                                                   Policy policy, absl::Time now) const {
+  const std::pair key(digest, policy);
+  const auto otherwise =
+      policy == Policy::kDeny ? Authorizer::Otherwise::kDeny : Authorizer::Otherwise::kAllow;
   {
     const std::lock_guard lock(mutex_);
-    const auto found = known_.find(digest);
+    const auto found = known_.find(key);
     if (found != known_.end() && found->second.state_index == state.index() &&
         now < found->second.expires) {
       return found->second.authorizer;
@@ -70,32 +93,32 @@ AccessControl::Result AccessControl::ResolveDigest(const State& state, const std
     }
     if (now < known.expires) {
       known.authorizer = std::make_shared<const Authorizer>(
-          RulesOf(state, definition.grants(), options_.datacenter), options_.otherwise,
+          RulesOf(state, definition.grants(), options_.datacenter), otherwise,
           definition.accessor_id());
     }
   } else if (digest == DigestOf(kAnonymousSecret)) {
     // Before anybody has made a token.
-    known.authorizer = std::make_shared<const Authorizer>(std::vector<Rule>(), options_.otherwise,
-                                                          kAnonymousTokenId);
+    known.authorizer =
+        std::make_shared<const Authorizer>(std::vector<Rule>(), otherwise, kAnonymousTokenId);
   }
   if (known.authorizer == nullptr) {
     ++unknown_tokens_;
     return NotFound();
   }
   const std::lock_guard lock(mutex_);
-  const auto before = known_.find(digest);
+  const auto before = known_.find(key);
   if (before != known_.end() && before->second.authorizer->IsLike(*known.authorizer)) {
     // Whoever holds it sees that nothing has changed for them.
     known.authorizer = before->second.authorizer;
   }
   if (known_.size() >= kKnownMax) known_.clear();
-  return known_.insert_or_assign(digest, std::move(known)).first->second.authorizer;
+  return known_.insert_or_assign(key, std::move(known)).first->second.authorizer;
 }
 
 AccessControl::Result AccessControl::ResolveHere(const registry::Snapshot& catalog,
                                                  std::string_view secret, absl::Time now) const {
   const std::string recovery = own_token(OwnToken::kAgentRecovery);
-  if (options_.enabled && !recovery.empty() && IsSame(secret, recovery)) {
+  if (enabled() && !recovery.empty() && IsSame(secret, recovery)) {
     return std::make_shared<const Authorizer>(
         std::vector<Rule>{{Resource::kAgent, false, options_.node_name, Level::kWrite},
                           {Resource::kNode, true, "", Level::kRead}},
@@ -111,11 +134,12 @@ std::shared_ptr<const Authorizer> AccessControl::ForQuestions(const registry::Sn
 
 absl::Status AccessControl::CheckChange(const registry::Snapshot& catalog, const v1::Author& author,
                                         const catalog::v1::Command& change, absl::Time now) const {
-  if (!options_.enabled) return absl::OkStatus();
+  const Policy at_least = author.default_deny() ? Policy::kDeny : Policy::kOff;
+  if (!enabled() && !author.default_deny()) return absl::OkStatus();
   std::vector<std::shared_ptr<const Authorizer>> holders;
   absl::Status unknown;
   for (const std::string& secret : author.secrets()) {
-    Result holder = Resolve(catalog, secret, now);
+    Result holder = Resolve(catalog, secret, now, at_least);
     if (holder.ok()) {
       holders.push_back(*std::move(holder));
     } else {
@@ -124,7 +148,7 @@ absl::Status AccessControl::CheckChange(const registry::Snapshot& catalog, const
   }
   if (holders.empty() && !unknown.ok()) return unknown;
   if (holders.empty()) {
-    Result anybody = Resolve(catalog, "", now);
+    Result anybody = Resolve(catalog, "", now, at_least);
     if (!anybody.ok()) return anybody.status();
     holders.push_back(*std::move(anybody));
   }

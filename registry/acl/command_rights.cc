@@ -22,13 +22,9 @@ class Holders {
   explicit Holders(const std::vector<std::shared_ptr<const Authorizer>>& holders)
       : holders_(holders) {}
 
-  bool May(Resource resource, std::string_view name) const {
-    return std::any_of(holders_.begin(), holders_.end(), [&](const auto& holder) {
-      return holder->May(resource, Level::kWrite, name);
-    });
-  }
   absl::Status Check(Resource resource, std::string_view name) const {
-    if (May(resource, name)) return absl::OkStatus();
+    const auto may = [&](const auto& holder) { return holder->May(resource, Level::kWrite, name); };
+    if (std::ranges::any_of(holders_, may)) return absl::OkStatus();
     return Denied(holders_.front()->accessor_id(), resource, Level::kWrite, name);
   }
 
@@ -36,25 +32,20 @@ class Holders {
   const std::vector<std::shared_ptr<const Authorizer>>& holders_;
 };
 
-// The service of a node; null: it has none of this id.
-const registry::Service* FindService(const NodeEntry* entry, std::string_view id) {
-  if (entry == nullptr) return nullptr;
-  for (const auto& service : entry->services) {
-    if (absl::EqualsIgnoreCase(service->id.str(), absl::string_view(id.data(), id.size()))) {
-      return service.get();
-    }
-  }
-  return nullptr;
+template <typename Record>
+const Record* FindWithId(const std::vector<registry::Ref<const Record>>& sorted,
+                         std::string_view id) {
+  const auto at = std::partition_point(sorted.begin(), sorted.end(), [id](const auto& record) {
+    return registry::CompareIgnoringCase(record->id, id) < 0;
+  });
+  return at != sorted.end() && registry::CompareIgnoringCase((*at)->id, id) == 0 ? at->get()
+                                                                                 : nullptr;
 }
 
-const registry::HealthCheck* FindCheck(const NodeEntry* entry, std::string_view id) {
-  if (entry == nullptr) return nullptr;
-  for (const auto& check : entry->checks) {
-    if (absl::EqualsIgnoreCase(check->id, absl::string_view(id.data(), id.size()))) {
-      return check.get();
-    }
-  }
-  return nullptr;
+// The catalog ignores the letter case of names and rules do not, so both spellings are checked.
+absl::Status CheckNode(const Holders& holders, const std::string& node, const NodeEntry* entry) {
+  RETURN_IF_ERROR(holders.Check(Resource::kNode, node));
+  return entry == nullptr ? absl::OkStatus() : holders.Check(Resource::kNode, entry->node->name);
 }
 
 // `before` is the check that has the id now; null: none has.
@@ -62,7 +53,7 @@ absl::Status CheckHealthCheck(const Holders& holders, const std::string& node,
                               const NodeEntry* entry, const std::string& service_id,
                               const registry::HealthCheck* before) {
   const auto check_owner = [&](const std::string& id) {
-    if (id.empty()) return holders.Check(Resource::kNode, node);
+    if (id.empty()) return CheckNode(holders, node, entry);
     // A service that is not there yet comes with the check, or the change is refused anyway.
     const registry::Service* const service = FindService(entry, id);
     return service == nullptr ? absl::OkStatus()
@@ -71,7 +62,7 @@ absl::Status CheckHealthCheck(const Holders& holders, const std::string& node,
   if (before == nullptr) return check_owner(service_id);
   const std::string owner(before->service_id.get());
   // A node's agent reports the results of its checks, also after a service's token has ended.
-  if (!holders.May(Resource::kNode, node)) RETURN_IF_ERROR(check_owner(owner));
+  if (!CheckNode(holders, node, entry).ok()) RETURN_IF_ERROR(check_owner(owner));
   return absl::EqualsIgnoreCase(owner, service_id) ? absl::OkStatus() : check_owner(service_id);
 }
 
@@ -83,7 +74,7 @@ absl::Status CheckRegister(const Holders& holders, const Snapshot& catalog,
       entry == nullptr ||
       (!change.skip_node_update() &&
        !SameContent(*entry->node, *registry::MakeNode(change.node(), catalog.datacenter())));
-  if (changes_node) RETURN_IF_ERROR(holders.Check(Resource::kNode, node));
+  if (changes_node) RETURN_IF_ERROR(CheckNode(holders, node, entry));
   for (const catalog::v1::Service& service : change.services()) {
     for (const std::string& name :
          ServicesWrittenBy(catalog, service.name(), service.proxy_destination())) {
@@ -104,29 +95,28 @@ absl::Status CheckRegister(const Holders& holders, const Snapshot& catalog,
 
 absl::Status CheckDeregister(const Holders& holders, const Snapshot& catalog,
                              const catalog::v1::Deregister& change) {
-  if (holders.May(Resource::kNode, change.node())) return absl::OkStatus();
   const NodeEntry* const entry = catalog.FindNode(LowerCase(change.node()));
-  std::string service_id = change.service_id();
-  if (service_id.empty()) {
-    const registry::HealthCheck* const check = FindCheck(entry, change.check_id());
-    if (check != nullptr) service_id = check->service_id.get();
-  }
-  const registry::Service* const service = FindService(entry, service_id);
-  if (service == nullptr) return holders.Check(Resource::kNode, change.node());
-  return holders.Check(Resource::kService, service->name.str());
+  absl::Status owns_node = CheckNode(holders, change.node(), entry);
+  if (owns_node.ok()) return owns_node;
+  const auto check_owner = [&](std::string_view service_id) {
+    const registry::Service* const service = FindService(entry, service_id);
+    return service == nullptr ? owns_node : holders.Check(Resource::kService, service->name.str());
+  };
+  // A command may name a service and a check of another, and removes both.
+  const registry::HealthCheck* const check = FindCheck(entry, change.check_id());
+  if (check != nullptr) RETURN_IF_ERROR(check_owner(check->service_id.get()));
+  return check != nullptr && change.service_id().empty() ? absl::OkStatus()
+                                                         : check_owner(change.service_id());
 }
 
-// One without a name is found by its id alone, and who knows that may change it.
+// One without a name is found by its id alone, and who knows that may delete it.
 absl::Status CheckQuery(const Holders& holders, const Snapshot& catalog, const std::string& id,
                         const catalog::v1::PreparedQuery* after) {
   const registry::PreparedQuery* const before = catalog.FindQueryById(LowerCase(id));
   if (before != nullptr && !before->definition.name().empty()) {
     RETURN_IF_ERROR(holders.Check(Resource::kQuery, before->definition.name()));
   }
-  if (after == nullptr) return absl::OkStatus();
-  if (!after->name().empty()) return holders.Check(Resource::kQuery, after->name());
-  const bool bound = !after->session().empty() || after->has_template_();
-  return bound && !after->has_template_() ? absl::OkStatus() : holders.Check(Resource::kQuery, "");
+  return after == nullptr ? absl::OkStatus() : holders.Check(Resource::kQuery, after->name());
 }
 
 absl::Status CheckOne(const Holders& holders, const Snapshot& catalog, const Command& change) {
@@ -157,6 +147,14 @@ absl::Status CheckOne(const Holders& holders, const Snapshot& catalog, const Com
 }
 
 }  // namespace
+
+const registry::Service* FindService(const NodeEntry* entry, std::string_view id) {
+  return entry == nullptr ? nullptr : FindWithId(entry->services, id);
+}
+
+const registry::HealthCheck* FindCheck(const NodeEntry* entry, std::string_view id) {
+  return entry == nullptr ? nullptr : FindWithId(entry->checks, id);
+}
 
 std::vector<std::string> ServicesWrittenBy(const Snapshot& catalog, const std::string& name,
                                            const std::string& proxy_destination) {

@@ -1,7 +1,6 @@
 """`pharos setup secure`: three servers and two other agents become a secure cluster while each is asked
 ten times a second."""
 import json
-import os
 import pathlib
 import socket
 import stat
@@ -17,6 +16,7 @@ import lib
 import namespace
 import wire
 from clusters import PORTS, wait
+from secured import Node
 
 NAME = "web.service.consul"
 # After so long `dig` gives up.
@@ -87,37 +87,6 @@ def speaks_in_the_clear(server, source=""):
         return False
 
 
-class Node(clusters.Agent):
-    """An agent that reads a folder, as the package's does."""
-
-    def start(self, **config):
-        self.settings.update(config)
-        self.etc = self.folder / "etc"
-        self.etc.mkdir(exist_ok=True)
-        (self.etc / "pharos.json").write_text(json.dumps(self.settings))
-        with open(self.folder / "log", "ab") as log:
-            self.process = subprocess.Popen(
-                [str(lib.PHAROS), "agent", "-config-dir", str(self.etc)],
-                stdout=log, stderr=subprocess.STDOUT)
-        return self
-
-    def setup(self, *words):
-        run = subprocess.run(
-            [str(lib.PHAROS), "setup", "secure", "-config-dir", str(self.etc), "-state-dir",
-             str(self.folder / "state"), *words], text=True, capture_output=True, timeout=100,
-            env={**os.environ, "PHAROS_HTTP_ADDR": f"{self.address}:{PORTS['http']}"})
-        return run.returncode, run.stdout + run.stderr
-
-    def ask_with(self, token, method, path, body=None):
-        run = subprocess.run(
-            ["curl", "-sS", "-X", method, "-H", f"X-Consul-Token: {token}", "-w", "\n%{http_code}",
-             *(["-d", json.dumps(body)] if body is not None else []),
-             f"http://{self.address}:{PORTS['http']}/v1/{path}"], text=True, capture_output=True,
-            timeout=30, check=True)
-        text, status = run.stdout.rsplit("\n", 1)
-        return int(status), text
-
-
 class SetupSecure(unittest.TestCase):
     def setUp(self):
         self.cluster = clusters.Clusters()
@@ -131,7 +100,7 @@ class SetupSecure(unittest.TestCase):
         for name, address, config in (
                 [(f"server-{i}", address, {"server": True, "bootstrap_expect": 3})
                  for i, address in enumerate(join)] + [("app-0", "127.0.0.10", {
-                     "service": {"name": "web", "port": 80, "check": {"tcp": "127.0.0.10:80", "interval": "1s"}}}), ("app-1", "127.0.0.11", {})]):
+                     "service": {"name": "web", "port": 80, "check": {"tcp": "127.0.0.10:80", "interval": "1s"}}}), ("app-1", "127.0.0.11", {"catalog_replica": "on-demand"})]):
             # Nobody takes another for dead while that starts anew: times as they are in a datacenter.
             node = Node(self.cluster.path, name, address, retry_join=join,
                         **{"gossip_lan": {"profile": "lan"}, **config})
@@ -205,7 +174,7 @@ class SetupSecure(unittest.TestCase):
             config = json.loads(node.ask_with(self.recovery(node), "GET", "agent/self")[1])
             debug = config["DebugConfig"]
             for key in ("ACLsEnabled", "VerifyIncomingRPC", "VerifyOutgoing",
-                        "EncryptVerifyIncoming", "EncryptVerifyOutgoing"):
+                        "VerifyServerHostname", "EncryptVerifyIncoming", "EncryptVerifyOutgoing"):
                 self.assertTrue(debug[key], f"{node.name}: {key}")
         for node in self.nodes[:3]:
             self.assertFalse(speaks_in_the_clear(node.address))

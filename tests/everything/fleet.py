@@ -26,6 +26,7 @@ TESTER = "10.99.0.254"
 SECONDARY_PORT = 5353
 DISK_BYTES = 512 << 20
 LOG_BYTES = 1 << 20
+MIXED = bool(os.environ.get("PHAROS_OLD"))
 EXTERNAL_NAME, EXTERNAL_ADDRESS = "www.example", "192.0.2.9"
 
 
@@ -55,6 +56,8 @@ class Agent:
     def __init__(self, folder, dc, number):
         self.dc, self.number, self.name = dc, number, f"dc{dc}-{number}"
         self.is_server, self.on_demand = number < SERVERS, number == SERVERS + 1
+        # These depend on what earlier versions lack, at the agent and at its servers.
+        self.follows_policy = self.auto_encrypt = self.on_demand and dc == 2 and not MIXED
         self.peer, self.host = f"10.91.{dc}.{number + 1}", f"10.99.{dc}.{number + 1}"
         self.prefix = ["ip", "netns", "exec", self.name]
         self.folder = folder / self.name
@@ -96,12 +99,13 @@ class Agent:
             "acl": {"enabled": True, "default_policy": "deny"},
             "tls": {"defaults": {"ca_file": str(ca), "cert_file": str(self.folder / "cert.pem"),
                                  "key_file": str(self.folder / "key.pem"), "verify_incoming": True,
-                                 "verify_outgoing": True}},
+                                 "verify_outgoing": True, "verify_server_hostname": True}},
             "recursors": [TESTER], "dns_config": {"rate_limit": {"responses_per_second": 5000, "exempt": []}},
             "query_log": {"file": str(self.folder / "queries"), "sample": 0.1},
         }
         if self.is_server:
             config["bootstrap_expect"] = SERVERS
+            config.update(auto_encrypt={"allow_tls": True}, connect={"ca_config": {"leaf_cert_ttl": "30s"}})
             config["retry_join_wan"] = [f"10.91.{3 - self.dc}.{i + 1}" for i in range(SERVERS)]
             config["acl"]["tokens"] = ({"initial_management": credentials.MANAGER} if self.dc == 1
                                        else {"replication": credentials.REPLICATION})
@@ -109,8 +113,14 @@ class Agent:
                 "allow": ["127.0.0.1"], "keys": [secondaries.KEY_TEXT],
                 "notify": [f"127.0.0.1:{SECONDARY_PORT}"] if self.name == "dc1-0" else []}
         if self.on_demand:
-            # Such an agent refuses to start with ACLs on. Without them it can read, but not register.
-            config.update(catalog_replica="on-demand", acl={})
+            config["catalog_replica"] = "on-demand"
+        # Earlier versions neither run an on-demand agent with ACLs nor send it tokens.
+        if self.follows_policy or (self.on_demand and MIXED):
+            del config["acl"]
+        if self.auto_encrypt:
+            files = {key: config["tls"]["defaults"].pop(key) for key in ("cert_file", "key_file")}
+            config["tls"].update(https=files, grpc=files)
+            config["auto_encrypt"] = {"tls": True}
         if self.number in OWNERS:
             config["services"] = [{"name": "mine", "port": 80, "address": f"10.{self.dc}.1.{self.number}",
                                    "token": credentials.SERVICES}]

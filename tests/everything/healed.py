@@ -3,10 +3,14 @@ import socket
 import ssl
 import time
 
+import grpc
+
 import lib
-from .fleet import CLIENTS, PORTS, SERVERS, addresses_of_mine, say
+from . import credentials
+from .fleet import CLIENTS, MIXED, PORTS, SERVERS, addresses_of_mine, say
 
 PATIENCE_S = 60
+RAFT_CALL = "/pharos.peer.v1.Peers/Introduce"
 ALIVE = 1  # A member's status.
 # An agent's memory may grow by this factor and this much more from where it was at the first check.
 # ASan's own memory doubles in the first minutes; there, its check at exit finds leaks.
@@ -52,6 +56,9 @@ class Healed:
         eventually(self.secondary_agrees)
         for dc in 1, 2:
             eventually(self.servers_have_caught_up, dc)
+        for agent in fleet.agents:
+            if not MIXED:
+                eventually(self.is_closed, agent)
         self.check_memory()
         fleet.calm_since = time.monotonic()
 
@@ -85,6 +92,21 @@ class Healed:
             # It was paused when the others were reloaded.
             agent.call("PUT", "agent/reload")
             raise AssertionError(f"{agent.name} shows an old certificate")
+
+    def is_closed(self, agent):
+        assert agent.get("catalog/services?stale", token="") == {}, f"{agent.name} shows services without a token"
+        if not agent.is_server:
+            assert not any(credentials.MANAGER.encode() in path.read_bytes() for path in agent.data.rglob("*") if path.is_file()), \
+                f"{agent.name} stores the management token"
+            return
+        # Only a server may send Raft's messages, and only one of this datacenter.
+        for dc, kind in (agent.dc, "client"), (3 - agent.dc, "server"):
+            certificate, key = self.fleet.certificates.pair(dc, kind)
+            tls = grpc.ssl_channel_credentials(self.fleet.certificates.ca.read_bytes(), key.read_bytes(), certificate.read_bytes())
+            options = [("grpc.ssl_target_name_override", "localhost"), ("grpc.enable_http_proxy", 0)]
+            with grpc.secure_channel(f"{agent.peer}:{PORTS['server']}", tls, options) as channel:
+                code = channel.unary_unary(RAFT_CALL).future(b"", timeout=5).code()
+            assert code == grpc.StatusCode.PERMISSION_DENIED, f"{agent.name} answers {code} to a {kind} of dc{dc}"
 
     def all_agree(self):
         def agreed(name):

@@ -11,7 +11,7 @@ from proto import discovery_pb2, discovery_pb2_grpc
 
 import wire
 from . import credentials
-from .fleet import OWNERS, PORTS, addresses_in, extended_error
+from .fleet import MIXED, OWNERS, PORTS, addresses_in, extended_error
 
 OUTSIDE = {"Node": "outside", "Address": "192.0.2.1"}  # A node without an agent, which never fails.
 NARROW_SEES = {"narrow", "outside"}
@@ -169,12 +169,15 @@ class Workload:
     def overstep(self):
         """The narrow token tries what it must not, and looks at what it is shown."""
         agent, token = self._any_agent(), self.fleet.tokens.current["narrow"]
-        if agent.on_demand:
-            return  # It has no access control (fleet.py).
+        if agent.on_demand and MIXED:
+            return  # It may have no access control (fleet.py).
         victim = self.random.choice([each for each in self.instances if each.name != "narrow"])
         way = self.random.choice(("catalog", "http", "grpc"))
-        if getattr(self, f"_by_{way}")(agent, victim, "203.0.113.1", token):
+        if getattr(self, f"_by_{way}")(agent, victim, "203.0.113.1", self.random.choice((token, ""))):
             self.report(f"the narrow token has registered {victim.name} by {way} at {agent.name}")
+        if victim.owner is agent and None not in victim.possible and not agent.is_old and \
+                agent.call("PUT", "agent/service/register", {"Name": "narrow", "ID": victim.name.upper()}, token)[0] == 200:
+            self.report(f"the narrow token has taken the id of {victim.name} at {agent.name}")
         path, member = self.random.choice((
             ("catalog/services", None), ("agent/services", None), ("catalog/nodes", "Node"), ("agent/members", "Name"),
             ("health/state/any", "Node"), (f"catalog/service/{victim.name}", "ServiceName"),

@@ -8,8 +8,9 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 
-namespace pharos::agent {
+namespace pharos {
 
 // A certificate and its private key, each as PEM.
 struct CertificateAndKey {
@@ -43,4 +44,32 @@ absl::StatusOr<CertificateAndKey> CreateAuthority(const AuthorityOptions& option
 absl::StatusOr<CertificateAndKey> CreateCertificate(const CertificateAndKey& authority,
                                                     const CertificateOptions& options);
 
-}  // namespace pharos::agent
+// As PEM.
+struct KeyPair {
+  std::string private_key, public_key;
+};
+absl::StatusOr<KeyPair> CreateKeyPair();
+
+// What a client agent gets by auto_encrypt.
+struct IssueOptions {
+  std::string node;
+  std::string public_key;  // PEM.
+  std::vector<std::string> dns_names{}, ip_addresses{};
+  absl::Duration lifetime;
+};
+
+// Returns the new certificate, followed by the issuer's. An issuer that is no CA, such as a server,
+// signs a proxy certificate (RFC 3820), which has no names and is only good for connecting.
+absl::StatusOr<std::string> IssueCertificate(const CertificateAndKey& issuer,
+                                             const IssueOptions& options);
+
+// Of the first certificate in `pem`: whether it is valid for the host name, and was not made by
+// IssueCertificate. An empty `host` stands for any.
+bool CanBeServer(std::string_view pem, const std::string& host);
+bool IsProxyCertificate(std::string_view pem);
+
+// For what IssueCertificate has made: halfway between then and the first end of a certificate in
+// `pem`. The infinite past if there is none.
+absl::Time HalfLifeOf(std::string_view pem);
+
+}  // namespace pharos

@@ -1,4 +1,4 @@
-#include "agent/cli/certificate_authority.h"
+#include "base/certificate_authority.h"
 
 #include <openssl/bio.h>
 #include <openssl/ec.h>
@@ -10,13 +10,15 @@
 #include <openssl/x509v3.h>
 
 #include <algorithm>
+#include <array>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "base/ip_address.h"
 #include "base/status_macros.h"
 
-namespace pharos::agent {
+namespace pharos {
 namespace {
 
 template <auto free>
@@ -36,6 +38,9 @@ using Serial = std::unique_ptr<BIGNUM, Free<BN_free>>;
 
 constexpr int kVersion3 = 2;
 constexpr int kSerialBits = 128;
+constexpr size_t kCommonNameBytesMax = 64;
+// The organizational unit of certificates that a CA has signed for auto_encrypt.
+constexpr char kIssuedUnit[] = "Pharos auto_encrypt";
 // Clocks of a cluster differ.
 constexpr long kValidSinceS = -60;
 // Beyond the year 9999 a certificate cannot say its end.
@@ -130,6 +135,12 @@ absl::Status AddConstraints(const std::vector<std::string>& domains, X509* certi
   return absl::OkStatus();
 }
 
+bool AddNameEntry(X509_NAME* name, const char* field, const std::string& text) {
+  return X509_NAME_add_entry_by_txt(name, field, MBSTRING_UTF8,
+                                    reinterpret_cast<const unsigned char*>(text.data()),
+                                    static_cast<int>(text.size()), -1, 0) == 1;
+}
+
 // A certificate for `key` that lacks its issuer, its extensions and its signature.
 absl::StatusOr<Certificate> Begin(const std::string& common_name, int days, EVP_PKEY* key) {
   if (days < 1 || days > kDaysMax) {
@@ -147,9 +158,7 @@ absl::StatusOr<Certificate> Begin(const std::string& common_name, int days, EVP_
       X509_time_adj_ex(X509_getm_notAfter(certificate.get()), days, 0, nullptr) != nullptr &&
       X509_set_pubkey(certificate.get(), key) == 1;
   if (!made) return Failed("making a certificate");
-  if (X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_UTF8,
-                                 reinterpret_cast<const unsigned char*>(common_name.data()),
-                                 static_cast<int>(common_name.size()), -1, 0) != 1) {
+  if (!AddNameEntry(subject, "CN", common_name)) {
     return absl::InvalidArgumentError(absl::StrFormat(
         "\"%s\" is no common name for a certificate; expected 1 to 64 characters", common_name));
   }
@@ -163,7 +172,8 @@ absl::StatusOr<Key> CreateKey() {
 }
 
 absl::Status Sign(EVP_PKEY* key, X509* certificate) {
-  return X509_sign(certificate, key, EVP_sha256()) > 0 ? absl::OkStatus() : Failed("signing");
+  const EVP_MD* const digest = EVP_PKEY_is_a(key, "ED25519") == 1 ? nullptr : EVP_sha256();
+  return X509_sign(certificate, key, digest) > 0 ? absl::OkStatus() : Failed("signing");
 }
 
 // As a peer would: the CA may have expired, or be bound to other domains.
@@ -179,6 +189,49 @@ absl::Status CheckTrusted(X509* issuer, X509* certificate) {
   return absl::InvalidArgumentError(
       absl::StrFormat("peers would refuse this certificate of this CA: %s",
                       X509_verify_cert_error_string(X509_STORE_CTX_get_error(context.get()))));
+}
+
+Certificate ReadCertificate(std::string_view pem) {
+  Certificate read(PEM_read_bio_X509(Reading(pem).get(), nullptr, nullptr, nullptr));
+  ERR_clear_error();
+  return read;
+}
+
+absl::Status ReadIssuer(const CertificateAndKey& pem, Certificate& certificate, Key& key) {
+  certificate = ReadCertificate(pem.certificate);
+  if (certificate == nullptr)
+    return absl::InvalidArgumentError("the CA holds no certificate as PEM");
+  // An empty pass phrase, so that a key with one is refused and nobody is asked.
+  key.reset(
+      PEM_read_bio_PrivateKey(Reading(pem.key).get(), nullptr, nullptr, const_cast<char*>("")));
+  if (key == nullptr) {
+    return absl::InvalidArgumentError(
+        "the CA's key is no private key as PEM without a pass phrase");
+  }
+  if (X509_check_private_key(certificate.get(), key.get()) != 1) {
+    return absl::InvalidArgumentError("the key is not that of the CA's certificate");
+  }
+  return absl::OkStatus();
+}
+
+// RFC 3820: the issuer's subject and one more common name, and no further delegation.
+absl::Status MakeProxy(const std::string& common_name, X509* issuer, X509* certificate) {
+  const std::unique_ptr<PROXY_CERT_INFO_EXTENSION, Free<PROXY_CERT_INFO_EXTENSION_free>> info(
+      PROXY_CERT_INFO_EXTENSION_new());
+  info->pcPathLengthConstraint = ASN1_INTEGER_new();
+  info->proxyPolicy->policyLanguage = OBJ_nid2obj(NID_Independent);
+  const bool made =
+      ASN1_INTEGER_set(info->pcPathLengthConstraint, 0) == 1 &&
+      X509_set_subject_name(certificate, X509_get_subject_name(issuer)) == 1 &&
+      AddNameEntry(X509_get_subject_name(certificate), "CN", common_name) &&
+      X509_add1_ext_i2d(certificate, NID_proxyCertInfo, info.get(), 1, X509V3_ADD_DEFAULT) == 1;
+  return made ? absl::OkStatus() : Failed("making a proxy certificate");
+}
+
+absl::Time TimeOf(const ASN1_TIME* time) {
+  std::tm parts{};
+  return ASN1_TIME_to_tm(time, &parts) == 1 ? absl::FromTM(parts, absl::UTCTimeZone())
+                                            : absl::UnixEpoch();
 }
 
 }  // namespace
@@ -214,19 +267,9 @@ absl::StatusOr<CertificateAndKey> CreateAuthority(const AuthorityOptions& option
 
 absl::StatusOr<CertificateAndKey> CreateCertificate(const CertificateAndKey& authority,
                                                     const CertificateOptions& options) {
-  const Certificate issuer(
-      PEM_read_bio_X509(Reading(authority.certificate).get(), nullptr, nullptr, nullptr));
-  if (issuer == nullptr) return absl::InvalidArgumentError("the CA holds no certificate as PEM");
-  // An empty pass phrase, so that a key with one is refused and nobody is asked.
-  const Key issuer_key(PEM_read_bio_PrivateKey(Reading(authority.key).get(), nullptr, nullptr,
-                                               const_cast<char*>("")));
-  if (issuer_key == nullptr) {
-    return absl::InvalidArgumentError(
-        "the CA's key is no private key as PEM without a pass phrase");
-  }
-  if (X509_check_private_key(issuer.get(), issuer_key.get()) != 1) {
-    return absl::InvalidArgumentError("the key is not that of the CA's certificate");
-  }
+  Certificate issuer;
+  Key issuer_key;
+  RETURN_IF_ERROR(ReadIssuer(authority, issuer, issuer_key));
   if (X509_check_ca(issuer.get()) != 1) {
     return absl::InvalidArgumentError("the CA's certificate is that of no authority");
   }
@@ -247,4 +290,87 @@ absl::StatusOr<CertificateAndKey> CreateCertificate(const CertificateAndKey& aut
   return ToPem(certificate, key.get());
 }
 
-}  // namespace pharos::agent
+absl::StatusOr<KeyPair> CreateKeyPair() {
+  ASSIGN_OR_RETURN(const Key key, CreateKey());
+  KeyPair pair;
+  ASSIGN_OR_RETURN(pair.private_key, ToPem([&](BIO* bio) {
+                     return PEM_write_bio_PrivateKey(bio, key.get(), nullptr, nullptr, 0, nullptr,
+                                                     nullptr);
+                   }));
+  ASSIGN_OR_RETURN(pair.public_key,
+                   ToPem([&](BIO* bio) { return PEM_write_bio_PUBKEY(bio, key.get()); }));
+  return pair;
+}
+
+absl::StatusOr<std::string> IssueCertificate(const CertificateAndKey& issuer,
+                                             const IssueOptions& options) {
+  Certificate signer;
+  Key signer_key;
+  RETURN_IF_ERROR(ReadIssuer(issuer, signer, signer_key));
+  const Key key(PEM_read_bio_PUBKEY(Reading(options.public_key).get(), nullptr, nullptr, nullptr));
+  if (key == nullptr) return absl::InvalidArgumentError("the request has no public key as PEM");
+  // Never a host name, which a certificate without other names would be valid for.
+  const std::string name =
+      ("agent " + absl::CHexEscape(options.node)).substr(0, kCommonNameBytesMax);
+  ASSIGN_OR_RETURN(const Certificate made, Begin(name, 1, key.get()));
+  X509* const certificate = made.get();
+  X509_gmtime_adj(X509_getm_notAfter(certificate), absl::ToInt64Seconds(options.lifetime));
+  X509_set_issuer_name(certificate, X509_get_subject_name(signer.get()));
+  const bool by_authority = X509_check_ca(signer.get()) == 1;
+  RETURN_IF_ERROR(Add(certificate, signer.get(), NID_key_usage, "critical,digitalSignature"));
+  RETURN_IF_ERROR(Add(certificate, signer.get(), NID_ext_key_usage,
+                      by_authority ? "serverAuth,clientAuth" : "clientAuth"));
+  if (by_authority) {
+    if (!AddNameEntry(X509_get_subject_name(certificate), "OU", kIssuedUnit))
+      return Failed("subject");
+    RETURN_IF_ERROR(Add(certificate, signer.get(), NID_basic_constraints, "critical,CA:FALSE"));
+    RETURN_IF_ERROR(AddNames(
+        {.common_name = {}, .dns_names = options.dns_names, .ip_addresses = options.ip_addresses},
+        certificate));
+  } else {
+    RETURN_IF_ERROR(MakeProxy(name, signer.get(), certificate));
+  }
+  RETURN_IF_ERROR(Sign(signer_key.get(), certificate));
+  ASSIGN_OR_RETURN(std::string chain,
+                   ToPem([&](BIO* bio) { return PEM_write_bio_X509(bio, certificate); }));
+  // Written again one by one, as the issuer's file may also hold its key.
+  const Bio all = Reading(issuer.certificate);
+  while (const Certificate next{PEM_read_bio_X509(all.get(), nullptr, nullptr, nullptr)}) {
+    ASSIGN_OR_RETURN(const std::string pem,
+                     ToPem([&](BIO* bio) { return PEM_write_bio_X509(bio, next.get()); }));
+    chain += pem;
+  }
+  ERR_clear_error();
+  return chain;
+}
+
+bool IsProxyCertificate(std::string_view pem) {
+  const Certificate certificate = ReadCertificate(pem);
+  return certificate != nullptr &&
+         (X509_get_extension_flags(certificate.get()) & EXFLAG_PROXY) != 0;
+}
+
+bool CanBeServer(std::string_view pem, const std::string& host) {
+  const Certificate certificate = ReadCertificate(pem);
+  if (certificate == nullptr || IsProxyCertificate(pem)) return false;
+  std::array<char, sizeof kIssuedUnit + 1> unit{};
+  X509_NAME_get_text_by_NID(X509_get_subject_name(certificate.get()), NID_organizationalUnitName,
+                            unit.data(), unit.size());
+  if (std::string_view(unit.data()) == kIssuedUnit) return false;
+  return host.empty() ||
+         X509_check_host(certificate.get(), host.data(), host.size(), 0, nullptr) == 1;
+}
+
+absl::Time HalfLifeOf(std::string_view pem) {
+  absl::Time begin = absl::InfinitePast(), end = absl::InfiniteFuture();
+  const Bio all = Reading(pem);
+  while (const Certificate next{PEM_read_bio_X509(all.get(), nullptr, nullptr, nullptr)}) {
+    if (begin == absl::InfinitePast())
+      begin = TimeOf(X509_get0_notBefore(next.get())) - absl::Seconds(kValidSinceS);
+    end = std::min(end, TimeOf(X509_get0_notAfter(next.get())));
+  }
+  ERR_clear_error();
+  return begin == absl::InfinitePast() ? begin : begin + (end - begin) / 2;
+}
+
+}  // namespace pharos

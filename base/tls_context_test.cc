@@ -1,14 +1,14 @@
-#include "base/tls_server.h"
+#include "base/tls_context.h"
 
 #include <gtest/gtest.h>
 
-namespace pharos::http {
+namespace pharos {
 namespace {
 
 std::string Refusal(const std::string& suites) {
-  TlsOptions options;
+  TlsSettings options;
   options.cipher_suites = suites;
-  return std::string(MakeTlsContext(options).status().message());
+  return std::string(MakeTlsContext(options, {}).status().message());
 }
 
 TEST(MakeTlsContext, TakesCipherSuitesByTheirNamesOfIana) {
@@ -22,9 +22,9 @@ TEST(MakeTlsContext, TakesCipherSuitesByTheirNamesOfIana) {
 }
 
 TEST(MakeTlsContext, OffersTheSuitesThatWereNamedAndNoOthers) {
-  TlsOptions options;
+  TlsSettings options;
   options.cipher_suites = "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384";
-  const auto context = MakeTlsContext(options);
+  const auto context = MakeTlsContext(options, {});
   ASSERT_TRUE(context.ok()) << context.status();
   const STACK_OF(SSL_CIPHER)* offered = SSL_CTX_get_ciphers(context->get());
   int before_tls_1_3 = 0;
@@ -38,4 +38,4 @@ TEST(MakeTlsContext, OffersTheSuitesThatWereNamedAndNoOthers) {
 }
 
 }  // namespace
-}  // namespace pharos::http
+}  // namespace pharos

@@ -1,0 +1,136 @@
+#include "cluster/peer/certificate_renewal.h"
+
+#include <grpcpp/grpcpp.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
+#include "base/certificate_authority.h"
+#include "base/file.h"
+#include "base/log.h"
+#include "base/status_macros.h"
+#include "base/trouble.h"
+#include "cluster/peer/certificate_service.h"
+#include "cluster/peer/grpc_status.h"
+#include "cluster/peer/peer_grpc.h"
+
+namespace pharos::cluster {
+namespace {
+
+constexpr absl::Duration kRenewalTick = absl::Milliseconds(250);
+constexpr absl::Duration kRenewalBackoffMax = absl::Seconds(8);
+constexpr absl::Duration kIssueTimeout = absl::Seconds(4);
+// Servers that cannot be followed for so long may have another CA by now.
+constexpr absl::Duration kRefusedAfter = absl::Seconds(5);
+constexpr size_t kChainBytesMax = size_t{1} << 20;
+
+}  // namespace
+
+CertificateRenewal::CertificateRenewal(Options options)
+    : options_(std::move(options)),
+      path_(options_.tls.source->settings().cert_file),
+      accepted_at_(absl::Now()),
+      backoff_(kRenewalTick) {
+  loop_.PostAndWait([this] {
+    if (const auto stored = ReadFile(path_, kChainBytesMax); stored.ok()) Take(*stored);
+    timer_ = std::make_unique<LoopTimer>(loop_.uv());
+    timer_->Every(kRenewalTick, [this] { Tick(); });
+  });
+}
+
+void CertificateRenewal::Stop() {
+  if (std::exchange(stopped_, true)) return;
+  calls_.Stop();
+  loop_.PostAndWait([this] { timer_.reset(); });
+  loop_.Stop();
+}
+
+void CertificateRenewal::OnServer(const std::string& address, bool alive) {
+  loop_.Post([this, address, alive] {
+    if (alive) {
+      servers_.insert(address);
+    } else {
+      servers_.erase(address);
+    }
+  });
+}
+
+void CertificateRenewal::Take(const std::string& chain) {
+  renew_at_ = HalfLifeOf(chain);
+  const bool is_useless = options_.serves && IsProxyCertificate(chain);
+  ReportTrouble("agent.tls", "HTTPS and gRPC clients cannot verify this agent's certificate",
+                is_useless
+                    ? absl::FailedPreconditionError(
+                          "set connect.ca_config on the servers, or cert_file and key_file here")
+                    : absl::OkStatus(),
+                LogLevel::kWarn);
+}
+
+void CertificateRenewal::Tick() {
+  const absl::Time now = absl::Now();
+  if (options_.is_connected()) accepted_at_ = now;
+  const bool is_due = now >= renew_at_;
+  if (now < retry_at_ || (!is_due && has_renewed_ && now - accepted_at_ < kRefusedAfter)) return;
+  std::vector<std::string> servers(servers_.begin(), servers_.end());
+  if (servers.empty()) servers = options_.join;
+  if (servers.empty()) return;
+  // Agents begin at different servers.
+  const size_t turn = std::hash<std::string>()(options_.node) + attempts_++;
+  const absl::Status renewed = RenewAt(servers[turn % servers.size()]);
+  if (absl::IsCancelled(renewed)) return;
+  if (is_due)
+    ReportTrouble("agent.tls", "No server gives this agent a certificate (auto_encrypt)", renewed);
+  if (renewed.ok()) accepted_at_ = absl::Now();
+  has_renewed_ |= renewed.ok();
+  backoff_ = renewed.ok() ? kRenewalTick : std::min(2 * backoff_, kRenewalBackoffMax);
+  // A certificate is due at once when its issuer's is about to expire.
+  retry_at_ = absl::Now() + (renewed.ok() ? 4 * kRenewalTick : backoff_);
+}
+
+absl::Status CertificateRenewal::RenewAt(const std::string& address) {
+  ASSIGN_OR_RETURN(const KeyPair keys, CreateKeyPair());
+  peer::v1::CertificateRequest request;
+  request.set_node(options_.node);
+  request.set_token(options_.token());
+  request.set_public_key(keys.public_key);
+  request.mutable_dns_names()->Assign(options_.dns_names.begin(), options_.dns_names.end());
+  request.mutable_ip_addresses()->Assign(options_.ip_addresses.begin(),
+                                         options_.ip_addresses.end());
+  // An expired certificate would end the handshake.
+  ASSIGN_OR_RETURN(const auto credentials,
+                   PeerChannelCredentials(options_.tls, {.shows_certificate = false}));
+  const auto stub =
+      peer::v1::Certificates::NewStub(MakePeerChannel(address, credentials, "certificate"));
+  grpc::ClientContext context;
+  context.set_deadline(absl::ToChronoTime(absl::Now() + kIssueTimeout));
+  context.AddMetadata(kCertificateRequestKey, request.SerializeAsString());
+  if (!calls_.Begin(&context)) return absl::CancelledError("the agent is stopping");
+  peer::v1::CertificateResponse response;
+  const absl::Status issued = FromGrpc(stub->Issue(&context, &response)->Finish());
+  calls_.End(&context);
+  if (!issued.ok()) {
+    // A server that gives none and has verify_incoming ends the handshake.
+    const bool may_be_off = absl::IsUnimplemented(issued) ||
+                            absl::EndsWith(issued.message(), "certificate required") ||
+                            absl::EndsWith(issued.message(), "Socket closed");
+    return {issued.code(),
+            absl::StrFormat(
+                "%s: %s%s", address,
+                absl::IsUnavailable(issued) ? LastCause(issued) : std::string(issued.message()),
+                may_be_off ? "; the servers need auto_encrypt.allow_tls" : "")};
+  }
+  RETURN_IF_ERROR(CreateDirectories(std::filesystem::path(path_).parent_path()));
+  // One file, so that the certificate and its key change together.
+  RETURN_IF_ERROR(ReplaceFile(path_, response.chain() + keys.private_key));
+  options_.tls.source->ReadAgain();
+  Take(response.chain());
+  PHAROS_LOG(kInfo, "agent.tls", "Got a certificate from a server: address=%s renewal=%s", address,
+             absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", renew_at_, absl::UTCTimeZone()));
+  return absl::OkStatus();
+}
+
+}  // namespace pharos::cluster

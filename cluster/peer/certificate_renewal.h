@@ -1,0 +1,60 @@
+// A client agent's side of auto_encrypt: it gets its certificate from a server, stores it with its
+// key in the `cert_file` of its TLS settings, and renews it. Has the thread `certificate`.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "base/loop.h"
+#include "cluster/peer/peer_channel.h"
+#include "cluster/peer/peer_tls.h"
+
+namespace pharos::cluster {
+
+class CertificateRenewal {
+ public:
+  struct Options {
+    PeerTls tls;
+    std::string node;
+    std::vector<std::string> dns_names, ip_addresses;
+    bool serves = false;            // HTTPS or gRPC shows the certificate, too.
+    std::vector<std::string> join;  // Servers, HOST:PORT, for while gossip tells of none.
+    // Both are called on the thread.
+    std::function<std::string()> token;
+    std::function<bool()> is_connected;  // To a server.
+  };
+
+  explicit CertificateRenewal(Options options);
+  void Stop();
+  ~CertificateRenewal() { Stop(); }
+
+  // What gossip says of the server at IP:PORT. From any thread.
+  void OnServer(const std::string& address, bool alive);
+
+ private:
+  void Tick();
+  absl::Status RenewAt(const std::string& address);
+  void Take(const std::string& chain);
+
+  const Options options_;
+  const std::string path_;
+  std::set<std::string> servers_;
+  size_t attempts_ = 0;
+  bool has_renewed_ =
+      false;  // Since the start, before which its names or the signer may have changed.
+  absl::Time renew_at_ = absl::InfinitePast(), retry_at_ = absl::InfinitePast();
+  absl::Time accepted_at_;  // When a server last took the certificate, or gave it.
+  absl::Duration backoff_;
+  PeerCalls calls_;
+  std::unique_ptr<LoopTimer> timer_;
+  Loop loop_{"certificate"};
+  bool stopped_ = false;
+};
+
+}  // namespace pharos::cluster

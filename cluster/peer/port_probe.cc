@@ -1,0 +1,70 @@
+#include "cluster/peer/port_probe.h"
+
+#include <grpc/support/log.h>
+#include <grpcpp/grpcpp.h>
+#include <sys/socket.h>
+
+#include <cerrno>
+
+#include "absl/time/clock.h"
+#include "base/socket.h"
+#include "base/status_macros.h"
+#include "base/tls_client.h"
+#include "cluster/peer/grpc_status.h"
+#include "cluster/peer/grpc_tls.h"
+#include "cluster/peer/peer_channel.h"
+#include "cluster/peer/peer_grpc.h"
+
+namespace pharos::cluster {
+namespace {
+
+constexpr absl::Duration kPortProbeTimeout = absl::Seconds(5);
+
+absl::Status CheckListens(const SocketAddress& server) {
+  sockaddr_storage storage{};
+  const socklen_t size = server.ToSockaddr(storage);
+  const Socket probe(socket(storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const timeval limit = absl::ToTimeval(kConnectNear);
+  setsockopt(probe.fd(), SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+  if (connect(probe.fd(), reinterpret_cast<const sockaddr*>(&storage), size) == 0)
+    return absl::OkStatus();
+  return absl::ErrnoToStatus(errno == EINPROGRESS ? ETIMEDOUT : errno, "cannot connect");
+}
+
+absl::StatusOr<bool> Answers(const SocketAddress& server,
+                             const std::shared_ptr<grpc::ChannelCredentials>& credentials) {
+  // gRPC reports a refused handshake like a server that is down.
+  RETURN_IF_ERROR(CheckListens(server));
+  gpr_set_log_function([](gpr_log_func_args*) {});
+  // A server that is merely slow runs into the call's deadline, not into that of the connection.
+  const auto stub = peer::v1::CatalogServer::NewStub(
+      MakePeerChannel(server.ToString(), credentials, "probe", 2 * kPortProbeTimeout));
+  grpc::ClientContext context;
+  context.set_deadline(absl::ToChronoTime(absl::Now() + kPortProbeTimeout));
+  peer::v1::WriteResult result;
+  const absl::Status status = FromGrpc(stub->Write(&context, {}, &result));
+  if (status.ok()) return true;
+  if (absl::IsUnavailable(status) || absl::IsUnauthenticated(status)) return false;
+  return status;
+}
+
+}  // namespace
+
+absl::StatusOr<bool> AnswersWithoutCertificate(const SocketAddress& server) {
+  ASSIGN_OR_RETURN(const bool in_the_clear, Answers(server, grpc::InsecureChannelCredentials()));
+  if (in_the_clear) return true;
+  ASSIGN_OR_RETURN(const TlsContext context,
+                   MakeTlsContext({}, {.is_server = false, .http2 = true}));
+  ASSIGN_OR_RETURN(
+      const auto credentials, GrpcChannelCredentials([context] {
+        return NewClientSsl(context.get(), {.skip_verify = true, .http2 = true}).value_or(nullptr);
+      }));
+  return Answers(server, credentials);
+}
+
+absl::StatusOr<bool> AnswersWith(const SocketAddress& server, const PeerTls& tls) {
+  ASSIGN_OR_RETURN(const auto credentials, PeerChannelCredentials(tls));
+  return Answers(server, credentials);
+}
+
+}  // namespace pharos::cluster

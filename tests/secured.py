@@ -1,0 +1,151 @@
+"""Tokens and certificates for the agents of clusters.py."""
+import http.client
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import uuid
+
+import clusters
+import lib
+from clusters import PORTS, wait
+
+MANAGER = "5ec5ec5e-0000-4000-8000-0000000000aa"
+READS = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } '
+SERVER_IP, CLIENT_IP, OTHER_IP = "127.0.0.2", "127.0.0.10", "127.0.0.11"
+SERVER_NAME = "server.dc1.consul"
+VERIFY = {"verify_incoming": True, "verify_outgoing": True, "verify_server_hostname": True}
+
+
+def deny(**tokens):
+    return {"enabled": True, "default_policy": "deny", "tokens": tokens}
+
+
+def writes(resource, name):
+    return f'{resource} "{name}" {{ policy = "write" }} '
+
+
+def begin(agent, method, path, body=None, token=""):
+    """The connection on which a request has been sent."""
+    connection = http.client.HTTPConnection(agent.address, PORTS["http"], timeout=15)
+    connection.request(method, "/v1/" + path, None if body is None else json.dumps(body), {"X-Consul-Token": token})
+    return connection
+
+
+def call(agent, method, path, body=None, token=""):
+    """The status, the JSON or text, and the headers."""
+    connection = begin(agent, method, path, body, token)
+    try:
+        reply = connection.getresponse()
+        text = reply.read().decode()
+        return reply.status, json.loads(text) if text and "json" in reply.getheader("Content-Type", "") else text, reply.headers
+    finally:
+        connection.close()
+
+
+def must(agent, method, path, body=None, token=MANAGER):
+    status, answer, _ = call(agent, method, path, body, token)
+    assert status == 200, f"{path}: {status} {answer}"
+    return answer
+
+
+def make_token(server, rules, *known_at):
+    """The secret of a token with a policy of its own, once the other agents know it."""
+    policy = must(server, "PUT", "acl/policy", {"Name": uuid.uuid4().hex, "Rules": rules})
+    secret = must(server, "PUT", "acl/token", {"Policies": [{"ID": policy["ID"]}]})["SecretID"]
+    for agent in known_at:
+        wait(lambda: call(agent, "GET", "agent/services", token=secret)[0] == 200, f"{agent.name} knows the token")
+    return secret
+
+
+def set_rules(server, secret, rules):
+    policy = must(server, "GET", "acl/token/self", token=secret)["Policies"][0]
+    must(server, "PUT", f"acl/policy/{policy['ID']}", {"Name": policy["Name"], "Rules": rules})
+
+
+def revoke(server, secret, by=MANAGER):
+    must(server, "DELETE", "acl/token/" + must(server, "GET", "acl/token/self", token=secret)["AccessorID"], token=by)
+
+
+def start_server(cluster, **config):
+    """One that denies by default unless `acl` is given; returned once it leads."""
+    config.setdefault("acl", deny(initial_management=MANAGER, dns=MANAGER))
+    server = cluster.start("server", SERVER_IP, **clusters.SERVER, **config)
+    wait(lambda: call(server, "GET", "catalog/nodes?consistent", token=MANAGER)[1][0]["Node"], "the server leads")
+    return server
+
+
+def register(server, service, address, node="outside", **more):
+    must(server, "PUT", "catalog/register",
+         {"Node": node, "Address": "192.0.2.1", "Service": {"Service": service, "Address": address}, **more})
+
+
+def reload(agent, **config):
+    """The status and text of a reload with these changes."""
+    agent.settings.update(config)
+    (agent.folder / "agent.json").write_text(json.dumps(agent.settings))
+    return call(agent, "PUT", "agent/reload", token=MANAGER)[:2]
+
+
+def stop(agent):
+    agent.process.send_signal(signal.SIGTERM)
+    agent.process.wait(15)
+
+
+def stores(agent, secret):
+    """Whether the secret is in a file of its data directory."""
+    return any(secret.encode() in path.read_bytes() for path in (agent.folder / "data").rglob("*") if path.is_file())
+
+
+class Authority:
+    """A CA made by openssl; with `parent` an intermediate one."""
+
+    def __init__(self, folder, name="ca", parent=None):
+        self.folder = pathlib.Path(folder)
+        self.pem, self.key = self._make(name, name, parent, "basicConstraints=critical,CA:TRUE")
+
+    def _make(self, stem, name, issuer, *extensions):
+        pem, key = self.folder / f"{stem}.pem", self.folder / f"{stem}.key"
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
+                        "-days", "90", "-subj", f"/CN={name}", "-keyout", key, "-out", pem,
+                        *(["-CA", issuer.pem, "-CAkey", issuer.key] if issuer else []),
+                        *(word for each in extensions for word in ("-addext", each))], check=True, capture_output=True)
+        return pem, key
+
+    def issue(self, name, stem=None):
+        """The keys of a configuration for a new certificate."""
+        pem, key = self._make(stem or uuid.uuid4().hex, name, self, f"subjectAltName=DNS:{name},DNS:localhost",
+                              "basicConstraints=CA:FALSE")
+        return {"ca_file": str(self.pem), "cert_file": str(pem), "key_file": str(key)}
+
+
+class Node(clusters.Agent):
+    """An agent that reads a folder, as the package's does."""
+
+    def start(self, **config):
+        self.settings.update(config)
+        self.etc = self.folder / "etc"
+        self.etc.mkdir(exist_ok=True)
+        (self.etc / "pharos.json").write_text(json.dumps(self.settings))
+        with open(self.folder / "log", "ab") as log:
+            self.process = subprocess.Popen(
+                [str(lib.PHAROS), "agent", "-config-dir", str(self.etc)],
+                stdout=log, stderr=subprocess.STDOUT)
+        return self
+
+    def setup(self, *words):
+        run = subprocess.run(
+            [str(lib.PHAROS), "setup", "secure", "-config-dir", str(self.etc), "-state-dir",
+             str(self.folder / "state"), *words], text=True, capture_output=True, timeout=100,
+            env={**os.environ, "PHAROS_HTTP_ADDR": f"{self.address}:{PORTS['http']}"})
+        return run.returncode, run.stdout + run.stderr
+
+    def ask_with(self, token, method, path, body=None):
+        run = subprocess.run(
+            ["curl", "-sS", "-X", method, "-H", f"X-Consul-Token: {token}", "-w", "\n%{http_code}",
+             *(["-d", json.dumps(body)] if body is not None else []),
+             f"http://{self.address}:{PORTS['http']}/v1/{path}"], text=True, capture_output=True,
+            timeout=30, check=True)
+        text, status = run.stdout.rsplit("\n", 1)
+        return int(status), text
