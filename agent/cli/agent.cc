@@ -22,6 +22,7 @@
 #include "agent/cli/agent_flags.h"
 #include "agent/cli/banner.h"
 #include "agent/cli/command.h"
+#include "agent/config/file_watch.h"
 #include "agent/config/load.h"
 #include "agent/start_check.h"
 #include "base/descriptors.h"
@@ -160,15 +161,16 @@ bool LeavesAt(int signal, const Config& config, const Agent& agent) {
 // What a server's log takes at once, and a little for all else.
 constexpr int64_t kServerRoomOctets = int64_t{10} << 20;
 constexpr absl::Duration kRoomEvery = absl::Seconds(5);
+constexpr absl::Duration kWatchFilesEvery = absl::Milliseconds(500);
 // The log waits for the banner, but a start that takes longer than this shows what it is doing.
 constexpr absl::Duration kLogHeldMax = absl::Seconds(10);
 
 // One process of `pharos agent`, from its start to its end; on the main thread.
 class AgentRun {
  public:
-  AgentRun(const ConfigRequest& request, LoadedConfig loaded, const sigset_t& taken,
+  AgentRun(const ConfigRequest& request, LoadedConfig loaded, ConfigFileWatch files, const sigset_t& taken,
            ServiceManager& manager)
-      : request_(request), loaded_(std::move(loaded)), taken_(taken), manager_(manager) {}
+      : request_(request), loaded_(std::move(loaded)), files_(std::move(files)), taken_(taken), manager_(manager) {}
 
   absl::Status Start();
   // Until a signal ends it. `left`: whether it was told to leave its cluster.
@@ -191,6 +193,7 @@ class AgentRun {
 
   const ConfigRequest& request_;
   const LoadedConfig loaded_;
+  ConfigFileWatch files_;
   const sigset_t& taken_;
   ServiceManager& manager_;
   HandedSockets sockets_ = HandedSockets::FromEnvironment();
@@ -267,7 +270,8 @@ absl::Status AgentRun::Start() {
 absl::Duration AgentRun::TickInterval() const {
   const absl::Duration own =
       disk_.ok() && !manager_.present() ? absl::InfiniteDuration() : kRoomEvery;
-  return std::min(own, manager_.alive_interval());
+  const absl::Duration files = config().auto_reload ? kWatchFilesEvery : absl::InfiniteDuration();
+  return std::min({own, files, manager_.alive_interval()});
 }
 
 absl::Status AgentRun::OnTick() {
@@ -282,6 +286,7 @@ absl::Status AgentRun::OnTick() {
     RETURN_IF_ERROR(StartAgent());
     agent_->LogStarted();
   }
+  if (config().auto_reload && files_.TakeChange()) Reload();
   ShowStatus();
   return absl::OkStatus();
 }
@@ -389,6 +394,7 @@ absl::Status Run(const ParsedFlags& parsed, bool& left) {
   GiveLargeBlocksBack();
   const sigset_t taken = BlockSignals();
   ASSIGN_OR_RETURN(const ConfigRequest request, MakeConfigRequest(parsed));
+  ConfigFileWatch files(request.paths);
   ASSIGN_OR_RETURN(LoadedConfig loaded, LoadConfig(request, ReadMachine()));
   // Started by hand, as root, it leaves nothing that the service could not read.
   const absl::Cleanup give_files = [data_dir = loaded.config.data_dir] {
@@ -398,7 +404,7 @@ absl::Status Run(const ParsedFlags& parsed, bool& left) {
     }
   };
   EndIfStopSignalIsIgnored();
-  AgentRun run(request, std::move(loaded), taken, manager);
+  AgentRun run(request, std::move(loaded), std::move(files), taken, manager);
   RETURN_IF_ERROR(run.Start());
   return run.Run(left);
 }

@@ -95,6 +95,7 @@ void BuildNodeIdentity(const Settings& settings, const Machine& machine, Config&
 void BuildFiles(const Settings& settings, Config& config) {
   settings.Read("data_dir", config.data_dir);
   settings.Read("pid_file", config.pid_file);
+  settings.Read("auto_reload_config", config.auto_reload);
   if (config.dev_mode) {
     config.data_dir.clear();  // -dev keeps everything in memory.
   } else if (config.data_dir.empty()) {
@@ -209,8 +210,9 @@ void BuildDns(const Settings& settings, const Machine& machine, Config& config) 
   settings.ReadInt("dns_config.soa.expire", 0, kSoaSecondsMax, dns.soa.expire_s);
   settings.ReadInt("dns_config.soa.min_ttl", 0, kSoaSecondsMax, dns.soa.min_ttl_s);
   settings.ReadInt("dns_config.threads", 0, kThreadsMax, dns.threads);
-  settings.ReadInt("dns_config.cache_octets", 0, std::numeric_limits<int64_t>::max(),
-                   dns.cache_octets);
+  for (const char* key : {"dns_config.cache_octets", "dns_config.cache_bytes"}) {
+    settings.ReadInt(key, 0, std::numeric_limits<int64_t>::max(), dns.cache_octets);
+  }
   settings.ReadInt("dns_config.tcp_connections_max", 1, kIntMax, dns.tcp_connections_max);
 
   settings.Read("dns_config.max_stale", dns.max_stale);

@@ -250,6 +250,7 @@ struct Config {
   registry::Locality locality;
   std::string data_dir;  // Empty in -dev only.
   std::string pid_file;  // Empty: none.
+  bool auto_reload = false;
 
   bool server = false;
   bool bootstrap = false;  // This server elects itself; also set by -dev and bootstrap_expect = 1.

@@ -27,7 +27,6 @@ constexpr Consequence kConsequences[] = {
     {"auto_config",
      "the servers give this agent no gossip key, token or certificate; set encrypt, "
      "acl.tokens.agent and auto_encrypt.tls in its files"},
-    {"auto_reload_config", "files are not watched; a change needs a reload"},
     {"limits.request_limits.read_rate", kNoRateLimit},
     {"limits.request_limits.write_rate", kNoRateLimit},
     {"limits.rpc_rate", kNoRateLimit},
