@@ -445,7 +445,7 @@ void Agent::LogStarted() const {
   PHAROS_LOG(kInfo, "agent", "Access control is %s",
              policy == acl::Policy::kOff
                  ? "off: everybody who reaches this agent may read and write everything "
-                   "(docs/security.md)"
+                   "(docs/guides/security.md)"
              : policy == acl::Policy::kDeny
                  ? "on: nobody may do anything without a token that allows it"
                  : "on: everybody may do what no policy denies, but for tokens and backups");

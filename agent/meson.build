@@ -243,7 +243,7 @@ agent_test = executable('agent_test',
   'metrics/history_test.cc',
   'pool/user_events_test.cc',
   'pool/wan_watch_test.cc',
-  cpp_args: '-DPHAROS_CONFIGURATION_DOCUMENT="@0@/docs/configuration.md"'.format(
+  cpp_args: '-DPHAROS_CONFIGURATION_DOCUMENT="@0@/docs/reference/configuration.md"'.format(
     meson.project_source_root()),
   dependencies: [agent, proto, curl, grpc, nghttp2, openssl, gtest, gmock, json])
 test('agent', agent_test, protocol: 'gtest')

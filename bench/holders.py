@@ -4,7 +4,7 @@
 usage: bench/holders.py PROGRAMS SECONDS [python|node|go|cpp]...
 
 Starts that many programs, each a service of its own, in Python, Node, Go and C++ (the examples of
-docs/grpc.md, as tests/e2e/register_examples_test.py has left them in .cache, and
+docs/reference/grpc.md, as tests/e2e/register_examples_test.py has left them in .cache, and
 tests/grpc/registrant.cc), and asks DNS for all of them over and over while programs are killed and
 started again, and the agent is killed, stopped for a while, and left without a processor. Ends with how
 long DNS missed a program that lived, beyond the time that the agent was away, and how long it named one

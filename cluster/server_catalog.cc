@@ -53,7 +53,7 @@ absl::Status ExplainDamage(const DataDirectory* directory, const absl::Status& s
   return absl::DataLossError(absl::StrFormat(
       "the Raft log in %s is damaged: %s. If other servers have the catalog, move the directory "
       "away and start again: this server joins them as a new one. Else restore a backup "
-      "(docs/operating.md)",
+      "(docs/guides/recovery.md)",
       directory == nullptr ? "memory" : directory->path(), std::string(status.message())));
 }
 

@@ -16,9 +16,9 @@ import wire
 
 
 def recipe(heading, port):
-    """The configurations that docs/operating.md gives behind **heading**, one for each file, for an
+    """The configurations that docs/guides/dns-forwarding.md gives behind **heading**, one for each file, for an
     agent at `port`."""
-    text = (lib.ROOT / "docs" / "operating.md").read_text()
+    text = (lib.ROOT / "docs" / "guides/dns-forwarding.md").read_text()
     part = re.search(rf"^\*\*{re.escape(heading)}\*\*(.*?)^(?:\*\*|#)", text,
                      re.MULTILINE | re.DOTALL)[1]
     blocks = re.findall(r"^```\n(.*?)^```$", part, re.MULTILINE | re.DOTALL)

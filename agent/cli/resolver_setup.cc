@@ -123,7 +123,7 @@ absl::StatusOr<ResolverKind> DetectResolver(const std::string& resolv_conf,
   if (holder.empty()) return ResolverKind::kPlain;
   return absl::FailedPreconditionError(
       absl::StrFormat("the resolver at %s is %s, which is not set up by this command; "
-                      "docs/operating.md, \"Behind another resolver\", has more recipes",
+                      "docs/guides/dns-forwarding.md, \"Behind another resolver\", has more recipes",
                       first, holder));
 }
 

@@ -592,7 +592,7 @@ absl::Status Setup::CheckCanBegin() const {
   if (datacenters.size() <= 1) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrFormat(
       "this cluster has several datacenters, %s, and securing one would cut it off from the "
-      "others. Nothing was changed; see \"Several datacenters\" in docs/security.md",
+      "others. Nothing was changed; see \"Several datacenters\" in docs/guides/security.md",
       datacenters.dump()));
 }
 

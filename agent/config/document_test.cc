@@ -1,4 +1,4 @@
-// docs/configuration.md and the table of keys say the same.
+// docs/reference/configuration.md and the table of keys say the same.
 #include <gtest/gtest.h>
 
 #include <map>

@@ -1,5 +1,5 @@
 // Reads what the parts of an agent counted. Each function adds its metrics to `families`; all of
-// them are in docs/metrics.md.
+// them are in docs/reference/metrics.md.
 #pragma once
 
 #include "absl/time/time.h"

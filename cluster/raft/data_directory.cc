@@ -28,7 +28,7 @@ constexpr size_t kFileOctetsMax = size_t{1} << 20;
 // What to do when nothing in the directory can be used any more.
 constexpr char kStartOver[] =
     "If other servers have the catalog, move %s away and start again: this server joins them as a "
-    "new one. Else restore a backup (docs/operating.md)";
+    "new one. Else restore a backup (docs/guides/recovery.md)";
 
 absl::StatusOr<json> ReadJson(const std::string& path) {
   ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kFileOctetsMax));

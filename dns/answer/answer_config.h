@@ -89,7 +89,7 @@ struct AnswerConfig {
   ServiceTtls service_ttls;
   SoaTimes soa;
   // The standards also where Consul's clients may depend on Consul doing otherwise
-  // (docs/configuration.md).
+  // (docs/reference/configuration.md).
   bool standard = false;
   bool only_passing = false;
   bool any_datacenter = false;   // The datacenter `any` is the nearest that has healthy instances.

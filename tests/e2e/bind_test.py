@@ -13,7 +13,7 @@ namespace.enter()  # A static-stub's servers have port 53.
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):
-    """As docs/operating.md has it."""
+    """As docs/guides/dns-forwarding.md has it."""
 
     repeats_denials = True
 

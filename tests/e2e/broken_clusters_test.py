@@ -1,5 +1,5 @@
 """Clusters that are broken on purpose, each in another way: `pharos explain NAME`, typed on the node
-where the name fails, names the cause, in words that docs/troubleshooting.md goes on from."""
+where the name fails, names the cause, in words that docs/guides/troubleshooting.md goes on from."""
 import base64
 import pathlib
 import shutil
@@ -15,7 +15,7 @@ import namespace
 from clusters import SERVER, wait
 
 KEY, OLD_KEY = (base64.b64encode(bytes([i]) * 32).decode() for i in (1, 2))
-MANUAL = (lib.ROOT / "docs" / "troubleshooting.md").read_text()
+MANUAL = (lib.ROOT / "docs" / "guides/troubleshooting.md").read_text()
 
 
 class Broken(unittest.TestCase):

@@ -86,7 +86,7 @@ def instances_of_web(*places):
 
 
 class Proxies(unittest.TestCase):
-    """A proxy configured as docs/consumers.md has it finds the healthy instances of `web` by DNS
+    """A proxy configured as docs/guides/load-balancers.md has it finds the healthy instances of `web` by DNS
     alone, follows their health, and keeps them while the agent restarts."""
 
     def setUp(self):

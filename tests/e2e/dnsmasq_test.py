@@ -10,7 +10,7 @@ from resolvers import Dnsmasq
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):
-    """As docs/operating.md has it."""
+    """As docs/guides/dns-forwarding.md has it."""
 
     large_answers = behind.THREE, behind.ONE_DATAGRAM, behind.ALL
 

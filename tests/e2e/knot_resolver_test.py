@@ -10,7 +10,7 @@ from resolvers import KnotResolver
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):
-    """As docs/operating.md has it."""
+    """As docs/guides/dns-forwarding.md has it."""
 
     repeats_answers = True
 

@@ -13,7 +13,7 @@ import lib
 import servers
 import wire
 
-DOCUMENT = lib.ROOT / "docs" / "metrics.md"
+DOCUMENT = lib.ROOT / "docs" / "reference/metrics.md"
 SAMPLE = re.compile(r'([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{((?:[a-z_]+="(?:[^"\\]|\\.)*",?)*)\})? (\S+)')
 
 

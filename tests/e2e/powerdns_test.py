@@ -10,7 +10,7 @@ from resolvers import Recursor
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):
-    """As docs/operating.md has it."""
+    """As docs/guides/dns-forwarding.md has it."""
 
     @staticmethod
     def resolver_for(agent_port, outside_port):

@@ -63,7 +63,7 @@ class OneServer(unittest.TestCase):
                 self.assertNotEqual(server.process.wait(10), 0)
                 server.process = None
                 said = server.log().splitlines()[-1]
-                self.assertRegex(said, "damaged: open-1 cannot be read.*operating.md")
+                self.assertRegex(said, "damaged: open-1 cannot be read.*recovery.md")
 
     def test_backup_and_restore(self):
         with servers.Servers(1) as cluster:

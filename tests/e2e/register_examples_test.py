@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Programs that register themselves, in each language as docs/grpc.md tells to start them."""
+"""Programs that register themselves, in each language as docs/reference/grpc.md tells to start them."""
 import os
 import pathlib
 import re
@@ -25,12 +25,12 @@ DEAD_PROXY = "http_proxy=http://127.0.0.1:9 https_proxy=http://127.0.0.1:9 no_pr
 
 def commands(language):
     """The shell commands behind the name of the language."""
-    text = (lib.ROOT / "docs" / "grpc.md").read_text()
+    text = (lib.ROOT / "docs" / "reference/grpc.md").read_text()
     return re.search(rf"^\*\*{language}\*\*.*?^```sh\n(.*?)^```", text, re.M | re.S)[1]
 
 
 def cpp_program():
-    text = (lib.ROOT / "docs" / "grpc.md").read_text()
+    text = (lib.ROOT / "docs" / "reference/grpc.md").read_text()
     return re.search(r"^\*\*C\+\+\*\*.*?^```cpp\n(.*?)^```", text, re.M | re.S)[1]
 
 

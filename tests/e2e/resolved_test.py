@@ -65,7 +65,7 @@ class Resolved(behind.Resolver):
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):
-    """As docs/operating.md has it."""
+    """As docs/guides/dns-forwarding.md has it."""
 
     large_answers = (behind.ALL,) * 3
 

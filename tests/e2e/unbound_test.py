@@ -19,7 +19,7 @@ STRICT = """
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):
-    """As docs/operating.md has it."""
+    """As docs/guides/dns-forwarding.md has it."""
 
     @staticmethod
     def resolver_for(agent_port, outside_port):

@@ -1,4 +1,4 @@
-"""Each row of the threat table in docs/security.md, with its protection off and on."""
+"""Each row of the threat table in docs/guides/security.md, with its protection off and on."""
 import pathlib
 import socket
 import subprocess

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The first cluster on three machines: docs/three_machines.md, command by command (a block says for whom
+"""The first cluster on three machines: docs/guides/first-cluster.md, command by command (a block says for whom
 it is behind its language: `sh first`, `sh each`), and examples/ansible."""
 import concurrent.futures
 import os
@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
 import lib
 import machine
 
-DOCUMENT = lib.ROOT / "docs" / "three_machines.md"
+DOCUMENT = lib.ROOT / "docs" / "guides/first-cluster.md"
 ROLE = lib.ROOT / "examples" / "ansible"
 NAMES = ("first", "second", "third")
 

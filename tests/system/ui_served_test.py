@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The web interface as people have it, in Chromium (tests/system/ui/served.mjs): behind nginx as docs/ui.md
+"""The web interface as people have it, in Chromium (tests/system/ui/served.mjs): behind nginx as docs/guides/web-interface.md
 sets it up, over HTTPS, at an agent that is no server, for another datacenter, and without a leader."""
 import json
 import os
@@ -15,7 +15,7 @@ import lib
 import namespace
 
 SERVER, OTHER, CLIENT, FAR, PROXY = "127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.1.2", "127.0.0.9"
-LOCATION = re.search(r"```nginx\n(.*?)```", (lib.ROOT / "docs" / "ui.md").read_text(), re.S)[1]
+LOCATION = re.search(r"```nginx\n(.*?)```", (lib.ROOT / "docs" / "guides/web-interface.md").read_text(), re.S)[1]
 
 
 def proxy(folder, certificate):
