@@ -52,8 +52,8 @@ absl::StatusOr<json> Ask(const ApiClient& client, std::string_view method, const
 absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
                                    const std::string& id, const std::string& name) {
   if (id.empty() && name.empty()) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "expected the %s that is meant: -id%s", kind.word, &kind == &kToken ? "" : " or -name"));
+    return absl::InvalidArgumentError(absl::StrFormat("no %s specified; expected -id%s", kind.word,
+                                                      &kind == &kToken ? "" : " or -name"));
   }
   if (&kind == &kToken && id == acl::kAnonymousSecret) return std::string(acl::kAnonymousTokenId);
   ASSIGN_OR_RETURN(const json all, Ask(client, "GET", kind.list));
@@ -65,13 +65,13 @@ absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
     if (!fits) continue;
     if (!found.empty()) {
       return absl::InvalidArgumentError(
-          absl::StrFormat("more than one %s has an id that begins with \"%s\"", kind.word, id));
+          absl::StrFormat("more than one %s has an ID starting with \"%s\"", kind.word, id));
     }
     found = its;
   }
   if (found.empty()) {
     return absl::NotFoundError(
-        absl::StrFormat("there is no %s \"%s\"", kind.word, id.empty() ? name : id));
+        absl::StrFormat("%s \"%s\" not found", kind.word, id.empty() ? name : id));
   }
   return found;
 }
@@ -179,23 +179,25 @@ absl::StatusOr<int> Show(const AclKind& kind, const json& answer, const ParsedFl
 
 // Options --------------------------------------------------------------------------------------
 
-constexpr Flag kId = {"id", "id", "Its id, or the beginning of it."};
-constexpr Flag kAccessorId = {"accessor-id", "id", "The same as -id."};
-constexpr Flag kAclMeta = {"meta", "", "Also shows its hash and indexes."};
-constexpr Flag kName = {"name", "name", "Its name."};
-constexpr Flag kDescription = {"description", "text", "What it is for."};
+constexpr Flag kId = {"id", "id", "ID, or a unique prefix of it."};
+constexpr Flag kAccessorId = {"accessor-id", "id", "Alias for -id."};
+constexpr Flag kAclMeta = {"meta", "", "Also show the hash and Raft indexes."};
+constexpr Flag kName = {"name", "name", "Name of the policy or role."};
+constexpr Flag kDescription = {"description", "text", "Free-form description."};
 constexpr Flag kGrantFlags[] = {
-    {"policy-id", "id", "A policy that it has; may be repeated."},
-    {"policy-name", "name", "The same by its name."},
+    {"policy-id", "id", "ID of a policy to attach. Repeatable."},
+    {"policy-name", "name", "Name of a policy to attach. Repeatable."},
     {"service-identity", "service[:dc1,dc2]",
-     "Lets it register this service and find all others; may be repeated."},
-    {"node-identity", "node:datacenter", "Lets it be the agent of this node; may be repeated."},
-    {"templated-policy", "name", "A ready policy, such as builtin/service or builtin/dns."},
-    {"var", "name:value", "The name that the templated policy is for."},
+     "Allow registering this service and discovering all others. Repeatable."},
+    {"node-identity", "node:datacenter",
+     "Grant the permissions that this node's agent needs. Repeatable."},
+    {"templated-policy", "name",
+     "Templated policy to attach, such as builtin/service or builtin/dns."},
+    {"var", "name:value", "Variable for the templated policy, such as name:web."},
 };
 constexpr Flag kRoleFlags[] = {
-    {"role-id", "id", "A role that it has; may be repeated."},
-    {"role-name", "name", "The same by its name."},
+    {"role-id", "id", "ID of a role to attach. Repeatable."},
+    {"role-name", "name", "Name of a role to attach. Repeatable."},
 };
 
 std::vector<Flag> With(std::vector<Flag> flags, std::span<const Flag> more) {
@@ -289,7 +291,7 @@ absl::Status AddMembers(const ApiClient& client, const AclKind& kind, const Pars
 // Commands -------------------------------------------------------------------------------------
 
 int List(const AclKind& kind, Arguments arguments, const Streams& streams) {
-  return RunApiCommand(absl::StrFormat("pharos acl %s list [options]", kind.word),
+  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s list [options]", kind.word),
                        {kFormatFlag, kAclMeta}, "Error listing", arguments, streams,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) -> absl::StatusOr<int> {
@@ -302,11 +304,10 @@ int Read(const AclKind& kind, Arguments arguments, const Streams& streams) {
   std::vector<Flag> flags = {kFormatFlag, kAclMeta, kId};
   flags.push_back(&kind == &kToken ? kAccessorId : kName);
   if (&kind == &kToken) {
-    flags.push_back({"self", "", "The token that this asks with."});
-    flags.push_back(
-        {"expanded", "", "With -id: also shows its roles and the rules of its policies."});
+    flags.push_back({"self", "", "Show the token used for this request."});
+    flags.push_back({"expanded", "", "With -id, also show the token's roles and policy rules."});
   }
-  return RunApiCommand(absl::StrFormat("pharos acl %s read [options]", kind.word), flags,
+  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s read [options]", kind.word), flags,
                        "Error reading", arguments, streams,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) -> absl::StatusOr<int> {
@@ -323,7 +324,7 @@ int Read(const AclKind& kind, Arguments arguments, const Streams& streams) {
 
 int Create(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
            const Streams& streams) {
-  return RunApiCommand(absl::StrFormat("pharos acl %s create [options]", kind.word),
+  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s create [options]", kind.word),
                        std::move(flags), "Failed to create", arguments, streams,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) -> absl::StatusOr<int> {
@@ -361,7 +362,7 @@ void KeepLinks(const AclKind& kind, const ParsedFlags& parsed, const json& befor
 // Members that no option names stay as they are.
 int Update(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
            const Streams& streams) {
-  return RunApiCommand(absl::StrFormat("pharos acl %s update -id ID [options]", kind.word),
+  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s update -id ID [options]", kind.word),
                        std::move(flags), "Error updating", arguments, streams,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) -> absl::StatusOr<int> {
@@ -383,13 +384,13 @@ int Update(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
 int Delete(const AclKind& kind, Arguments arguments, const Streams& streams) {
   std::vector<Flag> flags = {kId};
   flags.push_back(&kind == &kToken ? kAccessorId : kName);
-  return RunApiCommand(absl::StrFormat("pharos acl %s delete [options]", kind.word), flags,
+  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s delete [options]", kind.word), flags,
                        "Error deleting", arguments, streams,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) -> absl::StatusOr<int> {
                          ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
                          RETURN_IF_ERROR(Ask(client, "DELETE", PathOf(kind, id)).status());
-                         out << absl::StrFormat("The %s \"%s\" is deleted\n", kind.word, id);
+                         out << absl::StrFormat("Deleted %s \"%s\"\n", kind.word, id);
                          return kExitOk;
                        });
 }
@@ -401,27 +402,32 @@ std::vector<Flag> TokenFlags(std::vector<Flag> own) {
 constexpr Flag kPolicyFlags[] = {
     kName,
     kDescription,
-    {"rules", "text|@file|-", "What it allows, in HCL or JSON."},
-    {"valid-datacenter", "name", "Where it counts; everywhere unless given. May be repeated."},
+    {"rules", "text|@file|-", "Policy rules, in HCL or JSON."},
+    {"valid-datacenter", "name",
+     "Datacenter in which the policy applies. Repeatable. Default: all."},
 };
 
 constexpr Flag kMergeFlags[] = {
-    {"merge-policies", "", "Adds the policies to those that it has."},
-    {"merge-service-identities", "", "The same of service identities."},
-    {"merge-node-identities", "", "The same of node identities."},
-    {"merge-roles", "", "The same of roles."},
-    {"append-policy-id", "id", "Adds a policy to those that it has; may be repeated."},
-    {"append-policy-name", "name", "The same by its name."},
-    {"append-role-id", "id", "The same of a role."},
-    {"append-role-name", "name", "The same by its name."},
-    {"append-service-identity", "service[:dc1,dc2]", "The same of a service identity."},
-    {"append-node-identity", "node:datacenter", "The same of a node identity."},
-    {"append-templated-policy", "name", "The same of a templated policy."},
+    {"merge-policies", "", "Add to the existing policies instead of replacing them."},
+    {"merge-service-identities", "",
+     "Add to the existing service identities instead of replacing them."},
+    {"merge-node-identities", "", "Add to the existing node identities instead of replacing them."},
+    {"merge-roles", "", "Add to the existing roles instead of replacing them."},
+    {"append-policy-id", "id", "ID of a policy to add to the existing ones. Repeatable."},
+    {"append-policy-name", "name", "Name of a policy to add to the existing ones. Repeatable."},
+    {"append-role-id", "id", "ID of a role to add to the existing ones. Repeatable."},
+    {"append-role-name", "name", "Name of a role to add to the existing ones. Repeatable."},
+    {"append-service-identity", "service[:dc1,dc2]",
+     "Service identity to add to the existing ones. Repeatable."},
+    {"append-node-identity", "node:datacenter",
+     "Node identity to add to the existing ones. Repeatable."},
+    {"append-templated-policy", "name",
+     "Templated policy to add to the existing ones. Repeatable."},
 };
-constexpr Flag kNoMerge = {"no-merge", "", "Keeps only its name and what the options say."};
+constexpr Flag kNoMerge = {"no-merge", "", "Discard all existing settings except the name."};
 
 int CloneToken(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("pharos acl token clone -id ID [options]",
+  return RunApiCommand("Usage: pharos acl token clone -id ID [options]",
                        {kFormatFlag, kAclMeta, kId, kAccessorId, kDescription},
                        "Error cloning token", arguments, streams,
                        [](const ApiClient& client, const ParsedFlags& parsed,
@@ -437,22 +443,22 @@ int CloneToken(Arguments arguments, const Streams& streams) {
 
 int RunTokens(Arguments arguments, const Streams& streams) {
   constexpr Command kCommands[] = {
-      {"clone", "Makes a token with the rights of another", CloneToken},
-      {"create", "Makes a token",
+      {"clone", "Creates a token with the same permissions as another", CloneToken},
+      {"create", "Creates a token",
        [](Arguments a, const Streams& s) {
-         return Create(kToken,
-                       TokenFlags({{"accessor", "uuid", "Its id; made unless given."},
-                                   {"secret", "uuid", "Its secret; made unless given."},
-                                   {"expires-ttl", "duration", "So long it lasts; 1m to 24h."},
-                                   {"local", "", "Marks it as one of this datacenter."}}),
-                       a, s);
+         return Create(
+             kToken,
+             TokenFlags({{"accessor", "uuid", "Accessor ID of the token. Default: generated."},
+                         {"secret", "uuid", "Secret ID of the token. Default: generated."},
+                         {"expires-ttl", "duration", "Token lifetime, from 1m to 24h."},
+                         {"local", "", "Mark the token as local to this datacenter."}}),
+             a, s);
        }},
       {"delete", "Deletes a token",
        [](Arguments a, const Streams& s) { return Delete(kToken, a, s); }},
-      {"list", "Lists the tokens",
-       [](Arguments a, const Streams& s) { return List(kToken, a, s); }},
+      {"list", "Lists tokens", [](Arguments a, const Streams& s) { return List(kToken, a, s); }},
       {"read", "Shows a token", [](Arguments a, const Streams& s) { return Read(kToken, a, s); }},
-      {"update", "Changes a token",
+      {"update", "Updates a token",
        [](Arguments a, const Streams& s) {
          return Update(kToken, With(TokenFlags({kId, kAccessorId}), kMergeFlags), a, s);
        }},
@@ -462,16 +468,15 @@ int RunTokens(Arguments arguments, const Streams& streams) {
 
 int RunPolicies(Arguments arguments, const Streams& streams) {
   constexpr Command kCommands[] = {
-      {"create", "Makes a policy",
+      {"create", "Creates a policy",
        [](Arguments a, const Streams& s) {
          return Create(kPolicy, With({kFormatFlag, kAclMeta}, kPolicyFlags), a, s);
        }},
       {"delete", "Deletes a policy",
        [](Arguments a, const Streams& s) { return Delete(kPolicy, a, s); }},
-      {"list", "Lists the policies",
-       [](Arguments a, const Streams& s) { return List(kPolicy, a, s); }},
+      {"list", "Lists policies", [](Arguments a, const Streams& s) { return List(kPolicy, a, s); }},
       {"read", "Shows a policy", [](Arguments a, const Streams& s) { return Read(kPolicy, a, s); }},
-      {"update", "Changes a policy",
+      {"update", "Updates a policy",
        [](Arguments a, const Streams& s) {
          return Update(kPolicy, With({kFormatFlag, kAclMeta, kId, kNoMerge}, kPolicyFlags), a, s);
        }},
@@ -481,16 +486,16 @@ int RunPolicies(Arguments arguments, const Streams& streams) {
 
 int RunRoles(Arguments arguments, const Streams& streams) {
   constexpr Command kCommands[] = {
-      {"create", "Makes a role",
+      {"create", "Creates a role",
        [](Arguments a, const Streams& s) {
          return Create(kRole, With({kFormatFlag, kAclMeta, kName, kDescription}, kGrantFlags), a,
                        s);
        }},
       {"delete", "Deletes a role",
        [](Arguments a, const Streams& s) { return Delete(kRole, a, s); }},
-      {"list", "Lists the roles", [](Arguments a, const Streams& s) { return List(kRole, a, s); }},
+      {"list", "Lists roles", [](Arguments a, const Streams& s) { return List(kRole, a, s); }},
       {"read", "Shows a role", [](Arguments a, const Streams& s) { return Read(kRole, a, s); }},
-      {"update", "Changes a role",
+      {"update", "Updates a role",
        [](Arguments a, const Streams& s) {
          return Update(
              kRole, With({kFormatFlag, kAclMeta, kId, kName, kDescription, kNoMerge}, kGrantFlags),
@@ -502,8 +507,9 @@ int RunRoles(Arguments arguments, const Streams& streams) {
 
 int Bootstrap(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "pharos acl bootstrap [options] [FILE]\n\n  FILE, or - for standard input, has the secret; "
-      "else one is made.",
+      "Usage: pharos acl bootstrap [options] [FILE]\n\n"
+      "  Creates the initial management token. The secret is read from FILE (- for\n"
+      "  standard input), or generated if FILE is omitted.",
       {kFormatFlag, kAclMeta}, "Failed ACL bootstrapping", arguments, streams,
       [](const ApiClient& client, const ParsedFlags& parsed,
          std::ostream& out) -> absl::StatusOr<int> {
@@ -520,8 +526,8 @@ int Bootstrap(Arguments arguments, const Streams& streams) {
 
 int SetAgentToken(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "pharos acl set-agent-token [options] TYPE TOKEN", {}, "Failed to set the token", arguments,
-      streams,
+      "Usage: pharos acl set-agent-token [options] TYPE TOKEN", {}, "Failed to set the token",
+      arguments, streams,
       [](const ApiClient& client, const ParsedFlags& parsed,
          std::ostream& out) -> absl::StatusOr<int> {
         if (parsed.arguments.size() != 2) {
@@ -544,11 +550,11 @@ int SetAgentToken(Arguments arguments, const Streams& streams) {
 
 int RunAcl(Arguments arguments, const Streams& streams) {
   constexpr Command kCommands[] = {
-      {"bootstrap", "Makes the first token, which may do everything", Bootstrap},
-      {"policy", "What tokens may be allowed", RunPolicies},
-      {"role", "Policies under one name", RunRoles},
-      {"set-agent-token", "Gives the agent a token for what it does itself", SetAgentToken},
-      {"token", "Who may do what", RunTokens},
+      {"bootstrap", "Creates the initial management token", Bootstrap},
+      {"policy", "Manages ACL policies", RunPolicies},
+      {"role", "Manages ACL roles (named sets of policies)", RunRoles},
+      {"set-agent-token", "Sets a token that the agent uses for its own requests", SetAgentToken},
+      {"token", "Manages ACL tokens", RunTokens},
   };
   return RunSubcommand("acl", kCommands, arguments, streams);
 }

@@ -71,11 +71,11 @@ int TakeSignal(const sigset_t& taken, absl::Duration wait) {
 void AllowManyFiles() {
   const int64_t limit = RaiseDescriptorLimit();
   if (limit >= kDescriptorsWanted) return;
-  ReportTrouble("agent", "Few clients can be connected at a time",
-                absl::ResourceExhaustedError(absl::StrFormat(
-                    "this process may open %d files; expected at least %d (LimitNOFILE= in its "
-                    "unit, or ulimit -n)",
-                    limit, kDescriptorsWanted)));
+  ReportTrouble("agent", "The open file limit restricts the number of client connections",
+                absl::ResourceExhaustedError(
+                    absl::StrFormat("the limit is %d; expected at least %d (set LimitNOFILE= in "
+                                    "the systemd unit, or use ulimit -n)",
+                                    limit, kDescriptorsWanted)));
 }
 
 // By default glibc raises its threshold to the largest block that was freed, up to 32 MiB. Large
@@ -91,7 +91,7 @@ absl::Status StartLog(LogOptions options) {
   if (!absl::IsUnavailable(opened)) return opened;
   options.file.path.clear();
   RETURN_IF_ERROR(SetUpLog(options));
-  ReportTrouble("agent", "The log goes to standard output", opened);
+  ReportTrouble("agent", "Logging to standard output instead of the log file", opened);
   return absl::OkStatus();
 }
 
@@ -168,9 +168,13 @@ constexpr absl::Duration kLogHeldMax = absl::Seconds(10);
 // One process of `pharos agent`, from its start to its end; on the main thread.
 class AgentRun {
  public:
-  AgentRun(const ConfigRequest& request, LoadedConfig loaded, ConfigFileWatch files, const sigset_t& taken,
-           ServiceManager& manager)
-      : request_(request), loaded_(std::move(loaded)), files_(std::move(files)), taken_(taken), manager_(manager) {}
+  AgentRun(const ConfigRequest& request, LoadedConfig loaded, ConfigFileWatch files,
+           const sigset_t& taken, ServiceManager& manager)
+      : request_(request),
+        loaded_(std::move(loaded)),
+        files_(std::move(files)),
+        taken_(taken),
+        manager_(manager) {}
 
   absl::Status Start();
   // Until a signal ends it. `left`: whether it was told to leave its cluster.
@@ -218,16 +222,13 @@ absl::Status AgentRun::StartAgent(const Agent::Opened& opened) {
   // A directory of somebody else's is a mistake that is better found at once.
   if (absl::IsPermissionDenied(disk_)) return disk_;
   ReportTrouble("agent",
-                "This server has no part in its cluster, and answers as a client would, until its "
-                "disk takes its log",
+                "This server is running as a client until its Raft log can be written to disk",
                 disk_);
   if (disk_.ok()) {
     absl::StatusOr<std::unique_ptr<Agent>> started = Agent::Start(loaded_, &sockets_, opened);
     const bool damaged =
         config().server && absl::IsDataLoss(started.status()) && HasOthersToAsk(config());
-    ReportTrouble("agent",
-                  "This server has no part in its cluster, and answers as a client would, as its "
-                  "data are damaged",
+    ReportTrouble("agent", "This server is running as a client because its data are damaged",
                   damaged ? started.status() : absl::OkStatus());
     if (!damaged) {
       RETURN_IF_ERROR(started.status());
@@ -258,7 +259,7 @@ absl::Status AgentRun::Start() {
   // Only who has started, and so has the data folder, is the one that the file names.
   absl::StatusOr<std::unique_ptr<PidFile>> pid_file = PidFile::Write(config().pid_file);
   if (!absl::IsUnavailable(pid_file.status())) RETURN_IF_ERROR(pid_file.status());
-  ReportTrouble("agent", "The pid_file is not written", pid_file.status());
+  ReportTrouble("agent", "Cannot write pid_file", pid_file.status());
   if (pid_file.ok()) pid_file_ = *std::move(pid_file);
   agent_->LogStarted();
   WriteToStandardOutput("==> Pharos agent running!\n");
@@ -281,7 +282,7 @@ absl::Status AgentRun::OnTick() {
     manager_.StillAlive();
   }
   if (!disk_.ok() && CheckServerDisk().ok()) {
-    PHAROS_LOG(kInfo, "agent", "The disk takes the log again: this server joins its cluster");
+    PHAROS_LOG(kInfo, "agent", "Disk is writable again; rejoining the cluster as a server");
     agent_.reset();
     RETURN_IF_ERROR(StartAgent());
     agent_->LogStarted();
@@ -298,7 +299,7 @@ void AgentRun::ShowStatus() {
     if (!IsAbsentAddress(address.ip)) dns.push_back(address.ToString());
   }
   std::string status =
-      dns.empty() ? "Running without DNS" : "Answers DNS on " + absl::StrJoin(dns, ", ");
+      dns.empty() ? "Running without DNS" : "Serving DNS on " + absl::StrJoin(dns, ", ");
   for (const auto& [what, why] : Troubles()) status += absl::StrFormat(". %s: %s", what, why);
   manager_.SetStatus(status);
 }
@@ -317,7 +318,7 @@ void AgentRun::Reload() {
   if (status.ok()) {
     PHAROS_LOG(kInfo, "agent", "Configuration reloaded");
   } else {
-    PHAROS_LOG(kError, "agent", "Reload failed, the running configuration stays: %s",
+    PHAROS_LOG(kError, "agent", "Reload failed, keeping the current configuration: %s",
                std::string(status.message()));
   }
   manager_.Ready();
@@ -329,11 +330,11 @@ absl::Status AgentRun::Restart(const std::vector<std::function<void(absl::Status
   const absl::Status status = loaded.ok() ? CheckCanStart(loaded->config) : loaded.status();
   for (const auto& done : waiting) done(status);
   if (!status.ok()) {
-    PHAROS_LOG(kError, "agent", "No restart, the running configuration stays: %s",
+    PHAROS_LOG(kError, "agent", "Restart canceled, keeping the current configuration: %s",
                std::string(status.message()));
     return absl::OkStatus();
   }
-  PHAROS_LOG(kInfo, "agent", "Restarting with the configuration as it is now");
+  PHAROS_LOG(kInfo, "agent", "Restarting to apply the configuration");
   manager_.Reloading();
   HandedSockets sockets;
   agent_->HandOver(sockets);
@@ -373,7 +374,7 @@ absl::Status AgentRun::Run(bool& left) {
         manager_.Stopping();
         LetSignalsKill(config().pid_file);
         RETURN_IF_ERROR(agent_->failure());
-        WriteToStandardOutput("==> Caught a signal to stop; stopping the agent\n");
+        WriteToStandardOutput("==> Caught signal; stopping the agent\n");
         if (LeavesAt(signal, config(), *agent_)) {
           WriteToStandardOutput("==> Gracefully shutting down agent...\n");
           agent_->Leave();
@@ -414,7 +415,7 @@ absl::Status Run(const ParsedFlags& parsed, bool& left) {
 int RunAgent(Arguments arguments, const Streams& streams) {
   ParsedFlags parsed;
   const auto done = ReadCommandFlags(
-      "Usage: pharos agent [options]\n\n  Starts the agent and runs until it is stopped.",
+      "Usage: pharos agent [options]\n\n  Starts the agent and runs it until it is stopped.",
       AgentFlags(), arguments, streams, parsed);
   if (done) return *done;
   bool left = false;

@@ -24,14 +24,14 @@ constexpr long kConnectTimeoutS = 5;
 constexpr Flag kApiFlags[] = {
     {"http-addr", "address", "Address of the agent: HOST:PORT, a URL or unix:///path."},
     {"token", "value", "ACL token to use."},
-    {"token-file", "path", "File that holds the ACL token."},
-    {"ca-file", "path", "Certificates of authorities to trust."},
-    {"ca-path", "path", "Directory of such certificates."},
-    {"client-cert", "path", "Certificate to show."},
-    {"client-key", "path", "Its private key."},
+    {"token-file", "path", "File containing the ACL token."},
+    {"ca-file", "path", "File of CA certificates to trust."},
+    {"ca-path", "path", "Directory of CA certificates to trust."},
+    {"client-cert", "path", "Client certificate file."},
+    {"client-key", "path", "Private key file for the client certificate."},
     {"tls-server-name", "name", "Name to expect in the agent's certificate."},
-    {"datacenter", "name", "Datacenter to ask; the agent's own unless given."},
-    {"stale", "", "Let any server answer."},
+    {"datacenter", "name", "Datacenter to query. Default: the agent's datacenter."},
+    {"stale", "", "Allow any server to answer, even with stale data."},
 };
 
 struct FreeCurl {
@@ -160,8 +160,8 @@ absl::StatusOr<ApiReply> ApiClient::Perform(
   // What an agent says of itself it says of no other datacenter.
   if (!options_.datacenter.empty() && (path.starts_with("agent/") || path.starts_with("dns/"))) {
     return absl::InvalidArgumentError(
-        "-datacenter has no effect here, as this is about the agent that is asked; ask one there "
-        "(-http-addr)");
+        "-datacenter has no effect on this command, which applies to a single agent; use "
+        "-http-addr to select an agent in that datacenter");
   }
   std::string url = options_.base_url + "/v1/" + path;
   QueryPairs all = query;

@@ -23,8 +23,7 @@ int RunApiCommand(std::string_view usage, std::vector<Flag> flags, std::string_v
 
 // The option of commands that also print JSON, for programs; whether it asks for that.
 // InvalidArgument for another value.
-inline constexpr Flag kFormatFlag = {"format", "pretty|json",
-                                     "Output format; pretty unless given."};
+inline constexpr Flag kFormatFlag = {"format", "pretty|json", "Output format. Default: pretty."};
 absl::StatusOr<bool> WantsJson(const ParsedFlags& parsed);
 
 // Rows as columns, left-aligned and two blanks apart, a line each; the last column is not padded.

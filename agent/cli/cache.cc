@@ -19,7 +19,7 @@ constexpr const char* kPath = "dns/cache";
 absl::StatusOr<int> Flush(const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
   if (parsed.arguments.size() > 1) {
     return absl::InvalidArgumentError(
-        absl::StrFormat("%d names were given; expected one or none", parsed.arguments.size()));
+        absl::StrFormat("got %d names; expected at most one", parsed.arguments.size()));
   }
   QueryPairs query;
   if (!parsed.arguments.empty()) query.emplace_back("name", parsed.arguments[0]);
@@ -29,7 +29,7 @@ absl::StatusOr<int> Flush(const ApiClient& client, const ParsedFlags& parsed, st
         absl::StrFormat("Unexpected response code: %d (%s)", reply.status, reply.body));
   }
   const json flushed = json::parse(reply.body, nullptr, false);
-  out << absl::StrFormat("%d answers forgotten\n", flushed.value("Flushed", uint64_t{0}));
+  out << absl::StrFormat("Flushed %d cached answers\n", flushed.value("Flushed", uint64_t{0}));
   return kExitOk;
 }
 
@@ -51,7 +51,7 @@ absl::StatusOr<int> Stats(const ApiClient& client, const ParsedFlags&, std::ostr
       {"Hits:", absl::StrFormat("%d%s", hits, Share(hits, hits + misses))},
       {"Misses:", absl::StrFormat("%d", misses)},
       {"Stale answers:", absl::StrFormat("%d", number("Stale"))},
-      {"Known failures:", absl::StrFormat("%d", number("Failures"))},
+      {"Cached failures:", absl::StrFormat("%d", number("Failures"))},
       {"Prefetches:", absl::StrFormat("%d", number("Prefetches"))},
       {"Evictions:", absl::StrFormat("%d", number("Evictions"))},
       {"Flushed:", absl::StrFormat("%d", number("Flushed"))},
@@ -59,7 +59,7 @@ absl::StatusOr<int> Stats(const ApiClient& client, const ParsedFlags&, std::ostr
   out << FormatTable(rows);
   const json upstreams = stats.value("Upstreams", json::array());
   if (upstreams.empty()) return kExitOk;
-  rows = {{"Recursor", "State", "Round trip", "Queries", "Replies", "Failures", "Lacks"}};
+  rows = {{"Recursor", "State", "Round trip", "Queries", "Replies", "Failures", "Limitations"}};
   for (const json& upstream : upstreams) {
     const json& round_trip = upstream["RoundTripMs"];
     rows.push_back(
@@ -76,23 +76,22 @@ absl::StatusOr<int> Stats(const ApiClient& client, const ParsedFlags&, std::ostr
 
 int RunFlush(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos cache flush [options] [NAME]\n\n  Forgets the recursors' answers about NAME "
-      "and "
-      "all names below it, or all answers.",
+      "Usage: pharos cache flush [options] [NAME]\n\n"
+      "  Removes the cached answers for NAME and all names below it. Without NAME,\n"
+      "  flushes the entire cache.",
       {}, "Error flushing the cache", arguments, streams, Flush, Operands::kAnywhere);
 }
 
 int RunStats(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos cache stats [options]\n\n  Shows how much is kept, how often it helped, and "
-      "how "
-      "the recursors do.",
-      {}, "Error reading the cache's figures", arguments, streams, Stats);
+      "Usage: pharos cache stats [options]\n\n"
+      "  Shows the size and hit rate of the DNS cache, and the state of each recursor.",
+      {}, "Error reading cache statistics", arguments, streams, Stats);
 }
 
 constexpr Command kSubcommands[] = {
-    {"flush", "Forgets answers of recursors", RunFlush},
-    {"stats", "Shows what the cache holds and how recursors do", RunStats},
+    {"flush", "Removes cached answers", RunFlush},
+    {"stats", "Shows cache statistics and the state of each recursor", RunStats},
 };
 
 }  // namespace

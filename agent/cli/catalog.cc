@@ -112,30 +112,33 @@ absl::StatusOr<int> ListServices(const ApiClient& client, const ParsedFlags& par
 }
 
 int RunDatacenters(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("Usage: pharos catalog datacenters [options]\n\n  Lists the datacenters.",
-                       {}, "Error listing datacenters", arguments, streams, ListDatacenters);
+  return RunApiCommand(
+      "Usage: pharos catalog datacenters [options]\n\n  Lists all known datacenters.", {},
+      "Error listing datacenters", arguments, streams, ListDatacenters);
 }
 
 int RunNodes(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("Usage: pharos catalog nodes [options]\n\n  Lists nodes.",
-                       {{"detailed", "", "Show whole ids, tagged addresses and metadata."},
-                        {"near", "node", "Order by distance from a node."},
-                        {"node-meta", "key=value", "Only nodes with that; may be repeated."},
-                        {"service", "name", "Only nodes with the service."},
-                        {"filter", "expression", "Only what the expression fits."}},
-                       "Error listing nodes", arguments, streams, ListNodes);
+  return RunApiCommand(
+      "Usage: pharos catalog nodes [options]\n\n  Lists the nodes in the catalog.",
+      {{"detailed", "", "Show full IDs, tagged addresses and metadata."},
+       {"near", "node", "Sort by estimated round-trip time from this node."},
+       {"node-meta", "key=value", "List only nodes with this metadata. Repeatable."},
+       {"service", "name", "List only nodes that provide this service."},
+       {"filter", "expression", "Filter the results with this expression."}},
+      "Error listing nodes", arguments, streams, ListNodes);
 }
 
 int RunServiceNames(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("Usage: pharos catalog services [options]\n\n  Lists services.",
-                       {{"node", "name", "Only services of a node."},
-                        {"node-meta", "key=value", "Only of nodes with that; may be repeated."},
-                        {"tags", "", "Show their tags."}},
-                       "Error listing services", arguments, streams, ListServices);
+  return RunApiCommand(
+      "Usage: pharos catalog services [options]\n\n  Lists the services in the catalog.",
+      {{"node", "name", "List only services on this node."},
+       {"node-meta", "key=value", "List only services on nodes with this metadata. Repeatable."},
+       {"tags", "", "Show each service's tags."}},
+      "Error listing services", arguments, streams, ListServices);
 }
 
 constexpr Command kCatalogSubcommands[] = {
-    {"datacenters", "Lists the datacenters", RunDatacenters},
+    {"datacenters", "Lists datacenters", RunDatacenters},
     {"nodes", "Lists nodes", RunNodes},
     {"services", "Lists services", RunServiceNames},
 };

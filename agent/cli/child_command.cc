@@ -56,8 +56,8 @@ absl::StatusOr<int> RunChildCommand(const std::vector<std::string>& args,
                                     const std::string& input) {
   const int input_fd = MakeInputFile(input);
   if (input_fd < 0) {
-    return absl::UnavailableError(
-        absl::StrFormat("no memory for the command's input: %s", std::strerror(errno)));
+    return absl::UnavailableError(absl::StrFormat(
+        "cannot allocate memory for the command's input: %s", std::strerror(errno)));
   }
   // Blocked before the child is there, so that none is missed.
   sigset_t awaited, before;

@@ -35,7 +35,7 @@ std::string UnknownCommandMessage(std::string_view parent, std::string_view word
   if (word.empty()) return "";
   if (word.starts_with('-')) {
     return absl::StrFormat(
-        "\"%s\" is an option; expected a command after \"%s\", and options after that\n\n", word,
+        "\"%s\" is an option; expected a command after \"%s\", followed by its options\n\n", word,
         parent);
   }
   const std::string lower = absl::AsciiStrToLower(std::string(word));

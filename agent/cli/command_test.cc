@@ -68,7 +68,7 @@ TEST(RunCommandLine, NamesAnUnknownCommandAndTheNearestOne) {
       {"a prefix of two", "v", R"(Unknown command "pharos v")"},
       {"nothing is near", "nonsense", R"(Unknown command "pharos nonsense")"},
       {"an option", "-dev",
-       R"("-dev" is an option; expected a command after "pharos", and options after that)"},
+       R"("-dev" is an option; expected a command after "pharos", followed by its options)"},
   };
   for (const auto& row : kRows) {
     const Outcome got = RunPharos({row.word, "-x"});

@@ -21,19 +21,19 @@ using Findings = std::vector<Finding>;
 // What keeps an agent from starting. `down`: none answers.
 void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
   if (!seen.config_error.empty()) {
-    findings.push_back({true, "configuration",
-                        absl::StrCat("The configuration is refused: ", seen.config_error),
-                        "No agent starts with it, and a reload keeps what there is.",
-                        absl::StrCat("pharos validate ", seen.config_path)});
+    findings.push_back(
+        {true, "configuration", absl::StrCat("The configuration is invalid: ", seen.config_error),
+         "The agent cannot start with it, and a reload keeps the current configuration.",
+         absl::StrCat("pharos validate ", seen.config_path)});
   }
   if (!seen.recursors_error.empty()) {
     findings.push_back({true, "dns-loop", seen.recursors_error,
-                        "Questions for outside names would go round until they fail.",
+                        "Queries for external names would fail in a forwarding loop.",
                         absl::StrFormat("grep -rn recursors %s", seen.config_path)});
   }
   if (!seen.listen_error.empty()) {
     findings.push_back({true, "listen-address", seen.listen_error,
-                        "The agent does not start until the machine has that address.",
+                        "The agent cannot start until this machine has that address.",
                         absl::StrFormat("ip -brief address; grep -rnE 'client_addr|addresses' %s",
                                         seen.config_path)});
   }
@@ -41,8 +41,8 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
     const std::string holder = port.holder.empty() ? "another process" : port.holder;
     const std::string program = holder.substr(0, holder.find(' '));
     findings.push_back({true, "port-taken",
-                        absl::StrFormat("%s: port %d is taken by %s", port.key, port.port, holder),
-                        "The agent cannot listen there, and does not start.",
+                        absl::StrFormat("%s: port %d is in use by %s", port.key, port.port, holder),
+                        "The agent cannot start because it cannot listen on that port.",
                         port.key == "ports.dns" && port.port == 53
                             ? "pharos setup"
                             : absl::StrFormat("systemctl disable --now %s",
@@ -51,54 +51,58 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
   if (!seen.data_error.empty()) {
     findings.push_back(
         {true, "data-dir", absl::StrFormat("data_dir %s: %s", seen.data_dir, seen.data_error),
-         "A server does not start, and a client agent forgets the catalog when it ends.",
+         "A server cannot start, and a client agent loses its copy of the catalog when it stops.",
          absl::StrFormat("chown -R pharos:pharos %s", seen.data_dir)});
   }
   if (seen.free_octets >= 0 && seen.free_octets < kRoomOctets) {
     findings.push_back(
         {seen.server, "disk-full",
-         absl::StrFormat("The disk of %s has %d MiB left", seen.data_dir, seen.free_octets >> 20),
-         "A server whose log finds no room takes no part in its cluster.",
+         absl::StrFormat("The disk that holds %s has %d MiB free", seen.data_dir,
+                         seen.free_octets >> 20),
+         "A server cannot take part in the cluster without disk space for its Raft log.",
          "journalctl --vacuum-size=100M"});
   }
   if (down) {
-    findings.push_back({true, "agent-down", absl::StrCat("No agent answers: ", seen.agent_error),
-                        "Names of services are not answered on this node.",
+    findings.push_back({true, "agent-down",
+                        absl::StrCat("The agent is not responding: ", seen.agent_error),
+                        "Service names do not resolve on this node.",
                         "systemctl restart pharos; journalctl -u pharos -n 20"});
   }
   if (!seen.clock_synchronized) {
-    findings.push_back({false, "clock", "The clock is not synchronized",
-                        "Certificates are refused, and logs of several nodes do not fit together.",
-                        "timedatectl set-ntp true"});
+    findings.push_back(
+        {false, "clock", "The clock is not synchronized",
+         "Certificates may be rejected, and log timestamps will differ between nodes.",
+         "timedatectl set-ntp true"});
   }
   for (const Evidence::File& file : seen.certificates) {
     const bool over =
         absl::StrContains(file.error, "expired") || absl::StrContains(file.error, "not valid");
     findings.push_back(
         {over, "certificate", absl::StrCat(file.path, " ", file.error),
-         "When it has ended, other agents refuse this one.",
+         "Other agents reject this agent once the certificate has expired.",
          absl::StrFormat("pharos tls cert create %s", seen.server ? "-server" : "-client")});
   }
 }
 
 void JudgeDns(const Evidence& seen, Findings& findings) {
   if (!seen.dns_error.empty()) {
-    findings.push_back({true, "dns-silent", absl::StrCat("DNS is not answered: ", seen.dns_error),
-                        "The agent runs, but not for those who ask by DNS.",
+    findings.push_back({true, "dns-silent",
+                        absl::StrCat("The agent is not answering DNS queries: ", seen.dns_error),
+                        "The agent is running, but DNS clients cannot use it.",
                         "pharos info; journalctl -u pharos -n 20"});
   }
   if (!seen.dns_token_error.empty()) {
-    findings.push_back({true, "dns-token",
-                        absl::StrCat("DNS has no rights: ", seen.dns_token_error),
-                        "No name of a service is answered on this node.",
-                        "pharos acl set-agent-token dns SECRET"});
+    findings.push_back(
+        {true, "dns-token", absl::StrCat("DNS has no read permission: ", seen.dns_token_error),
+         "Service names do not resolve on this node.", "pharos acl set-agent-token dns SECRET"});
   }
   if (!seen.recursors_down.empty()) {
     const bool all = seen.recursors_down.size() >= seen.recursors.size();
     findings.push_back(
         {all, "recursors-down",
-         absl::StrCat("Recursors that do not answer: ", absl::StrJoin(seen.recursors_down, ", ")),
-         all ? "Names outside the cluster are not answered." : "The others answer, more slowly.",
+         absl::StrCat("Recursors not responding: ", absl::StrJoin(seen.recursors_down, ", ")),
+         all ? "External names do not resolve."
+             : "The remaining recursors answer, but queries may take longer.",
          absl::StrFormat(
              "dig @%s debian.org",
              seen.recursors_down[0].substr(0, seen.recursors_down[0].find_first_of(" :")))});
@@ -109,8 +113,8 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
          absl::StrFormat("The service %s has the host name %s as its address, and the agent has no "
                          "recursors to resolve it",
                          seen.unresolved_service, seen.unresolved_host),
-         "The answer is a CNAME that this machine's resolver does not follow, so programs here get "
-         "no address.",
+         "The answer is a CNAME that this machine's resolver does not follow, so local programs "
+         "get no address.",
          absl::StrFormat("echo 'recursors = [\"ADDRESS\"]' >%s/recursors.hcl; pharos reload  # a "
                          "name server for external names",
                          seen.config_path.ends_with(".hcl") || seen.config_path.ends_with(".json")
@@ -120,9 +124,11 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
   if (seen.dns_error.empty() && !seen.resolver_asks_us) {
     findings.push_back(
         {false, "resolver",
-         absl::StrFormat("This machine's resolver (nameserver %s) does not ask the agent",
-                         absl::StrJoin(seen.nameservers, ", ")),
-         absl::StrFormat("Programs here do not find names under %s", seen.domain), "pharos setup"});
+         absl::StrFormat(
+             "This machine's resolver (nameserver %s) does not forward queries to the agent",
+             absl::StrJoin(seen.nameservers, ", ")),
+         absl::StrFormat("Programs on this machine cannot resolve names under %s", seen.domain),
+         "pharos setup"});
   }
 }
 
@@ -140,9 +146,9 @@ void JudgeBootstrap(const Evidence& seen, Findings& findings) {
   if (!has_server) return;
   findings.push_back(
       {true, "no-bootstrap",
-       seen.members.size() > 1 ? "No server has bootstrap_expect, so none holds the first election"
-                               : "This server has no bootstrap_expect and no peers, so it never "
-                                 "holds the first election",
+       seen.members.size() > 1
+           ? "No server has bootstrap_expect, so the first election cannot start"
+           : "This server has no bootstrap_expect and no peers, so the first election cannot start",
        "There is no leader, and nothing can be registered. Set bootstrap_expect on each server to "
        "the number of servers (1 for a single one) and restart it, or join an existing cluster "
        "with retry_join.",
@@ -170,41 +176,42 @@ void JudgeServers(const Evidence& seen, Findings& findings) {
   const bool no_quorum = seen.voters > 0 && seen.voters_alive * 2 <= seen.voters;
   if (no_quorum) {
     findings.push_back({true, "no-quorum",
-                        absl::StrFormat("%d of %d servers are alive; gone: %s", seen.voters_alive,
+                        absl::StrFormat("%d of %d servers are alive; down: %s", seen.voters_alive,
                                         seen.voters, absl::StrJoin(gone, ", ")),
-                        "Nothing can be registered; DNS answers what was known last.",
-                        "systemctl start pharos  # on those; if they are lost for good: pharos "
-                        "operator raft recover"});
+                        "Nothing can be registered; DNS answers from the last known catalog.",
+                        "systemctl start pharos  # on those servers; if they are permanently lost: "
+                        "pharos operator raft recover"});
   } else if (!gone.empty()) {
     findings.push_back({false, "server-gone",
-                        absl::StrCat("Servers that are gone: ", absl::StrJoin(gone, ", ")),
-                        "The cluster bears fewer further failures.",
-                        "systemctl start pharos  # there; or, if it does not come back: pharos "
-                        "force-leave NODE"});
+                        absl::StrCat("Servers down: ", absl::StrJoin(gone, ", ")),
+                        "The cluster's failure tolerance is reduced.",
+                        "systemctl start pharos  # on those servers; if one is permanently lost: "
+                        "pharos force-leave NODE"});
   }
   if (expected.size() > 1) {
     findings.push_back(
         {seen.leader.empty(), "bootstrap-expect",
-         absl::StrFormat("Servers differ in bootstrap_expect: %s", absl::StrJoin(expected, ", ")),
-         "A new cluster has no first election, or two of them.",
-         absl::StrFormat("grep -rn bootstrap_expect %s  # the same number on each server",
+         absl::StrFormat("Servers have different bootstrap_expect values: %s",
+                         absl::StrJoin(expected, ", ")),
+         "A new cluster may never elect a leader, or may split in two.",
+         absl::StrFormat("grep -rn bootstrap_expect %s  # use the same value on every server",
                          seen.config_path)});
   }
   if (first.size() > 1) {
     findings.push_back(
         {false, "two-bootstraps",
-         absl::StrCat("Several servers elect themselves: ", absl::StrJoin(first, ", ")),
-         "They are clusters of their own, and do not have each other's services.",
-         absl::StrFormat("grep -rn bootstrap %s  # bootstrap_expect = %d on each, and an "
-                         "empty data_dir on all but one",
+         absl::StrCat("Multiple servers are in bootstrap mode: ", absl::StrJoin(first, ", ")),
+         "Each forms a separate cluster and does not see the others' services.",
+         absl::StrFormat("grep -rn bootstrap %s  # set bootstrap_expect = %d on each, and empty "
+                         "data_dir on all but one",
                          seen.config_path, first.size())});
   }
   if (!firewalled.empty()) {
     findings.push_back(
-        {false, "firewall", absl::StrCat("An agent cannot be connected to: ", firewalled),
-         "Nodes take each other for dead, or servers do not hear of each other.",
-         "nft add rule inet filter input tcp dport '{ 8300, 8301, 8302 }' accept && nft "
-         "add rule inet filter input udp dport '{ 8301, 8302 }' accept  # there"});
+        {false, "firewall", absl::StrCat("Cannot connect to agent ", firewalled),
+         "Nodes may mark each other as failed, or servers may be unable to communicate.",
+         "nft add rule inet filter input tcp dport '{ 8300, 8301, 8302 }' accept && nft add rule "
+         "inet filter input udp dport '{ 8301, 8302 }' accept  # on that node"});
   }
   if (versions.size() > 1) {
     std::vector<std::string> texts;
@@ -213,9 +220,9 @@ void JudgeServers(const Evidence& seen, Findings& findings) {
       texts.push_back(absl::StrFormat("%s (%d)", version, count));
     findings.push_back(
         {false, "versions",
-         absl::StrCat("Agents differ in their version: ", absl::StrJoin(texts, ", ")),
-         "What is new waits until every server has it.",
-         "pharos members  # then upgrade the others, one server after the other"});
+         absl::StrCat("Agents are running different versions: ", absl::StrJoin(texts, ", ")),
+         "New features are unavailable until every server is upgraded.",
+         "pharos members  # then upgrade the older agents, one server at a time"});
   }
 }
 
@@ -236,39 +243,41 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
   if (alone && not_understood) {
     findings.push_back(
         {true, "key",
-         absl::StrFormat("Other agents do not understand this one, which encrypts %s: %s",
-                         seen.encrypts ? "with a key that is not theirs" : "nothing",
-                         seen.join_error),
-         "This agent is in no cluster.",
-         absl::StrFormat("grep -rn encrypt %s  # the same key on each node; %s/serf keeps it, too",
-                         seen.config_path, seen.data_dir)});
+         absl::StrFormat(
+             "Cannot exchange gossip with other agents, because this agent %s: %s",
+             seen.encrypts ? "uses a different encryption key" : "has no encryption key",
+             seen.join_error),
+         "This agent has not joined a cluster.",
+         absl::StrFormat(
+             "grep -rn encrypt %s  # use the same key on every node; it is also stored in %s/serf",
+             seen.config_path, seen.data_dir)});
   } else if (alone) {
     findings.push_back(
-        {!seen.server, "join", absl::StrCat("Nobody could be joined: ", seen.join_error),
-         "This agent is in no cluster, or is the first of one.",
+        {!seen.server, "join", absl::StrCat("Could not join any agent: ", seen.join_error),
+         "This agent has not joined a cluster, or is the first member of a new one.",
          absl::StrFormat("grep -rn retry_join %s; pharos join ADDRESS", seen.config_path)});
   }
   if (seen.in_pool && !seen.server && !server_known) {
-    findings.push_back({true, "no-server", "No server is in this agent's pool",
-                        "Nothing can be registered; DNS answers what was known last.",
-                        "pharos members; pharos join ADDRESS  # of a server"});
+    findings.push_back({true, "no-server", "This agent's gossip pool contains no server",
+                        "Nothing can be registered; DNS answers from the last known catalog.",
+                        "pharos members; pharos join ADDRESS  # the address of a server"});
   } else if (seen.leader.empty() && (seen.voters == 0 || seen.voters_alive * 2 > seen.voters)) {
-    findings.push_back({true, "no-leader", "No server leads",
-                        "Nothing can be registered until one does.",
+    findings.push_back({true, "no-leader", "The cluster has no leader",
+                        "Nothing can be registered until a leader is elected.",
                         "pharos operator raft list-peers -stale; journalctl -u pharos -n 20"});
   }
   if (seen.joins_others && seen.advertises_loopback) {
     findings.push_back(
-        {true, "loopback", "This agent tells others that it is at a loopback address",
-         "Other nodes cannot reach it, and take it for dead.",
+        {true, "loopback", "This agent advertises a loopback address",
+         "Other nodes cannot reach it and will mark it as failed.",
          absl::StrFormat("grep -rn bind_addr %s  # bind_addr = \"{{ GetPrivateIP }}\"",
                          seen.config_path)});
   }
   if (!seen.catalog_why.empty()) {
     findings.push_back({false, "catalog-stale",
-                        absl::StrCat("The catalog is not fresh: ", seen.catalog_why),
-                        seen.catalog_served ? "DNS answers what was known last."
-                                            : "DNS answers SERVFAIL for services and nodes.",
+                        absl::StrCat("The catalog is stale: ", seen.catalog_why),
+                        seen.catalog_served ? "DNS answers from the last known catalog."
+                                            : "DNS returns SERVFAIL for services and nodes.",
                         "pharos status"});
   }
 }
@@ -276,39 +285,40 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
 void JudgeAgent(const Evidence& seen, Findings& findings) {
   if (seen.open_files_max > 0 && static_cast<double>(seen.open_files) >
                                      kFilesNearLimit * static_cast<double>(seen.open_files_max)) {
-    findings.push_back(
-        {false, "descriptors",
-         absl::StrFormat("%d of %d files are open", seen.open_files, seen.open_files_max),
-         "Clients are refused.", "systemctl edit pharos  # [Service] LimitNOFILE=65536"});
+    findings.push_back({false, "descriptors",
+                        absl::StrFormat("%d of %d file descriptors are in use", seen.open_files,
+                                        seen.open_files_max),
+                        "New connections are refused when the limit is reached.",
+                        "systemctl edit pharos  # [Service] LimitNOFILE=65536"});
   }
   if (seen.node_in_maintenance) {
-    findings.push_back({false, "maintenance", "The node is in maintenance",
-                        "DNS names none of its services.", "pharos maint -disable"});
+    findings.push_back({false, "maintenance", "The node is in maintenance mode",
+                        "Its services are excluded from DNS answers.", "pharos maint -disable"});
   }
   if (!seen.failing_checks.empty()) {
-    findings.push_back(
-        {false, "checks",
-         absl::StrCat("Checks that fail: ", absl::StrJoin(seen.failing_checks, ", ")),
-         "DNS does not name these services.", "pharos status"});
+    findings.push_back({false, "checks",
+                        absl::StrCat("Failing checks: ", absl::StrJoin(seen.failing_checks, ", ")),
+                        "The affected services are excluded from DNS answers.", "pharos status"});
   }
   for (const Evidence::File& trouble : seen.troubles) {
     if (StopsServer(trouble.path)) continue;
     findings.push_back({false, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
-                        "The agent goes on without it.", "journalctl -u pharos -n 20"});
+                        "The agent keeps running despite this fault.",
+                        "journalctl -u pharos -n 20"});
   }
 }
 
 void JudgeSecurity(const Evidence& seen, Findings& findings) {
   if (!seen.permission_error.empty()) {
-    findings.push_back({false, "permission",
-                        absl::StrCat("A permission is missing: ", seen.permission_error),
-                        "DNS does not answer with what is refused. A service of a file goes by its "
-                        "own `token`, else by acl.tokens.config_file_service_registration.",
-                        "pharos acl token create -service-identity NAME"});
+    findings.push_back(
+        {false, "permission", absl::StrCat("Missing permission: ", seen.permission_error),
+         "Rejected registrations do not appear in DNS. A service defined in a file uses its own "
+         "`token`, or else acl.tokens.config_file_service_registration.",
+         "pharos acl token create -service-identity NAME"});
   }
   for (const std::string& warning : seen.unenforced) {
     findings.push_back({false, "not-enforced", warning,
-                        "The protection that this setting promises is missing.",
+                        "This setting does not provide the protection it implies.",
                         absl::StrCat("pharos validate ", seen.config_path)});
   }
   findings.insert(findings.end(), seen.probed.begin(), seen.probed.end());
@@ -317,7 +327,8 @@ void JudgeSecurity(const Evidence& seen, Findings& findings) {
 }  // namespace
 
 bool StopsServer(std::string_view trouble) {
-  return trouble == cluster::kDiskTakesNothing || trouble.starts_with("This server has no part");
+  return trouble == cluster::kDiskTakesNothing ||
+         trouble.starts_with("This server is running as a client");
 }
 
 std::vector<Finding> Diagnose(const Evidence& seen) {
@@ -325,17 +336,18 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
   // First, as it is the cause of most that follows.
   for (const Evidence::File& trouble : seen.troubles) {
     if (!StopsServer(trouble.path)) continue;
-    findings.push_back(
-        {true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
-         "This server stores no changes. Without a majority of others, nothing can be registered.",
-         absl::StrFormat("df -h %s; journalctl -u pharos -n 20", seen.data_dir)});
+    findings.push_back({true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
+                        "This server cannot store changes. Nothing can be registered unless the "
+                        "other servers form a quorum.",
+                        absl::StrFormat("df -h %s; journalctl -u pharos -n 20", seen.data_dir)});
   }
   const bool down = !seen.agent_error.empty();
   if (!down) JudgeBootstrap(seen, findings);
   JudgeMachine(seen, down, findings);
   if (!seen.refusal.empty()) {
-    findings.push_back({false, "token", absl::StrCat("The agent runs, and refuses: ", seen.refusal),
-                        "Without a token that has agent:read, only the machine is examined.",
+    findings.push_back({false, "token",
+                        absl::StrCat("The agent is running but denied the request: ", seen.refusal),
+                        "Without a token that has agent:read, only this machine can be checked.",
                         "pharos doctor -token-file FILE"});
   } else if (!down) {
     JudgeDns(seen, findings);

@@ -183,7 +183,7 @@ TEST(Diagnose, NamesAMissingBootstrapExpectFirst) {
 TEST(Diagnose, DoesNotSayThatAMissingCatalogIsServed) {
   Evidence seen = Healthy();
   seen.catalog_why = "no server answers";
-  EXPECT_THAT(Diagnose(seen).at(0).means, HasSubstr("known last"));
+  EXPECT_THAT(Diagnose(seen).at(0).means, HasSubstr("last known"));
   seen.catalog_served = false;
   EXPECT_THAT(Diagnose(seen).at(0).means, HasSubstr("SERVFAIL"));
 }

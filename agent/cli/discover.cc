@@ -21,14 +21,16 @@ std::string WithQuotesBack(const std::string& word) {
 int RunDiscover(Arguments arguments, const Streams& streams) {
   ParsedFlags parsed;
   const auto done = ReadCommandFlags(
-      "Usage: pharos discover KEY=VALUE...\n\n  Prints the agents that retry_join finds by these "
-      "words, such as provider=aws tag_key=role tag_value=consul.",
+      "Usage: pharos discover KEY=VALUE...\n\n"
+      "  Prints the addresses that a cloud auto-join entry in retry_join resolves to.\n"
+      "  Example: pharos discover provider=aws tag_key=role tag_value=consul",
       {}, arguments, streams, parsed, Operands::kAnywhere);
   if (done) return *done;
   for (std::string& word : parsed.arguments) word = WithQuotesBack(word);
   const std::string text = absl::StrJoin(parsed.arguments, " ");
   if (!IsDiscovery(text)) {
-    streams.err << "\"" << text << "\" names no provider=... and no exec=...\n";
+    streams.err << "\"" << text
+                << "\" is not an auto-join entry; expected provider=... or exec=...\n";
     return kExitError;
   }
   const auto found = Discover(text, [] { return true; });

@@ -121,7 +121,7 @@ std::string WhyNotWritable(const std::string& directory) {
   if (stat(directory.c_str(), &status) != 0) {
     return errno == ENOENT ? "" : std::strerror(errno);  // The agent makes it.
   }
-  if (!S_ISDIR(status.st_mode)) return "it is no directory";
+  if (!S_ISDIR(status.st_mode)) return "not a directory";
   const passwd* const user = getpwnam(kUser);
   if (user == nullptr || geteuid() != 0) {
     return access(directory.c_str(), W_OK) == 0 ? "" : std::strerror(errno);
@@ -130,7 +130,7 @@ std::string WhyNotWritable(const std::string& directory) {
   if (user->pw_gid == status.st_gid && (status.st_mode & S_IWGRP) != 0) return "";
   if ((status.st_mode & S_IWOTH) != 0) return "";
   const passwd* const owner = getpwuid(status.st_uid);
-  return absl::StrFormat("it belongs to %s, and the user %s cannot write there",
+  return absl::StrFormat("owned by %s and not writable by user %s",
                          owner != nullptr ? owner->pw_name : absl::StrCat(status.st_uid), kUser);
 }
 
@@ -255,7 +255,7 @@ std::string WhyUnreachable(const std::string& ip, int port) {
   if (error == EINPROGRESS) {
     pollfd waiting{.fd = socket.fd(), .events = POLLOUT, .revents = 0};
     if (poll(&waiting, 1, kConnectMs) == 0) {
-      return absl::StrFormat("nothing comes back from TCP port %d", port);
+      return absl::StrFormat("connection to TCP port %d timed out", port);
     }
     socklen_t octets = sizeof(error);
     getsockopt(socket.fd(), SOL_SOCKET, SO_ERROR, &error, &octets);
@@ -410,7 +410,7 @@ void LookAtSecurity(const ApiClient& client, const json& self, Evidence& seen) {
   if (was_secured && !config.value("VerifyServerHostname", false)) {
     seen.probed.push_back(
         {false, "server-names", "verify_server_hostname is off",
-         "Any machine with a certificate of the CA can act as a server, and read all tokens.",
+         "Any machine with a certificate from the CA can impersonate a server and read all tokens.",
          "pharos setup secure -yes"});
   }
   if (!was_secured && !config.value("VerifyOutgoing", false) &&
@@ -429,8 +429,9 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
   if (reply.ok() && reply->status == 403) {
     seen.refusal = reply->body;
   } else if (!self.is_object()) {
-    seen.agent_error = reply.ok() ? absl::StrFormat("the answer (%d) is no agent's", reply->status)
-                                  : std::string(reply.status().message());
+    seen.agent_error =
+        reply.ok() ? absl::StrFormat("the response (HTTP %d) is not from an agent", reply->status)
+                   : std::string(reply.status().message());
   }
   LookAtConfiguration(parsed, seen.agent_error.empty(), seen);
   if (seen.agent_error.empty()) {
@@ -473,7 +474,7 @@ absl::StatusOr<int> Examine(const ApiClient& client, const ParsedFlags& parsed, 
   if (*as_json) {
     PrintJson(findings, out);
   } else if (findings.empty()) {
-    out << "Nothing is wrong with this node.\n";
+    out << "No problems found on this node.\n";
   }
   for (const Finding& finding : *as_json ? std::vector<Finding>() : findings) {
     out << FormatProse(
@@ -490,12 +491,13 @@ absl::StatusOr<int> Examine(const ApiClient& client, const ParsedFlags& parsed, 
 
 int RunDoctor(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos doctor [options]\n\n  Looks for what goes wrong on nodes, and says of each "
-      "fault "
-      "what it means and which command mends it. The exit status is 0 if there is none, 1 for "
-      "warnings and 2 if names are not answered or nothing can be registered.",
-      {{"config-dir", "path", "The agent's configuration; /etc/pharos.d unless given. Repeatable."},
-       {"config-file", "path", "A file of it. Repeatable."},
+      "Usage: pharos doctor [options]\n\n"
+      "  Checks this node for common problems. For each one, explains the impact and\n"
+      "  suggests a command to fix it. The exit status is 0 if there are no problems, 1\n"
+      "  for warnings, and 2 if names do not resolve or nothing can be registered.",
+      {{"config-dir", "path",
+        "The agent's configuration directory. Repeatable. Default: /etc/pharos.d."},
+       {"config-file", "path", "One of the agent's configuration files. Repeatable."},
        kFormatFlag},
       "FAILED", arguments, streams, Examine);
 }

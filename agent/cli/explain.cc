@@ -14,7 +14,7 @@ using nlohmann::json;
 absl::StatusOr<int> Show(const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
   const std::vector<std::string>& asked = parsed.arguments;
   if (asked.empty() || asked.size() > 2) {
-    return absl::InvalidArgumentError("expected a name, and perhaps a type");
+    return absl::InvalidArgumentError("expected a name and an optional record type");
   }
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
   QueryPairs query = {{"name", asked[0]}};
@@ -43,13 +43,14 @@ absl::StatusOr<int> Show(const ApiClient& client, const ParsedFlags& parsed, std
 
 int RunExplain(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos explain [options] NAME [TYPE]\n\n  Says step by step why DNS answers the "
-      "question as it does: what the name means, which\n  instances are taken or left out and "
-      "why, what limits the answer, and the reply itself.",
-      {{"client", "address", "Who asks; 127.0.0.1 unless given."},
-       {"edns", "octets", "What the client takes by UDP; 1232 unless given, 0 for no EDNS."},
+      "Usage: pharos explain [options] NAME [TYPE]\n\n"
+      "  Explains step by step how the agent answers a DNS query: how the name is\n"
+      "  interpreted, which instances are included or excluded and why, which limits\n"
+      "  apply, and the resulting response.",
+      {{"client", "address", "Source address of the query. Default: 127.0.0.1."},
+       {"edns", "bytes", "EDNS UDP payload size; 0 disables EDNS. Default: 1232."},
        kFormatFlag,
-       {"tcp", "", "As asked by TCP."}},
+       {"tcp", "", "Treat the query as received over TCP."}},
       "Error explaining the answer", arguments, streams, Show, Operands::kAnywhere);
 }
 

@@ -92,7 +92,7 @@ absl::StatusOr<ParsedFlags> ParseFlags(std::span<const Flag> flags,
   for (; at < arguments.size(); ++at) parsed.arguments.emplace_back(arguments[at]);
   if (operands == Operands::kNone && !parsed.arguments.empty()) {
     return absl::InvalidArgumentError(
-        absl::StrFormat("\"%s\" is no option; expected options only", parsed.arguments[0]));
+        absl::StrFormat("unexpected argument \"%s\"; expected options only", parsed.arguments[0]));
   }
   return parsed;
 }

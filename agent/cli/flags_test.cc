@@ -57,7 +57,7 @@ TEST(ParseFlags, LeavesACommandItsOwnFlags) {
 TEST(ParseFlags, DropsNothingThatItWasGiven) {
   const std::vector<std::string_view> given = {"-on", "false"};
   EXPECT_EQ(std::string(ParseFlags(kFlags, given, Operands::kNone).status().message()),
-            "\"false\" is no option; expected options only");
+            "unexpected argument \"false\"; expected options only");
 }
 
 TEST(ParseFlags, RefusesInGosWords) {
@@ -115,7 +115,7 @@ TEST(AgentFlags, RefuseWhatIsNoNumberAndWhatIsNoFlag) {
     std::string_view want;
   } kRows[] = {
       {{"-dns-port", "many"}, "invalid value \"many\" for flag -dns-port: parse error"},
-      {{"-dev", "x"}, "\"x\" is no option; expected options only"},
+      {{"-dev", "x"}, "unexpected argument \"x\"; expected options only"},
   };
   for (const auto& row : kRows) {
     const auto parsed = ParseFlags(AgentFlags(), row.given);

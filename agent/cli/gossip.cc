@@ -45,7 +45,7 @@ absl::StatusOr<int> SendEvent(const ApiClient& client, const ParsedFlags& parsed
 // Rings as the API lists them.
 absl::Status PrintRings(const std::string& body, const char* counts, std::ostream& out) {
   const json rings = json::parse(body, nullptr, false);
-  if (!rings.is_array()) return absl::InternalError("the agent's answer is no list");
+  if (!rings.is_array()) return absl::InternalError("the agent's response is not a JSON array");
   for (const json& ring : rings) {
     const bool wan = ring.value("WAN", false);
     out << "\n" << (wan ? "WAN" : ring.value("Datacenter", "") + " (LAN)") << ":\n";
@@ -123,7 +123,7 @@ absl::StatusOr<Coordinate> FindCoordinate(const json& nodes, const std::string& 
 absl::StatusOr<int> EstimateRtt(const ApiClient& client, const ParsedFlags& parsed,
                                 std::ostream& out) {
   if (parsed.arguments.empty() || parsed.arguments.size() > 2) {
-    return absl::InvalidArgumentError("expected the names of one or two nodes");
+    return absl::InvalidArgumentError("expected one or two node names");
   }
   const bool wan = parsed.Has("wan");
   std::vector<std::string> names(parsed.arguments.begin(), parsed.arguments.end());
@@ -137,7 +137,7 @@ absl::StatusOr<int> EstimateRtt(const ApiClient& client, const ParsedFlags& pars
   ASSIGN_OR_RETURN(const ApiReply reply,
                    client.Get(wan ? "coordinate/datacenters" : "coordinate/nodes"));
   const json answer = json::parse(reply.body, nullptr, false);
-  if (!answer.is_array()) return absl::InternalError("the agent's answer is no list");
+  if (!answer.is_array()) return absl::InternalError("the agent's response is not a JSON array");
   if (wan) {
     for (const json& datacenter : answer) {
       const json listed = datacenter.value("Coordinates", json::array());
@@ -158,33 +158,37 @@ absl::StatusOr<int> EstimateRtt(const ApiClient& client, const ParsedFlags& pars
 
 int RunEvent(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos event [options] [PAYLOAD]\n\n  Sends an event to the agents of the cluster.",
-      {{"name", "name", "Name of the event; needed."},
-       {"node", "regex", "Only nodes whose name fits."},
-       {"service", "regex", "Only nodes with a service whose name fits."},
-       {"tag", "regex", "Only nodes with such a service with a tag that fits."}},
+      "Usage: pharos event [options] [PAYLOAD]\n\n"
+      "  Sends a custom event to the agents in the cluster.",
+      {{"name", "name", "Name of the event. Required."},
+       {"node", "regex", "Deliver only to nodes whose name matches."},
+       {"service", "regex", "Deliver only to nodes with a matching service."},
+       {"tag", "regex",
+        "With -service, deliver only to nodes where that service has a matching tag."}},
       "Error firing event", arguments, streams, SendEvent, Operands::kAnywhere);
 }
 
 int RunKeyring(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos keyring [options]\n\n  Shows and changes the keys of the gossip encryption.",
-      {{"list", "", "Show the keys and how many nodes have them."},
-       {"list-primary", "", "Show the keys that nodes encrypt with."},
-       {"install", "key", "Give a key to all nodes."},
-       {"use", "key", "Let all nodes encrypt with an installed key."},
-       {"remove", "key", "Take a key, which no node encrypts with, from all nodes."},
-       {"relay-factor", "count", "Let each answer also go by so many other nodes, 0 to 5."},
-       {"local-only", "", "Only the pool of this datacenter."}},
+      "Usage: pharos keyring [options]\n\n  Manages gossip encryption keys.",
+      {{"list", "", "List the installed keys and how many nodes have each."},
+       {"list-primary", "", "List the primary keys, which nodes use to encrypt."},
+       {"install", "key", "Install a key on all nodes."},
+       {"use", "key", "Make an installed key the primary key on all nodes."},
+       {"remove", "key", "Remove a key from all nodes. A primary key cannot be removed."},
+       {"relay-factor", "count",
+        "Number of other nodes that also relay each response, from 0 to 5."},
+       {"local-only", "", "Query only this datacenter's gossip pool."}},
       "Error", arguments, streams, RunKeyringCommand);
 }
 
 int RunRtt(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos rtt [options] NODE1 [NODE2]\n\n  Estimates the round-trip time between two "
-      "nodes; the second is the agent's unless given.",
-      {{"wan", "", "Nodes of the WAN pool, as NODE.DATACENTER."}}, "Error", arguments, streams,
-      EstimateRtt, Operands::kAnywhere);
+      "Usage: pharos rtt [options] NODE1 [NODE2]\n\n"
+      "  Estimates the round-trip time between two nodes. NODE2 defaults to the agent's\n"
+      "  own node.",
+      {{"wan", "", "Use WAN coordinates. Specify nodes as NODE.DATACENTER."}}, "Error", arguments,
+      streams, EstimateRtt, Operands::kAnywhere);
 }
 
 }  // namespace pharos::agent

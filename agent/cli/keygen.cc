@@ -12,9 +12,8 @@ namespace pharos::agent {
 int RunKeygen(Arguments arguments, const Streams& streams) {
   ParsedFlags parsed;
   const auto done = ReadCommandFlags(
-      "Usage: pharos keygen\n\n  Prints a new key for the encryption of gossip traffic (the key "
-      "encrypt of the configuration).",
-      {}, arguments, streams, parsed);
+      "Usage: pharos keygen\n\n  Generates a gossip encryption key for the `encrypt` setting.", {},
+      arguments, streams, parsed);
   if (done) return *done;
   std::array<uint8_t, 32> key;
   SecureRandom(key);

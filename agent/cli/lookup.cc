@@ -22,11 +22,11 @@ namespace pharos::agent {
 namespace {
 
 constexpr Flag kFlags[] = {
-    {"port", "number", "Port of the server; 8600 unless given."},
-    {"server", "address", "IP address of the server; 127.0.0.1 unless given."},
-    {"short", "", "Print only the data of the answers."},
-    {"tcp", "", "Ask by TCP."},
-    {"timeout", "duration", "How long to wait for the answer; 5s unless given."},
+    {"port", "number", "Port of the DNS server. Default: 8600."},
+    {"server", "address", "IP address of the DNS server. Default: 127.0.0.1."},
+    {"short", "", "Print only the data of the answer records."},
+    {"tcp", "", "Send the query over TCP."},
+    {"timeout", "duration", "Time to wait for a response. Default: 5s."},
 };
 
 // One exchange with the server, on a socket connected to it, within a deadline.
@@ -61,13 +61,13 @@ class Exchange {
   absl::Status Failure(int error) const {
     if (error == ECONNREFUSED) {
       return absl::UnavailableError(
-          absl::StrFormat("%s refuses: is the agent running?", server_.ToString()));
+          absl::StrFormat("connection to %s refused; is the agent running?", server_.ToString()));
     }
     if (error == EAGAIN) {
       return absl::DeadlineExceededError(absl::StrFormat(
           "no answer from %s within %s", server_.ToString(), FormatGoDuration(timeout_)));
     }
-    return absl::UnavailableError(absl::StrFormat("cannot ask %s: %s", server_.ToString(),
+    return absl::UnavailableError(absl::StrFormat("cannot query %s: %s", server_.ToString(),
                                                   std::generic_category().message(error)));
   }
 
@@ -166,13 +166,13 @@ absl::StatusOr<bool> Lookup(const ParsedFlags& parsed, std::ostream& out) {
 int RunLookup(Arguments arguments, const Streams& streams) {
   ParsedFlags parsed;
   const auto done = ReadCommandFlags(
-      "Usage: pharos lookup [options] NAME [TYPE]\n\n  Asks a DNS server. An IP address as NAME "
-      "asks "
-      "for its PTR record.",
+      "Usage: pharos lookup [options] NAME [TYPE]\n\n"
+      "  Queries a DNS server. If NAME is an IP address, looks up its PTR record.",
       kFlags, arguments, streams, parsed, Operands::kAnywhere);
   if (done) return *done;
   if (parsed.arguments.empty() || parsed.arguments.size() > 2) {
-    streams.err << "expected NAME and perhaps TYPE, as in: pharos lookup web.service.consul SRV\n";
+    streams.err << "expected NAME and an optional TYPE, for example: pharos lookup "
+                   "web.service.consul SRV\n";
     return kExitError;
   }
   const absl::StatusOr<bool> no_error = Lookup(parsed, streams.out);

@@ -40,7 +40,7 @@ absl::StatusOr<int> Maintain(const ApiClient& client, const ParsedFlags& parsed,
   }
   if (!enable && !disable) {
     if (!service.empty() || !reason.empty()) {
-      return absl::InvalidArgumentError("-service and -reason need -enable or -disable");
+      return absl::InvalidArgumentError("-service and -reason require -enable or -disable");
     }
     RETURN_IF_ERROR(ListMaintenance(client, out));
     return kExitOk;
@@ -85,25 +85,26 @@ absl::StatusOr<int> Monitor(const ApiClient& client, const ParsedFlags& parsed, 
 
 int RunMaint(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos maint [options]\n\n  Puts the node or a service into maintenance, or lists "
-      "what is in it.",
-      {{"enable", "", "Begin."},
-       {"disable", "", "End."},
-       {"reason", "text", "Why."},
-       {"service", "id", "A service instead of the node."}},
-      "Error changing maintenance", arguments, streams, Maintain);
+      "Usage: pharos maint [options]\n\n"
+      "  Enables or disables maintenance mode for the node or a service. Without\n"
+      "  options, lists what is in maintenance mode.",
+      {{"enable", "", "Enable maintenance mode."},
+       {"disable", "", "Disable maintenance mode."},
+       {"reason", "text", "Reason for the maintenance."},
+       {"service", "id", "Apply to this service instead of the node."}},
+      "Error accessing maintenance mode", arguments, streams, Maintain);
 }
 
 int RunInfo(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("Usage: pharos info [options]\n\n  Shows figures of the agent.", {},
+  return RunApiCommand("Usage: pharos info [options]\n\n  Shows agent statistics.", {},
                        "Error querying agent", arguments, streams, ShowInfo);
 }
 
 int RunMonitor(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos monitor [options]\n\n  Shows the agent's log as it is written.",
-      {{"log-level", "level", "TRACE, DEBUG, INFO, WARN or ERR; INFO unless given."},
-       {"log-json", "", "As JSON."}},
+      "Usage: pharos monitor [options]\n\n  Streams the agent's log.",
+      {{"log-level", "level", "Log level: TRACE, DEBUG, INFO, WARN or ERR. Default: INFO."},
+       {"log-json", "", "Print the log as JSON."}},
       "Error starting monitor", arguments, streams, Monitor);
 }
 

@@ -82,7 +82,8 @@ absl::StatusOr<int> ListMembers(const ApiClient& client, const ParsedFlags& pars
                                 std::ostream& out) {
   const RE2 wanted(std::string(parsed.Last("status", ".*")), RE2::Quiet);
   if (!wanted.ok()) {
-    return absl::InvalidArgumentError("-status is no regular expression: " + wanted.error());
+    return absl::InvalidArgumentError("-status is not a valid regular expression: " +
+                                      wanted.error());
   }
   QueryPairs query = {{"segment", "_all"}};
   if (parsed.Has("wan")) query = {{"wan", "1"}};
@@ -117,20 +118,21 @@ int RunWrite(std::string_view usage, std::string_view failed, const std::string&
 }  // namespace
 
 int RunMembers(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("Usage: pharos members [options]\n\n  Lists the members of the cluster.",
-                       {{"detailed", "", "Show all tags."},
-                        {"status", "regex", "Only members whose status fits; .* unless given."},
-                        {"wan", "", "The servers of all datacenters."},
-                        {"segment", "name", "Taken, and not used."}},
-                       "Error retrieving members", arguments, streams, ListMembers);
+  return RunApiCommand(
+      "Usage: pharos members [options]\n\n  Lists the members of the cluster.",
+      {{"detailed", "", "Show all tags."},
+       {"status", "regex", "List only members whose status matches. Default: all members."},
+       {"wan", "", "List the WAN pool: the servers of all datacenters."},
+       {"segment", "name", "Accepted for compatibility; has no effect."}},
+      "Error retrieving members", arguments, streams, ListMembers);
 }
 
 int RunReload(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos reload [options]\n\n  Lets the agent read its files again.",
+      "Usage: pharos reload [options]\n\n  Reloads the agent's configuration files.",
       {{"restart", "",
-        "Start the agent's program anew, in the same process: all keys count, and so does a new "
-        "version. DNS questions wait meanwhile."}},
+        "Restart the agent in place to apply all settings and any upgraded binary. DNS queries are "
+        "queued during the restart."}},
       "Error reloading", arguments, streams,
       [](const ApiClient& client, const ParsedFlags& parsed,
          std::ostream& out) -> absl::StatusOr<int> {
@@ -143,18 +145,20 @@ int RunReload(Arguments arguments, const Streams& streams) {
 }
 
 int RunLeave(Arguments arguments, const Streams& streams) {
-  return RunWrite("Usage: pharos leave [options]\n\n  Lets the agent leave its cluster and stop.",
-                  "Error leaving", "agent/leave", "Graceful leave complete", arguments, streams);
+  return RunWrite(
+      "Usage: pharos leave [options]\n\n  Leaves the cluster gracefully and stops the agent.",
+      "Error leaving", "agent/leave", "Graceful leave complete", arguments, streams);
 }
 
 int RunForceLeave(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos force-leave [options] NODE\n\n  Takes a failed node for one that has left.",
-      {{"prune", "", "Forget it altogether."}, {"wan", "", "In the pool of all datacenters."}},
+      "Usage: pharos force-leave [options] NODE\n\n  Marks a failed node as left.",
+      {{"prune", "", "Remove the node from the member list entirely."},
+       {"wan", "", "Apply to the WAN pool."}},
       "Error force leaving", arguments, streams,
       [](const ApiClient& client, const ParsedFlags& parsed, std::ostream&) -> absl::StatusOr<int> {
         if (parsed.arguments.size() != 1) {
-          return absl::InvalidArgumentError("expected the name of one node");
+          return absl::InvalidArgumentError("expected exactly one node name");
         }
         QueryPairs query;
         if (parsed.Has("prune")) query.emplace_back("prune", "1");
@@ -168,8 +172,9 @@ int RunForceLeave(Arguments arguments, const Streams& streams) {
 
 int RunJoin(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos join [options] ADDRESS...\n\n  Lets the agent join a cluster.",
-      {{"wan", "", "In the pool of all datacenters."}}, "Error joining", arguments, streams,
+      "Usage: pharos join [options] ADDRESS...\n\n"
+      "  Joins the agent to a cluster by contacting one or more of its members.",
+      {{"wan", "", "Join the WAN pool."}}, "Error joining", arguments, streams,
       [&streams](const ApiClient& client, const ParsedFlags& parsed,
                  std::ostream& out) -> absl::StatusOr<int> {
         int joined = 0;

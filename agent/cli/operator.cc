@@ -40,7 +40,7 @@ absl::StatusOr<int> RemovePeer(const ApiClient& client, const ParsedFlags& parse
                                std::ostream& out) {
   const std::string id(parsed.Last("id")), address(parsed.Last("address"));
   if (id.empty() == address.empty()) {
-    return absl::InvalidArgumentError("expected one of -id and -address");
+    return absl::InvalidArgumentError("expected either -id or -address");
   }
   ASSIGN_OR_RETURN(const ApiReply reply,
                    client.Ask("DELETE", "operator/raft/peer",
@@ -70,11 +70,12 @@ absl::StatusOr<int> TransferLeader(const ApiClient& client, const ParsedFlags& p
 
 absl::StatusOr<int> Recover(const ApiClient&, const ParsedFlags& parsed, std::ostream& out) {
   const std::string data_dir(parsed.Last("data-dir"));
-  if (data_dir.empty()) return absl::InvalidArgumentError("expected -data-dir");
+  if (data_dir.empty()) return absl::InvalidArgumentError("-data-dir is required");
   if (!parsed.Has("yes")) {
     return absl::InvalidArgumentError(
-        "this makes the server of -data-dir the only one of its cluster. What only the others have "
-        "is lost, and they must never start again with their data. Say -yes if that is meant");
+        "this makes the server in -data-dir the only server in its cluster. Data held only by the "
+        "other servers is lost, and they must never be started with their old data again. Add -yes "
+        "to confirm");
   }
   ASSIGN_OR_RETURN(std::string node_id, ReadFile(data_dir + "/node-id", kNodeIdOctetsMax));
   while (!node_id.empty() && node_id.back() == '\n') node_id.pop_back();
@@ -82,7 +83,8 @@ absl::StatusOr<int> Recover(const ApiClient&, const ParsedFlags& parsed, std::os
   // Also what was written before it failed.
   RETURN_IF_ERROR(GiveToOwnerOf(data_dir));
   RETURN_IF_ERROR(done.status());
-  out << *done << ". Start it; wipe the data of the others, and let them join it\n";
+  out << *done
+      << ". Start this server, then wipe the data directories of the others and join them to it\n";
   return kExitOk;
 }
 
@@ -104,7 +106,7 @@ absl::StatusOr<int> SetConfig(const ApiClient& client, const ParsedFlags& parsed
                               std::ostream& out) {
   ASSIGN_OR_RETURN(const ApiReply reply, client.Get("operator/autopilot/configuration"));
   json value = json::parse(reply.body, nullptr, false);
-  if (!value.is_object()) return absl::InternalError("the agent's answer is no JSON object");
+  if (!value.is_object()) return absl::InternalError("the agent's response is not a JSON object");
   const struct {
     const char *flag, *name;
     bool text;
@@ -130,7 +132,7 @@ absl::StatusOr<int> SetConfig(const ApiClient& client, const ParsedFlags& parsed
         absl::StrFormat("Unexpected response code: %d (%s)", put.status, put.body));
   }
   if (!put.body.starts_with("true")) {
-    return absl::AbortedError("somebody else changed the configuration meanwhile; try again");
+    return absl::AbortedError("the configuration was changed concurrently; try again");
   }
   out << "Configuration updated!\n";
   return kExitOk;
@@ -165,12 +167,12 @@ absl::StatusOr<int> ShowInstances(const ApiClient& client, const ParsedFlags& pa
                                   std::ostream& out) {
   const bool billable = parsed.Has("billable"), connect = parsed.Has("connect");
   if (billable && connect) {
-    return absl::InvalidArgumentError("expected one of -billable and -connect, or neither");
+    return absl::InvalidArgumentError("-billable and -connect cannot be used together");
   }
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
   ASSIGN_OR_RETURN(const ApiReply reply, client.Get("operator/usage"));
   const json value = json::parse(reply.body, nullptr, false);
-  if (!value.is_object()) return absl::InternalError("the answer is no JSON object");
+  if (!value.is_object()) return absl::InternalError("the agent's response is not a JSON object");
   if (as_json) {
     out << value.dump(4) << "\n";
     return kExitOk;
@@ -203,68 +205,78 @@ absl::StatusOr<int> ShowInstances(const ApiClient& client, const ParsedFlags& pa
 int RunInstances(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
       "Usage: pharos operator usage instances [options]\n\n  Counts services and their instances.",
-      {{"billable", "", "All but the servers' own alone."},
-       {"connect", "", "Those of a mesh alone."},
+      {{"billable", "", "Show only billable instances (all except the consul service)."},
+       {"connect", "", "Show only service mesh instances."},
        kFormatFlag},
       "Error fetching usage information", arguments, streams, ShowInstances);
 }
 
 int RunListPeers(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("Usage: pharos operator raft list-peers [options]\n\n  Lists the servers.",
-                       {}, "Error getting peers", arguments, streams, ListPeers);
+  return RunApiCommand(
+      "Usage: pharos operator raft list-peers [options]\n\n"
+      "  Lists the servers in the Raft configuration.",
+      {}, "Error getting peers", arguments, streams, ListPeers);
 }
 int RunRemovePeer(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos operator raft remove-peer [options]\n\n  Removes a server that has failed.",
-      {{"id", "id", "The server's id."}, {"address", "ip:port", "Or its address."}},
+      "Usage: pharos operator raft remove-peer [options]\n\n"
+      "  Removes a failed server from the Raft configuration.",
+      {{"id", "id", "ID of the server to remove."},
+       {"address", "ip:port", "Address of the server to remove, as an alternative to -id."}},
       "Error removing peer", arguments, streams, RemovePeer);
 }
 int RunTransferLeader(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos operator raft transfer-leader [options]\n\n  Lets another "
-      "server lead.",
-      {{"id", "id", "The server that is to lead; any unless given."}},
+      "Usage: pharos operator raft transfer-leader [options]\n\n"
+      "  Transfers leadership to another server.",
+      {{"id", "id", "ID of the new leader. Default: any eligible server."}},
       "Error transferring leadership", arguments, streams, TransferLeader);
 }
 int RunRecover(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos operator raft recover -data-dir DIR -yes\n\n  After a majority of the servers "
-      "was lost: makes a stopped server the only one.",
-      {{"data-dir", "dir", "Of the server with the newest data."},
-       {"yes", "", "The others are lost for good."}},
+      "Usage: pharos operator raft recover -data-dir DIR -yes\n\n"
+      "  Recovers from the loss of a majority of servers by making one stopped server\n"
+      "  the only server in its cluster.",
+      {{"data-dir", "dir", "Data directory of the server with the most recent data."},
+       {"yes", "", "Confirm that the other servers are permanently lost."}},
       "Error recovering", arguments, streams, Recover);
 }
 int RunGetConfig(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos operator autopilot get-config [options]\n\n  Shows how the "
-      "leader looks after the servers.",
+      "Usage: pharos operator autopilot get-config [options]\n\n"
+      "  Shows the Autopilot configuration.",
       {}, "Error querying Autopilot configuration", arguments, streams, GetConfig);
 }
 int RunSetConfig(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("Usage: pharos operator autopilot set-config [options]\n\n  Changes it.",
-                       {{"cleanup-dead-servers", "bool", "Remove servers that are dead."},
-                        {"last-contact-threshold", "duration", "Silence of a healthy server."},
-                        {"max-trailing-logs", "n", "Entries that a healthy one may be behind."},
-                        {"min-quorum", "n", "Voters that are never gone below."},
-                        {"server-stabilization-time", "duration", "Health before a vote."}},
-                       "Error setting Autopilot configuration", arguments, streams, SetConfig);
+  return RunApiCommand(
+      "Usage: pharos operator autopilot set-config [options]\n\n"
+      "  Updates the Autopilot configuration.",
+      {{"cleanup-dead-servers", "bool", "Remove dead servers automatically."},
+       {"last-contact-threshold", "duration",
+        "Maximum time a healthy server may go without contact with the leader."},
+       {"max-trailing-logs", "n",
+        "Maximum number of log entries by which a healthy server may trail the leader."},
+       {"min-quorum", "n", "Minimum number of voters to keep when removing dead servers."},
+       {"server-stabilization-time", "duration",
+        "Time a new server must be healthy before it becomes a voter."}},
+      "Error setting Autopilot configuration", arguments, streams, SetConfig);
 }
 int RunState(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos operator autopilot state [options]\n\n  Shows how the servers are.",
+      "Usage: pharos operator autopilot state [options]\n\n  Shows the health of each server.",
       {kFormatFlag}, "Error querying Autopilot state", arguments, streams, ShowState);
 }
 
 constexpr Command kRaftCommands[] = {
-    {"list-peers", "Lists the servers", RunListPeers},
-    {"recover", "Makes a server the only one after the others were lost", RunRecover},
-    {"remove-peer", "Removes a server that has failed", RunRemovePeer},
-    {"transfer-leader", "Lets another server lead", RunTransferLeader},
+    {"list-peers", "Lists the Raft peers", RunListPeers},
+    {"recover", "Recovers a cluster from a single surviving server", RunRecover},
+    {"remove-peer", "Removes a failed server", RunRemovePeer},
+    {"transfer-leader", "Transfers leadership to another server", RunTransferLeader},
 };
 constexpr Command kAutopilotCommands[] = {
-    {"get-config", "Shows how the leader looks after the servers", RunGetConfig},
-    {"set-config", "Changes that", RunSetConfig},
-    {"state", "Shows how the servers are", RunState},
+    {"get-config", "Shows the Autopilot configuration", RunGetConfig},
+    {"set-config", "Updates the Autopilot configuration", RunSetConfig},
+    {"state", "Shows the health of each server", RunState},
 };
 
 constexpr Command kUsageCommands[] = {
@@ -282,9 +294,9 @@ int RunAutopilot(Arguments arguments, const Streams& streams) {
 }
 
 constexpr Command kCommands[] = {
-    {"autopilot", "How the leader looks after the servers", RunAutopilot},
-    {"raft", "Shows and changes the servers", RunRaft},
-    {"usage", "Counts what the catalog has", RunUsage},
+    {"autopilot", "Manages Autopilot and shows server health", RunAutopilot},
+    {"raft", "Manages Raft peers", RunRaft},
+    {"usage", "Shows catalog usage", RunUsage},
 };
 
 }  // namespace

@@ -59,9 +59,10 @@ absl::StatusOr<ResolverPlan> ForBind(const ResolverSituation& situation, const R
   std::string options = read(kOptions).value_or("");
   const size_t begin = options.find("options {");
   if (begin == std::string::npos || absl::StrContains(options, "validate-except")) {
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "%s is not as Debian has it; write into its options: validate-except { \"%s\"; };",
-        kOptions, situation.domain));
+    return absl::FailedPreconditionError(
+        absl::StrFormat("%s differs from the Debian default; add this to its options block: "
+                        "validate-except { \"%s\"; };",
+                        kOptions, situation.domain));
   }
   if (!local.empty() && !local.ends_with('\n')) local += '\n';
   absl::StrAppendFormat(
@@ -88,7 +89,8 @@ absl::StatusOr<ResolverPlan> ForPlain(const ResolverSituation& situation) {
        absl::StrSplit(situation.resolv_conf, '\n', absl::SkipEmpty())) {
     if (!absl::StartsWith(line, "nameserver")) absl::StrAppend(&resolv_conf, line, "\n");
   }
-  ResolverPlan plan{.name = "none: the agent becomes one", .files = {}, .units = {"pharos"}};
+  ResolverPlan plan{
+      .name = "none (the agent will act as the resolver)", .files = {}, .units = {"pharos"}};
   plan.files.push_back(
       {"/etc/pharos.d/resolver.hcl", absl::StrFormat("# %sports { dns = 53 }\nrecursors = [%s]\n",
                                                      kHead, absl::StrJoin(recursors, ", "))});
@@ -122,8 +124,8 @@ absl::StatusOr<ResolverKind> DetectResolver(const std::string& resolv_conf,
   if (holder == "named") return ResolverKind::kBind;
   if (holder.empty()) return ResolverKind::kPlain;
   return absl::FailedPreconditionError(
-      absl::StrFormat("the resolver at %s is %s, which is not set up by this command; "
-                      "docs/guides/dns-forwarding.md, \"Behind another resolver\", has more recipes",
+      absl::StrFormat("the resolver at %s is %s, which this command cannot configure; see \"Behind "
+                      "another resolver\" in docs/guides/dns-forwarding.md",
                       first, holder));
 }
 

@@ -30,7 +30,7 @@ TEST(DetectResolver, KnowsWhoAnswersTheMachinesPrograms) {
   }
   EXPECT_THAT(
       std::string(DetectResolver("nameserver 127.0.0.1", "kresd (pid 1)").status().message()),
-      HasSubstr("is kresd, which is not set up"));
+      HasSubstr("is kresd, which this command cannot configure"));
 }
 
 TEST(PlanResolver, MakesTheAgentTheResolverOfAMachineWithoutOne) {

@@ -49,9 +49,8 @@ constexpr char kStateFolder[] = "/var/lib/pharos-setup/secure";
 constexpr char kConfigFolder[] = "/etc/pharos.d";
 constexpr const char* kFilesOfNode[] = {"ca.pem", "agent.pem", "agent-key.pem", "secure.json"};
 constexpr const char* kStepNames[] = {
-    "", "understand TLS, tokens and encrypted gossip, and ask for nothing yet",
-    "speak TLS and encrypt the gossip",
-    "refuse who speaks without TLS, has no certificate, or brings no token"};
+    "", "accept TLS, tokens and encrypted gossip without requiring them",
+    "use TLS and encrypt gossip", "require TLS, certificates and tokens"};
 
 bool Exists(const std::string& path) {
   std::error_code ignored;
@@ -145,7 +144,8 @@ absl::StatusOr<json> GetJson(const ApiClient& client, const std::string& path,
                              const QueryPairs& query = {}) {
   ASSIGN_OR_RETURN(const ApiReply reply, client.Get(path, query));
   json answer = json::parse(reply.body, nullptr, false);
-  if (answer.is_discarded()) return absl::InternalError(path + ": the agent's answer is no JSON");
+  if (answer.is_discarded())
+    return absl::InternalError(path + ": the agent's response is not valid JSON");
   return answer;
 }
 
@@ -186,9 +186,9 @@ absl::Status Setup::LookAtAgent() {
       .step = StepOf(config.value("NodeMeta", json::object())),
       .self = *self};
   if (secrets_ && secrets_->node != agent_.name) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("%s is the folder of %s, and this is %s; expected that of this node",
-                        folder_, secrets_->node, agent_.name));
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "%s belongs to node %s, but this node is %s; expected this node's directory", folder_,
+        secrets_->node, agent_.name));
   }
   return absl::OkStatus();
 }
@@ -241,7 +241,7 @@ void Setup::ShowCluster() const {
   for (const SecuredNode& node : nodes_) {
     rows.push_back({node.name, node.server ? "server" : "client",
                     absl::StrFormat("%d of %d%s", node.step, kSecureSteps,
-                                    node.alive ? "" : ", not reached")});
+                                    node.alive ? "" : ", unreachable")});
   }
   out_ << FormatTable(rows) << "\n";
 }
@@ -329,7 +329,7 @@ void Setup::SayWhereFoldersGo(const std::vector<SecuredNode>& nodes) const {
                           node.address.empty() ? node.name : node.address, folder_);
   }
   if (!lines.empty())
-    out_ << "Each of the others needs its folder, which holds secrets:\n" << lines << "\n";
+    out_ << "Copy each directory to its node. The directories contain secrets:\n" << lines << "\n";
 }
 
 // Tokens --------------------------------------------------------------------------------------
@@ -344,11 +344,11 @@ absl::StatusOr<ApiClient> Setup::ManagementClient() {
   if (Client(secret).Get("acl/token/self").ok()) return Client(secret);
   if (IsClosed(nodes_)) {
     return absl::PermissionDeniedError(absl::StrFormat(
-        "the token in %s does not exist any more; expected -token-file with one that has acl:write",
+        "the token in %s no longer exists; use -token-file to supply a token with acl:write",
         path));
   }
   RETURN_IF_ERROR(PutJson(Client(), "acl/bootstrap", {{"BootstrapSecret", secret}}));
-  out_ << "==> The first token, which may do everything, is in " << path << "\n";
+  out_ << "==> Saved the initial management token to " << path << "\n";
   return Client(secret);
 }
 
@@ -398,7 +398,7 @@ absl::Status Setup::MakeTokens() {
                               "agent-" + absl::StrReplaceAll(node.name, {{".", "-"}}), rules));
     RETURN_IF_ERROR(ReplaceFile(mark, ""));
   }
-  if (client) out_ << "==> Every agent has its tokens\n";
+  if (client) out_ << "==> Created tokens for every agent\n";
   return absl::OkStatus();
 }
 
@@ -429,14 +429,15 @@ absl::Status Setup::WaitUntilBack(int step) {
       continue;
     }
     if (agent_.step != step || (step == kSecureSteps && secrets_->tls && !agent_.verifies_names)) {
-      why = absl::StrFormat("the agent does not read %s (its -config-dir)", config_);
+      why = absl::StrFormat("the agent does not load %s (check its -config-dir)", config_);
       continue;
     }
     const absl::Status found = LookAtCluster();
     if (found.ok() && others_know_) return absl::OkStatus();
-    why = found.ok() ? "the catalog does not have its new metadata" : std::string(found.message());
+    why = found.ok() ? "the node's new metadata has not reached the catalog"
+                     : std::string(found.message());
   }
-  return absl::UnavailableError(absl::StrFormat("the agent was started anew, and %s later: %s",
+  return absl::UnavailableError(absl::StrFormat("the agent restarted but is not ready after %s: %s",
                                                 absl::FormatDuration(kBackWithin), why));
 }
 
@@ -444,15 +445,15 @@ absl::Status Setup::TakeStep(int step) {
   if (step == kSecureSteps && secrets_->acl() &&
       !Client(secrets_->agent_token).Get("acl/token/self").ok()) {
     return absl::FailedPreconditionError(
-        "the tokens of this node are not made yet: run `pharos setup secure -yes` on the machine "
-        "where you began");
+        "this node's tokens have not been created yet; run `pharos setup secure -yes` on the "
+        "machine where you started");
   }
   const bool servers_are_older =
       agent_.self.value("/Stats/catalog/servers_acl_policy"_json_pointer, "") == "unknown";
   if (servers_are_older && secrets_->acl() &&
       agent_.self.value("/DebugConfig/CatalogReplica"_json_pointer, "") == "on-demand") {
     return absl::FailedPreconditionError(
-        "this agent is on-demand, and its servers are too old to send it tokens; upgrade them "
+        "this is an on-demand agent, and its servers are too old to send it tokens; upgrade them "
         "first");
   }
   return RestartWith(SecureSettings(*secrets_, folder_, step), step);
@@ -478,7 +479,7 @@ absl::Status Setup::RestartWith(const std::string& settings, int step) {
   const std::string path = config_ + "/secure.json";
   const absl::StatusOr<std::string> before = ReadFile(path, kFileOctetsMax);
   RETURN_IF_ERROR(WriteSettings(settings));
-  out_ << "==> Restarting the agent; DNS questions wait\n" << std::flush;
+  out_ << "==> Restarting the agent; DNS queries are queued until it is back\n" << std::flush;
   const QueryPairs restart = {{"restart", "1"}};
   absl::Status restarted = Client().Put("agent/reload", restart);
   if (!restarted.ok() && agent_.step > 0 && secrets_->acl())
@@ -494,15 +495,16 @@ absl::Status Setup::RestartWith(const std::string& settings, int step) {
 
 absl::StatusOr<int> Setup::JoinLate(bool yes, bool agent_runs) {
   if (!yes) {
-    out_ << "The cluster was secured before this node came.\nNothing was changed. `pharos setup "
-            "secure -yes` gives it all settings at once.\n";
+    out_ << "The cluster was secured before this node was added.\n"
+            "Nothing was changed. Run `pharos setup secure -yes` to apply all settings at once.\n";
     return kExitOk;
   }
   const std::string settings = SecureSettings(*secrets_, folder_, kSecureSteps);
   if (!agent_runs) {
     RETURN_IF_ERROR(WriteSettings(settings));
-    out_ << "No agent answers here. Start it, and run this command again to check it:\n  systemctl "
-            "start pharos\n";
+    out_ << "No agent is responding on this machine. Start it, then run this command again to "
+            "verify:\n"
+            "  systemctl start pharos\n";
     return kExitOk;
   }
   RETURN_IF_ERROR(RestartWith(settings, kSecureSteps));
@@ -527,8 +529,9 @@ absl::Status Setup::CheckServerNames() const {
 
 absl::Status Setup::TurnOnServerNames(bool yes) {
   if (!yes) {
-    out_ << "This agent takes any certificate of the CA for a server's.\nNothing was changed. "
-            "`pharos setup secure -yes` turns on verify_server_hostname.\n";
+    out_ << "This agent accepts any certificate from the CA as a server certificate.\n"
+            "Nothing was changed. Run `pharos setup secure -yes` to enable "
+            "verify_server_hostname.\n";
     return absl::OkStatus();
   }
   if (!agent_.self.contains("/DebugConfig/VerifyServerHostname"_json_pointer)) {
@@ -539,7 +542,7 @@ absl::Status Setup::TurnOnServerNames(bool yes) {
   SecuredNode before_last = self();
   before_last.step = 1;
   if (const std::string waits = WaitsFor(nodes_, before_last); !waits.empty()) {
-    return absl::FailedPreconditionError("this node waits for " + waits);
+    return absl::FailedPreconditionError("this node is waiting for " + waits);
   }
   RETURN_IF_ERROR(CheckServerNames());
   const std::string path = config_ + "/secure.json";
@@ -548,7 +551,7 @@ absl::Status Setup::TurnOnServerNames(bool yes) {
   if (!settings.ok())
     return absl::DataLossError(absl::StrCat(path, ": ", settings.status().message()));
   RETURN_IF_ERROR(RestartWith(*settings, kSecureSteps));
-  out_ << "==> verify_server_hostname is on here\n\n";
+  out_ << "==> Enabled verify_server_hostname on this node\n\n";
   return absl::OkStatus();
 }
 
@@ -573,13 +576,13 @@ absl::StatusOr<int> Setup::Conclude() {
   ASSIGN_OR_RETURN(const json members, GetAsAgent("agent/members"));
   const std::vector<Finding> open = FindOpenings(options_, agent_.self, members);
   if (open.empty()) {
-    if (has_all) out_ << "This cluster has access control, TLS and encrypted gossip already.\n";
+    if (has_all) out_ << "This cluster already uses access control, TLS and gossip encryption.\n";
     out_ << "==> A write without a token and connections without a certificate were refused\n"
-            "The cluster is secure. Who registers a service needs a token for it now:\n"
+            "The cluster is secure. Registering a service requires a token:\n"
             "  pharos acl token create -service-identity NAME\n";
     return kExitOk;
   }
-  out_ << "NOT SECURE. This command keeps the settings that you have made yourself; change them:\n";
+  out_ << "NOT SECURE. This command does not override your own settings. Fix the following:\n";
   for (const Finding& finding : open)
     out_ << FormatProse({{"  *", absl::StrCat(finding.what, ". ", finding.means)}});
   return kExitError;
@@ -587,11 +590,12 @@ absl::StatusOr<int> Setup::Conclude() {
 
 absl::Status Setup::CheckCanBegin() const {
   if (!self().server)
-    return absl::FailedPreconditionError("this agent is no server; expected to begin on one");
+    return absl::FailedPreconditionError(
+        "this agent is not a server; run the first step on a server");
   ASSIGN_OR_RETURN(const json datacenters, GetAsAgent("catalog/datacenters"));
   if (datacenters.size() <= 1) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrFormat(
-      "this cluster has several datacenters, %s, and securing one would cut it off from the "
+      "this cluster has several datacenters (%s), and securing one would cut it off from the "
       "others. Nothing was changed; see \"Several datacenters\" in docs/guides/security.md",
       datacenters.dump()));
 }
@@ -600,23 +604,23 @@ absl::StatusOr<int> Setup::Add(const std::string& name, bool server, bool yes) {
   RETURN_IF_ERROR(CheckCertificateName(name));
   if (!is_first_machine()) {
     return absl::FailedPreconditionError(absl::StrFormat(
-        "%s has no CA; expected the -state-dir of the machine where you began", state_));
+        "%s contains no CA; expected the -state-dir of the machine where you started", state_));
   }
   RETURN_IF_ERROR(ReadOwnSecrets());
   RETURN_IF_ERROR(LookAtAgent());
   RETURN_IF_ERROR(LookAtCluster());
   if (!IsClosed(nodes_)) {
     return absl::FailedPreconditionError(
-        "no server has taken the last step yet; let the machine join as usual, and run this "
+        "no server has completed the last step yet; join the machine as usual, then run this "
         "command without -add");
   }
   const auto known = std::ranges::find_if(
       nodes_, [&name](const SecuredNode& node) { return absl::EqualsIgnoreCase(node.name, name); });
   if (known != nodes_.end() && known->alive && known->step > 0) {
-    return absl::AlreadyExistsError(absl::StrFormat("%s is in the cluster already", known->name));
+    return absl::AlreadyExistsError(absl::StrFormat("%s is already in the cluster", known->name));
   }
   if (!yes) {
-    out_ << "Would make " << NodeFolder(name) << ".\nNothing was changed. With -yes it is done.\n";
+    out_ << "Would create " << NodeFolder(name) << ".\nNothing was changed. Add -yes to proceed.\n";
     return kExitOk;
   }
   if (known != nodes_.end()) nodes_.erase(known);
@@ -650,7 +654,7 @@ absl::Status Setup::Advance(bool yes) {
   const bool first = is_first_machine() || (!begun && !secrets_);
   if (!first && !secrets_) {
     return absl::FailedPreconditionError(
-        absl::StrFormat("%s is missing: copy it from the machine where you began (%s there)",
+        absl::StrFormat("%s is missing; copy it from the machine where you started (source: %s)",
                         folder_, NodeFolder(agent_.name)));
   }
   if (first && !begun) RETURN_IF_ERROR(CheckCanBegin());
@@ -658,12 +662,13 @@ absl::Status Setup::Advance(bool yes) {
   const std::string waits = step > kSecureSteps ? "" : WaitsFor(nodes_, self());
   if (!yes) {
     if (first && !is_first_machine()) {
-      out_ << "Would make a CA, and certificates and tokens for each node, in " << state_ << ".\n";
+      out_ << "Would create a CA, and certificates and tokens for each node, in " << state_
+           << ".\n";
     }
     if (step <= kSecureSteps && waits.empty()) {
       out_ << absl::StrFormat(
-          "Step %d here would let the agent %s.\nNothing was changed. `pharos setup secure -yes` "
-          "does it.\n",
+          "Step %d would configure this agent to %s.\n"
+          "Nothing was changed. Run `pharos setup secure -yes` to apply it.\n",
           step, kStepNames[step]);
     }
   } else {
@@ -677,12 +682,12 @@ absl::Status Setup::Advance(bool yes) {
     if (first && servers_know) RETURN_IF_ERROR(MakeTokens());
     if (step <= kSecureSteps && waits.empty()) {
       RETURN_IF_ERROR(TakeStep(step));
-      out_ << absl::StrFormat("==> Step %d of %d is done here\n\n", step, kSecureSteps);
+      out_ << absl::StrFormat("==> Completed step %d of %d on this node\n\n", step, kSecureSteps);
       RETURN_IF_ERROR(LookAtCluster());
     }
     if (first && (!begun || IsClosed(nodes_))) SayWhereFoldersGo(nodes_);
   }
-  if (step <= kSecureSteps && !waits.empty()) out_ << "This node waits for " << waits << ".\n";
+  if (step <= kSecureSteps && !waits.empty()) out_ << "This node is waiting for " << waits << ".\n";
   const bool lacks_names =
       step > kSecureSteps && secrets_ && secrets_->tls && !agent_.verifies_names;
   return lacks_names ? TurnOnServerNames(yes) : absl::OkStatus();
@@ -692,19 +697,20 @@ absl::Status Setup::Advance(bool yes) {
 
 int RunSetupSecure(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos setup secure [options]\n\n  Turns a running cluster into one with access "
-      "control, TLS and encrypted gossip, without a gap in DNS. Run it on a server first, then on "
-      "every machine until it says that all is done; it can be left at any time. Shows what is "
-      "next; with -yes does it.",
+      "Usage: pharos setup secure [options]\n\n"
+      "  Enables access control, TLS and gossip encryption on a running cluster without\n"
+      "  interrupting DNS. Run it on a server first, then on each machine it names\n"
+      "  until it reports completion. You can stop and resume at any time.\n"
+      "  Without -yes, it only shows the next step.",
       {{"add", "node",
-        "On the first machine: make the folder and the tokens of a machine that is to join the "
-        "secure cluster."},
-       {"server", "", "With -add: that machine is a server."},
-       {"config-dir", "folder", "The agent's -config-dir; /etc/pharos.d unless given."},
-       {"state-dir", "folder",
-        "Where the first machine keeps the CA, the first token and the folders of the nodes; "
-        "/var/lib/pharos-setup/secure unless given."},
-       {"yes", "", "Take the next step of this machine."}},
+        "Create the directory and tokens for a node that will join the secured cluster. Run this "
+        "on the machine where you started."},
+       {"server", "", "With -add, the new node is a server."},
+       {"config-dir", "path", "The agent's configuration directory. Default: /etc/pharos.d."},
+       {"state-dir", "path",
+        "Where the first machine stores the CA, the management token and the node directories. "
+        "Default: /var/lib/pharos-setup/secure."},
+       {"yes", "", "Apply the next step on this machine."}},
       "FAILED", arguments, streams,
       [](const ApiClient&, const ParsedFlags& parsed, std::ostream& out) -> absl::StatusOr<int> {
         ASSIGN_OR_RETURN(ApiOptions options, ReadApiOptions(parsed, ReadProcessEnvironment));

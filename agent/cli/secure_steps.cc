@@ -51,7 +51,7 @@ absl::StatusOr<NodeSecrets> ReadNodeSecrets(const std::string& text) {
       given.is_object() && read("Node", secrets.node) && read("GossipKey", secrets.gossip_key) &&
       read("TLS", secrets.tls) && read("AgentToken", secrets.agent_token) &&
       read("DefaultToken", secrets.default_token) && read("RecoveryToken", secrets.recovery_token);
-  if (!whole) return absl::DataLossError("it is not what `pharos setup secure` wrote");
+  if (!whole) return absl::DataLossError("not a valid file from `pharos setup secure`");
   read("Late", secrets.late);  // Earlier versions did not write it.
   return secrets;
 }
@@ -87,7 +87,8 @@ absl::StatusOr<std::string> WithServerNames(const std::string& settings) {
   json given = json::parse(settings, nullptr, false);
   const json::json_pointer port("/tls/internal_rpc");
   if (!given.is_object() || !given.contains(port) || !given[port].is_object()) {
-    return absl::DataLossError("it has no tls.internal_rpc, as `pharos setup secure` writes it");
+    return absl::DataLossError(
+        "the tls.internal_rpc block written by `pharos setup secure` is missing");
   }
   given[port]["verify_server_hostname"] = true;
   return given.dump(2) + "\n";
@@ -107,7 +108,8 @@ std::string WaitsFor(const std::vector<SecuredNode>& nodes, const SecuredNode& s
     });
     if (!dead.empty()) {
       return absl::StrFormat(
-          "%s: a server that is not there, while this one restarts, may leave none that leads",
+          "%s: restarting this server while another is down could leave the cluster without a "
+          "leader",
           absl::StrJoin(dead, ", "));
     }
   }

@@ -20,15 +20,15 @@ constexpr int kMemberAlive = 1, kMemberLeft = 3;
 
 Finding OpenToWrites(std::string what) {
   return {false, "anonymous-write", std::move(what),
-          "Anybody can change what a name stands for. All servers need acl.enabled and "
+          "Anyone can change what a name resolves to. All servers need acl.enabled and "
           "acl.default_policy = \"deny\", and neither the anonymous token nor acl.tokens.default "
-          "may have a write permission.",
+          "may have write permission.",
           "grep -rn default_policy /etc/pharos.d; pharos acl token read -id anonymous"};
 }
 
 Finding ProbeFailed(std::string what) {
   return {false, "security-unknown", std::move(what),
-          "It is not known whether the cluster is protected.", "pharos status; pharos members"};
+          "The cluster's security could not be verified.", "pharos status; pharos members"};
 }
 
 bool MayWrite(const ApiClient& client, const char* resource, const std::string& name) {
@@ -67,12 +67,12 @@ std::vector<Finding> ProbeAnonymousWrite(ApiOptions options, const json& self) {
   const absl::StatusOr<ApiReply> reply =
       client.Ask("PUT", "catalog/deregister", {}, json({{"Node", name}}).dump());
   if (!reply.ok() || (reply->status != 200 && reply->status != 403)) {
-    return {ProbeFailed(absl::StrCat("A write without a token could not be tried: ",
+    return {ProbeFailed(absl::StrCat("Could not test a write without a token: ",
                                      reply.ok() ? reply->body : reply.status().message()))};
   }
   if (reply->status == 200) return {OpenToWrites("A write without a token is accepted")};
   if (MayWrite(client, "node", self.value("/Config/NodeName"_json_pointer, ""))) {
-    return {OpenToWrites("This node can be changed without a token")};
+    return {OpenToWrites("This node can be modified without a token")};
   }
   if (MayWrite(client, "service", name))
     return {OpenToWrites("A service can be registered without a token")};
@@ -80,9 +80,8 @@ std::vector<Finding> ProbeAnonymousWrite(ApiOptions options, const json& self) {
       self.value("/Stats/catalog/servers_acl_policy"_json_pointer, "deny");
   if (of_servers == "deny") return {};
   if (of_servers == "unknown") {
-    return {
-        ProbeFailed("The ACL policy of the servers is not known: they are not reached, or run an "
-                    "earlier version")};
+    return {ProbeFailed(
+        "The servers' ACL policy is unknown: they are unreachable or run an older version")};
   }
   return {OpenToWrites(absl::StrFormat(
       "This agent denies by default, but the ACL policy of its servers is \"%s\"", of_servers))};
@@ -90,21 +89,21 @@ std::vector<Finding> ProbeAnonymousWrite(ApiOptions options, const json& self) {
 
 std::vector<Finding> ProbeWithoutCertificate(const std::vector<ProbedServer>& servers) {
   if (servers.empty())
-    return {ProbeFailed("No living server is known to try a connection without a certificate")};
+    return {ProbeFailed("No live server is available to test a connection without a certificate")};
   std::vector<Finding> findings;
   for (const ProbedServer& server : servers) {
     const std::string where = absl::StrFormat("%s (%s)", server.name, server.address.ToString());
     const absl::StatusOr<bool> answers = cluster::AnswersWithoutCertificate(server.address);
     if (!answers.ok()) {
-      findings.push_back(ProbeFailed(
-          absl::StrFormat("A connection to %s without a certificate could not be tried: %s", where,
-                          answers.status().message())));
+      findings.push_back(
+          ProbeFailed(absl::StrFormat("Could not test a connection to %s without a certificate: %s",
+                                      where, answers.status().message())));
     } else if (*answers) {
       findings.push_back(
           {false, "no-certificate",
            absl::StrFormat("Server %s accepts a connection without a certificate", where),
-           "Any machine that reaches it can act as a server and read all tokens. It needs "
-           "verify_incoming, cert_file and key_file.",
+           "Any machine that can reach it can impersonate a server and read all tokens. Set "
+           "verify_incoming, cert_file and key_file on it.",
            "grep -rn verify_incoming /etc/pharos.d"});
     }
   }
@@ -141,17 +140,16 @@ std::vector<Finding> FindOpenings(const ApiOptions& options, const json& self,
     const json tags = member.value("Tags", json::object());
     const int status = member.value("Status", 0);
     if (status != kMemberAlive && status != kMemberLeft && tags.contains("port")) {
-      add("Server " + name + " is down", "It could not be tried.");
+      add("Server " + name + " is down", "It could not be tested.");
     }
     if (status == kMemberAlive && !tags.contains(cluster::kVerifiesNamesTag)) {
-      add(name + " takes any certificate of the CA for a server's",
-          "It needs verify_server_hostname.");
+      add(name + " accepts any certificate from the CA as a server certificate",
+          "Enable verify_server_hostname on it.");
     }
   }
   const json config = self.value("DebugConfig", json::object());
   if (config.value("EncryptKey", "").empty() || !config.value("EncryptVerifyIncoming", true)) {
-    add("This agent accepts gossip that is not encrypted",
-        "It needs encrypt and encrypt_verify_incoming.");
+    add("This agent accepts unencrypted gossip", "Set encrypt and encrypt_verify_incoming.");
   }
   return open;
 }

@@ -147,11 +147,11 @@ absl::StatusOr<std::vector<ServiceDefinition>> ReadServices(const ParsedFlags& p
   services[0].id = std::string(parsed.Last("id", services[0].name));
   if (!parsed.arguments.empty()) {
     if (!services[0].id.empty()) {
-      return absl::InvalidArgumentError(
-          "-name and -id are for a service without a file; the files name theirs");
+      return absl::InvalidArgumentError("-name and -id cannot be used with definition files");
     }
     ASSIGN_OR_RETURN(services, ReadFiles(parsed.arguments));
-    if (services.empty()) return absl::InvalidArgumentError("the files define no service");
+    if (services.empty())
+      return absl::InvalidArgumentError("the files contain no service definitions");
   }
   for (ServiceDefinition& service : services) RETURN_IF_ERROR(ApplyFlags(parsed, service));
   return services;
@@ -175,7 +175,8 @@ absl::StatusOr<int> Deregister(const ApiClient& client, const ParsedFlags& parse
     ASSIGN_OR_RETURN(const std::vector<ServiceDefinition> services, ReadFiles(parsed.arguments));
     for (const ServiceDefinition& service : services) ids.push_back(service.id);
   }
-  if (ids.empty()) return absl::InvalidArgumentError("expected -id, or definition files");
+  if (ids.empty())
+    return absl::InvalidArgumentError("expected -id or at least one definition file");
   for (const std::string& id : ids) {
     RETURN_IF_ERROR(client.Put("agent/service/deregister/" + EncodePathPart(id)));
     out << "Deregistered service: " << id << "\n";
@@ -185,30 +186,32 @@ absl::StatusOr<int> Deregister(const ApiClient& client, const ParsedFlags& parse
 
 int RunRegister(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos services register [options] [FILE...]\n\n  Registers services at the agent: "
-      "those of the definition files, with what the options add to each, or the one that the "
-      "options describe.",
-      {{"id", "id", "Id; the name unless given."},
-       {"name", "name", "Name."},
-       {"address", "address", "Address; the node's unless given."},
-       {"port", "port", "Port."},
-       {"tag", "tag", "A tag; may be repeated."},
-       {"meta", "key=value", "Metadata; may be repeated."},
-       {"kind", "kind", "Kind."},
-       {"tagged-address", "name=address:port", "A tagged address; may be repeated."}},
+      "Usage: pharos services register [options] [FILE...]\n\n"
+      "  Registers services with the agent. With definition files, registers the\n"
+      "  services they define and applies the options to each. Otherwise, registers the\n"
+      "  service that the options describe.",
+      {{"id", "id", "Service ID. Default: the service name."},
+       {"name", "name", "Service name."},
+       {"address", "address", "Service address. Default: the node's address."},
+       {"port", "port", "Service port."},
+       {"tag", "tag", "Service tag. Repeatable."},
+       {"meta", "key=value", "Service metadata entry. Repeatable."},
+       {"kind", "kind", "Service kind, such as connect-proxy."},
+       {"tagged-address", "name=address:port", "Tagged address. Repeatable."}},
       "Error registering service", arguments, streams, Register, Operands::kAnywhere);
 }
 
 int RunDeregister(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos services deregister [options] [FILE...]\n\n  Removes services from the agent.",
-      {{"id", "id", "Id of the service."}}, "Error deregistering service", arguments, streams,
-      Deregister, Operands::kAnywhere);
+      "Usage: pharos services deregister [options] [FILE...]\n\n"
+      "  Deregisters services from the agent.",
+      {{"id", "id", "ID of the service to deregister."}}, "Error deregistering service", arguments,
+      streams, Deregister, Operands::kAnywhere);
 }
 
 constexpr Command kSubcommands[] = {
-    {"deregister", "Removes services from the agent", RunDeregister},
-    {"register", "Registers services at the agent", RunRegister},
+    {"deregister", "Deregisters services from the agent", RunDeregister},
+    {"register", "Registers services with the agent", RunRegister},
 };
 
 }  // namespace

@@ -94,7 +94,7 @@ absl::Status Restart(const std::vector<std::string>& units, std::ostream& out) {
     ASSIGN_OR_RETURN(const int status, RunChildCommand({"systemctl", "restart", unit}, ""));
     if (status != 0) {
       return absl::InternalError(
-          absl::StrFormat("systemctl restart %s ended with %d", unit, status));
+          absl::StrFormat("systemctl restart %s exited with status %d", unit, status));
     }
   }
   return absl::OkStatus();
@@ -123,8 +123,10 @@ absl::Status TakeBack(const json& entry) {
   const std::string path = entry.value("Path", "");
   const std::optional<std::string> now = ReadText(path);
   if (now && *now != entry.value("Written", "")) {
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "%s was changed since, and stays; take out what setup wrote by hand", path));
+    return absl::FailedPreconditionError(
+        absl::StrFormat("%s was modified after setup and has not been restored; remove the lines "
+                        "that setup added manually",
+                        path));
   }
   std::error_code error;
   if (entry.contains("Link") || !entry.value("Existed", false)) {
@@ -141,18 +143,18 @@ absl::Status TakeBack(const json& entry) {
 absl::StatusOr<int> Undo(std::ostream& out) {
   const std::optional<std::string> text = ReadText(kJournal);
   if (!text) {
-    out << "Nothing was set up, so there is nothing to take back.\n";
+    out << "Nothing to undo.\n";
     return kExitOk;
   }
   const json journal = json::parse(*text, nullptr, false);
   if (!journal.is_object()) {
-    return absl::DataLossError(absl::StrCat(kJournal, " is not what setup wrote"));
+    return absl::DataLossError(absl::StrCat(kJournal, " is not a valid undo file"));
   }
   int status = kExitOk;
   for (const json& entry : journal.value("Files", json::array())) {
     const absl::Status back = TakeBack(entry);
     out << "==> "
-        << (back.ok() ? entry.value("Path", "") + " is as before" : std::string(back.message()))
+        << (back.ok() ? entry.value("Path", "") + " restored" : std::string(back.message()))
         << "\n";
     if (!back.ok()) status = kExitError;
   }
@@ -184,7 +186,7 @@ absl::StatusOr<ResolverSituation> LookAround(const ApiClient& client) {
   found.domain = std::string(absl::StripSuffix(config.value("DNSDomain", "consul."), "."));
   found.dns_port = config.value("DNSPort", 0);
   if (found.dns_port <= 0)
-    return absl::FailedPreconditionError("the agent answers no DNS (ports.dns)");
+    return absl::FailedPreconditionError("DNS is disabled on the agent (ports.dns)");
   // `udp://127.0.0.1:8600`
   found.dns_address = "127.0.0.1";
   for (const json& text : config.value("DNSAddrs", json::array())) {
@@ -214,14 +216,15 @@ absl::StatusOr<int> Apply(const ResolverPlan& plan, const std::string& domain, s
   }
   if (done.ok()) done = Restart(plan.units, out);
   if (done.ok() && !WorksSoon(domain)) {
-    done = absl::UnavailableError(absl::StrFormat("consul.service.%s is not found %s later", domain,
-                                                  absl::FormatDuration(kWorksWithin)));
+    done =
+        absl::UnavailableError(absl::StrFormat("consul.service.%s still does not resolve after %s",
+                                               domain, absl::FormatDuration(kWorksWithin)));
   }
   if (done.ok()) {
-    out << "Programs on this machine find NAME.service." << domain << ".\n";
+    out << "Programs on this machine can now resolve NAME.service." << domain << ".\n";
     return kExitOk;
   }
-  out << "It does not work, and is taken back: " << std::string(done.message()) << "\n";
+  out << "Setup failed, reverting the changes: " << std::string(done.message()) << "\n";
   RETURN_IF_ERROR(Undo(out).status());
   return kExitError;
 }
@@ -230,26 +233,26 @@ absl::StatusOr<int> Run(const ApiClient& client, const ParsedFlags& parsed, std:
   if (parsed.Has("undo")) return Undo(out);
   ASSIGN_OR_RETURN(ResolverSituation situation, LookAround(client));
   if (Works(situation.domain)) {
-    out << "This machine's resolver asks the agent already.\n";
+    out << "This machine's resolver already forwards queries to the agent.\n";
     return kExitOk;
   }
   if (ReadText(kJournal)) {
     return absl::FailedPreconditionError(
-        "the resolver was set up before, and does not ask the agent; first take that back with "
-        "`pharos setup -undo`");
+        "the resolver was set up earlier but does not forward queries to the agent; run `pharos "
+        "setup -undo` first");
   }
   ASSIGN_OR_RETURN(situation.kind, DetectResolver(situation.resolv_conf, FindPortHolder(kDnsPort)));
   ASSIGN_OR_RETURN(const ResolverPlan plan, PlanResolver(situation, ReadText));
-  out << "Resolver of this machine: " << plan.name << "\n\n";
+  out << "Detected resolver: " << plan.name << "\n\n";
   for (const FileChange& change : plan.files) ShowChange(change, out);
   out << "\n";
   if (!parsed.Has("yes")) {
-    out << "Nothing was changed. `pharos setup -yes` does it, and `pharos setup -undo` takes it "
-           "back.\n";
+    out << "Nothing was changed. Run `pharos setup -yes` to apply these changes; `pharos setup "
+           "-undo` reverts them.\n";
     return kExitOk;
   }
   if (geteuid() != 0)
-    return absl::PermissionDeniedError("-yes changes files of root; run it as root");
+    return absl::PermissionDeniedError("-yes modifies system files; run it as root");
   return Apply(plan, situation.domain, out);
 }
 
@@ -260,14 +263,14 @@ int RunSetup(Arguments arguments, const Streams& streams) {
     return RunSetupSecure(arguments.subspan(1), streams);
   }
   return RunApiCommand(
-      "Usage: pharos setup [options]\n\n  Makes this machine's resolver (systemd-resolved, "
-      "dnsmasq, "
-      "unbound, BIND, or /etc/resolv.conf alone) ask the agent for names of services. Shows what "
-      "it "
-      "would change; with -yes does it, tries it, and takes it back if it does not work. "
-      "`pharos setup secure` secures a cluster.",
-      {{"undo", "", "Make everything as it was before."}, {"yes", "", "Change it."}}, "FAILED",
-      arguments, streams, Run);
+      "Usage: pharos setup [options]\n\n"
+      "  Configures this machine's resolver (systemd-resolved, dnsmasq, unbound, BIND\n"
+      "  or plain /etc/resolv.conf) to forward service queries to the agent. By\n"
+      "  default, only shows the changes. With -yes, applies them, tests the result and\n"
+      "  reverts them if the test fails. To secure a cluster, see `pharos setup\n"
+      "  secure -h`.",
+      {{"undo", "", "Revert the changes made by setup."}, {"yes", "", "Apply the changes."}},
+      "FAILED", arguments, streams, Run);
 }
 
 }  // namespace pharos::agent

@@ -50,7 +50,7 @@ absl::StatusOr<int> Restore(const ApiClient& client, const ParsedFlags& parsed, 
 
 absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::ostream& out) {
   if (parsed.arguments.size() != 1) {
-    return absl::InvalidArgumentError("expected one argument: the file to look at");
+    return absl::InvalidArgumentError("expected one argument: the file to inspect");
   }
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
   ASSIGN_OR_RETURN(const std::string packed,
@@ -82,26 +82,25 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
 
 int RunSave(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos snapshot save [options] FILE\n\n  Writes the catalog to a file.", {},
-      "Error saving snapshot", arguments, streams, Save, Operands::kAnywhere);
+      "Usage: pharos snapshot save [options] FILE\n\n  Saves a snapshot of the catalog to FILE.",
+      {}, "Error saving snapshot", arguments, streams, Save, Operands::kAnywhere);
 }
 int RunRestore(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos snapshot restore [options] FILE\n\n  Puts the catalog of a file in the place "
-      "of "
-      "the present one.",
+      "Usage: pharos snapshot restore [options] FILE\n\n"
+      "  Replaces the current catalog with the snapshot in FILE.",
       {}, "Error restoring snapshot", arguments, streams, Restore, Operands::kAnywhere);
 }
 int RunInspect(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("Usage: pharos snapshot inspect FILE\n\n  Says what is in a file.",
-                       {kFormatFlag}, "Error inspecting snapshot", arguments, streams, Inspect,
-                       Operands::kAnywhere);
+  return RunApiCommand(
+      "Usage: pharos snapshot inspect FILE\n\n  Shows the metadata of a snapshot file.",
+      {kFormatFlag}, "Error inspecting snapshot", arguments, streams, Inspect, Operands::kAnywhere);
 }
 
 constexpr Command kSnapshotCommands[] = {
-    {"inspect", "Says what is in a snapshot", RunInspect},
-    {"restore", "Puts the catalog of a snapshot in the place of the present one", RunRestore},
-    {"save", "Writes a snapshot of the catalog", RunSave},
+    {"inspect", "Shows the metadata of a snapshot file", RunInspect},
+    {"restore", "Replaces the catalog with a snapshot", RunRestore},
+    {"save", "Saves a snapshot of the catalog", RunSave},
 };
 
 }  // namespace

@@ -83,7 +83,7 @@ void ShowCluster(const json& self, const json& leader, const json& members, std:
       lost.push_back(absl::StrCat(member.value("Name", ""), " at ", member.value("Addr", "")));
     }
   }
-  out << FormatProse({{"Leader: ", leads.empty() ? "none is known" : leads}});
+  out << FormatProse({{"Leader: ", leads.empty() ? "none known" : leads}});
   if (!state.empty()) {
     out << FormatProse(
         {{"Catalog:",
@@ -92,13 +92,13 @@ void ShowCluster(const json& self, const json& leader, const json& members, std:
   if (!why.empty()) {
     reasons.push_back(why);
   } else if (leads.empty()) {
-    reasons.emplace_back("no server leads");
+    reasons.emplace_back("no server leads the cluster");
   }
   if (!lost.empty()) {
-    out << FormatProse({{"Servers:", absl::StrFormat("%d of %d are alive; gone: %s", alive, servers,
+    out << FormatProse({{"Servers:", absl::StrFormat("%d of %d alive; down: %s", alive, servers,
                                                      absl::StrJoin(lost, ", "))}});
     if (leads.empty()) {
-      reasons.push_back(absl::StrFormat("servers that are gone: %s", absl::StrJoin(lost, ", ")));
+      reasons.push_back(absl::StrFormat("servers down: %s", absl::StrJoin(lost, ", ")));
     }
   }
   const std::string others = Statistic(self, "catalog", "other_clusters");
@@ -106,8 +106,8 @@ void ShowCluster(const json& self, const json& leader, const json& members, std:
   const bool in_pools = !Statistic(self, "serf_lan", "members").empty();
   if (in_pools && alive == 0) {
     reasons.emplace_back(
-        "no server is in this agent's gossip pool: look at encrypt, retry_join and the port "
-        "serf_lan");
+        "this agent's gossip pool contains no server: check encrypt, retry_join and "
+        "ports.serf_lan");
   }
 }
 
@@ -132,10 +132,10 @@ void ShowRecursors(const json& cache, std::ostream& out, Reasons& reasons) {
   }
   if (upstreams.empty()) return;
   out << FormatProse(
-      {{"Outside:",
-        absl::StrFormat("%d of %d recursors answer%s%s", upstreams.size() - down.size(),
+      {{"Forward:",
+        absl::StrFormat("%d of %d recursors responding%s%s", upstreams.size() - down.size(),
                         upstreams.size(), down.empty() ? "" : "; ", absl::StrJoin(down, ", "))}});
-  if (down.size() == upstreams.size()) reasons.emplace_back("no recursor answers");
+  if (down.size() == upstreams.size()) reasons.emplace_back("no recursor is responding");
 }
 
 absl::StatusOr<int> Show(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
@@ -169,14 +169,14 @@ absl::StatusOr<int> Show(const ApiClient& client, const ParsedFlags&, std::ostre
   // A server may be the first of its pool; a client has nobody to notice its end.
   const std::string join = statistics.value("serf_lan", json::object()).value("join_error", "");
   if (!config.value("Server", false) && !join.empty()) {
-    reasons.push_back("the agent is in no gossip pool: " + join);
+    reasons.push_back("the agent has not joined a gossip pool: " + join);
   }
   const std::string age = of_agent.value("last_sync_s", "never");
   int age_s = 0;
   const bool synced = absl::SimpleAtoi(age, &age_s);
   out << "Synced:   " << (synced ? absl::StrCat(age_s, " s ago") : "never") << "\n";
   if (!synced || age_s > kSyncAgeMaxS) {
-    reasons.emplace_back("the catalog has not been in step with this agent for long");
+    reasons.emplace_back("this agent has not synced with the catalog recently");
   }
   ShowChecks(checks, out, reasons);
   if (reasons.empty()) {
@@ -191,9 +191,10 @@ absl::StatusOr<int> Show(const ApiClient& client, const ParsedFlags&, std::ostre
 
 int RunStatus(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos status [options]\n\n  Says on one screen whether this node is healthy, and "
-      "why not. The exit status is 0 if it is.",
-      {}, "NOT healthy: the agent does not answer", arguments, streams, Show);
+      "Usage: pharos status [options]\n\n"
+      "  Summarizes the health of this node and lists any problems. The exit status is\n"
+      "  0 if the node is healthy.",
+      {}, "NOT healthy: cannot get the agent's status", arguments, streams, Show);
 }
 
 }  // namespace pharos::agent

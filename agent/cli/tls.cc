@@ -29,8 +29,9 @@ constexpr std::string_view kWarning =
     "    and all ACL tokens. Do not distribute them to production hosts\n"
     "    that are not server nodes. Store them as securely as CA keys.\n";
 
-constexpr Flag kDomain = {"domain", "string", "Domain of the cluster; consul unless given."};
-constexpr Flag kDatacenter = {"dc", "string", "Datacenter of the certificates; dc1 unless given."};
+constexpr Flag kDomain = {"domain", "string", "Domain of the cluster. Default: consul."};
+constexpr Flag kDatacenter = {"dc", "string",
+                              "Datacenter that the certificates are for. Default: dc1."};
 
 absl::StatusOr<int> ReadNumber(const ParsedFlags& parsed, std::string_view name, int otherwise,
                                int least) {
@@ -38,7 +39,7 @@ absl::StatusOr<int> ReadNumber(const ParsedFlags& parsed, std::string_view name,
   int number = otherwise;
   if (!text.empty() && (!absl::SimpleAtoi(text, &number) || number < least)) {
     return absl::InvalidArgumentError(
-        absl::StrFormat("-%s is \"%s\"; expected a number from %d", name, text, least));
+        absl::StrFormat("-%s is \"%s\"; expected an integer of at least %d", name, text, least));
   }
   return number;
 }
@@ -118,7 +119,8 @@ absl::Status SaveCertificate(const CertificateAndKey& authority, const Holder& h
         absl::StrFormat("%s-%s-%s-%d", holder.datacenter, holder.kind, holder.domain, number);
     if (!Exists(name + ".pem") && !Exists(name + "-key.pem")) return SaveKeyFile(name, pem, out);
   }
-  return absl::ResourceExhaustedError("no number is free for the file of another certificate");
+  return absl::ResourceExhaustedError(
+      "cannot name the certificate file: all sequence numbers are in use");
 }
 
 // Runs the body of a command whose errors are said as they are.
@@ -148,17 +150,18 @@ absl::Status DoAuthority(const ParsedFlags& parsed, std::ostream& out) {
 int RunCaCreate(Arguments arguments, const Streams& streams) {
   constexpr Flag kFlags[] = {
       {"additional-name-constraint", "value",
-       "A further domain that the CA may sign for, beside -name-constraint. Repeatable."},
-      {"cluster-id", "string", "Taken, and of no effect."},
+       "With -name-constraint, an additional domain that the CA may sign for. Repeatable."},
+      {"cluster-id", "string", "Accepted for compatibility; has no effect."},
       {"common-name", "string", "Common name of the CA."},
-      {"days", "int", "How many days the CA is valid for; 1825 unless given."},
+      {"days", "int", "Validity of the CA in days. Default: 1825."},
       kDomain,
       {"name-constraint", "",
-       "Let the CA sign for localhost, -domain and -additional-name-constraint alone."},
+       "Restrict the CA to localhost, -domain and any -additional-name-constraint."},
   };
   ParsedFlags parsed;
   const auto done = ReadCommandFlags(
-      "Usage: pharos tls ca create [options]\n\n  Makes a CA: DOMAIN-agent-ca.pem and its key.",
+      "Usage: pharos tls ca create [options]\n\n"
+      "  Creates a CA certificate, DOMAIN-agent-ca.pem, and its private key.",
       kFlags, arguments, streams, parsed);
   return done ? *done : Finish(DoAuthority(parsed, streams.out), streams);
 }
@@ -197,22 +200,23 @@ absl::Status DoCertificate(const ParsedFlags& parsed, const Streams& streams) {
 
 int RunCertCreate(Arguments arguments, const Streams& streams) {
   constexpr Flag kFlags[] = {
-      {"additional-dnsname", "value", "A further name of the holder. Repeatable."},
-      {"additional-ipaddress", "value", "A further address of the holder. Repeatable."},
-      {"ca", "file", "The CA; #DOMAIN#-agent-ca.pem unless given."},
-      {"cli", "", "For the command line."},
-      {"client", "", "For an agent that is no server."},
-      {"days", "int", "How many days the certificate is valid for; 365 unless given."},
+      {"additional-dnsname", "value", "Additional DNS name for the certificate. Repeatable."},
+      {"additional-ipaddress", "value", "Additional IP address for the certificate. Repeatable."},
+      {"ca", "file", "CA certificate file. Default: #DOMAIN#-agent-ca.pem."},
+      {"cli", "", "Create a certificate for the CLI."},
+      {"client", "", "Create a certificate for a client agent."},
+      {"days", "int", "Validity of the certificate in days. Default: 365."},
       kDatacenter,
       kDomain,
-      {"key", "file", "The key of the CA; #DOMAIN#-agent-ca-key.pem unless given."},
-      {"node", "name", "Name of the server's node, which gets a name of its own."},
-      {"server", "", "For a server."},
+      {"key", "file", "CA private key file. Default: #DOMAIN#-agent-ca-key.pem."},
+      {"node", "name", "With -server, add NAME.server.DC.DOMAIN to the certificate."},
+      {"server", "", "Create a certificate for a server."},
   };
   ParsedFlags parsed;
   const auto done = ReadCommandFlags(
-      "Usage: pharos tls cert create -server|-client|-cli [options]\n\n  Makes a key and a "
-      "certificate that the CA signs: DC-KIND-DOMAIN-NUMBER.pem and -key.pem.",
+      "Usage: pharos tls cert create -server|-client|-cli [options]\n\n"
+      "  Creates a certificate signed by the CA, DC-KIND-DOMAIN-NUMBER.pem, and its\n"
+      "  private key, DC-KIND-DOMAIN-NUMBER-key.pem.",
       kFlags, arguments, streams, parsed);
   return done ? *done : Finish(DoCertificate(parsed, streams), streams);
 }
@@ -221,11 +225,11 @@ int RunCertCreate(Arguments arguments, const Streams& streams) {
 std::string Advice(const Holder& holder) {
   return absl::StrFormat(
       "\n"
-      "Copy to /etc/pharos.d of each server:  %1$s.pem, and a pair %2$s-server-%3$s-*.pem\n"
-      "Copy to /etc/pharos.d of other agents: %1$s.pem, and a pair %2$s-client-%3$s-*.pem\n"
-      "Keep %1$s-key.pem elsewhere: who has it can make certificates.\n"
+      "Copy to /etc/pharos.d on each server: %1$s.pem and one pair of %2$s-server-%3$s-*.pem\n"
+      "Copy to /etc/pharos.d on each client: %1$s.pem and one pair of %2$s-client-%3$s-*.pem\n"
+      "Keep %1$s-key.pem somewhere safe: anyone who has it can issue certificates.\n"
       "\n"
-      "/etc/pharos.d/tls.hcl of a server (others: client in place of server):\n"
+      "/etc/pharos.d/tls.hcl for a server (on clients, use the client files):\n"
       "\n"
       "tls {\n"
       "  defaults {\n"
@@ -274,23 +278,24 @@ absl::Status DoAll(const ParsedFlags& parsed, std::ostream& out) {
 
 int RunCreate(Arguments arguments, const Streams& streams) {
   constexpr Flag kFlags[] = {
-      {"agents", "count", "How many certificates for agents that are no servers; 1 unless given."},
-      {"days", "int", "How many days the certificates are valid for; 365 unless given."},
+      {"agents", "count", "Number of client agent certificates. Default: 1."},
+      {"days", "int", "Validity of the certificates in days. Default: 365."},
       kDatacenter,
       kDomain,
-      {"servers", "count", "How many certificates for servers; 1 unless given."},
+      {"servers", "count", "Number of server certificates. Default: 1."},
   };
   ParsedFlags parsed;
   const auto done = ReadCommandFlags(
-      "Usage: pharos tls create [options]\n\n  Makes all that a cluster with TLS needs, here: a "
-      "CA, unless there is one, and certificates for servers, for other agents and for the "
-      "command line. Says where they go.",
+      "Usage: pharos tls create [options]\n\n"
+      "  Creates everything a cluster needs for TLS in the current directory: a CA\n"
+      "  (unless one exists) and certificates for servers, client agents and the CLI.\n"
+      "  Then prints where to install them.",
       kFlags, arguments, streams, parsed);
   return done ? *done : Finish(DoAll(parsed, streams.out), streams);
 }
 
-constexpr Command kCaCommands[] = {{"create", "Makes a CA", RunCaCreate}};
-constexpr Command kCertCommands[] = {{"create", "Makes a certificate", RunCertCreate}};
+constexpr Command kCaCommands[] = {{"create", "Creates a CA", RunCaCreate}};
+constexpr Command kCertCommands[] = {{"create", "Creates a certificate", RunCertCreate}};
 
 int RunCa(Arguments arguments, const Streams& streams) {
   return RunSubcommand("tls ca", kCaCommands, arguments, streams);
@@ -300,9 +305,9 @@ int RunCert(Arguments arguments, const Streams& streams) {
 }
 
 constexpr Command kTlsCommands[] = {
-    {"ca", "A CA of one's own, as with Consul", RunCa},
-    {"cert", "Certificates that it signs, as with Consul", RunCert},
-    {"create", "A CA and certificates for a whole cluster in one step", RunCreate},
+    {"ca", "Creates a certificate authority (CA)", RunCa},
+    {"cert", "Creates certificates signed by the CA", RunCert},
+    {"create", "Creates a CA and all certificates for a cluster in one step", RunCreate},
 };
 
 }  // namespace

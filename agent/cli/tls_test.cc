@@ -122,7 +122,7 @@ TEST_F(Tls, RefusesWhatMakesNoCertificate) {
       {{"cert", "create", "-server", "-additional-dnsname", "a,DNS:b"},
        "no name for a certificate"},
       {{"cert", "create", "-server", "-additional-ipaddress", "10.0.0"}, "no IP address"},
-      {{"cert", "create", "-server", "-days", "0"}, "expected a number from 1"},
+      {{"cert", "create", "-server", "-days", "0"}, "expected an integer of at least 1"},
       {{"ca", "create", "-domain", "a/b"}, "no name for a certificate"},
   };
   for (const auto& row : kRows) {

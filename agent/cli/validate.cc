@@ -10,7 +10,7 @@ namespace pharos::agent {
 namespace {
 
 constexpr Flag kFlags[] = {
-    {"config-format", "hcl|json", "Format of all files, whatever their endings."},
+    {"config-format", "hcl|json", "Format of all files, regardless of their extensions."},
     {"quiet", "", "Print nothing when the configuration is valid."},
 };
 
@@ -21,7 +21,8 @@ constexpr Flag kFlags[] = {
 int RunValidate(Arguments arguments, const Streams& streams) {
   ParsedFlags parsed;
   const auto done = ReadCommandFlags(
-      "Usage: pharos validate [options] FILE_OR_DIRECTORY...\n\n  Checks configuration files.",
+      "Usage: pharos validate [options] FILE_OR_DIRECTORY...\n\n"
+      "  Validates configuration files and directories.",
       kFlags, arguments, streams, parsed, Operands::kAnywhere);
   if (done) return *done;
   if (parsed.arguments.empty()) {

@@ -12,7 +12,7 @@ constexpr int kProtocolDefault = 2;
 constexpr int kProtocolMin = 2;
 constexpr int kProtocolMax = 3;
 
-constexpr Flag kVersionFlags[] = {{"format", "pretty|json", "Output format; pretty unless given."}};
+constexpr Flag kVersionFlags[] = {{"format", "pretty|json", "Output format. Default: pretty."}};
 
 std::string Pretty() {
   return absl::StrFormat(

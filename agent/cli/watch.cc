@@ -45,11 +45,11 @@ absl::StatusOr<Watched> ReadWatched(const ParsedFlags& parsed) {
   const std::string state(parsed.Last("state"));
   for (const auto& [option, of] : kOptionsOfTypes) {
     if (parsed.Last(option).empty() || of.find(type) != std::string_view::npos) continue;
-    return absl::InvalidArgumentError(
-        absl::StrFormat("-%s has no effect on a watch of type %s; it is for %s", option, type, of));
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "-%s has no effect on a watch of type %s; it applies only to %s", option, type, of));
   }
   if (!service.empty() && !state.empty()) {
-    return absl::InvalidArgumentError("expected one of -service and -state");
+    return absl::InvalidArgumentError("-service and -state cannot be used together");
   }
   Watched watched;
   if (const std::string filter(parsed.Last("filter")); !filter.empty()) {
@@ -64,7 +64,7 @@ absl::StatusOr<Watched> ReadWatched(const ParsedFlags& parsed) {
     }
     if (parsed.Has("passingonly")) watched.query.emplace_back("passing", "1");
   } else if (type == "service") {
-    return absl::InvalidArgumentError("a watch of type service needs -service");
+    return absl::InvalidArgumentError("a watch of type service requires -service");
   } else if (type == "checks" && !service.empty()) {
     watched.path = "health/checks/" + EncodePathPart(service);
   } else if (type == "checks") {
@@ -118,7 +118,7 @@ absl::StatusOr<int> Watch(const ApiClient& client, const ParsedFlags& parsed, st
     if (!status.ok()) {
       err << std::string(status.status().message()) << "\n";
     } else if (*status != kExitOk) {
-      err << "the command ended with status " << *status << "\n";
+      err << "the command exited with status " << *status << "\n";
     }
   }
 }
@@ -127,17 +127,18 @@ absl::StatusOr<int> Watch(const ApiClient& client, const ParsedFlags& parsed, st
 
 int RunWatch(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos watch [options] [COMMAND...]\n\n  Runs COMMAND at each change, with the new "
-      "state as JSON on its standard input and its index in CONSUL_INDEX. Without COMMAND it "
-      "prints the state once.",
-      {{"type", "type", "services, nodes, service, checks or event."},
-       {"service", "name", "The service."},
-       {"tag", "tag", "Only instances with the tag; may be repeated."},
-       {"passingonly", "", "Only instances that pass all checks."},
-       {"state", "state", "Only checks in the state."},
-       {"name", "name", "Only events of the name."},
-       {"filter", "expression", "Only what the expression fits."},
-       {"shell", "", "Run COMMAND by a shell; so unless =false."}},
+      "Usage: pharos watch [options] [COMMAND...]\n\n"
+      "  Runs COMMAND whenever the watched data changes, passing the new state as JSON\n"
+      "  on standard input and its index in CONSUL_INDEX. Without COMMAND, prints the\n"
+      "  current state once.",
+      {{"type", "type", "What to watch: services, nodes, service, checks or event."},
+       {"service", "name", "Service to watch."},
+       {"tag", "tag", "Watch only instances with this tag. Repeatable."},
+       {"passingonly", "", "Watch only instances whose checks are all passing."},
+       {"state", "state", "Watch only checks in this state."},
+       {"name", "name", "Watch only events with this name."},
+       {"filter", "expression", "Filter the results with this expression."},
+       {"shell", "", "Run COMMAND through a shell. Default: true."}},
       "Error watching", arguments, streams,
       [&streams](const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
         return Watch(client, parsed, out, streams.err);
