@@ -157,7 +157,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
     watches_ = std::make_unique<Watches>(local_->loop(), *http_);
     watches_->Set(config.watches);
   } else if (!config.watches.empty()) {
-    PHAROS_LOG(kWarn, "agent", "No watch is run: watches need the HTTP API, which is off");
+    PHAROS_LOG(kWarn, "agent", "Watches are disabled: they require the HTTP API, which is off");
   }
   return absl::OkStatus();
 }
@@ -165,7 +165,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
 void Agent::WatchListenAddresses() {
   const auto report = [this, config = loaded_.config] {
     const std::string absent = DescribeAbsentAddresses(config, network_.interfaces());
-    ReportTrouble("agent", "A listen address is not in use",
+    ReportTrouble("agent", "A listen address is unavailable",
                   absent.empty() ? absl::OkStatus() : absl::UnavailableError(absent),
                   LogLevel::kWarn);
   };
@@ -187,8 +187,8 @@ void Agent::WatchStanding() {
   if (out_of_standing_++ % kStandingTicks != 1) return;
   const auto say = [why](const std::string& cause) {
     PHAROS_LOG(kError, "agent",
-               "This node is not healthy, and DNS leaves out what is registered on it: %s%s%s", why,
-               cause.empty() ? "" : ". The last try to join the pool: ", cause);
+               "This node is unhealthy, so its services are excluded from DNS: %s%s%s", why,
+               cause.empty() ? "" : ". Last join attempt: ", cause);
   };
   if (gossip_ == nullptr) return say("");
   LoopMailbox::Post(to_gossip_, [pool = gossip_->lan(), say] {
@@ -443,23 +443,21 @@ void Agent::WaitForThreads() {
 void Agent::LogStarted() const {
   const acl::Policy policy = access_->policy();
   PHAROS_LOG(kInfo, "agent", "Access control is %s",
-             policy == acl::Policy::kOff
-                 ? "off: everybody who reaches this agent may read and write everything "
-                   "(docs/guides/security.md)"
-             : policy == acl::Policy::kDeny
-                 ? "on: nobody may do anything without a token that allows it"
-                 : "on: everybody may do what no policy denies, but for tokens and backups");
+             policy == acl::Policy::kOff ? "off: anyone who can reach this agent has full read and "
+                                           "write access (docs/guides/security.md)"
+             : policy == acl::Policy::kDeny ? "on: requests are denied unless a token allows them"
+                                            : "on: requests are allowed unless a policy denies "
+                                              "them, except for token management and snapshots");
   if (policy == acl::Policy::kDeny && access_->own_token(acl::OwnToken::kDns).empty()) {
-    PHAROS_LOG(
-        kWarn, "agent.dns",
-        "DNS answers no name of the catalog until this agent has a token: set acl.tokens.default, "
-        "or run pharos acl set-agent-token default");
+    PHAROS_LOG(kWarn, "agent.dns",
+               "DNS cannot resolve catalog names until this agent has a token: set "
+               "acl.tokens.default, or run pharos acl set-agent-token default");
   }
   const cluster::PeerTls& tls = role_->tls();
   if (loaded_.config.server && tls.verify_incoming && !tls.verify_server_hostname) {
-    PHAROS_LOG(
-        kWarn, "agent.tls",
-        "Any machine with a certificate of the CA can act as a server: set verify_server_hostname");
+    PHAROS_LOG(kWarn, "agent.tls",
+               "Any machine with a certificate from the CA can act as a server; set "
+               "verify_server_hostname");
   }
   for (const SocketAddress& address : dns_addresses()) {
     if (IsAbsentAddress(address.ip)) continue;
@@ -526,7 +524,7 @@ absl::Status Agent::Reload(const LoadedConfig& fresh) {
   }
   certificates_->Set(CertificatesOf(next));
   if (const auto need_restart = KeysThatNeedRestart(loaded_, fresh); !need_restart.empty()) {
-    PHAROS_LOG(kWarn, "agent", "Changes of these keys wait for a restart: %s",
+    PHAROS_LOG(kWarn, "agent", "Changes to these keys require a restart: %s",
                absl::StrJoin(need_restart, ", "));
   }
   loaded_ = std::move(reloaded);

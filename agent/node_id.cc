@@ -19,7 +19,7 @@ namespace {
 
 constexpr size_t kFileOctetsMax = 256;
 constexpr size_t kServerFileOctetsMax = 64 << 10;
-constexpr char kNotKept[] = "The id of this node is not kept";
+constexpr char kNotKept[] = "Cannot save the node ID";
 
 bool IsUuid(std::string_view text) {
   if (text.size() != 36) return false;
@@ -91,14 +91,14 @@ absl::StatusOr<std::string> LoadNodeId(const std::string& given, const std::stri
       id = IdOfLog(data_dir);
       const bool known = !id.empty();
       if (!known) id = NewUuid();
-      PHAROS_LOG(kWarn, "agent", "%s was damaged: it now holds %s, %s", path, id,
-                 known ? "as the Raft log here says" : "a new id");
+      PHAROS_LOG(kWarn, "agent", "%s was corrupt and now contains %s, %s", path, id,
+                 known ? "recovered from the local Raft log" : "a new ID");
     }
     if (id.empty() && !IsUuid(text)) {
-      return absl::DataLossError(absl::StrFormat(
-          "%s holds \"%s\"; expected the UUID of this node. Put it back, or remove the file for a "
-          "new one",
-          path, text.substr(0, 64)));
+      return absl::DataLossError(
+          absl::StrFormat("%s contains \"%s\"; expected this node's UUID. Restore it, or remove "
+                          "the file to generate a new one",
+                          path, text.substr(0, 64)));
     }
     if (id.empty() || id == text) return text;
   }

@@ -90,10 +90,11 @@ TEST_F(LoadNodeIdTest, RefusesAFileThatHoldsNoUuidAndLeavesIt) {
   };
   for (const auto& row : kRows) {
     Keep(row.file);
-    EXPECT_EQ(LoadNodeId("", data_dir_, "node").status(),
-              absl::DataLossError(data_dir_ + "/node-id holds " + row.shown +
-                                  "; expected the UUID of this node. Put it back, or remove the "
-                                  "file for a new one"));
+    EXPECT_EQ(
+        LoadNodeId("", data_dir_, "node").status(),
+        absl::DataLossError(
+            data_dir_ + "/node-id contains " + row.shown +
+            "; expected this node's UUID. Restore it, or remove the file to generate a new one"));
     EXPECT_EQ(Kept(), row.file);
   }
 }
@@ -131,8 +132,8 @@ TEST_F(LoadNodeIdTest, IsTheSameAgainWhereItCannotBeKept) {
   EXPECT_EQ(Load("", below_a_file), first);
   EXPECT_NE(*LoadNodeId("", below_a_file, "another"), first);
   EXPECT_EQ(Load(kGiven, below_a_file), kGiven);
-  EXPECT_THAT(Troubles(), testing::Contains(testing::Pair("The id of this node is not kept",
-                                                          HasSubstr(below_a_file))));
+  EXPECT_THAT(Troubles(),
+              testing::Contains(testing::Pair("Cannot save the node ID", HasSubstr(below_a_file))));
   Load("", data_dir_);
   Load(kGiven, data_dir_ + "/now");
 }

@@ -33,10 +33,10 @@ class UnreadableFiles {
     if (!tolerate_ || path.empty() || access(path.c_str(), R_OK) == 0) return false;
     const std::string reason = std::generic_category().message(errno);
     if (paths_.insert(path).second) {
-      warnings_.push_back(absl::StrFormat(
-          "warning: %s %s is not checked, as it cannot be read here (%s); the agent needs it on "
-          "its machine",
-          key, path, reason));
+      warnings_.push_back(
+          absl::StrFormat("warning: %s %s was not checked because it cannot be read here (%s); it "
+                          "must be readable on the agent's machine",
+                          key, path, reason));
     }
     path.clear();
     return true;

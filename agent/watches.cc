@@ -42,7 +42,7 @@ Answer AnswerOf(const http::Response& response) {
 // What is wrong with the answer of an endpoint that was told of a change; empty: nothing.
 std::string ProblemOf(const HttpReply& reply) {
   const bool accepted = reply.code >= 200 && reply.code < 300;
-  return accepted ? "" : absl::StrFormat("it answered %s", reply.status);
+  return accepted ? "" : absl::StrFormat("server returned %s", reply.status);
 }
 
 // A request of ours, which came on no connection. Shared by the API's thread, whose it is, and by
@@ -184,7 +184,7 @@ void Watches::Watch::CallCommand() {
       [this](int code) {
         PHAROS_LOG(kDebug, "agent.watch", "Watch handler output: path=%s output=%s",
                    definition_.path, command_->Output());
-        TakeEnd(code == 0 ? "" : absl::StrFormat("it ended with status %d", code));
+        TakeEnd(code == 0 ? "" : absl::StrFormat("exited with status %d", code));
       },
       input);
   if (!started.ok()) TakeEnd(std::string(started.message()));
@@ -204,7 +204,7 @@ void Watches::Watch::CallEndpoint() {
   timer_.Once(http.timeout, [this] {
     // A status is an answer, however slowly the body comes.
     const std::optional<HttpReply> reply = transfer_->SoFar();
-    TakeEnd(reply ? ProblemOf(*reply) : "it did not answer in time");
+    TakeEnd(reply ? ProblemOf(*reply) : "timed out");
   });
   state_.tls.ForgetChangedFiles();
   transfer_->Start(request, state_.tls, [this](const absl::StatusOr<HttpReply>& reply) {

@@ -73,7 +73,7 @@ std::string WebInterface::WhyText(const AskedNames::Row& row, const registry::Sn
   if (!question.tag.empty() && service->FindTag(question.tag) == nullptr) {
     return absl::StrFormat("no instance has the tag %s", question.tag);
   }
-  return absl::StrFormat("no instance of %d is healthy", service->instances.size());
+  return absl::StrFormat("0 of %d instances are healthy", service->instances.size());
 }
 
 std::string WebInterface::NamesJson(bool failures, JsonWriter json) {

@@ -70,8 +70,8 @@ constexpr std::chrono::seconds kRefusedAtHome(5);
 
 grpc::Status InForkedChild() {
   return grpc::Status(grpc::StatusCode::FAILED_PRECONDITION,
-                      "this process was forked from the one that registered; expected to be asked "
-                      "there, or a registration that is made after the fork");
+                      "this process was forked from the one that registered; use the registration "
+                      "in that process, or register after the fork");
 }
 
 }  // namespace
@@ -115,7 +115,7 @@ class Registration::Impl {
     if (!final_.ok()) return final_;
     if (done) return std::exchange(refused_, grpc::Status::OK);
     return grpc::Status(grpc::StatusCode::DEADLINE_EXCEEDED,
-                        last_.ok() ? "no agent has answered yet" : last_.error_message());
+                        last_.ok() ? "no agent has responded yet" : last_.error_message());
   }
 
   bool is_here() const { return origin_.is_here(); }

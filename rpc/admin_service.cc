@@ -70,7 +70,7 @@ void AdminService::FillMembers(const http::Access& access,
   const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
   source_.leader([answer, response](const std::string& leader) {
     if (leader.empty()) {
-      answer->Fail(absl::UnavailableError("no server leads at present; try again"));
+      answer->Fail(absl::UnavailableError("no cluster leader; try again"));
     } else {
       answer->Answer([&] { response->set_address(leader); });
     }

@@ -28,14 +28,14 @@ absl::StatusOr<Message> Parse(const ::grpc::ByteBuffer& octets) {
   ::grpc::ByteBuffer copy = octets;  // Shares them; parsing uses it up.
   if (!::grpc::SerializationTraits<Message>::Deserialize(&copy, &message).ok()) {
     return absl::InvalidArgumentError(
-        absl::StrFormat("the request is no %s", Message::descriptor()->full_name()));
+        absl::StrFormat("the request is not a valid %s", Message::descriptor()->full_name()));
   }
   return message;
 }
 
 absl::Status CheckPrefix(const std::string& prefix) {
   FieldProblems problems;
-  if (prefix.size() > kPrefixOctetsMax) problems.Add("prefix", prefix, "at most 512 octets");
+  if (prefix.size() > kPrefixOctetsMax) problems.Add("prefix", prefix, "at most 512 bytes");
   return problems.status();
 }
 

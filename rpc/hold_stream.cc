@@ -22,7 +22,7 @@ HoldStream* HoldStream::Start(const Context& context, absl::StatusOr<SharedAcces
   });
   if (stream->count_.too_many()) {
     stream->Post([](HoldStream& self) {
-      self.End(WithRetry(absl::ResourceExhaustedError("too many streams are open at this agent"),
+      self.End(WithRetry(absl::ResourceExhaustedError("too many open streams on this agent"),
                          absl::Seconds(1)));
     });
   } else {
@@ -55,14 +55,14 @@ void HoldStream::OnWriteDone(bool ok) {
   Post([ok](HoldStream& self) {
     self.writing_ = false;
     if (self.finished_) return self.Finish(self.end_);
-    if (!ok) return self.End(absl::CancelledError("the holder is gone"));
+    if (!ok) return self.End(absl::CancelledError("lease holder disconnected"));
     if (self.released_) return self.End(absl::OkStatus());
     self.StartRead(&self.request_);
   });
 }
 
 void HoldStream::OnCancel() {
-  Post([](HoldStream& self) { self.End(absl::CancelledError("the holder is gone")); });
+  Post([](HoldStream& self) { self.End(absl::CancelledError("lease holder disconnected")); });
 }
 
 void HoldStream::OnDone() {
@@ -81,8 +81,8 @@ void HoldStream::Take() {
   if (opens != !session_) {
     ++context_.counters.invalid;
     return End(absl::InvalidArgumentError(
-        opens ? "open is sent a second time; expected it once, first"
-              : "the first message is not open; expected it before all others"));
+        opens ? "open was sent twice; expected it only as the first message"
+              : "expected open as the first message"));
   }
   if (const absl::Status valid = Validate(request_); !valid.ok()) {
     ++context_.counters.invalid;
@@ -198,9 +198,10 @@ void HoldStream::Write() {
 void HoldStream::End(const absl::Status& status) {
   if (finished_) return;
   finished_ = true;
-  end_ = ToGrpcStatus(context_.stopping
-                          ? absl::UnavailableError("the agent is stopping; try again, or elsewhere")
-                          : status);
+  end_ = ToGrpcStatus(
+      context_.stopping
+          ? absl::UnavailableError("the agent is shutting down; retry or use another agent")
+          : status);
   if (!context_.stopping && session_ && !released_) {
     ++context_.counters.lost_streams;
     context_.registrar.Lost(*session_);

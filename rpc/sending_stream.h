@@ -40,12 +40,12 @@ class SendingStream : public Reactor,
     Post([ok](SendingStream& self) {
       self.sending_ = false;
       if (self.finished_) return self.Finish(self.end_);
-      if (!ok) return self.End(absl::CancelledError("the client is gone"));
+      if (!ok) return self.End(absl::CancelledError("client disconnected"));
       self.SendNext();
     });
   }
   void OnCancel() override {
-    Post([](SendingStream& self) { self.End(absl::CancelledError("the client is gone")); });
+    Post([](SendingStream& self) { self.End(absl::CancelledError("client disconnected")); });
   }
   void OnDone() override {
     std::shared_ptr<SendingStream> self = std::move(self_);
@@ -53,7 +53,7 @@ class SendingStream : public Reactor,
                       [self = std::move(self)] { self->context_.streams.Remove(self.get()); });
   }
   void Stop() override {
-    End(absl::UnavailableError("the agent is stopping; try again, or elsewhere"));
+    End(absl::UnavailableError("the agent is shutting down; retry or use another agent"));
   }
   void OnAccessChanged(const absl::Status& why) override { End(why); }
   void CheckProgress(uint64_t now_ns) override {
@@ -123,7 +123,7 @@ class SendingStream : public Reactor,
     if (finished_) return;
     if (context_.stopping) return Stop();
     if (count_.too_many()) {
-      return End(WithRetry(absl::ResourceExhaustedError("too many streams are open at this agent"),
+      return End(WithRetry(absl::ResourceExhaustedError("too many open streams on this agent"),
                            absl::Seconds(1)));
     }
     Opened();

@@ -88,7 +88,7 @@ absl::StatusOr<Socket> Bind(const std::string& address, const http::UnixSocketOp
       OpenListeningSocket(Transport::kTcp, parsed, false, AbsentAddress::kAccept);
   if (bound.ok()) return bound;
   return absl::UnavailableError(absl::StrFormat(
-      "cannot listen on tcp %s for gRPC: the port is in use, or needs a permission", address));
+      "cannot listen on tcp %s for gRPC: the port is in use, or permission was denied", address));
 }
 
 uint64_t NewEpoch() {
@@ -102,7 +102,8 @@ absl::Status CheckTls(const ServerOptions& options) {
   if (options.tls_addresses.empty()) return absl::OkStatus();
   if (options.verify_clients && !options.tls.has_authorities()) {
     return absl::InvalidArgumentError(
-        "tls.grpc.verify_incoming is set but ca_file is not; expected a CA that signs clients");
+        "tls.grpc.verify_incoming is set but ca_file is not; expected the CA that signs client "
+        "certificates");
   }
   return CheckTlsFiles(options.tls);
 }

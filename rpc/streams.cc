@@ -20,7 +20,8 @@ void Streams::CheckAccess(const registry::Snapshot& catalog) {
       if (!current.ok()) {
         found->second = current.status();
       } else if (!*current) {
-        found->second = absl::UnavailableError("what the token may see has changed; ask again");
+        found->second =
+            absl::UnavailableError("the token's permissions have changed; retry the request");
       }
     }
     if (!found->second.ok()) stream->OnAccessChanged(found->second);

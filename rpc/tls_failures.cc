@@ -103,9 +103,7 @@ void LogTlsFailure(std::string_view line) {
   if (!reason) return;
   const std::string peer = NewestPeer();
   if (!failures.IsNews(peer, *reason, uv_hrtime())) return;
-  PHAROS_LOG(kWarn, "grpc",
-             "A TLS connection was refused, by us or by the other side: peer=%s reason=%s", peer,
-             *reason);
+  PHAROS_LOG(kWarn, "grpc", "TLS handshake failed: peer=%s reason=%s", peer, *reason);
 }
 
 // What gRPC has to say is mostly about what others did wrong, as often as they like.

@@ -31,7 +31,7 @@ class UnaryCall final : public ::grpc::ServerUnaryReactor {
     if (!answered_.exchange(true)) Finish(ToGrpcStatus(status));
   }
 
-  void OnCancel() override { Fail(absl::CancelledError("the client has given up")); }
+  void OnCancel() override { Fail(absl::CancelledError("the client canceled the request")); }
   void OnDone() override { self_.reset(); }
 
  private:

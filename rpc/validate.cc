@@ -46,7 +46,7 @@ bool IsAddress(std::string_view text) {
   return text.size() <= registry::kNameBytesMax && !(ip && ip->IsUnspecified());
 }
 
-std::string Octets(size_t count) { return absl::StrFormat("%d octets", count); }
+std::string Octets(size_t count) { return absl::StrFormat("%d bytes", count); }
 
 // Puts `field` behind the path of the message that has it.
 class Fields {
@@ -60,7 +60,7 @@ class Fields {
   }
   void CheckLength(std::string_view field, std::string_view given, size_t octets_max) const {
     Check(given.size() <= octets_max, field, Octets(given.size()),
-          absl::StrFormat("at most %d octets", octets_max));
+          absl::StrFormat("at most %d bytes", octets_max));
   }
 
  private:
@@ -104,7 +104,7 @@ void CheckMeta(const Fields& fields, const google::protobuf::Map<std::string, st
     fields.Check(IsMetaKey(key), "meta", key,
                  "keys of 1 to 128 letters, digits, `-` and `_`, not beginning with `consul-`");
     fields.Check(value.size() <= kTextOctetsMax, absl::StrFormat("meta[\"%s\"]", Excerpt(key)),
-                 Octets(value.size()), absl::StrFormat("at most %d octets", kTextOctetsMax));
+                 Octets(value.size()), absl::StrFormat("at most %d bytes", kTextOctetsMax));
   }
 }
 
@@ -144,7 +144,7 @@ absl::Status CheckOpen(const discovery::v1::HoldOpen& open) {
   if (open.instances_size() > kInstancesPerLeaseMax) {
     return WithReason(
         absl::ResourceExhaustedError(absl::StrFormat(
-            "open.instances has %d instances; expected at most %d. Several leases may hold more",
+            "open.instances has %d instances; expected at most %d. Use several leases for more",
             open.instances_size(), kInstancesPerLeaseMax)),
         "LEASE_TOO_LARGE");
   }
@@ -159,7 +159,7 @@ absl::Status CheckOpen(const discovery::v1::HoldOpen& open) {
     const Fields its_fields(problems, absl::StrFormat("open.instances[%d].", i));
     CheckInstance(instance, its_fields);
     its_fields.Check(ids.insert(IdOf(instance)).second, "id", IdOf(instance),
-                     "each id once in a lease");
+                     "IDs that are unique within the lease");
   }
   return problems.status();
 }
@@ -212,7 +212,7 @@ absl::Status Validate(const discovery::v1::HoldRequest& request) {
     case HoldRequest::kRelease:
       break;
     case HoldRequest::REQUEST_NOT_SET:
-      problems.Add("request", "", "one of open, register, deregister, health and release");
+      problems.Add("request", "", "one of open, register, deregister, health or release");
       break;
   }
   return problems.status();
@@ -222,10 +222,10 @@ absl::Status Validate(const discovery::v1::Selector& selector) {
   FieldProblems problems;
   const Fields fields(problems, "selector.");
   fields.Check(!selector.service().empty() && selector.service().size() <= kTextOctetsMax,
-               "service", selector.service(), absl::StrFormat("1 to %d octets", kTextOctetsMax));
+               "service", selector.service(), absl::StrFormat("1 to %d bytes", kTextOctetsMax));
   CheckTags(fields, selector.tags());
   fields.Check(discovery::v1::Include_IsValid(selector.include()), "include",
-               absl::StrCat(static_cast<int>(selector.include())), "a value of Include");
+               absl::StrCat(static_cast<int>(selector.include())), "a valid Include value");
   fields.CheckLength("datacenter", selector.datacenter(), kTextOctetsMax);
   return problems.status();
 }

@@ -23,7 +23,7 @@ absl::Status Watches::Follow(WatchStream& stream, const std::string& key,
   if (found == views_.end()) {
     if (views_.size() >= kViewsMax) {
       return WithRetry(absl::ResourceExhaustedError(
-                           "too many different sets are watched at this agent; try another"),
+                           "too many distinct watches on this agent; try another agent"),
                        absl::Seconds(60));
     }
     auto followed = std::make_unique<Followed>();
@@ -126,9 +126,8 @@ WatchStream* WatchStream::Start(const Context& context, Watches& watches,
     if (self.finished_) return;
     if (self.context_.stopping) return self.Stop();
     if (self.count_.too_many()) {
-      return self.End(
-          WithRetry(absl::ResourceExhaustedError("too many streams are open at this agent"),
-                    absl::Seconds(1)));
+      return self.End(WithRetry(absl::ResourceExhaustedError("too many open streams on this agent"),
+                                absl::Seconds(1)));
     }
     const absl::Status begun = begin(self);
     if (!begun.ok()) self.End(begun);
@@ -167,7 +166,7 @@ void WatchStream::OnWriteDone(bool ok) {
   Post([ok](WatchStream& self) {
     self.sending_ = false;
     if (self.finished_) return;
-    if (!ok) return self.End(absl::CancelledError("the client is gone"));
+    if (!ok) return self.End(absl::CancelledError("client disconnected"));
     if (self.parts_.empty()) return self.watches_.SendNext(self);
     const ::grpc::ByteBuffer next = self.parts_.front();
     self.parts_.pop_front();
@@ -176,7 +175,7 @@ void WatchStream::OnWriteDone(bool ok) {
 }
 
 void WatchStream::OnCancel() {
-  Post([](WatchStream& self) { self.End(absl::CancelledError("the client is gone")); });
+  Post([](WatchStream& self) { self.End(absl::CancelledError("client disconnected")); });
 }
 
 void WatchStream::OnDone() {
@@ -186,7 +185,7 @@ void WatchStream::OnDone() {
 }
 
 void WatchStream::Stop() {
-  End(absl::UnavailableError("the agent is stopping; try again, or elsewhere"));
+  End(absl::UnavailableError("the agent is shutting down; retry or use another agent"));
 }
 
 void WatchStream::CheckProgress(uint64_t now_ns) {

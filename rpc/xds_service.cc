@@ -68,7 +68,7 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
     ++this->context().counters.xds_nacks;
     // One line a stream: a client may refuse as often as it likes.
     if (std::exchange(refused_, true)) return;
-    PHAROS_LOG(kWarn, "grpc", "An xDS client refused what it was sent: type=%s error=%s",
+    PHAROS_LOG(kWarn, "grpc", "An xDS client rejected an update: type=%s error=%s",
                Excerpt(refusal.type_url), Excerpt(refusal.message));
   }
 

@@ -10,15 +10,15 @@ namespace pharos::rpc {
 namespace {
 
 absl::Status UnknownType(const std::string& type_url) {
-  return absl::InvalidArgumentError(absl::StrFormat(
-      "type_url is \"%s\"; expected that of a Listener, RouteConfiguration, Cluster "
-      "or ClusterLoadAssignment (v3)",
-      Excerpt(type_url)));
+  return absl::InvalidArgumentError(
+      absl::StrFormat("type_url is \"%s\"; expected the type URL of a Listener, "
+                      "RouteConfiguration, Cluster or ClusterLoadAssignment (v3)",
+                      Excerpt(type_url)));
 }
 
 absl::Status TooMany(size_t count) {
   return absl::ResourceExhaustedError(absl::StrFormat(
-      "%d resources of a type are asked for; expected at most %d", count, kXdsNamesMax));
+      "%d resources of one type requested; expected at most %d", count, kXdsNamesMax));
 }
 
 // The names in `versions` whose service is one of these.

@@ -89,7 +89,7 @@ void AclReplication::Look() {
   pause_ = 0;
   const std::string token = access_.own_token(acl::OwnToken::kReplication);
   if (token.empty()) {
-    return Fail("there is no token for it; expected acl.tokens.replication, with acl = \"read\"");
+    return Fail("no replication token is set; expected acl.tokens.replication with acl = \"read\"");
   }
   peer::v1::HttpRequest request;
   request.set_datacenter(options_.primary);
@@ -113,7 +113,7 @@ void AclReplication::OnCopy(absl::StatusOr<peer::v1::HttpResponse> response) {
   asking_ = false;
   const absl::Status taken = response.ok() ? Take(*response) : response.status();
   if (!taken.ok()) return Fail(std::string(taken.message()));
-  ReportTrouble("agent.server", "Access control is not copied from the primary datacenter",
+  ReportTrouble("agent.server", "ACL replication from the primary datacenter is failing",
                 absl::OkStatus());
   {
     const std::lock_guard lock(mutex_);
@@ -125,14 +125,14 @@ void AclReplication::OnCopy(absl::StatusOr<peer::v1::HttpResponse> response) {
 
 absl::Status AclReplication::Take(const peer::v1::HttpResponse& response) {
   if (response.status() != 200) {
-    return absl::UnavailableError(
-        absl::StrFormat("%s answers %d: %s", options_.primary, response.status(), response.body()));
+    return absl::UnavailableError(absl::StrFormat("%s returned status %d: %s", options_.primary,
+                                                  response.status(), response.body()));
   }
   uint64_t index = 0;
   for (const peer::v1::HttpPair& header : response.headers()) {
     if (absl::EqualsIgnoreCase(header.name(), kAclIndexHeader) &&
         !absl::SimpleAtoi(header.value(), &index)) {
-      return absl::InternalError("the primary datacenter gives no index");
+      return absl::InternalError("the primary datacenter returned no index");
     }
   }
   // Nothing has changed since, or this server has not heard of it yet. One that stays behind is
@@ -142,7 +142,7 @@ absl::Status AclReplication::Take(const peer::v1::HttpResponse& response) {
   older_ = 0;
   catalog::v1::ImageChunk copy;
   if (!copy.ParseFromString(response.body())) {
-    return absl::InternalError("what the primary datacenter tells cannot be read");
+    return absl::InternalError("cannot parse the response from the primary datacenter");
   }
   copy_ = std::move(copy);
   index_ = index;
@@ -183,7 +183,7 @@ void AclReplication::MakeChanges() {
 
 void AclReplication::Fail(const std::string& why) {
   pause_ = kPauseAfterFailure;
-  ReportTrouble("agent.server", "Access control is not copied from the primary datacenter",
+  ReportTrouble("agent.server", "ACL replication from the primary datacenter is failing",
                 absl::UnavailableError(why));
   const std::lock_guard lock(mutex_);
   status_.running = false;

@@ -66,7 +66,7 @@ Tokens ReadStoredTokens(const Config& config) {
       text.ok() ? nlohmann::json::parse(*text, nullptr, false) : nlohmann::json();
   if (!kept.is_object()) {
     PHAROS_LOG(kError, "agent",
-               "The tokens in %s cannot be read: those of the configuration are used",
+               "Cannot read the tokens in %s; using the tokens from the configuration",
                PathIn(config.data_dir));
     return {};
   }
@@ -87,9 +87,10 @@ absl::Status StoreTokens(const Config& config, const Tokens& tokens) {
 }
 
 void WarnOfStoredToken(const Config& config, OwnToken token) {
-  PHAROS_LOG(kWarn, "agent",
-             "acl.tokens.%s is not used: the token that was set by request, in %s, comes first",
-             NameOf(token), PathIn(config.data_dir));
+  PHAROS_LOG(
+      kWarn, "agent",
+      "acl.tokens.%s is ignored: the token set through the API, stored in %s, takes precedence",
+      NameOf(token), PathIn(config.data_dir));
 }
 
 }  // namespace
@@ -126,7 +127,7 @@ void TakeOwnTokens(const Config& config, acl::AccessControl& access) {
   }
   if (stored.size() == count) return;
   if (const absl::Status written = StoreTokens(config, stored); !written.ok()) {
-    PHAROS_LOG(kWarn, "agent", "The stored tokens cannot be updated: %s", written.message());
+    PHAROS_LOG(kWarn, "agent", "Cannot update the stored tokens: %s", written.message());
   }
 }
 

@@ -24,7 +24,7 @@ void LoadServersPolicy(const std::string& data_dir, acl::AccessControl& access) 
   if (!policy) {
     PHAROS_LOG(
         kWarn, "agent",
-        "%s cannot be read; expected allow or deny. ACLs deny by default until a server is reached",
+        "Cannot read %s; expected allow or deny. ACLs deny by default until a server is reached",
         path);
   }
   access.SetServersPolicy(policy.value_or(acl::Policy::kDeny));
@@ -35,8 +35,7 @@ void TakeServersPolicy(acl::Policy policy, const std::string& data_dir,
   const acl::Policy before = access.policy();
   access.SetServersPolicy(policy);
   if (access.policy() != before) {
-    PHAROS_LOG(kWarn, "agent",
-               "This agent follows the ACL policy of its servers: policy=%s before=%s",
+    PHAROS_LOG(kWarn, "agent", "Using the servers' ACL policy: policy=%s before=%s",
                acl::PolicyWord(access.policy()), acl::PolicyWord(before));
   }
   if (data_dir.empty()) return;
@@ -49,7 +48,7 @@ void TakeServersPolicy(acl::Policy policy, const std::string& data_dir,
   } else if (stored.value_or("") != text) {
     written = ReplaceFile(path, text);
   }
-  ReportTrouble("agent", "The ACL policy of the servers is not stored for the next start", written);
+  ReportTrouble("agent", "Cannot save the servers' ACL policy for the next start", written);
 }
 
 }  // namespace pharos::agent

@@ -60,8 +60,8 @@ void TokenKeeper::MakeFirst(const acl::State& state) {
   if (std::ranges::count(state.deleted_digests(), digest) > 0) {
     if (std::exchange(told_deleted_, true)) return;
     PHAROS_LOG(kWarn, "agent.server",
-               "The token in acl.tokens.initial_management was deleted, and is not created again: "
-               "remove the key, or give it a new secret");
+               "The token in acl.tokens.initial_management was deleted and will not be recreated; "
+               "remove the key or set a new secret");
     return;
   }
   acl::v1::Change change;
@@ -71,7 +71,7 @@ void TokenKeeper::MakeFirst(const acl::State& state) {
   token.set_secret(initial_management_);
   token.set_description("Initial Management Token");
   token.set_created_unix_ms(absl::ToUnixMillis(clock_.Now()));
-  Propose(catalog_, std::move(change), "The first token is not made yet");
+  Propose(catalog_, std::move(change), "Cannot create the initial management token yet");
 }
 
 void TokenKeeper::RemoveExpired(const acl::State& state) {
@@ -88,7 +88,7 @@ void TokenKeeper::RemoveExpired(const acl::State& state) {
     next_expiry_ = now;  // Until it is gone.
     acl::v1::Change change;
     change.mutable_delete_token()->set_id(token->definition.accessor_id());
-    Propose(catalog_, std::move(change), "An expired token is not removed yet");
+    Propose(catalog_, std::move(change), "Cannot remove an expired token yet");
   }
 }
 

@@ -104,10 +104,10 @@ absl::Status ReadTemplatedPolicy(const json& value, acl::v1::TemplatedPolicy& po
         absl::StrFormat("no such ACL templated policy with Name \"%s\"", word));
   }
   if (named && !IsIdentityName(policy.name())) {
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "templated policy \"%s\" needs a Name of lower-case letters, digits, '-' and '_'; it is "
-        "\"%s\"",
-        word, policy.name()));
+    return absl::FailedPreconditionError(
+        absl::StrFormat("templated policy \"%s\" requires a Name of lowercase letters, digits, '-' "
+                        "and '_'; got \"%s\"",
+                        word, policy.name()));
   }
   return absl::OkStatus();
 }
@@ -312,7 +312,8 @@ void WriteTokenMembers(const acl::State& state, const acl::TokenRecord& token, S
 
 absl::Status CheckId(const std::string& id) {
   if (IsAccessorId(id)) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrFormat("\"%s\" is no id; expected a UUID", id));
+  return absl::InvalidArgumentError(
+      absl::StrFormat("\"%s\" is not a valid ID; expected a UUID", id));
 }
 
 absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body) {

@@ -31,10 +31,10 @@ absl::StatusOr<RightAsked> ReadRightAsked(const nlohmann::json& value, const htt
   const auto resource = acl::ParseResource(question.resource);
   const auto level = acl::ParseLevel(question.access);
   if (!resource || !level || *level == acl::Level::kDeny) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "Bad request: Resource is \"%s\" and Access \"%s\"; expected a resource of policies, and "
-        "read, list or write",
-        question.resource.substr(0, 64), question.access.substr(0, 64)));
+    return absl::InvalidArgumentError(
+        absl::StrFormat("Bad request: Resource is \"%s\" and Access is \"%s\"; expected an ACL "
+                        "resource type and read, list or write",
+                        question.resource.substr(0, 64), question.access.substr(0, 64)));
   }
   question.allowed = access.May(*resource, *level, question.segment);
   return question;
@@ -43,8 +43,8 @@ absl::StatusOr<RightAsked> ReadRightAsked(const nlohmann::json& value, const htt
 absl::StatusOr<std::vector<RightAsked>> ReadRightsAsked(const http::Exchange& exchange) {
   ASSIGN_OR_RETURN(const nlohmann::json body, http::ParseJsonBody(exchange.request().body));
   if (!body.is_array() || body.size() > kRightsAskedMax) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("Bad request: expected a list of at most %d questions", kRightsAskedMax));
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "Bad request: expected a list of at most %d authorization requests", kRightsAskedMax));
   }
   std::vector<RightAsked> questions;
   for (const nlohmann::json& each : body) {

@@ -62,7 +62,7 @@ absl::StatusOr<Asked> ReadAsked(const http::Request& request) {
   asked.name = request.Parameter("name").value_or("");
   if (asked.name.empty()) {
     return absl::InvalidArgumentError(
-        "name is missing; expected ?name=NAME, and perhaps &type=TYPE");
+        "name is missing; expected ?name=NAME and optionally &type=TYPE");
   }
   asked.type = request.Parameter("type").value_or("");
   const std::string_view transport = request.Parameter("transport").value_or("udp");
@@ -74,8 +74,9 @@ absl::StatusOr<Asked> ReadAsked(const http::Request& request) {
   if (const auto edns = request.Parameter("edns")) {
     if (!absl::SimpleAtoi(absl::string_view(edns->data(), edns->size()), &asked.edns_octets) ||
         asked.edns_octets > kUdpOctetsMax) {
-      return absl::InvalidArgumentError(absl::StrFormat(
-          "edns is \"%s\"; expected the octets of a UDP reply, 0 to 65535", edns->substr(0, 32)));
+      return absl::InvalidArgumentError(
+          absl::StrFormat("edns is \"%s\"; expected a UDP payload size from 0 to 65535 bytes",
+                          edns->substr(0, 32)));
     }
   }
   if (const auto client = request.Parameter("client")) {
@@ -118,7 +119,7 @@ std::string DownText(const dns::Name& name, const DnsConfig& config, const Upstr
     down.push_back(absl::StrFormat("%s is %s", found->first, found->second));
   }
   if (down.empty()) return {};
-  return (down.size() == asked->size() ? "; none of them answers: " : ": ") +
+  return (down.size() == asked->size() ? "; none is responding: " : ": ") +
          absl::StrJoin(down, ", ");
 }
 
@@ -126,13 +127,13 @@ std::string DownText(const dns::Name& name, const DnsConfig& config, const Upstr
 std::string ForwardingText(const Asked& asked, const dns::Query& query,
                            const dns::AnswerConfig& config, const std::string& down) {
   if (!config.MayRecurse(asked.client)) {
-    return absl::StrFormat("REFUSED: %s is on no network of dns_config.allow_recursion",
+    return absl::StrFormat("REFUSED: %s is not in dns_config.allow_recursion",
                            asked.client.ToString());
   }
   const std::string_view whom = config.forward_zones.Find(query.qname) != nullptr
-                                    ? "the servers of its forward zone are asked"
-                                    : "the recursors are asked";
-  return absl::StrFormat("%s, unless the cache has the answer%s", whom, down);
+                                    ? "forwarded to the servers of its forward zone"
+                                    : "forwarded to the recursors";
+  return absl::StrFormat("%s, unless the answer is cached%s", whom, down);
 }
 
 using DownOf = std::function<std::string(const dns::Name& name)>;
@@ -144,8 +145,9 @@ void TellOutcome(const dns::Handled& handled, const Asked& asked, const dns::Que
     explanation.Add("reply", ForwardingText(asked, query, config, down_of(query.qname)));
   }
   for (const dns::UpstreamQuestion& needed : handled.needed) {
-    explanation.Add("chain", absl::StrFormat("the recursors are asked for %s before the answer%s",
-                                             needed.qname.ToText(), down_of(needed.qname)));
+    explanation.Add("chain",
+                    absl::StrFormat("%s is resolved through the recursors before responding%s",
+                                    needed.qname.ToText(), down_of(needed.qname)));
   }
 }
 
@@ -185,7 +187,7 @@ void TellCatalog(const CatalogState& catalog, const std::vector<std::string>& lo
                               : absl::StrFormat(", %d s old", absl::ToInt64Seconds(catalog.age));
   explanation.Add("catalog", absl::StrFormat("%s%s: %s", catalog.word, age, catalog.why));
   if (!lost.empty()) {
-    explanation.Add("servers", absl::StrFormat("gone: %s", absl::StrJoin(lost, ", ")));
+    explanation.Add("servers", absl::StrFormat("failed: %s", absl::StrJoin(lost, ", ")));
   }
 }
 
@@ -225,7 +227,7 @@ std::vector<dns::Explanation::Step> StepsFor(const http::Access& asker,
   }
   if (has_cut) {
     steps.push_back({"access",
-                     "some steps are left out: your token needs service:read and node:read, and "
+                     "some steps are hidden: your token needs service:read and node:read, plus "
                      "query:read for a prepared query"});
   }
   return steps;
@@ -235,14 +237,13 @@ std::vector<dns::Explanation::Step> StepsFor(const http::Access& asker,
 void TellHidden(const dns::NameQuestion& question, const registry::Snapshot& catalog,
                 const http::Access& asker, const acl::Authorizer& questions,
                 dns::Explanation& explanation) {
-  constexpr std::string_view kToken =
-      "the agent's token for questions (acl.tokens.dns, or default)";
+  constexpr std::string_view kToken = "the agent's DNS token (acl.tokens.dns, or default)";
   const registry::NodeEntry* const node =
       question.form == dns::NameForm::kNode ? catalog.FindNode(question.name) : nullptr;
   if (node != nullptr && asker.May(acl::Resource::kNode, acl::Level::kRead, node->node->name) &&
       !questions.May(acl::Resource::kNode, acl::Level::kRead, node->node->name)) {
     explanation.Add("access",
-                    absl::StrFormat("there is such a node, and %s has no node:read on it", kToken));
+                    absl::StrFormat("the node exists, but %s lacks node:read on it", kToken));
   }
   const registry::ServiceEntry* const service =
       question.form == dns::NameForm::kService ? catalog.FindService(question.name) : nullptr;
@@ -300,9 +301,8 @@ std::vector<std::string> LabelsOf(const std::string& name) {
 void TellNode(const Job& job, const registry::Snapshot& catalog, dns::Explanation& explanation) {
   if (!job.other_clusters.empty()) explanation.Add("servers", job.other_clusters);
   if (!job.standing.empty()) {
-    return explanation.Add(
-        "this node",
-        absl::StrCat("not healthy, so what is registered on it is left out: ", job.standing));
+    return explanation.Add("this node",
+                           absl::StrCat("unhealthy, so its services are excluded: ", job.standing));
   }
   const registry::NodeEntry* const node = catalog.FindNode(job.node);
   for (const std::string& label : LabelsOf(job.asked.name)) {
@@ -316,8 +316,8 @@ void TellNode(const Job& job, const registry::Snapshot& catalog, dns::Explanatio
     explanation.Add(
         "this node",
         absl::StrFormat(
-            "\"%s\" is registered on it, and the catalog lacks it: %s", here->second.id,
-            here->second.why_missing.empty() ? "it is on its way" : here->second.why_missing));
+            "\"%s\" is registered locally but missing from the catalog: %s", here->second.id,
+            here->second.why_missing.empty() ? "sync is pending" : here->second.why_missing));
   }
 }
 
@@ -329,7 +329,7 @@ void TellDatacenters(const Job& job, dns::Explanation& explanation) {
         std::ranges::none_of(job.unavailable, is_of_it)) {
       continue;
     }
-    explanation.Add("datacenter", absl::StrFormat("\"%s\" is not reached: %s", name, why));
+    explanation.Add("datacenter", absl::StrFormat("\"%s\" is unreachable: %s", name, why));
   }
 }
 
@@ -340,7 +340,7 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
   ASSIGN_OR_RETURN(const std::vector<uint8_t> message, MakeLookupQuery(asked.name, asked.type, 0));
   dns::Query query;
   if (dns::ParseQuery(message, query) != dns::ParseResult::kQuery) {
-    return absl::InvalidArgumentError("the question cannot be written as a DNS message");
+    return absl::InvalidArgumentError("cannot encode the query as a DNS message");
   }
   if (asked.edns_octets == 0) query.edns.reset();
   if (query.edns) query.edns->udp_octets = static_cast<uint16_t>(asked.edns_octets);

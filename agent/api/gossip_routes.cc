@@ -55,7 +55,7 @@ class Answer {
 };
 
 Response NoGossip() {
-  return http::TextResponse(500, "this agent is in no pool: ports.serf_lan is off");
+  return http::TextResponse(500, "gossip is disabled on this agent: ports.serf_lan is off");
 }
 
 std::string TextParameter(const http::Request& request, std::string_view name) {
@@ -478,8 +478,8 @@ Response UpdateCoordinate(const AgentApi& agent, const http::Exchange& exchange)
           .Finish();
   if (!status.ok()) return http::ErrorResponse(status);
   if (!given || !coordinate.IsValid()) {
-    return http::TextResponse(400, absl::StrFormat("Coord is no coordinate; expected Vec with %d "
-                                                   "numbers, Error, Adjustment and Height",
+    return http::TextResponse(400, absl::StrFormat("Coord is not a valid coordinate; expected Vec "
+                                                   "with %d numbers, Error, Adjustment and Height",
                                                    gossip::Coordinate::kDimensions));
   }
   if (node.empty()) return http::TextResponse(400, "Node is missing");
@@ -575,7 +575,7 @@ void RunKeyOperation(const AgentApi& agent, Pool& pool, KeyOperation operation,
     KeyOutcome refused = listed;
     refused.errors.push_back("");
     refused.messages["the key"] = absl::StrFormat(
-        "is on %d of %d nodes; install it on all of them first", count, listed.nodes);
+        "is installed on %d of %d nodes; install it on all of them first", count, listed.nodes);
     done(refused);
   });
 }

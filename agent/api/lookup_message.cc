@@ -168,7 +168,7 @@ absl::StatusOr<std::vector<uint8_t>> MakeLookupQuery(std::string_view name, std:
   uint8_t* wire = nullptr;
   size_t octets = 0;
   if (ldns_pkt2wire(&wire, packet.get(), &octets) != LDNS_STATUS_OK) {
-    return absl::InvalidArgumentError(absl::StrFormat("\"%s\" cannot be asked for", name));
+    return absl::InvalidArgumentError(absl::StrFormat("cannot build a query for \"%s\"", name));
   }
   const std::unique_ptr<uint8_t, Freer<free>> freed(wire);
   return std::vector<uint8_t>(wire, wire + octets);
@@ -179,11 +179,11 @@ absl::StatusOr<LookupReply> ReadLookupReply(Octets message, uint16_t id, bool sh
   const ldns_status status = ldns_wire2pkt(&raw, message.data(), message.size());
   const Packet packet(raw);
   if (status != LDNS_STATUS_OK) {
-    return absl::DataLossError(absl::StrFormat("the reply of %d octets cannot be read: %s",
+    return absl::DataLossError(absl::StrFormat("cannot parse the %d-byte response: %s",
                                                message.size(), ldns_get_errorstr_by_id(status)));
   }
   if (!ldns_pkt_qr(raw) || ldns_pkt_id(raw) != id) {
-    return absl::DataLossError("what came is not a reply to the question");
+    return absl::DataLossError("the received message is not a response to the query");
   }
   return LookupReply{.truncated = ldns_pkt_tc(raw),
                      .no_error = ldns_pkt_get_rcode(raw) == LDNS_RCODE_NOERROR &&

@@ -54,7 +54,7 @@ void SendLine(Monitor& monitor, const std::string& line) {
   if (monitor.lost > 0) {
     // Said with the next line that gets through.
     text =
-        absl::StrFormat("%s [WARN]  agent: %d lines were lost here: this client reads too slowly",
+        absl::StrFormat("%s [WARN]  agent: %d log lines dropped: this client is reading too slowly",
                         line.substr(0, line.find(' ')), monitor.lost);
     text = (monitor.as_json ? JsonLine(text) : text) + "\n";
   }

@@ -99,8 +99,8 @@ absl::Status CheckIsKnown(const LocalAgent& local, const CheckAsRead& check) {
     }
   }
   return absl::InvalidArgumentError(absl::StrFormat(
-      "Check \"%s\" is given as reads return it, without how it is run, and no such check is "
-      "registered; expected one of TTL, HTTP, TCP, UDP, GRPC, H2PING, Args and the like",
+      "Check \"%s\" is not registered and has no check type (it looks like the output of a read "
+      "endpoint); expected TTL, HTTP, TCP, UDP, GRPC, H2PING, Args or another type",
       check.id));
 }
 

@@ -35,11 +35,10 @@ void SetToken(http::Api& api, const AgentApi& agent, const Shared& exchange,
   agent.access.SetOwnToken(*which, secret);
   const absl::Status kept = KeepOwnToken(agent.config, *which, secret);
   if (!kept.ok()) {
-    return exchange->Respond(http::TextResponse(
-        500,
-        absl::StrFormat("The token is used, and lost with a restart, as data_dir does not take "
-                        "it: %s",
-                        std::string(kept.message()))));
+    return exchange->Respond(
+        http::TextResponse(500, absl::StrFormat("The token is active but will be lost on restart "
+                                                "because it cannot be saved in data_dir: %s",
+                                                std::string(kept.message()))));
   }
   agent.take_tokens([mailbox = api.mailbox(), exchange] {
     LoopMailbox::Post(mailbox, [exchange] { exchange->Respond(http::EmptyResponse(200)); });

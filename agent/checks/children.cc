@@ -115,7 +115,8 @@ Children::~Children() {
     pollfd ended = {.fd = pid_fd, .events = POLLIN, .revents = 0};
     poll(&ended, 1, kLastWaitMs);
     if (!HasEnded(pid_fd)) {
-      PHAROS_LOG(kWarn, "agent.checks", "a killed child does not end; left behind");
+      PHAROS_LOG(kWarn, "agent.checks",
+                 "a child process did not exit after being killed; abandoning it");
       close(pid_fd);
     }
   }
@@ -124,7 +125,7 @@ Children::~Children() {
 absl::StatusOr<Child> Children::Start(const std::vector<std::string>& args,
                                       const ChildInput& input) {
   int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return ErrnoStatus("cannot make a pipe", errno);
+  if (pipe2(ends, O_CLOEXEC) != 0) return ErrnoStatus("cannot create a pipe", errno);
   const int input_fd = input.text.empty() ? -1 : MakeInputFile(input.text);
   Child child;
   const int error = SpawnSettings(input_fd, ends[1]).Spawn(args, input.environment, child.pid);
@@ -143,7 +144,7 @@ absl::StatusOr<Child> Children::Start(const std::vector<std::string>& args,
     kill(-child.pid, SIGKILL);
     waitpid(child.pid, nullptr, 0);
     close(child.output_fd);
-    return ErrnoStatus("cannot watch a child", why);
+    return ErrnoStatus("cannot monitor a child process", why);
   }
   ++running_;
   return child;

@@ -177,9 +177,9 @@ TEST(OsServiceCheck, IsWhatSystemdSaysOfTheUnit) {
        "Service \"web\" is unhealthy: inactive"},
       {"no systemd here", "echo 'Failed to connect to bus: Host is down' >&2; exit 1",
        Health::kWarning,
-       "Cannot ask systemd for service \"web\": Failed to connect to bus: Host is down"},
+       "Cannot query systemd for service \"web\": Failed to connect to bus: Host is down"},
       {"no answer", "exec sleep 1000", Health::kWarning,
-       "Cannot ask systemd for service \"web\": it has not answered for 2s"},
+       "Cannot query systemd for service \"web\": no response within 2s"},
   };
   const std::string path = getenv("PATH"), folder = testing::TempDir() + "systemctl";
   mkdir(folder.c_str(), 0700);

@@ -62,7 +62,7 @@ class DockerProbe : public Probe {
     const Json answer = Json::parse(reply.body, nullptr, /*allow_exceptions=*/false);
     const auto id = answer.is_object() ? answer.find("Id") : answer.end();
     if (id == answer.end() || !id->is_string()) {
-      FinishCritical("the daemon made a command without an Id");
+      FinishCritical("the daemon returned no exec ID");
       return;
     }
     exec_id_ = PathSegment(id->get_ref<const std::string&>());
@@ -80,7 +80,7 @@ class DockerProbe : public Probe {
     const Json answer = Json::parse(reply.body, nullptr, /*allow_exceptions=*/false);
     const auto code = answer.is_object() ? answer.find("ExitCode") : answer.end();
     if (code == answer.end() || !code->is_number_integer()) {
-      FinishCritical("the daemon knows no exit code of the command");
+      FinishCritical("the daemon returned no exit code for the command");
       return;
     }
     const auto exit_code = code->get<int64_t>();

@@ -45,7 +45,8 @@ class HttpProbe : public Probe {
 
  protected:
   std::optional<ProbeResult> Begin() override {
-    if (!IsToken(method_)) return Failure(absl::StrFormat("\"%s\" is no HTTP method", method_));
+    if (!IsToken(method_))
+      return Failure(absl::StrFormat("\"%s\" is not a valid HTTP method", method_));
     request_ = {.url = CompleteUrl(definition_.http),
                 .method = method_,
                 .body = definition_.body,
@@ -72,12 +73,12 @@ class HttpProbe : public Probe {
   std::string AddHeaders(HttpRequest& request) const {
     bool has_user_agent = false, has_accept = false;
     for (const auto& [name, values] : definition_.header) {
-      if (!IsToken(name)) return absl::StrFormat("\"%s\" is no header field name", name);
+      if (!IsToken(name)) return absl::StrFormat("\"%s\" is not a valid header name", name);
       has_user_agent |= absl::EqualsIgnoreCase(name, "User-Agent");
       has_accept |= absl::EqualsIgnoreCase(name, "Accept");
       for (const std::string& value : values) {
         if (value.find_first_of(std::string_view("\r\n\0", 3)) != std::string::npos) {
-          return absl::StrFormat("the value of header field %s has more than one line", name);
+          return absl::StrFormat("the value of header %s contains a line break", name);
         }
         // libcurl takes `Name:` as "leave it out" and `Name;` as "empty".
         request.headers.push_back(value.empty() ? absl::StrFormat("%s;", name)

@@ -114,7 +114,7 @@ TEST(HttpCheck, TakesItsStatusFromTheResponse) {
        EndsWith("/moved: 302 Found Output: there")},
       {"but never out of HTTP", "/file", false, Health::kCritical, HasSubstr("rotocol \"file\"")},
       {"a header without end is given up", "/headers", false, Health::kCritical,
-       HasSubstr("header is longer than 65536 octets")},
+       HasSubstr("headers exceed 65536 bytes")},
       {"a body that is cut does not count", "/cut", false, Health::kPassing,
        EndsWith("/cut: 200 OK Output: fine so")},
       {"nor one whose chunks are wrong", "/badchunk", false, Health::kPassing,
@@ -165,12 +165,12 @@ TEST(HttpCheck, RefusesToSendWhatIsNoHeaderField) {
   CheckDefinition check;
   check.http = "http://127.0.0.1:1/";
   check.header = {{"X", {"a\r\nY: b"}}};
-  EXPECT_THAT(runner.RunOnce(check).output, HasSubstr("field X has more than one line"));
+  EXPECT_THAT(runner.RunOnce(check).output, HasSubstr("header X contains a line break"));
   check.header = {{"X Y", {"a"}}};
-  EXPECT_THAT(runner.RunOnce(check).output, HasSubstr("\"X Y\" is no header field name"));
+  EXPECT_THAT(runner.RunOnce(check).output, HasSubstr("\"X Y\" is not a valid header name"));
   check.header.clear();
   check.method = "GET /";
-  EXPECT_THAT(runner.RunOnce(check).output, HasSubstr("\"GET /\" is no HTTP method"));
+  EXPECT_THAT(runner.RunOnce(check).output, HasSubstr("\"GET /\" is not a valid HTTP method"));
 }
 
 TEST(HttpCheck, KeepsSoMuchOfTheBodyAndReadsNotToItsEnd) {

@@ -211,7 +211,7 @@ void HttpTransfer::TakeEnd(CURLcode code) {
   }
   if (header_octets_ > kHeaderOctetsMax) {
     done(absl::UnavailableError(
-        absl::StrFormat("the response's header is longer than %d octets", kHeaderOctetsMax)));
+        absl::StrFormat("the response headers exceed %d bytes", kHeaderOctetsMax)));
     return;
   }
   done(absl::UnavailableError(error_[0] != '\0' ? error_.data() : curl_easy_strerror(code)));

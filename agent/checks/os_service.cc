@@ -20,7 +20,7 @@ class OsServiceProbe : public Probe {
       : name_(definition.os_service), command_(context.loop.uv(), context.children, octets_max) {}
 
   ProbeResult TimedOut(absl::Duration timeout) override {
-    return Unknown(absl::StrFormat("it has not answered for %s", FormatGoDuration(timeout)));
+    return Unknown(absl::StrFormat("no response within %s", FormatGoDuration(timeout)));
   }
 
  protected:
@@ -46,7 +46,7 @@ class OsServiceProbe : public Probe {
 
   ProbeResult Unknown(const std::string& why) const {
     return {Health::kWarning,
-            absl::StrFormat("Cannot ask systemd for service \"%s\": %s", name_, why)};
+            absl::StrFormat("Cannot query systemd for service \"%s\": %s", name_, why)};
   }
 
   const std::string& name_;

@@ -21,10 +21,9 @@ namespace {
 constexpr int kLoopStepsMax = 10'000;
 constexpr size_t kInterfacesShownMax = 16;
 constexpr std::string_view kFunctions =
-    "GetPrivateIP, GetPublicIP, GetInterfaceIP \"NAME\" (and each with an s behind it), "
-    "GetAllInterfaces, GetDefaultInterfaces, GetPrivateInterfaces or GetPublicInterfaces, and "
-    "behind "
-    "these | include, exclude, sort, limit, offset, unique, math, attr or join";
+    "GetPrivateIP, GetPublicIP, GetInterfaceIP \"NAME\" (or their plural forms), GetAllInterfaces, "
+    "GetDefaultInterfaces, GetPrivateInterfaces or GetPublicInterfaces, optionally piped to "
+    "include, exclude, sort, limit, offset, unique, math, attr or join";
 
 using TemplateValue = std::variant<std::string, int64_t, InterfaceAddress, InterfaceList>;
 
@@ -65,7 +64,7 @@ class Arguments {
       if (const auto* list = std::get_if<InterfaceList>(&value)) return *list;
       if (const auto* one = std::get_if<InterfaceAddress>(&value)) return InterfaceList{*one};
     }
-    return Missing("interfaces, as GetAllInterfaces | gives them");
+    return Missing("a list of interfaces, for example piped from GetAllInterfaces");
   }
   absl::Status End() const {
     if (at_ == values_.size()) return absl::OkStatus();
@@ -74,7 +73,7 @@ class Arguments {
 
  private:
   absl::Status Missing(std::string_view expected) const {
-    return Bad(absl::StrFormat("%s lacks an argument; expected %s", function_, expected));
+    return Bad(absl::StrFormat("%s is missing an argument; expected %s", function_, expected));
   }
   std::string function_;
   std::vector<TemplateValue> values_;
@@ -110,11 +109,12 @@ class Expansion {
   absl::Status RunRange(const TemplateNode& node, TemplateValue value, const TemplateValue& dot) {
     const auto* list = std::get_if<InterfaceList>(&value);
     if (list == nullptr)
-      return Bad(absl::StrFormat("{{ %s }} has no interfaces to go over", node.text));
+      return Bad(absl::StrFormat("{{ %s }} has no list of interfaces to iterate over", node.text));
     if (list->empty()) return Run(node.otherwise, dot);
     const std::vector<std::string>& names = node.pipeline.variables;
     for (size_t i = 0; i < list->size(); ++i) {
-      if (++loop_steps_ > kLoopStepsMax) return Bad("the loops of the template go on for too long");
+      if (++loop_steps_ > kLoopStepsMax)
+        return Bad("the template exceeds the loop iteration limit");
       if (names.size() > 1) variables_[names.front()] = static_cast<int64_t>(i);
       if (!names.empty()) variables_[names.back()] = (*list)[i];
       RETURN_IF_ERROR(Run(node.body, (*list)[i]));
@@ -130,8 +130,8 @@ class Expansion {
       absl::StrAppend(&text_, *number);
     } else {
       return Bad(
-          absl::StrFormat("{{ %s }} gives interfaces; expected | attr \"address\" or | join "
-                          "\"address\" \" \" behind it",
+          absl::StrFormat("{{ %s }} returns interfaces; expected | attr \"address\" or | join "
+                          "\"address\" \" \" after it",
                           node.text));
     }
     return absl::OkStatus();
@@ -151,8 +151,8 @@ class Expansion {
       const std::vector<TemplateWord>& command = pipeline.commands[i];
       if (command[0].kind != TemplateWord::Kind::kFunction) {
         if (command.size() > 1 || i > 0) {
-          return Bad(
-              absl::StrFormat("\"%s\" is no function; expected %s", command[0].text, kFunctions));
+          return Bad(absl::StrFormat("\"%s\" is not a function; expected %s", command[0].text,
+                                     kFunctions));
         }
         ASSIGN_OR_RETURN(value, EvaluateWord(command[0], dot));
         continue;
@@ -186,7 +186,7 @@ class Expansion {
     const auto found = variables_.find(word.text);
     if (found == variables_.end()) {
       return Bad(
-          absl::StrFormat("%s has no value; expected %s := ... before it", word.text, word.text));
+          absl::StrFormat("%s is undefined; expected %s := ... before it", word.text, word.text));
     }
     return found->second;
   }
@@ -219,7 +219,7 @@ class Expansion {
       return TemplateValue(std::move(found));
     }
     if (name != "GetInterfaceIP" && name != "GetInterfaceIPs") return Unknown(name);
-    ASSIGN_OR_RETURN(const std::string interface, arguments.Text("an interface's name"));
+    ASSIGN_OR_RETURN(const std::string interface, arguments.Text("an interface name"));
     return address(OfInterface(interface));
   }
 
@@ -239,7 +239,7 @@ class Expansion {
       ASSIGN_OR_RETURN(const std::string attribute, arguments.Text("an attribute such as address"));
       std::string between;
       if (name == "join") {
-        ASSIGN_OR_RETURN(between, arguments.Text("what to put between them"));
+        ASSIGN_OR_RETURN(between, arguments.Text("a separator"));
       }
       ASSIGN_OR_RETURN(InterfaceList list, arguments.List());
       if (name != "join" && list.size() > 1) list.resize(1);
@@ -247,7 +247,7 @@ class Expansion {
     }
     if (name == "include" || name == "exclude" || name == "math") {
       ASSIGN_OR_RETURN(const std::string selector, arguments.Text("a selector such as name"));
-      ASSIGN_OR_RETURN(const std::string value, arguments.Text("what is wanted"));
+      ASSIGN_OR_RETURN(const std::string value, arguments.Text("a value for the selector"));
       ASSIGN_OR_RETURN(InterfaceList list, arguments.List());
       return ToValue(name == "math" ? MoveAddresses(std::move(list), selector, value)
                                     : FilterInterfaces(list, selector, value, name == "include"));
@@ -292,7 +292,7 @@ class Expansion {
   }
 
   static absl::Status Unknown(const std::string& name) {
-    return Bad(absl::StrFormat("\"%s\" is no function of address templates; expected %s", name,
+    return Bad(absl::StrFormat("\"%s\" is not an address template function; expected %s", name,
                                kFunctions));
   }
 
@@ -335,8 +335,8 @@ absl::StatusOr<PartialExpansion> ExpandAvailableTemplates(
     const bool is_text = node.kind == TemplateNode::Kind::kText;
     if (is_text || sets_only || !absl::StripAsciiWhitespace(given).empty()) continue;
     if (!missing.empty()) continue;
-    missing = absl::StrFormat("{{ %s }} gives no address on this machine, which has %s", node.text,
-                              DescribeAll(expansion.all()));
+    missing = absl::StrFormat("{{ %s }} returns no address on this machine, which has %s",
+                              node.text, DescribeAll(expansion.all()));
   }
   return PartialExpansion{std::move(expansion.text()), std::move(missing)};
 }

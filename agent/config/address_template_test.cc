@@ -101,26 +101,27 @@ TEST(ExpandAddressTemplates, SaysWhatItCannotDo) {
     std::string_view text, want;  // want: what the message begins with
   } kRows[] = {
       {"{{ GetInterfaceIP \"wlan0\" }}",
-       "{{ GetInterfaceIP \"wlan0\" }} gives no address on this machine, which has lo 127.0.0.1/8, "
-       "lo ::1, down0 10.9.9.9/24 (down), docker0 172.17.0.1/16, eth0 fd00::5/64,"},
+       "{{ GetInterfaceIP \"wlan0\" }} returns no address on this machine, which has lo "
+       "127.0.0.1/8, lo ::1, down0 10.9.9.9/24 (down), docker0 172.17.0.1/16, eth0 fd00::5/64,"},
       {"{{ GetPrivateIP", "\"{{ GetPrivateIP\" opens a template with {{; expected }} after it"},
       {"{{ GetAllInterfaces }}",
-       "{{ GetAllInterfaces }} gives interfaces; expected | attr \"address\""},
-      {"{{ GetInterfaceIP eth0 }}", "\"eth0\" is no function of address templates; expected GetPr"},
-      {"{{ GetInterfaceIP }}", "GetInterfaceIP lacks an argument; expected an interface's name"},
+       "{{ GetAllInterfaces }} returns interfaces; expected | attr \"address\""},
+      {"{{ GetInterfaceIP eth0 }}", "\"eth0\" is not an address template function; expected GetPr"},
+      {"{{ GetInterfaceIP }}", "GetInterfaceIP is missing an argument; expected an interface name"},
       {"{{ GetPrivateIP \"eth0\" }}", "GetPrivateIP has 1 arguments; expected 0"},
       {"{{ GetAllInterfaces | include \"colour\" \"red\" | attr \"address\" }}",
-       "selector \"colour\" is not known; expected address, flags, name, network,"},
+       "unknown selector \"colour\"; expected address, flags, name, network,"},
       {"{{ GetAllInterfaces | include \"network\" \"10.0.0.0/99\" | attr \"address\" }}",
-       "network \"10.0.0.0/99\" is not known; expected one such as 10.0.0.0/8"},
+       "unknown network \"10.0.0.0/99\"; expected one such as 10.0.0.0/8"},
       {"{{ GetAllInterfaces | include \"name\" \"(\" | attr \"address\" }}",
-       "\"(\" is no regular expression"},
-      {"{{ GetAllInterfaces | sort \"colour\" | attr \"address\" }}", "sort key \"colour\" is not"},
+       "\"(\" is not a valid regular expression"},
+      {"{{ GetAllInterfaces | sort \"colour\" | attr \"address\" }}",
+       "unknown sort key \"colour\""},
       {"{{ GetAllInterfaces | }}",
-       "its end found in {{ GetAllInterfaces | }}; expected a function"},
+       "end of expression found in {{ GetAllInterfaces | }}; expected a function"},
       {"{{ range GetAllInterfaces }}x",
-       "{{ range GetAllInterfaces }} begins a block that does not"},
-      {"{{ GetPrivateIP }}{{ end }}", "{{ end }} ends no block"},
+       "{{ range GetAllInterfaces }} opens a block that is not closed"},
+      {"{{ GetPrivateIP }}{{ end }}", "{{ end }} has no matching block"},
       {"{{ ansible_eth0.ipv4.address }}",
        "{{ ansible_eth0.ipv4.address }} looks like a template placeholder that was not filled in"},
   };
@@ -139,7 +140,7 @@ TEST(ExpandAddressTemplates, BoundsWhatLoopsDo) {
     text += inner;
     for (int i = 0; i < 7; ++i) text += "{{ end }}";
     const auto got = ExpandAddressTemplates(text, FakeInterfaces());
-    EXPECT_EQ(std::string(got.status().message()), "the loops of the template go on for too long");
+    EXPECT_EQ(std::string(got.status().message()), "the template exceeds the loop iteration limit");
   }
 }
 

@@ -247,10 +247,10 @@ void BuildDefinitions(const Settings& settings, const SourceNames& names, Proble
                                                   return service.id == check.service_id;
                                                 });
     if (has_service) continue;
-    notes.warnings.push_back(absl::StrFormat(
-        "check \"%s\" is of service \"%s\", which no file defines: it begins when that is "
-        "registered at the agent",
-        check.id, check.service_id));
+    notes.warnings.push_back(
+        absl::StrFormat("check \"%s\" refers to service \"%s\", which no file defines; the check "
+                        "starts when the service is registered with this agent",
+                        check.id, check.service_id));
   }
   notes.warnings.insert(notes.warnings.end(), definition_notes.warnings.begin(),
                         definition_notes.warnings.end());

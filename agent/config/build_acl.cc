@@ -63,8 +63,8 @@ void BuildAcl(const Settings& settings, Config& config, BuildNotes& notes) {
   if (acl.deny && !acl.enabled) {
     notes.warnings.push_back(settings.Located(
         "acl.default_policy",
-        "acl.default_policy is \"deny\" and has no effect: acl.enabled is not true, and whoever "
-        "reaches this agent may read and write everything, unless its servers have ACLs on"));
+        "acl.default_policy is \"deny\" and has no effect: acl.enabled is not true, so anyone who "
+        "can reach this agent has full read and write access unless its servers enable ACLs"));
   }
 }
 

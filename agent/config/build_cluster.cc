@@ -21,10 +21,9 @@ void BuildReplica(const Settings& settings, const Config& config, ClusterConfig&
     settings.Problem("catalog_replica", absl::StrCat("catalog_replica is \"", replica,
                                                      "\"; expected \"full\" or \"on-demand\""));
   } else if (replica == "on-demand" && (config.server || config.dev_mode)) {
-    settings.Problem(
-        "catalog_replica",
-        "catalog_replica is \"on-demand\", and this agent is a server, which has all of "
-        "the catalog; expected \"full\", or server = false");
+    settings.Problem("catalog_replica",
+                     "catalog_replica is \"on-demand\", but a server holds the full catalog; "
+                     "expected \"full\" or server = false");
   } else if (replica == "on-demand") {
     cluster.replica = CatalogReplica::kOnDemand;
   }

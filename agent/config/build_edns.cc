@@ -24,8 +24,8 @@ void BuildCookies(const Settings& settings, DnsConfig& dns) {
   settings.Read("dns_config.require_cookie", dns.require_cookie);
   if (dns.require_cookie && !dns.cookies) {
     settings.Problem("dns_config.require_cookie",
-                     "dns_config.require_cookie is true but dns_config.cookies is false; expected "
-                     "cookies where they are required");
+                     "dns_config.require_cookie is true but dns_config.cookies is false; enable "
+                     "cookies or disable require_cookie");
   }
   std::vector<std::string> secrets;
   settings.Read("dns_config.cookie_secret", secrets);
@@ -59,12 +59,12 @@ void BuildNsid(const Settings& settings, const std::string& node_name, DnsConfig
     dns.nsid = given->text;
   } else {
     settings.Problem("dns_config.nsid",
-                     "dns_config.nsid is neither a bool nor a text; expected true for the node's "
-                     "name, false, or a text");
+                     "dns_config.nsid is not a boolean or a string; expected true (use the node "
+                     "name), false or a string");
   }
   if (dns.nsid.size() > dns::kNsidOctetsMax) {
     settings.Problem("dns_config.nsid",
-                     absl::StrFormat("dns_config.nsid has %d octets; expected at most %d",
+                     absl::StrFormat("dns_config.nsid has %d bytes; expected at most %d",
                                      dns.nsid.size(), dns::kNsidOctetsMax));
   }
 }

@@ -71,7 +71,7 @@ void BuildGossipProfile(const Settings& settings, const std::string& group,
   settings.ReadInt(key("suspicion_mult"), 1, kMultiplierMax, profile.suspicion_multiplier);
   if (profile.probe_timeout > profile.probe_interval) {
     settings.Problem(key("probe_timeout"),
-                     absl::StrFormat("%s is longer than %s, so that no probe could end in time",
+                     absl::StrFormat("%s is longer than %s, so probes cannot finish in time",
                                      key("probe_timeout"), key("probe_interval")));
   }
 }
@@ -130,9 +130,9 @@ void BuildAllowed(const Settings& settings, const std::string& path, PoolConfig&
       pool.allowed.push_back(*block);
       continue;
     }
-    settings.Problem(path, absl::StrFormat("%s: \"%s\" is no block of addresses; expected one such "
-                                           "as 10.0.0.0/8",
-                                           path, text));
+    settings.Problem(
+        path, absl::StrFormat("%s: \"%s\" is not a CIDR block; expected one such as 10.0.0.0/8",
+                              path, text));
   }
 }
 
@@ -174,10 +174,9 @@ void BuildGossip(const Settings& settings, const Machine& machine, Config& confi
       gossip.lan.retry_join.empty() ? gossip.lan.start_join : gossip.lan.retry_join;
   // Agents that are looked up are joined by gossip, which then tells of the servers.
   if (std::erase_if(config.cluster.retry_join, IsDiscovery) > 0 && config.ports.serf_lan <= 0) {
-    settings.Problem(
-        "retry_join",
-        "retry_join looks agents up, which needs gossip; expected addresses, or a port "
-        "for ports.serf_lan");
+    settings.Problem("retry_join",
+                     "auto-join in retry_join requires gossip; list addresses instead, or enable "
+                     "ports.serf_lan");
   }
   BuildAllowed(settings, "serf_lan_allowed_cidrs", gossip.lan);
   BuildAllowed(settings, "serf_wan_allowed_cidrs", gossip.wan);

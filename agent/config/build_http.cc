@@ -20,8 +20,8 @@ void CheckCidrs(const Settings& settings, const HttpConfig& http) {
   for (const std::string& block : http.allow_write_http_from) {
     if (Cidr::Parse(block)) continue;
     settings.Problem("http_config.allow_write_http_from",
-                     absl::StrFormat("http_config.allow_write_http_from: \"%s\" is no block of "
-                                     "addresses; expected one such as 10.0.0.0/8",
+                     absl::StrFormat("http_config.allow_write_http_from: \"%s\" is not a CIDR "
+                                     "block; expected one such as 10.0.0.0/8",
                                      block));
   }
 }

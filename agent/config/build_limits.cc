@@ -29,7 +29,7 @@ void BuildExempt(const Settings& settings, dns::RateLimitOptions& limit) {
   std::vector<std::string> blocks;
   settings.Read(path, blocks);
   if (blocks.size() > kExemptMax) {
-    settings.Problem(path, absl::StrFormat("%s has %d blocks; expected at most %d", path,
+    settings.Problem(path, absl::StrFormat("%s has %d CIDR blocks; expected at most %d", path,
                                            blocks.size(), kExemptMax));
   }
   // Who runs here or forwards for others asks for many. An empty list means nobody.
@@ -43,9 +43,10 @@ void BuildExempt(const Settings& settings, dns::RateLimitOptions& limit) {
       limit.exempt.push_back(*block);
       continue;
     }
-    settings.Problem(path, absl::StrFormat("%s: \"%s\" is no block of addresses; expected one such "
-                                           "as 10.0.0.0/8 or 10.0.0.53",
-                                           path, text));
+    settings.Problem(
+        path, absl::StrFormat(
+                  "%s: \"%s\" is not a CIDR block; expected one such as 10.0.0.0/8 or 10.0.0.53",
+                  path, text));
   }
 }
 
@@ -76,20 +77,20 @@ void BuildDnstap(const Settings& settings, const std::string& node_name,
   settings.Read("dnstap.identity", dnstap.identity);
   settings.Read("dnstap.version", dnstap.version);
   if (dnstap.socket.size() <= kSocketPathMax) return;
-  settings.Problem("dnstap.socket",
-                   absl::StrFormat("dnstap.socket has %d characters; the path of a socket has at "
-                                   "most %d",
-                                   dnstap.socket.size(), kSocketPathMax));
+  settings.Problem(
+      "dnstap.socket",
+      absl::StrFormat("dnstap.socket has %d characters; a socket path is limited to %d",
+                      dnstap.socket.size(), kSocketPathMax));
 }
 
 void BuildQueryLog(const Settings& settings, dns::QueryLogOptions& log) {
   settings.Read("query_log.file", log.file);
   settings.Read("query_log.sample", log.sample);
   if (!(log.sample > 0 && log.sample <= 1)) {
-    settings.Problem("query_log.sample",
-                     absl::StrFormat("query_log.sample is %g; expected a share above 0 and at "
-                                     "most 1",
-                                     log.sample));
+    settings.Problem(
+        "query_log.sample",
+        absl::StrFormat("query_log.sample is %g; expected a fraction above 0 and at most 1",
+                        log.sample));
   }
   std::string format = "json";
   settings.Read("query_log.format", format);

@@ -48,12 +48,12 @@ std::optional<IpAddress> ParseIp(const Settings& settings, std::string_view path
   if (!ip) {
     std::string message = absl::StrFormat("%s: invalid ip address: %s", path, text);
     if (ParseSocketAddress(std::string(text), 0).ok()) {
-      message += " (its port belongs into the group ports)";
+      message += " (set the port in the ports block)";
     }
     for (const InterfaceAddress& interface : machine.interfaces) {
       if (interface.name != text) continue;
-      message +=
-          absl::StrFormat(" (for that of an interface, write {{ GetInterfaceIP `%s` }})", text);
+      message += absl::StrFormat(
+          " (to use an interface's address, write {{ GetInterfaceIP `%s` }})", text);
       break;
     }
     settings.Problem(path, WithTemplateHint(message, text));
@@ -67,8 +67,8 @@ bool ReadIp(const Settings& settings, std::string_view path, const Machine& mach
   const std::optional<std::vector<std::string>> words = ReadWords(settings, path, machine);
   if (!words) return false;
   if (words->size() != 1) {
-    settings.Problem(path,
-                     absl::StrFormat("%s holds %d addresses; expected one", path, words->size()));
+    settings.Problem(
+        path, absl::StrFormat("%s contains %d addresses; expected one", path, words->size()));
     return false;
   }
   const std::optional<IpAddress> ip = ParseIp(settings, path, machine, words->front());
@@ -151,8 +151,8 @@ void WarnOfIpv6Alone(const Config& config, BuildNotes& notes) {
   };
   if (!is_alone(http) && !is_alone(config.addresses.dns)) return;
   notes.warnings.emplace_back(
-      "\"::\" in client_addr or addresses is IPv6 alone, so clients of 127.0.0.1 are refused; "
-      "write \"0.0.0.0 ::\" or \"127.0.0.1 ::\"");
+      "\"::\" in client_addr or addresses is IPv6 only, so connections to 127.0.0.1 are refused; "
+      "use \"0.0.0.0 ::\" or \"127.0.0.1 ::\"");
 }
 
 void BuildPorts(const Settings& settings, Config& config) {
@@ -195,8 +195,8 @@ IpAddress DetectAdvertiseAddress(const Settings& settings, const Machine& machin
     }
   }
   notes.warnings.emplace_back(
-      "No private IPv4 address found: advertising 127.0.0.1, which no other machine reaches; set "
-      "advertise_addr");
+      "No private IPv4 address found: advertising 127.0.0.1, which other machines cannot reach; "
+      "set advertise_addr");
   return IpAddress::V4({127, 0, 0, 1});
 }
 
@@ -219,9 +219,10 @@ void BuildAdvertised(const Settings& settings, const Machine& machine, Config& c
        {std::pair<std::string_view, IpAddress>{"advertise_addr", config.advertise_addr},
         std::pair<std::string_view, IpAddress>{"advertise_addr_wan", config.advertise_addr_wan}}) {
     if (address.IsUnspecified()) {
-      settings.Problem(path, absl::StrFormat("%s cannot be 0.0.0.0 or ::; expected an address that "
-                                             "other machines reach",
-                                             path));
+      settings.Problem(
+          path, absl::StrFormat(
+                    "%s cannot be 0.0.0.0 or ::; expected an address that other machines can reach",
+                    path));
       return;
     }
   }

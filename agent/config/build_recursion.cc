@@ -75,15 +75,14 @@ void BuildForwardZones(const Settings& settings, const Machine& machine, DnsConf
     const std::string key = absl::StrFormat("%s[%s]", kPath, entry.key);
     const std::optional<dns::Name> domain = dns::Name::FromText(entry.key);
     if (!domain || domain->is_root()) {
-      settings.Problem(kPath, absl::StrFormat("%s: \"%s\" is no domain; expected a domain name "
-                                              "such as \"corp.example\" or "
-                                              "\"10.in-addr.arpa\"",
+      settings.Problem(kPath, absl::StrFormat("%s: \"%s\" is not a domain name; expected one such "
+                                              "as \"corp.example\" or \"10.in-addr.arpa\"",
                                               kPath, entry.key));
       continue;
     }
     if (IsOurs(*domain, config)) {
-      settings.Problem(kPath, absl::StrFormat("%s: \"%s\" is in a domain that this server answers "
-                                              "itself; expected one outside",
+      settings.Problem(kPath, absl::StrFormat("%s: \"%s\" is in a domain that this server is "
+                                              "authoritative for; expected an external domain",
                                               kPath, entry.key));
       continue;
     }
@@ -105,9 +104,11 @@ void BuildAllowRecursion(const Settings& settings, DnsConfig& config) {
     if (network) {
       config.allow_recursion.push_back(*network);
     } else {
-      settings.Problem(kPath, absl::StrFormat("%s: \"%s\" is no network; expected one such as "
-                                              "10.0.0.0/8, fd00::/8 or 192.0.2.1",
-                                              kPath, text));
+      settings.Problem(
+          kPath,
+          absl::StrFormat(
+              "%s: \"%s\" is not a network; expected one such as 10.0.0.0/8, fd00::/8 or 192.0.2.1",
+              kPath, text));
     }
   }
 }
@@ -122,9 +123,10 @@ void BuildRebinding(const Settings& settings, DnsConfig& config) {
     if (domain && !domain->is_root()) {
       config.rebind_allow.push_back(*domain);
     } else {
-      settings.Problem(kPath, absl::StrFormat("%s: \"%s\" is no domain; expected a domain name "
-                                              "such as \"corp.example\"",
-                                              kPath, text));
+      settings.Problem(
+          kPath,
+          absl::StrFormat("%s: \"%s\" is not a domain name; expected one such as \"corp.example\"",
+                          kPath, text));
     }
   }
 }
@@ -154,7 +156,7 @@ void BuildRecursion(const Settings& settings, const Machine& machine, Config& co
   settings.Read("dns_config.recursor_deadline", dns.recursor_deadline);
   if (dns.recursor_deadline < kDeadlineMin) {
     settings.Problem("dns_config.recursor_deadline",
-                     absl::StrFormat("dns_config.recursor_deadline is %s; expected %s at least",
+                     absl::StrFormat("dns_config.recursor_deadline is %s; expected at least %s",
                                      absl::FormatDuration(dns.recursor_deadline),
                                      absl::FormatDuration(kDeadlineMin)));
   }

@@ -28,7 +28,7 @@ void BuildSyslog(const Settings& settings, LogOptions& log) {
   if (!IsSyslogFacility(facility)) {
     settings.Problem("syslog_facility",
                      absl::StrFormat("syslog_facility is \"%s\"; expected USER, DAEMON, LOCAL0 to "
-                                     "LOCAL7 or another facility of syslog",
+                                     "LOCAL7 or another syslog facility",
                                      facility));
   } else if (enabled) {
     log.syslog_facility = facility;

@@ -96,12 +96,12 @@ class TlsBuilder {
     if (!config_.server) return;
     if (cluster.verify_incoming && !cluster.tls.has_certificate()) {
       Warn("verify_incoming",
-           "verify_incoming is not enforced on the servers' port: cert_file and key_file are not "
+           "verify_incoming is not enforced on the server port: cert_file and key_file are not "
            "both set");
     } else if (cluster.verify_server_hostname && !cluster.verify_incoming) {
       Warn("verify_server_hostname",
            "verify_server_hostname is not enforced for incoming connections: without "
-           "verify_incoming, any machine that reaches the servers' port can act as a server");
+           "verify_incoming, any machine that can reach the server port can act as a server");
     }
   }
 
@@ -111,8 +111,8 @@ class TlsBuilder {
     if (!IsTrue("auto_encrypt.tls") || cluster.tls.has_certificate()) return;
     if (!cluster.verify_outgoing || config_.data_dir.empty()) {
       return Warn("auto_encrypt.tls",
-                  "auto_encrypt.tls is not enforced: it needs data_dir, and verify_outgoing with "
-                  "ca_file, so that the token goes to a real server only");
+                  "auto_encrypt.tls is not enforced: it requires data_dir, and verify_outgoing "
+                  "with ca_file so that the token is sent only to a verified server");
     }
     cluster.tls.cert_file = cluster.tls.key_file = config_.data_dir + "/auto-encrypt.pem";
     cluster.tls.issued = true;
@@ -131,7 +131,7 @@ class TlsBuilder {
     issuer.allow_tls = true;
     if (!config_.acl.enabled || !config_.acl.deny) {
       Warn(kKey,
-           "auto_encrypt.allow_tls gives a client certificate to anybody who asks, unless "
+           "auto_encrypt.allow_tls issues a client certificate to anyone who requests one, unless "
            "acl.default_policy is \"deny\"");
     }
     absl::Duration lifetime;
@@ -145,10 +145,9 @@ class TlsBuilder {
                           {.common_name = "trial", .dns_names = {}, .ip_addresses = {}})
             .status();
     if (usable.ok()) return;
-    Warn(
-        "connect.ca_config",
-        absl::StrFormat("connect.ca_config is not used, and this server signs with its own key: %s",
-                        usable.message()));
+    Warn("connect.ca_config",
+         absl::StrFormat("connect.ca_config is ignored, and this server signs with its own key: %s",
+                         usable.message()));
     issuer.root_cert.clear();
     issuer.private_key.clear();
   }
@@ -164,7 +163,7 @@ class TlsBuilder {
     const std::string_view missing = !tls.key_file.empty()    ? "cert_file is"
                                      : !tls.cert_file.empty() ? "key_file is"
                                                               : "cert_file and key_file are";
-    Warn("ports.https", absl::StrFormat("ports.https is %d but %s not set: HTTPS is not started",
+    Warn("ports.https", absl::StrFormat("ports.https is %d but %s not set: HTTPS is disabled",
                                         config_.ports.https, missing));
   }
 
@@ -177,7 +176,7 @@ class TlsBuilder {
         grpc.tls.has_certificate())
       return;
     Warn("ports.grpc_tls", absl::StrFormat("ports.grpc_tls is %d but cert_file and key_file are "
-                                           "not both set: gRPC with TLS is not started",
+                                           "not both set: gRPC with TLS is disabled",
                                            config_.ports.grpc_tls));
   }
 

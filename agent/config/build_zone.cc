@@ -39,8 +39,8 @@ void BuildTransfer(const Settings& settings, ZoneTransferConfig& transfer) {
       transfer.allow.push_back(*network);
     } else {
       Problem(settings, kAllow,
-              absl::StrFormat("has \"%s\"; expected a network or an address, such as 10.0.0.0/8, "
-                              "fd00::/8 or 192.0.2.1",
+              absl::StrFormat("contains \"%s\"; expected a network or an address, such as "
+                              "10.0.0.0/8, fd00::/8 or 192.0.2.1",
                               text));
     }
   }
@@ -64,7 +64,8 @@ void BuildTransfer(const Settings& settings, ZoneTransferConfig& transfer) {
   }
   if (!notify.empty() && networks.empty() && keys.empty()) {
     Problem(settings, kNotify,
-            "is set, but nobody may transfer the zone; expected zone_transfer.allow or .keys too");
+            "is set, but no client is allowed to transfer the zone; also set zone_transfer.allow "
+            "or zone_transfer.keys");
   }
 }
 

@@ -34,7 +34,7 @@ void ReportControls(std::string_view what, std::string_view id, const Position& 
                     Problems& problems) {
   if (!HasControls(id)) return;
   problems.Add(
-      at, absl::StrFormat("the %s id is \"%s\"; expected a text without control characters", what,
+      at, absl::StrFormat("the %s ID is \"%s\"; expected a string without control characters", what,
                           EscapeControls(id)));
 }
 
@@ -45,9 +45,10 @@ class IdsSeen {
   void Add(const std::string& id, const Position& at) {
     ReportControls(what_, id, at, problems_);
     if (seen_.insert(absl::AsciiStrToLower(id)).second) return;
-    problems_.Add(at, absl::StrFormat("the %s id \"%s\" is given twice; expected each once "
-                                      "(set id where names are equal)",
-                                      what_, id));
+    problems_.Add(
+        at, absl::StrFormat(
+                "duplicate %s ID \"%s\"; expected unique IDs (set id when names are the same)",
+                what_, id));
   }
 
  private:
@@ -365,7 +366,7 @@ std::string WhyNotDnsLabel(std::string_view name) {
            "and 63 bytes.";
   }
   if (name.find('.') != std::string_view::npos) {
-    return "will not be discoverable via DNS: what is before a dot is read as a tag";
+    return "will not be discoverable via DNS: the part before a dot is parsed as a tag";
   }
   return {};
 }

@@ -113,8 +113,7 @@ TEST(ReadServices, SaysWhatIsWrong) {
        "f:1:13: services[0]: Invalid Service Meta: Couldn't load metadata pair ('a b', '2'): Key "
        "contains invalid characters"},
       {"an id twice", "services = [{ name = \"a\" },\n { name = \"A\" }]",
-       "f:2:2: the service id \"A\" is given twice; expected each once (set id where names are "
-       "equal)"},
+       "f:2:2: duplicate service ID \"A\"; expected unique IDs (set id when names are the same)"},
       {"a timed check without interval", "services = [{ name = \"a\" check { http = \"x\" } }]",
        "f:1:32: services[0].checks[0]: Invalid check: Interval must be > 0 for Script, HTTP, or "
        "TCP "
@@ -127,10 +126,9 @@ TEST(ReadServices, SaysWhatIsWrong) {
        "f:1:11: checks[0]: Status for checks must 'passing', 'warning', 'critical'"},
       {"a bare number as duration", "checks = [{ name = \"a\" ttl = 10 }]",
        "f:1:30: 'checks[0].ttl' expected type 'string', got unconvertible type 'int' (a duration "
-       "is "
-       "a text such as \"10s\")"},
+       "is a string such as \"10s\")"},
       {"an id that no path can name", "checks = [{ id = \"a\\nb\" name = \"a\" ttl = \"1s\" }]",
-       "f:1:11: the check id is \"a\\nb\"; expected a text without control characters"},
+       "f:1:11: the check ID is \"a\\nb\"; expected a string without control characters"},
       {"a script where scripts are off",
        "checks = [{ name = \"a\" args = [\"x\"] interval = \"1s\" }]",
        "f:1:11: checks[0]: Scripts are disabled on this agent; to enable, configure "
@@ -148,7 +146,7 @@ TEST(ReadServices, WarnsOfNamesThatDnsCannotAskForAndOfUnusedParts) {
   EXPECT_EQ(read.problems, "");
   EXPECT_EQ(read.notes.warnings,
             std::vector<std::string>{"f:1:67: Service name \"a.b\" will not be discoverable via "
-                                     "DNS: what is before a dot is read as a tag"});
+                                     "DNS: the part before a dot is parsed as a tag"});
   EXPECT_EQ(read.notes.no_effect_keys, std::vector<std::string>{"service.partition"});
 }
 

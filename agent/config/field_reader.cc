@@ -99,7 +99,7 @@ void FieldReader::Duration(std::string_view name, absl::Duration& target) {
   if (value == nullptr) return;
   if (!value->is(Value::Kind::kText)) {
     Report(value->at, absl::StrCat(WrongTypeMessage(PathOf(name), "string", *value),
-                                   " (a duration is a text such as \"10s\")"));
+                                   " (a duration is a string such as \"10s\")"));
     return;
   }
   const absl::StatusOr<absl::Duration> duration = ParseGoDuration(value->text);

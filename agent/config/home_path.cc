@@ -33,8 +33,8 @@ std::string ExpandHome(std::string_view key, const std::string& path, const std:
       (std::filesystem::is_directory("~", ignored) && !std::filesystem::exists(expanded, ignored));
   if (!literal && !home.empty()) return expanded;
   std::string warning = absl::StrFormat(
-      "%s is \"%s\", and %s: %s is used, not the home directory; write an absolute path", key, path,
-      literal ? "a directory named \"~\" exists" : "this user has no home directory",
+      "%s is \"%s\" and %s: using %s instead of the home directory; specify an absolute path", key,
+      path, literal ? "a directory named \"~\" exists" : "this user has no home directory",
       std::filesystem::absolute(path, ignored).string());
   if (std::ranges::find(warnings, warning) == warnings.end())
     warnings.push_back(std::move(warning));

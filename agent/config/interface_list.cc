@@ -146,7 +146,7 @@ std::string WithPrefix(const IpAddress& address, int prefix_bits) {
 
 absl::Status BadArgument(std::string_view what, std::string_view given, std::string_view expected) {
   return absl::InvalidArgumentError(
-      absl::StrFormat("%s \"%s\" is not known; expected %s", what, given, expected));
+      absl::StrFormat("unknown %s \"%s\"; expected %s", what, given, expected));
 }
 
 // What a selector asks of an interface.
@@ -156,8 +156,8 @@ absl::StatusOr<Wanted> MatchExpression(std::string_view pattern, bool by_name) {
   const auto expression =
       std::make_shared<re2::RE2>(re2::StringPiece(pattern.data(), pattern.size()), RE2::Quiet);
   if (!expression->ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("\"%s\" is no regular expression: %s", pattern, expression->error()));
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "\"%s\" is not a valid regular expression: %s", pattern, expression->error()));
   }
   return [expression, by_name](const InterfaceAddress& entry) {
     const std::string text = by_name ? entry.name : WithPrefix(entry.address, PrefixBits(entry));
@@ -171,7 +171,7 @@ absl::StatusOr<Wanted> MatchRfc(std::string_view number) {
     return
         [blocks = blocks](const InterfaceAddress& entry) { return IsInAny(entry.address, blocks); };
   }
-  return BadArgument("RFC", number, "one that sets addresses aside, such as 1918 or 6890");
+  return BadArgument("RFC", number, "an RFC that reserves addresses, such as 1918 or 6890");
 }
 
 absl::StatusOr<Wanted> MatchNetwork(std::string_view text) {
@@ -185,7 +185,7 @@ absl::StatusOr<Wanted> MatchNetwork(std::string_view text) {
 absl::StatusOr<Wanted> MatchSize(std::string_view text) {
   int bits = 0;
   if (!absl::SimpleAtoi(std::string(text), &bits) || bits < 0 || bits > 128) {
-    return BadArgument("size", text, "the length of a network's prefix, such as 24");
+    return BadArgument("size", text, "a prefix length, such as 24");
   }
   return [bits](const InterfaceAddress& entry) { return PrefixBits(entry) == bits; };
 }
@@ -405,8 +405,8 @@ absl::StatusOr<InterfaceList> SortInterfaces(InterfaceList list, std::string_vie
     if (name.starts_with('-') || name.starts_with('+')) name.erase(0, 1);
     if (!Compare(InterfaceAddress(), InterfaceAddress(), name)) {
       return BadArgument("sort key", word,
-                         "address, default, name, port, private, size or type, each with - to turn "
-                         "it round");
+                         "address, default, name, port, private, size or type, optionally prefixed "
+                         "with - to reverse the order");
     }
     order.push_back({std::move(name), sign});
   }
@@ -444,9 +444,9 @@ absl::StatusOr<InterfaceList> MoveAddresses(InterfaceList list, std::string_view
   const bool has_sign = value.starts_with('+') || value.starts_with('-');
   const std::string_view digits = value.starts_with('+') ? value.substr(1) : value;
   if (has_sign == is_mask || !absl::SimpleAtoi(std::string(digits), &number)) {
-    return BadArgument("value", value,
-                       is_mask ? "the length of a prefix, such as 24"
-                               : "a number with its sign, such as +1 or -1");
+    return BadArgument(
+        "value", value,
+        is_mask ? "a prefix length, such as 24" : "a signed number, such as +1 or -1");
   }
   for (InterfaceAddress& entry : list) {
     const IpAddress address = entry.address;
@@ -500,7 +500,8 @@ absl::StatusOr<std::string> InterfaceAttribute(const InterfaceAddress& entry,
   if (attribute == "octets") return JoinOctets(address, "d", " ");
   if (attribute == "binary") return BinaryText(address);
   if (attribute == "port") return "0";
-  return BadArgument("attribute", name, "address, name, network, netmask, string, type or another");
+  return BadArgument("attribute", name,
+                     "an attribute such as address, name, network, netmask, string or type");
 }
 
 std::string DescribeInterface(const InterfaceAddress& entry) {

@@ -47,8 +47,8 @@ TEST(InterfaceAttribute, KnowsWhatAnAddressIs) {
     EXPECT_EQ(*got, row.want) << row.attribute;
   }
   EXPECT_EQ(std::string(InterfaceAttribute(Entry("::1", 128), "broadcast").status().message()),
-            "attribute \"broadcast\" is not known; expected address, name, network, netmask, "
-            "string, type or another");
+            "unknown attribute \"broadcast\"; expected an attribute such as address, name, "
+            "network, netmask, string or type");
 }
 
 TEST(MoveAddresses, StaysWithinAddressesAndNetworks) {

@@ -48,7 +48,7 @@ class Sources {
     names_.emplace_back("-dev");
     if (request_.dev_mode) Lay(ReadHcl(kDevDefaults, names_[kDevSource], kDevSource));
     for (const std::string& path : request_.paths) {
-      ReadPath(ExpandHome("the configuration's path", path, home, warnings_));
+      ReadPath(ExpandHome("the configuration path", path, home, warnings_));
     }
     for (const std::string& text : request_.hcl) {
       LayText(text, AddName("-hcl"), /*is_json=*/false);
@@ -314,7 +314,7 @@ absl::StatusOr<LoadedConfig> ReloadedConfig(const LoadedConfig& running,
                             problems, notes);
   if (const absl::Status valid = problems.ToStatus(); !valid.ok()) {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "%s (until the restart that these keys wait for: %s)", std::string(valid.message()),
+        "%s (these keys keep their old values until a restart: %s)", std::string(valid.message()),
         absl::StrJoin(KeysThatNeedRestart(running, fresh), ", ")));
   }
   KeepWhatWasStarted(running.config, next.config);

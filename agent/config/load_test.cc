@@ -241,7 +241,7 @@ recursors = ["1.1.1.1"]
   EXPECT_THAT(server->warnings,
               ElementsAre("BootstrapExpect is set to 1; this is the same as Bootstrap mode.",
                           "-hcl:11:46: ports.https is 8443 but cert_file and key_file are not set: "
-                          "HTTPS is not started"));
+                          "HTTPS is disabled"));
   const auto node = LoadHcl({"data_dir = \"/d\" retry_join = [\"server-1\"]", R"(
 service {
   name = "redis"
@@ -318,9 +318,8 @@ TEST(LoadConfig, NamesTheSourceOfAnError) {
   } kRows[] = {
       {"a file",
        {.paths = {bad}},
-       bad +
-           ":1:10: \"yes\" is not a value; expected true, false, a number, a list, an object, or a "
-           "text in double quotes"},
+       bad + ":1:10: \"yes\" is not a value; expected true, false, a number, a list, an object, or "
+             "a double-quoted string"},
       {"a flag",
        {.hcl = {"data_dir = \"/d\""}, .flags = {{"-dns-port", "ports.dns", Value::Int({}, 70000)}}},
        "flag -dns-port: ports.dns: invalid port: 70000"},
@@ -364,7 +363,7 @@ TEST(LoadConfig, SaysAllThatIsWrongInAllFiles) {
   EXPECT_EQ(std::string(LoadConfig(request, FakeMachine()).status().message()),
             absl::StrCat(files.folder(),
                          "/b.json:1:30: } is not a value; expected true, false, null, a number, a "
-                         "list, an object, or a text in double quotes"));
+                         "list, an object, or a double-quoted string"));
 }
 
 TEST(LoadConfig, ReadsAnyEndingWhenTheFormatIsGiven) {
@@ -385,12 +384,12 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "-hcl:2:14: datacenter cannot be \"${DC}\". Please use only [a-z0-9-_] (${DC} looks like a "
        "template placeholder that was not filled in; render the file first, e.g. with envsubst)"},
       {"a network that is none", "dns_config { rate_limit { exempt = [\"10.0.0\"] } }",
-       "-hcl:2:36: dns_config.rate_limit.exempt: \"10.0.0\" is no block of addresses; expected "
-       "one such as 10.0.0.0/8 or 10.0.0.53"},
+       "-hcl:2:36: dns_config.rate_limit.exempt: \"10.0.0\" is not a CIDR block; expected one such "
+       "as 10.0.0.0/8 or 10.0.0.53"},
       {"a prefix beyond the address", "dns_config { rate_limit { ipv4_prefix = 33 } }",
        "-hcl:2:41: dns_config.rate_limit.ipv4_prefix cannot be 33. Must be between 1 and 32"},
       {"a share of nothing", "query_log { sample = 0 }",
-       "-hcl:2:22: query_log.sample is 0; expected a share above 0 and at most 1"},
+       "-hcl:2:22: query_log.sample is 0; expected a fraction above 0 and at most 1"},
       {"a format that is none", "query_log { format = \"xml\" }",
        "-hcl:2:22: query_log.format is \"xml\"; expected json or text"},
       {"node_id", "node_id = \"x\"",
@@ -405,8 +404,8 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"a replica of no kind", "catalog_replica = \"half\"",
        "-hcl:2:19: catalog_replica is \"half\"; expected \"full\" or \"on-demand\""},
       {"a server on demand", "server = true catalog_replica = \"on-demand\"",
-       "-hcl:2:33: catalog_replica is \"on-demand\", and this agent is a server, which has all of "
-       "the catalog; expected \"full\", or server = false"},
+       "-hcl:2:33: catalog_replica is \"on-demand\", but a server holds the full catalog; expected "
+       "\"full\" or server = false"},
       {"bootstrap_expect below zero", "server = true bootstrap_expect = -1",
        "-hcl:2:34: bootstrap_expect cannot be -1. Must be greater than or equal to zero"},
       {"bootstrap on a client", "bootstrap = true",
@@ -425,10 +424,10 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "-hcl:2:13: recursors: \"8.8.8\" is not an address; expected IP, IP:PORT, IPv6, "
        "[IPv6]:PORT, HOST or HOST:PORT"},
       {"a forward zone of ours", "forward_zones { \"x.consul\" = [\"10.0.0.1\"] }",
-       "-hcl:2:15: forward_zones: \"x.consul\" is in a domain that this server answers itself; "
-       "expected one outside"},
+       "-hcl:2:15: forward_zones: \"x.consul\" is in a domain that this server is authoritative "
+       "for; expected an external domain"},
       {"a forward zone that is no name", "forward_zones { \"a..b\" = [\"10.0.0.1\"] }",
-       "-hcl:2:15: forward_zones: \"a..b\" is no domain; expected a domain name such as "
+       "-hcl:2:15: forward_zones: \"a..b\" is not a domain name; expected one such as "
        "\"corp.example\" or \"10.in-addr.arpa\""},
       {"a forward zone's mistyped server", "forward_zones { \"corp.example\" = [\"10.1\"] }",
        "-hcl:2:15: forward_zones[corp.example]: \"10.1\" is not an address; expected IP, IP:PORT, "
@@ -437,12 +436,12 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "-hcl:2:34: 'forward_zones[corp.example]': source data must be an array or slice, got "
        "string"},
       {"recursor_deadline", "dns_config { recursor_deadline = \"10ms\" }",
-       "-hcl:2:34: dns_config.recursor_deadline is 10ms; expected 200ms at least"},
+       "-hcl:2:34: dns_config.recursor_deadline is 10ms; expected at least 200ms"},
       {"allow_recursion", "dns_config { allow_recursion = [\"10.0.0.0/33\"] }",
-       "-hcl:2:32: dns_config.allow_recursion: \"10.0.0.0/33\" is no network; expected one such as "
-       "10.0.0.0/8, fd00::/8 or 192.0.2.1"},
+       "-hcl:2:32: dns_config.allow_recursion: \"10.0.0.0/33\" is not a network; expected one such "
+       "as 10.0.0.0/8, fd00::/8 or 192.0.2.1"},
       {"rebind_allow", "dns_config { rebind_allow = [\".\"] }",
-       "-hcl:2:29: dns_config.rebind_allow: \".\" is no domain; expected a domain name such as "
+       "-hcl:2:29: dns_config.rebind_allow: \".\" is not a domain name; expected one such as "
        "\"corp.example\""},
       {"recursor_strategy", "dns_config { recursor_strategy = \"best\" }",
        "-hcl:2:34: dns_config.recursor_strategy: invalid strategy: \"best\"; expected sequential "
@@ -455,21 +454,20 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "hexadecimal "
        "digits each"},
       {"cookies both off and required", "dns_config { cookies = false require_cookie = true }",
-       "-hcl:2:47: dns_config.require_cookie is true but dns_config.cookies is false; expected "
-       "cookies where they are required"},
+       "-hcl:2:47: dns_config.require_cookie is true but dns_config.cookies is false; enable "
+       "cookies or disable require_cookie"},
       {"nsid", "dns_config { nsid = 7 }",
-       "-hcl:2:21: dns_config.nsid is neither a bool nor a text; expected true for the node's "
-       "name, "
-       "false, or a text"},
+       "-hcl:2:21: dns_config.nsid is not a boolean or a string; expected true (use the node "
+       "name), false or a string"},
       {"who may transfer the zone", "dns_config { zone_transfer { allow = [\"all\"] } }",
-       "-hcl:2:38: dns_config.zone_transfer.allow has \"all\"; expected a network or an address, "
-       "such as 10.0.0.0/8, fd00::/8 or 192.0.2.1"},
+       "-hcl:2:38: dns_config.zone_transfer.allow contains \"all\"; expected a network or an "
+       "address, such as 10.0.0.0/8, fd00::/8 or 192.0.2.1"},
       {"a key that is none", "dns_config { zone_transfer { keys = [\"c2VjcmV0\"] } }",
        "-hcl:2:37: dns_config.zone_transfer.keys has 1 parts; expected [ALGORITHM:]NAME:SECRET, as "
        "for dig -y"},
       {"NOTIFY without transfers", "dns_config { zone_transfer { notify = [\"10.0.0.1\"] } }",
-       "-hcl:2:39: dns_config.zone_transfer.notify is set, but nobody may transfer the zone; "
-       "expected zone_transfer.allow or .keys too"},
+       "-hcl:2:39: dns_config.zone_transfer.notify is set, but no client is allowed to transfer "
+       "the zone; also set zone_transfer.allow or zone_transfer.keys"},
       {"updates outside the zone",
        "dns_config { zone_update { server = \"10.0.0.1\" zone = \"a.example\" domain = "
        "\"b.example\" } }",
@@ -495,8 +493,8 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"a profile of gossip that is none", "gossip_lan { profile = \"quick\" }",
        "-hcl:2:24: gossip_lan.profile is \"quick\"; expected lan, wan, local or fast"},
       {"a probe that cannot end", "gossip_lan { probe_timeout = \"2s\" }",
-       "-hcl:2:30: gossip_lan.probe_timeout is longer than gossip_lan.probe_interval, so that no "
-       "probe could end in time"},
+       "-hcl:2:30: gossip_lan.probe_timeout is longer than gossip_lan.probe_interval, so probes "
+       "cannot finish in time"},
       {"encrypt that is no base64", "encrypt = \"<output of keygen>\"",
        "-hcl:2:11: encrypt has invalid key: it is not base64"},
       {"log_level", "log_level = \"loud\"",
@@ -504,22 +502,22 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"a host name as address", "addresses { http = \"localhost\" }",
        "-hcl:2:20: addresses.http: invalid ip address: localhost"},
       {"an origin without a scheme", "http_config { allowed_origins = [\"ui.example.com\"] }",
-       "-hcl:2:33: http_config.allowed_origins: \"ui.example.com\" is no origin; expected "
+       "-hcl:2:33: http_config.allowed_origins: \"ui.example.com\" is not a valid origin; expected "
        "SCHEME://HOST or SCHEME://HOST:PORT, such as https://ui.example.com"},
       {"a template without address", "bind_addr = \"{{ GetPublicIP }}\"",
-       "-hcl:2:13: bind_addr: {{ GetPublicIP }} gives no address on this machine, which has lo "
+       "-hcl:2:13: bind_addr: {{ GetPublicIP }} returns no address on this machine, which has lo "
        "127.0.0.1, eth0 10.0.0.5"},
       {"a template in retry_join", "retry_join = [\"{{ GetInterfaceIP \\\"wlan0\\\" }}\"]",
-       "-hcl:2:14: retry_join: {{ GetInterfaceIP \"wlan0\" }} gives no address on this machine, "
+       "-hcl:2:14: retry_join: {{ GetInterfaceIP \"wlan0\" }} returns no address on this machine, "
        "which has lo 127.0.0.1, eth0 10.0.0.5"},
       {"an address of gossip", "serf_lan = \"{{ GetPublicIP }}\"",
-       "-hcl:2:12: serf_lan: {{ GetPublicIP }} gives no address on this machine, which has lo "
+       "-hcl:2:12: serf_lan: {{ GetPublicIP }} returns no address on this machine, which has lo "
        "127.0.0.1, eth0 10.0.0.5"},
       {"two bind addresses", "bind_addr = \"10.0.0.1 10.0.0.2\"",
-       "-hcl:2:13: bind_addr holds 2 addresses; expected one"},
+       "-hcl:2:13: bind_addr contains 2 addresses; expected one"},
       {"advertising any address", "advertise_addr = \"0.0.0.0\"",
        "-hcl:2:18: advertise_addr cannot be 0.0.0.0 or ::; expected an address that other machines "
-       "reach"},
+       "can reach"},
       {"the wrong family", "advertise_addr_ipv4 = \"::1\"",
        "-hcl:2:23: advertise_addr_ipv4 is ::1; expected an IPv4 address"},
       {"DNS on a Unix socket", "addresses { dns = \"unix:///x\" }",
@@ -541,10 +539,10 @@ TEST(LoadConfig, WarnsOfWhatWorksOnlyPartly) {
        "-hcl:2:13: Node name \"a..b\" will not be discoverable via DNS due to it being too long. "
        "Valid lengths are between 1 and 63 bytes."},
       {"half a certificate", "ports { https = 8501 } cert_file = \"c\"",
-       "-hcl:2:17: ports.https is 8501 but key_file is not set: HTTPS is not started"},
+       "-hcl:2:17: ports.https is 8501 but key_file is not set: HTTPS is disabled"},
       {"all addresses, of IPv6 alone", "client_addr = \"[::]\"",
-       "\"::\" in client_addr or addresses is IPv6 alone, so clients of 127.0.0.1 are refused; "
-       "write \"0.0.0.0 ::\" or \"127.0.0.1 ::\""},
+       "\"::\" in client_addr or addresses is IPv6 only, so connections to 127.0.0.1 are refused; "
+       "use \"0.0.0.0 ::\" or \"127.0.0.1 ::\""},
       {"two servers", "server = true bootstrap_expect = 2",
        "A cluster with 2 servers will provide no failure tolerance."},
   };
@@ -654,7 +652,7 @@ TEST(ReloadedConfig, RefusesWhatNeedsARestartFirst) {
   ASSERT_TRUE(running.ok() && fresh.ok()) << fresh.status();
   const std::string message(ReloadedConfig(*running, *fresh).status().message());
   EXPECT_THAT(message, HasSubstr("Scripts are disabled on this agent"));
-  EXPECT_THAT(message, HasSubstr("wait for: enable_local_script_checks)"));
+  EXPECT_THAT(message, HasSubstr("until a restart: enable_local_script_checks)"));
 }
 
 TEST(ReloadedConfig, LeavesWhatTheMachineGaveAtTheStart) {

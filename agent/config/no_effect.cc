@@ -18,22 +18,22 @@ struct Consequence {
 
 constexpr std::string_view kNoRateLimit = "the rate limit is not enforced";
 constexpr std::string_view kNotSent =
-    "no metrics are sent there; they are at /v1/agent/metrics, also for Prometheus";
-constexpr std::string_view kVotes =
-    "this server votes as every other does, and counts for the quorum";
+    "metrics are not pushed; read them from /v1/agent/metrics, which also supports the Prometheus "
+    "format";
+constexpr std::string_view kVotes = "this server is a voter and counts toward the quorum";
 
 constexpr Consequence kConsequences[] = {
     {"audit", "no audit log is written"},
     {"auto_config",
-     "the servers give this agent no gossip key, token or certificate; set encrypt, "
-     "acl.tokens.agent and auto_encrypt.tls in its files"},
+     "the servers do not send this agent a gossip key, token or certificate; set encrypt, "
+     "acl.tokens.agent and auto_encrypt.tls in its configuration"},
     {"limits.request_limits.read_rate", kNoRateLimit},
     {"limits.request_limits.write_rate", kNoRateLimit},
     {"limits.rpc_rate", kNoRateLimit},
     {"non_voting_server", kVotes},
     {"read_replica", kVotes},
-    {"segment", "there are no network segments; this agent is in the pool of all"},
-    {"segments", "there are no network segments; all agents are in one pool"},
+    {"segment", "network segments are not supported; this agent joins the single LAN pool"},
+    {"segments", "network segments are not supported; all agents share one pool"},
     {"telemetry.circonus_api_token", kNotSent},
     {"telemetry.circonus_submission_url", kNotSent},
     {"telemetry.dogstatsd_addr", kNotSent},

@@ -160,12 +160,12 @@ TEST(PublishedConfigurations, Load) {
        "metrics.hcl",
        R"(data_dir = "d" telemetry { statsd_address = "127.0.0.1:8125" disable_hostname = true
           prometheus_retention_time = "60s" })",
-       {"telemetry.statsd_address has no effect: no metrics are sent there",
+       {"telemetry.statsd_address has no effect: metrics are not pushed",
         "telemetry.prometheus_retention_time"}},
       {"a server that is only to be read from",
        "replica.hcl",
        R"(data_dir = "d" server = true read_replica = true)",
-       {"read_replica has no effect: this server votes"}},
+       {"read_replica has no effect: this server is a voter"}},
       {"a watch",
        "watch.json",
        R"({"data_dir":"d","watches":[{"type":"service","service":"web","handler":"/usr/bin/reload"}]})",
@@ -202,10 +202,9 @@ TEST(PublishedConfigurations, AreRefusedWithWhatHelps) {
       {"ports and addresses of RPC",
        "rpc.json",
        R"({"data_dir":"d","ports":{"rpc":8400},"addresses":{"rpc":"0.0.0.0"}})",
-       {"rpc.json:1:26: ports.rpc was removed in Consul 0.8; nothing takes its place: delete the "
+       {"rpc.json:1:26: ports.rpc was removed in Consul 0.8; it has no replacement; delete the "
         "line",
-        "rpc.json:1:51: addresses.rpc was removed in Consul 0.8; nothing takes its place: delete "
-        "the "
+        "rpc.json:1:51: addresses.rpc was removed in Consul 0.8; it has no replacement; delete the "
         "line"}},
       {"top-level keys of 0.7",
        "old.json",
@@ -218,7 +217,7 @@ TEST(PublishedConfigurations, AreRefusedWithWhatHelps) {
         "old.json:1:38: statsd_addr was removed in Consul 1.0; use telemetry.statsd_address",
         "old.json:2:1: http_api_response_headers was removed in Consul 1.0; use "
         "http_config.response_headers",
-        "old.json:2:65: atlas_token was removed in Consul 1.0; nothing takes its place: delete the "
+        "old.json:2:65: atlas_token was removed in Consul 1.0; it has no replacement; delete the "
         "line",
         "old.json:3:1: advertise_addrs was removed in Consul 1.0; use advertise_addr, "
         "advertise_addr_wan and ports",
@@ -227,7 +226,7 @@ TEST(PublishedConfigurations, AreRefusedWithWhatHelps) {
       {"servers found at a cloud that is not known",
        "cloud.hcl",
        R"(data_dir = "d" retry_join = ["provider=gce tag_value=consul"])",
-       {"cloud.hcl:1:29: retry_join: provider \"gce\" is not looked up; expected aws or k8s, or "
+       {"cloud.hcl:1:29: retry_join: provider \"gce\" is not supported; expected aws or k8s, or "
         "exec=COMMAND with a command that prints the addresses"}},
       {"a template of Ansible as it stands",
        "config.json",
@@ -244,17 +243,15 @@ TEST(PublishedConfigurations, AreRefusedWithWhatHelps) {
       {"the command line's words",
        "flags.hcl",
        R"(data_dir = "d" bind = "10.0.2.15" node = "a")",
-       {"flags.hcl:1:16: bind is no key; use bind_addr",
-        "flags.hcl:1:35: node is no key; use node_name"}},
+       {"flags.hcl:1:16: bind is not a configuration key; use bind_addr",
+        "flags.hcl:1:35: node is not a configuration key; use node_name"}},
       {"a registration of the HTTP API",
        "redis.json",
        R"({"Name":"redis","Port":6379})",
-       {"redis.json:1:2: Name is no key; it belongs to a service: write service { name = ...  port "
-        "= "
-        "... }",
-        "redis.json:1:17: Port is no key; it belongs to a service: write service { name = ...  "
-        "port = "
-        "... }",
+       {"redis.json:1:2: Name is not a configuration key; it belongs in a service definition: "
+        "service { name = ...  port = ... }",
+        "redis.json:1:17: Port is not a configuration key; it belongs in a service definition: "
+        "service { name = ...  port = ... }",
         "data_dir cannot be empty"}},
       {"slips of the finger",
        "slips.hcl",
@@ -265,15 +262,15 @@ TEST(PublishedConfigurations, AreRefusedWithWhatHelps) {
       {"an interface for an address",
        "vagrant.hcl",
        R"(data_dir = "d" bind_addr = "eth0" client_addr = "127.0.0.1 eth9")",
-       {"vagrant.hcl:1:28: bind_addr: invalid ip address: eth0 (for that of an interface, write "
-        "{{ GetInterfaceIP `eth0` }})",
+       {"vagrant.hcl:1:28: bind_addr: invalid ip address: eth0 (to use an interface's address, "
+        "write {{ GetInterfaceIP `eth0` }})",
         "vagrant.hcl:1:49: client_addr: invalid ip address: eth9"}},
       {"an interval without a unit, which is all that is wrong with the check",
        "seconds.json",
        R"({"data_dir":"d","service":{"name":"web","checks":[{"http":"http://localhost","interval":10},
 {"tcp":"localhost:80","interval":"10"}]}})",
        {"seconds.json:1:89: 'services[0].checks[0].interval' expected type 'string', got "
-        "unconvertible type 'int' (a duration is a text such as \"10s\")",
+        "unconvertible type 'int' (a duration is a string such as \"10s\")",
         "seconds.json:2:34: services[0].checks[1].interval: invalid duration: \"10\": time: "
         "missing "
         "unit in duration \"10\""}},
@@ -285,7 +282,7 @@ TEST(PublishedConfigurations, AreRefusedWithWhatHelps) {
       {"quotes within quotes",
        "bind.hcl",
        "data_dir = \"d\"\nbind_addr = \"{{ GetInterfaceIP \"eth0\" }}\"\n",
-       {"bind.hcl:2:33: a quote within {{ }} ends the text; expected \\\" in its place"}},
+       {"bind.hcl:2:33: a quote inside {{ }} ends the string; escape it as \\\""}},
   };
   for (const auto& row : kRows) {
     const auto loaded = LoadFile(std::string(row.name), std::string(row.text));

@@ -13,12 +13,12 @@ struct Retired {
   std::string_view advice;
 };
 
-constexpr std::string_view kDeleteLine = "nothing takes its place: delete the line";
+constexpr std::string_view kDeleteLine = "it has no replacement; delete the line";
 constexpr std::string_view kAws = "use retry_join = [\"provider=aws tag_key=KEY tag_value=VALUE\"]";
 constexpr std::string_view kOtherCloud =
     "use retry_join = [\"exec=COMMAND\"] with a command that prints the addresses";
 constexpr std::string_view kOfService =
-    "it belongs to a service: write service { name = ...  port = ... }";
+    "it belongs in a service definition: service { name = ...  port = ... }";
 
 constexpr Retired kRetired[] = {
     {"acl_enforce_version", "", kDeleteLine},
@@ -48,9 +48,9 @@ constexpr Retired kRetired[] = {
     {"advertise_wan", "", "use advertise_addr_wan"},
     {"bind", "", "use bind_addr"},
     {"client", "", "use client_addr"},
-    {"config_dir", "", "name further folders by the option -config-dir"},
-    {"config_file", "", "name further files by the option -config-file"},
-    {"dev", "", "use the option -dev"},
+    {"config_dir", "", "use the -config-dir flag to add directories"},
+    {"config_file", "", "use the -config-file flag to add files"},
+    {"dev", "", "use the -dev flag"},
     {"dns_port", "", "use ports.dns"},
     {"grpc_port", "", "use ports.grpc"},
     {"http_port", "", "use ports.http"},
@@ -102,7 +102,8 @@ std::string RetiredKeyMessage(std::string_view path, const Value& value) {
     if (!absl::EqualsIgnoreCase(plain, absl::string_view(key.path.data(), key.path.size()))) {
       continue;
     }
-    if (key.since.empty()) return absl::StrFormat("%s is no key; %s", path, key.advice);
+    if (key.since.empty())
+      return absl::StrFormat("%s is not a configuration key; %s", path, key.advice);
     return absl::StrFormat("%s was removed in Consul %s; %s", path, key.since, key.advice);
   }
   return {};

@@ -293,7 +293,7 @@ std::string WrongTypeMessage(std::string_view path, std::string_view expected, c
       "'%s' expected type '%s', got unconvertible type '%s'", path, expected, value.TypeWord());
   const Key* key = FindKey(path);
   if (key != nullptr && key->type == KeyType::kDuration) {
-    return absl::StrCat(message, " (a duration is a text such as \"10s\")");
+    return absl::StrCat(message, " (a duration is a string such as \"10s\")");
   }
   return WithTemplateHint(message, value.text);
 }

@@ -68,7 +68,7 @@ TEST(CheckAgainstSchema, SpeaksConsulsWords) {
        "\"5x\""},
       {"a bare number as duration", "dns_config { node_ttl = 5 }",
        "f:1:25: 'dns_config.node_ttl' expected type 'string', got unconvertible type 'int' (a "
-       "duration is a text such as \"10s\")"},
+       "duration is a string such as \"10s\")"},
       {"a duration in a map", "dns_config { service_ttl { web = \"x\" } }",
        "f:1:34: dns_config.service_ttl[web]: invalid duration: \"x\": time: invalid duration "
        "\"x\""},

@@ -56,7 +56,7 @@ class PipelineParser {
 
   absl::Status TakeCommands(TemplatePipeline& pipeline, int depth) {
     if (depth > kTemplateDepthMax) {
-      return absl::InvalidArgumentError("its parentheses are too deep");
+      return absl::InvalidArgumentError("parentheses are nested too deeply");
     }
     while (true) {
       std::vector<TemplateWord>& command = pipeline.commands.emplace_back();
@@ -96,7 +96,7 @@ class PipelineParser {
       word.kind = TemplateWord::Kind::kFunction;
       word.text = text;
     } else {
-      return Unexpected("a function, a text in double quotes or a number");
+      return Unexpected("a function, a double-quoted string or a number");
     }
     rest_.remove_prefix(length);
     return absl::OkStatus();
@@ -124,7 +124,7 @@ class PipelineParser {
     constexpr size_t kShownOctetsMax = 24;
     const std::string given =
         rest_.empty()
-            ? "its end"
+            ? "end of expression"
             : absl::StrFormat(
                   "\"%s\"",
                   rest_.substr(0, std::min(std::min(rest_.find_first_of(kBlanks), rest_.size()),
@@ -144,8 +144,8 @@ class TemplateParser {
     std::vector<TemplateNode> nodes;
     ASSIGN_OR_RETURN(const std::string end, TakeNodes(nodes, 0));
     if (!end.empty()) {
-      return absl::InvalidArgumentError(
-          absl::StrFormat("{{ %s }} ends no block; expected with, range or if before it", end));
+      return absl::InvalidArgumentError(absl::StrFormat(
+          "{{ %s }} has no matching block; expected with, range or if before it", end));
     }
     return nodes;
   }
@@ -154,7 +154,7 @@ class TemplateParser {
   // Up to the end of the text, or the `end` or `else` of the block, which is given back.
   absl::StatusOr<std::string> TakeNodes(std::vector<TemplateNode>& nodes, int depth) {
     if (depth > kTemplateDepthMax) {
-      return absl::InvalidArgumentError("blocks of templates are too deep in each other");
+      return absl::InvalidArgumentError("template blocks are nested too deeply");
     }
     while (true) {
       std::string_view text = rest_.substr(0, rest_.find("{{"));
@@ -217,7 +217,7 @@ class TemplateParser {
     }
     if (end == "end") return absl::OkStatus();
     return absl::InvalidArgumentError(
-        absl::StrFormat("{{ %s }} begins a block that does not end; expected {{ end }}", action));
+        absl::StrFormat("{{ %s }} opens a block that is not closed; expected {{ end }}", action));
   }
 
   std::string_view whole_, rest_;

@@ -17,8 +17,8 @@ void ReadPath(const Settings& settings, std::string& content_path) {
       return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '/' || c == '-' || c == '_';
     });
     if (!fits || content_path.find_first_not_of('/') == std::string::npos) {
-      settings.Problem(key, absl::StrFormat("%s is \"%s\"; expected a path such as /ui/, of "
-                                            "letters, digits, -, _ and /",
+      settings.Problem(key, absl::StrFormat("%s is \"%s\"; expected a path such as /ui/ containing "
+                                            "only letters, digits, -, _ and /",
                                             key, content_path));
     }
   }
@@ -34,9 +34,10 @@ void ReadDashboard(const Settings& settings, std::string& dashboard_url) {
     if (page != "service") continue;
     dashboard_url = url;
     if (url.starts_with("http://") || url.starts_with("https://") || url.starts_with('/')) continue;
-    settings.Problem(kKey, absl::StrFormat("%s.service is \"%s\"; expected an address that begins "
-                                           "with http://, https:// or /",
-                                           kKey, url));
+    settings.Problem(
+        kKey, absl::StrFormat(
+                  "%s.service is \"%s\"; expected a URL that starts with http://, https:// or /",
+                  kKey, url));
   }
 }
 

@@ -29,7 +29,7 @@ TEST(UiSettings, SayWhatIsWrong) {
   EXPECT_NE(path.status().message().find("expected a path such as /ui/"), std::string::npos);
   const auto url =
       Load(R"x(ui_config { dashboard_url_templates { service = "javascript:alert(1)" } })x");
-  EXPECT_NE(url.status().message().find("expected an address"), std::string::npos);
+  EXPECT_NE(url.status().message().find("expected a URL"), std::string::npos);
 }
 
 }  // namespace

@@ -33,20 +33,20 @@ std::string FillPath(const Subject& subject, WatchDefinition& watch) {
   if (type == "services" || type == "nodes") {
     watch.path = absl::StrCat("/v1/catalog/", type);
   } else if (type == "service") {
-    if (subject.service.empty()) return "a watch of type service needs service";
+    if (subject.service.empty()) return "a watch of type service requires service";
     watch.path = "/v1/health/service/" + EncodePathPart(subject.service);
     for (const std::string& tag : subject.tags) watch.query.emplace_back("tag", tag);
     if (subject.passing_only) watch.query.emplace_back("passing", "1");
   } else if (type == "checks") {
     if (!subject.service.empty() && !subject.state.empty()) {
-      return "a watch of type checks takes service or state, not both";
+      return "a watch of type checks accepts service or state, not both";
     }
     watch.path =
         subject.service.empty()
             ? "/v1/health/state/" + EncodePathPart(subject.state.empty() ? "any" : subject.state)
             : "/v1/health/checks/" + EncodePathPart(subject.service);
   } else if (type == "agent_service") {
-    if (subject.service_id.empty()) return "a watch of type agent_service needs service_id";
+    if (subject.service_id.empty()) return "a watch of type agent_service requires service_id";
     watch.path = "/v1/agent/service/" + EncodePathPart(subject.service_id);
     watch.by_hash = true;
   } else if (type == "event") {
@@ -85,7 +85,7 @@ std::string ReadHandler(FieldReader& fields, Problems& problems, WatchDefinition
   fields.Text("handler", handler);
   fields.TextList("args", watch.args);
   const Value* http = fields.Any("http_handler_config");
-  if (!handler.empty() && !watch.args.empty()) return "takes handler or args, not both";
+  if (!handler.empty() && !watch.args.empty()) return "accepts handler or args, not both";
   if (!handler.empty()) watch.args = {"/bin/sh", "-c", handler};
   if (http != nullptr && type == "http") {
     if (!watch.args.empty()) return "handler_type is http; expected neither handler nor args";
@@ -96,7 +96,7 @@ std::string ReadHandler(FieldReader& fields, Problems& problems, WatchDefinition
   if (!type.empty() && type != "script") {
     return absl::StrFormat("handler_type is \"%s\"; expected script or http", type);
   }
-  if (http != nullptr) return "http_handler_config needs handler_type = \"http\"";
+  if (http != nullptr) return "http_handler_config requires handler_type = \"http\"";
   return watch.args.empty() ? "expected args, or handler_type = \"http\"" : "";
 }
 

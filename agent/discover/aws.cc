@@ -65,7 +65,7 @@ class Metadata {
     ASSIGN_OR_RETURN(DiscoverReply reply, SendRequest(request, wanted_));
     if (reply.status == 200) return std::move(reply.body);
     return absl::UnavailableError(
-        absl::StrFormat("%s %s answers with status %d", method, request.url, reply.status));
+        absl::StrFormat("%s %s returned status %d", method, request.url, reply.status));
   }
 
   std::string base_, token_;
@@ -95,20 +95,21 @@ absl::StatusOr<Credentials> FindCredentials(const DiscoverWords& words, Metadata
   const absl::StatusOr<std::string> roles = metadata.Get(kRoles);
   if (!roles.ok()) {
     return Failed(
-        "no keys: neither access_key_id and secret_access_key nor AWS_ACCESS_KEY_ID and "
+        "no credentials: neither access_key_id and secret_access_key nor AWS_ACCESS_KEY_ID and "
         "AWS_SECRET_ACCESS_KEY are set, and the instance has no role",
         roles.status());
   }
   const std::string role = roles->substr(0, roles->find('\n'));
   const absl::StatusOr<std::string> text = metadata.Get(absl::StrCat(kRoles, role));
-  if (!text.ok()) return Failed("keys of the role", text.status());
+  if (!text.ok()) return Failed("fetching role credentials", text.status());
   const json keys = json::parse(*text, nullptr, false);
   Credentials told{.key = Text(keys, "AccessKeyId"),
                    .secret = Text(keys, "SecretAccessKey"),
                    .session = Text(keys, "Token")};
   if (!told.key.empty() && !told.secret.empty()) return told;
-  return Failed("keys of the role",
-                absl::UnavailableError(absl::StrCat("the instance tells none for ", role)));
+  return Failed(
+      "fetching role credentials",
+      absl::UnavailableError(absl::StrCat("instance metadata has no credentials for ", role)));
 }
 
 absl::StatusOr<std::string> FindRegion(const DiscoverWords& words, Metadata& metadata) {
@@ -118,8 +119,9 @@ absl::StatusOr<std::string> FindRegion(const DiscoverWords& words, Metadata& met
   }
   absl::StatusOr<std::string> region = metadata.Get("meta-data/placement/region");
   if (region.ok()) return region;
-  return Failed("no region: neither region nor AWS_REGION is set, and the instance tells none",
-                region.status());
+  return Failed(
+      "no region: neither region nor AWS_REGION is set, and instance metadata does not provide one",
+      region.status());
 }
 
 std::string FindEndpoint(const DiscoverWords& words, const std::string& region) {

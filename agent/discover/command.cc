@@ -58,10 +58,10 @@ int Start(const std::string& command, int output, pid_t& child) {
 std::string ReadAll(int pipe, const StillWanted& wanted, std::string& output) {
   const absl::Time until = absl::Now() + kTakesAtMost;
   while (true) {
-    if (!wanted()) return "nobody waits any more";
+    if (!wanted()) return "lookup canceled";
     if (absl::Now() > until)
-      return absl::StrCat("still runs after ", absl::FormatDuration(kTakesAtMost));
-    if (output.size() > kOutputOctetsMax) return "prints too much";
+      return absl::StrCat("timed out after ", absl::FormatDuration(kTakesAtMost));
+    if (output.size() > kOutputOctetsMax) return "output is too large";
     pollfd waiting{.fd = pipe, .events = POLLIN, .revents = 0};
     if (poll(&waiting, 1, kAskWantedMs) <= 0) continue;
     char buffer[4096];
@@ -91,10 +91,10 @@ absl::StatusOr<std::vector<std::string>> DiscoverByCommand(std::string_view comm
   }
   if (!why.empty()) return CommandFailed(command, why);
   if (WIFSIGNALED(status)) {
-    return CommandFailed(command, absl::StrFormat("ended by signal %d", WTERMSIG(status)));
+    return CommandFailed(command, absl::StrFormat("terminated by signal %d", WTERMSIG(status)));
   }
   if (WEXITSTATUS(status) != 0) {
-    return CommandFailed(command, absl::StrFormat("ended with %d", WEXITSTATUS(status)));
+    return CommandFailed(command, absl::StrFormat("exited with status %d", WEXITSTATUS(status)));
   }
   return std::vector<std::string>(absl::StrSplit(absl::StripAsciiWhitespace(output),
                                                  absl::ByAnyChar(" \t\r\n"), absl::SkipEmpty()));

@@ -12,10 +12,10 @@ namespace {
 constexpr std::string_view kExec = "exec=";
 
 absl::Status Bad(std::string_view text, std::string_view why) {
-  return absl::InvalidArgumentError(absl::StrFormat(
-      "\"%s\": %s; expected KEY=VALUE ..., values with blanks or = in double quotes, such as "
-      "provider=aws tag_key=role tag_value=consul",
-      HideSecrets(text), why));
+  return absl::InvalidArgumentError(
+      absl::StrFormat("\"%s\": %s; expected KEY=VALUE pairs such as provider=aws tag_key=role "
+                      "tag_value=consul (double-quote values that contain spaces or =)",
+                      HideSecrets(text), why));
 }
 
 bool Contains(std::string_view text, std::string_view part) {
@@ -67,21 +67,21 @@ absl::StatusOr<DiscoverWords> ParseDiscovery(std::string_view text) {
   std::string_view rest = SkipBlanks(text);
   while (!rest.empty()) {
     std::string key, value;
-    if (!TakeWord(rest, key)) return Bad(text, "quotes do not end");
+    if (!TakeWord(rest, key)) return Bad(text, "unterminated quote");
     rest = SkipBlanks(rest);
     if (key.empty() || !TakeOctet(rest, '=')) {
       return Bad(text, absl::StrFormat("\"%s\" has no value", key));
     }
     rest = SkipBlanks(rest);
     const bool quoted = rest.starts_with('"');
-    if (!TakeWord(rest, value)) return Bad(text, "quotes do not end");
+    if (!TakeWord(rest, value)) return Bad(text, "unterminated quote");
     if (value.empty() && !quoted) return Bad(text, absl::StrFormat("\"%s\" has no value", key));
     if (!rest.empty() && rest.front() != ' ') {
-      return Bad(text, absl::StrFormat("the value of \"%s\" goes on behind \"%s\"", key,
+      return Bad(text, absl::StrFormat("the value of \"%s\" has extra characters after \"%s\"", key,
                                        IsSecret(key) ? "hidden" : value));
     }
     if (!words.try_emplace(key, value).second) {
-      return Bad(text, absl::StrFormat("\"%s\" is given twice", key));
+      return Bad(text, absl::StrFormat("duplicate key \"%s\"", key));
     }
     rest = SkipBlanks(rest);
   }
@@ -114,15 +114,14 @@ absl::Status CheckDiscovery(std::string_view text) {
     if (const auto service = words.find("service");
         service != words.end() && service->second == "ecs") {
       return absl::InvalidArgumentError(
-          "provider=aws looks up instances of EC2 alone, not tasks of ECS; expected service=ec2, "
-          "or "
+          "provider=aws supports only EC2 instances, not ECS tasks; expected service=ec2, or "
           "exec=COMMAND with a command that prints the addresses");
     }
     if (words.contains("tag_key") && words.contains("tag_value")) return absl::OkStatus();
-    return Bad(text, "provider=aws needs tag_key and tag_value");
+    return Bad(text, "provider=aws requires tag_key and tag_value");
   }
   return absl::InvalidArgumentError(
-      absl::StrFormat("provider \"%s\" is not looked up; expected aws or k8s, or exec=COMMAND with "
+      absl::StrFormat("provider \"%s\" is not supported; expected aws or k8s, or exec=COMMAND with "
                       "a command that prints the addresses",
                       name));
 }

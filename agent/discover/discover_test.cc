@@ -44,13 +44,13 @@ TEST(CheckDiscovery, SaysWhatIsWrong) {
   } kRows[] = {
       {"provider=aws tag_key", "\"tag_key\" has no value"},
       {"provider=aws tag_key=", "\"tag_key\" has no value"},
-      {"provider=aws tag_key=a=b", "goes on behind \"a\""},
-      {"provider=aws tag_key=\"a", "quotes do not end"},
-      {"provider=aws tag_key=\"a\\", "quotes do not end"},
-      {"provider=aws provider=k8s", "\"provider\" is given twice"},
-      {"provider=aws tag_key=role", "needs tag_key and tag_value"},
-      {"provider=aws service=ecs tag_key=a tag_value=b", "not tasks of ECS"},
-      {"provider=gce tag_value=consul", "provider \"gce\" is not looked up; expected aws or k8s"},
+      {"provider=aws tag_key=a=b", "has extra characters after \"a\""},
+      {"provider=aws tag_key=\"a", "unterminated quote"},
+      {"provider=aws tag_key=\"a\\", "unterminated quote"},
+      {"provider=aws provider=k8s", "duplicate key \"provider\""},
+      {"provider=aws tag_key=role", "requires tag_key and tag_value"},
+      {"provider=aws service=ecs tag_key=a tag_value=b", "not ECS tasks"},
+      {"provider=gce tag_value=consul", "provider \"gce\" is not supported; expected aws or k8s"},
       {"exec= ", "exec= has no command"},
   };
   for (const auto& row : kRows) {
@@ -80,11 +80,11 @@ TEST(Discover, TakesWhatACommandPrints) {
 
 TEST(Discover, SaysHowACommandFailed) {
   EXPECT_THAT(std::string(Discover("exec=echo 10.0.0.1; exit 3", Always).status().message()),
-              HasSubstr("ended with 3"));
+              HasSubstr("exited with status 3"));
   EXPECT_THAT(std::string(Discover("exec=kill -9 $$", Always).status().message()),
               HasSubstr("signal 9"));
   EXPECT_THAT(std::string(Discover("exec=sleep 60", [] { return false; }).status().message()),
-              HasSubstr("nobody waits any more"));
+              HasSubstr("lookup canceled"));
 }
 
 TEST(IsLoopbackUrl, IsTrueForLoopbackAlone) {

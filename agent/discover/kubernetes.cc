@@ -62,7 +62,7 @@ YAML::Node Named(const YAML::Node& list, const std::string& name, const char* me
     if (entry["name"].as<std::string>("") == name) return entry[member];
   }
   throw YAML::Exception(YAML::Mark::null_mark(),
-                        absl::StrFormat("no %s is named \"%s\"", member, name));
+                        absl::StrFormat("no %s named \"%s\"", member, name));
 }
 
 // What stands in the file as NAME-data, in base64, or is in the file that NAME says, from `folder`
@@ -72,7 +72,7 @@ absl::StatusOr<std::string> ReadPem(const YAML::Node& node, const std::string& n
   if (const auto data = node[name + "-data"]) {
     std::string pem;
     if (absl::Base64Unescape(data.as<std::string>(), &pem)) return pem;
-    return absl::InvalidArgumentError(name + "-data is no base64");
+    return absl::InvalidArgumentError(name + "-data is not valid base64");
   }
   if (!node[name]) return "";
   return ReadFile(folder / node[name].as<std::string>(), kFileOctetsMax);
@@ -87,7 +87,8 @@ absl::StatusOr<DiscoverRequest> FromNodes(const YAML::Node& config,
   const YAML::Node user = Named(config["users"], context["user"].as<std::string>(""), "user");
   if (user["exec"] || user["auth-provider"]) {
     return absl::UnimplementedError(
-        "its user is let in by another program; expected a token or a client certificate");
+        "the user authenticates through an external program, which is not supported; expected a "
+        "token or a client certificate");
   }
   DiscoverRequest request;
   request.url = std::string(absl::StripSuffix(cluster["server"].as<std::string>(), "/"));
@@ -116,7 +117,7 @@ absl::StatusOr<DiscoverRequest> FromKubeconfig(const std::string& path) {
                         absl::StrFormat("%s: %s", path, request.status().message()));
   } catch (const YAML::Exception& error) {
     return absl::InvalidArgumentError(
-        absl::StrFormat("%s is no kubeconfig: %s", path, error.what()));
+        absl::StrFormat("%s is not a valid kubeconfig: %s", path, error.what()));
   }
 }
 
@@ -171,7 +172,7 @@ absl::StatusOr<std::vector<std::string>> DiscoverKubernetes(const DiscoverWords&
                                                             const StillWanted& wanted) {
   absl::StatusOr<DiscoverRequest> request = FindServer(words);
   if (!request.ok())
-    return KubernetesFailed("how to ask the API server", std::string(request.status().message()));
+    return KubernetesFailed("configuring the API client", std::string(request.status().message()));
   std::string base =
       absl::StrFormat("%s/api/v1/namespaces/%s/pods?limit=%d", request->url,
                       EncodePathPart(KubernetesWord(words, "namespace", "default")), kPodsAPage);

@@ -91,8 +91,7 @@ absl::StatusOr<DiscoverReply> SendRequest(const DiscoverRequest& request,
                                           const StillWanted& wanted) {
   if (kLoopbackOnly && !IsLoopbackUrl(request.url)) {
     return absl::PermissionDeniedError(absl::StrFormat(
-        "this is a build for tests, which asks nobody but loopback, and not %s; build with "
-        "--buildtype=release",
+        "test builds connect only to loopback, not to %s; build with --buildtype=release",
         request.url));
   }
   const std::unique_ptr<CURL, FreeEasy> easy(curl_easy_init());
@@ -133,7 +132,7 @@ absl::StatusOr<DiscoverReply> SendRequest(const DiscoverRequest& request,
   curl_easy_setopt(easy.get(), CURLOPT_SSL_VERIFYPEER, request.verify ? 1L : 0L);
   curl_easy_setopt(easy.get(), CURLOPT_SSL_VERIFYHOST, request.verify ? 2L : 0L);
   const CURLcode result = curl_easy_perform(easy.get());
-  if (result == CURLE_ABORTED_BY_CALLBACK) return absl::CancelledError("nobody waits any more");
+  if (result == CURLE_ABORTED_BY_CALLBACK) return absl::CancelledError("lookup canceled");
   if (result != CURLE_OK) {
     return absl::UnavailableError(absl::StrFormat(
         "%s %s: %s", request.method, request.url,

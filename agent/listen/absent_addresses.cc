@@ -62,15 +62,15 @@ void DescribePending(const PendingAddresses& pending,
   if (!missing.empty()) {
     lines.push_back(absl::StrFormat(
         "%s: %s%s%s", pending.key, missing,
-        pending.for_dns ? "; DNS listens there once the address appears" : "",
-        pending.for_apis ? "; HTTP and gRPC will need `pharos reload -restart` then" : ""));
+        pending.for_dns ? "; DNS will listen on the address once it appears" : "",
+        pending.for_apis ? "; HTTP and gRPC will then need `pharos reload -restart`" : ""));
   }
   if (!pending.for_apis) return;
   for (const IpAddress& ip : ExpandPending(pending, interfaces)) {
     if (AnApiListensOn(listeners, ip)) continue;
     lines.push_back(
-        absl::StrFormat("%s: %s appeared after the start; HTTP and gRPC listen there after `pharos "
-                        "reload -restart`",
+        absl::StrFormat("%s: %s appeared after startup; run `pharos reload -restart` for HTTP and "
+                        "gRPC to listen on it",
                         pending.key, ip.ToString()));
   }
 }
@@ -118,8 +118,8 @@ std::string DescribeAbsentAddresses(const Config& config,
   lines.reserve(absent.size());
   for (const auto& [ip, names] : absent) {
     lines.push_back(absl::StrFormat(
-        "%s is not an address of this machine; the agent answers there (%s) once it appears", ip,
-        absl::StrJoin(names, ", ")));
+        "%s is not an address of this machine; the agent will listen on it (%s) once it appears",
+        ip, absl::StrJoin(names, ", ")));
   }
   for (const PendingAddresses& pending : config.addresses.pending) {
     DescribePending(pending, listeners, interfaces, lines);

@@ -32,7 +32,7 @@ std::string DateOf(absl::Time time) {
 std::string Judge(const X509& certificate, absl::Time now) {
   const absl::Time begin = ToTime(X509_get0_notBefore(&certificate));
   const absl::Time end = ToTime(X509_get0_notAfter(&certificate));
-  if (now > end) return absl::StrFormat("has expired on %s", DateOf(end));
+  if (now > end) return absl::StrFormat("expired on %s", DateOf(end));
   if (now < begin) return absl::StrFormat("is not valid before %s", DateOf(begin));
   if (end - now < std::min(kNoticeMax, (end - begin) / 4)) {
     return absl::StrFormat("expires on %s", DateOf(end));
@@ -116,11 +116,9 @@ void CertificateWatch::Look() {
     if (!pem.ok()) continue;  // Whoever uses it says so.
     const std::string wrong = JudgeCertificates(*pem, file.authorities, now);
     if (wrong.empty()) continue;
-    PHAROS_LOG(
-        kWarn, "agent",
-        "The certificate in %s (%s) %s: others refuse what is not valid. Expected a new one in "
-        "its place",
-        file.path, file.key, wrong);
+    PHAROS_LOG(kWarn, "agent",
+               "The certificate in %s (%s) %s; peers reject invalid certificates, so replace it",
+               file.path, file.key, wrong);
   }
 }
 

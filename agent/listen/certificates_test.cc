@@ -43,13 +43,13 @@ TEST(JudgeCertificates, SaysWhatHasExpiredOrSoonWill) {
     std::string want;
   } kRows[] = {
       {"valid for long", good, false, ""},
-      {"expired", old, false, "has expired on 2030-05-10 00:00 UTC"},
+      {"expired", old, false, "expired on 2030-05-10 00:00 UTC"},
       {"soon to expire", MakePem(now, -300 * day, 20 * day), false, "expires on 2030-06-09"},
       {"short-lived, and new", MakePem(now, -day / 4, day * 3 / 4), false, ""},
       {"not valid yet", MakePem(now, day, 300 * day), false, "is not valid before 2030-05-21"},
-      {"a chain with one that has expired", good + old, false, "has expired"},
+      {"a chain with one that has expired", good + old, false, "expired on"},
       {"authorities of which one is valid", old + good, true, ""},
-      {"authorities of which none is", old + old, true, "has expired"},
+      {"authorities of which none is", old + old, true, "expired on"},
       {"no certificate", "nothing", false, ""},
   };
   for (const auto& row : kRows) {

@@ -104,7 +104,7 @@ dns::ResolverOptions DnsNetwork::MakeResolver() {
                            [this](const std::string& name) { return hosts_->Find(name); }},
                           options);
   ReportTrouble(
-      "agent.dns", "A recursor is not in use",
+      "agent.dns", "A recursor is unavailable",
       skipped.empty() ? absl::OkStatus() : absl::UnavailableError(absl::StrJoin(skipped, ". ")),
       LogLevel::kWarn);
   // For the servers that files name, with the machine's addresses as they are then.
@@ -141,7 +141,7 @@ void DnsNetwork::ListenOnNewAddresses() {
       PHAROS_LOG(kInfo, "agent", "Started DNS server: address=%s", address.ToString());
     }
   }
-  ReportTrouble("agent.dns", "DNS does not listen on an address that has appeared", failure);
+  ReportTrouble("agent.dns", "DNS cannot listen on a new address", failure);
 }
 
 void DnsNetwork::Update() {

@@ -17,8 +17,7 @@ constexpr size_t kHostAddressesMax = 16;
 
 HostLookups::Addresses ChooseAddresses(const HostAddresses& found) {
   if (found.error != 0) {
-    return absl::UnavailableError(
-        absl::StrFormat("its lookup failed: %s", gai_strerror(found.error)));
+    return absl::UnavailableError(absl::StrFormat("lookup failed: %s", gai_strerror(found.error)));
   }
   std::map<std::string, IpAddress> v4, v6;  // By text: each once, in an order that stays.
   for (const sockaddr_storage& address : found.addresses) {

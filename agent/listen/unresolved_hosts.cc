@@ -110,8 +110,8 @@ void UnresolvedHosts::Examine() {
   }
   if (!added.empty()) {
     PHAROS_LOG(kWarn, "agent.dns",
-               "A service's address is a host name, and this agent has no recursors to resolve it. "
-               "Clients that do not follow a CNAME (the C library, dnsmasq, CoreDNS) get no "
+               "A service address is a hostname, but this agent has no recursors to resolve it. "
+               "Clients that do not follow CNAMEs (the C library, dnsmasq, CoreDNS) get no "
                "address; set recursors: service=%s host=%s more_services=%d",
                added.front().service, added.front().host, added.size() - 1);
   }

@@ -23,7 +23,7 @@ class RecursorCollector {
   void Add(const dns::Upstream& upstream) {
     if (!upstream.deferred.empty()) return AddDeferred(upstream.deferred);
     if (dns::IsOwnAddress(upstream, surroundings_.listening, local_)) {
-      return Skip(upstream.ToString(), "it is this agent itself");
+      return Skip(upstream.ToString(), "it is this agent's own address");
     }
     if (std::ranges::find(usable_, upstream) == usable_.end()) usable_.push_back(upstream);
   }
@@ -40,7 +40,8 @@ class RecursorCollector {
         ExpandAvailableTemplates(text, surroundings_.interfaces);
     if (!expanded.ok()) return Skip(text, std::string(expanded.status().message()));
     const bool partial = !expanded->missing.empty();
-    if (partial) skipped_.push_back(expanded->missing + "; it is used once it gives one");
+    if (partial)
+      skipped_.push_back(expanded->missing + "; it will be used once it returns an address");
     const std::vector<std::string> words =
         absl::StrSplit(expanded->text, absl::ByAnyChar(" \t\r\n"), absl::SkipEmpty());
     for (const std::string& word : words) {
@@ -66,7 +67,8 @@ class RecursorCollector {
     if (!recursor.host.empty()) {
       const absl::StatusOr<std::vector<IpAddress>> found = surroundings_.find_host(recursor.host);
       if (!found.ok()) {
-        return Skip(text, std::string(found.status().message()) + "; it is used once it resolves");
+        return Skip(text,
+                    std::string(found.status().message()) + "; it will be used once it resolves");
       }
       for (const IpAddress& ip : *found) {
         upstream.address.ip = ip;
@@ -79,8 +81,10 @@ class RecursorCollector {
           absl::StrFormat("%s%%%s", upstream.address.ip.ToString(), recursor.interface),
           upstream.address.port);
       if (!scoped.ok()) {
-        return Skip(text, absl::StrFormat("there is no interface %s; it is used once there is one",
-                                          recursor.interface));
+        return Skip(text,
+                    absl::StrFormat(
+                        "interface %s does not exist; the recursor will be used once it appears",
+                        recursor.interface));
       }
       upstream.address = *scoped;
     }

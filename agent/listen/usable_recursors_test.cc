@@ -14,12 +14,12 @@ TEST(UsableRecursors, ReplacesWhatIsDeferredAndSaysWhatIsSkipped) {
   } kRows[] = {
       {"two.example:54", "192.0.2.1:54 192.0.2.2:54", ""},
       {"tls://two.example", "tls://192.0.2.1:853#two.example tls://192.0.2.2:853#two.example", ""},
-      {"two.example:53", "192.0.2.2:53", "192.0.2.1:53 is skipped: it is this agent itself"},
+      {"two.example:53", "192.0.2.2:53", "192.0.2.1:53 is skipped: it is this agent's own address"},
       {"none.example:53", "", "none.example:53 is skipped: no such host"},
       {"[fe80::1%lo]:53", "[fe80::1%lo]:53", ""},
-      {"[fe80::1%none-such]:53", "", "there is no interface none-such"},
+      {"[fe80::1%none-such]:53", "", "interface none-such does not exist"},
       {R"({{ GetInterfaceIP "eth0" }} 10.0.0.5:53)", "10.0.0.5:53", ""},
-      {R"({{ GetInterfaceIP "vpn0" }}:54 10.0.0.9)", "10.0.0.9:53", "gives no address"},
+      {R"({{ GetInterfaceIP "vpn0" }}:54 10.0.0.9)", "10.0.0.9:53", "returns no address"},
   };
   const std::vector<InterfaceAddress> interfaces = {{"eth0", *IpAddress::Parse("10.0.0.5")}};
   const std::vector<SocketAddress> listening = {{*IpAddress::Parse("192.0.2.1"), 53}};

@@ -83,8 +83,8 @@ std::string VisibleCatalog::WhyNothingIsSeen() const {
     return any;
   };
   if (has_services(source()) || !has_services(whole_)) return "";
-  return std::string("the agent's token for questions (acl.tokens.dns, or default) ") +
-         (has_token_ ? "may read no service with its node" : "does not exist");
+  return std::string("the agent's DNS token (acl.tokens.dns, or default) ") +
+         (has_token_ ? "cannot read any service together with its node" : "does not exist");
 }
 
 void VisibleCatalog::LookAgain(std::function<void()> done) {
@@ -106,7 +106,7 @@ dns::QuestionRights VisibleCatalog::MakeRights(bool sees_all) const {
 acl::AccessControl::Result VisibleCatalog::FindToken(const registry::Snapshot& catalog) const {
   // An on-demand agent may have services before it knows what the anonymous token may read.
   if (on_demand_ && catalog.acl().index() == 0 && access_.policy() == acl::Policy::kDeny) {
-    return absl::UnavailableError("the tokens have not arrived");
+    return absl::UnavailableError("ACL tokens have not been received yet");
   }
   return access_.Resolve(catalog, access_.own_token(acl::OwnToken::kDns), clock_.Now());
 }
@@ -147,11 +147,12 @@ void VisibleCatalog::Look() {
   if (changed || begins_to_deny) Update(nullptr);
   freshness_ = freshness;
   if (changed && !has_token_ && !knows_tokens) {
-    PHAROS_LOG(kInfo, "agent.dns", "DNS waits for its token: this agent knows of no tokens yet");
+    PHAROS_LOG(kInfo, "agent.dns",
+               "DNS is waiting for its token: this agent has not received any ACL tokens yet");
   } else if (token_missing_ && !was_missing) {
-    PHAROS_LOG(kError, "agent.dns",
-               "DNS answers no name of the catalog: its token (acl.tokens.dns, or default) does "
-               "not exist");
+    PHAROS_LOG(
+        kError, "agent.dns",
+        "DNS cannot resolve catalog names: its token (acl.tokens.dns, or default) does not exist");
   }
   Choose({.catalog = published_.get(), .freshness = &freshness_, .rights = &rights_});
 }
@@ -272,7 +273,7 @@ void VisibleCatalog::UpdateGateways(const registry::Snapshot& from) {
 void VisibleCatalog::Apply(const catalog::v1::Command& command) {
   // What the whole catalog has taken is taken here, too.
   if (const absl::Status applied = shown_->Apply(++index_, command); !applied.ok()) {
-    PHAROS_LOG(kError, "agent.dns", "DNS answers without a change of the catalog: %s",
+    PHAROS_LOG(kError, "agent.dns", "Cannot apply a catalog change to DNS: %s",
                std::string(applied.message()));
   }
 }

@@ -230,8 +230,8 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
             notifier_->OnMessage(source, message, owner_.clock_.Now());
             if (notifier_->counts().refused > figures_.notify.refused) {
               PHAROS_LOG(kWarn, "agent.zone",
-                         "A secondary refuses NOTIFY, so it hears of changes late; let it accept "
-                         "NOTIFY from this server: secondary=%s",
+                         "A secondary refuses NOTIFY, so its updates are delayed; configure it to "
+                         "accept NOTIFY from this server: secondary=%s",
                          source.ToString());
             }
             TellNotify();
@@ -258,7 +258,7 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
       if (exchange_ == nullptr) {
         Fail("no socket or no route");
       } else {
-        update_timer_->Once(kUpdateTimeout, [this] { Fail("no answer in time"); });
+        update_timer_->Once(kUpdateTimeout, [this] { Fail("timed out"); });
       }
       return;
     }
@@ -285,11 +285,10 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
     if (logged_failure_ == updater_->failure()) return;
     logged_failure_ = updater_->failure();
     if (logged_failure_.empty()) {
-      PHAROS_LOG(kInfo, "agent.zone", "Zone update works again: server=%s",
+      PHAROS_LOG(kInfo, "agent.zone", "Zone update recovered: server=%s",
                  update_.server->ToString());
     } else {
-      PHAROS_LOG(kWarn, "agent.zone",
-                 "Zone update fails, and is tried again: server=%s reason=\"%s\"",
+      PHAROS_LOG(kWarn, "agent.zone", "Zone update failed, retrying: server=%s reason=\"%s\"",
                  update_.server->ToString(), logged_failure_);
     }
   }
@@ -303,8 +302,8 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
     if (updater_->counts().refused_records > refused && now >= refusal_logged_ + absl::Minutes(1)) {
       refusal_logged_ = now;
       PHAROS_LOG(kWarn, "agent.zone",
-                 "The primary refuses a record, which is left out; its log says why (check-names, "
-                 "the key's policy, a limit): server=%s %s refused_before=%d",
+                 "The primary refused a record, skipping it; see the primary's log for the reason "
+                 "(check-names, key policy or a limit): server=%s %s refused_before=%d",
                  update_.server->ToString(), updater_->last_refusal(), refused);
     }
     LogFailure();

@@ -26,7 +26,7 @@ bool ZoneSettings::HandOut(const std::string& digest, bool is_first) {
   const absl::Status kept = path_.empty() ? absl::OkStatus() : ReplaceFile(path_, *digest_);
   if (!kept.ok()) {
     PHAROS_LOG(kWarn, "agent.zone",
-               "Secondaries may miss settings that change with the next restart: %s",
+               "Secondaries may miss settings that change at the next restart: %s",
                std::string(kept.message()));
   }
   return alike;

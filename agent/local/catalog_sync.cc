@@ -101,10 +101,10 @@ void CatalogSync::OnProposed(uint64_t number, const absl::Status& status, const 
     if (!synced.empty()) WriteLog(LogLevel::kInfo, "agent", synced);
   } else {
     if (IsRefusal(status)) {
-      PHAROS_LOG(kError, "agent", "The catalog refused a change, which is tried again: %s",
+      PHAROS_LOG(kError, "agent", "The catalog rejected a change, retrying: %s",
                  std::string(status.message()));
     } else {
-      PHAROS_LOG(kWarn, "agent", "No server acknowledged a change, which is tried again: %s",
+      PHAROS_LOG(kWarn, "agent", "No server acknowledged a change, retrying: %s",
                  std::string(status.message()));
     }
     ++failures_;
@@ -236,8 +236,7 @@ void CatalogSync::RepairOverwritten() {
   }
   if (!id) return;
   PHAROS_LOG(kInfo, "agent",
-             "The catalog differs from what a program holds here: registering it again: service=%s",
-             *id);
+             "The catalog differs from a leased instance, registering it again: service=%s", *id);
   Sync([](const absl::Status&) {});
 }
 
@@ -258,7 +257,7 @@ void CatalogSync::RepairLoss() {
     repair_delay_ = delay;
     last_repair_ = parts_.clock.Now();
     PHAROS_LOG(kInfo, "agent",
-               "The catalog lacks services or checks of this agent: registering them again");
+               "The catalog is missing services or checks from this agent, registering them again");
     Sync([](const absl::Status&) {});
   });
 }
@@ -310,7 +309,7 @@ void CatalogSync::OnCompared(const absl::Status& status, const std::vector<std::
   --syncs_;
   if (!status.ok()) {
     if (IsRefusal(status)) {
-      PHAROS_LOG(kError, "agent", "The catalog refuses the services and checks of this agent: %s",
+      PHAROS_LOG(kError, "agent", "The catalog rejected this agent's services and checks: %s",
                  std::string(status.message()));
     }
     ++failures_;

@@ -46,20 +46,22 @@ void CheckIds::KeepApart(CheckDefinition& check) {
 }
 
 void LogKeptApart(const CheckDefinition& check, const std::string& id) {
-  PHAROS_LOG(kWarn, "agent",
-             "The check of %s is named \"%s\", as another of this node has its id \"%s\"",
-             OwnerText(check.service_id), id, check.id);
+  PHAROS_LOG(
+      kWarn, "agent",
+      "A check for %s was renamed to \"%s\" because another check on this node has the ID \"%s\"",
+      OwnerText(check.service_id), id, check.id);
 }
 
 absl::Status ValidateId(std::string_view what, std::string_view id) {
   if (!HasControls(id)) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrFormat(
-      "%s is \"%s\"; expected a text without control characters", what, EscapeControls(id)));
+      "%s is \"%s\"; expected a string without control characters", what, EscapeControls(id)));
 }
 
 absl::Status IdTaken(const LocalCheck& there, const CheckDefinition& check) {
   return absl::InvalidArgumentError(absl::StrFormat(
-      "CheckID \"%s\" is that of a check of %s; the one of %s needs an id of its own on this node",
+      "CheckID \"%s\" is already used by a check for %s; the check for %s needs an ID that is "
+      "unique on this node",
       check.id, OwnerText(there.definition.service_id), OwnerText(check.service_id)));
 }
 

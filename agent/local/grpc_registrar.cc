@@ -64,13 +64,14 @@ std::string FindTtlCheck(const LocalState& state, const std::string& service_id)
 }
 
 absl::Status HeldByStream(const std::string& id) {
-  return absl::FailedPreconditionError(absl::StrFormat(
-      "instance \"%s\" is held by a stream (Hold), which alone may change it", rpc::Excerpt(id)));
+  return absl::FailedPreconditionError(
+      absl::StrFormat("instance \"%s\" is held by a Hold stream; only that stream can change it",
+                      rpc::Excerpt(id)));
 }
 
 absl::Status Unknown(const std::string& id) {
   return rpc::WithReason(absl::NotFoundError(absl::StrFormat(
-                             "no instance \"%s\" is registered at this agent", rpc::Excerpt(id))),
+                             "no instance \"%s\" is registered with this agent", rpc::Excerpt(id))),
                          "UNKNOWN_INSTANCE");
 }
 
@@ -222,8 +223,8 @@ void GrpcRegistrar::DoDeregister(const std::string& id, Done done) {
   if (service == nullptr) return done(Unknown(id));
   if (service->source == Source::kConfig) {
     return done(absl::FailedPreconditionError(
-        absl::StrFormat("instance \"%s\" is defined by a configuration file; take it out there and "
-                        "reload the agent",
+        absl::StrFormat("instance \"%s\" is defined in a configuration file; remove it from the "
+                        "file and reload the agent",
                         rpc::Excerpt(id))));
   }
   local_.DeregisterService(id, WhenVisible(std::move(done)));

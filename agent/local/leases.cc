@@ -38,13 +38,12 @@ absl::Status NotHeld(const std::string& id) {
 absl::Status InUse(const std::string& id, std::string_view by) {
   return rpc::WithReason(
       absl::AlreadyExistsError(absl::StrFormat(
-          "instance \"%s\" is registered by %s; choose another id", rpc::Excerpt(id), by)),
+          "instance \"%s\" is registered by %s; choose another ID", rpc::Excerpt(id), by)),
       "ID_IN_USE");
 }
 
 absl::Status SessionOver() {
-  return rpc::WithReason(absl::AbortedError("this stream does not have its lease any more"),
-                         "LEASE_TAKEN");
+  return rpc::WithReason(absl::AbortedError("this stream no longer owns its lease"), "LEASE_TAKEN");
 }
 
 // Without regard to health, which unspecified leaves as it is.
@@ -100,8 +99,7 @@ void Leases::Restore() {
     const bool good = google::protobuf::util::JsonStringToMessage(kept.body, &open).ok() &&
                       open.lease_id() == kept.id && rpc::Validate(request).ok();
     if (!good) {
-      PHAROS_LOG(kError, "agent", "The kept lease \"%s\" is left out: it is not as it was written",
-                 rpc::Excerpt(kept.id));
+      PHAROS_LOG(kError, "agent", "Skipping corrupt stored lease \"%s\"", rpc::Excerpt(kept.id));
       continue;
     }
     Lease& lease = *(leases_[kept.id] = std::make_unique<Lease>());
@@ -120,7 +118,7 @@ void Leases::Restore() {
     SetDeadline(lease, clock_.Now() + absl::Milliseconds(lease.ttl_ms));
   }
   if (leases_.empty()) return;
-  PHAROS_LOG(kInfo, "agent", "Leases wait for their holders: leases=%d instances=%d",
+  PHAROS_LOG(kInfo, "agent", "Waiting for lease holders to reconnect: leases=%d instances=%d",
              leases_.size(), held.size());
   agent_.ChangeHeld(std::move(held), {}, [](const absl::StatusOr<uint64_t>&) {});
 }
@@ -139,7 +137,7 @@ Leases::Lease& Leases::NewLease() {
 absl::Status Leases::CheckRoom(size_t more) const {
   if (owners_.size() + more <= kInstancesMax) return absl::OkStatus();
   return rpc::WithRetry(absl::ResourceExhaustedError(absl::StrFormat(
-                            "this agent holds %d instances, of at most %d; register at another",
+                            "this agent holds %d instances (limit %d); register with another agent",
                             owners_.size(), kInstancesMax)),
                         kRetryDelay);
 }
@@ -153,12 +151,12 @@ absl::Status Leases::CheckSize(const Lease& lease, const InstanceSpec& instance,
   // What is held has to fit into the message that takes it up again.
   const size_t before = known == nullptr ? 0 : OctetsOf(*known);
   if (lease.octets - before + OctetsOf(instance) > rpc::kLeaseOctetsMax) {
-    has = absl::StrFormat("instances of %d octets", lease.octets);
+    has = absl::StrFormat("%d bytes of instance data", lease.octets);
   }
   if (has.empty()) return absl::OkStatus();
   return rpc::WithReason(absl::ResourceExhaustedError(absl::StrFormat(
-                             "this lease holds %s already; expected at most %d instances and %d "
-                             "octets. Open another for more",
+                             "this lease already holds %s; the limit is %d instances and %d bytes. "
+                             "Open another lease for more",
                              has, rpc::kInstancesPerLeaseMax, rpc::kLeaseOctetsMax)),
                          "LEASE_TOO_LARGE");
 }
@@ -182,11 +180,11 @@ absl::Status Leases::Claim(const InstanceSpec& instance, const Lease* lease) {
   const auto owner = owners_.find(Key(id));
   if (owner == owners_.end()) {
     if (agent_.state().FindService(id) == nullptr) return absl::OkStatus();
-    return InUse(id, "a file or a request");
+    return InUse(id, "a configuration file or an API request");
   }
   if (owner->second == lease) return absl::OkStatus();
   // Whose holder is away has no say: a restarted process takes its place.
-  return owner->second->session == 0 ? absl::OkStatus() : InUse(id, "another holder");
+  return owner->second->session == 0 ? absl::OkStatus() : InUse(id, "another lease holder");
 }
 
 void Leases::Open(HoldOpen request, Registrar::Taken taken, Registrar::OpenDone done) {
@@ -378,8 +376,8 @@ absl::Status Leases::CheckFree(const std::string& id) const {
   if (owner == owners_.end() || owner->second->session == 0) return absl::OkStatus();
   return rpc::WithReason(
       absl::AlreadyExistsError(absl::StrFormat(
-          "instance \"%s\" is held by a program that is connected by gRPC (Hold): it is gone when "
-          "the program gives it up or ends. Choose another id for another instance",
+          "instance \"%s\" is held by a gRPC client (Hold) and is removed when that client "
+          "releases it or exits. Use a different ID for another instance",
           rpc::Excerpt(id))),
       "ID_IN_USE");
 }
@@ -394,7 +392,7 @@ void Leases::OnTaken(const std::string& id) {
   lease.session = 0;
   const Registrar::Taken taken = std::exchange(lease.taken, nullptr);
   SetDeadline(lease, clock_.Now() + std::max(absl::Milliseconds(lease.grace_ms), kReturnDelay));
-  taken(InUse(id, "a file of the agent's configuration"));
+  taken(InUse(id, "an agent configuration file"));
 }
 
 void Leases::Forget(const std::string& lower_id) {
@@ -432,9 +430,9 @@ void Leases::Keep(Lease& lease) {
   std::string body;
   const bool encoded = google::protobuf::util::MessageToJsonString(kept, &body).ok();
   const absl::Status put = encoded ? store_.Put(Kept::kLease, lease.id, body)
-                                   : absl::InternalError("it has no form as JSON");
+                                   : absl::InternalError("cannot encode the lease as JSON");
   if (!std::exchange(keeping_fails_, !put.ok()) && !put.ok()) {
-    PHAROS_LOG(kError, "agent", "Leases are not kept over a restart of the agent: %s",
+    PHAROS_LOG(kError, "agent", "Cannot save leases, so they will not survive an agent restart: %s",
                std::string(put.message()));
   }
   unkept_.erase(lease.id);
@@ -475,7 +473,8 @@ void Leases::Expire() {
   while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
     const std::string id = deadlines_.begin()->second;
     for (std::string& instance : Erase(id)) {
-      PHAROS_LOG(kInfo, "agent", "Withdrew a service whose holder is gone: service=%s", instance);
+      PHAROS_LOG(kInfo, "agent",
+                 "Deregistered a service whose lease holder disconnected: service=%s", instance);
       removed.push_back(std::move(instance));
     }
     ++expired_;

@@ -99,16 +99,16 @@ RunnerOptions MakeRunnerOptions(const Config& config) {
 }
 
 absl::Status HeldCheck(const std::string& id) {
-  return absl::AlreadyExistsError(absl::StrFormat(
-      "check \"%s\" belongs to a program that holds its instance by gRPC (Hold); only "
-      "that program may change it",
-      id));
+  return absl::AlreadyExistsError(
+      absl::StrFormat("check \"%s\" belongs to an instance held by a gRPC client (Hold); only that "
+                      "client can change it",
+                      id));
 }
 
 // Nothing is done by halves: what the data directory does not take is not registered either.
 absl::Status NotKept(const std::string& what, const absl::Status& why) {
-  return absl::InternalError(absl::StrFormat("%s is unchanged: data_dir cannot be written: %s",
-                                             what, std::string(why.message())));
+  return absl::InternalError(absl::StrFormat("%s is unchanged: cannot write to data_dir: %s", what,
+                                             std::string(why.message())));
 }
 
 std::string ServiceText(const std::string& id) { return absl::StrFormat("service \"%s\"", id); }
@@ -118,14 +118,14 @@ std::string CheckText(const std::string& id) { return absl::StrFormat("check \"%
 void LogLeft(const char* what, const std::string& id, const absl::Status& status) {
   if (status.ok()) return;
   PHAROS_LOG(kError, "agent",
-             "%s \"%s\" is removed, but still in data_dir, and returns at a restart: %s", what, id,
-             std::string(status.message()));
+             "%s \"%s\" was removed but is still in data_dir and will return after a restart: %s",
+             what, id, std::string(status.message()));
 }
 
 // What the catalog does not take now is tried again, and no reason not to run.
 void LogNotTaken(const absl::Status& status) {
   if (status.ok() || absl::IsUnavailable(status) || absl::IsUnknown(status)) return;
-  PHAROS_LOG(kError, "agent", "The catalog does not take this node, which is tried again: %s",
+  PHAROS_LOG(kError, "agent", "Cannot register this node in the catalog, retrying: %s",
              std::string(status.message()));
 }
 
@@ -315,7 +315,7 @@ void LocalAgent::LoadKeptServices() {
       for (CheckDefinition& check : service->checks) ids.KeepApart(check);
       AddService(*std::move(service), Source::kApi);
     } else {
-      PHAROS_LOG(kError, "agent", "The kept service \"%s\" is left out: %s", kept.id,
+      PHAROS_LOG(kError, "agent", "Skipping stored service \"%s\": %s", kept.id,
                  std::string(service.status().message()));
     }
   }
@@ -329,14 +329,14 @@ void LocalAgent::LoadKeptChecks() {
     const bool has_service =
         check.ok() && (check->service_id.empty() || state_.FindService(check->service_id));
     if (!has_service) {
-      PHAROS_LOG(kError, "agent", "The kept check \"%s\" is left out: %s", kept.id,
-                 check.ok() ? "its service is not registered any more"
+      PHAROS_LOG(kError, "agent", "Skipping stored check \"%s\": %s", kept.id,
+                 check.ok() ? "its service is no longer registered"
                             : std::string(check.status().message()));
       continue;
     }
     const auto there = state_.checks.find(check->id);
     if (there != state_.checks.end() && there->second.source == Source::kConfig) {
-      LogLeft("The request for check", kept.id, store_.Remove(Kept::kCheck, kept.id));
+      LogLeft("API registration of check", kept.id, store_.Remove(Kept::kCheck, kept.id));
       continue;
     }
     ids.KeepApart(*check);
@@ -420,7 +420,7 @@ void LocalAgent::AddService(ServiceDefinition definition, Source source) {
   LocalService& service = state_.services[id];
   // What the files say takes the place of a request, for good.
   if (source == Source::kConfig && service.source == Source::kApi) {
-    LogLeft("The request for service", id, store_.Remove(Kept::kService, id));
+    LogLeft("API registration of service", id, store_.Remove(Kept::kService, id));
   }
   service = {.definition = std::move(definition), .source = source};
   for (const CheckDefinition& check : checks) AddCheck(check, source);
@@ -446,7 +446,8 @@ void LocalAgent::AddCheck(const CheckDefinition& definition, Source source) {
   bool was_healthy = false;  // In this agent's last life.
   if (before != state_.checks.end()) {
     // As AddService.
-    if (source == Source::kConfig) LogLeft("The request for check", id, RemoveKept(before->second));
+    if (source == Source::kConfig)
+      LogLeft("API registration of check", id, RemoveKept(before->second));
     // It goes on where it was: registering a service again is no news of its health.
     check.status = before->second.status;
     check.output = before->second.output;
@@ -473,7 +474,8 @@ void LocalAgent::AddCheck(const CheckDefinition& definition, Source source) {
   state_.SetCheck(std::move(check));
   const absl::Status started = runner_->Set(definition, initial, ttl_deadline);
   if (!started.ok()) {
-    PHAROS_LOG(kError, "agent", "Check \"%s\" is not run: %s", id, std::string(started.message()));
+    PHAROS_LOG(kError, "agent", "Cannot start check \"%s\": %s", id,
+               std::string(started.message()));
   }
   if (was_healthy && initial == registry::Health::kCritical) runner_->RunNow(id);
 }
@@ -588,7 +590,7 @@ void LocalAgent::RegisterService(ServiceDefinition definition, std::string_view 
   // They are part of the service again.
   for (const CheckDefinition& check : definition.checks) {
     if (state_.checks.contains(check.id)) {
-      LogLeft("An earlier check", check.id, store_.Remove(Kept::kCheck, check.id));
+      LogLeft("Previous check", check.id, store_.Remove(Kept::kCheck, check.id));
     }
   }
   catalog::v1::Command command;
@@ -735,8 +737,8 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
   const std::string id = MaintenanceCheckId(service_id);
   const auto found = state_.checks.find(id);
   if (enable == (found != state_.checks.end())) return done(absl::OkStatus());
-  const std::string what = "the maintenance of " + (service_id.empty() ? std::string("this node")
-                                                                       : ServiceText(service_id));
+  const std::string what = "maintenance mode for " + (service_id.empty() ? std::string("this node")
+                                                                         : ServiceText(service_id));
   if (!enable) {
     if (const absl::Status removed = RemoveKept(found->second); !removed.ok()) {
       return done(NotKept(what, removed));
@@ -810,7 +812,8 @@ void LocalAgent::RemoveHeld(const std::string& service_id) {
 
 void LocalAgent::ForgetMaintenance(const std::string& service_id) {
   if (past_maintenance_.erase(service_id) == 0) return;
-  LogLeft("The maintenance of service", service_id, store_.Remove(Kept::kMaintenance, service_id));
+  LogLeft("Maintenance mode for service", service_id,
+          store_.Remove(Kept::kMaintenance, service_id));
 }
 
 void LocalAgent::ForgetOldMaintenance() {
@@ -828,7 +831,7 @@ void LocalAgent::RenewMaintenance(const std::string& service_id, catalog::v1::Re
   if (past.empty()) return;
   const std::string id = MaintenanceCheckId(service_id);
   AddMaintenance(service_id, past.mapped().reason);
-  PHAROS_LOG(kInfo, "agent", "Is still in maintenance mode: %s", id);
+  PHAROS_LOG(kInfo, "agent", "Still in maintenance mode: %s", id);
   *change.add_checks() = MakeCheckRecord(state_.checks[id]);
 }
 

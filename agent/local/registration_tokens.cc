@@ -57,12 +57,12 @@ std::string RegistrationTokens::DescribeRefusals() const {
   const auto first = refusals_.upper_bound("");
   if (first != refusals_.end()) {
     const auto more = std::distance(first, refusals_.end()) - 1;
-    return absl::StrFormat("service \"%s\" is not in the catalog as registered here: %s%s",
-                           first->first, first->second,
-                           more == 0 ? "" : absl::StrFormat("; %d more are refused", more));
+    return absl::StrFormat("service \"%s\" is not synced to the catalog: %s%s", first->first,
+                           first->second,
+                           more == 0 ? "" : absl::StrFormat("; %d more rejected", more));
   }
   if (refusals_.empty() || state_.ChecksOf("").empty()) return {};
-  return "this agent cannot report the checks of its node: " + refusals_.begin()->second;
+  return "this agent cannot report its node checks: " + refusals_.begin()->second;
 }
 
 void RegistrationTokens::LeaveOutRefused(const std::string& node_name,

@@ -101,8 +101,8 @@ int ChoosePort(const Ports& ports, const LocalState& state, const std::set<int>&
 
 std::string NoPortMessage(const Ports& ports, const std::string& id) {
   return absl::StrFormat(
-      "no port from %d to %d is left for \"%s\"; expected one to be given, or more of them in "
-      "ports.sidecar_min_port and ports.sidecar_max_port",
+      "no free port from %d to %d for \"%s\"; specify a port, or widen the range from "
+      "ports.sidecar_min_port to ports.sidecar_max_port",
       ports.sidecar_min, ports.sidecar_max, id);
 }
 

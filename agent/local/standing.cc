@@ -11,7 +11,7 @@ std::string WhyNotInStanding(const registry::Snapshot& catalog, const catalog::v
   if (entry == nullptr) return "";
   if (!entry->node->id.empty() && entry->node->id != self.id()) {
     return absl::StrFormat(
-        "the name %s belongs to the node %s at %s; this one, %s at %s, needs a name of its own "
+        "the name %s is already used by node %s at %s; this node, %s at %s, needs a unique name "
         "(node_name)",
         self.name(), entry->node->id.str(), entry->node->address.str(), self.id(), self.address());
   }

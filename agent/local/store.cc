@@ -87,7 +87,7 @@ absl::Status Store::Put(Kept kept, const std::string& id, std::string_view body)
   }
   absl::Status put = CreateDirectories(folder);
   if (put.ok()) put = ReplaceFile(PathOf(folder, id), Encode(id, body));
-  ReportTrouble("agent", "The last registration was refused, as it could not be stored", put);
+  ReportTrouble("agent", "The last registration was rejected because it could not be stored", put);
   return put;
 }
 
@@ -122,9 +122,9 @@ std::vector<KeptRegistration> Store::Load(Kept kept) const {
       found.push_back(*std::move(kept_registration));
     } else {
       PHAROS_LOG(kError, "agent",
-                 "%s cannot be read and its registration is left out: %s. Expected a file that "
-                 "this agent wrote; remove it, or register again",
-                 path, text.ok() ? "it is no JSON of ours" : std::string(text.status().message()));
+                 "Cannot read %s, skipping its registration: %s. Expected a file written by this "
+                 "agent; remove it or register again",
+                 path, text.ok() ? "unrecognized format" : std::string(text.status().message()));
     }
   }
   std::sort(found.begin(), found.end(),
@@ -146,7 +146,7 @@ void Store::PutTtl(const std::string& id, const KeptTtl& ttl) {
   if (absl::IsNotFound(put) && CreateDirectories(folder).ok()) return PutTtl(id, ttl);
   const bool failed_before = std::exchange(ttl_fails_, !put.ok());
   if (put.ok() || failed_before) return;
-  PHAROS_LOG(kError, "agent", "The states of TTL checks would be lost at a restart: %s",
+  PHAROS_LOG(kError, "agent", "Cannot save TTL check states, so they will be lost on restart: %s",
              std::string(put.message()));
 }
 

@@ -114,7 +114,7 @@ PoolOptions MakeLanOptions(const Config& config, const std::string& node_id) {
     const bool agent = role != tags.end() && (role->second == cluster::kRole ||
                                               role->second == "consul" || role->second == "node");
     if (!agent || (dc != tags.end() && dc->second == datacenter)) return std::string();
-    return absl::StrCat("it is of the datacenter \"", dc == tags.end() ? "" : dc->second,
+    return absl::StrCat("it belongs to datacenter \"", dc == tags.end() ? "" : dc->second,
                         "\"; expected \"", datacenter, "\"");
   };
   options.serf.why_of_other_pool = [port](const std::string& name, uint16_t its_port,
@@ -122,7 +122,7 @@ PoolOptions MakeLanOptions(const Config& config, const std::string& node_id) {
     // A node's own name may end in the datacenter too: only the port tells.
     const bool is_wan_port = its_port != port && tags.contains("wan_join_port");
     if (!is_wan_port || !IsOfWanPool(name, its_port, tags)) return {};
-    return absl::StrCat("port ", its_port, " is that of the WAN pool; expected its ports.serf_lan");
+    return absl::StrCat("port ", its_port, " is a WAN gossip port; expected its ports.serf_lan");
   };
   return options;
 }
@@ -139,12 +139,13 @@ PoolOptions MakeWanOptions(const Config& config, const std::string& node_id) {
     const auto port_tag = tags.find("port");
     int number = 0;
     const bool server = port_tag != tags.end() && absl::SimpleAtoi(port_tag->second, &number);
-    return server ? std::string() : std::string("it is no server, and only those are in this pool");
+    return server ? std::string()
+                  : std::string("it is not a server, and only servers can join this pool");
   };
   options.serf.why_of_other_pool = [](const std::string& name, uint16_t its_port,
                                       const Tags& tags) -> std::string {
     if (!tags.contains("port") || IsOfWanPool(name, its_port, tags)) return {};
-    return absl::StrCat("port ", its_port, " is that of a LAN pool; expected its ports.serf_wan");
+    return absl::StrCat("port ", its_port, " is a LAN gossip port; expected its ports.serf_wan");
   };
   return options;
 }
@@ -314,7 +315,7 @@ void Pools::TeachKeys() {
     lan_->Run([&key](gossip::Serf& serf, absl::Time now) {
       const auto log = [](const gossip::KeyOutcome& outcome) {
         if (outcome.status().ok()) return;
-        PHAROS_LOG(kWarn, "agent.server", "Not every node has each key of the pool: %s",
+        PHAROS_LOG(kWarn, "agent.server", "Some nodes are missing gossip keys: %s",
                    std::string(outcome.status().message()));
       };
       serf.StartKeyOperation(gossip::KeyOperation::kInstall, key, 0, log, now);
@@ -365,8 +366,8 @@ void Pools::Flood() {
     if (flood_wait_ < kFloodEvery) return;
     for (const auto& [server, why] : errors) {
       PHAROS_LOG(kWarn, "agent.server",
-                 "A server of this datacenter cannot be brought into the WAN pool, so it may not "
-                 "know the other datacenters: server=%s: %s",
+                 "Cannot join a server in this datacenter to the WAN pool, so it may not know "
+                 "about other datacenters: server=%s: %s",
                  server, why);
     }
   });

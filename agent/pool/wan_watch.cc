@@ -58,10 +58,9 @@ std::vector<std::string> NamesakeWatch::Watch(const PoolsView& pools, absl::Time
     if (now - seen.since < kPatience || now - seen.said < kSayEvery) continue;
     seen.said = now;
     lines.push_back(absl::StrFormat(
-        "Two clusters in one WAN pool have the datacenter name %s: the server %s at %s is not in "
-        "the LAN pool of this one, %s at %s. Other datacenters take them for one and see the "
-        "services of either. Give one cluster a name of its own (datacenter), or join them "
-        "(retry_join)",
+        "Two clusters in the WAN pool share the datacenter name %s: server %s at %s is not in the "
+        "LAN pool of this server, %s at %s. Other datacenters treat them as one and may see the "
+        "services of either. Rename one cluster (datacenter) or join them (retry_join)",
         pools.datacenter, name, member.address.ToString(), pools.node_name,
         self == pools.wan.end() ? "" : self->second.address.ToString()));
   }

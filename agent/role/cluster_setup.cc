@@ -32,7 +32,7 @@ constexpr absl::Duration kWanJoinTakes = absl::Minutes(10);
 
 cluster::PeerTls MakePeerTls(const Config& config) {
   const ClusterConfig& cluster = config.cluster;
-  return {.source = std::make_shared<TlsSource>("the servers' port", cluster.tls),
+  return {.source = std::make_shared<TlsSource>("the server port", cluster.tls),
           .verify_incoming = cluster.verify_incoming,
           .verify_outgoing = cluster.verify_outgoing,
           .verify_server_hostname = cluster.verify_server_hostname,
@@ -49,12 +49,12 @@ void ReportServerName(const cluster::PeerTls& tls) {
   const absl::StatusOr<std::string> pem = ReadFile(path, kCertificateBytesMax);
   // TlsSource reports a file that cannot be read.
   if (!pem.ok()) return;
-  ReportTrouble(
-      "agent.tls", "Other agents do not accept this server",
-      CanBeServer(*pem, tls.ServerName())
-          ? absl::OkStatus()
-          : absl::FailedPreconditionError(absl::StrFormat(
-                "%s is no certificate for %s (verify_server_hostname)", path, tls.ServerName())));
+  ReportTrouble("agent.tls", "Other agents will reject this server",
+                CanBeServer(*pem, tls.ServerName())
+                    ? absl::OkStatus()
+                    : absl::FailedPreconditionError(
+                          absl::StrFormat("%s is not a certificate for %s (verify_server_hostname)",
+                                          path, tls.ServerName())));
 }
 
 std::string JoinAddress(const std::string& given, const Ports& ports) {

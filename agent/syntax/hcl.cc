@@ -140,8 +140,8 @@ class HclReader {
     const std::string_view word = scanner_.TakeWord();
     if (word != "true" && word != "false") {
       return scanner_.Error(at,
-                            absl::StrFormat("%s is not a value; expected true, false, a number, "
-                                            "a list, an object, or a text in double quotes",
+                            absl::StrFormat("%s is not a value; expected true, false, a number, a "
+                                            "list, an object, or a double-quoted string",
                                             given));
     }
     value = Value::Bool(at, word == "true");
@@ -165,7 +165,7 @@ class HclReader {
     scanner_.Advance();
     while (true) {
       RETURN_IF_ERROR(scanner_.SkipBlanks());
-      if (scanner_.AtEnd()) return scanner_.Error(start, "this object does not end; expected }");
+      if (scanner_.AtEnd()) return scanner_.Error(start, "unterminated object; expected }");
       if (scanner_.Peek() == '}') break;
       RETURN_IF_ERROR(ReadEntry(map, depth + 1));
     }
@@ -181,14 +181,14 @@ class HclReader {
     scanner_.Advance();
     while (true) {
       RETURN_IF_ERROR(scanner_.SkipBlanks());
-      if (scanner_.AtEnd()) return scanner_.Error(start, "this list does not end; expected ]");
+      if (scanner_.AtEnd()) return scanner_.Error(start, "unterminated list; expected ]");
       if (scanner_.Peek() == ']') break;
       RETURN_IF_ERROR(ReadValue(value.list.emplace_back(), depth + 1));
       RETURN_IF_ERROR(scanner_.SkipBlanks());
       if (scanner_.Peek() == ',') {
         scanner_.Advance();
       } else if (scanner_.Peek() != ']' && !scanner_.AtEnd()) {
-        return Unexpected(", or ] after an element of a list");
+        return Unexpected("a comma or ] after a list element");
       }
     }
     scanner_.Advance();
@@ -202,7 +202,7 @@ class HclReader {
   absl::Status TooDeep() const {
     return scanner_.Error(
         scanner_.position(),
-        absl::StrFormat("objects and lists are more than %d deep", kConfigDepthMax));
+        absl::StrFormat("objects and lists are nested more than %d levels deep", kConfigDepthMax));
   }
 
   HclScanner scanner_;
@@ -217,11 +217,11 @@ absl::StatusOr<Value> ReadHcl(std::string_view text, std::string_view source_nam
   HclReader reader(text, source_name, source);
   if (text.size() > kConfigOctetsMax) {
     return reader.ErrorAfter(
-        0, absl::StrFormat("%d octets; expected at most %d", text.size(), kConfigOctetsMax));
+        0, absl::StrFormat("%d bytes; expected at most %d", text.size(), kConfigOctetsMax));
   }
   const size_t valid_octets = FindInvalidUtf8(text);
   if (valid_octets < text.size()) {
-    return reader.ErrorAfter(valid_octets, "an octet that is not UTF-8; expected UTF-8 text");
+    return reader.ErrorAfter(valid_octets, "invalid UTF-8 byte; expected UTF-8 text");
   }
   return reader.ReadFile();
 }

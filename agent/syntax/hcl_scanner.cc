@@ -103,7 +103,7 @@ absl::Status HclScanner::SkipBlanks() {
     } else if (Peek() == '/' && Peek(1) == '*') {
       const size_t end = rest().find("*/", 2);
       if (end == std::string_view::npos) {
-        return Error(position_, "this comment does not end; expected */");
+        return Error(position_, "unterminated comment; expected */");
       }
       Advance(end + 2);
     } else {
@@ -138,9 +138,9 @@ absl::StatusOr<std::string> HclScanner::TakeQuoted() {
   while (true) {
     const char c = Peek();
     if (AtEnd() || (c == '\n' && braces == 0)) {
-      return Error(start, "this text does not end; expected a closing \" on the same line");
+      return Error(start, "unterminated string; expected a closing \" on the same line");
     }
-    if (c == '\0') return Error(position_, "a NUL inside a text; expected text");
+    if (c == '\0') return Error(position_, "NUL byte in a string; expected text");
     if (c == '"' && braces == 0) break;
     if (c == '\\' && braces == 0) {
       RETURN_IF_ERROR(TakeEscape(text));
@@ -165,7 +165,7 @@ absl::Status HclScanner::TakeEscape(std::string& text) {
   }
   const bool octal = kind >= '0' && kind <= '7';
   if (!octal && kind != 'x' && kind != 'u' && kind != 'U') {
-    return Error(start, "an unknown escape; expected \\\\ \\\" \\n \\t \\r \\xNN or \\uNNNN");
+    return Error(start, "unknown escape sequence; expected \\\\ \\\" \\n \\t \\r \\xNN or \\uNNNN");
   }
   Advance(octal ? 1 : 2);
   absl::StatusOr<uint32_t> point = octal ? TakeCodePoint(8, 3)
@@ -175,10 +175,10 @@ absl::Status HclScanner::TakeEscape(std::string& text) {
   if (!point.ok()) return point.status();
   // An octet beyond ASCII by its number would make text that is not UTF-8.
   if ((octal || kind == 'x') && *point >= 0x80) {
-    return Error(start, "an escape beyond ASCII; expected \\uNNNN for such a character");
+    return Error(start, "non-ASCII escape sequence; expected \\uNNNN for this character");
   }
   if (*point == 0 || !AppendUtf8(*point, text)) {
-    return Error(start, "this escape names no character");
+    return Error(start, "escape sequence is not a valid character");
   }
   return absl::OkStatus();
 }
@@ -189,8 +189,8 @@ absl::StatusOr<uint32_t> HclScanner::TakeCodePoint(int base, int digits) {
   const auto [end, error] =
       std::from_chars(number.data(), number.data() + number.size(), point, base);
   if (error != std::errc() || end != number.data() + digits) {
-    return Error(position_,
-                 absl::StrFormat("expected %d digits of base %d in an escape", digits, base));
+    return Error(position_, absl::StrFormat("expected %d digits of base %d in an escape sequence",
+                                            digits, base));
   }
   Advance(static_cast<size_t>(digits));
   return point;
@@ -205,7 +205,7 @@ absl::StatusOr<std::string> HclScanner::TakeHeredoc() {
   const std::string_view line_end = TakeLine();
   if (marker.empty() || line_end.find_first_not_of(" \t\r\n") != std::string_view::npos ||
       !line_end.ends_with('\n')) {
-    return Error(start, "a heredoc without its marker; expected <<MARKER and a line end");
+    return Error(start, "heredoc has no marker; expected <<MARKER followed by a newline");
   }
   std::vector<std::string_view> lines;
   while (!AtEnd()) {
@@ -219,8 +219,7 @@ absl::StatusOr<std::string> HclScanner::TakeHeredoc() {
     }
     lines.push_back(TakeLine());
   }
-  return Error(start,
-               absl::StrFormat("this heredoc does not end; expected a line with %s", marker));
+  return Error(start, absl::StrFormat("unterminated heredoc; expected a line with %s", marker));
 }
 
 absl::StatusOr<Value> HclScanner::TakeNumber() {
@@ -261,8 +260,8 @@ absl::StatusOr<Value> HclScanner::TakeNumber() {
       return Value::Float(start, negative ? -number : number);
     }
   }
-  return Error(start, absl::StrFormat("%s is not a number; expected a whole number, a decimal "
-                                      "number, or a text in quotes such as \"%s\"",
+  return Error(start, absl::StrFormat("%s is not a number; expected an integer, a decimal number "
+                                      "or a quoted string such as \"%s\"",
                                       DescribeNext(), word.substr(0, 24)));
 }
 

@@ -74,40 +74,39 @@ TEST(ReadHcl, SaysWhereAndWhatIsWrong) {
       {"no =", "a 1", "f.hcl:1:4: end of file found; expected = or { after the key a"},
       {"a bare word", "server = yes",
        "f.hcl:1:10: \"yes\" is not a value; expected true, false, a number, a list, an object, or "
-       "a text in double quotes"},
+       "a double-quoted string"},
       {"quotes of a text editor", "data_dir = \u201cd\u201d",
        "f.hcl:1:12: \"\u201cd\u201d\" is not a value; expected true, false, a number, a list, an "
-       "object, or a text in double quotes"},
+       "object, or a double-quoted string"},
       {"a bare duration", "\nttl = 10s",
-       "f.hcl:2:7: \"10s\" is not a number; expected a whole number, a decimal number, or a text "
-       "in "
-       "quotes such as \"10s\""},
+       "f.hcl:2:7: \"10s\" is not a number; expected an integer, a decimal number or a quoted "
+       "string such as \"10s\""},
       {"a bare address", "a = 127.0.0.1",
-       "f.hcl:1:5: \"127.0.0.1\" is not a number; expected a whole number, a decimal number, or a "
-       "text in quotes such as \"127.0.0.1\""},
+       "f.hcl:1:5: \"127.0.0.1\" is not a number; expected an integer, a decimal number or a "
+       "quoted string such as \"127.0.0.1\""},
       {"beyond 64 bits", "a = 9223372036854775808",
-       "f.hcl:1:5: \"9223372036854775808\" is not a number; expected a whole number, a decimal "
-       "number, or a text in quotes such as \"9223372036854775808\""},
+       "f.hcl:1:5: \"9223372036854775808\" is not a number; expected an integer, a decimal number "
+       "or a quoted string such as \"9223372036854775808\""},
       {"a text that does not end", "a = \"x\n\"",
-       "f.hcl:1:5: this text does not end; expected a closing \" on the same line"},
+       "f.hcl:1:5: unterminated string; expected a closing \" on the same line"},
       {"an unknown escape", R"(a = "\q")",
-       "f.hcl:1:6: an unknown escape; expected \\\\ \\\" \\n \\t \\r \\xNN or \\uNNNN"},
-      {"an escaped surrogate", R"(a = "\ud800")", "f.hcl:1:6: this escape names no character"},
-      {"a comment that does not end", "a = 1 /* x",
-       "f.hcl:1:7: this comment does not end; expected */"},
+       "f.hcl:1:6: unknown escape sequence; expected \\\\ \\\" \\n \\t \\r \\xNN or \\uNNNN"},
+      {"an escaped surrogate", R"(a = "\ud800")",
+       "f.hcl:1:6: escape sequence is not a valid character"},
+      {"a comment that does not end", "a = 1 /* x", "f.hcl:1:7: unterminated comment; expected */"},
       {"a block that does not end", "ports {\n dns = 1\n",
-       "f.hcl:1:7: this object does not end; expected }"},
-      {"a list that does not end", "a = [1,", "f.hcl:1:5: this list does not end; expected ]"},
+       "f.hcl:1:7: unterminated object; expected }"},
+      {"a list that does not end", "a = [1,", "f.hcl:1:5: unterminated list; expected ]"},
       {"no comma in a list", "a = [1 2]",
-       "f.hcl:1:8: \"2\" found; expected , or ] after an element of a list"},
+       "f.hcl:1:8: \"2\" found; expected a comma or ] after a list element"},
       {"a brace too many", "a = 1\n}", "f.hcl:2:1: \"}\" found; expected a key"},
       {"a heredoc that does not end", "a = <<EOT\nx\n",
-       "f.hcl:1:5: this heredoc does not end; expected a line with EOT"},
+       "f.hcl:1:5: unterminated heredoc; expected a line with EOT"},
       {"a label before =", "a \"b\" = 1",
        "f.hcl:1:7: \"=\" found; expected { after the label of block a"},
-      {"not UTF-8", "a = \"\xff\"", "f.hcl:1:6: an octet that is not UTF-8; expected UTF-8 text"},
+      {"not UTF-8", "a = \"\xff\"", "f.hcl:1:6: invalid UTF-8 byte; expected UTF-8 text"},
       {"too deep", "a = [[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[",
-       "f.hcl:1:36: objects and lists are more than 32 deep"},
+       "f.hcl:1:36: objects and lists are nested more than 32 levels deep"},
       {"an unexpanded template", "ports {\n  https = ${HTTPS_PORT}\n}",
        "f.hcl:2:11: ${HTTPS_PORT} looks like a template placeholder that was not filled in; render "
        "the file first, e.g. with envsubst"},
@@ -134,7 +133,7 @@ TEST(ReadHcl, RemembersWhereKeysAndValuesStand) {
 
 TEST(ReadHcl, RefusesAFileThatIsTooLarge) {
   EXPECT_EQ(Message(ReadHcl(std::string(kConfigOctetsMax + 1, ' '), "f.hcl", 0)),
-            "f.hcl:1:1: 1048577 octets; expected at most 1048576");
+            "f.hcl:1:1: 1048577 bytes; expected at most 1048576");
 }
 
 }  // namespace

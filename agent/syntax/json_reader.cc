@@ -129,9 +129,9 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
   absl::StatusOr<Value> Result() && {
     if (!status_.ok()) return status_;
     if (!root_.is(Value::Kind::kMap)) {
-      return absl::InvalidArgumentError(
-          AtPosition(source_name_, root_.at,
-                     absl::StrFormat("the file holds a %s; expected an object", root_.TypeWord())));
+      return absl::InvalidArgumentError(AtPosition(
+          source_name_, root_.at,
+          absl::StrFormat("the file contains a %s; expected an object", root_.TypeWord())));
     }
     return std::move(root_);
   }
@@ -149,7 +149,8 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
   bool Open(bool is_object) {
     const Position at = cursor_.Next();
     if (open_.size() >= static_cast<size_t>(kConfigDepthMax)) {
-      Fail(at, absl::StrFormat("objects and lists are more than %d deep", kConfigDepthMax));
+      Fail(at, absl::StrFormat("objects and lists are nested more than %d levels deep",
+                               kConfigDepthMax));
       return false;
     }
     open_.push_back(Container{MapBuilder(at), Value::List(at), is_object, {}, {}});
@@ -185,12 +186,12 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
     if (const std::string_view placeholder = PlaceholderAt(offset); !placeholder.empty()) {
       return PlaceholderMessage(placeholder);
     }
-    if (rest.starts_with("/*")) return "this comment does not end; expected */";
+    if (rest.starts_with("/*")) return "unterminated comment; expected */";
     if (says("invalid string")) return ExplainText(says);
     if (rest.empty()) return ExplainEnd();
     for (const std::string_view quote : {"'", "\u2018", "\u2019", "\u201c", "\u201d"}) {
       if (!rest.starts_with(quote)) continue;
-      return absl::StrFormat("%s is no quote of JSON; expected \"", quote);
+      return absl::StrFormat("%s is not a valid JSON quote; expected \"", quote);
     }
     if (IsJsonWordOctet(rest[0]) && offset > 0 && text_[offset - 1] == '"') {
       const size_t line_start = text_.rfind('\n', offset) + 1;
@@ -201,46 +202,47 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
     }
     const std::string token = ShowToken(rest);
     if (open_.empty() && says("expected end of input")) {
-      return absl::StrFormat("%s found behind the end of the object; expected one object", token);
+      return absl::StrFormat("%s found after the end of the object; expected one object", token);
     }
     if (open_.empty()) {
-      return absl::StrFormat("%s found; expected { (a file in HCL has to be called .hcl)", token);
+      return absl::StrFormat("%s found; expected { (HCL files must have the .hcl extension)",
+                             token);
     }
     if (says("parsing object key")) {
       if (!IsJsonWordOctet(rest[0])) return absl::StrFormat("%s found; expected a key", token);
-      return absl::StrFormat("the key %s has no quotes; expected it in double quotes", token);
+      return absl::StrFormat("the key %s is not quoted; expected double quotes", token);
     }
     if (says("parsing object separator")) {
-      return absl::StrFormat("%s found; expected : behind the key", token);
+      return absl::StrFormat("%s found; expected : after the key", token);
     }
     if (says("parsing object") || says("parsing array")) {
       return absl::StrFormat("%s found; expected a comma before it, or %c", token,
                              open_.back().is_object ? '}' : ']');
     }
     return absl::StrFormat(
-        "%s is not a value; expected true, false, null, a number, a list, an object, or a text in "
-        "double quotes",
+        "%s is not a value; expected true, false, null, a number, a list, an object, or a "
+        "double-quoted string",
         token);
   }
   template <typename Says>
   static std::string ExplainText(const Says& says) {
-    if (says("UTF-8")) return "an octet that is not UTF-8; expected UTF-8 text";
+    if (says("UTF-8")) return "invalid UTF-8 byte; expected UTF-8 text";
     if (says("backslash")) {
-      return "an unknown escape; expected \\\\ for a backslash, or \\\" \\/ \\b \\f \\n \\r \\t "
-             "\\uNNNN";
+      return "unknown escape sequence; expected \\\\ for a backslash, or \\\" \\/ \\b \\f \\n \\r "
+             "\\t \\uNNNN";
     }
     if (says("control character") && !says("U+000A") && !says("U+000D")) {
-      return "a control character; expected an escape such as \\t";
+      return "unescaped control character; expected an escape sequence such as \\t";
     }
     if (!says("control character") && (says("\\u") || says("surrogate"))) {
-      return "this escape names no character; expected \\u and four hexadecimal digits";
+      return "escape sequence is not a valid character; expected \\u and four hexadecimal digits";
     }
-    return "this text does not end; expected a closing \" on the same line";
+    return "unterminated string; expected a closing \" on the same line";
   }
   std::string ExplainEnd() const {
     if (open_.empty()) return "end of file; expected an object";
     const bool is_object = open_.back().is_object;
-    return absl::StrFormat("end of file; expected %c for the %s that begins in line %d",
+    return absl::StrFormat("end of file; expected %c for the %s that starts on line %d",
                            is_object ? '}' : ']', is_object ? "object" : "list",
                            open_.back().list.at.line);
   }
@@ -282,7 +284,7 @@ absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_na
   if (text.size() > kConfigOctetsMax) {
     return absl::InvalidArgumentError(AtPosition(
         source_name, start,
-        absl::StrFormat("%d octets; expected at most %d", text.size(), kConfigOctetsMax)));
+        absl::StrFormat("%d bytes; expected at most %d", text.size(), kConfigOctetsMax)));
   }
   if (text.find_first_not_of(" \t\r\n") == std::string_view::npos) return Value::Map(start);
   const std::string tidy = BlankExtras(text);

@@ -30,7 +30,7 @@ absl::StatusOr<std::string> FromUtf16(std::string_view text, Utf16 order) {
   };
   if (text.size() % 2 != 0) {
     return absl::InvalidArgumentError(
-        "the file is UTF-16 and ends within a character; save it as UTF-8");
+        "the file is UTF-16 and ends in the middle of a character; save it as UTF-8");
   }
   std::string decoded;
   for (size_t at = 0; at < text.size(); at += 2) {
@@ -43,7 +43,7 @@ absl::StatusOr<std::string> FromUtf16(std::string_view text, Utf16 order) {
     }
     if (!AppendUtf8(point, decoded)) {
       return absl::InvalidArgumentError(
-          "the file is UTF-16 with half a character in it; save it as UTF-8");
+          "the file is UTF-16 and contains an unpaired surrogate; save it as UTF-8");
     }
   }
   return decoded;

@@ -36,8 +36,10 @@ TEST(DecodeSourceText, SaysWhatItCannotRead) {
   const struct {
     std::string given, want;
   } kRows[] = {
-      {"\xff\xfe{\0}"s, "the file is UTF-16 and ends within a character; save it as UTF-8"},
-      {"\xff\xfe\x3d\xd8}\0"s, "the file is UTF-16 with half a character in it; save it as UTF-8"},
+      {"\xff\xfe{\0}"s,
+       "the file is UTF-16 and ends in the middle of a character; save it as UTF-8"},
+      {"\xff\xfe\x3d\xd8}\0"s,
+       "the file is UTF-16 and contains an unpaired surrogate; save it as UTF-8"},
       {"\xff\xfe\0\0{\0\0\0"s, "the file is UTF-32; save it as UTF-8"},
   };
   for (const auto& row : kRows) {

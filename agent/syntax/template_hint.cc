@@ -69,7 +69,7 @@ std::string QuoteInTemplateMessage(std::string_view before, std::string_view lin
   if (!is_open) return {};
   const std::string_view placeholder = FindPlaceholder(line.substr(open));
   if (!placeholder.empty()) return PlaceholderMessage(placeholder);
-  return "a quote within {{ }} ends the text; expected \\\" in its place";
+  return "a quote inside {{ }} ends the string; escape it as \\\"";
 }
 
 std::string PlaceholderMessage(std::string_view placeholder) {

@@ -130,7 +130,7 @@ absl::Status Api::Admit(Exchange& exchange, const Right& right) {
     const std::string& peer = request.peer;
     if (!failed_logins_.Add(peer.substr(0, peer.rfind(':')), context_.clock.Now())) {
       return absl::ResourceExhaustedError(
-          "Too many requests came from here with tokens that do not exist; try again later");
+          "Too many requests with unknown tokens from this address; try again later");
     }
     if (right.kind() != Right::Kind::kAny) return known;
   }
@@ -235,7 +235,8 @@ void Api::AddAdmin(Method method, const std::string& path, Right right, AdminHan
   router_.Add(method, path, right,
               [this, handler](const std::shared_ptr<Exchange>& exchange, const std::string&) {
                 if (context_.catalog.admin() != nullptr) return handler(*this, exchange);
-                exchange->Respond(TextResponse(500, "This agent is a client; ask a server"));
+                exchange->Respond(
+                    TextResponse(500, "This agent is a client; send the request to a server"));
               });
 }
 

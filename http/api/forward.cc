@@ -197,7 +197,7 @@ class ForwardedRequests::ForwardedExchange : public Exchange {
   ForwardedExchange(Loop& loop, Request request, ForwardDone done)
       : loop_(loop), request_(std::move(request)), done_(std::move(done)) {}
   ~ForwardedExchange() override {
-    if (done_) done_(absl::UnavailableError("the server that was to answer is stopping"));
+    if (done_) done_(absl::UnavailableError("the server handling the request is shutting down"));
   }
 
   const Request& request() const override { return request_; }
@@ -228,7 +228,7 @@ class ForwardedRequests::ForwardedExchange : public Exchange {
   // Nobody waits for the answer any more.
   void Leave() {
     if (!done_) return;
-    std::exchange(done_, nullptr)(absl::CancelledError("who asked has gone"));
+    std::exchange(done_, nullptr)(absl::CancelledError("client disconnected"));
     if (const auto on_gone = std::exchange(on_gone_, nullptr)) on_gone();
   }
 
@@ -270,7 +270,7 @@ ForwardedRequests::~ForwardedRequests() {
 std::function<void()> ForwardedRequests::Handle(peer::v1::HttpRequest request, ForwardDone done) {
   if (running_->fetch_add(1) >= kRequestsMax) {
     running_->fetch_sub(1);
-    done(absl::ResourceExhaustedError("too many requests of others are waiting"));
+    done(absl::ResourceExhaustedError("too many forwarded requests are pending"));
     return nullptr;
   }
   const auto counted = [running = running_,

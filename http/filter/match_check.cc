@@ -154,7 +154,7 @@ absl::Status ConvertValue(WrittenMatch& written, FilterMatch& match) {
     ASSIGN_OR_RETURN(match.regex, CompileRegex(written.value));
   } else if (std::holds_alternative<IntegerAccess>(access)) {
     const std::optional<int64_t> integer = ParseInteger(written.value);
-    if (!integer) return NotCoerced(written, "an integer of 64 bits");
+    if (!integer) return NotCoerced(written, "a 64-bit integer");
     match.integer = *integer;
   } else if (std::holds_alternative<BoolAccess>(access)) {
     const std::optional<bool> boolean = ParseBool(written.value);

@@ -57,7 +57,7 @@ class Parser {
   absl::StatusOr<FilterNode> ParseGroup() {
     if (++depth_ > kFilterDepthMax) {
       return scanner_.ErrorHere(
-          absl::StrFormat("more than %d parentheses in one another", kFilterDepthMax));
+          absl::StrFormat("parentheses are nested more than %d levels deep", kFilterDepthMax));
     }
     ASSIGN_OR_RETURN(FilterNode node, ParseOr());
     if (!scanner_.TakeSymbol(")")) return scanner_.ErrorHere("Unmatched parentheses");
@@ -146,7 +146,7 @@ absl::StatusOr<FilterNode> ParseFilterNode(std::string_view text, const FilterSc
   if (text.empty()) return FilterNode{};
   if (text.size() > kFilterOctetsMax) {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "the expression has %d octets; expected at most %d", text.size(), kFilterOctetsMax));
+        "the expression has %d bytes; expected at most %d", text.size(), kFilterOctetsMax));
   }
   return Parser(text, schema).ParseWhole();
 }

@@ -111,7 +111,7 @@ TEST(ParseFilter, RefusesValuesThatAreNotOfTheFieldsKind) {
     std::string_view text, want;
   } kRows[] = {
       {"Port == abc",
-       R"(Failed to coerce value "abc" for selector "Port": expected an integer of 64 bits)"},
+       R"(Failed to coerce value "abc" for selector "Port": expected a 64-bit integer)"},
       {"Port == 1.5", R"(Failed to coerce value "1.5")"},
       {"Port == \"\"", R"(Failed to coerce value "")"},
       {"Port == \"8 \"", R"(Failed to coerce value "8 ")"},
@@ -135,7 +135,7 @@ TEST(ParseFilter, BoundsWhatAnExpressionMayCost) {
   };
   EXPECT_EQ(ErrorOf(nested(kFilterDepthMax)), "no error");
   EXPECT_THAT(ErrorOf(nested(kFilterDepthMax + 1)),
-              testing::HasSubstr("more than 64 parentheses in one another"));
+              testing::HasSubstr("parentheses are nested more than 64 levels deep"));
   EXPECT_EQ(ErrorOf(Repeated(nested(2), 100, " or ")), "no error") << "side by side is not deep";
   EXPECT_EQ(ErrorOf(Repeated("not ", 4'000) + "Port==1"), "no error");
 
@@ -154,8 +154,7 @@ TEST(ParseFilter, BoundsWhatAnExpressionMayCost) {
   const std::string text = "Kind == x";
   const std::string blanks(kFilterOctetsMax - text.size(), ' ');
   EXPECT_EQ(ErrorOf(text + blanks), "no error");
-  EXPECT_EQ(ErrorOf(text + blanks + " "),
-            "the expression has 16385 octets; expected at most 16384");
+  EXPECT_EQ(ErrorOf(text + blanks + " "), "the expression has 16385 bytes; expected at most 16384");
 }
 
 TEST(ParseFilter, ErrorsShowALongValueInPart) {

@@ -154,9 +154,9 @@ absl::Status ReadCheck(const json& value, const std::string& node,
   }
   RETURN_IF_ERROR(reader.Finish());
   if (!check_node.empty() && absl::AsciiStrToLower(check_node) != absl::AsciiStrToLower(node)) {
-    return absl::InternalError(
-        absl::StrFormat("check \"%s\" is of node \"%s\"; expected that of the registration, \"%s\"",
-                        check.id(), check_node, node));
+    return absl::InternalError(absl::StrFormat(
+        "check \"%s\" belongs to node \"%s\"; expected the node being registered, \"%s\"",
+        check.id(), check_node, node));
   }
   check.set_status(ParseStatus(status));
   if (IsOther(status)) check.set_definition(WithOtherState(check.definition(), status));

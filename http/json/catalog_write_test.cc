@@ -179,7 +179,7 @@ TEST(ParseCatalogRegister, RefusesInConsulsWords) {
        absl::StatusCode::kInvalidArgument,
        "Service.Port is 70000; expected a port from 0 to 65535"},
       {"{\"Node\":\"\xFF\"}", absl::StatusCode::kInvalidArgument,
-       "Request decode failed: octet 9 is no UTF-8; expected JSON in UTF-8"},
+       "Request decode failed: byte 9 is not valid UTF-8; expected UTF-8 JSON"},
   };
   for (const auto& row : kRows) {
     const auto command = ParseCatalogRegister(row.body, "dc1");

@@ -32,7 +32,7 @@ auto CheckFieldReader(ObjectReader& reader, absl::Status& range) {
         value = static_cast<int>(given);
         if (given >= 0 && given <= std::numeric_limits<int>::max()) return;
         range.Update(absl::InvalidArgumentError(
-            absl::StrFormat("%s is %d; expected a number from 0 up", name, given)));
+            absl::StrFormat("%s is %d; expected a non-negative number", name, given)));
       }};
 }
 

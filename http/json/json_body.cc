@@ -43,10 +43,11 @@ absl::StatusOr<json> ParseJsonBody(std::string_view body) {
     return DecodeFailed("EOF");
   }
   if (const size_t bad = FindInvalidUtf8(body); bad != body.size()) {
-    return DecodeFailed(absl::StrFormat("octet %d is no UTF-8; expected JSON in UTF-8", bad));
+    return DecodeFailed(absl::StrFormat("byte %d is not valid UTF-8; expected UTF-8 JSON", bad));
   }
   if (MeasureJson(body).depth > kJsonDepthMax) {
-    return DecodeFailed(absl::StrFormat("expected values nested at most %d deep", kJsonDepthMax));
+    return DecodeFailed(
+        absl::StrFormat("expected values nested at most %d levels deep", kJsonDepthMax));
   }
   // Without a callback, with which nlohmann takes quadratic time for a list of objects.
   json value = json::parse(body, nullptr, /*allow_exceptions=*/false);

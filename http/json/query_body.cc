@@ -106,7 +106,7 @@ absl::Status ReadSelection(const QueryJson& value, PreparedQuery::Selection& sel
                       .String("SamenessGroup", sameness_group)
                       .Finish());
   if (!peer.empty() || !sameness_group.empty()) {
-    return InvalidQuery("Peer and SamenessGroup must be empty: there are no peers here");
+    return InvalidQuery("Peer and SamenessGroup must be empty: cluster peering is not supported");
   }
   selection.set_only_passing(only_passing);
   selection.set_connect(connect);
@@ -282,7 +282,7 @@ absl::StatusOr<IngressGateway> ParseConfigEntryBody(const std::string& body) {
   RETURN_IF_ERROR(ObjectReader(value, "ConfigEntry").String("Kind", kind).IgnoreOthers().Finish());
   if (kind != kIngressGatewayKind) {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "Kind is \"%s\"; expected \"%s\", which is the only kind of configuration entry here",
+        "Kind is \"%s\"; expected \"%s\", the only supported kind of configuration entry",
         kind.substr(0, 64), kIngressGatewayKind));
   }
   RETURN_IF_ERROR(ObjectReader(value, "IngressGatewayConfigEntry")

@@ -40,7 +40,7 @@ absl::StatusOr<std::string> NameOf(const std::string& argument) {
   if (argument == kind) return std::string();
   if (argument.starts_with(kind + "/")) return argument.substr(kind.size() + 1);
   return absl::NotFoundError(absl::StrFormat(
-      "there are no configuration entries of \"%s\"; expected \"%s\"", argument, kind));
+      "unsupported configuration entry kind \"%s\"; expected \"%s\"", argument, kind));
 }
 
 absl::StatusOr<Reading> ReadEntries(const Request&, const ReadOptions& options,

@@ -184,8 +184,9 @@ absl::StatusOr<cluster::AutopilotOptions> ParseAutopilot(const std::string& body
   }
   RETURN_IF_ERROR(reader.Finish());
   if (trailing < 0 || quorum < 0) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "MaxTrailingLogs is %d and MinQuorum is %d; expected numbers from 0 up", trailing, quorum));
+    return absl::InvalidArgumentError(
+        absl::StrFormat("MaxTrailingLogs is %d and MinQuorum is %d; expected non-negative numbers",
+                        trailing, quorum));
   }
   options.max_trailing_logs = static_cast<uint64_t>(trailing);
   options.min_quorum = static_cast<uint32_t>(quorum);
@@ -201,8 +202,9 @@ void PutAutopilot(Api& api, const Shared& exchange) {
   if (const auto cas = request.Parameter("cas"); cas && !cas->empty()) {
     uint64_t index = 0;
     if (!absl::SimpleAtoi(absl::string_view(cas->data(), cas->size()), &index)) {
-      return exchange->Respond(TextResponse(
-          400, absl::StrFormat("Error parsing cas value: \"%s\" is no index", std::string(*cas))));
+      return exchange->Respond(
+          TextResponse(400, absl::StrFormat("Error parsing cas value: \"%s\" is not a valid index",
+                                            std::string(*cas))));
     }
     check = index;
   }

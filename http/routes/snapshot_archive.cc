@@ -145,7 +145,7 @@ absl::StatusOr<Members> ReadTar(std::string_view tar) {
     const std::optional<uint64_t> octets = ReadOctal(header.size), sum = ReadOctal(header.sum);
     tar.remove_prefix(kBlockOctets);
     if (!octets || sum != SumOf(header) || *octets > tar.size()) {
-      return absl::DataLossError("it is cut short or damaged");
+      return absl::DataLossError("the archive is truncated or corrupt");
     }
     const char* const name = tar.data() - kBlockOctets;
     const bool is_file = header.type == '0' || header.type == '\0';
@@ -168,7 +168,8 @@ bool IsTar(std::string_view text) {
 absl::Status CheckSums(const Members& members) {
   for (const char* const name : {kMeta, kState, kSums}) {
     if (!members.contains(name)) {
-      return absl::DataLossError(absl::StrFormat("it has no %s, as a snapshot has", name));
+      return absl::DataLossError(
+          absl::StrFormat("the archive has no %s, so it is not a snapshot", name));
     }
   }
   std::map<std::string_view, std::string_view> sums;
@@ -183,7 +184,7 @@ absl::Status CheckSums(const Members& members) {
   for (const char* const name : {kMeta, kState}) {
     if (sums[name] == Sha256({members.at(name)})) continue;
     return absl::DataLossError(
-        absl::StrFormat("%s is damaged: its sum is not the one in %s", name, kSums));
+        absl::StrFormat("%s is corrupt: its checksum does not match %s", name, kSums));
   }
   return absl::OkStatus();
 }

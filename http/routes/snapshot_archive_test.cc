@@ -47,10 +47,10 @@ TEST(SnapshotArchive, SaysWhatIsWrong) {
   torn.resize(2000);
   const struct {
     std::string file, says;
-  } kRows[] = {{"no gzip", "not in the gzip format"},
-               {Gzip({changed}), "state.bin is damaged"},
-               {Gzip({renamed}), "cut short or damaged"},
-               {Gzip({torn}), "cut short or damaged"}};
+  } kRows[] = {{"no gzip", "not in gzip format"},
+               {Gzip({changed}), "state.bin is corrupt"},
+               {Gzip({renamed}), "truncated or corrupt"},
+               {Gzip({torn}), "truncated or corrupt"}};
   for (const auto& row : kRows) {
     EXPECT_THAT(std::string(UnpackSnapshot(row.file).status().message()), HasSubstr(row.says));
   }

@@ -231,7 +231,7 @@ bool Connection::AdmitBody() {
   const size_t others = thread_.arriving_bytes(to_large_path_) - arriving_bytes_;
   if (others > kArrivingFactor * options.body_octets_max) {
     ++thread_.counters().too_large;
-    return refuse(TextResponse(429, "Too many large requests are arriving at once; try again"));
+    return refuse(TextResponse(429, "Too many concurrent large requests; try again"));
   }
   if (parser_.state() != RequestParser::State::kComplete || to_large_path_) {
     return true;

@@ -48,7 +48,7 @@ absl::StatusOr<std::string> GunzipAll(std::string_view packed) {
   }
   inflateEnd(&stream);
   if (code != Z_STREAM_END) {
-    return absl::DataLossError("it is not in the gzip format, or is damaged");
+    return absl::DataLossError("the data is corrupt or not in gzip format");
   }
   return image;
 }

@@ -136,12 +136,13 @@ size_t RequestParser::Feed(std::string_view octets) {
   }
   if (error != HPE_OK) {
     const char* reason = llhttp_get_error_reason(&parser_);
-    Refuse(400, absl::StrFormat("Bad request: %s",
-                                reason == nullptr || *reason == '\0' ? "no HTTP/1.1" : reason));
+    Refuse(400,
+           absl::StrFormat("Bad request: %s",
+                           reason == nullptr || *reason == '\0' ? "not valid HTTP/1.1" : reason));
     return octets.size();
   }
   if (state_ == State::kHead && head_octets_ > limits_.head_octets_max) {
-    Refuse(431, absl::StrFormat("Request header too large; expected at most %d octets",
+    Refuse(431, absl::StrFormat("Request header too large; expected at most %d bytes",
                                 limits_.head_octets_max));
     return octets.size();
   }
@@ -159,23 +160,23 @@ bool RequestParser::FinishHead() {
   state_ = State::kBody;
   Request& request = this->request();
   if (parser_.method == HTTP_CONNECT) {
-    Refuse(400, "Bad request: this is no proxy");
+    Refuse(400, "Bad request: proxy requests are not supported");
     return false;
   }
   request.method = MethodOf(parser_.method);
   request.method_name = llhttp_method_name(static_cast<llhttp_method_t>(parser_.method));
   if (!ReadTarget(under_way_->target, request)) {
-    Refuse(400, "Bad request: expected two hexadecimal digits behind each percent sign");
+    Refuse(400, "Bad request: expected two hexadecimal digits after each percent sign");
     return false;
   }
   for (auto& [name, value] : request.headers) {
     // Servers that disagree on what such a name is can be played against each other.
     if (name.empty() || name.find_first_of(" \t") != std::string::npos) {
-      Refuse(400, "Bad request: a blank in, or before the colon behind, a header's name");
+      Refuse(400, "Bad request: whitespace in a header name or before its colon");
       return false;
     }
     if (HasControlOctet(value) || HasControlOctet(name)) {
-      Refuse(400, absl::StrFormat("Bad request: a control character in header \"%s\"",
+      Refuse(400, absl::StrFormat("Bad request: control character in header \"%s\"",
                                   name.substr(0, name.find_first_of("\r\n"))));
       return false;
     }

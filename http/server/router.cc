@@ -18,8 +18,8 @@ namespace {
 
 constexpr char kBlocked[] = "Endpoint is blocked by agent configuration";
 constexpr char kForeignPage[] =
-    "A web page of another site must not write here. If it is yours, name its origin (as in the "
-    "header Origin) in http_config.allowed_origins";
+    "Cross-origin write requests are not allowed. To allow this site, add the value of its Origin "
+    "header to http_config.allowed_origins";
 
 // They remove what may have got such a name when that was possible.
 constexpr std::string_view kTakeControls[] = {"/v1/agent/service/deregister/",
@@ -162,8 +162,8 @@ void Router::Route(const std::shared_ptr<Exchange>& exchange) const {
   const std::optional<std::string> argument =
       PercentDecode(std::string_view(request.path).substr(argument_at), false);
   if (!argument) {
-    return exchange->Respond(TextResponse(
-        400, "Invalid path: expected two hexadecimal digits behind each percent sign"));
+    return exchange->Respond(
+        TextResponse(400, "Invalid path: expected two hexadecimal digits after each percent sign"));
   }
   if (const absl::Status tenancy = CheckTenancy(request); !tenancy.ok()) {
     return exchange->Respond(ErrorResponse(tenancy));
@@ -173,7 +173,7 @@ void Router::Route(const std::shared_ptr<Exchange>& exchange) const {
                          std::find(std::begin(kTakeControls), std::end(kTakeControls), route) !=
                              std::end(kTakeControls);
   if (!takes_any && HasControls(*argument)) {
-    return exchange->Respond(TextResponse(400, "Invalid path: it has control characters"));
+    return exchange->Respond(TextResponse(400, "Invalid path: it contains control characters"));
   }
   const RouteOfMethod& route_of_method = found->second;
   if (gate_ == nullptr) {

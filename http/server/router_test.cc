@@ -57,7 +57,7 @@ TEST(Router, FindsTheRouteAndItsArgument) {
       {"nothing below an exact path", "/v1/list/x", 404, ""},
       {"no such path", "/v2/list", 404, ""},
       {"half of an octet", "/v1/one/%4", 400,
-       "Invalid path: expected two hexadecimal digits behind each percent sign"},
+       "Invalid path: expected two hexadecimal digits after each percent sign"},
   };
   for (const auto& row : kRows) {
     const Response response = Ask(router, Method::kGet, row.path);

@@ -89,9 +89,10 @@ absl::Status ThreadedServer::StartAll(const MakeHandler& make_handler) {
   RETURN_IF_ERROR(tls_.ContextFor(options_.tls_role()).status());
   for (const Listen& listen : options_.listen) {
     if (!listen.tls || !options_.tls.cert_file.empty()) continue;
-    PHAROS_LOG(kWarn, "agent.http",
-               "HTTPS on %s has no certificate, so nobody can connect; set cert_file and key_file",
-               listen.unix_path.empty() ? listen.address.ToString() : listen.unix_path);
+    PHAROS_LOG(
+        kWarn, "agent.http",
+        "HTTPS on %s has no certificate, so clients cannot connect; set cert_file and key_file",
+        listen.unix_path.empty() ? listen.address.ToString() : listen.unix_path);
   }
   for (int i = 0; i < std::max(options_.threads, 1); ++i) {
     Thread& thread = threads_.emplace_back();

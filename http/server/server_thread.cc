@@ -14,10 +14,10 @@ constexpr size_t kReadBufferOctets = size_t{64} * 1024;
 constexpr absl::Duration kSweepMin = absl::Milliseconds(10);
 constexpr absl::Duration kSweepMax = absl::Seconds(1);
 constexpr char kClientHasTooMany[] =
-    "Your IP is issuing too many concurrent connections, please rate limit your calls; at most "
-    "limits.http_max_conns_per_client of one address are served";
+    "Your IP is issuing too many concurrent connections, please rate limit your calls; the limit "
+    "per address is limits.http_max_conns_per_client";
 constexpr char kServerHasTooMany[] =
-    "This agent has as many connections as it takes; try again later, or another agent";
+    "Connection limit reached; try again later or use another agent";
 
 // Often enough that no limit is overrun by much.
 absl::Duration SweepInterval(const ServerOptions& options) {

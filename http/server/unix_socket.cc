@@ -36,7 +36,7 @@ absl::StatusOr<uid_t> FindUser(const std::string& user) {
   const passwd* found = getpwnam(user.c_str());
   if (found != nullptr) return found->pw_uid;
   return absl::InvalidArgumentError(
-      absl::StrFormat("unix_sockets.user is \"%s\"; expected a user of this machine", user));
+      absl::StrFormat("unix_sockets.user is \"%s\"; expected a user on this machine", user));
 }
 
 absl::StatusOr<gid_t> FindGroup(const std::string& name) {
@@ -45,7 +45,7 @@ absl::StatusOr<gid_t> FindGroup(const std::string& name) {
   const group* found = getgrnam(name.c_str());
   if (found != nullptr) return found->gr_gid;
   return absl::InvalidArgumentError(
-      absl::StrFormat("unix_sockets.group is \"%s\"; expected a group of this machine", name));
+      absl::StrFormat("unix_sockets.group is \"%s\"; expected a group on this machine", name));
 }
 
 bool SomebodyAnswers(const std::string& path) {
@@ -61,14 +61,14 @@ bool SomebodyAnswers(const std::string& path) {
 absl::Status ClearUnixPath(const std::string& path) {
   if (path.size() >= sizeof(sockaddr_un::sun_path)) {
     return absl::InvalidArgumentError(
-        absl::StrFormat("unix socket %s has %d octets; expected a path of at most %d", path,
+        absl::StrFormat("unix socket path %s is %d bytes long; expected at most %d", path,
                         path.size(), sizeof(sockaddr_un::sun_path) - 1));
   }
   struct stat found {};
   if (lstat(path.c_str(), &found) != 0) return absl::OkStatus();
   if (!S_ISSOCK(found.st_mode)) {
     return absl::AlreadyExistsError(absl::StrFormat(
-        "cannot listen on unix socket %s: a file that is no socket is there", path));
+        "cannot listen on unix socket %s: the path exists and is not a socket", path));
   }
   if (SomebodyAnswers(path)) {
     return absl::UnavailableError(
@@ -85,7 +85,7 @@ absl::Status SetOwner(const std::string& path, const UnixSocketOptions& options)
   const bool has_owner = !options.user.empty() || !options.group.empty();
   if (has_owner && chown(path.c_str(), user, group) != 0) {
     return absl::PermissionDeniedError(absl::StrFormat(
-        "cannot give unix socket %s to its user and group: %s", path, Reason(errno)));
+        "cannot set the owner and group of unix socket %s: %s", path, Reason(errno)));
   }
   if (options.mode.empty()) return absl::OkStatus();
   const auto mode = ParseNumber(options.mode, 8);

@@ -43,10 +43,10 @@ bool InDns::Has(const registry::Instance& instance) const {
 }
 
 std::string_view InDns::WhyHidden(const registry::Instance& instance) const {
-  if (!is_label_) return "DNS cannot ask for a service whose name has a dot or more than 63 octets";
+  if (!is_label_)
+    return "A service name that contains a dot or exceeds 63 bytes cannot be queried through DNS";
   if (questions_ == nullptr || acl::Sees(*questions_, instance)) return {};
-  return "The agent's token for DNS (acl.tokens.dns, or default) may not read the service or its "
-         "node";
+  return "The agent's DNS token (acl.tokens.dns, or default) cannot read the service or its node";
 }
 
 bool IsMaintenance(const registry::HealthCheck& check) {

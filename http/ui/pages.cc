@@ -72,7 +72,7 @@ std::string MakeHtml(const UiPage& page, const Request& request, const RouterOpt
     }
   }
   html +=
-      "<body><noscript>This page needs JavaScript. Without it there are the commands: pharos "
+      "<body><noscript>This page requires JavaScript. To use the command line instead, run: pharos "
       "help</noscript></body>\n</html>\n";
   return html;
 }

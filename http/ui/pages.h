@@ -21,7 +21,7 @@ struct UiPage {
 };
 
 // Also leads there whoever comes to `/` with a browser; programs get the greeting there, as ever.
-inline constexpr char kGreeting[] = "Pharos agent: the API is below /v1/";
+inline constexpr char kGreeting[] = "Pharos agent: the API is under /v1/";
 void AddUiPages(Api& api, const UiPage& page);
 
 // From the path of a page to the interface's own: `../../` for `dc1/services/web`. Relative, so

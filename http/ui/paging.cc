@@ -48,8 +48,9 @@ absl::StatusOr<PageOptions> ParsePageOptions(const Request& request) {
   }
   options.after = request.Parameter("after").value_or("");
   if (!options.after.empty() && !FromCursor(options.after)) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "after is \"%s\"; expected what the page before has as Next", options.after.substr(0, 64)));
+    return absl::InvalidArgumentError(
+        absl::StrFormat("after is \"%s\"; expected the Next value of the previous page",
+                        options.after.substr(0, 64)));
   }
   return options;
 }

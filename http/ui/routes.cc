@@ -100,7 +100,7 @@ absl::StatusOr<Reading> ReadInstances(const UiSources& sources, const Request& r
     return absl::InvalidArgumentError("expected either service=NAME or node=NAME");
   }
   if (!group.empty() && of.service.empty()) {
-    return absl::InvalidArgumentError("group=output is of the instances of a service");
+    return absl::InvalidArgumentError("group=output requires service=NAME");
   }
   Reading reading =
       MakeReading(sources, options.access,
