@@ -16,11 +16,10 @@ import wire
 
 
 def recipe(heading, port):
-    """The configurations that docs/guides/dns-forwarding.md gives behind **heading**, one for each file, for an
-    agent at `port`."""
+    """The code blocks under `### heading` in docs/guides/dns-forwarding.md, for an agent at
+    `port`."""
     text = (lib.ROOT / "docs" / "guides/dns-forwarding.md").read_text()
-    part = re.search(rf"^\*\*{re.escape(heading)}\*\*(.*?)^(?:\*\*|#)", text,
-                     re.MULTILINE | re.DOTALL)[1]
+    part = re.search(rf"^### {re.escape(heading)}\n(.*?)^#", text, re.MULTILINE | re.DOTALL)[1]
     blocks = re.findall(r"^```\n(.*?)^```$", part, re.MULTILINE | re.DOTALL)
     assert "8600" in blocks[0], part
     return [block.replace("8600", str(port)) for block in blocks]
