@@ -103,7 +103,7 @@ absl::Status AddNames(const CertificateOptions& options, X509* certificate) {
     ASN1_OCTET_STRING* const octets = a2i_IPADDRESS(text.c_str());
     if (octets == nullptr) {
       return absl::InvalidArgumentError(absl::StrFormat(
-          "\"%s\" is no IP address; expected one such as 10.0.0.1 or fd00::1", text));
+          "\"%s\" is not an IP address; expected an address such as 10.0.0.1 or fd00::1", text));
     }
     GENERAL_NAME* const made = GENERAL_NAME_new();
     GENERAL_NAME_set0_value(made, GEN_IPADD, octets);
@@ -157,17 +157,17 @@ absl::StatusOr<Certificate> Begin(const std::string& common_name, int days, EVP_
       X509_gmtime_adj(X509_getm_notBefore(certificate.get()), kValidSinceS) != nullptr &&
       X509_time_adj_ex(X509_getm_notAfter(certificate.get()), days, 0, nullptr) != nullptr &&
       X509_set_pubkey(certificate.get(), key) == 1;
-  if (!made) return Failed("making a certificate");
+  if (!made) return Failed("creating a certificate");
   if (!AddNameEntry(subject, "CN", common_name)) {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "\"%s\" is no common name for a certificate; expected 1 to 64 characters", common_name));
+        "\"%s\" is not a valid common name; expected 1 to 64 characters", common_name));
   }
   return certificate;
 }
 
 absl::StatusOr<Key> CreateKey() {
   Key key(EVP_EC_gen("P-256"));
-  if (key == nullptr) return Failed("making a key");
+  if (key == nullptr) return Failed("generating a key");
   return key;
 }
 
@@ -187,7 +187,7 @@ absl::Status CheckTrusted(X509* issuer, X509* certificate) {
   }
   if (X509_verify_cert(context.get()) == 1) return absl::OkStatus();
   return absl::InvalidArgumentError(
-      absl::StrFormat("peers would refuse this certificate of this CA: %s",
+      absl::StrFormat("peers would reject this certificate from this CA: %s",
                       X509_verify_cert_error_string(X509_STORE_CTX_get_error(context.get()))));
 }
 
@@ -200,16 +200,15 @@ Certificate ReadCertificate(std::string_view pem) {
 absl::Status ReadIssuer(const CertificateAndKey& pem, Certificate& certificate, Key& key) {
   certificate = ReadCertificate(pem.certificate);
   if (certificate == nullptr)
-    return absl::InvalidArgumentError("the CA holds no certificate as PEM");
+    return absl::InvalidArgumentError("the CA contains no PEM certificate");
   // An empty pass phrase, so that a key with one is refused and nobody is asked.
   key.reset(
       PEM_read_bio_PrivateKey(Reading(pem.key).get(), nullptr, nullptr, const_cast<char*>("")));
   if (key == nullptr) {
-    return absl::InvalidArgumentError(
-        "the CA's key is no private key as PEM without a pass phrase");
+    return absl::InvalidArgumentError("the CA key is not an unencrypted PEM private key");
   }
   if (X509_check_private_key(certificate.get(), key.get()) != 1) {
-    return absl::InvalidArgumentError("the key is not that of the CA's certificate");
+    return absl::InvalidArgumentError("the key does not match the CA certificate");
   }
   return absl::OkStatus();
 }
@@ -225,7 +224,7 @@ absl::Status MakeProxy(const std::string& common_name, X509* issuer, X509* certi
       X509_set_subject_name(certificate, X509_get_subject_name(issuer)) == 1 &&
       AddNameEntry(X509_get_subject_name(certificate), "CN", common_name) &&
       X509_add1_ext_i2d(certificate, NID_proxyCertInfo, info.get(), 1, X509V3_ADD_DEFAULT) == 1;
-  return made ? absl::OkStatus() : Failed("making a proxy certificate");
+  return made ? absl::OkStatus() : Failed("creating a proxy certificate");
 }
 
 absl::Time TimeOf(const ASN1_TIME* time) {
@@ -244,10 +243,8 @@ absl::Status CheckCertificateName(std::string_view name) {
                              octet == '-' || octet == '.' || octet == '_';
                     });
   if (fits) return absl::OkStatus();
-  return absl::InvalidArgumentError(
-      absl::StrFormat("\"%s\" is no name for a certificate; expected one such as "
-                      "web.example.com",
-                      name));
+  return absl::InvalidArgumentError(absl::StrFormat(
+      "\"%s\" is not a valid certificate name; expected a name such as web.example.com", name));
 }
 
 absl::StatusOr<CertificateAndKey> CreateAuthority(const AuthorityOptions& options) {
@@ -271,7 +268,7 @@ absl::StatusOr<CertificateAndKey> CreateCertificate(const CertificateAndKey& aut
   Key issuer_key;
   RETURN_IF_ERROR(ReadIssuer(authority, issuer, issuer_key));
   if (X509_check_ca(issuer.get()) != 1) {
-    return absl::InvalidArgumentError("the CA's certificate is that of no authority");
+    return absl::InvalidArgumentError("the certificate given as the CA is not a CA certificate");
   }
   ASSIGN_OR_RETURN(const Key key, CreateKey());
   ASSIGN_OR_RETURN(const Certificate made, Begin(options.common_name, options.days, key.get()));
@@ -308,7 +305,7 @@ absl::StatusOr<std::string> IssueCertificate(const CertificateAndKey& issuer,
   Key signer_key;
   RETURN_IF_ERROR(ReadIssuer(issuer, signer, signer_key));
   const Key key(PEM_read_bio_PUBKEY(Reading(options.public_key).get(), nullptr, nullptr, nullptr));
-  if (key == nullptr) return absl::InvalidArgumentError("the request has no public key as PEM");
+  if (key == nullptr) return absl::InvalidArgumentError("the request contains no PEM public key");
   // Never a host name, which a certificate without other names would be valid for.
   const std::string name =
       ("agent " + absl::CHexEscape(options.node)).substr(0, kCommonNameBytesMax);

@@ -15,7 +15,7 @@ namespace {
 
 absl::Status Failed(const std::string& directory, int64_t octets, int error) {
   const std::string message =
-      absl::StrFormat("cannot write %d MiB to the disk of %s: %s", octets >> 20, directory,
+      absl::StrFormat("cannot write %d MiB to the disk that holds %s: %s", octets >> 20, directory,
                       std::generic_category().message(error));
   const bool denied = error == EACCES || error == EPERM;
   return denied ? absl::PermissionDeniedError(message) : absl::UnavailableError(message);

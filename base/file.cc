@@ -80,7 +80,7 @@ absl::StatusOr<std::string> ReadFile(const std::string& path, size_t octets_max)
     content.append(chunk, static_cast<size_t>(got));
     if (content.size() > octets_max) {
       return absl::InvalidArgumentError(
-          absl::StrFormat("%s is larger than the %d octets that are read", path, octets_max));
+          absl::StrFormat("%s exceeds the size limit of %d bytes", path, octets_max));
     }
   }
 }

@@ -137,16 +137,17 @@ absl::StatusOr<SocketAddress> ParseScoped(std::string_view text, size_t percent,
   const std::string without = std::string(text.substr(0, percent)) + std::string(text.substr(end));
   absl::StatusOr<SocketAddress> address = ParseSocketAddress(without, default_port);
   if (!address.ok() || !IsLinkLocal(address->ip)) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "\"%s\" is not an address; expected a link-local one before the %%, as in fe80::1%%eth0 or "
-        "[fe80::1%%eth0]:PORT",
-        text));
+    return absl::InvalidArgumentError(
+        absl::StrFormat("\"%s\" is not an address; expected a link-local address before the %%, as "
+                        "in fe80::1%%eth0 or [fe80::1%%eth0]:PORT",
+                        text));
   }
   address->scope = FindInterface(interface);
   if (address->scope != 0) return address;
-  return absl::InvalidArgumentError(absl::StrFormat(
-      "\"%s\": this machine has no network interface \"%s\"; expected one of its own", text,
-      interface));
+  return absl::InvalidArgumentError(
+      absl::StrFormat("\"%s\": this machine has no network interface \"%s\"; expected the name of "
+                      "a local interface",
+                      text, interface));
 }
 
 }  // namespace

@@ -76,7 +76,7 @@ TEST(ParseSocketAddress, TakesTheInterfaceOfALinkLocalAddress) {
   }
   EXPECT_EQ(std::string(ParseSocketAddress("fe80::1%none-such", 53).status().message()),
             "\"fe80::1%none-such\": this machine has no network interface \"none-such\"; expected "
-            "one of its own");
+            "the name of a local interface");
 }
 
 TEST(SocketAddress, SurvivesTheWayThroughTheKernelsForm) {

@@ -76,8 +76,8 @@ void QueuedOutput::Drain() {
     if (!queue_.empty()) continue;
     queue_.shrink_to_fit();
     if (const uint64_t count = dropped_ - std::exchange(reported_, dropped_); count > 0) {
-      queue_ =
-          absl::StrFormat("==> %d log lines were dropped: standard output was not read\n", count);
+      queue_ = absl::StrFormat(
+          "==> %d log lines were dropped: standard output was not being read\n", count);
     }
     changed_.notify_all();
   }

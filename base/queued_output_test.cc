@@ -24,8 +24,8 @@ TEST(QueuedOutput, KeepsTheOrderAndSaysWhatAReaderMissed) {
 
     std::string want, got;
     for (uint64_t i = 0; i < kLines - dropped; ++i) absl::StrAppendFormat(&want, "%099d\n", i);
-    absl::StrAppendFormat(&want, "==> %d log lines were dropped: standard output was not read\n",
-                          dropped);
+    absl::StrAppendFormat(
+        &want, "==> %d log lines were dropped: standard output was not being read\n", dropped);
     std::array<char, 4096> buffer{};
     while (got.size() < want.size()) {
       const ssize_t count = read(ends[0], buffer.data(), buffer.size());

@@ -45,7 +45,7 @@ ServiceManager::ServiceManager(std::string socket, absl::Duration watchdog)
     : socket_(std::move(socket)), watchdog_(watchdog) {
   if (socket_.empty() || socket_[0] == '/' || socket_[0] == '@') return;
   PHAROS_LOG(kWarn, "agent",
-             "NOTIFY_SOCKET is \"%s\", and nothing is told to it; expected a path, or @ and a name",
+             "NOTIFY_SOCKET is \"%s\", so no notifications are sent; expected a path or @NAME",
              socket_);
   socket_.clear();
 }
@@ -94,8 +94,8 @@ void ServiceManager::Tell(std::string_view state) const {
                                  reinterpret_cast<const sockaddr*>(&address), length) >= 0) {
     return;
   }
-  PHAROS_LOG(kWarn, "agent", "The service manager at %s cannot be told \"%s\": %s", socket_, state,
-             std::generic_category().message(errno));
+  PHAROS_LOG(kWarn, "agent", "Cannot notify the service manager: socket=%s state=\"%s\": %s",
+             socket_, state, std::generic_category().message(errno));
 }
 
 }  // namespace pharos

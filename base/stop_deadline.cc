@@ -16,7 +16,7 @@ namespace {
 
 [[noreturn]] void EndOverdueProcess() {
   alarm(1);  // The output may be what hangs.
-  WriteToStandardOutput("==> The agent did not stop in time, and exits now. Check its disk\n");
+  WriteToStandardOutput("==> The agent did not stop in time and is exiting now. Check its disk\n");
   _exit(1);
 }
 

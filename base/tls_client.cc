@@ -26,7 +26,7 @@ std::string LastError(std::string_view otherwise) {
 
 absl::Status FileError(const std::string& path) {
   return absl::FailedPreconditionError(
-      absl::StrFormat("TLS: cannot use %s: %s", path, LastError("not what was expected")));
+      absl::StrFormat("TLS: cannot use %s: %s", path, LastError("unexpected content")));
 }
 
 bool SetServerName(SSL* ssl, const std::string& name) {
@@ -51,7 +51,7 @@ absl::StatusOr<SSL*> NewClientSsl(SSL_CTX* context, const TlsRequest& request) {
     ERR_clear_error();
     SSL_free(ssl);
     return absl::InvalidArgumentError(
-        absl::StrFormat("TLS: \"%s\" is no server name", request.server_name));
+        absl::StrFormat("TLS: \"%s\" is not a valid server name", request.server_name));
   }
   if (request.http2) SSL_set_alpn_protos(ssl, kOfferHttp2.data(), kOfferHttp2.size());
   return ssl;
@@ -59,7 +59,8 @@ absl::StatusOr<SSL*> NewClientSsl(SSL_CTX* context, const TlsRequest& request) {
 
 absl::StatusOr<std::unique_ptr<TlsSession>> TlsSession::Make(SSL_CTX* context,
                                                              const TlsRequest& request) {
-  if (request.server_name.empty()) return absl::InvalidArgumentError("TLS: \"\" is no server name");
+  if (request.server_name.empty())
+    return absl::InvalidArgumentError("TLS: \"\" is not a valid server name");
   ASSIGN_OR_RETURN(SSL* const ssl, NewClientSsl(context, request));
   std::unique_ptr<TlsSession> session(new TlsSession(ssl));
   session->from_peer_ = BIO_new(BIO_s_mem());
@@ -82,7 +83,7 @@ absl::Status TlsSession::Receive(Octets wire, std::string& plain) {
     unsigned octets = 0;
     SSL_get0_alpn_selected(ssl_.get(), &protocol, &octets);
     if (http2_ && AsText({protocol, octets}) != "h2") {
-      return absl::UnavailableError("TLS: the peer does not speak HTTP/2 (ALPN h2)");
+      return absl::UnavailableError("TLS: the peer does not support HTTP/2 (ALPN h2)");
     }
     connected_ = true;
   }
@@ -114,7 +115,7 @@ std::string TlsSession::TakeOutput() {
 
 absl::Status TlsSession::Failure() const {
   const auto verified = SSL_get_verify_result(ssl_.get());
-  const std::string why = LastError("the connection broke");
+  const std::string why = LastError("connection lost");
   if (verified != X509_V_OK && SSL_get_verify_mode(ssl_.get()) != SSL_VERIFY_NONE) {
     return absl::UnavailableError(
         absl::StrFormat("TLS: %s: %s", why, X509_verify_cert_error_string(verified)));

@@ -77,8 +77,7 @@ absl::Status UseAuthorities(const TlsSettings& settings, const TlsRole& role, SS
   if (!settings.has_authorities()) {
     if (!role.is_server && SSL_CTX_set_default_verify_paths(context) == 1) return absl::OkStatus();
     return absl::InvalidArgumentError(
-        "clients are to be verified, but neither ca_file nor ca_path says who may sign their "
-        "certificates");
+        "client verification is enabled, but neither ca_file nor ca_path is set");
   }
   for (const std::string& path : AuthorityFilesOf(settings)) {
     // The directory may hold other files, too.
@@ -111,7 +110,7 @@ int LogRefusal(int valid, X509_STORE_CTX* verification) {
                     subject.size());
   const int error = X509_STORE_CTX_get_error(verification);
   const char* const host = X509_VERIFY_PARAM_get0_host(X509_STORE_CTX_get0_param(verification), 0);
-  PHAROS_LOG(kWarn, "agent.tls", "The certificate of a peer is refused: subject=%s reason=%s",
+  PHAROS_LOG(kWarn, "agent.tls", "Rejected a peer certificate: subject=%s reason=%s",
              subject.data(),
              error == X509_V_ERR_HOSTNAME_MISMATCH && host != nullptr
                  ? absl::StrFormat("it is not valid for %s (verify_server_hostname)", host)
@@ -135,7 +134,7 @@ absl::Status UseCipherSuites(const std::string& suites, SSL_CTX* context) {
     const char* name = OPENSSL_cipher_name(suite.c_str());
     if (name == nullptr || std::string_view(name) == "(NONE)") {
       return absl::InvalidArgumentError(
-          absl::StrFormat("tls_cipher_suites has \"%s\"; expected names such as "
+          absl::StrFormat("tls_cipher_suites contains \"%s\"; expected names such as "
                           "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
                           suite));
     }
@@ -143,10 +142,10 @@ absl::Status UseCipherSuites(const std::string& suites, SSL_CTX* context) {
     names += name;
   }
   if (SSL_CTX_set_cipher_list(context, names.c_str()) == 1) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrFormat(
-      "tls_cipher_suites is \"%s\", which cannot be used: %s; expected suites of TLS "
-      "1.2 or before",
-      suites, TakeError()));
+  return absl::InvalidArgumentError(
+      absl::StrFormat("tls_cipher_suites is \"%s\", which cannot be used: %s; expected suites for "
+                      "TLS 1.2 or earlier",
+                      suites, TakeError()));
 }
 
 }  // namespace
@@ -218,10 +217,9 @@ absl::Status CheckTlsFiles(const TlsSettings& settings) {
     if (!path.empty()) RETURN_IF_ERROR(ReadFile(path, kPemBytesMax).status());
   }
   if (!settings.ca_path.empty() && AuthorityFilesOf(settings).empty()) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("ca_path \"%s\" has no file that can be read; expected a directory with "
-                        "certificates in PEM",
-                        settings.ca_path));
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "ca_path \"%s\" contains no readable file; expected a directory of PEM certificates",
+        settings.ca_path));
   }
   return absl::OkStatus();
 }

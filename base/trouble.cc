@@ -38,7 +38,7 @@ void ReportTrouble(std::string_view component, const std::string& what, const ab
     }
   }
   if (status.ok()) {
-    PHAROS_LOG(kInfo, component, "This is over: %s", what);
+    PHAROS_LOG(kInfo, component, "Resolved: %s", what);
   } else if (LogEnabled(level)) {
     WriteLog(level, component, absl::StrFormat("%s: %s", what, why));
   }

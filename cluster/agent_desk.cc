@@ -75,7 +75,7 @@ std::function<void()> AgentDesk::OnHttp(
       return remote_->Http(std::move(request), std::move(done), only_direct);
     }
   }
-  done(absl::UnavailableError("this server answers no requests of others now"));
+  done(absl::UnavailableError("this server is not accepting forwarded requests"));
   return nullptr;
 }
 

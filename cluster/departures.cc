@@ -22,8 +22,8 @@ void RemoveFirst(ServerCatalog& catalog, const std::set<std::string>& node_ids,
     catalog.membership().Change(
         std::move(request), [name = server.server.name()](const absl::Status& removed) {
           if (removed.ok()) return;
-          PHAROS_LOG(kWarn, "agent.server", "A server that left cannot be removed: server=%s: %s",
-                     name, std::string(removed.message()));
+          PHAROS_LOG(kWarn, "agent.server", "Cannot remove a server that left: server=%s: %s", name,
+                     std::string(removed.message()));
         });
     return;
   }

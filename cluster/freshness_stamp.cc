@@ -16,7 +16,7 @@ std::optional<absl::Time> ReadStamp(const std::string& path) {
 void WriteStamp(const std::string& path, absl::Time time) {
   const timespec both[2] = {absl::ToTimespec(time), absl::ToTimespec(time)};
   if (utimensat(AT_FDCWD, path.c_str(), both, 0) != 0) {
-    PHAROS_LOG(kDebug, "agent", "The time of %s cannot be set", path);
+    PHAROS_LOG(kDebug, "agent", "Cannot set the modification time of %s", path);
   }
 }
 

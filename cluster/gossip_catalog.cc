@@ -124,7 +124,7 @@ bool GossipCatalogPlanner::IsFlapping(const std::string& node, absl::Time now) c
 
 void GossipCatalogPlanner::RemoveRenamed(const NodeEntry& entry, const Member& now_called,
                                          std::vector<Command>& commands) {
-  PHAROS_LOG(kInfo, "agent.server", "A node was renamed: id=%s address=%s from=%s to=%s",
+  PHAROS_LOG(kInfo, "agent.server", "Node renamed: id=%s address=%s from=%s to=%s",
              now_called.Tag("id"), now_called.address.ip.ToString(), entry.node->name,
              now_called.name);
   RemoveNode(entry.node->name, commands);

@@ -58,10 +58,10 @@ absl::Status Membership::CheckIsNoCopy() {
                      });
   const peer::v1::Server other = answered.get();
   if (other.raft_id() != raft_id_) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrFormat(
-      "data_dir is a copy of that of the server %s, which runs at %s; both would vote as one. "
-      "Empty it, and this server joins as a new one",
-      other.name(), last_address_));
+  return absl::FailedPreconditionError(
+      absl::StrFormat("data_dir is a copy from server %s, which is running at %s; the two would "
+                      "share one vote. Empty data_dir to join as a new server",
+                      other.name(), last_address_));
 }
 
 bool Membership::MayStartAtOnce() const {
@@ -126,10 +126,10 @@ void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
     return;
   }
   of_other_clusters_[who] = NowMs();
-  PHAROS_LOG(kError, "agent.server",
-             "Services may be missing, as %s. See \"another cluster\" in the manual's page on "
-             "troubleshooting",
-             DescribeOtherClusters());
+  PHAROS_LOG(
+      kError, "agent.server",
+      "Services may be missing because %s. See \"another cluster\" in the troubleshooting guide",
+      DescribeOtherClusters());
 }
 
 std::string Membership::DescribeOtherClusters() const {
@@ -162,8 +162,9 @@ void Membership::Seek() {
       const std::string own_cluster = OwnState().cluster_id;
       if (!MayBeOneCluster(own_cluster, answer.cluster_id())) {
         PHAROS_LOG(kError, "agent.server",
-                   "The server at %s is of another cluster: its id is %s, ours is %s", address,
-                   answer.cluster_id(), own_cluster);
+                   "The server at %s belongs to another cluster: its cluster ID is %s, the local "
+                   "one is %s",
+                   address, answer.cluster_id(), own_cluster);
         return;
       }
       if (answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
@@ -174,7 +175,7 @@ void Membership::Seek() {
   if (NowMs() >= warn_at_ms_) {
     warn_at_ms_ = NowMs() + kNextWarningMs;
     const std::string why = WhyNoElection();
-    if (!why.empty()) PHAROS_LOG(kWarn, "agent.server", "No server leads, as %s", why);
+    if (!why.empty()) PHAROS_LOG(kWarn, "agent.server", "No leader: %s", why);
   }
   const Joining::Verdict verdict = joining_.Decide(NowMs(), own);
   if (verdict == Joining::Verdict::kWait) return;
@@ -201,7 +202,7 @@ void Membership::KeepPeers() {
   if (directory_ == nullptr || text == kept_peers_) return;
   kept_peers_ = text;
   if (const absl::Status saved = directory_->SavePeers(peers); !saved.ok()) {
-    PHAROS_LOG(kWarn, "agent.server", "The known servers are not kept: %s",
+    PHAROS_LOG(kWarn, "agent.server", "Cannot save the list of known servers: %s",
                std::string(saved.message()));
   }
 }
@@ -229,8 +230,7 @@ void Membership::WatchPool() {
   if (step.hand_to != 0) {
     request.set_transfer_to(step.hand_to);
   } else if (const uint64_t replaced = FindReplaced(state); replaced != 0) {
-    PHAROS_LOG(kInfo, "agent.server",
-               "another server has the place of one that was lost: server=%s",
+    PHAROS_LOG(kInfo, "agent.server", "removing lost server that has been replaced: server=%s",
                node_.FindServer(replaced).value_or(peer::v1::Server()).name());
     request.set_remove(replaced);
   } else {
@@ -248,9 +248,8 @@ void Membership::Change(peer::v1::MembershipRequest request, StatusDone done) {
     const std::optional<peer::v1::Server> server = node_.FindServer(to);
     if (to != 0 && to != raft_id_ && server && !pool.has(*server) && !IsOutsider(state, pool)) {
       return done(absl::FailedPreconditionError(absl::StrFormat(
-          "server %s at %s is missing from the gossip pool and could not see who is alive, so it "
-          "cannot lead; its log says why, and its gossip key (encrypt) is the first thing to see "
-          "to",
+          "server %s at %s cannot become leader because it is missing from the gossip pool and "
+          "cannot tell which nodes are alive; check its log and its gossip key (encrypt)",
           server->name(), server->address())));
     }
     if (request.has_transfer_to() && to == 0) request.set_transfer_to(FindSuccessor(state, pool));

@@ -22,8 +22,7 @@ constexpr size_t kSpareNames = 1024;
 absl::Status Reserved(const std::string& name, const std::string& id, const std::string& address,
                       const catalog::v1::Node& claim) {
   return absl::AbortedError(absl::StrFormat(
-      "Node name %s is reserved by the living node %s at %s; the node %s at %s needs a name of its "
-      "own (node_name)",
+      "Node name %s is reserved by live node %s at %s; node %s at %s needs a different node_name",
       name, id, address, claim.id(), claim.address()));
 }
 
@@ -118,13 +117,14 @@ absl::Status NodeClaims::Admit(const registry::Snapshot& catalog, absl::Time now
     Command removal;
     removal.mutable_deregister()->set_node(name);
     if (may_remove && !may_remove(removal)) {
-      PHAROS_LOG(kWarn, "agent.server",
-                 "Node %s has the id of %s, which stays: the token has no node:write on it",
-                 node.name(), name);
+      PHAROS_LOG(
+          kWarn, "agent.server",
+          "Node %s has the same ID as %s, which was not removed: the token lacks node:write on it",
+          node.name(), name);
       continue;
     }
-    PHAROS_LOG(kInfo, "agent.server", "A node was renamed: id=%s address=%s from=%s to=%s",
-               node.id(), node.address(), name, node.name());
+    PHAROS_LOG(kInfo, "agent.server", "Node renamed: id=%s address=%s from=%s to=%s", node.id(),
+               node.address(), name, node.name());
     *whole.mutable_batch()->add_commands() = std::move(removal);
   }
   if (!whole.has_batch()) return absl::OkStatus();
@@ -204,9 +204,9 @@ std::optional<std::string> NodeClaims::FormerName(const registry::Snapshot& cata
       continue;
     }
     PHAROS_LOG(kWarn, "agent.server",
-               "Two nodes have one id, %s: node=%s address=%s other=%s address=%s. If the disk of "
-               "one is a copy of the other's, remove the file node-id in the data_dir of one and "
-               "start it again",
+               "Two nodes have the same ID, %s: node=%s address=%s other=%s address=%s. If one "
+               "disk was cloned from the other, remove the node-id file from the data_dir of one "
+               "node and restart it",
                node.id(), entry->node->name, entry->node->address.str(), node.name(),
                node.address());
   }

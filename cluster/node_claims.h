@@ -39,8 +39,8 @@ inline constexpr const char* kAliveOutput = "Agent alive and reachable";
 inline constexpr const char* kFailedOutput = "Agent not live or unreachable";
 // Of a node that nobody in the pool has heard of.
 inline constexpr const char* kUnknownOutput =
-    "Agent not in the gossip pool of the servers: it is down, or its gossip key (encrypt), its "
-    "port for gossip (serf_lan, TCP and UDP) or its node name keeps it out; its log has the reason";
+    "Agent not in the gossip pool of the servers: it is down, or cannot join because of its gossip "
+    "key (encrypt), gossip port (serf_lan, TCP and UDP) or node name; check its log";
 
 // The check of the node itself by which the pool judges it; null where it has none, as nodes have
 // that were registered by hand.

@@ -58,8 +58,8 @@ void OnDemandCatalog::WithStatus(View view, std::function<void(ConsensusStatus)>
 void OnDemandCatalog::Fetch(const std::vector<registry::Topic>& topics, StatusDone done) {
   if (std::any_of(topics.begin(), topics.end(), IsOfTheWhole)) {
     return done(absl::FailedPreconditionError(
-        "this agent keeps only the services that it is asked for (catalog_replica is "
-        "\"on-demand\"); ask a server for what concerns all"));
+        "this agent caches only the services that are queried (catalog_replica is \"on-demand\"); "
+        "send catalog-wide requests to a server"));
   }
   {
     const Published<registry::RemoteCatalogs>::ReadGuard catalogs(parts_->published());

@@ -97,10 +97,9 @@ PoolWatch::Step PoolWatch::Watch(uint64_t now_ms, const AutopilotState& state,
     if (now_ms - of.since_ms < kPatienceMs || said) continue;
     of.said_ms = now_ms;
     step.errors.push_back(absl::StrFormat(
-        "A server takes part in Raft but is missing from the gossip pool of this one: server=%s "
-        "address=%s. One of the two has another gossip key (encrypt), or its port for gossip "
-        "(serf_lan, TCP and UDP) does not answer. Until that is mended the one outside is not "
-        "healthy, and does not lead",
+        "A Raft peer is missing from this server's gossip pool: server=%s address=%s. Either the "
+        "gossip keys (encrypt) differ or a gossip port (serf_lan, TCP and UDP) is unreachable. "
+        "Until this is fixed, the server outside the pool is unhealthy and cannot be the leader",
         server.server.name(), server.server.address()));
   }
   missing_ = std::move(missing);
@@ -115,10 +114,10 @@ PoolWatch::Step PoolWatch::Watch(uint64_t now_ms, const AutopilotState& state,
   hand_over_ms_ = now_ms + kSayMs;
   step.hand_to = FindSuccessor(state, pool);
   if (step.hand_to != 0) {
-    step.errors.push_back(absl::StrFormat(
-        "This server leads and cannot see who is alive, as it is outside the gossip pool of the "
-        "others: it hands the leadership to %s",
-        Find(state, step.hand_to)->server.name()));
+    step.errors.push_back(
+        absl::StrFormat("This leader is outside the other servers' gossip pool and cannot tell "
+                        "which nodes are alive: transferring leadership to %s",
+                        Find(state, step.hand_to)->server.name()));
   }
   return step;
 }

@@ -40,8 +40,8 @@ void ProposalQueue::Add(catalog::v1::Command command, CatalogAccess::Author auth
   } else if (outstanding_.load(std::memory_order_relaxed) >= kProposalsMax ||
              (waiting_bytes > 0 && waiting_bytes + bytes > bytes_max_)) {
     ++counters_.refused;
-    refused = absl::ResourceExhaustedError(
-        "too many changes are waiting; nothing was changed, try again");
+    refused =
+        absl::ResourceExhaustedError("too many pending changes; nothing was changed, try again");
   }
   if (!refused.ok()) {
     lock.unlock();

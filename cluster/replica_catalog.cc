@@ -102,8 +102,8 @@ void ReplicaCatalog::LoadKept() {
   const absl::Status loaded = image.ok() ? follower_->Load(AsOctets(*image)) : image.status();
   image = std::string();
   if (!loaded.ok()) {
-    PHAROS_LOG(kWarn, "agent.client", "The kept copy of the catalog in %s is not used: %s",
-               kept_path_, std::string(loaded.message()));
+    PHAROS_LOG(kWarn, "agent.client", "Ignoring the stored catalog replica in %s: %s", kept_path_,
+               std::string(loaded.message()));
     return;
   }
   fresh_at_ = *stamp;
@@ -111,7 +111,7 @@ void ReplicaCatalog::LoadKept() {
   kept_index_ = follower_->index();
   knowledge_ = Knowledge::kWhatItHas;
   replica_counters_.has_catalog = 1;
-  PHAROS_LOG(kInfo, "agent.client", "Loaded the kept copy of the catalog: index=%d age=%s",
+  PHAROS_LOG(kInfo, "agent.client", "Loaded the stored catalog replica: index=%d age=%s",
              follower_->index(), absl::FormatDuration(clock_.Now() - fresh_at_));
   Publish();
   GiveMemoryBack();
@@ -165,7 +165,7 @@ Subscription ReplicaCatalog::OnCaughtUp(std::function<void()> listener) {
 void ReplicaCatalog::Tick() {
   const uint64_t now = NowMs();
   if (stream_ != nullptr && now - heard_ms_ > kSilentMs) {
-    PHAROS_LOG(kWarn, "agent.client", "The server at %s is silent; another is looked for",
+    PHAROS_LOG(kWarn, "agent.client", "Server not responding, trying another: address=%s",
                remote_->address);
     AddUnreached("no answer");
     choice_.OnFailed(remote_->address, now);
@@ -175,7 +175,7 @@ void ReplicaCatalog::Tick() {
   // A server without a catalog is not worth the wait for an election.
   const uint64_t patience_ms = follower_->pulse().index() > 1 ? kLeaderlessMaxMs : kSilentMs;
   if (is_following() && now - led_ms_ > patience_ms) {
-    PHAROS_LOG(kWarn, "agent.client", "The server at %s knows no leader; another is looked for",
+    PHAROS_LOG(kWarn, "agent.client", "Server has no leader, trying another: address=%s",
                remote_->address);
     choice_.OnFailed(remote_->address, now);
     ++replica_counters_.failures;
@@ -184,8 +184,7 @@ void ReplicaCatalog::Tick() {
   if (is_following() && now - better_asked_ms_ > kBetterMs) {
     better_asked_ms_ = now;
     if (const auto better = choice_.Better(remote_->address, now)) {
-      PHAROS_LOG(kInfo, "agent.client", "Following another server, for an even spread: address=%s",
-                 *better);
+      PHAROS_LOG(kInfo, "agent.client", "Switching servers to balance load: address=%s", *better);
       LeaveServer();
       Follow(*better);
     }
@@ -212,7 +211,7 @@ void ReplicaCatalog::Follow(const std::string& address) {
   if (std::exchange(connects_anew_, false) || remote_ == nullptr || remote_->address != address) {
     auto credentials = PeerChannelCredentials(options_.tls);
     if (!credentials.ok()) {
-      PHAROS_LOG(kError, "agent.client", "No server can be followed: %s",
+      PHAROS_LOG(kError, "agent.client", "Cannot follow any server: %s",
                  std::string(credentials.status().message()));
       choice_.OnFailed(address, NowMs());
       return;
@@ -294,7 +293,7 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
   const bool had_diverged = follower_->has_diverged();
   if (const absl::Status taken = follower_->Take(response); !taken.ok()) {
     if (!had_diverged && follower_->has_diverged()) return FollowAnew(taken);
-    PHAROS_LOG(kError, "agent.client", "What the server at %s sends cannot be taken: %s",
+    PHAROS_LOG(kError, "agent.client", "Cannot apply data from the server at %s: %s",
                remote_->address, std::string(taken.message()));
     choice_.OnFailed(remote_->address, now);
     ++replica_counters_.failures;
@@ -366,7 +365,7 @@ void ReplicaCatalog::TakePolicy() const {
 }
 
 void ReplicaCatalog::FollowAnew(const absl::Status& why) {
-  PHAROS_LOG(kWarn, "agent.client", "The copy of the catalog is given up: %s",
+  PHAROS_LOG(kWarn, "agent.client", "Discarding the catalog replica: %s",
              std::string(why.message()));
   LeaveServer();
   Settle();
@@ -382,7 +381,7 @@ void ReplicaCatalog::OnStreamEnded(uint64_t number, const absl::Status& why) {
   ++replica_counters_.failures;
   choice_.OnFailed(remote_->address, NowMs());
   PHAROS_LOG(kWarn, "agent.client", "The server at %s %s: %s", remote_->address,
-             heard_from_stream_ ? "is not followed any more" : "cannot be followed",
+             heard_from_stream_ ? "stopped streaming the catalog" : "cannot be followed",
              LastCause(why));
   Settle();
 }
@@ -412,16 +411,16 @@ void ReplicaCatalog::SetFreshness() {
   const Freshness before = freshness_.exchange(freshness, std::memory_order_relaxed);
   if (before == freshness || (IsStale(before) && IsStale(freshness))) return;
   if (freshness == Freshness::kFresh) {
-    PHAROS_LOG(kInfo, "agent.client", "The catalog is as new as the servers' again");
+    PHAROS_LOG(kInfo, "agent.client", "The catalog is as new as the servers' copy again");
   } else if (fresh_at_ == absl::InfinitePast()) {
     PHAROS_LOG(kInfo, "agent.client",
-               "The catalog is served once a server with a leader confirms it");
+               "The catalog will be served once a server with a leader confirms it");
   } else {
     PHAROS_LOG(kWarn, "agent.client",
-               "The catalog is stale: no server with a leader is reached. It is %s and %s",
+               "The catalog is stale: no server with a leader is reachable. It is %s and %s",
                absl::FormatDuration(clock_.Now() - fresh_at_) + " old",
-               IsStale(freshness) ? "goes on being served"
-                                  : "is not served any more (dns_config.max_stale)");
+               IsStale(freshness) ? "is still being served"
+                                  : "is no longer being served (dns_config.max_stale)");
   }
 }
 
@@ -465,7 +464,8 @@ void ReplicaCatalog::ApplyLocally(Queued& queued) {
   }
   if (follower_->has_unpublished()) Publish();
   if (const absl::Status applied = follower_->ApplyLocally(queued.command); !applied.ok()) {
-    PHAROS_LOG(kDebug, "agent.client", "A change is not seen here before a server takes it: %s",
+    PHAROS_LOG(kDebug, "agent.client",
+               "A change is not visible locally until a server accepts it: %s",
                std::string(applied.message()));
     return;
   }
@@ -537,7 +537,7 @@ void ReplicaCatalog::OnWritten(std::vector<Queued> batch,
     if (!result.ok() || i >= static_cast<size_t>(result->outcomes_size())) {
       ++counters_.unknown_outcomes;
       queued.done(absl::UnknownError(
-          "the server that was to make the change went away; it may or may not be made"));
+          "lost the connection to the server handling the change; it may or may not be applied"));
       continue;
     }
     const auto& outcome = result->outcomes(static_cast<int>(i));
@@ -607,7 +607,7 @@ void ReplicaCatalog::WhenReadable(ReadMode mode, StatusDone done) {
   const bool posted = loop_->Post([this, mode, shared] {
     if (closing_) return (*shared)(Stopping());
     if (reads_.size() + applying_reads_.size() >= kReadsMax) {
-      return (*shared)(absl::ResourceExhaustedError("too many reads are waiting; try again"));
+      return (*shared)(absl::ResourceExhaustedError("too many pending reads; try again"));
     }
     const auto hold = static_cast<uint64_t>(absl::ToInt64Milliseconds(options_.hold));
     reads_.push_back({.mode = mode,
@@ -730,7 +730,7 @@ void ReplicaCatalog::Keep(bool last) {
     }
     absl::Status kept = CreateDirectories(options_.data_dir + "/replica");
     if (kept.ok()) kept = ReplaceFile(kept_path_, image);
-    ReportTrouble("agent.client", "The copy of the catalog is not kept", kept);
+    ReportTrouble("agent.client", "Cannot save the catalog replica", kept);
     if (kept.ok()) {
       WriteStamp(kept_path_, time);
       ++replica_counters_.kept;

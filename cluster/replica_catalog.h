@@ -102,7 +102,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
     // While none with a leader is followed: those that were tried, and what was wrong with each.
     std::map<std::string, std::string> unreached;  // By IP:PORT.
   };
-  static constexpr std::string_view kKnowsNoLeader = "knows no leader";
+  static constexpr std::string_view kKnowsNoLeader = "has no leader";
   // Waits for the replica's thread.
   Reach reach() const;
 

@@ -52,7 +52,7 @@ absl::Status ExplainDamage(const DataDirectory* directory, const absl::Status& s
   if (!absl::IsDataLoss(status)) return status;
   return absl::DataLossError(absl::StrFormat(
       "the Raft log in %s is damaged: %s. If other servers have the catalog, move the directory "
-      "away and start again: this server joins them as a new one. Else restore a backup "
+      "aside and restart to join as a new server. Otherwise, restore a backup "
       "(docs/guides/recovery.md)",
       directory == nullptr ? "memory" : directory->path(), std::string(status.message())));
 }
@@ -116,7 +116,7 @@ absl::Status ServerCatalog::StartNode() {
     if (service.ok()) {
       service_ = *std::move(service);
     } else {
-      PHAROS_LOG(kWarn, "agent.server", "No other datacenter can ask this agent: %s",
+      PHAROS_LOG(kWarn, "agent.server", "Other datacenters cannot query this agent: %s",
                  std::string(service.status().message()));
     }
   }
@@ -241,7 +241,7 @@ std::unique_ptr<grpc::Service> ServerCatalog::MakeIssuer() {
   const auto may_have = [this](const std::string& token, const std::string& node) -> absl::Status {
     if (options_.access == nullptr) return absl::OkStatus();
     if (options_.access->enabled() && knowledge() == Knowledge::kNothing) {
-      return absl::FailedPreconditionError("the server does not know the tokens yet");
+      return absl::FailedPreconditionError("the server has not loaded the ACL tokens yet");
     }
     const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
     ASSIGN_OR_RETURN(const auto holder, options_.access->Resolve(*snapshot, token, clock_.Now()));
@@ -283,7 +283,7 @@ absl::Status ServerCatalog::StartEngine(bool bootstrap) {
   Settle();
   const uint64_t reached = directory_ == nullptr ? 0 : directory_->reached_index();
   if (begun.ok() && node_->engine().last_index() < reached) {
-    begun = absl::DataLossError(absl::StrFormat("it ends at index %d, and it once reached %d",
+    begun = absl::DataLossError(absl::StrFormat("it ends at index %d, but previously reached %d",
                                                 node_->engine().last_index(), reached));
   }
   return ExplainDamage(directory_.get(), begun);
@@ -446,7 +446,7 @@ void ServerCatalog::WatchContact() {
   // Others may have gone on without this server.
   freshness_ = FreshnessWhileBehind();
   if (desk_ != nullptr) desk_->SetStaleSince(node_->heard_leader_ms());
-  PHAROS_LOG(kWarn, "agent.server", "The catalog is stale: no server has led for %s",
+  PHAROS_LOG(kWarn, "agent.server", "The catalog is stale: no leader for %s",
              absl::FormatDuration(kStaleAfter));
 }
 
@@ -455,8 +455,8 @@ void ServerCatalog::CatchUp() {
   const registry::Freshness freshness = FreshnessWhileBehind();
   if (freshness_.exchange(freshness) != freshness && freshness == registry::Freshness::kExpired) {
     PHAROS_LOG(kWarn, "agent.server",
-               "DNS does not answer from the catalog: no leader has confirmed it for more than %s "
-               "(dns_config.max_stale)",
+               "DNS has stopped answering from the catalog: no leader has confirmed it for more "
+               "than %s (dns_config.max_stale)",
                absl::FormatDuration(options_.max_stale));
   }
   if (!has_leader() || std::exchange(catching_up_, true)) return;
@@ -640,10 +640,10 @@ void ServerCatalog::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
   const std::optional<peer::v1::Server> server = node_->FindServer(to);
   if (client_ == nullptr || !server || server->address().empty()) return sent();
   if (const absl::Status sound = CheckSnapshot(*data); !sound.ok()) {
-    PHAROS_LOG(kError, "agent.raft",
-               "The snapshot on this server's disk is damaged, so a new one is written. Check the "
-               "disk: %s",
-               std::string(sound.message()));
+    PHAROS_LOG(
+        kError, "agent.raft",
+        "The snapshot on this server's disk is damaged; writing a new one. Check the disk: %s",
+        std::string(sound.message()));
     node_->ReplaceSnapshot();
     return sent();
   }
@@ -655,15 +655,15 @@ void ServerCatalog::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
 absl::Status ServerCatalog::OnPeer(const peer::v1::Server& from, uint64_t to,
                                    const std::string& cluster_id) {
   if (options_.alone) {
-    return absl::FailedPreconditionError("this server is a cluster by itself");
+    return absl::FailedPreconditionError("this server is a standalone cluster");
   }
   if (to != raft_id_) {
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "this server has the Raft id %d; the one that was meant has %d", raft_id_, to));
+    return absl::FailedPreconditionError(
+        absl::StrFormat("this server has Raft ID %d, but the request is for %d", raft_id_, to));
   }
   if (from.datacenter() != options_.datacenter) {
     return absl::FailedPreconditionError(
-        absl::StrFormat("this server is of the datacenter \"%s\", the other of \"%s\"",
+        absl::StrFormat("this server is in datacenter \"%s\", but the peer is in \"%s\"",
                         options_.datacenter, from.datacenter()));
   }
   std::string ours;
@@ -673,13 +673,13 @@ absl::Status ServerCatalog::OnPeer(const peer::v1::Server& from, uint64_t to,
   }
   absl::Status known;
   if (cluster_id.empty()) {
-    known = absl::FailedPreconditionError("a server of no cluster has nothing to say");
+    known = absl::FailedPreconditionError("the calling server does not belong to a cluster");
   } else if (ours.empty()) {
     // Holds up a thread of gRPC's, but only once, and before this server takes part in Raft.
     loop_->PostAndWait([&] { known = AdoptCluster(cluster_id); });
   } else if (cluster_id != ours) {
-    known = absl::FailedPreconditionError(
-        absl::StrFormat("this server is of the cluster %s, the other of %s", ours, cluster_id));
+    known = absl::FailedPreconditionError(absl::StrFormat(
+        "this server belongs to cluster %s, but the peer belongs to %s", ours, cluster_id));
   }
   if (!known.ok()) {
     PHAROS_LOG(kWarn, "agent.server", "Refused a server: server=%s address=%s: %s", from.name(),
@@ -692,7 +692,7 @@ absl::Status ServerCatalog::OnPeer(const peer::v1::Server& from, uint64_t to,
 
 absl::Status ServerCatalog::AdoptCluster(const std::string& cluster_id) {
   if (directory_ == nullptr)
-    return absl::FailedPreconditionError("this server is a cluster by itself");
+    return absl::FailedPreconditionError("this server is a standalone cluster");
   RETURN_IF_ERROR(directory_->SetClusterId(cluster_id));
   OnClusterId(cluster_id);
   if (engine_started_) return absl::OkStatus();
@@ -741,7 +741,7 @@ void ServerCatalog::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, Ra
                shared->size());
     done(node_->ReceiveSnapshot(from, info, std::move(*shared))
              ? absl::OkStatus()
-             : absl::UnavailableError("the server takes a snapshot of its own"));
+             : absl::UnavailableError("the server is busy taking its own snapshot"));
   });
   if (!posted) done(absl::UnavailableError("the agent is stopping"));
 }
@@ -791,7 +791,7 @@ void ServerCatalog::OnClusterId(const std::string& cluster_id) {
 std::string ServerCatalog::NewClusterId() { return NewUuid(); }
 
 void ServerCatalog::OnFatal(const std::string& why) {
-  PHAROS_LOG(kError, "agent.raft", "This server stops at once, so as to do no harm: %s", why);
+  PHAROS_LOG(kError, "agent.raft", "Stopping this server immediately to protect the data: %s", why);
   alarm(5);  // Standard error may be a pipe that nobody reads.
   std::cerr << "==> " << why << '\n';
   // No destructor may run: what they would write is what must not be written.

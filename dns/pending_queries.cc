@@ -18,7 +18,7 @@ namespace {
 UpstreamAnswer MakeWithheld() {
   UpstreamAnswer withheld;
   withheld.rcode = Rcode::kNoError;
-  withheld.extended_error = {InfoCode::kBlocked, "a private address of an outside name"};
+  withheld.extended_error = {InfoCode::kBlocked, "external name has a private address"};
   return withheld;
 }
 
@@ -310,7 +310,7 @@ void PendingQueries::Deliver(const std::shared_ptr<Waiting>& waiting, size_t rep
 
 size_t PendingQueries::Refuse(const ReplyOrigin& origin, MutableOctets reply) {
   ReplyWriter writer(origin.query, reply, kPlainUdpOctetsMax, true);
-  writer.SetError({InfoCode::kOther, "too many queries are waiting"});
+  writer.SetError({InfoCode::kOther, "too many pending queries"});
   return finisher_.FinishReply(origin, reply, writer.Finish(Rcode::kServFail, kFlagRa));
 }
 

@@ -87,7 +87,7 @@ void ReplyFinisher::LogLimiting(const IpAddress& client, absl::Time now) {
   }
   limit_logged_ = now;
   const RateLimitOptions& options = limiter_->options();
-  PHAROS_LOG(kWarn, "agent.dns", "rate limit: limiting replies: network=%s/%d others_since=%d",
+  PHAROS_LOG(kWarn, "agent.dns", "rate limit: limiting responses: network=%s/%d others_since=%d",
              NetworkOf(client, options).ToString(),
              client.is_v4() ? options.ipv4_prefix : options.ipv6_prefix,
              std::exchange(limits_unlogged_, 0));

@@ -146,7 +146,7 @@ size_t Worker::RefuseRecursion(const Query& query, const ReplyPath& path, Mutabl
   } else {
     counters_.refused_recursion.Add();
     ReplyWriter writer(query, reply, ReplyOctetsMax(query, path.transport), true);
-    writer.SetError({InfoCode::kProhibited, "outside names are not for this client"});
+    writer.SetError({InfoCode::kProhibited, "recursion denied for this client"});
     // Without RA, as recursion is not available to who asks.
     octets = writer.Finish(Rcode::kRefused, 0);
   }

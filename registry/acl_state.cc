@@ -205,7 +205,7 @@ absl::Status State::Apply(uint64_t index, const v1::Change& change) {
       applied = Bootstrap(index, change.bootstrap());
       break;
     case v1::Change::CHANGE_NOT_SET:
-      applied = absl::InvalidArgumentError("the change of access control changes nothing");
+      applied = absl::InvalidArgumentError("the ACL change is empty");
       break;
   }
   index_ = index;
@@ -388,7 +388,7 @@ absl::Status State::Bootstrap(uint64_t index, const v1::Bootstrap& change) {
 absl::Status State::AddFromImage(const v1::ImageAcl& record) {
   const auto twice = [](const std::string& id) {
     return absl::DataLossError(
-        absl::StrFormat("the image has two records of access control \"%s\"", id));
+        absl::StrFormat("the snapshot contains ACL record \"%s\" twice", id));
   };
   const uint64_t created = record.create_index(), modified = record.modify_index();
   index_ = std::max(index_, modified);
@@ -416,7 +416,7 @@ absl::Status State::AddFromImage(const v1::ImageAcl& record) {
     case v1::ImageAcl::RECORD_NOT_SET:
       break;
   }
-  return absl::DataLossError("the image has a record of access control that is of no known kind");
+  return absl::DataLossError("the snapshot contains an ACL record of an unknown type");
 }
 
 void State::MoveTo(uint64_t index) {

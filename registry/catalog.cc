@@ -285,9 +285,9 @@ absl::Status Catalog::Register(uint64_t index, const catalog::v1::Register& chan
     if (!given.service_id().empty()) {
       const auto service = FindById(after->services, given.service_id());
       if (!IsAt(after->services, service, given.service_id())) {
-        return absl::NotFoundError(
-            absl::StrFormat("check \"%s\" is of service \"%s\", which node \"%s\" does not have",
-                            given.id(), given.service_id(), change.node().name()));
+        return absl::NotFoundError(absl::StrFormat(
+            "check \"%s\" refers to service \"%s\", which is not registered on node \"%s\"",
+            given.id(), given.service_id(), change.node().name()));
       }
       check->service_name = (*service)->name;
     }
@@ -641,13 +641,14 @@ void Catalog::UpdateTags(const ServiceEntry* before, const ServiceEntry* after) 
 
 absl::Status Catalog::AddFromImage(const catalog::v1::ImageNode& given) {
   const auto known = [&](const char* what, const std::string& id) {
-    return absl::DataLossError(absl::StrFormat("the image has %s \"%s\" of node \"%s\" twice", what,
-                                               id, given.node().name()));
+    return absl::DataLossError(absl::StrFormat(
+        "the snapshot contains %s \"%s\" of node \"%s\" twice", what, id, given.node().name()));
   };
-  if (given.node().name().empty()) return absl::DataLossError("the image has a node without name");
+  if (given.node().name().empty())
+    return absl::DataLossError("the snapshot contains a node without a name");
   if (head_.FindNode(LowerCase(given.node().name())) != nullptr) {
     return absl::DataLossError(
-        absl::StrFormat("the image has node \"%s\" twice", given.node().name()));
+        absl::StrFormat("the snapshot contains node \"%s\" twice", given.node().name()));
   }
   const auto add = [](auto& list, auto record, uint64_t create_index, uint64_t modify_index) {
     const auto at = FindById(list, record->id);
@@ -704,7 +705,7 @@ absl::Status Catalog::AddFromImage(const catalog::v1::ImageGateway& given) {
   const auto [added, is_new] = gateways.try_emplace(LowerCase(given.gateway().name()));
   if (!is_new) {
     return absl::DataLossError(
-        absl::StrFormat("the image has gateway \"%s\" twice", given.gateway().name()));
+        absl::StrFormat("the snapshot contains gateway \"%s\" twice", given.gateway().name()));
   }
   added->second = {.definition = given.gateway(),
                    .create_index = given.create_index(),

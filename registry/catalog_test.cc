@@ -238,7 +238,7 @@ TEST_F(CatalogTest, ABatchThatFailsChangesNothing) {
                             checks { id: "c" service_id: "nosuch" } } } })");
   EXPECT_EQ(status.code(), absl::StatusCode::kNotFound);
   EXPECT_EQ(status.message(),
-            "check \"c\" is of service \"nosuch\", which node \"beta\" does not have");
+            "check \"c\" refers to service \"nosuch\", which is not registered on node \"beta\"");
   EXPECT_EQ(Now().index(), before);
   EXPECT_NE(Now().FindNode("alpha"), nullptr);
   EXPECT_EQ(Now().FindNode("beta"), nullptr);
@@ -400,19 +400,18 @@ TEST_F(CatalogTest, BadCommandsAreRefusedInWords) {
     const char* want;
   } kRows[] = {
       {R"(register { node { address: "10.0.0.1" } })",
-       "node.name is \"\"; expected a text that is not empty"},
-      {R"(register { node { name: "a" } })",
-       "node.address is \"\"; expected a text that is not empty"},
+       "node.name is \"\"; expected a non-empty string"},
+      {R"(register { node { name: "a" } })", "node.address is \"\"; expected a non-empty string"},
       {R"(register { node { name: "a" address: "b" } services { port: 1 } })",
        "service.name is \"\""},
       {R"(register { node { name: "a" address: "b" } services { name: "s" port: 65536 } })",
        "service.port is \"65536\"; expected a port from 0 to 65535"},
       {R"(register { node { name: "a" address: "b" } checks { name: "c" } })", "check.id is \"\""},
       {R"(register { node { name: ")" + long_text + R"(" address: "b" } })",
-       "expected at most 512 octets"},
+       "expected at most 512 bytes"},
       {R"(deregister { })", "node is \"\""},
-      {R"(batch { commands { batch { } } })", "a batch holds a batch"},
-      {R"()", "the command changes nothing"},
+      {R"(batch { commands { batch { } } })", "a batch contains another batch"},
+      {R"()", "the command is empty"},
   };
   for (const auto& row : kRows) {
     const absl::Status status = TryApply(row.command);

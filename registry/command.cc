@@ -30,7 +30,7 @@ absl::Status Invalid(std::string_view field, std::string_view given, std::string
 
 absl::Status CheckText(std::string_view field, std::string_view value, size_t octets_max) {
   if (value.size() <= octets_max) return absl::OkStatus();
-  return Invalid(field, value, absl::StrFormat("at most %d octets", octets_max));
+  return Invalid(field, value, absl::StrFormat("at most %d bytes", octets_max));
 }
 
 absl::Status CheckCount(std::string_view field, int count, int max, std::string_view of) {
@@ -40,7 +40,7 @@ absl::Status CheckCount(std::string_view field, int count, int max, std::string_
 }
 
 absl::Status CheckRequired(std::string_view field, std::string_view value, size_t octets_max) {
-  if (value.empty()) return Invalid(field, value, "a text that is not empty");
+  if (value.empty()) return Invalid(field, value, "a non-empty string");
   return CheckText(field, value, octets_max);
 }
 
@@ -147,7 +147,7 @@ absl::Status CheckQuery(const catalog::v1::PreparedQuery& query) {
   RETURN_IF_ERROR(CheckText("Service.Near", service.near(), kNameBytesMax));
   if (service.failover().nearest_n() < 0) {
     return Invalid("Service.Failover.NearestN",
-                   absl::StrFormat("%d", service.failover().nearest_n()), "a number from 0 up");
+                   absl::StrFormat("%d", service.failover().nearest_n()), "a non-negative number");
   }
   RETURN_IF_ERROR(
       CheckTexts("Service.Failover.Datacenters", service.failover().datacenters(), "datacenters"));
@@ -208,13 +208,14 @@ absl::Status CheckOne(const Command& command) {
       return absl::OkStatus();  // What it needs is said by whom it is applied
                                 // (registry/acl_state.h).
     case Command::kBatch:
-      return absl::InvalidArgumentError("a batch holds a batch; expected single changes");
+      return absl::InvalidArgumentError(
+          "a batch contains another batch; expected individual changes");
     case Command::CHANGE_NOT_SET:
       break;
   }
   return absl::InvalidArgumentError(
-      "the command changes nothing; expected a registration, a "
-      "deregistration, a prepared query, an ingress gateway or a batch of them");
+      "the command is empty; expected a registration, a deregistration, a prepared query, an "
+      "ingress gateway or a batch of these");
 }
 
 }  // namespace

@@ -76,53 +76,53 @@ TEST(ValidateCommand, TakesWhatIsWithinTheRules) {
 
 TEST(ValidateCommand, SaysWhatWasGivenAndWhatWasExpected) {
   const std::string begins = std::string(64, 'x');
-  const std::string not_empty = " is \"\"; expected a text that is not empty";
+  const std::string not_empty = " is \"\"; expected a non-empty string";
   const std::string too_long = " is \"" + begins + "\"; expected at most ";
   const std::string node = "name: 'n' address: 'a' ";
   const struct {
     std::string text, message;
   } kRows[] = {
       {"",
-       "the command changes nothing; expected a registration, a deregistration, a prepared query, "
-       "an ingress gateway or a batch of them"},
+       "the command is empty; expected a registration, a deregistration, a prepared query, an "
+       "ingress gateway or a batch of these"},
       {"register { }", "node.name" + not_empty},
-      {WithNode("name: " + Quoted(513)), "node.name" + too_long + "512 octets"},
-      {WithNode("name: 'n' id: " + Quoted(513)), "node.id" + too_long + "512 octets"},
+      {WithNode("name: " + Quoted(513)), "node.name" + too_long + "512 bytes"},
+      {WithNode("name: 'n' id: " + Quoted(513)), "node.id" + too_long + "512 bytes"},
       {WithNode("name: 'n'"), "node.address" + not_empty},
-      {WithNode("name: 'n' address: " + Quoted(513)), "node.address" + too_long + "512 octets"},
+      {WithNode("name: 'n' address: " + Quoted(513)), "node.address" + too_long + "512 bytes"},
       {WithNode(node + MetaPairs(65)), "node.meta is \"65 pairs\"; expected at most 64 pairs"},
       {WithNode(node + "meta { key: '' }"), "a key of node.meta" + not_empty},
       {WithNode(node + "meta { key: " + Quoted(129) + " }"),
-       "a key of node.meta" + too_long + "128 octets"},
+       "a key of node.meta" + too_long + "128 bytes"},
       {WithNode(node + "meta { key: 'k' value: " + Quoted(513) + " }"),
-       "node.meta[\"k\"]" + too_long + "512 octets"},
+       "node.meta[\"k\"]" + too_long + "512 bytes"},
       {WithNode(node + "tagged_addresses { key: " + Quoted(513) + " }"),
-       "node.tagged_addresses" + too_long + "512 octets"},
+       "node.tagged_addresses" + too_long + "512 bytes"},
       {WithNode(node + "tagged_addresses { key: 'wan' value: " + Quoted(513) + " }"),
-       "node.tagged_addresses" + too_long + "512 octets"},
-      {WithNode(node + "datacenter: " + Quoted(513)), "node.datacenter" + too_long + "512 octets"},
+       "node.tagged_addresses" + too_long + "512 bytes"},
+      {WithNode(node + "datacenter: " + Quoted(513)), "node.datacenter" + too_long + "512 bytes"},
       {WithNode(node + Repeat(65,
                               [](int i) {
                                 return "tagged_addresses { key: '" + std::to_string(i) + "' } ";
                               })),
        "node.tagged_addresses is \"65 addresses\"; expected at most 64 addresses"},
       {"deregister { node: 'n' service_id: " + Quoted(513) + " }",
-       "service_id" + too_long + "512 octets"},
+       "service_id" + too_long + "512 bytes"},
       {"deregister { node: 'n' check_id: " + Quoted(513) + " }",
-       "check_id" + too_long + "512 octets"},
-      {WithService("name: 's' kind: " + Quoted(513)), "service.kind" + too_long + "512 octets"},
-      {WithCheck("id: 'c' type: " + Quoted(513)), "check.type" + too_long + "512 octets"},
+       "check_id" + too_long + "512 bytes"},
+      {WithService("name: 's' kind: " + Quoted(513)), "service.kind" + too_long + "512 bytes"},
+      {WithCheck("id: 'c' type: " + Quoted(513)), "check.type" + too_long + "512 bytes"},
 
       {WithService(""), "service.name" + not_empty},
-      {WithService("name: " + Quoted(513)), "service.name" + too_long + "512 octets"},
-      {WithService("name: 's' id: " + Quoted(513)), "service.id" + too_long + "512 octets"},
+      {WithService("name: " + Quoted(513)), "service.name" + too_long + "512 bytes"},
+      {WithService("name: 's' id: " + Quoted(513)), "service.id" + too_long + "512 bytes"},
       {WithService("name: 's' address: " + Quoted(513)),
-       "service.address" + too_long + "512 octets"},
+       "service.address" + too_long + "512 bytes"},
       {WithService("name: 's' port: 65536"),
        "service.port is \"65536\"; expected a port from 0 to 65535"},
       {WithService("name: 's' " + Repeat(1025, [](int) { return "tags: 't' "; })),
        "service.tags is \"1025 tags\"; expected at most 1024 tags"},
-      {WithService("name: 's' tags: " + Quoted(513)), "service.tags" + too_long + "512 octets"},
+      {WithService("name: 's' tags: " + Quoted(513)), "service.tags" + too_long + "512 bytes"},
       {WithService("name: 's' " + Repeat(65,
                                          [](int i) {
                                            return "tagged_addresses { key: '" + std::to_string(i) +
@@ -130,26 +130,27 @@ TEST(ValidateCommand, SaysWhatWasGivenAndWhatWasExpected) {
                                          })),
        "service.tagged_addresses is \"65 addresses\"; expected at most 64 addresses"},
       {WithService("name: 's' tagged_addresses { key: " + Quoted(513) + " }"),
-       "service.tagged_addresses" + too_long + "512 octets"},
+       "service.tagged_addresses" + too_long + "512 bytes"},
       {WithService("name: 's' tagged_addresses { key: 'lan' value { address: " + Quoted(513) +
                    " } }"),
-       "service.tagged_addresses" + too_long + "512 octets"},
+       "service.tagged_addresses" + too_long + "512 bytes"},
       {WithService("name: 's' tagged_addresses { key: 'lan' value { port: 65536 } }"),
        "service.tagged_addresses[\"lan\"].port is \"65536\"; expected a port from 0 to 65535"},
       {WithService("name: 's' " + MetaPairs(65)),
        "service.meta is \"65 pairs\"; expected at most 64 pairs"},
 
       {WithCheck(""), "check.id" + not_empty},
-      {WithCheck("id: " + Quoted(513)), "check.id" + too_long + "512 octets"},
-      {WithCheck("id: 'c' name: " + Quoted(513)), "check.name" + too_long + "512 octets"},
+      {WithCheck("id: " + Quoted(513)), "check.id" + too_long + "512 bytes"},
+      {WithCheck("id: 'c' name: " + Quoted(513)), "check.name" + too_long + "512 bytes"},
       {WithCheck("id: 'c' service_id: " + Quoted(513)),
-       "check.service_id" + too_long + "512 octets"},
-      {WithCheck("id: 'c' notes: " + Quoted(65537)), "check.notes" + too_long + "65536 octets"},
-      {WithCheck("id: 'c' output: " + Quoted(65537)), "check.output" + too_long + "65536 octets"},
+       "check.service_id" + too_long + "512 bytes"},
+      {WithCheck("id: 'c' notes: " + Quoted(65537)), "check.notes" + too_long + "65536 bytes"},
+      {WithCheck("id: 'c' output: " + Quoted(65537)), "check.output" + too_long + "65536 bytes"},
 
       {"deregister { service_id: 's' }", "node" + not_empty},
-      {"deregister { node: " + Quoted(513) + " }", "node" + too_long + "512 octets"},
-      {"batch { commands { batch { } } }", "a batch holds a batch; expected single changes"},
+      {"deregister { node: " + Quoted(513) + " }", "node" + too_long + "512 bytes"},
+      {"batch { commands { batch { } } }",
+       "a batch contains another batch; expected individual changes"},
       {"batch { commands { deregister { node: 'n' } } commands { deregister { } } }",
        "node" + not_empty},
   };

@@ -320,7 +320,7 @@ absl::Status ImageReader::Add(std::string_view octets) {
   google::protobuf::Arena arena(ChunkArena());
   auto& chunk = *google::protobuf::Arena::CreateMessage<catalog::v1::ImageChunk>(&arena);
   if (!chunk.ParseFromArray(octets.data(), static_cast<int>(octets.size()))) {
-    return absl::DataLossError("a chunk of the image cannot be read");
+    return absl::DataLossError("a chunk of the snapshot cannot be read");
   }
   for (ImageRecord& record : *chunk.mutable_records()) RETURN_IF_ERROR(AddRecord(record));
   return absl::OkStatus();
@@ -328,8 +328,8 @@ absl::Status ImageReader::Add(std::string_view octets) {
 
 absl::Status ImageReader::AddRecord(ImageRecord& record) {
   if (record.has_header() == has_header_) {
-    return absl::DataLossError(has_header_ ? "the image has two headers"
-                                           : "the image does not begin with its header");
+    return absl::DataLossError(has_header_ ? "the snapshot has two headers"
+                                           : "the snapshot does not begin with a header");
   }
   switch (record.record_case()) {
     case ImageRecord::kHeader:
@@ -370,17 +370,18 @@ absl::Status ImageReader::AddRecord(ImageRecord& record) {
       break;
   }
   return absl::DataLossError(
-      "the image has a record of a kind that this version of Pharos does not know: it was written "
-      "by a newer one");
+      "the snapshot contains a record of an unknown type: it was written by a newer version of "
+      "Pharos");
 }
 
 absl::StatusOr<std::unique_ptr<Catalog>> ImageReader::Finish() {
-  if (!has_header_) return absl::DataLossError("the image is empty");
+  if (!has_header_) return absl::DataLossError("the snapshot is empty");
   if (nodes_ != header_.nodes() || queries_ != header_.queries() ||
       gateways_ != header_.gateways()) {
     return absl::DataLossError(absl::StrFormat(
-        "the image has %d nodes, %d queries and %d gateways; its header says %d, %d and %d", nodes_,
-        queries_, gateways_, header_.nodes(), header_.queries(), header_.gateways()));
+        "the snapshot has %d nodes, %d queries and %d gateways, but its header declares %d, %d and "
+        "%d",
+        nodes_, queries_, gateways_, header_.nodes(), header_.queries(), header_.gateways()));
   }
   catalog_->FinishImage(header_);
   return std::move(catalog_);

@@ -182,20 +182,20 @@ TEST(Image, WhatIsMissingOrBrokenIsNoticed) {
     std::string given;
     std::string_view want;
   } kRows[] = {
-      {"no chunk at all", "\xff\xff\xff", "a chunk of the image cannot be read"},
+      {"no chunk at all", "\xff\xff\xff", "a chunk of the snapshot cannot be read"},
       {"the header is first", headless.SerializeAsString(),
-       "the image does not begin with its header"},
-      {"a node twice", twice.SerializeAsString(), "the image has node \"Alpha\" twice"},
+       "the snapshot does not begin with a header"},
+      {"a node twice", twice.SerializeAsString(), "the snapshot contains node \"Alpha\" twice"},
       {"a node missing", cut.SerializeAsString(),
-       "the image has 0 nodes, 0 queries and 0 gateways; its header says 1, 0 and 0"},
+       "the snapshot has 0 nodes, 0 queries and 0 gateways, but its header declares 1, 0 and 0"},
       {"a kind of record not known", unknown.SerializeAsString(),
-       "the image has a record of a kind that this version of Pharos does not know: it was written "
-       "by a newer one"},
+       "the snapshot contains a record of an unknown type: it was written by a newer version of "
+       "Pharos"},
   };
   for (const auto& row : kRows) {
     EXPECT_EQ(std::string(Read({row.given}).status().message()), row.want) << row.shows;
   }
-  EXPECT_EQ(Read({}).status().message(), "the image is empty");
+  EXPECT_EQ(Read({}).status().message(), "the snapshot is empty");
 }
 
 TEST(Image, TakingTheirPlaceTellsOfAllThatDiffers) {

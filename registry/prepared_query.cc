@@ -166,7 +166,7 @@ absl::StatusOr<std::unique_ptr<PreparedQuery>> MakePreparedQuery(const Definitio
     ASSIGN_OR_RETURN(const absl::Duration ttl, ParseGoDuration(definition.dns_ttl()));
     if (ttl < absl::ZeroDuration()) {
       return absl::InvalidArgumentError(absl::StrFormat(
-          "DNS.TTL is \"%s\"; expected no negative duration", definition.dns_ttl()));
+          "DNS.TTL is \"%s\"; expected a non-negative duration", definition.dns_ttl()));
     }
     query->dns_ttl_s = static_cast<uint32_t>(
         std::min<int64_t>(absl::ToInt64Seconds(ttl), std::numeric_limits<int32_t>::max()));

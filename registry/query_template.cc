@@ -53,7 +53,7 @@ absl::Status RenderTemplateText(std::string_view text, const TemplateValues& val
     const std::optional<std::string_view> value = ValueOf(reference, values);
     if (!value) {
       return absl::InvalidArgumentError(
-          absl::StrFormat("\"%s\" holds \"%s\"; expected ${name.full}, ${name.prefix}, "
+          absl::StrFormat("\"%s\" contains \"%s\"; expected ${name.full}, ${name.prefix}, "
                           "${name.suffix}, ${match(N)} or ${agent.segment}",
                           whole.substr(0, 64), text.substr(dollar, 32)));
     }

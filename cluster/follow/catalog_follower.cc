@@ -39,10 +39,10 @@ absl::Status CatalogFollower::Take(const peer::v1::FollowResponse& response) {
 absl::Status CatalogFollower::Diverge() {
   diverged_ = true;
   begun_at_ = 0;
-  return absl::DataLossError(absl::StrFormat(
-      "the servers do not have entry %d of this agent's copy: they were restored from older disks, "
-      "recovered or set up anew. Their whole catalog is fetched",
-      index()));
+  return absl::DataLossError(
+      absl::StrFormat("the servers lack entry %d of this agent's replica: they were restored from "
+                      "older disks, recovered or reinstalled. Fetching their full catalog",
+                      index()));
 }
 
 absl::Status CatalogFollower::CheckFingerprint(uint64_t theirs) {
@@ -55,7 +55,7 @@ absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response
     if (part.first()) image_.clear();
     if (image_.size() + part.data().size() > kImageOctetsMax) {
       return absl::DataLossError(absl::StrFormat(
-          "the server sends a catalog of more than %d octets; that cannot be", kImageOctetsMax));
+          "the catalog sent by the server exceeds the limit of %d bytes", kImageOctetsMax));
     }
     image_ += part.data();
     counters_.octets += part.data().size();
@@ -72,7 +72,7 @@ absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response
 
 absl::Status CatalogFollower::TakeChange(const peer::v1::Change& change) {
   if (!has_catalog_ || broken_) {
-    return absl::DataLossError("the server sends changes of a catalog that it has not sent");
+    return absl::DataLossError("the server sent changes before sending the catalog");
   }
   if (change.index() <= state_.last_index()) return absl::OkStatus();
   RETURN_IF_ERROR(CheckFingerprint(change.previous_fingerprint()));

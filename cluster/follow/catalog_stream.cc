@@ -58,7 +58,7 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   if (request.datacenter() != datacenter_) {
     ++counters_.refused;
     return absl::FailedPreconditionError(
-        absl::StrFormat("this server is of the datacenter \"%s\", and who asks of \"%s\"",
+        absl::StrFormat("this server is in datacenter \"%s\", but the caller is in \"%s\"",
                         datacenter_, request.datacenter()));
   }
   std::unique_ptr<Follower> follower(new Follower);
@@ -84,7 +84,7 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   }
   ++counters_.refused;
   return absl::ResourceExhaustedError(
-      absl::StrFormat("this server has %d followers, as many as it takes", kFollowersMax));
+      absl::StrFormat("follower limit reached (%d)", kFollowersMax));
 }
 
 bool CatalogStream::Helps(uint64_t index, const Follower& follower) const {
@@ -178,7 +178,7 @@ void CatalogStream::TakeImage(absl::StatusOr<Image> image) {
   if (image.ok()) {
     *parts = ImageMessages(std::move(image->parts));
   } else {
-    PHAROS_LOG(kWarn, "agent.server", "No image of the catalog could be made for followers: %s",
+    PHAROS_LOG(kWarn, "agent.server", "Cannot serialize the catalog for followers: %s",
                std::string(image.status().message()));
   }
   {

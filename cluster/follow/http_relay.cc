@@ -59,7 +59,7 @@ std::function<void()> HttpRelay::Send(peer::v1::HttpRequest request, Done done, 
     running_.fetch_sub(1);
     bytes_.fetch_sub(bytes);
     done(absl::ResourceExhaustedError(
-        "too many requests to other datacenters are under way; try again"));
+        "too many requests to other datacenters are in flight; try again"));
     return nullptr;
   }
   auto call = std::make_shared<Call>();
@@ -91,7 +91,7 @@ void HttpRelay::Try(const std::shared_ptr<Call>& call, const std::string& except
   attempt->path = *path;
   {
     const std::lock_guard lock(call->mutex);
-    if (call->given_up) return call->done(absl::CancelledError("nobody waits for the answer"));
+    if (call->given_up) return call->done(absl::CancelledError("client disconnected"));
     call->attempt = attempt;
   }
   if (!calls_.Begin(&attempt->context)) {

@@ -26,7 +26,7 @@ absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(Octets file) {
   std::vector<peer::v1::KeptPart> parts;
   RETURN_IF_ERROR(ReadImageFile(file, [&parts](std::string_view block) {
     if (!parts.emplace_back().ParseFromArray(block.data(), static_cast<int>(block.size()))) {
-      return absl::DataLossError("a part of a catalog cannot be read");
+      return absl::DataLossError("a cached catalog entry cannot be read");
     }
     return absl::OkStatus();
   }));

@@ -36,7 +36,7 @@ absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot,
     registry::WriteWholeNodePart(snapshot, name, *response.mutable_part());
   } else {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "\"%s\" is no part of a catalog; expected s, m, n or w and a name, A, Q, or I",
+        "\"%s\" is not a catalog topic; expected s, m, n or w followed by a name, or A, Q or I",
         part.text()));
   }
   return std::make_shared<const std::string>(response.SerializeAsString());
@@ -112,7 +112,7 @@ absl::StatusOr<std::unique_ptr<PartWatcher>> LocalParts::Watch(const registry::T
   {
     const std::lock_guard lock(mutex_);
     if (watchers_ >= kWatchersMax) {
-      return absl::ResourceExhaustedError("this server is watched by as many as it takes");
+      return absl::ResourceExhaustedError("watch limit reached on this server");
     }
     ++watchers_;
   }

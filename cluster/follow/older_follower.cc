@@ -62,7 +62,7 @@ void OlderFollower::Take(const SharedOctets& message) {
   }
   peer::v1::FollowResponse response;
   absl::Status status;
-  if (!response.ParseFromString(*message)) status = absl::DataLossError("a message is damaged");
+  if (!response.ParseFromString(*message)) status = absl::DataLossError("corrupt message");
   for (const peer::v1::ImagePart& part : response.image()) {
     if (part.first()) image_.clear();
     image_ += part.data();
@@ -75,7 +75,8 @@ void OlderFollower::Take(const SharedOctets& message) {
     queue_.push_back(std::make_shared<const std::string>(response.SerializeAsString()));
   }
   if (!status.ok()) {
-    PHAROS_LOG(kError, "agent.server", "An agent of an older version misses a change: %s",
+    PHAROS_LOG(kError, "agent.server",
+               "Cannot send a change to an agent that runs an older version: %s",
                std::string(status.message()));
   }
 }
@@ -90,7 +91,7 @@ absl::Status OlderFollower::QueueImage() {
     }
     catalog::v1::ImageChunk chunk;
     if (!chunk.ParseFromArray(block.data(), static_cast<int>(block.size()))) {
-      return absl::DataLossError("a chunk of the catalog is damaged");
+      return absl::DataLossError("corrupt catalog chunk");
     }
     auto& records = *chunk.mutable_records();
     for (int i = records.size() - 1; i >= 0; --i) {

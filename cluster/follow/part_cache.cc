@@ -166,8 +166,7 @@ PartCache::Part* PartCache::FindOrAdd(const std::string& datacenter, const regis
   }
   if (!MakeRoom()) {
     ++counters_.refused;
-    why =
-        absl::ResourceExhaustedError("as many parts of catalogs are watched as can be; try again");
+    why = absl::ResourceExhaustedError("too many catalog entries are being watched; try again");
     return nullptr;
   }
   Part& part = Add(datacenter, topic);
@@ -328,8 +327,8 @@ void PartCache::Take(const std::string& datacenter, const registry::Topic& topic
                      Part& part, const peer::v1::WatchResponse& response) {
   if (const size_t left_out = of.catalog->Set(topic, response.part()); left_out > 0) {
     PHAROS_LOG(kWarn, "agent.remote",
-               "Records of a part of a catalog are left out: datacenter=%s topic=%s count=%d",
-               datacenter, topic.text(), left_out);
+               "Skipped records in a catalog entry: datacenter=%s topic=%s count=%d", datacenter,
+               topic.text(), left_out);
   }
   of.snapshot = of.catalog->MakeSnapshot();
   if (options_.own && datacenter == options_.datacenter) PublishOwn(of);
@@ -354,9 +353,8 @@ void PartCache::OnEnded(uint64_t number, const std::string& datacenter,
   part.stream = nullptr;
   if (closing_) return;
   ++counters_.failed;
-  PHAROS_LOG(kDebug, "agent.remote",
-             "A part of a catalog is not told any more: datacenter=%s topic=%s: %s", datacenter,
-             topic.text(), std::string(why.message()));
+  PHAROS_LOG(kDebug, "agent.remote", "Watch on a catalog entry ended: datacenter=%s topic=%s: %s",
+             datacenter, topic.text(), std::string(why.message()));
   SetUnreached(datacenter, part.path, why);
   // NotFound means: the server works but has no path. Only a neighbour is passed over for that.
   if (!absl::IsNotFound(why) || part.path.by_neighbour) {
@@ -626,11 +624,11 @@ void PartCache::LoadKept() {
   if (file.ok()) {
     const auto kept = DecodeKeptParts(AsOctets(*file));
     if (!kept.ok()) {
-      PHAROS_LOG(kWarn, "agent.remote", "The kept parts of catalogs in %s are not used: %s",
-                 kept_path_, std::string(kept.status().message()));
+      PHAROS_LOG(kWarn, "agent.remote", "Ignoring the cached catalog entries in %s: %s", kept_path_,
+                 std::string(kept.status().message()));
     } else {
       for (const peer::v1::KeptPart& each : *kept) TakeKept(each);
-      PHAROS_LOG(kInfo, "agent.remote", "Loaded the kept parts of catalogs: count=%d", part_count_);
+      PHAROS_LOG(kInfo, "agent.remote", "Loaded cached catalog entries: count=%d", part_count_);
     }
   }
   for (const registry::Topic& topic : options_.own_always) {
@@ -689,7 +687,7 @@ void PartCache::Keep(bool last) {
   keep_loop_->Post([this, parts = std::move(parts)] {
     absl::Status kept = CreateDirectories(options_.data_dir + "/replica");
     if (kept.ok()) kept = ReplaceFile(kept_path_, EncodeKeptParts(parts));
-    ReportTrouble("agent.remote", "The parts of catalogs are not kept", kept);
+    ReportTrouble("agent.remote", "Cannot save cached catalog entries", kept);
     ++(kept.ok() ? counters_.kept : counters_.keep_failures);
     loop_->Post([this] { keeping_ = false; });
   });

@@ -39,8 +39,7 @@ class PathFinder {
 
 // Why nothing comes of a question about a datacenter to which there is no path.
 inline absl::Status NoPathTo(const std::string& datacenter) {
-  return absl::UnavailableError("no server of the datacenter \"" + datacenter +
-                                "\" can be reached");
+  return absl::UnavailableError("no server in datacenter \"" + datacenter + "\" can be reached");
 }
 
 }  // namespace pharos::cluster

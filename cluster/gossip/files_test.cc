@@ -104,7 +104,7 @@ TEST(KeyringFile, KeepsTheOrderAndIsPrivate) {
   EXPECT_EQ(status.st_mode & 0777, 0600u);
   ASSERT_TRUE(ReplaceFile(path, "[\"c2hvcnQ=\"]").ok());
   EXPECT_THAT(std::string(LoadKeyring(path, "").status().message()),
-              testing::HasSubstr("it has 5 octets"));
+              testing::HasSubstr("it is 5 bytes long"));
 }
 
 TEST(ParseJoinAddress, TakesWhatPeopleWrite) {

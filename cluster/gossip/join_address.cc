@@ -20,10 +20,10 @@ absl::Status BadAddress(std::string_view text) {
 absl::StatusOr<JoinAddress> ParseJoinAddress(std::string_view text, uint16_t default_port) {
   JoinAddress address{.node = {}, .host = {}, .port = default_port};
   if (text.starts_with("provider=") || text.starts_with("exec=")) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "\"%s\" has agents looked up, which only retry_join and start_join of the configuration "
-        "do; expected an address",
-        text));
+    return absl::InvalidArgumentError(
+        absl::StrFormat("\"%s\" uses automatic discovery, which is supported only in retry_join "
+                        "and start_join; expected an address",
+                        text));
   }
   std::string_view rest = text;
   if (const size_t slash = rest.find('/'); slash != std::string_view::npos) {

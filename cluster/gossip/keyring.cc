@@ -23,7 +23,7 @@ bool IsKeySize(size_t octets) { return octets == 16 || octets == 24 || octets ==
 
 absl::Status KeySizeError(size_t octets) {
   return absl::InvalidArgumentError(
-      absl::StrFormat("it has %d octets; expected 16, 24 or 32", octets));
+      absl::StrFormat("it is %d bytes long; expected 16, 24 or 32", octets));
 }
 
 // Fetched once for the process: OpenSSL 3 looks a cipher up by name each time otherwise.
@@ -66,7 +66,7 @@ std::optional<std::string> DecryptWith(std::string_view key, Octets nonce, Octet
 absl::StatusOr<std::string> ParseKey(std::string_view base64) {
   std::string key;
   if (!absl::Base64Unescape(absl::string_view(base64.data(), base64.size()), &key)) {
-    return absl::InvalidArgumentError("it is not base64");
+    return absl::InvalidArgumentError("it is not valid base64");
   }
   if (!IsKeySize(key.size())) return KeySizeError(key.size());
   return key;
@@ -98,7 +98,7 @@ absl::Status Keyring::Use(std::string_view key) {
 absl::Status Keyring::Remove(std::string_view key) {
   if (!keys_.empty() && keys_[0] == key) {
     return absl::FailedPreconditionError(
-        "removing the primary key is not allowed; use another one first");
+        "removing the primary key is not allowed; switch to another key first");
   }
   keys_.erase(std::remove(keys_.begin(), keys_.end(), key), keys_.end());
   return absl::OkStatus();

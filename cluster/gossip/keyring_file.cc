@@ -15,7 +15,7 @@ constexpr size_t kFileOctetsMax = 64 << 10;
 
 absl::Status BadFile(const std::string& path, std::string_view why) {
   return absl::InvalidArgumentError(absl::StrFormat(
-      "%s: %s; expected a JSON list of keys in base64. Put it right, or remove it", path, why));
+      "%s: %s; expected a JSON list of base64 keys. Fix or remove the file", path, why));
 }
 
 }  // namespace
@@ -30,10 +30,11 @@ absl::StatusOr<LoadedKeyring> LoadKeyring(const std::string& path, const std::st
       const auto list = nlohmann::json::parse(*text, nullptr, false);
       if (!list.is_array()) return BadFile(path, "not a list");
       for (const auto& key : list) {
-        if (!key.is_string()) return BadFile(path, "a key that is no text");
+        if (!key.is_string()) return BadFile(path, "a key is not a string");
         const absl::StatusOr<std::string> parsed = ParseKey(key.get<std::string>());
         if (!parsed.ok())
-          return BadFile(path, absl::StrCat("a bad key: ", std::string(parsed.status().message())));
+          return BadFile(path,
+                         absl::StrCat("invalid key: ", std::string(parsed.status().message())));
         RETURN_IF_ERROR(loaded.keyring.Install(*parsed));
       }
     }

@@ -15,8 +15,8 @@ const std::string kA(32, 'a'), kB(16, 'b'), kC(24, 'c');
 TEST(ParseKey, TakesThreeSizes) {
   for (const std::string& key : {kA, kB, kC}) EXPECT_EQ(*ParseKey(FormatKey(key)), key);
   EXPECT_EQ(ParseKey(FormatKey("short")).status().message(),
-            "it has 5 octets; expected 16, 24 or 32");
-  EXPECT_EQ(ParseKey("?").status().message(), "it is not base64");
+            "it is 5 bytes long; expected 16, 24 or 32");
+  EXPECT_EQ(ParseKey("?").status().message(), "it is not valid base64");
 }
 
 TEST(Keyring, RotatesAsItIsTold) {

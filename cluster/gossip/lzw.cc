@@ -112,7 +112,7 @@ absl::StatusOr<std::string> LzwDecompress(Octets compressed, size_t octets_max) 
   size_t at = 0;
   while (true) {
     for (; count < width; count += 8) {
-      if (at == compressed.size()) return absl::InvalidArgumentError("LZW: cut off");
+      if (at == compressed.size()) return absl::InvalidArgumentError("LZW: truncated input");
       bits |= uint32_t{compressed[at++]} << count;
     }
     const uint32_t code = bits & ((1u << width) - 1);
@@ -130,7 +130,7 @@ absl::StatusOr<std::string> LzwDecompress(Octets compressed, size_t octets_max) 
     const bool full = highest == kTableSize - 1 && previous == kNone;
     if (code > highest || (code == highest && !itself && !full)) {
       return absl::InvalidArgumentError(
-          absl::StrFormat("LZW: code %d where the table ends at %d", code, highest));
+          absl::StrFormat("LZW: code %d is beyond the end of the table (%d)", code, highest));
     }
     const uint8_t first = itself ? table[previous].first : table[code].first;
     if (previous != kNone) {
@@ -144,7 +144,7 @@ absl::StatusOr<std::string> LzwDecompress(Octets compressed, size_t octets_max) 
     reversed.push_back(static_cast<char>(table[part].last));
     if (plain.size() + reversed.size() > octets_max) {
       return absl::InvalidArgumentError(
-          absl::StrFormat("LZW: more than %d octets, the most that is taken", octets_max));
+          absl::StrFormat("LZW: output exceeds the limit of %d bytes", octets_max));
     }
     plain.append(reversed.rbegin(), reversed.rend());
     previous = code;

@@ -88,7 +88,7 @@ absl::StatusOr<std::string> Decompress(Octets message, size_t octets_max) {
   if (!read) return absl::InvalidArgumentError("malformed compressed message");
   if (read->algorithm != 0) {
     return absl::InvalidArgumentError(
-        absl::StrFormat("compressed by algorithm %d; expected 0", read->algorithm));
+        absl::StrFormat("unknown compression algorithm %d; expected 0", read->algorithm));
   }
   return LzwDecompress(AsOctets(read->octets), octets_max);
 }

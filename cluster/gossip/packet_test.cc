@@ -124,10 +124,11 @@ TEST(StreamReader, RefusesWhatNobodySends) {
     return std::string(
         StreamReader(StreamSide::kDialler, security).Feed(AsOctets(octets)).status().message());
   };
-  EXPECT_EQ(feed(keyed, "\x06\x80"), "the stream is not encrypted, and it has to be");
-  EXPECT_EQ(feed(plain, "\x0a"), "the stream is encrypted, and there is no key here");
-  EXPECT_EQ(feed(keyed, "\x0a\x7f\xff\xff\xff"),
-            "malformed stream: 2147483647 encrypted octets; at most 20971520 are taken");
+  EXPECT_EQ(feed(keyed, "\x06\x80"), "the stream is not encrypted, but encryption is required");
+  EXPECT_EQ(feed(plain, "\x0a"), "the stream is encrypted, but this agent has no gossip key");
+  EXPECT_EQ(
+      feed(keyed, "\x0a\x7f\xff\xff\xff"),
+      "malformed stream: the encrypted message is 2147483647 bytes long; the limit is 20971520");
   EXPECT_EQ(feed(keyed, std::string("\x0a\0\0\0\x02xx", 7)), "no key of ours decrypts the stream");
   EXPECT_EQ(feed(plain, "\x06\xff"), "malformed stream: push/pull");
 }

@@ -61,8 +61,8 @@ absl::StatusOr<LoadedKeyring> LoadKeys(const PoolOptions& options) {
   }
   ReportTrouble(options.log_component,
                 options.encrypt_key.empty()
-                    ? "The keys of the pool are damaged, and nobody is joined"
-                    : "The keys of the pool are damaged, and that of the configuration is used",
+                    ? "The gossip keyring is damaged; not joining the pool"
+                    : "The gossip keyring is damaged; using the configured key",
                 why);
   return configured;
 }
@@ -115,13 +115,12 @@ absl::Status Pool::Open() {
   keyring_ = std::move(loaded.keyring);
   keyring_kept_ = loaded.kept;
   if (loaded.passes_over_configured) {
-    PHAROS_LOG(
-        kWarn, options_.log_component,
-        "The key of the configuration (encrypt) is passed over, as the keys in %s count and "
-        "their first one is another. If the pool's key was changed, put the new one into the "
-        "configuration: an agent that is built again has nothing else to join with. If the "
-        "file is wrong, remove it and start again",
-        options_.keyring_path);
+    PHAROS_LOG(kWarn, options_.log_component,
+               "Ignoring the configured gossip key (encrypt): the keyring in %s takes precedence "
+               "and has a different primary key. If the key was rotated, update the configuration, "
+               "because a rebuilt agent has no other key to join with. If the keyring is wrong, "
+               "remove the file and restart",
+               options_.keyring_path);
   }
   if (!options_.snapshot_path.empty()) {
     ASSIGN_OR_RETURN(snapshot_,
@@ -263,7 +262,8 @@ void Pool::ReadPacket(const SocketAddress& from, Octets datagram, absl::Time now
   ++counters_.packets_in;
   counters_.octets_in += datagram.size();
   if (!IsAllowed(from)) {
-    return LogRefused("packet", from, absl::PermissionDeniedError("its network is not allowed"));
+    return LogRefused("packet", from,
+                      absl::PermissionDeniedError("the source network is not allowed"));
   }
   const absl::StatusOr<std::string> packet = OpenPacket(datagram, security_);
   if (!packet.ok()) return LogRefused("packet", from, packet.status());
@@ -457,7 +457,7 @@ void Pool::HandleEvents(SerfOutputs& outputs) {
   }
   if (outputs.lost_name) {
     events_.failed(absl::AlreadyExistsError(absl::StrFormat(
-        "another node has the name \"%s\", and most others know it by that; this is %s",
+        "the name \"%s\" belongs to another node according to most members; this node is %s",
         options_.serf.name, own.ToString())));
   }
 }
@@ -466,7 +466,7 @@ void Pool::KeepKeyring() {
   if (keyring_kept_ || keyring_.empty() || options_.keyring_path.empty()) return;
   const absl::Status saved = SaveKeyring(options_.keyring_path, keyring_);
   ReportTrouble(options_.log_component,
-                absl::StrCat("The gossip key is not kept in ", options_.keyring_path), saved);
+                absl::StrCat("Cannot save the gossip key to ", options_.keyring_path), saved);
   keyring_kept_ = saved.ok();
 }
 
@@ -487,7 +487,7 @@ void Pool::LogNotes(const std::vector<Note>& notes) {
 void Pool::LogHeldBack() {
   const std::map<std::string, int> held_back = lines_.TakeHeldBack(Now());
   if (held_back.empty()) return;
-  PHAROS_LOG(kInfo, options_.log_component, "Further lines of a second, by kind: %s",
+  PHAROS_LOG(kInfo, options_.log_component, "Log lines suppressed in one second, by kind: %s",
              absl::StrJoin(held_back, " ", absl::PairFormatter("=")));
 }
 
@@ -509,7 +509,7 @@ void Pool::FlushSnapshot() {
     snapshot_->SetClocks(serf_->clock(), serf_->event_clock(), serf_->query_clock());
   }
   ReportTrouble(options_.log_component,
-                absl::StrCat("The members of ", options_.snapshot_path, " are not kept"),
+                absl::StrCat("The member list in ", options_.snapshot_path, " cannot be saved"),
                 snapshot_->Flush());
 }
 
@@ -659,7 +659,7 @@ void Pool::StartJoins() {
         PHAROS_LOG(kWarn, options_.log_component, "Failed to join: %s", why);
       }
       if (joined == 0) {
-        events_.failed(absl::UnavailableError("none of the addresses of start_join was joined"));
+        events_.failed(absl::UnavailableError("could not join any address in start_join"));
       }
     });
   }
@@ -732,7 +732,7 @@ void Pool::RetryJoin() {
     }
     if (options_.retry_max > 0 && join_attempt_ >= options_.retry_max) {
       return events_.failed(absl::UnavailableError(absl::StrFormat(
-          "no agent of retry_join was joined in %d attempts (retry_max)", join_attempt_)));
+          "could not join any agent in retry_join after %d attempts (retry_max)", join_attempt_)));
     }
     // Quick at first, as a pool's nodes often start together; then as configured. Who counts
     // attempts means them to be so far apart.
@@ -741,7 +741,7 @@ void Pool::RetryJoin() {
       wait = std::min(wait, kFirstRetry * (1 << std::min(join_attempt_ - 1, 10)));
     }
     join_error_ = errors.empty() ? "only this node answered" : errors.begin()->second;
-    PHAROS_LOG(kWarn, options_.log_component, "Join failed, and is tried again: %s", join_error_);
+    PHAROS_LOG(kWarn, options_.log_component, "Join failed, will retry: %s", join_error_);
     retry_timer_->Once(wait, [this] { RetryJoin(); });
   });
 }

@@ -147,8 +147,8 @@ TEST(Pool, GivesUpAfterTheAttemptsThatItIsGiven) {
   options.retry_interval = absl::Milliseconds(10);
   options.retry_max = 3;
   const auto a = *Pool::Start(loop, std::move(options), journal.Events());
-  EXPECT_TRUE(
-      journal.WaitFor("failed no agent of retry_join was joined in 3 attempts (retry_max)"));
+  EXPECT_TRUE(journal.WaitFor(
+      "failed could not join any agent in retry_join after 3 attempts (retry_max)"));
 }
 
 TEST(Pool, SurvivesWhatIsThrownAtItsPorts) {

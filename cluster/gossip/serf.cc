@@ -168,7 +168,7 @@ std::string Serf::WhyNotAdmitted(const Alive& claim) {
   const auto known = members_.find(claim.node);
   if (known == members_.end() && members_.size() >= kMembersMax) {
     ++counters_.members_refused;
-    return absl::StrFormat("the pool has %d members, the most that are taken", members_.size());
+    return absl::StrFormat("gossip pool member limit reached (%d)", members_.size());
   }
   if (!options_.why_not_admitted) return {};
   return options_.why_not_admitted(claim.node, ParseTags(claim.meta));
@@ -233,9 +233,9 @@ void Serf::NoteTwin(const Member& member) {
   }
   outputs_.swim.notes.push_back(
       {LogLevel::kWarn,
-       absl::StrFormat("Two nodes have one id, %s: node=%s address=%s other=%s address=%s. If the "
-                       "disk of one is a copy of the other's, remove the file node-id in the "
-                       "data_dir of one and start it again",
+       absl::StrFormat("Two nodes have the same ID, %s: node=%s address=%s other=%s address=%s. If "
+                       "one disk was cloned from the other, remove the node-id file from the "
+                       "data_dir of one node and restart it",
                        own->second, options_.name, options_.address.ToString(), member.name,
                        member.address.ToString())});
 }
@@ -274,8 +274,9 @@ void Serf::OnConflict(const SwimNode& known, const Alive& claim, absl::Time now)
   if (said == conflicts_said_.end() || now - said->second >= kConflictsEvery) {
     conflicts_said_[known.name] = now;
     outputs_.swim.notes.push_back(
-        {LogLevel::kWarn, absl::StrFormat("Two nodes have one name: node=%s address=%s other=%s",
-                                          known.name, known.address.ToString(), other.ToString())});
+        {LogLevel::kWarn,
+         absl::StrFormat("Two nodes have the same name: node=%s address=%s other=%s", known.name,
+                         known.address.ToString(), other.ToString())});
   }
   if (const auto member = members_.find(known.name); member != members_.end()) {
     member->second.disputed = true;
@@ -547,8 +548,8 @@ absl::Status Serf::ForceLeave(const std::string& name, bool prune, absl::Time no
 absl::Status Serf::SetTags(Tags tags, absl::Time now) {
   std::string meta = PackTags(tags);
   if (meta.size() > kMetaOctetsMax) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "the tags take %d octets; at most %d are taken", meta.size(), kMetaOctetsMax));
+    return absl::InvalidArgumentError(absl::StrFormat("the tags are %d bytes long; the limit is %d",
+                                                      meta.size(), kMetaOctetsMax));
   }
   options_.tags = std::move(tags);
   swim_->SetMeta(std::move(meta), now);
@@ -598,8 +599,8 @@ absl::Status Serf::StartQuery(QueryRequest request, absl::Time now) {
                     .payload = request.payload};
   std::string message = EncodeMessage(SerfType::kQuery, query);
   if (message.size() > kQueryOctetsMax) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "the query takes %d octets; at most %d are taken", message.size(), kQueryOctetsMax));
+    return absl::InvalidArgumentError(absl::StrFormat("the query is %d bytes long; the limit is %d",
+                                                      message.size(), kQueryOctetsMax));
   }
   OpenQuery& open = queries_[query.id];
   open.time = query.time;
@@ -772,7 +773,7 @@ void Serf::StartKeyOperation(KeyOperation operation, const std::string& key, uin
                            ++keys.responses;
                            if (!answer || !answer->result) keys.errors.push_back(from);
                            if (!answer) {
-                             keys.messages[from] = "a malformed answer";
+                             keys.messages[from] = "malformed response";
                              continue;
                            }
                            if (!answer->message.empty()) keys.messages[from] = answer->message;

@@ -150,7 +150,7 @@ TEST(Serf, TagsChange) {
   EXPECT_EQ(net.serf(2).members().at("n1").tags, (Tags{{"role", "db"}}));
   EXPECT_THAT(net.Said(2), ElementsAre("update n1"));
   EXPECT_EQ(net.serf(1).SetTags({{"long", std::string(510, 'x')}}, net.now).message(),
-            "the tags take 520 octets; at most 512 are taken");
+            "the tags are 520 bytes long; the limit is 512");
 }
 
 TEST(Serf, WhoLeavesIsKnownToHaveLeft) {
@@ -382,7 +382,7 @@ TEST(Serf, AnIdIsOneNode) {
   EXPECT_EQ(net.serf(0).members().size(), 2u) << "a copied disk; both are told";
   for (const size_t node : {size_t{0}, size_t{1}}) {
     EXPECT_THAT(net.node(node).notes,
-                testing::Contains(testing::AllOf(testing::HasSubstr("Two nodes have one id"),
+                testing::Contains(testing::AllOf(testing::HasSubstr("Two nodes have the same ID"),
                                                  testing::HasSubstr("10.0.0.0"),
                                                  testing::HasSubstr("10.0.0.1"))));
   }
@@ -408,7 +408,7 @@ TEST(Serf, ACopyOfALivingNodeTakesNothingFromIt) {
   EXPECT_EQ(net.serf(0).members().at("app").address, Net::AddressOf(2));
   for (const size_t node : {size_t{2}, copy}) {
     EXPECT_THAT(net.node(node).notes,
-                testing::Contains(testing::AllOf(testing::HasSubstr("Two nodes have one name"),
+                testing::Contains(testing::AllOf(testing::HasSubstr("Two nodes have the same name"),
                                                  testing::HasSubstr("10.0.0.2"),
                                                  testing::HasSubstr("10.0.0.3"))));
   }

@@ -42,14 +42,15 @@ absl::StatusOr<bool> StreamReader::Feed(Octets octets) {
   const auto type = static_cast<MessageType>(buffer_[begin_]);
   if (type == MessageType::kEncrypted) {
     if (!security_.encrypts()) {
-      return absl::UnauthenticatedError("the stream is encrypted, and there is no key here");
+      return absl::UnauthenticatedError(
+          "the stream is encrypted, but this agent has no gossip key");
     }
     return TakeEncrypted();
   }
   if (security_.encrypts() && security_.verify_incoming) {
-    return absl::UnauthenticatedError("the stream is not encrypted, and it has to be");
+    return absl::UnauthenticatedError("the stream is not encrypted, but encryption is required");
   }
-  if (buffer_.size() - begin_ > kMessageOctetsMax) return Malformed("it is too long");
+  if (buffer_.size() - begin_ > kMessageOctetsMax) return Malformed("message too long");
   ASSIGN_OR_RETURN(const bool whole, IsWhole());
   if (whole) RETURN_IF_ERROR(Unpack(buffer_.substr(begin_)));
   return whole;
@@ -65,7 +66,7 @@ absl::StatusOr<bool> StreamReader::TakeLabel() {
     if (buffer_.size() < 2 + size) return false;
     label = std::string_view(buffer_).substr(2, size);
     begin_ = 2 + size;
-    if (size == 0) return Malformed("an empty label");
+    if (size == 0) return Malformed("empty label");
   }
   label_taken_ = true;
   const bool none = sender_ == StreamSide::kAcceptor || security_.label_is_stripped;
@@ -82,8 +83,8 @@ absl::StatusOr<bool> StreamReader::TakeEncrypted() {
   if (stream.size() < kEncryptedHeadOctets) return false;
   const size_t size = LoadU32(&stream[1]);
   if (size > kBlobOctetsMax) {
-    return Malformed(
-        absl::StrFormat("%d encrypted octets; at most %d are taken", size, kBlobOctetsMax));
+    return Malformed(absl::StrFormat("the encrypted message is %d bytes long; the limit is %d",
+                                     size, kBlobOctetsMax));
   }
   if (stream.size() < kEncryptedHeadOctets + size) return false;
   const std::string additional =
@@ -104,7 +105,7 @@ absl::StatusOr<bool> StreamReader::IsWhole() {
     UserStreamHeader header;
     ReadValue(reader, header);
     if (reader.ok()) {
-      if (header.octets > kMessageOctetsMax) return Malformed("a user message is too long");
+      if (header.octets > kMessageOctetsMax) return Malformed("user message too long");
       return reader.remaining() >= header.octets;
     }
   } else {
@@ -113,7 +114,7 @@ absl::StatusOr<bool> StreamReader::IsWhole() {
   }
   // The octets of a compressed message are one value, which is not looked at until it is there.
   const size_t octets_max = type == MessageType::kCompressed ? kBlobOctetsMax : kRecordOctetsMax;
-  if (!reader.cut_off() || stream.size() > octets_max) return Malformed("no message of ours");
+  if (!reader.cut_off() || stream.size() > octets_max) return Malformed("unrecognized message");
   return false;
 }
 
@@ -128,7 +129,7 @@ absl::StatusOr<bool> StreamReader::IsWholePushPull() {
       return false;
     }
     if (header.nodes > kPushPullNodesMax || header.user_state_octets > kUserStateOctetsMax) {
-      return Malformed("a push/pull is too long");
+      return Malformed("push/pull message too long");
     }
     looked_at_ = reader.offset();
     nodes_left_ = header.nodes;
@@ -139,7 +140,7 @@ absl::StatusOr<bool> StreamReader::IsWholePushPull() {
     reader.Skip();
     if (!reader.ok()) {
       if (!reader.cut_off() || stream.size() - looked_at_ > kRecordOctetsMax) {
-        return Malformed("a node of a push/pull");
+        return Malformed("invalid node in a push/pull message");
       }
       return false;
     }
@@ -152,7 +153,7 @@ absl::Status StreamReader::Unpack(std::string content) {
   if (!content.empty() && static_cast<MessageType>(content[0]) == MessageType::kCompressed) {
     ASSIGN_OR_RETURN(content, Decompress(AsOctets(content), kMessageOctetsMax));
   }
-  if (content.empty()) return Malformed("an empty message");
+  if (content.empty()) return Malformed("empty message");
   message_ = std::move(content);
   return absl::OkStatus();
 }

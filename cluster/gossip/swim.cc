@@ -279,9 +279,8 @@ void Swim::HandleAlive(const Alive& claim, absl::Time now, bool own) {
   }
   if (!own) {
     if (const std::string why = delegate_.WhyNotAdmitted(claim); !why.empty()) {
-      AddNote(LogLevel::kWarn,
-              absl::StrFormat("Ignoring a node that claims to be alive: node=%s address=%s: %s",
-                              claim.node, ip->ToString(), why));
+      AddNote(LogLevel::kWarn, absl::StrFormat("Ignoring an alive message: node=%s address=%s: %s",
+                                               claim.node, ip->ToString(), why));
       return;
     }
   }
@@ -615,7 +614,7 @@ void Swim::FailProbe(absl::Time now) {
   if (probe.tcp_answered) {
     ++counters_.tcp_only;
     AddNote(LogLevel::kWarn,
-            absl::StrFormat("UDP is lost on the way while TCP is not: from=%s to=%s", options_.name,
+            absl::StrFormat("Node is reachable over TCP but not UDP: from=%s to=%s", options_.name,
                             probe.node));
     return EndProbe(-1);
   }
@@ -755,8 +754,8 @@ absl::StatusOr<std::string> Swim::ReceiveStream(Octets message, absl::Time now) 
       const auto ping = Decode<Ping>(message);
       if (!ping) return absl::InvalidArgumentError("malformed ping");
       if (!ping->node.empty() && ping->node != options_.name) {
-        return absl::NotFoundError(
-            absl::StrFormat("the ping is for \"%s\"; this is \"%s\"", ping->node, options_.name));
+        return absl::NotFoundError(absl::StrFormat(
+            "the ping is for \"%s\", but this node is \"%s\"", ping->node, options_.name));
       }
       return EncodeMessage(MessageType::kAck, Ack{.sequence = ping->sequence, .payload = {}});
     }
@@ -788,7 +787,7 @@ absl::StatusOr<std::string> Swim::ReceiveStream(Octets message, absl::Time now) 
     default:
       ++counters_.messages_unknown;
       return absl::InvalidArgumentError(
-          absl::StrFormat("a stream with a message of type %d", message[0]));
+          absl::StrFormat("unexpected message type %d in a stream", message[0]));
   }
 }
 
@@ -821,13 +820,13 @@ void Swim::OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answ
       status = Merge(*state, now);
     } else {
       ++counters_.messages_malformed;
-      status = absl::InvalidArgumentError("a malformed answer");
+      status = absl::InvalidArgumentError("malformed response");
     }
   }
   if (kind == DialKind::kJoin) return delegate_.OnExchanged(dial, status, now);
   if (!status.ok()) {
     AddNote(LogLevel::kWarn,
-            absl::StrFormat("Exchange of state failed: %s", std::string(status.message())));
+            absl::StrFormat("State exchange failed: %s", std::string(status.message())));
   }
 }
 
@@ -856,12 +855,12 @@ absl::Status Swim::CheckVersions(std::span<const NodeState> nodes) const {
   for (const auto& [name, versions] : all) {
     if (versions.protocol_current < min || versions.protocol_current > max) {
       return absl::FailedPreconditionError(
-          absl::StrFormat("node %s speaks version %d of the protocol; expected %d to %d", *name,
+          absl::StrFormat("node %s uses protocol version %d; expected %d to %d", *name,
                           versions.protocol_current, min, max));
     }
     if (versions.delegate_current < delegate_min || versions.delegate_current > delegate_max) {
       return absl::FailedPreconditionError(
-          absl::StrFormat("node %s speaks version %d of Serf's protocol; expected %d to %d", *name,
+          absl::StrFormat("node %s uses Serf protocol version %d; expected %d to %d", *name,
                           versions.delegate_current, delegate_min, delegate_max));
     }
   }

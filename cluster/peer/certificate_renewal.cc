@@ -83,7 +83,8 @@ void CertificateRenewal::Tick() {
   const absl::Status renewed = RenewAt(servers[turn % servers.size()]);
   if (absl::IsCancelled(renewed)) return;
   if (is_due)
-    ReportTrouble("agent.tls", "No server gives this agent a certificate (auto_encrypt)", renewed);
+    ReportTrouble("agent.tls", "Cannot obtain a certificate from any server (auto_encrypt)",
+                  renewed);
   if (renewed.ok()) accepted_at_ = absl::Now();
   has_renewed_ |= renewed.ok();
   backoff_ = renewed.ok() ? kRenewalTick : std::min(2 * backoff_, kRenewalBackoffMax);
@@ -128,8 +129,8 @@ absl::Status CertificateRenewal::RenewAt(const std::string& address) {
   RETURN_IF_ERROR(ReplaceFile(path_, response.chain() + keys.private_key));
   options_.tls.source->ReadAgain();
   Take(response.chain());
-  PHAROS_LOG(kInfo, "agent.tls", "Got a certificate from a server: address=%s renewal=%s", address,
-             absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", renew_at_, absl::UTCTimeZone()));
+  PHAROS_LOG(kInfo, "agent.tls", "Received a certificate from a server: address=%s renewal=%s",
+             address, absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", renew_at_, absl::UTCTimeZone()));
   return absl::OkStatus();
 }
 

@@ -63,14 +63,14 @@ class CertificateService : public peer::v1::Certificates::CallbackService {
     peer::v1::CertificateRequest request;
     if (found == context.client_metadata().end() ||
         !request.ParseFromArray(found->second.data(), static_cast<int>(found->second.size()))) {
-      return absl::InvalidArgumentError("the call has no certificate request");
+      return absl::InvalidArgumentError("the call contains no certificate request");
     }
     RETURN_IF_ERROR(options_.may_have(request.token(), request.node()));
     for (const std::string& name : request.dns_names()) {
       if (!absl::StartsWithIgnoreCase(name, "server.") && !absl::StrContains(name, '*')) continue;
       return absl::InvalidArgumentError(
-          absl::StrFormat("auto_encrypt.dns_san has \"%s\"; expected names without a wildcard that "
-                          "do not begin with \"server.\"",
+          absl::StrFormat("auto_encrypt.dns_san contains \"%s\"; expected names that have no "
+                          "wildcard and do not begin with \"server.\"",
                           name));
     }
     if (waiting_ >= kWaitingRequestsMax) {

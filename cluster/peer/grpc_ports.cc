@@ -127,7 +127,7 @@ void GrpcPorts::Accept(Port& port) {
       if (error == EAGAIN || error == EWOULDBLOCK) return;
       if (error == EINTR || error == ECONNABORTED) continue;
       // Who is not taken waits in the kernel's queue, and would wake this thread without end.
-      PHAROS_LOG(kWarn, "grpc", "gRPC clients have to wait: %s",
+      PHAROS_LOG(kWarn, "grpc", "Cannot accept gRPC connections for the moment: %s",
                  std::generic_category().message(error));
       for (const auto& each : ports_) uv_poll_stop(&each->readable);
       retry_->Once(kRetry, [this] { Watch(); });
@@ -137,8 +137,8 @@ void GrpcPorts::Accept(Port& port) {
     if (options_.admits && !options_.admits(address)) {
       ++refused_;
       PHAROS_LOG(kWarn, "grpc",
-                 "A connection from %s is refused: no member of the gossip pool has this address. "
-                 "Expected a member, or verify_incoming, by which certificates decide",
+                 "Refused a connection from %s: no member of the gossip pool has this address. Set "
+                 "verify_incoming to authenticate by certificate instead",
                  address.ToString());
       continue;
     }
@@ -148,17 +148,17 @@ void GrpcPorts::Accept(Port& port) {
       if (connections_.size() >= options_.connections_max) {
         ++refused_;
         PHAROS_LOG(kWarn, "grpc",
-                   "A gRPC client is refused: %d have a connection, and more would take the file "
-                   "descriptors that DNS needs (LimitNOFILE)",
+                   "Refused a gRPC client: %d are connected, and the remaining file descriptors "
+                   "are reserved for DNS (LimitNOFILE)",
                    options_.connections_max);
         continue;
       }
       if (HasTooMany(address)) {
         ++refused_;
-        PHAROS_LOG(
-            kWarn, "grpc",
-            "A connection from %s is refused: it has %d already (limits.rpc_max_conns_per_client)",
-            address.ToString(), options_.connections_per_client_max);
+        PHAROS_LOG(kWarn, "grpc",
+                   "Refused a connection from %s: it already has %d connections "
+                   "(limits.rpc_max_conns_per_client)",
+                   address.ToString(), options_.connections_per_client_max);
         continue;
       }
       connections_.push_back({client.fd(), InodeOf(client.fd()), address});

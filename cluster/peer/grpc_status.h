@@ -29,15 +29,17 @@ absl::StatusOr<Reply> ReplyOf(const grpc::Status& status, Reply reply) {
 inline std::string LastCause(const absl::Status& status) {
   constexpr std::pair<std::string_view, std::string_view> kInWords[] = {
       {"wrong version number",
-       "does not speak TLS, and this agent does (verify_outgoing, verify_incoming)"},
+       "does not use TLS, but this agent does (verify_outgoing, verify_incoming)"},
       {"certificate verify failed",
-       "has a certificate that no CA of ours has signed (ca_file), that has expired, or that is "
-       "not for a server (verify_server_hostname)"},
-      {"unknown ca", "does not take our certificate: its CAs (ca_file) have not signed it"},
-      {"certificate required", "wants a certificate of ours (cert_file, key_file)"},
+       "has a certificate that is not signed by a trusted CA (ca_file), has expired, or is not a "
+       "server certificate (verify_server_hostname)"},
+      {"unknown ca",
+       "rejects this agent's certificate: it does not trust the issuing CA (ca_file)"},
+      {"certificate required", "requires a client certificate (cert_file, key_file)"},
       // As the cause of a failure to connect. By itself it is the end of a connection that stood.
       {": Socket closed",
-       "ends the connection; it may want TLS (verify_outgoing), or refuse our certificate"},
+       "closed the connection; it may require TLS (verify_outgoing) or reject this agent's "
+       "certificate"},
   };
   const std::string text(status.message());
   for (const auto& [said, words] : kInWords) {

@@ -42,14 +42,15 @@ TEST(LastCause, IsWhatAnOperatorCanActOn) {
        "connect to remote host: Connection refused",
        "connection refused"},
       {"Tls handshake failed: SSL_ERROR_SSL: error:0A00010B:SSL routines::wrong version number",
-       "does not speak TLS, and this agent does (verify_outgoing, verify_incoming)"},
+       "does not use TLS, but this agent does (verify_outgoing, verify_incoming)"},
       {"Tls handshake failed: SSL_ERROR_SSL: error:0A000086:SSL routines::certificate verify "
        "failed",
-       "has a certificate that no CA of ours has signed (ca_file), that has expired, or that is "
-       "not for a server (verify_server_hostname)"},
+       "has a certificate that is not signed by a trusted CA (ca_file), has expired, or is not a "
+       "server certificate (verify_server_hostname)"},
       {"failed to connect to all addresses; last error: UNAVAILABLE: ipv4:10.0.0.1:8300: Socket "
        "closed",
-       "ends the connection; it may want TLS (verify_outgoing), or refuse our certificate"},
+       "closed the connection; it may require TLS (verify_outgoing) or reject this agent's "
+       "certificate"},
       {"Socket closed", "socket closed"},
       {"no answer", "no answer"},
   };

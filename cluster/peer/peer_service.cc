@@ -76,7 +76,8 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
     }
     const std::string& data = chunk_.data();
     if (data.size() > buffer_.size() - received_) {
-      return Finish(ToGrpc(absl::InvalidArgumentError("more data came than the snapshot has")));
+      return Finish(
+          ToGrpc(absl::InvalidArgumentError("received more data than the declared snapshot size")));
     }
     std::memcpy(buffer_.data() + received_, data.data(), data.size());
     received_ += data.size();
@@ -97,8 +98,8 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
     }
     std::optional<RaftBuffer> buffer = RaftBuffer::TryAllocate(bytes);
     if (!buffer) {
-      return absl::ResourceExhaustedError(
-          absl::StrFormat("this server has no memory for a snapshot of %d bytes", bytes));
+      return absl::ResourceExhaustedError(absl::StrFormat(
+          "this server does not have enough memory for a snapshot of %d bytes", bytes));
     }
     buffer_ = *std::move(buffer);
     from_ = chunk_.from().raft_id();
@@ -107,7 +108,7 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
   }
   void End() {
     if (from_ == 0 || received_ != buffer_.size()) {
-      return Finish(ToGrpc(absl::DataLossError("the snapshot ended too early")));
+      return Finish(ToGrpc(absl::DataLossError("the snapshot is truncated")));
     }
     events_.OnSnapshot(from_, std::move(info_), std::move(buffer_),
                        [this](const absl::Status& status) { Finish(ToGrpc(status)); });
@@ -172,7 +173,7 @@ class GrpcPeerService : public PeerService {
     bool or_plain = tls.listens_by_tls() && !tls.verify_incoming;
     if (!credentials.ok() && !tls.connects_by_tls()) {
       // The files are for other ports; those say what is wrong with them.
-      PHAROS_LOG(kWarn, "agent.server", "No TLS between servers: %s",
+      PHAROS_LOG(kWarn, "agent.server", "Cannot set up TLS between servers: %s",
                  std::string(credentials.status().message()));
       credentials = PeerServerCredentials({});
       or_plain = false;

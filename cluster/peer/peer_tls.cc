@@ -46,7 +46,7 @@ class PeerGate : public grpc::AuthMetadataProcessor {
     }
     const std::string why =
         server_name_.empty()
-            ? "a certificate from auto_encrypt does not make a server"
+            ? "an auto_encrypt certificate cannot be used as a server certificate"
             : absl::StrFormat("a server needs a certificate for %s (verify_server_hostname)",
                               server_name_);
     const std::vector<grpc::string_ref> names =
@@ -78,7 +78,7 @@ absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> ServerCredentialsOf(
   const TlsSettings settings = source->settings();
   if (role.verify != TlsRole::Verify::kNever && !settings.has_authorities()) {
     return absl::InvalidArgumentError(
-        "verify_incoming is set but ca_file is not: there is nothing to verify servers by");
+        "verify_incoming is set but ca_file is not: servers cannot be verified without a CA");
   }
   RETURN_IF_ERROR(CheckTlsFiles(settings));
   // Reports what is wrong with the files now, not at the first connection.

@@ -27,13 +27,14 @@ constexpr size_t kFileOctetsMax = size_t{1} << 20;
 
 // What to do when nothing in the directory can be used any more.
 constexpr char kStartOver[] =
-    "If other servers have the catalog, move %s away and start again: this server joins them as a "
-    "new one. Else restore a backup (docs/guides/recovery.md)";
+    "If other servers have the catalog, move %s aside and restart to join as a new server. "
+    "Otherwise, restore a backup (docs/guides/recovery.md)";
 
 absl::StatusOr<json> ReadJson(const std::string& path) {
   ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kFileOctetsMax));
   json value = json::parse(text, nullptr, false);
-  if (!value.is_object()) return absl::DataLossError(absl::StrFormat("%s is no JSON object", path));
+  if (!value.is_object())
+    return absl::DataLossError(absl::StrFormat("%s is not a JSON object", path));
   return value;
 }
 
@@ -59,10 +60,10 @@ absl::StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(const std::st
                                                                    const std::string& node_id) {
   std::unique_ptr<DataDirectory> directory(new DataDirectory(data_dir + "/raft", node_id));
   if (Exists(directory->path_ + "/raft.db") || Exists(directory->path_ + "/wal")) {
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "%s holds the Raft log of Consul, which Pharos cannot read. Give Pharos a data_dir of its "
-        "own, and bring the catalog over with the HTTP API",
-        directory->path_));
+    return absl::FailedPreconditionError(
+        absl::StrFormat("%s contains a Consul Raft log, which Pharos cannot read. Give Pharos its "
+                        "own data_dir and migrate the catalog through the HTTP API",
+                        directory->path_));
   }
   RETURN_IF_ERROR(CreateDirectories(directory->log_path()));
   RETURN_IF_ERROR(directory->Lock());
@@ -82,16 +83,16 @@ absl::Status DataDirectory::Lock() {
   }
   if (flock(lock_, LOCK_EX | LOCK_NB) == 0) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrFormat(
-      "another process uses %s: stop it first, or give each agent a data_dir of its own", path_));
+      "another process is using %s: stop it first, or give each agent its own data_dir", path_));
 }
 
 absl::Status DataDirectory::Load() {
   const std::string path = path_ + "/server.json";
   if (!Exists(path)) {
     if (!IsEmpty(log_path())) {
-      return absl::DataLossError(
-          absl::StrFormat("%s has a log but no server.json, so nobody knows whose log it is. %s",
-                          path_, absl::StrFormat(kStartOver, path_)));
+      return absl::DataLossError(absl::StrFormat(
+          "%s has a Raft log but no server.json, so the owner of the log is unknown. %s", path_,
+          absl::StrFormat(kStartOver, path_)));
     }
     // One bit less, as some show it as a signed number.
     do {
@@ -106,13 +107,14 @@ absl::Status DataDirectory::Load() {
   }
   const auto format = value->find("format");
   if (format == value->end() || !format->is_number_integer()) {
-    return absl::DataLossError(absl::StrFormat("%s does not say its format. %s", path,
-                                               absl::StrFormat(kStartOver, path_)));
+    return absl::DataLossError(
+        absl::StrFormat("%s has no format version. %s", path, absl::StrFormat(kStartOver, path_)));
   }
   if (format->get<int64_t>() > kFormat) {
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "%s is of format %d, from a newer version of Pharos; this one knows format %d. Upgrade it",
-        path_, format->get<int64_t>(), kFormat));
+    return absl::FailedPreconditionError(
+        absl::StrFormat("%s has format %d, written by a newer version of Pharos; this version "
+                        "supports format %d. Upgrade Pharos",
+                        path_, format->get<int64_t>(), kFormat));
   }
   if (!absl::SimpleAtoi(TextOf(*value, "raft_id"), &raft_id_) || raft_id_ == 0) {
     return absl::DataLossError(
@@ -121,15 +123,14 @@ absl::Status DataDirectory::Load() {
   cluster_id_ = TextOf(*value, "cluster_id");
   const std::string reached = TextOf(*value, "reached_index");
   if (!reached.empty() && !absl::SimpleAtoi(reached, &reached_index_)) {
-    return absl::DataLossError(absl::StrFormat("%s has \"%s\" as reached_index. %s", path, reached,
-                                               absl::StrFormat(kStartOver, path_)));
+    return absl::DataLossError(absl::StrFormat("%s has an invalid reached_index \"%s\". %s", path,
+                                               reached, absl::StrFormat(kStartOver, path_)));
   }
   const std::string node_id = TextOf(*value, "node_id");
   if (!node_id.empty() && node_id != node_id_) {
     return absl::FailedPreconditionError(absl::StrFormat(
-        "%s is of the node with the id %s, and this one is %s: it seems to be a copy. Two servers "
-        "must never run from copies of one directory: move it away, and this server joins as a new "
-        "one",
+        "%s belongs to node ID %s, but this node's ID is %s: it appears to be a copy. Two servers "
+        "must never run from copies of the same directory. Move it aside to join as a new server",
         path_, node_id, node_id_));
   }
   return absl::OkStatus();
@@ -149,9 +150,8 @@ absl::Status DataDirectory::SetClusterId(const std::string& cluster_id) {
   if (!cluster_id_.empty()) {
     // Others' messages are compared before, so this is what the server's own log has begun again.
     return absl::FailedPreconditionError(
-        absl::StrFormat("%s is of the cluster %s, and its log of the cluster %s: the log is "
-                        "damaged, and what it had "
-                        "at its beginning is gone. %s",
+        absl::StrFormat("%s belongs to cluster %s, but its log belongs to cluster %s: the log is "
+                        "damaged and its first entries are lost. %s",
                         path_, cluster_id_, cluster_id, absl::StrFormat(kStartOver, path_)));
   }
   cluster_id_ = cluster_id;

@@ -55,7 +55,7 @@ TEST_F(DataDirectoryTest, IsOfOneProcessAtATime) {
   ASSERT_TRUE(first.ok());
   const auto second = Open();
   EXPECT_TRUE(absl::IsFailedPrecondition(second.status()));
-  EXPECT_NE(second.status().message().find("another process uses"), absl::string_view::npos);
+  EXPECT_NE(second.status().message().find("another process is using"), absl::string_view::npos);
 }
 
 TEST_F(DataDirectoryTest, RefusesWhatIsNotItsOwn) {
@@ -65,13 +65,13 @@ TEST_F(DataDirectoryTest, RefusesWhatIsNotItsOwn) {
     absl::StatusCode want;
     std::string_view says;
   } kRows[] = {
-      {"Consul's", "raft.db", "", absl::StatusCode::kFailedPrecondition, "Raft log of Consul"},
+      {"Consul's", "raft.db", "", absl::StatusCode::kFailedPrecondition, "Consul Raft log"},
       {"a newer version's", "server.json", R"({"format": 2, "raft_id": "1"})",
-       absl::StatusCode::kFailedPrecondition, "from a newer version"},
+       absl::StatusCode::kFailedPrecondition, "written by a newer version"},
       {"another node's", "server.json",
        R"({"format": 1, "raft_id": "1", "cluster_id": "c", "node_id": "node-2"})",
-       absl::StatusCode::kFailedPrecondition, "it seems to be a copy"},
-      {"damaged", "server.json", "{", absl::StatusCode::kDataLoss, "no JSON object"},
+       absl::StatusCode::kFailedPrecondition, "it appears to be a copy"},
+      {"damaged", "server.json", "{", absl::StatusCode::kDataLoss, "not a JSON object"},
       {"without an id", "server.json", R"({"format": 1})", absl::StatusCode::kDataLoss,
        "has no raft_id"},
       {"a log of nobody", "log/metadata1", "x", absl::StatusCode::kDataLoss, "no server.json"},

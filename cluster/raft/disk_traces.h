@@ -10,7 +10,7 @@
 namespace pharos::cluster {
 
 // As it is called where what does not work is listed (base/trouble.h).
-inline constexpr char kDiskTakesNothing[] = "The disk takes no more of the Raft log";
+inline constexpr char kDiskTakesNothing[] = "Cannot write the Raft log to disk";
 
 class DiskTraces {
  public:

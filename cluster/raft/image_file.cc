@@ -59,13 +59,13 @@ bool IsImageFile(Octets file) {
 
 absl::Status ReadImageFile(Octets file, const std::function<absl::Status(std::string_view)>& take) {
   if (!IsImageFile(file)) {
-    return absl::FailedPreconditionError("this is no catalog image of Pharos");
+    return absl::FailedPreconditionError("not a Pharos catalog snapshot");
   }
   const uint32_t version = LoadU32(&file[kMagic.size()]);
   if (version != kImageVersion) {
     return absl::FailedPreconditionError(
-        absl::StrFormat("the catalog image has format version %d; this version of Pharos reads up "
-                        "to %d: upgrade it",
+        absl::StrFormat("the catalog snapshot has format version %d; this version of Pharos reads "
+                        "up to %d: upgrade Pharos",
                         version, kImageVersion));
   }
   size_t offset = kHeaderOctets;
@@ -76,28 +76,28 @@ absl::Status ReadImageFile(Octets file, const std::function<absl::Status(std::st
     offset += kBlockHeaderOctets;
     if (octets == kEnd) {
       if (check != count) {
-        return absl::DataLossError(
-            absl::StrFormat("the catalog image has %d blocks; its end says %d", count, check));
+        return absl::DataLossError(absl::StrFormat(
+            "the catalog snapshot has %d blocks, but its trailer declares %d", count, check));
       }
       if (file.size() - offset >= kAlignment) {
-        return absl::DataLossError("the catalog image has something behind its end");
+        return absl::DataLossError("the catalog snapshot has trailing data");
       }
       return absl::OkStatus();
     }
     if (octets > kImageBlockOctetsMax || octets > file.size() - offset) {
       return absl::DataLossError(absl::StrFormat(
-          "block %d of the catalog image is cut short or its length is damaged", count));
+          "block %d of the catalog snapshot is truncated or has an invalid length", count));
     }
     const std::string_view block = AsText(file.subspan(offset, octets));
     if (Crc(block) != check) {
-      return absl::DataLossError(absl::StrFormat(
-          "block %d of the catalog image is damaged: its checksum is wrong", count));
+      return absl::DataLossError(
+          absl::StrFormat("block %d of the catalog snapshot is damaged: checksum mismatch", count));
     }
     RETURN_IF_ERROR(take(block));
     offset += octets;
     ++count;
   }
-  return absl::DataLossError("the catalog image is cut short");
+  return absl::DataLossError("the catalog snapshot is truncated");
 }
 
 }  // namespace pharos::cluster

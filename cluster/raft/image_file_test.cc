@@ -58,9 +58,9 @@ TEST(ImageFile, ANewerVersionIsToldApartFromDamage) {
   std::vector<std::string> read;
   const absl::Status status = Read(file, read);
   EXPECT_TRUE(absl::IsFailedPrecondition(status));
-  EXPECT_EQ(
-      std::string(status.message()),
-      "the catalog image has format version 2; this version of Pharos reads up to 1: upgrade it");
+  EXPECT_EQ(std::string(status.message()),
+            "the catalog snapshot has format version 2; this version of Pharos reads up to 1: "
+            "upgrade Pharos");
 }
 
 }  // namespace

@@ -104,12 +104,12 @@ std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
     }
   }
   if (expected == 0) {
-    return absl::StrFormat("no cluster has begun: bootstrap_expect is not set on %s%s", names,
-                           differing);
+    return absl::StrFormat("the cluster is not bootstrapped: bootstrap_expect is not set on %s%s",
+                           names, differing);
   }
   if (found >= expected) return {};
   return absl::StrFormat(
-      "no cluster has begun: bootstrap_expect = %d servers are waited for, and found are %s%s",
+      "the cluster is not bootstrapped: waiting for bootstrap_expect = %d servers, found %s%s",
       expected, names, differing);
 }
 

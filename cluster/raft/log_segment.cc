@@ -113,11 +113,11 @@ absl::Status CheckOpenSegments(const std::string& directory) {
     const SegmentState state = InspectSegment(AsOctets(octets));
     if (!cut.empty() && state.has_entries) {
       return absl::DataLossError(
-          absl::StrFormat("the end of %s cannot be read, and entries follow in %s", cut, name));
+          absl::StrFormat("the end of %s is unreadable, but more entries follow in %s", cut, name));
     }
     if (state.end == SegmentState::End::kDamaged) {
       return absl::DataLossError(absl::StrFormat(
-          "%s cannot be read at octet %d, and entries follow", name, state.end_octets));
+          "%s is unreadable at byte %d, but more entries follow", name, state.end_octets));
     }
     if (state.end == SegmentState::End::kCut) cut = name;
   }
@@ -137,8 +137,7 @@ absl::Status CheckMetadata(const std::string& directory) {
         version != 0 && version % 2 == number % 2) {
       continue;
     }
-    return absl::DataLossError(
-        absl::StrFormat("%s does not say what this server has voted for", path));
+    return absl::DataLossError(absl::StrFormat("%s does not record this server's vote", path));
   }
   return absl::OkStatus();
 }
@@ -157,7 +156,7 @@ absl::Status UndoTruncation(const std::string& directory) {
   for (auto& [first, by_last] : segments) {
     while (by_last.size() > 1) {
       const std::filesystem::path& shorter = by_last.begin()->second;
-      PHAROS_LOG(kWarn, "agent.raft", "%s is left of a change that a crash cut short: removed",
+      PHAROS_LOG(kWarn, "agent.raft", "Removed %s, left over from a change interrupted by a crash",
                  shorter.string());
       if (!std::filesystem::remove(shorter, error)) {
         return absl::InternalError(

@@ -93,10 +93,10 @@ TEST(LogSegment, LooksAtTheOpenSegmentsOfALogInTheirOrder) {
   EXPECT_TRUE(CheckOpenSegments(folder).ok()) << "one large append grows a segment";
   write("open-12", Segment());
   EXPECT_EQ(CheckOpenSegments(folder).message(),
-            "the end of open-10 cannot be read, and entries follow in open-12");
+            "the end of open-10 is unreadable, but more entries follow in open-12");
   write("open-9", Damaged(kSecond));
   EXPECT_EQ(CheckOpenSegments(folder),
-            absl::DataLossError("open-9 cannot be read at octet 200, and entries follow"));
+            absl::DataLossError("open-9 is unreadable at byte 200, but more entries follow"));
   std::filesystem::remove_all(folder);
 }
 

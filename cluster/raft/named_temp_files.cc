@@ -65,7 +65,8 @@ int __wrap_UvOsOpen(const char* path, int flags, int mode, uv_file* file) {
   static std::atomic<uint64_t> count{0};
   const uint64_t number = count.fetch_add(1);
   if (number == 0) {
-    PHAROS_LOG(kInfo, "agent.raft", "Snapshots are written to files with names: path=%s", path);
+    PHAROS_LOG(kInfo, "agent.raft", "Writing snapshots through named temporary files: path=%s",
+               path);
   }
   const std::string named = absl::StrCat(path, "/", kPrefix, "snapshot-", getpid(), "-", number);
   const int write_flags = (flags & ~O_TMPFILE) | O_CREAT | O_TRUNC;

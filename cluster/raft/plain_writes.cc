@@ -37,8 +37,8 @@ PlainContext* PlainContextOf(aio_context_t context) {
 void LogPlainWrites(std::string_view why) {
   static std::atomic<bool> logged{false};
   if (logged.exchange(true)) return;
-  PHAROS_LOG(kInfo, "agent.raft", "The Raft log is written with write and fdatasync, not AIO: %s",
-             why);
+  PHAROS_LOG(kInfo, "agent.raft",
+             "Writing the Raft log with write and fdatasync instead of AIO: %s", why);
 }
 
 // Bytes written, or a negative errno.

@@ -34,7 +34,7 @@ constexpr uint64_t kHandOverMs = 10'000;
 constexpr uint32_t kRoomKilobytes = 8192;
 // Each attempt at a snapshot ends a segment of the log.
 constexpr uint64_t kSnapshotRetryMs = 10'000;
-constexpr char kSnapshotFails[] = "No snapshot can be written, so the Raft log keeps growing";
+constexpr char kSnapshotFails[] = "Cannot write a snapshot, so the Raft log keeps growing";
 // How often libraft may take a snapshot of its own accord; ours is the choice when.
 constexpr unsigned kNeverTakeSnapshot = 1U << 30;
 
@@ -44,19 +44,19 @@ absl::Status StatusOf(int code, const char* message) {
   const std::string text = message == nullptr || *message == '\0' ? raft_strerror(code) : message;
   switch (code) {
     case RAFT_NOTLEADER:
-      return absl::FailedPreconditionError("this server does not lead");
+      return absl::FailedPreconditionError("this server is not the leader");
     case RAFT_LEADERSHIPLOST:
     case RAFT_SHUTDOWN:
     case RAFT_CANCELED:
       return absl::AbortedError(
-          "the leader changed before the outcome was known; the change may or may not come to be");
+          "the leader changed before the outcome was known; the change may or may not be applied");
     case RAFT_CANTCHANGE:
-      return absl::FailedPreconditionError("a change of the servers is under way already");
+      return absl::FailedPreconditionError("a membership change is already in progress");
     case RAFT_CANTBOOTSTRAP:
-      return absl::FailedPreconditionError("there is a cluster already");
+      return absl::FailedPreconditionError("the cluster is already bootstrapped");
     case RAFT_NOSPACE:
       return absl::ResourceExhaustedError(
-          "the disks of a majority of the servers are full; nothing was changed");
+          "a majority of the servers have full disks; nothing was changed");
     case RAFT_CORRUPT:
     case RAFT_MALFORMED:
       return absl::DataLossError(text);
@@ -260,8 +260,8 @@ struct RaftEngine::Impl {
   // libraft goes on when the disk refuses something, with a log that is not the one on the disk.
   void CheckWritten(int code) {
     if (code == 0 || closing) return;
-    engine.host_.OnFatal(absl::StrFormat("the disk of the Raft log failed: %s: %s",
-                                         raft_strerror(code), io->errmsg));
+    engine.host_.OnFatal(
+        absl::StrFormat("disk failure in the Raft log: %s: %s", raft_strerror(code), io->errmsg));
   }
 
   // Always takes the message: libraft leaves the rest of a step undone when it cannot be sent. As
@@ -549,7 +549,7 @@ struct RaftEngine::Impl {
           // libraft would free what it has not set yet, where it should free its request alone.
           if (status != 0) {
             raft_free(of->request->data);
-            PHAROS_LOG(kError, "agent.raft", "A snapshot cannot be read: %s", impl.Cause(status));
+            PHAROS_LOG(kError, "agent.raft", "Cannot read a snapshot: %s", impl.Cause(status));
             ++impl.engine.counters_.snapshots_unreadable;
             return;
           }
@@ -608,7 +608,7 @@ struct RaftEngine::Impl {
     // meanwhile, but believes that it has.
     if (!closing && !raft.snapshot.installing && raft_last_index(&raft) != last_stored) {
       engine.host_.OnFatal(
-          absl::StrFormat("the Raft log should end at entry %d, but what was written ends at %d",
+          absl::StrFormat("the Raft log should end at entry %d, but the stored log ends at %d",
                           raft_last_index(&raft), last_stored));
     }
   }
@@ -702,15 +702,15 @@ struct RaftEngine::Impl {
     if (next == 0) return;
     handed_over_ms = now;
     PHAROS_LOG(kWarn, "agent.raft",
-               "The disk of this leader is full: a server that has room takes over");
+               "The leader's disk is full: transferring leadership to a server with free space");
     const absl::Status begun = engine.Transfer(next, [](const absl::Status& status) {
       if (!status.ok()) {
-        PHAROS_LOG(kWarn, "agent.raft", "The lead was not taken over: %s",
+        PHAROS_LOG(kWarn, "agent.raft", "Leadership transfer failed: %s",
                    std::string(status.message()));
       }
     });
     if (!begun.ok()) {
-      PHAROS_LOG(kWarn, "agent.raft", "The lead cannot be handed over: %s",
+      PHAROS_LOG(kWarn, "agent.raft", "Cannot start a leadership transfer: %s",
                  std::string(begun.message()));
     }
   }
@@ -767,7 +767,7 @@ RaftEngine::RaftEngine(const RaftEngineOptions& options, RaftDisk& disk, RaftEng
   struct raft& raft = impl_->raft;
   if (raft_init(&raft, impl_->io, &impl_->fsm, options_.id, options_.address.c_str()) != 0) {
     host_.OnFatal(absl::StrFormat(
-        "cannot open the Raft log: %s. Check that data_dir is writable and has room",
+        "cannot open the Raft log: %s. Check that data_dir is writable and has free space",
         raft_errmsg(&raft)));
   }
   impl_->initialized = true;
@@ -958,7 +958,7 @@ absl::Status RaftEngine::Remove(uint64_t id, Done done) {
 
 absl::Status RaftEngine::Transfer(uint64_t id, Done done) {
   if (transfer_done_ != nullptr) {
-    return absl::FailedPreconditionError("leadership is being transferred already");
+    return absl::FailedPreconditionError("a leadership transfer is already in progress");
   }
   impl_->transfer = {};
   impl_->transfer.data = this;
@@ -966,11 +966,11 @@ absl::Status RaftEngine::Transfer(uint64_t id, Done done) {
       raft_transfer(&impl_->raft, &impl_->transfer, id, [](struct raft_transfer* request) {
         auto& engine = *static_cast<RaftEngine*>(request->data);
         const std::unique_ptr<Done> finished = std::move(engine.transfer_done_);
-        (*finished)(engine.is_leader() ? absl::UnavailableError("nobody took the leadership over")
+        (*finished)(engine.is_leader() ? absl::UnavailableError("no server took over leadership")
                                        : absl::OkStatus());
       });
   if (code == RAFT_NOTFOUND) {
-    return absl::FailedPreconditionError("there is no other voting server to lead");
+    return absl::FailedPreconditionError("there is no other voter to transfer leadership to");
   }
   if (code != 0) return StatusOf(code, raft_errmsg(&impl_->raft));
   transfer_done_ = std::make_unique<Done>(std::move(done));

@@ -813,7 +813,7 @@ TEST(RaftEngineDeathTest, StopsWhenASnapshotOfTheLeaderCannotBeStored) {
   follower.engine().Receive(1, Append(leader.engine().term(), 0, 0, {}));
   Server::fails = true;
   EXPECT_DEATH(follower.engine().ReceiveSnapshot(1, leader.snapshots[0].info, RaftBuffer(64)),
-               "fatal: the disk of the Raft log failed");
+               "fatal: disk failure in the Raft log");
   Server::fails = false;
 }
 
@@ -825,7 +825,7 @@ TEST(RaftEngineDeathTest, StopsWhenTheLogIsNotTheOneOnTheDisk) {
   server.engine().Receive(2, Append(2, 1, 1, {2}));
   server.engine().Receive(3, Append(3, 1, 1, {3}));
   EXPECT_DEATH(server.engine().Receive(2, Append(4, 1, 1, {2, 4})),
-               "fatal: (the disk of the Raft log failed|the Raft log should end at entry 3)");
+               "fatal: (disk failure in the Raft log|the Raft log should end at entry 3)");
   server.WriteAll();
 }
 
@@ -835,7 +835,7 @@ TEST(RaftEngineDeathTest, StopsWhenTheDiskRefuses) {
   ASSERT_TRUE(server.engine().Start().ok());
   peer::v1::Raft vote = RequestVote(7, 1, 1);
   Server::fails = true;
-  EXPECT_DEATH(server.engine().Receive(3, vote), "fatal: the disk of the Raft log failed");
+  EXPECT_DEATH(server.engine().Receive(3, vote), "fatal: disk failure in the Raft log");
   Server::fails = false;
 }
 

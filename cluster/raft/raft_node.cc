@@ -34,7 +34,8 @@ constexpr size_t kRoundsMax = 8;
 absl::Status NoLeader() { return absl::UnavailableError("No cluster leader"); }
 absl::Status OutcomeUnknown() {
   return absl::UnknownError(
-      "the leader was lost before the outcome was known; the change may or may not have been made");
+      "the leader was lost before the outcome was known; the change may or may not have been "
+      "applied");
 }
 absl::Status Stopping() {
   return absl::UnavailableError("the agent is stopping; nothing was changed");
@@ -273,15 +274,15 @@ void RaftNode::Propose(Proposal proposal, bool from_peer) {
   if (closing_) return proposal.done(Stopping());
   // A command that another server forwards has been parsed, but may be of a newer version.
   if (!proposal.entry && !IsKnown(proposal.command)) {
-    return proposal.done(absl::FailedPreconditionError(absl::StrFormat(
-        "Server \"%s\" does not know this kind of change. Upgrade all servers first; nothing was "
-        "changed",
-        options_.self.name())));
+    return proposal.done(absl::FailedPreconditionError(
+        absl::StrFormat("Server \"%s\" does not support this type of change. Upgrade all servers "
+                        "first; nothing was changed",
+                        options_.self.name())));
   }
   if (proposals_.size() >= kProposalsMax) {
     ++counters_.refused;
-    return proposal.done(absl::ResourceExhaustedError(
-        "too many changes are waiting; nothing was changed, try again"));
+    return proposal.done(
+        absl::ResourceExhaustedError("too many pending changes; nothing was changed, try again"));
   }
   proposals_.push_back(
       {.proposal = std::move(proposal), .deadline_ms = HoldDeadline(), .from_peer = from_peer});
@@ -557,7 +558,7 @@ void RaftNode::Read(ReadMode mode, ReadDone done) {
   if (closing_) return done(Stopping());
   if (mode == ReadMode::kStale) return done(absl::OkStatus());
   if (reads_.size() + asked_reads_.size() >= kReadsMax) {
-    return done(absl::ResourceExhaustedError("too many reads are waiting; try again"));
+    return done(absl::ResourceExhaustedError("too many pending reads; try again"));
   }
   reads_.push_back({.mode = mode,
                     .deadline_ms = HoldDeadline(),
@@ -631,7 +632,7 @@ void RaftNode::OnReadIndex(uint64_t from, const peer::v1::ReadIndexRequest& requ
   };
   if (!engine_.is_leader()) return answer(NoLeader());
   if (reads_.size() >= kReadsMax) {
-    return answer(absl::ResourceExhaustedError("too many reads are waiting; try again"));
+    return answer(absl::ResourceExhaustedError("too many pending reads; try again"));
   }
   reads_.push_back({.mode = request.consistent() ? ReadMode::kConsistent : ReadMode::kDefault,
                     .deadline_ms = HoldDeadline(),
@@ -828,14 +829,14 @@ void RaftNode::NoticeLostEntries(uint64_t from, const peer::v1::AppendEntriesRes
   });
   const bool handed =
       next != servers.end() && engine_.Transfer(next->id, [](const absl::Status&) {}).ok();
-  PHAROS_LOG(
-      kError, "agent.server",
-      "A server has lost entries that it had, as with an older disk: server=%s had=%d has=%d. "
-      "%s",
-      FindServer(from).value_or(peer::v1::Server()).name(), acknowledged, result.last_log_index(),
-      handed ? "The lead is handed over, and the next leader sends them"
-             : "Only the leader may have them: save a snapshot from it with -stale before it "
-               "restarts");
+  PHAROS_LOG(kError, "agent.server",
+             "A server has lost entries that it had acknowledged, possibly because its disk was "
+             "rolled back: server=%s had=%d has=%d. %s",
+             FindServer(from).value_or(peer::v1::Server()).name(), acknowledged,
+             result.last_log_index(),
+             handed ? "Transferring leadership so that the next leader resends them"
+                    : "The leader may have the only copy: save a snapshot from it with -stale "
+                      "before it restarts");
 }
 
 bool RaftNode::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info,
@@ -1133,7 +1134,7 @@ void RaftNode::RunAutopilot() {
   const auto done = [wait_for_room, name = server.name()](const absl::Status& status) {
     wait_for_room(status);
     if (!status.ok()) {
-      PHAROS_LOG(kWarn, "agent.server", "a change of the servers failed: server=%s: %s", name,
+      PHAROS_LOG(kWarn, "agent.server", "membership change failed: server=%s: %s", name,
                  std::string(status.message()));
     }
   };
@@ -1143,7 +1144,7 @@ void RaftNode::RunAutopilot() {
       started = engine_.Add(change->id, EncodeServerAddress(server), done);
       break;
     case MembershipChange::Kind::kFollow:
-      what = "server begins to follow";
+      what = "starting replication to server";
       started = engine_.Assign(change->id, RaftRole::kStandby, done);
       break;
     case MembershipChange::Kind::kVote:
@@ -1193,8 +1194,9 @@ void RaftNode::DoChange(const peer::v1::MembershipRequest& request, const ReadDo
       }
       // It would count at once and never be committed, nor be undone by that server's return.
       if (!HasMajorityWithout(request.remove())) {
-        return done(absl::FailedPreconditionError(
-            "without that server no majority of the voters answers; remove the dead ones first"));
+        return done(
+            absl::FailedPreconditionError("removing that server would leave no quorum of reachable "
+                                          "voters; remove the dead servers first"));
       }
       // It stays known: the answer may be for itself.
       members_.insert(request.remove());
@@ -1205,7 +1207,8 @@ void RaftNode::DoChange(const peer::v1::MembershipRequest& request, const ReadDo
       started = engine_.Transfer(request.transfer_to(), done);
       break;
     case peer::v1::MembershipRequest::CHANGE_NOT_SET:
-      started = absl::UnimplementedError("a change of the servers that this version does not know");
+      started =
+          absl::UnimplementedError("this version does not support the requested membership change");
       break;
   }
   if (!started.ok()) done(started);

@@ -55,7 +55,7 @@ absl::StatusOr<std::string> RecoverAlone(const std::string& data_dir, const std:
   loop.Stop();
   engine.reset();
   RETURN_IF_ERROR(recovered);
-  return absl::StrFormat("%s is the only server of its cluster now",
+  return absl::StrFormat("%s is now the only server in its cluster",
                          self.name().empty() ? "This server" : self.name());
 }
 

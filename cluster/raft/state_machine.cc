@@ -23,9 +23,8 @@ constexpr size_t kEntryAlignment = 8;
 constexpr size_t kRestoreOctetsMax = size_t{2} << 30;
 
 constexpr char kUpgrade[] =
-    "the log holds a change at index %d that this version of Pharos does not know; it was made by "
-    "a "
-    "newer one. Upgrade this server";
+    "the log entry at index %d was written by a newer version of Pharos and cannot be applied. "
+    "Upgrade this server";
 
 bool HasSecrets(const catalog::v1::Command& command) {
   return command.has_acl() || std::any_of(command.batch().commands().begin(),
@@ -78,7 +77,7 @@ uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry) {
 // entry. Each command gets what a proposal gets today: free text is repaired, and a command with an
 // invalid identifier changes nothing. The result depends on the bytes alone, so all agents agree.
 absl::StatusOr<log::v1::Entry> DecodeWithInvalidText(std::string_view bytes) {
-  absl::Status damaged = absl::DataLossError("an entry of the log cannot be read");
+  absl::Status damaged = absl::DataLossError("a log entry cannot be read");
   log::v1::Entry entry;
   if (!registry::MergeWithInvalidText(bytes, entry)) return damaged;
   for (catalog::v1::Command& command : *entry.mutable_commands()) {
@@ -109,8 +108,8 @@ uint32_t LogVersionOf(const catalog::v1::Command& command) { return HasSecrets(c
 absl::Status CheckReads(const peer::v1::Server& server, uint32_t log_version) {
   if (log_version <= 1 || server.log_version() >= log_version) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrFormat(
-      "Server \"%s\" runs a version of Pharos that could not read this change, or has not been "
-      "heard of yet. Upgrade all servers first; nothing was changed",
+      "Server \"%s\" runs a version of Pharos that cannot read this change, or has not reported "
+      "its version yet. Upgrade all servers first; nothing was changed",
       server.name()));
 }
 
@@ -135,19 +134,19 @@ std::string EncodeEntry(const log::v1::Entry& entry) {
 }
 
 absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired) {
-  if (octets.size() < kEntryHeaderOctets) return absl::DataLossError("an entry is cut short");
+  if (octets.size() < kEntryHeaderOctets) return absl::DataLossError("a log entry is truncated");
   const uint32_t magic = LoadU32(octets.data());
   if (magic != kEntryMagic) {
     if ((magic & 0xffff0000) != kEntryFamily) {
-      return absl::DataLossError("an entry of the log is none of Pharos");
+      return absl::DataLossError("a log entry was not written by Pharos");
     }
     return absl::FailedPreconditionError(absl::StrFormat(
-        "an entry of the log has form %d; this version of Pharos knows form 1. Upgrade this server",
+        "a log entry has format %d; this version of Pharos supports format 1. Upgrade this server",
         magic & 0xffff));
   }
   const uint32_t size = LoadU32(octets.data() + 4);
   if (size > octets.size() - kEntryHeaderOctets) {
-    return absl::DataLossError("an entry of the log is shorter than it says");
+    return absl::DataLossError("a log entry is shorter than its declared length");
   }
   log::v1::Entry entry;
   const std::string_view bytes(reinterpret_cast<const char*>(octets.data()) + kEntryHeaderOctets,
@@ -188,7 +187,7 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
 
 absl::Status StateMachine::SetAutopilot(uint64_t index, const log::v1::SetAutopilot& change) {
   if (change.check() && change.check_index() != autopilot_.modify_index()) {
-    return absl::AbortedError("the configuration of autopilot was changed meanwhile");
+    return absl::AbortedError("the autopilot configuration was changed concurrently");
   }
   const uint64_t created = autopilot_.create_index() == 0 ? index : autopilot_.create_index();
   autopilot_ = change.autopilot();
@@ -202,13 +201,13 @@ absl::Status StateMachine::TakePart(uint64_t index, const log::v1::RestorePart& 
   const bool fits =
       part.number() == restore_.size() && (restore_.empty() || restore_.front().id() == part.id());
   if (!fits) {
-    return absl::AbortedError("another restoration began meanwhile; this one was given up");
+    return absl::AbortedError("this restore was aborted because another one started");
   }
   size_t octets = part.data().size();
   for (const log::v1::RestorePart& each : restore_) octets += each.data().size();
   if (octets > kRestoreOctetsMax) {
     restore_.clear();
-    return absl::AbortedError("the catalog to be restored is too large");
+    return absl::AbortedError("the catalog is too large to restore");
   }
   restore_.push_back(part);
   if (!part.last()) return absl::OkStatus();
@@ -292,7 +291,7 @@ absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(Octets image, uint64_
     if (!std::exchange(first, false)) return reader.Add(block);
     return read.info.ParseFromArray(block.data(), static_cast<int>(block.size()))
                ? absl::OkStatus()
-               : absl::DataLossError("the beginning of the catalog image cannot be read");
+               : absl::DataLossError("the header of the catalog snapshot cannot be read");
   }));
   ASSIGN_OR_RETURN(read.catalog, reader.Finish());
   read.header = reader.header();
@@ -301,11 +300,12 @@ absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(Octets image, uint64_
 }
 
 absl::Status StateMachine::Restore(Octets image, const std::string& datacenter) {
-  if (!IsImageFile(image)) return absl::DataLossError("its snapshot is no catalog image");
+  if (!IsImageFile(image))
+    return absl::DataLossError("its snapshot is not a Pharos catalog snapshot");
   ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX));
   if (!datacenter.empty() && !absl::EqualsIgnoreCase(read.header.datacenter(), datacenter)) {
     return absl::FailedPreconditionError(
-        absl::StrFormat("it is the catalog of datacenter \"%s\"; expected \"%s\"",
+        absl::StrFormat("it contains the catalog of datacenter \"%s\"; expected \"%s\"",
                         read.header.datacenter(), datacenter));
   }
   cluster_id_ = read.info.cluster_id();

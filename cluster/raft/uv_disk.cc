@@ -44,7 +44,7 @@ class UvRaftDisk : public RaftDisk {
     };
     if (const int code = raft_uv_init(&io_, loop, directory.c_str(), &transport_); code != 0) {
       return absl::InternalError(
-          absl::StrFormat("cannot keep the Raft log in %s: %s", directory,
+          absl::StrFormat("cannot store the Raft log in %s: %s", directory,
                           io_.errmsg[0] != '\0' ? io_.errmsg : raft_strerror(code)));
     }
     opened_ = true;
@@ -88,7 +88,7 @@ class UvRaftDisk : public RaftDisk {
       case DiskTraces::Verdict::kRetried:
         full_.fetch_add(1, std::memory_order_relaxed);
         ReportTrouble("agent.raft", kDiskTakesNothing,
-                      absl::UnavailableError(absl::StrFormat("%s is full or fails: %s: %s",
+                      absl::UnavailableError(absl::StrFormat("%s is full or failing: %s: %s",
                                                              directory_, message, Cause())));
     }
   }

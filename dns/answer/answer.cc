@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::string_view kAnyDatacenter = "any";
 constexpr std::string_view kStaleThereText =
-    "the datacenter is not reached: this is what was last known of it";
+    "the datacenter is unreachable: serving its last known data";
 
 }  // namespace
 
@@ -46,7 +46,7 @@ Handled Answerer::Answer() {
     if (whole && config_.transfer != nullptr) {
       return {.outcome = Outcome::kTransfer, .reply_octets = 0, .needed = {}};
     }
-    return Refuse(Rcode::kRefused, {InfoCode::kNotSupported, "the zone is not transferred"});
+    return Refuse(Rcode::kRefused, {InfoCode::kNotSupported, "zone transfer not offered"});
   }
   if (context_.rights != nullptr && (question_.form == NameForm::kPreparedQuery ||
                                      context_.freshness == registry::Freshness::kAbsent)) {
@@ -59,7 +59,7 @@ Handled Answerer::Answer() {
   }
   if (context_.freshness == registry::Freshness::kExpired) {
     return Refuse(Rcode::kServFail,
-                  {InfoCode::kNoReachableAuthority, "no server was reached for too long"});
+                  {InfoCode::kNoReachableAuthority, "servers unreachable for too long"});
   }
   return AnswerZone();
 }
@@ -129,8 +129,7 @@ std::optional<Handled> Answerer::AnswerByRights() {
   if (!secret.empty() && rights.access.Resolve(*whole, secret, rights.clock.Now()).ok()) {
     return std::nullopt;
   }
-  return Refuse(Rcode::kServFail,
-                {InfoCode::kProhibited, "the agent's token for questions does not exist"});
+  return Refuse(Rcode::kServFail, {InfoCode::kProhibited, "the agent's DNS token does not exist"});
 }
 
 std::shared_ptr<const acl::Authorizer> Answerer::ViewerElsewhere(
@@ -273,7 +272,7 @@ Handled Answerer::AnswerOtherDatacenter() {
   const bool may_ask = context_.freshness == registry::Freshness::kFresh;
   if (may_ask && context_.others->catalogs.complete) return Negative(Rcode::kNxDomain);
   return Refuse(Rcode::kServFail,
-                {InfoCode::kNoReachableAuthority, "no server can be asked about datacenters"});
+                {InfoCode::kNoReachableAuthority, "no server available to list datacenters"});
 }
 
 Handled Answerer::AnswerAnyDatacenter() {
@@ -302,12 +301,13 @@ Handled Answerer::AnswerAnyDatacenter() {
     }
     Handled answered = AnswerFrom(name, *known, nullptr);
     if (answered.outcome == Outcome::kElsewhere) continue;
-    if (explains()) Tell("datacenter", "answered by the nearest that has any, \"" + name + "\"");
+    if (explains())
+      Tell("datacenter", "answered by the nearest datacenter with a match, \"" + name + "\"");
     return answered;
   }
   if (all_known) return Negative(Rcode::kNxDomain);
   return Refuse(Rcode::kServFail,
-                {InfoCode::kNoReachableAuthority, "a datacenter that may have any is cut off"});
+                {InfoCode::kNoReachableAuthority, "a candidate datacenter is unreachable"});
 }
 
 std::optional<Handled> Answerer::LookForPart() {
@@ -315,11 +315,11 @@ std::optional<Handled> Answerer::LookForPart() {
   if (!Lacks(part)) {
     if (part_freshness_ != registry::Freshness::kExpired) return std::nullopt;
     return Refuse(Rcode::kServFail,
-                  {InfoCode::kNoReachableAuthority, "nobody could be asked for too long"});
+                  {InfoCode::kNoReachableAuthority, "data expired; no server reachable"});
   }
   if (!IsUnavailable(config_.datacenter, part)) return NeedsPart();
   return Refuse(Rcode::kServFail,
-                {InfoCode::kNoReachableAuthority, "the datacenter cannot be reached"});
+                {InfoCode::kNoReachableAuthority, "the datacenter is unreachable"});
 }
 
 Handled Answerer::AnswerZone() {
@@ -373,7 +373,7 @@ bool Answerer::KnowsDatacenter() const {
 // recursors. Without them we stand for the whole reverse tree, as nobody else can be asked.
 Handled Answerer::AnswerReverse() {
   if (query_.qtype == RrType::kAxfr || query_.qtype == RrType::kIxfr) {
-    return Refuse(Rcode::kRefused, {InfoCode::kNotSupported, "reverse zones are not transferred"});
+    return Refuse(Rcode::kRefused, {InfoCode::kNotSupported, "reverse zone transfer unsupported"});
   }
   const auto may_forward = [this] {
     return context_.may_resolve && config_.CanForward(query_.qname);

@@ -105,7 +105,7 @@ std::optional<registry::Freshness> UsePart(const AnswerContext& context,
 
 // The extended error of answers from a stale copy of this datacenter's catalog.
 inline constexpr ExtendedError kStaleCatalog = {
-    InfoCode::kStaleAnswer, "the catalog is stale: no server with a leader is reached"};
+    InfoCode::kStaleAnswer, "the catalog is stale: no server with a leader reachable"};
 
 enum class Outcome : uint8_t {
   kReply,      // The reply is written.

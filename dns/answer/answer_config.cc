@@ -38,10 +38,10 @@ absl::StatusOr<Zone> Zone::Make(std::string_view domain, std::string_view datace
   const auto longest =
       Name::FromText(absl::StrFormat("%s.addr.%s.%s", std::string(32, 'f'), datacenter, lower));
   if (!name || name->is_root() || !longest) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "\"%s\" cannot be served as a domain; expected a domain name such as \"consul.\" that "
-        "leaves room for names below it",
-        domain));
+    return absl::InvalidArgumentError(
+        absl::StrFormat("\"%s\" cannot be served as a domain; expected a domain name such as "
+                        "\"consul.\" that is short enough to have subdomains",
+                        domain));
   }
   Zone zone;
   zone.name = *name;

@@ -95,7 +95,8 @@ std::optional<Handled> Answerer::FailOver() {
       const bool believed =
           home->freshness == registry::Freshness::kFresh || IsStale(home->freshness);
       if (!believed || registry::SelectInstances(home->snapshot, selection).empty()) continue;
-      if (explains()) Tell("failover", "answered by the datacenter \"" + name + "\", this one");
+      if (explains())
+        Tell("failover", "answered by datacenter \"" + name + "\" (the local datacenter)");
       AnswerContext here = *home;
       here.query_snapshot = &snapshot_;
       return Answerer(query_, here, reply_).Answer();
@@ -111,7 +112,7 @@ std::optional<Handled> Answerer::FailOver() {
     const std::vector<const Instance*> instances =
         registry::SelectInstances(*known->snapshot, selection);
     if (instances.empty()) continue;
-    if (explains()) Tell("failover", "answered by the datacenter \"" + name + "\"");
+    if (explains()) Tell("failover", "answered by datacenter \"" + name + "\"");
     return AnswerFrom(name, *known, &snapshot_);
   }
   return std::nullopt;

@@ -23,33 +23,33 @@ constexpr size_t kInstancesExplained = 64;
 std::string_view FormText(NameForm form) {
   switch (form) {
     case NameForm::kOutside:
-      return "a name outside our zones";
+      return "an external name";
     case NameForm::kReverse:
-      return "a reverse name";
+      return "a reverse lookup";
     case NameForm::kApex:
-      return "the zone itself";
+      return "the zone apex";
     case NameForm::kNameServer:
-      return "the name server that the SOA record names";
+      return "the name server listed in the SOA record";
     case NameForm::kEmptyNonTerminal:
-      return "a name that only has names below it";
+      return "an empty non-terminal (it has only subdomains)";
     case NameForm::kNode:
-      return "a node";
+      return "a node lookup";
     case NameForm::kTag:
-      return "a tag, above SRV names";
+      return "a tag label, the parent of SRV names";
     case NameForm::kService:
-      return "a service";
+      return "a service lookup";
     case NameForm::kConnect:
-      return "the proxies of a service in a mesh";
+      return "a lookup of a service's mesh proxies";
     case NameForm::kIngress:
-      return "the ingress gateways of a service";
+      return "a lookup of a service's ingress gateways";
     case NameForm::kPreparedQuery:
-      return "a prepared query";
+      return "a prepared query lookup";
     case NameForm::kAddress:
-      return "an address spelled in hexadecimal digits";
+      return "a hex-encoded address";
     case NameForm::kNone:
       break;
   }
-  return "a name in our zone that has none of its forms";
+  return "in this agent's zone, but matches no lookup format";
 }
 
 std::string RcodeText(Rcode rcode) {
@@ -62,7 +62,7 @@ std::string WhyText(const ExtendedError& why) {
   if (!why.text.empty()) return std::string(why.text);
   if (why.code == InfoCode::kNotReady) return "this agent has no catalog yet";
   if (why.code == InfoCode::kNotAuthoritative) {
-    return "the name is in no zone of ours, and there are no recursors for it";
+    return "the name is outside this agent's zones, and no recursor is configured for it";
   }
   return absl::StrFormat("extended error %d", static_cast<int>(why.code));
 }
@@ -94,8 +94,9 @@ std::string FailingChecks(const registry::Snapshot& snapshot, const Instance& in
 }
 
 std::string_view IncludeText(Include include) {
-  if (include == Include::kPassing) return "those that pass every check (only_passing)";
-  return include == Include::kHealthy ? "all but the critical ones" : "all of them";
+  if (include == Include::kPassing) return "only passing instances are included (only_passing)";
+  return include == Include::kHealthy ? "critical instances are excluded"
+                                      : "all instances are included";
 }
 
 bool IsIncluded(const Instance& instance, Include include) {
@@ -112,7 +113,7 @@ void Answerer::Tell(std::string_view topic, std::string text) const {
 void Answerer::ExplainForm() const {
   std::string text = absl::StrFormat("%s is %s", query_.qname.ToText(), FormText(question_.form));
   if (!question_.name.empty()) absl::StrAppendFormat(&text, ": \"%s\"", question_.name);
-  if (!question_.tag.empty()) absl::StrAppendFormat(&text, ", with the tag \"%s\"", question_.tag);
+  if (!question_.tag.empty()) absl::StrAppendFormat(&text, ", with tag \"%s\"", question_.tag);
   if (!question_.datacenter.empty()) {
     absl::StrAppendFormat(&text, ", in datacenter \"%s\"", question_.datacenter);
   }
@@ -131,7 +132,7 @@ void Answerer::ExplainQuery(const registry::ResolvedQuery& resolved) const {
   std::string text =
       absl::StrFormat("query \"%s\" (%s)%s looks up %s \"%s\"", definition.name(), definition.id(),
                       resolved.rendered ? ", a template," : "",
-                      selection.connect() ? "the mesh of" : "service", selection.service());
+                      selection.connect() ? "mesh service" : "service", selection.service());
   if (selection.tags_size() > 0) {
     absl::StrAppendFormat(&text, ", tags %s", absl::StrJoin(selection.tags(), ", "));
   }
@@ -145,7 +146,7 @@ void Answerer::ExplainQuery(const registry::ResolvedQuery& resolved) const {
   if (!selection.near().empty()) {
     const registry::Node* nearest = FindNearest(selection.near());
     absl::StrAppendFormat(&text, ", near %s%s", selection.near(),
-                          nearest == nullptr ? " (which is no node we know)" : "");
+                          nearest == nullptr ? " (unknown node)" : "");
   }
   Tell("query", std::move(text));
 }
@@ -153,16 +154,16 @@ void Answerer::ExplainQuery(const registry::ResolvedQuery& resolved) const {
 void Answerer::ExplainCandidates(const Candidates& candidates) const {
   const auto& everyone = candidates.records->everyone;
   Tell("instances",
-       absl::StrFormat("%d of %d instances are registered for it%s; %d are healthy; taken are %s",
-                       everyone.size(), candidates.instances.size(),
-                       question_.tag.empty() ? "" : " with the tag", everyone.healthy_count(),
-                       IncludeText(candidates.include)));
+       absl::StrFormat("%d of %d instances match%s; %d healthy; %s", everyone.size(),
+                       candidates.instances.size(), question_.tag.empty() ? "" : " the tag",
+                       everyone.healthy_count(), IncludeText(candidates.include)));
   const Include usual = config_.only_passing ? Include::kPassing : Include::kHealthy;
   if (config_.panic_percent > 0 && candidates.include == Include::kAll &&
       everyone.Count(usual) < everyone.size()) {
     Tell("panic",
-         absl::StrFormat("fewer than %d percent are healthy (panic_threshold), so all count",
-                         config_.panic_percent));
+         absl::StrFormat(
+             "fewer than %d percent are healthy (panic_threshold), so all instances are included",
+             config_.panic_percent));
   }
   std::vector<bool> fits(candidates.instances.size(), false);
   for (const uint32_t position : everyone.positions()) fits[position] = true;
@@ -171,15 +172,15 @@ void Answerer::ExplainCandidates(const Candidates& candidates) const {
     const Instance& instance = candidates.instances[i];
     std::string text = Describe(instance);
     if (!fits[i]) {
-      absl::StrAppendFormat(&text, ": left out, it has not the tag \"%s\"", question_.tag);
+      absl::StrAppendFormat(&text, ": excluded, does not have the tag \"%s\"", question_.tag);
     } else if (!IsIncluded(instance, candidates.include)) {
-      absl::StrAppend(&text, ": left out, ", FailingChecks(snapshot_, instance));
+      absl::StrAppend(&text, ": excluded, ", FailingChecks(snapshot_, instance));
     } else if (query_.qtype == RrType::kSrv
                    ? instance.srv_target == registry::SrvTarget::kNone
                    : KindFor(instance.dns, query_.qtype) == registry::AddressKind::kNone) {
-      absl::StrAppend(&text, ": healthy, but has no address for this type");
+      absl::StrAppend(&text, ": healthy, but has no address for this record type");
     } else {
-      absl::StrAppend(&text, ": taken");
+      absl::StrAppend(&text, ": included");
     }
     Tell("instance", std::move(text));
   }
@@ -191,43 +192,42 @@ void Answerer::ExplainCandidates(const Candidates& candidates) const {
 }
 
 void Answerer::ExplainOrder(const Candidates& candidates) const {
-  std::string text = candidates.records->everyone.WeightSums(Include::kAll).empty()
-                         ? "in random order"
-                         : "in random order by weight";
+  std::string text =
+      candidates.records->everyone.WeightSums(Include::kAll).empty() ? "random" : "weighted random";
   if (candidates.nearest != nullptr) {
-    absl::StrAppendFormat(&text, ", those of node %s first%s", candidates.nearest->name,
-                          config_.round_trips == nullptr ? "" : ", then those near it");
+    absl::StrAppendFormat(&text, "; instances on node %s first%s", candidates.nearest->name,
+                          config_.round_trips == nullptr ? "" : ", then the nearest ones");
   }
   if (config_.locality == LocalityPreference::kPrefer) {
-    absl::StrAppendFormat(&text, ", those in zone \"%s\" of region \"%s\" first, then the region's",
-                          config_.zone_in_region, config_.region);
+    absl::StrAppendFormat(
+        &text, "; instances in zone \"%s\" of region \"%s\" first, then the rest of the region",
+        config_.zone_in_region, config_.region);
   }
   Tell("order", std::move(text));
 }
 
 void Answerer::ExplainCut(size_t shown, size_t available, size_t count_limit) const {
   if (shown == available) {
-    return Tell("limit", absl::StrFormat("all %d records are shown", available));
+    return Tell("limit", absl::StrFormat("all %d records are returned", available));
   }
-  std::string why =
-      absl::StrFormat("a reply of at most %d octets holds no more", limits_.octets_max);
+  std::string why = absl::StrFormat("the response is limited to %d bytes", limits_.octets_max);
   if (shown >= count_limit) {
     why = limits_.plain_udp
-              ? absl::StrFormat("over UDP without EDNS at most %d (udp_answer_limit %d)",
+              ? absl::StrFormat("the limit for UDP without EDNS is %d (udp_answer_limit %d)",
                                 count_limit, config_.udp_answer_limit)
-              : absl::StrFormat("at most %d (a_record_limit %d)", count_limit,
+              : absl::StrFormat("the limit is %d (a_record_limit %d)", count_limit,
                                 config_.a_record_limit);
   }
-  Tell("limit", absl::StrFormat("%d of %d records are shown: %s", shown, available, why));
+  Tell("limit", absl::StrFormat("%d of %d records are returned: %s", shown, available, why));
 }
 
 void Answerer::ExplainTarget(const Name& target) const {
   NameQuestion question;
   ParseNameQuestion(target, query_.qtype, config_, question);
-  const std::string_view source = question.zone != nullptr ? "is a name of ours"
+  const std::string_view source = question.zone != nullptr ? "is resolved locally"
                                   : config_.recursion_available
-                                      ? "is asked of the recursors"
-                                      : "is not ours, and there are no recursors to ask";
+                                      ? "is resolved through the recursors"
+                                      : "is external, and no recursors are configured";
   Tell("chain",
        absl::StrFormat("the address is the host name %s, which %s", target.ToText(), source));
 }
@@ -237,16 +237,15 @@ void Answerer::ExplainReply(Rcode rcode, bool truncated, const ExtendedError* wh
                      : rcode != Rcode::kNoError
                          ? absl::StrCat(RcodeText(rcode), ": ", why == nullptr ? "" : WhyText(*why))
                      : writer_.answer_count() == 0
-                         ? std::string("NODATA: the name exists, without records of this type")
+                         ? std::string("NODATA: the name exists but has no records of this type")
                          : absl::StrFormat("NOERROR with %d answers", writer_.answer_count());
   if (rcode == Rcode::kNxDomain || writer_.answer_count() == 0) {
-    absl::StrAppendFormat(&text, "; may be remembered for %d s (soa.min_ttl)",
-                          config_.soa.minimum_s);
+    absl::StrAppendFormat(&text, "; may be cached for %d s (soa.min_ttl)", config_.soa.minimum_s);
   }
   if (truncated) {
-    text += "; truncated (TC), so the client asks again by TCP";
+    text += "; truncated (TC), so the client retries over TCP";
   } else if (cut_) {
-    text += "; TC is not set for what was left out, as enable_truncate is off";
+    text += "; records were omitted without setting TC because enable_truncate is off";
   }
   Tell("reply", std::move(text));
 }

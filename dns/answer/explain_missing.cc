@@ -48,8 +48,8 @@ std::string List(std::vector<std::string> names) {
 void Answerer::ExplainMissing() const {
   if (context_.viewer != nullptr && context_.parts != nullptr) {
     return Tell("access",
-                "that datacenter has no such name, or the agent's token for questions "
-                "(acl.tokens.dns, or default) may not read it");
+                "the name does not exist in that datacenter, or the agent's DNS token "
+                "(acl.tokens.dns, or default) lacks permission to read it");
   }
   if (question_.form == NameForm::kNode) {
     std::vector<std::string> names;
@@ -64,8 +64,7 @@ void Answerer::ExplainMissing() const {
       names.push_back(registry::LowerCase(query.definition.name()));
     });
     return Tell("query",
-                "no prepared query has this name or id, or none of its service's "
-                "instances fit" +
+                "no prepared query has this name or ID, or no instance of its service matches" +
                     Suggest(question_.name, names));
   }
   const registry::ServiceEntry* entry = snapshot_.FindService(question_.name);
@@ -73,19 +72,20 @@ void Answerer::ExplainMissing() const {
     std::vector<std::string> names;
     snapshot_.ForEachService(
         [&names](const registry::ServiceEntry& service) { names.push_back(service.name); });
-    return Tell("instances", "nothing is registered for it" + Suggest(question_.name, names));
+    return Tell("instances",
+                "nothing is registered under this name" + Suggest(question_.name, names));
   }
   const size_t count = registry::InstanceList(entry->instances).size();
   if (question_.form != NameForm::kService) {
     return Tell("instances", absl::StrFormat("%d instances are registered, none %s", count,
                                              question_.form == NameForm::kIngress
                                                  ? "behind an ingress gateway"
-                                                 : "with a proxy in the mesh, or native to it"));
+                                                 : "with a mesh proxy or native mesh support"));
   }
   std::vector<std::string> tags;
   for (const auto& [tag, records] : entry->by_tag) tags.push_back(tag);
   Tell("instances",
-       absl::StrFormat("%d instances are registered, none with the tag \"%s\" (there are: %s)%s",
+       absl::StrFormat("%d instances are registered, none with the tag \"%s\" (known tags: %s)%s",
                        count, question_.tag, List(tags), Suggest(question_.tag, tags)));
 }
 
@@ -94,9 +94,9 @@ void Answerer::ExplainDatacenter() const {
   const bool can_ask = context_.others != nullptr;
   if (can_ask && (context_.others->catalogs.Find(asked) != nullptr || asked == "any")) {
     return Tell("datacenter",
-                absl::StrFormat("not \"%s\", which is this agent's; answered from what the servers "
-                                "there tell",
-                                config_.datacenter));
+                absl::StrFormat(
+                    "not the local datacenter (\"%s\"); answered with data from the remote servers",
+                    config_.datacenter));
   }
   std::vector<std::string> names = {config_.datacenter};
   if (can_ask) {
@@ -104,8 +104,8 @@ void Answerer::ExplainDatacenter() const {
       if (name != config_.datacenter) names.push_back(name);
     }
   }
-  Tell("datacenter", absl::StrFormat("\"%s\" is not known (there are: %s)%s", asked, List(names),
-                                     Suggest(asked, names)));
+  Tell("datacenter", absl::StrFormat("\"%s\" is unknown (known datacenters: %s)%s", asked,
+                                     List(names), Suggest(asked, names)));
 }
 
 void Answerer::ExplainZone() const {
@@ -115,25 +115,27 @@ void Answerer::ExplainZone() const {
   if (question_.form == NameForm::kOutside) {
     if (keyword == labels.end()) {
       if (labels.empty() || snapshot_.FindService(labels.front()) == nullptr) return;
-      return Tell("domain", absl::StrFormat("a service of this name is %s.service.%s",
-                                            labels.front(), config_.zones.front().name.ToText()));
+      return Tell("domain",
+                  absl::StrFormat("to look up the service with this name, query %s.service.%s",
+                                  labels.front(), config_.zones.front().name.ToText()));
     }
     std::vector<std::string> zones;
     for (const Zone& zone : config_.zones) zones.push_back(zone.name.ToText());
     return Tell("domain",
-                absl::StrFormat("this agent serves %s, so %s.%s may be meant", List(zones),
+                absl::StrFormat("this agent serves %s; did you mean %s.%s?", List(zones),
                                 absl::StrJoin(labels.begin(), keyword + 1, "."), zones.front()));
   }
   if (keyword != labels.end()) {
     return Tell("form",
-                absl::StrFormat("behind \"%s\" only a datacenter may stand, and in front of "
-                                "it a name must",
-                                *keyword));
+                absl::StrFormat(
+                    "\"%s\" must be preceded by a name and can be followed only by a datacenter",
+                    *keyword));
   }
   for (const std::string& label : labels) {
     const std::string_view near = NearestWord(label, kKeywords);
     if (near.empty()) continue;
-    return Tell("form", absl::StrFormat("\"%s\" means nothing; did you mean \"%s\"?", label, near));
+    return Tell("form",
+                absl::StrFormat("\"%s\" is not a lookup type; did you mean \"%s\"?", label, near));
   }
   Tell("form", absl::StrFormat("expected a name such as %s.service.%s", labels.front(),
                                question_.zone->name.ToText()));

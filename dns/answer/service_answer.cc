@@ -19,7 +19,7 @@ Handled Answerer::AnswerInstances() {
   if (needed_part_ != nullptr) {
     if (!IsUnavailable(needed_part_->datacenter, needed_part_->part)) return NeedsPart();
     return Refuse(Rcode::kServFail,
-                  {InfoCode::kNoReachableAuthority, "the datacenter cannot be reached"});
+                  {InfoCode::kNoReachableAuthority, "the datacenter is unreachable"});
   }
   const bool none = !found.candidates || found.candidates->AllFail();
   if (none && context_.is_any)

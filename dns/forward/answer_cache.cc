@@ -108,7 +108,7 @@ CacheResult AnswerCache::Find(const UpstreamQuestion& question, absl::Time now,
       entry->Decode(question, absl::ZeroDuration(), 0, 0, answer);
       answer.rcode = Rcode::kServFail;
       if (!answer.extended_error) {
-        answer.extended_error = {InfoCode::kCachedError, "the recursors had no answer just now"};
+        answer.extended_error = {InfoCode::kCachedError, "cached recursor failure"};
       }
     }
     return CacheResult::kFailed;

@@ -106,7 +106,7 @@ bool DotConnection::Connect() {
     Drop();
     return false;
   }
-  timer_.Once(kConnectPatience, [this] { Break("no connection in time"); });
+  timer_.Once(kConnectPatience, [this] { Break("connection timed out"); });
   return true;
 }
 
@@ -216,8 +216,8 @@ void DotConnection::Break(const std::string& why) {
   counters_.failures.Add();
   if (absl::Now() >= logged_ + kLogInterval) {
     logged_ = absl::Now();
-    PHAROS_LOG(kWarn, "agent.dns", "No DNS over TLS: address=%s error=\"%s\"", upstream_.ToString(),
-               why);
+    PHAROS_LOG(kWarn, "agent.dns", "DNS over TLS failed: address=%s error=\"%s\"",
+               upstream_.ToString(), why);
   }
   FailAll();
 }

@@ -151,7 +151,7 @@ void Forwarder::Join(FlightAt flight, const UpstreamQuestion& question, Waiter w
     // ask somebody else.
     counters_.loops.Add();
     UpstreamAnswer answer;
-    answer.extended_error = {InfoCode::kOther, "the question came back to where it was asked"};
+    answer.extended_error = {InfoCode::kOther, "forwarding loop detected"};
     return DeliverTo(std::move(waiter.done), std::move(answer), out);
   }
   if (flight->waiters.size() >= kWaitersMax) {
@@ -209,7 +209,7 @@ void Forwarder::AnswerAlone(const UpstreamQuestion& question, Waiter waiter, abs
     return DeliverTo(std::move(waiter.done), MakeDenial(question.qname, false, 0), out);
   }
   UpstreamAnswer answer;
-  answer.extended_error = {InfoCode::kNoReachableAuthority, "there is no recursor to ask"};
+  answer.extended_error = {InfoCode::kNoReachableAuthority, "no recursor available"};
   cache_.FindStale(question, now, answer);
   DeliverTo(std::move(waiter.done), std::move(answer), out);
 }
@@ -612,7 +612,7 @@ void Forwarder::OnReply(uint64_t exchange, const SocketAddress& source, MutableO
     if (kind == ReplyKind::kMalformed) {
       counters_.malformed.Add();
       answer.rcode = Rcode::kServFail;
-      answer.extended_error = {InfoCode::kOther, "a recursor's answer cannot be read"};
+      answer.extended_error = {InfoCode::kOther, "malformed recursor response"};
     }
     if (has_client_spelling && IsGood(answer.rcode)) OnCaseDifference(*upstream, now);
     OnAnswer(flight, each, std::move(answer), traits.edns, now, out);
@@ -822,9 +822,9 @@ UpstreamAnswer Forwarder::MakeFailure(const Flight& flight, absl::Time now) {
     answer.extended_error = flight.failure->extended_error;
     answer.error_text = flight.failure->error_text;
   } else if (flight.failure->rcode == Rcode::kRefused) {
-    answer.extended_error = {InfoCode::kOther, "the recursors refuse to answer"};
+    answer.extended_error = {InfoCode::kOther, "recursors refused the query"};
   } else {
-    answer.extended_error = {InfoCode::kOther, "the recursors answered that they failed"};
+    answer.extended_error = {InfoCode::kOther, "the recursors reported a failure"};
   }
   return answer;
 }
@@ -848,7 +848,7 @@ void Forwarder::DropOldest(absl::Time now, ForwarderOutput& out) {
   counters_.dropped.Add();
   const FlightAt oldest = flights_.begin();
   UpstreamAnswer answer;
-  answer.extended_error = {InfoCode::kOther, "too many questions are under way"};
+  answer.extended_error = {InfoCode::kOther, "too many queries in flight"};
   if (!oldest->waiters.empty()) cache_.FindStale(oldest->question, now, answer);
   Finish(oldest, std::move(answer), out);
 }

@@ -35,7 +35,7 @@ absl::Status RejectOwnAddresses(std::string_view key, std::span<const Upstream> 
     for (const SocketAddress& own : listening) {
       if (!IsOwnAddress(upstream, {&own, 1}, local_ips)) continue;
       return absl::InvalidArgumentError(absl::StrFormat(
-          "%s: %s is this server itself, which listens on %s; expected another server", key,
+          "%s: %s is this agent's own address (it listens on %s); expected another server", key,
           upstream.ToString(), own.ToString()));
     }
   }

@@ -42,7 +42,7 @@ TEST(RejectOwnAddresses, SaysWhichAndWhy) {
   const std::vector<Upstream> upstreams = {*ParseUpstream("127.0.0.1:8600")};
   const std::vector<SocketAddress> listening = {*ParseSocketAddress("0.0.0.0:8600", 53)};
   EXPECT_EQ(RejectOwnAddresses("recursors", upstreams, listening, {}).message(),
-            "recursors: 127.0.0.1:8600 is this server itself, which listens on 0.0.0.0:8600; "
+            "recursors: 127.0.0.1:8600 is this agent's own address (it listens on 0.0.0.0:8600); "
             "expected another server");
 }
 

@@ -66,12 +66,12 @@ std::vector<Upstream> ExpandFiles(std::span<const Upstream> upstreams, const IsO
     }
     if (taken.empty()) {
       PHAROS_LOG(kWarn, "agent.dns",
-                 "A file of recursors is missing, unreadable, or has no nameserver line other than "
-                 "this agent; it is read again when it changes: path=%s",
+                 "Recursor file is missing, unreadable or lists no nameserver other than this "
+                 "agent; it will be reloaded when it changes: path=%s",
                  upstream.file);
       continue;
     }
-    PHAROS_LOG(kInfo, "agent.dns", "Recursors named by a file: path=%s servers=\"%s\"",
+    PHAROS_LOG(kInfo, "agent.dns", "Loaded recursors from a file: path=%s servers=\"%s\"",
                upstream.file, taken);
   }
   return expanded;

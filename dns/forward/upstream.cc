@@ -38,7 +38,7 @@ absl::StatusOr<Upstream> ParseUpstream(std::string_view text) {
     upstream.file = text.substr(kFileScheme.size());
     if (upstream.file.starts_with('/')) return upstream;
     return absl::InvalidArgumentError(
-        absl::StrFormat("\"%s\" names no file; expected its whole path, as in "
+        absl::StrFormat("\"%s\" is not a valid file reference; expected an absolute path, as in "
                         "file:/run/systemd/resolve/resolv.conf",
                         text));
   }
@@ -54,8 +54,8 @@ absl::StatusOr<Upstream> ParseUpstream(std::string_view text) {
     if (upstream.tls_name.ends_with('.')) upstream.tls_name.pop_back();
     if (!IsHostName(upstream.tls_name)) {
       return absl::InvalidArgumentError(
-          absl::StrFormat("\"%s\" has no host name behind the #; expected tls://IP:PORT#NAME, as "
-                          "in tls://1.1.1.1#cloudflare-dns.com",
+          absl::StrFormat("\"%s\" has no host name after the #; expected tls://IP:PORT#NAME, as in "
+                          "tls://1.1.1.1#cloudflare-dns.com",
                           text));
     }
   }

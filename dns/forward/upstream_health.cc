@@ -11,7 +11,7 @@ namespace {
 constexpr absl::Duration kKnownQuestionLifetime = absl::Minutes(1);
 
 void LogLack(const Upstream& upstream, const char* how) {
-  PHAROS_LOG(kInfo, "agent.dns", "Recursor is asked otherwise from now on: address=%s how=\"%s\"",
+  PHAROS_LOG(kInfo, "agent.dns", "Changing how the recursor is queried: address=%s how=\"%s\"",
              upstream.ToString(), how);
 }
 
@@ -21,7 +21,8 @@ bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, absl::T
   counters_.replies.Add();
   const bool was_down = down();
   if (was_down) {
-    PHAROS_LOG(kInfo, "agent.dns", "Recursor answers again: address=%s", upstream_.ToString());
+    PHAROS_LOG(kInfo, "agent.dns", "Recursor is responding again: address=%s",
+               upstream_.ToString());
   }
   failures_in_row_ = 0;
   last_reply_ = now;
@@ -55,7 +56,7 @@ void UpstreamHealth::GoDown(absl::Time now) {
   counters_.down.Set(1);
   probe_at_ = now + kProbeInterval;
   PHAROS_LOG(kWarn, "agent.dns",
-             "Recursor does not answer and is passed over until it does: address=%s",
+             "Recursor not responding, skipping it until it recovers: address=%s",
              upstream_.ToString());
 }
 
@@ -85,7 +86,7 @@ void UpstreamHealth::NoteEdns() {
 void UpstreamHealth::NoteNoEdns(absl::Time now) {
   if (edns_ && ++edns_refusals_ < kFailuresToLack) return;
   edns_ = false;
-  if (!LacksEdns(now)) LogLack(upstream_, "without EDNS, as it answers nothing else");
+  if (!LacksEdns(now)) LogLack(upstream_, "without EDNS, because it does not answer EDNS queries");
   lacks_edns_until_ = now + kLackLifetime;
 }
 
@@ -101,26 +102,25 @@ void UpstreamHealth::NoteTcpReply() {
 void UpstreamHealth::NoteTcpFailure(absl::Time now) {
   if (LacksTcp(now)) return;
   if (tcp_failures_ < kFailuresToLack && ++tcp_failures_ == kFailuresToLack) {
-    PHAROS_LOG(kWarn, "agent.dns",
-               "Recursor does not answer over TCP; large answers are truncated until it does: "
-               "address=%s",
-               upstream_.ToString());
+    PHAROS_LOG(
+        kWarn, "agent.dns",
+        "Recursor not responding over TCP, truncating large answers until it recovers: address=%s",
+        upstream_.ToString());
   }
   if (tcp_failures_ == kFailuresToLack) lacks_tcp_until_ = now + kTcpLackLifetime;
 }
 
 bool UpstreamHealth::NoteCaseDifference(absl::Time now) {
   if (!case_sensitivity_.NoteDifference(now)) return false;
-  PHAROS_LOG(
-      kWarn, "agent.dns",
-      "Recursor denies names in random letter case; it gets the client's spelling for %s. To "
-      "make that permanent, set dns_config.recursor_randomize_case = false: address=%s",
-      absl::FormatDuration(CaseSensitivity::kLifetime), upstream_.ToString());
+  PHAROS_LOG(kWarn, "agent.dns",
+             "Recursor rejects names with randomized case; using the client's spelling for %s. To "
+             "make this permanent, set dns_config.recursor_randomize_case = false: address=%s",
+             absl::FormatDuration(CaseSensitivity::kLifetime), upstream_.ToString());
   return true;
 }
 
 void UpstreamHealth::NoteLosesCase() {
-  if (!loses_case_) LogLack(upstream_, "in lower case, as it does not keep letter case");
+  if (!loses_case_) LogLack(upstream_, "in lower case, because it does not preserve case");
   loses_case_ = true;
 }
 
@@ -135,10 +135,10 @@ std::vector<std::string> UpstreamHealth::Lacks(absl::Time now) const {
 
 void UpstreamHealth::NoteLoop(bool is_looping) {
   if (is_looping && !looping()) {
-    PHAROS_LOG(kWarn, "agent.dns",
-               "Recursor passes our questions back to us and is not asked while it does: "
-               "address=%s",
-               upstream_.ToString());
+    PHAROS_LOG(
+        kWarn, "agent.dns",
+        "Forwarding loop detected, skipping the recursor while the loop persists: address=%s",
+        upstream_.ToString());
   }
   counters_.looping.Set(is_looping ? 1 : 0);
 }
@@ -155,8 +155,8 @@ void UpstreamHealth::NoteLoopingZone(const Name& zone, absl::Time now) {
   });
   if (LoopsFor(zone, now) || looping_zones_.size() >= kLoopingZonesMax) return;
   PHAROS_LOG(kWarn, "agent.dns",
-             "Recursor passes questions about a domain back to us and is not asked about it while "
-             "it does: address=%s domain=%s",
+             "Forwarding loop detected for a domain, skipping the recursor for that domain while "
+             "the loop persists: address=%s domain=%s",
              upstream_.ToString(), zone.ToText());
   looping_zones_.push_back({zone, now + kLoopingZoneLifetime});
 }

@@ -39,8 +39,8 @@ TEST(ParseUpstream, SaysWhatIsWrong) {
       {"dns.example", "dns.example"},
       {"tls://dns.example", "dns.example"},
       {"tls://", "expected"},
-      {"tls://192.0.2.1#", "behind the #"},
-      {"tls://192.0.2.1#not a name", "behind the #"},
+      {"tls://192.0.2.1#", "after the #"},
+      {"tls://192.0.2.1#not a name", "after the #"},
       {"https://192.0.2.1/dns-query", "https://192.0.2.1/dns-query"},
       {"192.0.2.1#53", "192.0.2.1#53"},
   };

@@ -17,9 +17,8 @@ namespace pharos::dns {
 
 void DnstapStream::Complain(const char* doing, int error) {
   if (std::exchange(told_, true)) return;
-  PHAROS_LOG(kWarn, "agent.dns",
-             "dnstap: cannot %s the collector, will try again: socket=%s error=%s", doing, path_,
-             std::generic_category().message(error));
+  PHAROS_LOG(kWarn, "agent.dns", "dnstap: cannot %s the collector, will retry: socket=%s error=%s",
+             doing, path_, std::generic_category().message(error));
 }
 
 bool DnstapStream::Open() {
@@ -57,7 +56,7 @@ bool DnstapStream::Read(uint8_t* target, size_t octets) {
     const ssize_t got = recv(socket_, target, octets, 0);
     if (got < 0 && errno == EINTR) continue;
     if (got <= 0) {
-      Complain("hear from", got == 0 ? ECONNRESET : errno);
+      Complain("read from", got == 0 ? ECONNRESET : errno);
       return false;
     }
     target += got;
@@ -87,7 +86,7 @@ bool DnstapStream::Write(const iovec* pieces, size_t count) {
   }
   // It takes what we say: whatever goes wrong next is news.
   if (std::exchange(told_, false)) {
-    PHAROS_LOG(kInfo, "agent.dns", "dnstap: the collector can be reached again: socket=%s", path_);
+    PHAROS_LOG(kInfo, "agent.dns", "dnstap: the collector is reachable again: socket=%s", path_);
   }
   return true;
 }

@@ -47,10 +47,9 @@ absl::StatusOr<NotifyTarget> NotifyTarget::Parse(std::string_view text,
                            ? absl::InvalidArgumentError("")
                            : ParseSocketAddress(words.front(), kDnsPort);
   if (!address.ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("has \"%s\"; expected ADDRESS[:PORT], and perhaps behind a space the name "
-                        "of one of the keys",
-                        absl::CEscape(std::string(text))));
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "contains \"%s\"; expected ADDRESS[:PORT], optionally followed by a space and a key name",
+        absl::CEscape(std::string(text))));
   }
   NotifyTarget target{*address, std::nullopt};
   if (words.size() == 1) return target;

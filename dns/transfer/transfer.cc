@@ -120,12 +120,12 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
   if (!IsAllowed(*config, client)) {
     return refuse(Rcode::kRefused, "this address may not transfer the zone");
   }
-  if (verdict.error != TsigError::kNone) return refuse(kRcodeNotAuth, "the signature is wrong");
+  if (verdict.error != TsigError::kNone) return refuse(kRcodeNotAuth, "invalid TSIG signature");
   if (!config->keys.empty() && !verdict.proven()) {
-    return refuse(Rcode::kRefused, "the zone is transferred to who signs with a key only");
+    return refuse(Rcode::kRefused, "zone transfers require a TSIG signature");
   }
   std::shared_ptr<const ZoneVersion> version = config->store->Get();
-  if (version == nullptr) return refuse(Rcode::kServFail, "the zone is not made yet");
+  if (version == nullptr) return refuse(Rcode::kServFail, "the zone is not ready");
   const bool incremental = query.qtype == RrType::kIxfr;
   const std::optional<uint32_t> has = incremental ? ReadIxfrSerial(request) : std::nullopt;
   // RFC 1995 section 2: one SOA record says that there is nothing newer, or over UDP, to come by
@@ -139,10 +139,9 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
     return {.messages = nullptr,
             .reply_octets = Seal(verdict, now, reply, writer.Finish(Rcode::kNoError, kFlagAa))};
   }
-  if (transport == Transport::kUdp)
-    return refuse(Rcode::kRefused, "AXFR is answered over TCP only");
+  if (transport == Transport::kUdp) return refuse(Rcode::kRefused, "AXFR requires TCP");
   if (counters.under_way.load(std::memory_order_relaxed) >= kTransfersMax) {
-    return refuse(Rcode::kRefused, "too many transfers are under way");
+    return refuse(Rcode::kRefused, "too many concurrent transfers");
   }
   const std::optional<size_t> from = has ? version->ChangesSince(*has) : std::nullopt;
   (from ? counters.changes : counters.whole).fetch_add(1, std::memory_order_relaxed);

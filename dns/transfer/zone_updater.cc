@@ -112,13 +112,13 @@ std::string AnswerText(uint16_t rcode) {
 
 // Why a primary answers so to an update that any zone can take.
 std::string WhyNoUpdates(uint16_t rcode) {
-  const char* cause = "its log says why";
+  const char* cause = "check the primary's log";
   if (static_cast<Rcode>(rcode) == kRcodeNotAuth) {
-    cause = "it is not the primary of zone_update.zone, which must be the top of a zone";
+    cause = "the server is not the primary for zone_update.zone, which must be a zone apex";
   } else if (static_cast<Rcode>(rcode) == Rcode::kRefused) {
     cause = "the zone is frozen, or the key may not write TXT records below the domain";
   }
-  return absl::StrCat("updates are answered ", AnswerText(rcode), ": ", cause);
+  return absl::StrCat("updates fail with ", AnswerText(rcode), ": ", cause);
 }
 
 template <typename Visit>
@@ -399,23 +399,23 @@ std::string ZoneUpdater::WhyNotProven(Octets reply, absl::Time now) {
   if (!context_) return {};
   const FoundTsig found = FindTsig(reply);
   if (!found.record) {
-    return absl::StrCat("the answer, ", AnswerText(LoadU16(&reply[2]) & 0x0f), ", is not signed");
+    return absl::StrCat("the response, ", AnswerText(LoadU16(&reply[2]) & 0x0f), ", is not signed");
   }
   const TsigError error = found.record->error != 0 ? static_cast<TsigError>(found.record->error)
                                                    : context_->Check(reply, *found.record, now);
   if (error == TsigError::kNone) return {};
-  if (error == TsigError::kBadTime) return "BADTIME: the clocks are more than five minutes apart";
+  if (error == TsigError::kBadTime) return "BADTIME: the clocks differ by more than five minutes";
   if (error == TsigError::kBadKey) {
     return "BADKEY: the primary has no key with the name and algorithm of zone_update.key";
   }
-  return "BADSIG: the primary has another secret than zone_update.key";
+  return "BADSIG: the primary's secret differs from that of zone_update.key";
 }
 
 void ZoneUpdater::OnReply(Octets reply, absl::Time now) {
   if (!std::exchange(awaiting_, false)) return;
   const bool ours = reply.size() >= kHeaderOctets && LoadU16(reply.data()) == id_ &&
                     (LoadU16(&reply[2]) & kFlagQr) != 0;
-  if (!ours) return Fail("what came back is no answer to the request", now);
+  if (!ours) return Fail("the response does not match the request", now);
   if (std::string why = WhyNotProven(reply, now); !why.empty()) return Fail(std::move(why), now);
   const uint16_t rcode = LoadU16(&reply[2]) & 0x0f;
   due_ = absl::InfinitePast();
@@ -427,8 +427,8 @@ void ZoneUpdater::OnReply(Octets reply, absl::Time now) {
   const bool readable = rcode == static_cast<uint16_t>(Rcode::kNoError) ||
                         rcode == static_cast<uint16_t>(Rcode::kNxDomain);
   if (!readable) {
-    return Fail(
-        absl::StrCat("questions about ", zone_.ToText(), " are answered ", AnswerText(rcode)), now);
+    return Fail(absl::StrCat("queries for ", zone_.ToText(), " fail with ", AnswerText(rcode)),
+                now);
   }
   if (phase_ == Phase::kReadIndex || phase_ == Phase::kReadBuckets) return OnTexts(reply);
   if (phase_ == Phase::kWrite) return OnRrset(reply);
@@ -465,7 +465,7 @@ void ZoneUpdater::OnSerial(Octets reply, absl::Time now) {
     if (type != RrType::kSoa || rdata.size() < 20) return;
     serial = LoadU32(&reply[begin + rdata.size() - 20]);
   });
-  if (!serial) return Fail(absl::StrCat(zone_.ToText(), " has no SOA record there"), now);
+  if (!serial) return Fail(absl::StrCat(zone_.ToText(), " has no SOA record on the primary"), now);
   retry_ = kRetryInterval;
   failure_.clear();
   trusted_refusals_ = 0;

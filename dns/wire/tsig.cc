@@ -145,7 +145,7 @@ absl::StatusOr<TsigKey> TsigKey::Parse(std::string_view text) {
   key.name = name->Lower();
   if (!absl::Base64Unescape(parts[2], &key.secret) || key.secret.empty()) {
     return absl::InvalidArgumentError(
-        absl::StrFormat("\"%s\" has a secret that is no base64", absl::CEscape(parts[1])));
+        absl::StrFormat("\"%s\" has a secret that is not valid base64", absl::CEscape(parts[1])));
   }
   return key;
 }

@@ -143,7 +143,7 @@ absl::Status CheckOne(const Holders& holders, const Snapshot& catalog, const Com
     case Command::CHANGE_NOT_SET:
       break;
   }
-  return absl::InvalidArgumentError("the change is of no kind that this version knows");
+  return absl::InvalidArgumentError("this version does not support this type of change");
 }
 
 }  // namespace
