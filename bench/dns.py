@@ -7,8 +7,8 @@ unbound and dnsdist, which have the same names. All get the same load in turns, 
 seconds each, N (9) times, in a network namespace of their own: servers on core 0, the load on core 1.
 The first rows are real clients' traffic from 2,000 source ports; `-only real` measures only these.
 -only measures the rows whose name has one of the words in it, -large adds the rows of 100,000 and a
-million names. Prints tables, and writes FILE (build-release/dns.json). bench/README.md says how to
-read them.
+million names. Prints tables, and writes FILE (build-release/dns.json) and, beside it, an SVG chart of
+the rows of real traffic. bench/README.md explains the columns.
 """
 import argparse
 import contextlib
@@ -26,7 +26,8 @@ from typing import Any
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
 sys.path.insert(0, str(ROOT / "bench"))
-import mix_servers  # noqa: E402  (needs the path above)
+import chart  # noqa: E402  (needs the path above)
+import mix_servers  # noqa: E402
 import namespace  # noqa: E402
 import rivals  # noqa: E402
 import traffic  # noqa: E402
@@ -297,6 +298,10 @@ def main() -> None:
     out = arguments.out or arguments.build / "dns.json"
     out.write_text(json.dumps(results, indent=1) + "\n")
     print(f"\nwritten to {out}")
+    if ratios := chart.ratios_of([results]):
+        picture = out.with_name(out.name.removesuffix(".json") + ".svg")
+        picture.write_text(chart.draw(ratios))
+        print(f"chart written to {picture}")
 
 
 if __name__ == "__main__":
