@@ -90,11 +90,13 @@ uint64_t AddDns(dns::Server* dns, const std::string& node_name, Adder& adder) {
   const uint64_t elsewhere = counts.reverse + counts.forwarded - counts.reverse_forwarded;
   const uint64_t ours = counts.questions - std::min(elsewhere, counts.questions);
   const Labels labels = {{"node", node_name}};
-  adder.Summary("dns.domain_query", "DNS questions about our zones, in milliseconds.",
+  adder.Summary("dns.domain_query",
+                "Duration of DNS queries for the agent's own zones, in milliseconds.",
                 counts.durations, static_cast<double>(ours), labels);
-  adder.Summary("dns.ptr_query", "DNS questions for the name of an address, in milliseconds.",
+  adder.Summary("dns.ptr_query", "Duration of reverse DNS queries, in milliseconds.",
                 counts.durations, static_cast<double>(counts.reverse), labels);
-  adder.Counter("dns.stale_queries", "DNS questions while the catalog was stale.", counts.stale);
+  adder.Counter("dns.stale_queries", "DNS queries received while the catalog was stale.",
+                counts.stale);
   return ours;
 }
 
@@ -167,13 +169,13 @@ void AddGossip(const std::vector<PoolFigures>& pools, Adder& adder) {
     suspected += pool.swim.suspected_by_others;
     degraded += pool.swim.tcp_only;
     const Labels network = {{"network", pool.pool}};
-    adder.Gauge("memberlist.health.score", "How slow this node finds itself; 0 is healthy.",
-                pool.health_score, network);
-    adder.Gauge("serf.queue.Intent", "Intents that are being gossiped.",
+    adder.Gauge("memberlist.health.score", "Local health score; 0 is healthy.", pool.health_score,
+                network);
+    adder.Gauge("serf.queue.Intent", "Intents queued for gossip.",
                 static_cast<double>(pool.intents_queued), network);
-    adder.Gauge("serf.queue.Event", "User events that are being gossiped.",
+    adder.Gauge("serf.queue.Event", "User events queued for gossip.",
                 static_cast<double>(pool.events_queued), network);
-    adder.Gauge("serf.queue.Query", "Queries that are being gossiped.",
+    adder.Gauge("serf.queue.Query", "Queries queued for gossip.",
                 static_cast<double>(pool.queries_queued), network);
   }
   const struct {
@@ -182,15 +184,15 @@ void AddGossip(const std::vector<PoolFigures>& pools, Adder& adder) {
   } kCounters[] = {{"serf.member.join", "Members that joined.", joins},
                    {"serf.member.failed", "Members that failed.", failures},
                    {"serf.member.left", "Members that left.", leaves},
-                   {"serf.member.flap", "Members that were back soon after they failed.", flaps},
+                   {"serf.member.flap", "Members that recovered soon after failing.", flaps},
                    {"serf.events", "User events received.", events},
                    {"serf.queries", "Queries received.", queries},
-                   {"memberlist.udp.received", "Octets received in datagrams.", udp_in},
-                   {"memberlist.udp.sent", "Octets sent in datagrams.", udp_out},
-                   {"memberlist.tcp.received", "Octets received on connections.", tcp_in},
-                   {"memberlist.tcp.sent", "Octets sent on connections.", tcp_out},
-                   {"memberlist.msg.suspect", "Accusations received.", suspected},
-                   {"memberlist.degraded.probe", "Probes that only TCP answered.", degraded}};
+                   {"memberlist.udp.received", "Bytes received over UDP.", udp_in},
+                   {"memberlist.udp.sent", "Bytes sent over UDP.", udp_out},
+                   {"memberlist.tcp.received", "Bytes received over TCP.", tcp_in},
+                   {"memberlist.tcp.sent", "Bytes sent over TCP.", tcp_out},
+                   {"memberlist.msg.suspect", "Suspect messages received.", suspected},
+                   {"memberlist.degraded.probe", "Probes answered only over TCP.", degraded}};
   for (const auto& counter : kCounters) {
     adder.Counter(counter.name, counter.help, static_cast<double>(counter.value));
   }
@@ -199,34 +201,35 @@ void AddGossip(const std::vector<PoolFigures>& pools, Adder& adder) {
 // What Consul tells of Go's runtime, as far as there is the like of it here.
 void AddRuntime(Adder& adder) {
   const struct mallinfo2 memory = mallinfo2();
-  adder.Gauge("runtime.alloc_bytes", "Octets of memory that are in use.",
+  adder.Gauge("runtime.alloc_bytes", "Bytes of memory in use.",
               static_cast<double>(memory.uordblks + memory.hblkhd));
-  adder.Gauge("runtime.sys_bytes", "Octets of memory that were taken from the system.",
+  adder.Gauge("runtime.sys_bytes", "Bytes of memory obtained from the system.",
               static_cast<double>(memory.arena + memory.hblkhd));
   std::error_code error;
   const std::filesystem::directory_iterator threads("/proc/self/task", error);
-  adder.Gauge("runtime.num_goroutines", "Threads.",
+  adder.Gauge("runtime.num_goroutines", "Number of threads.",
               static_cast<double>(std::distance(begin(threads), end(threads))));
 }
 
 void AddServer(const TelemetryOptions& options, const cluster::ConsensusCounters& consensus,
                const CatalogCounts& catalog, Adder& adder) {
-  adder.Summary("catalog.register", "Registrations, until they are visible, in milliseconds.",
+  adder.Summary("catalog.register", "Time until a registration is visible, in milliseconds.",
                 consensus.registration);
-  adder.Summary("catalog.deregister", "Deregistrations, until they are visible, in milliseconds.",
+  adder.Summary("catalog.deregister", "Time until a deregistration is visible, in milliseconds.",
                 consensus.deregistration);
-  adder.Summary("raft.commitTime",
-                "Changes of the catalog, until they are visible, in milliseconds.",
+  adder.Summary("raft.commitTime", "Time until a catalog change is visible, in milliseconds.",
                 consensus.commit);
-  adder.Counter("raft.apply", "Changes of the catalog proposed here.",
+  adder.Counter("raft.apply", "Catalog changes proposed by this server.",
                 static_cast<double>(consensus.proposals));
-  adder.Gauge("autopilot.healthy", "1: all servers are healthy.", consensus.healthy ? 1 : 0);
-  adder.Gauge("autopilot.failure_tolerance", "Servers that may fail.",
+  adder.Gauge("autopilot.healthy",
+              "1 if the leader reports all servers healthy; 0 otherwise, or without a leader.",
+              consensus.healthy ? 1 : 0);
+  adder.Gauge("autopilot.failure_tolerance", "Server failures that the cluster can tolerate.",
               static_cast<double>(consensus.failure_tolerance));
   const Labels datacenter = {{"datacenter", options.datacenter}};
   adder.Gauge("state.nodes", "Nodes in the catalog.", static_cast<double>(catalog.nodes),
               datacenter);
-  adder.Gauge("state.services", "Services in the catalog, by name.",
+  adder.Gauge("state.services", "Distinct service names in the catalog.",
               static_cast<double>(catalog.services), datacenter);
   adder.Gauge("state.service_instances", "Service instances in the catalog.",
               static_cast<double>(catalog.instances), datacenter);
@@ -252,9 +255,9 @@ void CollectConsulNames(const TelemetryOptions& options, dns::Server* dns, http:
   const uint64_t questions = AddDns(dns, options.node_name, adder);
   const HttpCounts counts = CountHttp(http);
   AddServiceQueries(counts, adder);
-  adder.Counter("rpc.query", "Reads of the catalog, by HTTP and DNS.",
+  adder.Counter("rpc.query", "Catalog reads over HTTP and DNS.",
                 static_cast<double>(counts.reads + questions));
-  adder.Gauge("rpc.queries_blocking", "Reads that wait for a change.",
+  adder.Gauge("rpc.queries_blocking", "Blocking queries in progress.",
               static_cast<double>(counts.waiting));
   AddGossip(pools, adder);
   AddRuntime(adder);

@@ -18,42 +18,42 @@ void CollectMembers(const PoolFigures& pool, Families& families) {
                    found == pool.members.end() ? 0 : static_cast<double>(found->second),
                    {{"pool", pool.pool}, {"status", name}});
   }
-  families.Gauge("pharos_gossip_health_score",
-                 "How slow this node finds itself, 0 to 7: it doubts others more slowly then.",
-                 pool.health_score, labels);
+  families.Gauge(
+      "pharos_gossip_health_score",
+      "Local health score, 0 (healthy) to 7; a higher score delays suspecting other nodes.",
+      pool.health_score, labels);
   families.Counter("pharos_gossip_flaps_total",
-                   "Members that were back within a minute of their failure.", pool.serf.flaps,
+                   "Members that recovered within a minute of failing.", pool.serf.flaps, labels);
+  families.Counter("pharos_gossip_conflicts_total", "Node name conflicts.", pool.swim.conflicts,
                    labels);
-  families.Counter("pharos_gossip_conflicts_total", "Claims of a name that another node has.",
-                   pool.swim.conflicts, labels);
-  families.Counter("pharos_gossip_members_refused_total",
-                   "Nodes refused because too many were known.",
+  families.Counter("pharos_gossip_members_refused_total", "Nodes refused at the member limit.",
                    pool.serf.members_refused + pool.swim.nodes_refused, labels);
 }
 
 void CollectFailureDetection(const PoolFigures& pool, Families& families) {
   const Labels labels = {{"pool", pool.pool}};
   const gossip::SwimCounters& swim = pool.swim;
-  families.Counter("pharos_gossip_probes_total", "Probes of members begun.", swim.probes, labels);
+  families.Counter("pharos_gossip_probes_total", "Probes started.", swim.probes, labels);
   families.Counter("pharos_gossip_probe_failures_total",
-                   "Probes that nothing answered, not even by way of others or by TCP.",
-                   swim.probes_failed, labels);
+                   "Probes with no direct, indirect or TCP response.", swim.probes_failed, labels);
   families.Counter("pharos_gossip_udp_broken_total",
-                   "Probes that only TCP answered: UDP is lost on the way.", swim.tcp_only, labels);
-  families.Counter("pharos_gossip_refutations_total", "Accusations of this node that it refuted.",
-                   swim.refuted, labels);
+                   "Probes answered only over TCP, which indicates UDP loss.", swim.tcp_only,
+                   labels);
+  families.Counter("pharos_gossip_refutations_total",
+                   "Accusations against this node that it refuted.", swim.refuted, labels);
   families.Counter("pharos_gossip_suspicions_timed_out_total",
-                   "Suspects that this node took for dead.", swim.dead_by_us, labels);
+                   "Suspected members that this node declared dead.", swim.dead_by_us, labels);
   families.Counter("pharos_gossip_stalls_total",
-                   "Times that this process did not get to run; it accuses nobody for them.",
-                   swim.stalls, labels);
-  families.Counter("pharos_gossip_stalled_seconds_total", "The time of these stalls.",
+                   "Times this process was stalled; a stall causes no accusations.", swim.stalls,
+                   labels);
+  families.Counter("pharos_gossip_stalled_seconds_total", "Time this process spent stalled.",
                    absl::ToDoubleSeconds(swim.stalled), labels);
-  families.Gauge("pharos_gossip_loop_lag_seconds", "How late the thread's last timer was.",
+  families.Gauge("pharos_gossip_loop_lag_seconds",
+                 "Delay of the gossip thread's most recent timer.",
                  absl::ToDoubleSeconds(pool.network.lag), labels);
   const std::string accusations = "pharos_gossip_accusations_total";
   const std::string help =
-      "Accusations of having failed that this node heard or made, by who accused whom.";
+      "Failure accusations that this node made or received, by accuser and accused.";
   // There is none in a healthy pool.
   families.Declare(accusations, "pharos.gossip.accusations", help, prometheus::MetricType::Counter);
   for (const auto& [who, count] : pool.accusations) {
@@ -67,37 +67,40 @@ void CollectTraffic(const PoolFigures& pool, Families& families) {
   const Labels in = {{"pool", pool.pool}, {"direction", "in"}};
   const Labels out = {{"pool", pool.pool}, {"direction", "out"}};
   const gossip::PoolCounters& network = pool.network;
-  families.Counter("pharos_gossip_packets_total", "Datagrams.", network.packets_in, in);
-  families.Counter("pharos_gossip_packets_total", "Datagrams.", network.packets_out, out);
-  families.Counter("pharos_gossip_packet_octets_total", "Octets in datagrams.", network.octets_in,
+  families.Counter("pharos_gossip_packets_total", "UDP gossip packets.", network.packets_in, in);
+  families.Counter("pharos_gossip_packets_total", "UDP gossip packets.", network.packets_out, out);
+  families.Counter("pharos_gossip_packet_octets_total", "Bytes of UDP gossip traffic.",
+                   network.octets_in, in);
+  families.Counter("pharos_gossip_packet_octets_total", "Bytes of UDP gossip traffic.",
+                   network.octets_out, out);
+  families.Counter("pharos_gossip_streams_total", "TCP gossip connections.", network.streams_in,
                    in);
-  families.Counter("pharos_gossip_packet_octets_total", "Octets in datagrams.", network.octets_out,
+  families.Counter("pharos_gossip_streams_total", "TCP gossip connections.", network.streams_out,
                    out);
-  families.Counter("pharos_gossip_streams_total", "TCP connections.", network.streams_in, in);
-  families.Counter("pharos_gossip_streams_total", "TCP connections.", network.streams_out, out);
-  families.Counter("pharos_gossip_stream_octets_total", "Octets on TCP connections.",
+  families.Counter("pharos_gossip_stream_octets_total", "Bytes of TCP gossip traffic.",
                    network.stream_octets_in, in);
-  families.Counter("pharos_gossip_stream_octets_total", "Octets on TCP connections.",
+  families.Counter("pharos_gossip_stream_octets_total", "Bytes of TCP gossip traffic.",
                    network.stream_octets_out, out);
   families.Counter("pharos_gossip_refused_total",
-                   "Packets and streams that were not encrypted as they should be, or malformed.",
+                   "Packets and streams rejected as malformed or incorrectly encrypted.",
                    network.packets_refused, labels);
   families.Counter("pharos_gossip_malformed_total", "Malformed messages.",
                    pool.swim.messages_malformed, labels);
-  families.Counter("pharos_gossip_packets_unsent_total", "Datagrams that the kernel did not take.",
-                   network.packets_unsent, labels);
+  families.Counter("pharos_gossip_packets_unsent_total",
+                   "UDP gossip packets that could not be sent.", network.packets_unsent, labels);
   families.Counter("pharos_gossip_streams_refused_total",
-                   "Connections closed because 128 were served.", network.streams_refused, labels);
+                   "TCP connections refused because 128 were open.", network.streams_refused,
+                   labels);
   families.Counter("pharos_gossip_relays_refused_total",
-                   "Pings for others not sent because 1,024 were under way.",
+                   "Indirect pings not relayed because 1,024 were in flight.",
                    pool.swim.relays_refused, labels);
   const std::pair<const char*, size_t> kQueues[] = {{"membership", pool.broadcasts_queued},
                                                     {"intent", pool.intents_queued},
                                                     {"event", pool.events_queued},
                                                     {"query", pool.queries_queued}};
   for (const auto& [queue, size] : kQueues) {
-    families.Gauge("pharos_gossip_queue", "Messages that are being gossiped.",
-                   static_cast<double>(size), {{"pool", pool.pool}, {"queue", queue}});
+    families.Gauge("pharos_gossip_queue", "Messages queued for gossip.", static_cast<double>(size),
+                   {{"pool", pool.pool}, {"queue", queue}});
   }
   families.Counter("pharos_gossip_queue_dropped_total", "Messages dropped from full queues.",
                    pool.broadcasts_dropped, labels);
