@@ -42,7 +42,7 @@ export function Action({ title, verb, danger, command, typed, run, done, onClose
         <form onSubmit={(event) => { event.preventDefault(); void go(); }}>
           {children}
           {command && <Command text={command} />}
-          {typed && <label class="typed">Type {typed} to go on<input value={name} autocomplete="off" spellcheck={false} onInput={(event) => setName(event.currentTarget.value)} /></label>}
+          {typed && <label class="typed">Type {typed} to confirm<input value={name} autocomplete="off" spellcheck={false} onInput={(event) => setName(event.currentTarget.value)} /></label>}
           {error && <p class="bad error" role="alert"><Mark state="critical" label="error" inline />{error}</p>}
           <div class="actions">
             <button type="button" data-first onClick={onClose}>Cancel</button>
@@ -60,12 +60,12 @@ export function Maintenance({ id, name, resting, stays, of, onClose }: { id: str
   const query: Query = { enable: String(!resting), reason: resting ? undefined : reason };
   const command = resting ? `pharos maint -disable -service=${quote(id)}` : `pharos maint -enable -service=${quote(id)}${reason ? ` -reason=${quote(reason)}` : ''}`;
   return (
-    <Action title={resting ? `End the maintenance of ${name}?` : `Put ${name} in maintenance?`} verb={resting ? `End maintenance of ${name}` : `Put ${name} in maintenance`} command={command} onClose={onClose}
+    <Action title={resting ? `End maintenance of ${name}?` : `Put ${name} in maintenance?`} verb={resting ? `End maintenance of ${name}` : `Put ${name} in maintenance`} command={command} onClose={onClose}
       run={() => send('PUT', `v1/agent/service/maintenance/${encodeURIComponent(id)}`, query)}>
-      {resting ? <p>It is back in DNS as soon as its checks pass.</p> : (
+      {resting ? <p>The instance returns to DNS as soon as its checks pass.</p> : (
         <>
-          <p>It leaves DNS until you end maintenance, also over restarts. {stays ? `${num(stays)} of ${count(of, 'instance stays', 'instances stay')} in DNS.` : <strong class="bad">No instance stays: clients get NXDOMAIN.</strong>} The program goes on running.</p>
-          <label>Reason, shown to all who look at it<input value={reason} onInput={(event) => setReason(event.currentTarget.value)} /></label>
+          <p>The instance is excluded from DNS until you end maintenance, even across restarts. {stays ? `${num(stays)} of ${count(of, 'instance')} will remain in DNS.` : <strong class="bad">No instance will remain: clients get NXDOMAIN.</strong>} The service keeps running.</p>
+          <label>Reason (visible to other users)<input value={reason} onInput={(event) => setReason(event.currentTarget.value)} /></label>
         </>
       )}
     </Action>
@@ -74,12 +74,12 @@ export function Maintenance({ id, name, resting, stays, of, onClose }: { id: str
 
 export function Deregister({ row, own, dc, failed, onClose }: { row: InstanceRow; own: boolean; dc: string; failed: boolean; onClose: () => void }) {
   const stays = row.ServiceInDns - (row.InDns ? 1 : 0);
-  const rest = stays ? `${num(stays)} of ${num(row.ServiceRegistered - 1)} others stay in DNS.` : 'No other instance is in DNS: clients get NXDOMAIN.';
+  const rest = stays ? `${num(stays)} of ${num(row.ServiceRegistered - 1)} other instances will remain in DNS.` : 'No other instance is in DNS: clients get NXDOMAIN.';
   const command = `pharos services deregister -id=${quote(row.ID)}`;
   if (own) {
     return (
       <Action title={`Deregister ${row.ID}?`} verb={`Deregister ${row.ID}`} danger command={command} onClose={onClose} run={() => send('PUT', `v1/agent/service/deregister/${encodeURIComponent(row.ID)}`)}>
-        <p>{rest}</p><p>It returns when the program registers itself again, or when a file in this agent's configuration defines it. To keep it out of DNS for a while, use maintenance.</p>
+        <p>{rest}</p><p>The instance returns if the service registers again or is defined in this agent's configuration files. To exclude it from DNS temporarily, use maintenance mode.</p>
       </Action>
     );
   }
@@ -92,15 +92,15 @@ export function Deregister({ row, own, dc, failed, onClose }: { row: InstanceRow
     };
     return (
       <Action title={`Deregister ${row.ID} on ${row.Node}?`} verb={`Deregister ${row.ID}`} danger onClose={onClose} run={run} command={`curl -X PUT ${url('v1/catalog/deregister').href} -d '${body}'`}>
-        <p>{rest}</p><p>The agent of {row.Node} does not answer, so the instance stays away until that agent runs again.</p>
+        <p>{rest}</p><p>The agent on {row.Node} is not responding. The instance stays deregistered until that agent is running again.</p>
       </Action>
     );
   }
   return (
     <Dialog title={`Deregister ${row.ID} on ${row.Node}`} onClose={onClose}>
-      <p>Only the agent of {row.Node} can do that. Removed from the catalog alone, the instance is back after a minute, as that agent goes on telling the servers what is registered with it.</p>
+      <p>Only the agent on {row.Node} can deregister this instance. If you remove it from the catalog only, that agent restores it after a minute, when it next syncs with the servers.</p>
       <p>Run this on {row.Node}:</p><Command text={command} />
-      <p>It also returns when the program registers itself again, or when a file in that agent's configuration defines it. To keep it out of DNS for a while, use maintenance.</p>
+      <p>The instance also returns if the service registers again or is defined in that agent's configuration files. To exclude it from DNS temporarily, use maintenance mode.</p>
       <div class="actions"><button type="button" data-first onClick={onClose}>Close</button></div>
     </Dialog>
   );
@@ -109,8 +109,8 @@ export function Deregister({ row, own, dc, failed, onClose }: { row: InstanceRow
 export function ForceLeave({ node, instances, lost, onClose }: { node: string; instances: number; lost: string[]; onClose: () => void }) {
   return (
     <Action title={`Force ${node} to leave?`} verb={`Force ${node} to leave`} danger typed={node} command={`pharos force-leave ${quote(node)}`} onClose={onClose} run={() => send('PUT', `v1/agent/force-leave/${encodeURIComponent(node)}`)}>
-      <p>The node goes from the catalog with all that is on it: {count(instances, 'instance')}. If its agent runs again, they return.</p>
-      {lost.length > 0 && <><p>These services have no instance in DNS now, and none comes back with the node:</p><ul>{lost.slice(0, 10).map((service) => <li>{service}</li>)}{lost.length > 10 && <li>and {lost.length - 10} more</li>}</ul></>}
+      <p>This removes the node and its {count(instances, 'instance')} from the catalog. They return if its agent starts again.</p>
+      {lost.length > 0 && <><p>These services on the node have no other instance in DNS:</p><ul>{lost.slice(0, 10).map((service) => <li>{service}</li>)}{lost.length > 10 && <li>and {lost.length - 10} more</li>}</ul></>}
     </Action>
   );
 }
@@ -118,10 +118,10 @@ export function ForceLeave({ node, instances, lost, onClose }: { node: string; i
 export function ForgetAnswers({ onClose }: { onClose: () => void }) {
   const [name, setName] = useState('');
   return (
-    <Action title="Forget what recursors answered?" verb={name ? `Forget ${name}` : 'Forget all answers'} command={`pharos cache flush${name ? ` ${quote(name)}` : ''}`} onClose={onClose}
-      run={() => send('DELETE', 'v1/dns/cache', { name })} done={(answer) => `Forgotten: ${count((JSON.parse(answer) as { Flushed: number }).Flushed, 'answer')}.`}>
-      <p>The next question about such a name is asked anew. Only {agent.Node} forgets; other agents have caches of their own.</p>
-      <label>A name, with all below it; empty: everything<input value={name} spellcheck={false} autocomplete="off" placeholder="example.com" onInput={(event) => setName(event.currentTarget.value.trim())} /></label>
+    <Action title="Flush the DNS cache?" verb={name ? `Flush ${name}` : 'Flush all entries'} command={`pharos cache flush${name ? ` ${quote(name)}` : ''}`} onClose={onClose}
+      run={() => send('DELETE', 'v1/dns/cache', { name })} done={(answer) => `Flushed ${count((JSON.parse(answer) as { Flushed: number }).Flushed, 'entry', 'entries')}.`}>
+      <p>The next query for a flushed name goes to a recursor. This affects only {agent.Node}; each agent has its own cache.</p>
+      <label>Domain, including subdomains (leave empty to flush everything)<input value={name} spellcheck={false} autocomplete="off" placeholder="example.com" onInput={(event) => setName(event.currentTarget.value.trim())} /></label>
     </Action>
   );
 }
@@ -131,17 +131,17 @@ export function LetLead({ servers, onClose }: { servers: Health['Servers']; onCl
   const [id, setId] = useState('');
   const name = others.find((server) => server.ID === id)?.Name;
   return (
-    <Action title="Let another server lead?" verb={name ? `Let ${name} lead` : 'Let another lead'} command={`pharos operator raft transfer-leader${id ? ` -id=${id}` : ''}`} onClose={onClose} run={() => send('PUT', 'v1/operator/raft/transfer-leader', { id })}>
-      <p>Registrations and other writes wait for a moment. DNS goes on without a pause.</p>
-      <label>Who<select value={id} onChange={(event) => setId(event.currentTarget.value)}><option value="">whoever is most up to date</option>{others.map((server) => <option value={server.ID}>{server.Name}</option>)}</select></label>
+    <Action title="Transfer leadership?" verb={name ? `Transfer to ${name}` : 'Transfer leadership'} command={`pharos operator raft transfer-leader${id ? ` -id=${id}` : ''}`} onClose={onClose} run={() => send('PUT', 'v1/operator/raft/transfer-leader', { id })}>
+      <p>Registrations and other writes pause briefly. DNS is not interrupted.</p>
+      <label>New leader<select value={id} onChange={(event) => setId(event.currentTarget.value)}><option value="">Most up-to-date server</option>{others.map((server) => <option value={server.ID}>{server.Name}</option>)}</select></label>
     </Action>
   );
 }
 
 export function RemoveServer({ id, name, tolerance, onClose }: { id: string; name: string; tolerance: number; onClose: () => void }) {
   return (
-    <Action title={`Remove ${name} from the servers?`} verb={`Remove ${name}`} danger typed={name} command={`pharos operator raft remove-peer -id=${id}`} onClose={onClose} run={() => send('DELETE', 'v1/operator/raft/peer', { id })}>
-      <p>It has no vote any more. {tolerance ? `${num(tolerance)} of the others may fail afterwards.` : 'None of the others may fail afterwards.'} To come back, it has to be started with an empty data directory.</p>
+    <Action title={`Remove server ${name}?`} verb={`Remove ${name}`} danger typed={name} command={`pharos operator raft remove-peer -id=${id}`} onClose={onClose} run={() => send('DELETE', 'v1/operator/raft/peer', { id })}>
+      <p>The server loses its vote. {tolerance ? `The cluster will tolerate ${count(tolerance, 'more failure')}.` : 'The cluster will not tolerate another failure.'} To rejoin, the server must start with an empty data directory.</p>
     </Action>
   );
 }

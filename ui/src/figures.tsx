@@ -36,13 +36,13 @@ export function DnsFigures({ read, tall }: { read: Read<History>; tall?: boolean
   const common = { tall, times };
   return (
     <div class="figures">
-      <Figure {...common} label="Queries" value={rate(queries)} unit="a second" also={queries ? `${Math.round((now('QueriesUdp') / queries) * 100)} % by UDP` : `none in the last 10 s`} lines={[{ values: last('Queries') }]} max={(top) => rate(top)} />
-      <Figure {...common} label="NXDOMAIN, SERVFAIL" value={queries ? percent(share) : '0 %'} unit={`${rate(failingNow)} a second`} bad={loud}
-        also={loud && before > 0 ? `${num(Math.round(failingNow / before))} times the usual` : loud ? 'none before' : ''} lines={[{ values: failing, tone: loud ? 'bad' : undefined }]} max={(top) => rate(top)} />
-      <Figure {...common} label="Time to answer" value={p50 == null ? 'none' : micros(p50)} unit={p50 == null ? '' : 'median'} also={p99 == null ? 'nothing was measured' : `99 % within ${micros(p99)}`} lines={[{ values: last('P99Us'), tone: 'faint' }, { values: last('P50Us') }]} max={micros} />
-      <Figure {...common} label="Cache hits" value={hit == null ? 'none' : percent(hit / 100)} also={asked ? `${rate(now('Forwarded'))} outside names a second` : 'no outside names in the last 10 s'} lines={[{ values: hits }]} max={() => '100 %'} />
+      <Figure {...common} label="Queries" value={rate(queries)} unit="per second" also={queries ? `${Math.round((now('QueriesUdp') / queries) * 100)} % over UDP` : `none in the last 10 s`} lines={[{ values: last('Queries') }]} max={(top) => rate(top)} />
+      <Figure {...common} label="NXDOMAIN, SERVFAIL" value={queries ? percent(share) : '0 %'} unit={`${rate(failingNow)} per second`} bad={loud}
+        also={loud && before > 0 ? `${num(Math.round(failingNow / before))} times the usual rate` : loud ? 'up from zero' : ''} lines={[{ values: failing, tone: loud ? 'bad' : undefined }]} max={(top) => rate(top)} />
+      <Figure {...common} label="Response time" value={p50 == null ? 'none' : micros(p50)} unit={p50 == null ? '' : 'median'} also={p99 == null ? 'no samples' : `99 % within ${micros(p99)}`} lines={[{ values: last('P99Us'), tone: 'faint' }, { values: last('P50Us') }]} max={micros} />
+      <Figure {...common} label="Cache hits" value={hit == null ? 'none' : percent(hit / 100)} also={asked ? `${rate(now('Forwarded'))} external queries per second` : 'no external queries in the last 10 s'} lines={[{ values: hits }]} max={() => '100 %'} />
     </div>
   );
 }
 
-export const ofAgent = `answered by this agent, ${agent.Node}, in the last 10 minutes`;
+export const ofAgent = `on this agent (${agent.Node}), last 10 minutes`;

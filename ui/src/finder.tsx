@@ -16,7 +16,7 @@ interface Option {
 }
 
 function options(dc: string, text: string, found: Found | null): Option[] {
-  const asks = (name: string): Option => ({ group: 'Ask DNS', href: to(dc, ['ask'], { name }), left: <span class="mono">{name}</span> });
+  const asks = (name: string): Option => ({ group: 'DNS lookup', href: to(dc, ['ask'], { name }), left: <span class="mono">{name}</span> });
   const own = text.includes('.') || text.includes(':');
   const results: Option[] = [];
   if (own) results.push(asks(text));
@@ -65,13 +65,13 @@ export function Finder({ dc }: { dc: string }) {
       field.current?.blur();
     }
   };
-  const hint = 'Ask a name, or find a service or node';
+  const hint = 'Find a service, node or DNS name';
   return (
-    <form class="find" role="search" aria-label="Everything" onSubmit={(event) => { event.preventDefault(); lead(shown[at]); }}>
+    <form class="find" role="search" aria-label="Global search" onSubmit={(event) => { event.preventDefault(); lead(shown[at]); }}>
       <input ref={field} data-key="/" aria-label={hint} placeholder={hint} value={text} spellcheck={false} autocomplete="off" autocapitalize="off" role="combobox" aria-autocomplete="list" aria-expanded={shown.length > 0} aria-controls="found" aria-activedescendant={shown.length ? `found-${at}` : undefined}
         onInput={(event) => { setText(event.currentTarget.value.trim()); setOpen(true); }} onFocus={() => setOpen(true)} onBlur={() => setTimeout(() => setOpen(false), 150)} onKeyDown={onKey} />
       <kbd>/</kbd>
-      <div id="found" class={shown.length ? 'found' : 'none'} role="listbox" aria-label={`Found at ${agent.Node}`}>
+      <div id="found" class={shown.length ? 'found' : 'none'} role="listbox" aria-label={`Search results from ${agent.Node}`}>
         {shown.map((option, i) => (
           <>
             {option.group !== shown[i - 1]?.group && <span class="head" role="presentation">{option.group}</span>}

@@ -6,8 +6,8 @@ import { go, to } from './route';
 const offKey = 'pharos-keys-off';
 const pages: Record<string, string> = { o: 'overview', s: 'services', n: 'nodes', d: 'dns', c: 'cluster' };
 const list: [string, string][] = [
-  ['/', 'ask a name, or find something'], ['g o', 'overview; s services, n nodes, d DNS, c cluster'], ['j k', 'next and previous row'], ['Enter', 'open the row'], ['f', 'filter this list'],
-  ['[ ]', 'previous and next page'], ['y', 'copy the name of the row'], ['Esc', 'close, or leave the field'], ['?', 'this list'],
+  ['/', 'search, or look up a DNS name'], ['g o', 'overview; s services, n nodes, d DNS, c cluster'], ['j k', 'next and previous row'], ['Enter', 'open the row'], ['f', 'filter this list'],
+  ['[ ]', 'previous and next page'], ['y', 'copy the name in the selected row'], ['Esc', 'close, or leave the field'], ['?', 'show this help'],
 ];
 
 const rows = () => [...document.querySelectorAll<HTMLAnchorElement>('main tbody td:first-child a')];
@@ -53,9 +53,9 @@ export function Keys({ dc }: { dc: string }) {
     setOff(!off);
   };
   return (
-    <Dialog title="Keys" onClose={() => setShown(false)}>
+    <Dialog title="Keyboard shortcuts" onClose={() => setShown(false)}>
       <dl class="facts">{list.map(([keys, text]) => <><dt>{keys.split(' ').map((key) => <kbd>{key}</kbd>)}</dt><dd>{text}</dd></>)}</dl>
-      <label class="row"><input type="checkbox" checked={!off} onChange={toggle} /> Keys of one letter are on</label>
+      <label class="row"><input type="checkbox" checked={!off} onChange={toggle} /> Enable single-key shortcuts</label>
       <div class="actions"><button type="button" data-first onClick={() => setShown(false)}>Close</button></div>
     </Dialog>
   );

@@ -29,7 +29,7 @@ export const headers = (): HeadersInit => (token.get() ? { 'X-Consul-Token': tok
 export async function send(method: string, path: string, query: Query = {}): Promise<string> {
   const response = await fetch(url(path, query), { method, headers: headers() });
   const text = await response.text();
-  if (!response.ok) throw new Refused(response.status, text || `the agent answered ${response.status}`);
+  if (!response.ok) throw new Refused(response.status, text || `The agent returned HTTP ${response.status}`);
   return text;
 }
 

@@ -21,12 +21,12 @@ import './style.css';
 
 const pages = [['overview', 'Overview'], ['services', 'Services'], ['nodes', 'Nodes'], ['dns', 'DNS'], ['cluster', 'Cluster']] as const;
 
-const absent: Record<string, string> = { kv: 'no key-value store', intentions: 'no intentions', acls: 'its access control turned off', peers: 'no peerings', 'auth-methods': 'no ways to log in' };
+const absent: Record<string, string> = { kv: 'no key-value store', intentions: 'no intentions', acls: 'ACLs disabled', peers: 'no peerings', 'auth-methods': 'no auth methods' };
 
 function Absent({ route }: { route: Route }) {
   const what = absent[route.page];
-  useTitle(what ? 'Not here' : 'No such page');
-  return <Top title={what ? `Pharos has ${what}` : `There is no page ${route.page}`}>{what ? 'It does service discovery, and answers DNS. ' : ''}<a href={to(route.dc, ['overview'])}>Overview</a></Top>;
+  useTitle(what ? 'Not available' : 'Page not found');
+  return <Top title={what ? `Pharos has ${what}` : `Page not found: ${route.page}`}>{what ? 'It provides service discovery and DNS. ' : ''}<a href={to(route.dc, ['overview'])}>Overview</a></Top>;
 }
 
 function Page({ route }: { route: Route }) {
@@ -59,22 +59,22 @@ function useSeconds(time: Date | undefined): number {
 function Notice({ connection, dc }: { connection: Connection; dc: string }) {
   const retry = useSeconds(connection.retryAt);
   if (connection.lostSince) {
-    return <div class="notice" role="alert"><Mark state="critical" /><strong>This agent does not answer.</strong><span>What you see is from {clock(connection.lostSince)}. Next try in {retry} s. <button type="button" class="plain" onClick={retryNow}>Try now</button></span></div>;
+    return <div class="notice" role="alert"><Mark state="critical" /><strong>This agent is not responding.</strong><span>Showing data from {clock(connection.lostSince)}. Retrying in {retry} s. <button type="button" class="plain" onClick={retryNow}>Retry now</button></span></div>;
   }
   if (agent.Acl && !connection.open && !token.get()) {
-    return <div class="notice soft" role="alert"><Mark state="warning" /><strong>You see only what is shown without a token.</strong><span><a href={to(dc, ['login'])}>Log in</a></span></div>;
+    return <div class="notice soft" role="alert"><Mark state="warning" /><strong>You are not logged in, so some data may be hidden.</strong><span><a href={to(dc, ['login'])}>Log in</a></span></div>;
   }
   if (connection.refused && agent.Acl) {
-    return <div class="notice soft" role="alert"><Mark state="warning" /><strong>{token.get() ? 'Your token does not show all of this page.' : 'This agent wants a token.'}</strong><span><a href={to(dc, ['login'])}>Log in{token.get() && ' with another'}</a></span></div>;
+    return <div class="notice soft" role="alert"><Mark state="warning" /><strong>{token.get() ? 'Your token lacks permission for part of this page.' : 'This agent requires a token.'}</strong><span><a href={to(dc, ['login'])}>Log in{token.get() && ' with another token'}</a></span></div>;
   }
   if (connection.refused) {
-    return <div class="notice" role="alert"><Mark state="critical" /><strong>This agent refuses some of what the page asks.</strong><span>Settings such as http_config.block_endpoints may be why.</span></div>;
+    return <div class="notice" role="alert"><Mark state="critical" /><strong>This agent refused some of this page's requests.</strong><span>Check settings such as http_config.block_endpoints.</span></div>;
   }
   if (connection.leaderlessSince) {
-    return <div class="notice" role="alert"><Mark state="critical" /><strong>No server leads.</strong><span>What you see is from {clock(connection.leaderlessSince)}. Names are answered from memory; nothing can be registered or changed. <a href={to(dc, ['cluster'])}>Cluster</a></span></div>;
+    return <div class="notice" role="alert"><Mark state="critical" /><strong>The cluster has no leader.</strong><span>Showing data from {clock(connection.leaderlessSince)}. DNS queries are answered from memory; registrations and other writes are unavailable. <a href={to(dc, ['cluster'])}>Cluster</a></span></div>;
   }
   if (connection.lastContactMs >= 10_000) {
-    return <div class="notice soft" role="alert"><Mark state="warning" /><strong>This agent has heard of no leader for {num(connection.lastContactMs / 1000)} s.</strong><span>Its answers may be old.</span></div>;
+    return <div class="notice soft" role="alert"><Mark state="warning" /><strong>This agent has had no contact with a leader for {num(connection.lastContactMs / 1000)} s.</strong><span>Its answers may be stale.</span></div>;
   }
   return null;
 }
@@ -91,14 +91,14 @@ function App() {
   const current = route.page === 'changes' ? 'overview' : route.page;
   return (
     <>
-      <a class="skip" href="#main" onClick={(event) => { event.preventDefault(); document.querySelector<HTMLElement>('#main')?.focus(); }}>To the content</a>
+      <a class="skip" href="#main" onClick={(event) => { event.preventDefault(); document.querySelector<HTMLElement>('#main')?.focus(); }}>Skip to content</a>
       <header class="bar">
         <a class="name" href={to(route.dc, ['overview'])}>Pharos</a>
         <select aria-label="Datacenter" value={route.dc} onChange={(event) => go(to(event.currentTarget.value, [route.page]))}>{known.map((dc) => <option>{dc}</option>)}</select>
         <nav aria-label="Pages">{pages.map(([id, text]) => <a href={to(route.dc, [id])} data-label={text} aria-current={id === current ? 'page' : undefined}>{text}</a>)}</nav>
         <Finder dc={route.dc} />
         {agent.Acl && (token.get() ? <button type="button" class="plain" onClick={() => { token.set(''); location.reload(); }}>Log out</button> : <a href={to(route.dc, ['login'])}>Log in</a>)}
-        <span class={`live${lost ? ' lost' : ''}`} role="status"><span class="agent">{agent.Node},</span> {lost ? `no answer for ${away} s` : 'live'}</span>
+        <span class={`live${lost ? ' lost' : ''}`} role="status"><span class="agent">{agent.Node},</span> {lost ? `no response for ${away} s` : 'live'}</span>
       </header>
       {route.page !== 'login' && <Notice connection={connection} dc={route.dc} />}
       <main id="main" tabIndex={-1} class={old ? 'old' : ''}><Page key={`${route.dc} ${route.page}`} route={route} /></main>

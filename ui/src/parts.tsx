@@ -91,7 +91,7 @@ export function useSteady<Row>(rows: Row[] | undefined, keyOf: (row: Row) => str
   const shown = moved ? held.flatMap((key) => known.get(key) ?? []) : given;
   return {
     area, rows: shown,
-    offer: moved > 0 && <p class="offer" role="status">{num(moved)} {moved === 1 ? 'row' : 'rows'} changed places. <button type="button" class="plain" onClick={() => { order.current = { question, keys }; setShown((n) => n + 1); }}>Show</button></p>,
+    offer: moved > 0 && <p class="offer" role="status">{num(moved)} {moved === 1 ? 'row' : 'rows'} moved. <button type="button" class="plain" onClick={() => { order.current = { question, keys }; setShown((n) => n + 1); }}>Show</button></p>,
   };
 }
 
@@ -117,7 +117,7 @@ export function Filter<Row>({ route, hint, states, read }: { route: Route; hint:
   const first = page ? page.Before + (page.Rows.length ? 1 : 0) : 0;
   const status = route.query.get('status') ?? '';
   return (
-    <form class="filter" role="search" aria-label="This list" onSubmit={(event) => { event.preventDefault(); clearTimeout(timer.current); lead(words); }}>
+    <form class="filter" role="search" aria-label="Filter this list" onSubmit={(event) => { event.preventDefault(); clearTimeout(timer.current); lead(words); }}>
       <input ref={field} data-key="f" type="search" aria-label={hint} placeholder={hint} value={words} spellcheck={false} autocomplete="off"
         onInput={(event) => {
           const value = event.currentTarget.value;
@@ -224,7 +224,7 @@ export function Figure({ label, value, unit, also, lines, bad, tall, max, times 
           {tall && max && <span class="max">{max(Math.max(...known))}</span>}
           <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">{lines.map((line) => <path class={line.tone ?? ''} d={path(line.values)} />)}</svg>
         </div>
-      ) : <p class="chart none">No figures yet: there is one every 10 s</p>}
+      ) : <p class="chart none">No data yet (sampled every 10 s)</p>}
       {tall && times && known.length > 1 && <div class="axis"><span>{times[0]}</span><span>{times[1]}</span></div>}
     </figure>
   );

@@ -73,7 +73,7 @@ await test('a service, the finder and any name are there', async () => {
 });
 
 await test('the other pages have no more than they show', async () => {
-  for (const [path, title] of [['changes', 'Changes'], ['dns', /DNS at/], ['cluster', /server/]]) {
+  for (const [path, title] of [['changes', 'Changes'], ['dns', /DNS on/], ['cluster', /server/]]) {
     await open(path);
     await heading(title, patience.timeout);
     assert.ok(await rows() <= mostRows, `${path} has ${await rows()} rows`);
@@ -84,7 +84,7 @@ await test('the other pages have no more than they show', async () => {
 
 await test(`a tab that goes from page to page for long has less than ${mostMegabytes} MB`, async () => {
   await open('services');
-  const pages = { Nodes: 'Nodes', DNS: /DNS at/, Cluster: /server/, Overview: /resolve/, Services: 'Services' };
+  const pages = { Nodes: 'Nodes', DNS: /DNS on/, Cluster: /server/, Overview: /resolve/, Services: 'Services' };
   for (let turn = 0; turn < 10; turn++) {
     for (const [name, title] of Object.entries(pages)) {
       await page.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name, exact: true }).click();

@@ -67,7 +67,7 @@ await test('a failing check is on the overview within 2 s, without a reload', as
   await open('dc1/overview');
   await heading(/do not resolve/);
   await ask('PUT', 'agent/check/fail/service:mailer?note=queue+full');
-  const row = page.getByRole('table', { name: 'What is wrong' }).getByRole('row', { name: /mailer.*queue full/ });
+  const row = page.getByRole('table', { name: 'Problems' }).getByRole('row', { name: /mailer.*queue full/ });
   await row.waitFor({ timeout: 2000 });
   await ask('PUT', 'agent/check/pass/service:mailer');
   await row.waitFor({ state: 'detached' });
@@ -83,12 +83,12 @@ await test('services are filtered by words and states, which stand in the addres
   assert.deepEqual(await names(), ['web']);
   assert.match(page.url(), /filter=tag%3Av4/);
   await page.getByRole('searchbox', { name: /Name, or tag/ }).fill('');
-  await page.getByRole('link', { name: /Do not resolve/ }).click();
+  await page.getByRole('link', { name: /Not resolving/ }).click();
   await page.waitForFunction(() => document.querySelectorAll('tbody tr').length === 2);
   await page.goBack();
   await page.getByRole('link', { name: 'web', exact: true }).waitFor();
   await open('dc1/services?filter=nothing-like-it');
-  await page.getByText('No service fits').waitFor();
+  await page.getByText('No service matches').waitFor();
 });
 
 await test('a service says what DNS answers, and why instances are left out', async () => {
@@ -120,7 +120,7 @@ await test('maintenance takes an instance out of DNS, and its end brings it back
   assert.equal(dig('web.service.consul'), 2);
   await open('dc1/services/web/instances/app-1/web-1');
   await page.getByRole('button', { name: 'Maintenance…' }).click();
-  await page.getByText('1 of 3 instances stay in DNS').waitFor();
+  await page.getByText('1 of 3 instances will remain in DNS').waitFor();
   await page.getByLabel('Reason').fill('new disk');
   await page.screenshot({ path: `${pictures}/maintenance.png` });
   await page.getByRole('button', { name: 'Put web-1 in maintenance' }).click();
@@ -141,19 +141,19 @@ await test('deregistering asks first, and has its effect', async () => {
   assert.equal(dig('brief.service.consul'), 1);
   await page.getByRole('button', { name: 'Deregister…' }).click();
   await page.getByRole('button', { name: 'Deregister brief', exact: true }).click();
-  await heading('No service is named brief');
+  await heading('Service not found: brief');
   assert.equal(dig('brief.service.consul'), 0);
 });
 
 await test('any name can be asked from every page, by the keyboard alone', async () => {
   await open('dc1/dns');
-  await heading('DNS at app-1');
+  await heading('DNS on app-1');
   await page.keyboard.press('/');
   await page.keyboard.type('payments.service.consul');
   await page.locator('#found [role=option]').first().waitFor();
   await page.screenshot({ path: `${pictures}/finder.png` });
   await page.keyboard.press('Enter');
-  await heading(/^NXDOMAIN: all 2 instances are left out/);
+  await heading(/^NXDOMAIN: all 2 instances are excluded/);
   await page.getByText(/connection refused/).first().waitFor();
   await page.keyboard.press('g');
   await page.keyboard.press('s');
@@ -164,9 +164,9 @@ await test('any name can be asked from every page, by the keyboard alone', async
   await page.keyboard.press('Enter');
   await heading(/^payments/);
   await page.keyboard.press('?');
-  await page.getByRole('dialog', { name: 'Keys' }).waitFor();
+  await page.getByRole('dialog', { name: 'Keyboard shortcuts' }).waitFor();
   await page.keyboard.press('Escape');
-  await page.getByRole('dialog', { name: 'Keys' }).waitFor({ state: 'detached' });
+  await page.getByRole('dialog', { name: 'Keyboard shortcuts' }).waitFor({ state: 'detached' });
 });
 
 await test('changes are told as they come', async () => {
@@ -233,7 +233,7 @@ await test('without its agent a page keeps what it has, greyed, and says from wh
   await open('dc1/overview');
   await heading(/do not resolve/);
   process.kill(Number(pid), 'SIGKILL');
-  await page.getByText('This agent does not answer.').waitFor({ timeout: 15_000 });
+  await page.getByText('This agent is not responding.').waitFor({ timeout: 15_000 });
   await heading(/do not resolve/);
   await page.screenshot({ path: `${pictures}/unreachable.png` });
   errors.length = 0;

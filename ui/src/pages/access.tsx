@@ -33,11 +33,11 @@ interface Kind {
   fields: ('Name' | 'Description' | 'Rules' | 'ServiceIdentities' | 'Policies' | 'Roles')[];
 }
 const kinds: Kind[] = [
-  { one: 'token', many: 'tokens', means: 'what a program or a person shows', fields: ['Description', 'ServiceIdentities', 'Policies', 'Roles'] },
-  { one: 'policy', many: 'policies', means: 'rules under a name', fields: ['Name', 'Description', 'Rules'] },
-  { one: 'role', many: 'roles', means: 'several policies under one name', fields: ['Name', 'Description', 'ServiceIdentities', 'Policies'] },
+  { one: 'token', many: 'tokens', means: 'credentials for services and users', fields: ['Description', 'ServiceIdentities', 'Policies', 'Roles'] },
+  { one: 'policy', many: 'policies', means: 'named sets of rules', fields: ['Name', 'Description', 'Rules'] },
+  { one: 'role', many: 'roles', means: 'named sets of policies', fields: ['Name', 'Description', 'ServiceIdentities', 'Policies'] },
 ];
-const heads = { Name: 'Name', Description: 'Description', Rules: 'Rules', ServiceIdentities: 'May register', Policies: 'Policies', Roles: 'Roles' };
+const heads = { Name: 'Name', Description: 'Description', Rules: 'Rules', ServiceIdentities: 'Service identities', Policies: 'Policies', Roles: 'Roles' };
 const idOf = (entry: Entry) => entry.AccessorID ?? entry.ID ?? '';
 const nameOf = (entry: Entry) => entry.Name ?? (entry.Description || idOf(entry));
 // What is always there: the management policy and the token of those who send none.
@@ -64,7 +64,7 @@ function Choice({ name, of, chosen, onChange }: { name: string; of?: Entry[]; ch
       <legend>{name}</legend>
       {of?.length ? of.map((entry) => (
         <label class="row"><input type="checkbox" checked={has(entry)} onChange={() => onChange(has(entry) ? chosen.filter((link) => link.Name !== entry.Name) : [...chosen, { Name: entry.Name ?? '' }])} />{entry.Name}</label>
-      )) : <p>There are none yet.</p>}
+      )) : <p>None yet.</p>}
     </fieldset>
   );
 }
@@ -81,13 +81,13 @@ function Editor({ kind, entry, lists, onClose }: { kind: Kind; entry: Entry; lis
     return write('PUT', `v1/acl/${kind.one}${id && `/${id}`}`, { ...now, ...(kind.one !== 'policy' && { ServiceIdentities }), SecretID: undefined });
   };
   const secretOf = (answer: string) => (
-    <><p>This is the token. It is not shown again: keep it where its program finds it.</p><Command text={(JSON.parse(answer) as Entry).SecretID ?? ''} /></>
+    <><p>Copy this token and store it safely. It will not be shown again.</p><Command text={(JSON.parse(answer) as Entry).SecretID ?? ''} /></>
   );
   return (
-    <Action title={id ? `Change the ${kind.one} ${nameOf(entry)}` : `New ${kind.one}`} verb={`${id ? 'Save' : 'Create'} the ${kind.one}`} onClose={onClose} run={run} done={!id && kind.one === 'token' ? secretOf : undefined}>
+    <Action title={id ? `Edit ${kind.one} ${nameOf(entry)}` : `New ${kind.one}`} verb={`${id ? 'Save' : 'Create'} ${kind.one}`} onClose={onClose} run={run} done={!id && kind.one === 'token' ? secretOf : undefined}>
       {kind.fields.map((field) => {
         if (field === 'Policies' || field === 'Roles') return <Choice name={field} of={lists[field === 'Roles' ? 'roles' : 'policies']} chosen={now[field] ?? []} onChange={(links) => setChanged({ ...changed, [field]: links })} />;
-        if (field === 'ServiceIdentities') return <label>Services that it may register, and find others<input value={registers} placeholder="web, web-admin" spellcheck={false} onInput={(event) => setRegisters(event.currentTarget.value)} /></label>;
+        if (field === 'ServiceIdentities') return <label>Service identities (may register these services and discover others)<input value={registers} placeholder="web, web-admin" spellcheck={false} onInput={(event) => setRegisters(event.currentTarget.value)} /></label>;
         const change = (event: { currentTarget: { value: string } }) => setChanged({ ...changed, [field]: event.currentTarget.value });
         return <label>{field}{field === 'Rules' ? <textarea rows={8} spellcheck={false} value={now.Rules ?? ''} placeholder={'service_prefix "" { policy = "read" }'} onInput={change} /> : <input value={now[field] ?? ''} onInput={change} />}</label>;
       })}
@@ -107,14 +107,14 @@ function Entries({ kind, lists, writes, onChange }: { kind: Kind; lists: Lists; 
           {lists[kind.many]?.map((entry) => (
             <tr key={idOf(entry)}>
               {columns.map((field, i) => <td class={i ? 'below' : ''}>{i ? textOf(entry, field) : writes ? <button type="button" class="plain" onClick={() => setOpen(entry)}>{nameOf(entry)}</button> : nameOf(entry)}</td>)}
-              <td class="mono off">{idOf(entry)}{entry.ExpirationTime && `, until ${clock(entry.ExpirationTime)}`}</td>
+              <td class="mono off">{idOf(entry)}{entry.ExpirationTime && `, expires ${clock(entry.ExpirationTime)}`}</td>
               <td class="n">{writes && !isFixed(entry) && <button type="button" class="plain" aria-label={`Delete ${nameOf(entry)}…`} onClick={() => setLeaving(entry)}>Delete…</button>}</td>
             </tr>
           ))}
         </Table>
       )}
       {open && <Editor kind={kind} entry={open} lists={lists} onClose={close} />}
-      {leaving && <Action title={`Delete the ${kind.one} ${nameOf(leaving)}?`} verb={`Delete the ${kind.one}`} danger onClose={close} run={() => write('DELETE', `v1/acl/${kind.one}/${idOf(leaving)}`)}><p>Whoever has it loses at once what it allows.</p></Action>}
+      {leaving && <Action title={`Delete ${kind.one} ${nameOf(leaving)}?`} verb={`Delete ${kind.one}`} danger onClose={close} run={() => write('DELETE', `v1/acl/${kind.one}/${idOf(leaving)}`)}><p>The permissions it grants are revoked immediately.</p></Action>}
     </Section>
   );
 }
@@ -126,7 +126,7 @@ export function Access({ route }: { route: Route }) {
   useTitle('Access');
   return (
     <>
-      <Top title="Access" path={<a href={to(route.dc, ['cluster'])}>Cluster</a>}>{reads.tokens.error?.message ?? 'A token may do what its policies and roles say. Of several rules, the closest to a name counts.'}</Top>
+      <Top title="Access" path={<a href={to(route.dc, ['cluster'])}>Cluster</a>}>{reads.tokens.error?.message ?? 'A token has the permissions of its policies and roles. If several rules match a name, the most specific one applies.'}</Top>
       {!reads.tokens.error && kinds.map((kind) => <Entries key={kind.many} kind={kind} lists={lists} writes={writes} onChange={() => Object.values(reads).forEach((read) => read.again())} />)}
     </>
   );
@@ -139,20 +139,20 @@ export function LogIn({ onDone }: { onDone: () => void }) {
   const submit = async (event: Event) => {
     event.preventDefault();
     const response = secret ? await fetch(url('v1/acl/token/self'), { headers: { 'X-Consul-Token': secret } }).catch(() => null) : null;
-    if (!response?.ok) return setError(!secret ? 'Put the token in.' : response ? 'The agent does not know this token.' : 'The agent does not answer.');
+    if (!response?.ok) return setError(!secret ? 'Enter a token.' : response ? 'The agent does not recognize this token.' : 'The agent is not responding.');
     token.set(secret);
     onDone();
   };
   return (
     <div class="login">
       <h1>Log in to {agent.Datacenter}</h1>
-      <p>This agent wants a token. You have one from whoever runs it, or in <code>CONSUL_HTTP_TOKEN</code>.</p>
+      <p>This agent requires a token. Ask your administrator for one, or use the value of <code>CONSUL_HTTP_TOKEN</code>.</p>
       <form onSubmit={(event) => void submit(event)}>
         <label>Token<input type="password" autocomplete="current-password" aria-describedby="why" aria-invalid={!!error} value={secret} onInput={(event) => setSecret(event.currentTarget.value.trim())} /></label>
         <div id="why" class="bad error" role="alert">{error && <><Mark state="critical" label="error" inline />{error}</>}</div>
         <button class="main">Log in</button>
       </form>
-      <p>It is kept in this tab and forgotten when you close it.</p>
+      <p>The token is stored in this tab until you close it.</p>
     </div>
   );
 }

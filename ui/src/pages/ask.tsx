@@ -27,8 +27,8 @@ export function Ask({ route }: { route: Route }) {
   const last = explained?.Steps.at(-1)?.Text ?? '';
   const taken = explained?.Instances.filter((instance) => instance.Taken).length ?? 0, all = explained?.Instances.length ?? 0;
   const bad = rcode === 'NXDOMAIN' || rcode === 'SERVFAIL' || rcode === 'REFUSED';
-  useTitle(asked.name ? `${rcode || 'Ask'} ${asked.name}` : 'Ask');
-  const why = bad && all > 0 && !taken ? (all === 1 ? 'its only instance is left out' : `all ${all} instances are left out`) : last.replace(/^[A-Z]+: /, '');
+  useTitle(asked.name ? `${rcode || 'Look up'} ${asked.name}` : 'DNS lookup');
+  const why = bad && all > 0 && !taken ? (all === 1 ? 'its only instance is excluded' : `all ${all} instances are excluded`) : last.replace(/^[A-Z]+: /, '');
   const set = (change: Partial<typeof form>) => setForm({ ...form, ...change });
   const submit = (event: Event) => {
     event.preventDefault();
@@ -39,18 +39,18 @@ export function Ask({ route }: { route: Route }) {
       <form class="question" onSubmit={submit}>
         <label class="big">Name<input class="mono" value={form.name} spellcheck={false} autocapitalize="off" autocomplete="off" placeholder={`web.service.${agent.Domain}`} onInput={(event) => set({ name: event.currentTarget.value })} /></label>
         <label>Type<select value={form.type || 'A'} onChange={(event) => set({ type: event.currentTarget.value })}>{['A', 'AAAA', 'SRV', 'TXT', 'PTR', 'ANY', 'NS', 'SOA', 'CNAME', 'MX'].map((type) => <option>{type}</option>)}</select></label>
-        <label>By<select value={form.by} onChange={(event) => set({ by: event.currentTarget.value })}>{Object.entries(ways).map(([key, each]) => <option value={key}>{each.name}</option>)}</select></label>
+        <label>Transport<select value={form.by} onChange={(event) => set({ by: event.currentTarget.value })}>{Object.entries(ways).map(([key, each]) => <option value={key}>{each.name}</option>)}</select></label>
         <label>Client<input value={form.client} placeholder="127.0.0.1" spellcheck={false} size={14} onInput={(event) => set({ client: event.currentTarget.value })} /></label>
-        <button class="main">Ask</button>
+        <button class="main">Look up</button>
       </form>
       <div class="after-form">
-        {!asked.name && <Top title="Ask DNS why">Any name: a service, a node, an address, or a name outside. It shows what this agent would answer, and each step that leads there.</Top>}
-        {read.error && <Top title="This cannot be asked">{read.error.message}</Top>}
+        {!asked.name && <Top title="Explain a DNS answer">Enter a service name, node name, address or external name to see how this agent would answer, step by step.</Top>}
+        {read.error && <Top title="Lookup failed">{read.error.message}</Top>}
         {explained && <Top title={rcode ? <><span class={bad ? 'bad' : ''}>{rcode}</span>{why && `: ${why}`}</> : last || explained.Name} />}
       </div>
       {explained && !read.error && (
         <div class="columns wide-left">
-          <Section title="Why">
+          <Section title="Explanation">
             <table class="steps"><tbody>
               {explained.Steps.filter((step) => step.Topic !== 'instance').map((step, i) => (
                 <>
@@ -58,7 +58,7 @@ export function Ask({ route }: { route: Route }) {
                   {step.Topic === 'instances' && explained.Instances.map((instance) => (
                     <tr key={`${instance.Node}/${instance.ID}`}>
                       <th scope="row">instance</th>
-                      <td><Mark state={instance.Taken ? 'passing' : 'critical'} label={instance.Taken ? 'taken' : 'left out'} inline /><strong>{instance.ID}</strong> on {instance.Node}: {instance.Taken ? 'taken' : `left out${instance.Check ? `, ${instance.Check}` : ''}`}
+                      <td><Mark state={instance.Taken ? 'passing' : 'critical'} label={instance.Taken ? 'included' : 'excluded'} inline /><strong>{instance.ID}</strong> on {instance.Node}: {instance.Taken ? 'included' : `excluded${instance.Check ? `, ${instance.Check}` : ''}`}
                         {!instance.Taken && instance.Output && <div class="out indent">{instance.Output}</div>}</td>
                     </tr>
                   ))}
@@ -67,8 +67,8 @@ export function Ask({ route }: { route: Route }) {
             </tbody></table>
           </Section>
           <div>
-            {explained.Reply && <Section title="Reply" note={`by ${agent.Node} at ${read.at ? clock(read.at) : ''}`}><pre class="reply" tabIndex={0}>{explained.Reply.replace(/\t+/g, '  ').trim()}</pre></Section>}
-            <Section title="The same in a terminal">
+            {explained.Reply && <Section title="Response" note={`from ${agent.Node} at ${read.at ? clock(read.at) : ''}`}><pre class="reply" tabIndex={0}>{explained.Reply.replace(/\t+/g, '  ').trim()}</pre></Section>}
+            <Section title="Equivalent commands">
               <Command text={`dig @${agent.DnsAddress} -p ${agent.DnsPort} ${quote(asked.name)} ${asked.type || 'A'}${way.dig}`} />
               <Command text={`pharos explain ${quote(asked.name)}${asked.type ? ` ${asked.type}` : ''}`} />
             </Section>

@@ -17,11 +17,11 @@ export function Changes({ route }: { route: Route }) {
   useTitle('Changes');
   return (
     <>
-      <Top path={<a href={to(route.dc, ['overview'])}>Overview</a>} title="Changes">{read.data && `As this agent has seen them since ${clock(read.data.KeptSince)}, when it started; 10 000 at most.`}</Top>
+      <Top path={<a href={to(route.dc, ['overview'])}>Overview</a>} title="Changes">{read.data && `Changes seen by this agent since it started at ${clock(read.data.KeptSince)} (up to 10 000).`}</Top>
       <Filter route={route} read={read} hint="Name, or service:web, node:app-14" states={[
         { name: 'All', status: '', count: states?.All }, { name: 'Failed', status: 'failed', count: states?.Failed }, { name: 'Registered', status: 'registered', count: states?.Registered }, { name: 'Left', status: 'deregistered', count: states?.Deregistered },
       ]} />
-      <Table label="Changes" waiting={read.waiting} columns={[{ name: 'What', width: 'w-16' }, { name: 'Time', width: 'w-time' }, { name: 'Kind', width: 'w-20' }, { name: 'Change', width: 'w-12' }, { name: 'Detail' }]}>
+      <Table label="Changes" waiting={read.waiting} columns={[{ name: 'Name', width: 'w-16' }, { name: 'Time', width: 'w-time' }, { name: 'Kind', width: 'w-20' }, { name: 'Change', width: 'w-12' }, { name: 'Detail' }]}>
         {read.data?.Rows.map((change) => (
           <tr key={`${change.Index} ${change.Node} ${change.Name} ${change.Change}`}>
             <td><Mark state={stateOf(change)} label={change.Change} /><a class="line" href={linkOf(route.dc, change)} title={change.Name}>{change.Name}</a></td>

@@ -13,7 +13,7 @@ import { Datacenters } from './datacenters';
 
 const statuses: Record<number, 'alive' | 'leaving' | 'left' | 'failed'> = { 1: 'alive', 2: 'leaving', 3: 'left', 4: 'failed' };
 const means = {
-  alive: '', leaving: 'about to leave', left: 'removed from the catalog with all that was on it', failed: 'left out of DNS, back as soon as it answers',
+  alive: '', leaving: 'about to leave', left: 'removed from the catalog with its services', failed: 'excluded from DNS until it responds again',
 };
 
 function Leaving({ dc, node, onClose }: { dc: string; node: string; onClose: () => void }) {
@@ -34,23 +34,23 @@ export function Cluster({ route }: { route: Route }) {
   const pool = members.data ?? [], of = (status: number) => pool.filter((member) => member.Status === status).length;
   const away = pool.filter((member) => member.Status !== 1).slice(0, 100);
   const versions = new Map<string, number>();
-  for (const member of pool) if (member.Status === 1) versions.set(member.Tags.build ?? 'not said', (versions.get(member.Tags.build ?? 'not said') ?? 0) + 1);
-  useTitle(read.error ? 'No leader' : well < servers.length ? `${servers.length - well} servers not well` : 'Cluster');
-  const title = read.error ? 'Nobody can say how the servers are' : !read.data ? '\u00a0' : servers.length === 1 ? `${servers[0]?.Name} is the only server` : `${num(well)} of ${count(servers.length, 'server')} ${well === 1 ? 'is' : 'are'} healthy`;
-  const may = tolerance ? `${num(tolerance)} of them may fail. With more down nothing can be changed, and DNS goes on from memory.` : 'None may fail: nothing could be changed then, and DNS would go on from memory.';
+  for (const member of pool) if (member.Status === 1) versions.set(member.Tags.build ?? 'unknown', (versions.get(member.Tags.build ?? 'unknown') ?? 0) + 1);
+  useTitle(read.error ? 'No leader' : well < servers.length ? count(servers.length - well, 'unhealthy server') : 'Cluster');
+  const title = read.error ? 'Cannot determine server health' : !read.data ? '\u00a0' : servers.length === 1 ? `${servers[0]?.Name} is the only server` : `${num(well)} of ${count(servers.length, 'server')} ${well === 1 ? 'is' : 'are'} healthy`;
+  const may = tolerance ? `The cluster tolerates ${count(tolerance, 'server failure')}. Beyond that, writes stop and DNS is served from memory.` : 'The cluster cannot tolerate a server failure: writes would stop, and DNS would be served from memory.';
   const mayRun = useMay('operator', 'write'), mayManage = useMay('acl', 'read'), maySave = useMay('acl', 'write');
   const writes = mayRun && agent.MayWrite && dc === agent.Datacenter;
   return (
     <>
-      <Top title={title} actions={!read.error && <>{agent.Acl && mayManage && <a class="button" href={to(dc, ['acls'])}>Access</a>}{maySave && <button type="button" onClick={() => void saveSnapshot(dc)}>Save a snapshot</button>}{writes && servers.length > 1 && <button type="button" onClick={() => setDoing({ what: 'lead', id: '', name: '' })}>Let another lead…</button>}</>}>
+      <Top title={title} actions={!read.error && <>{agent.Acl && mayManage && <a class="button" href={to(dc, ['acls'])}>Access</a>}{maySave && <button type="button" onClick={() => void saveSnapshot(dc)}>Save a snapshot</button>}{writes && servers.length > 1 && <button type="button" onClick={() => setDoing({ what: 'lead', id: '', name: '' })}>Transfer leadership…</button>}</>}>
         {read.error ? read.error.message : read.data && may}
       </Top>
       <Section title="Servers" note={leader && `Raft, term ${num(leader.LastTerm)}`}>
-        <Table label="Servers" columns={[{ name: 'Server' }, { name: 'Role' }, { name: 'Address' }, { name: 'Leader heard', number: true }, { name: 'Log index', number: true }, { name: 'Behind', number: true }, { name: 'Stable since' }, { name: 'Version' }, { name: '' }]}>
+        <Table label="Servers" columns={[{ name: 'Server' }, { name: 'Role' }, { name: 'Address' }, { name: 'Last contact', number: true }, { name: 'Log index', number: true }, { name: 'Behind', number: true }, { name: 'Stable since' }, { name: 'Version' }, { name: '' }]}>
           {servers.map((server) => (
             <tr key={server.ID}>
-              <td><Mark state={server.Healthy ? 'passing' : 'critical'} label={server.Healthy ? 'healthy' : 'not healthy'} />{server.Name}</td>
-              <td class={server.Leader ? '' : 'second'}>{server.Leader ? <strong>leader</strong> : server.Voter ? 'follower' : 'no voter yet'}</td>
+              <td><Mark state={server.Healthy ? 'passing' : 'critical'} label={server.Healthy ? 'healthy' : 'unhealthy'} />{server.Name}</td>
+              <td class={server.Leader ? '' : 'second'}>{server.Leader ? <strong>leader</strong> : server.Voter ? 'follower' : 'non-voter'}</td>
               <td class="mono off">{server.Address}</td>
               <td class="n">{server.Leader ? '' : spaced(server.LastContact)}</td>
               <td class="n off">{num(server.LastIndex)}</td><td class="n off">{num(newest - server.LastIndex)}</td>
@@ -63,7 +63,7 @@ export function Cluster({ route }: { route: Route }) {
       {dc === agent.Datacenter && (
         <Section title="Gossip pool" note={`${num(of(1))} alive, ${num(of(4))} failed, ${num(of(3))} left`} right={<a href={to(dc, ['nodes'])}>All nodes</a>}>
           {away.length ? (
-            <Table label="Members that are away" columns={[{ name: 'Member' }, { name: 'State' }, { name: 'Address' }, { name: 'What that means' }, { name: '' }]}>
+            <Table label="Members that are not alive" columns={[{ name: 'Member' }, { name: 'State' }, { name: 'Address' }, { name: 'Effect' }, { name: '' }]}>
               {away.map((member) => {
                 const status = statuses[member.Status] ?? 'failed';
                 return (
@@ -75,7 +75,7 @@ export function Cluster({ route }: { route: Route }) {
                 );
               })}
             </Table>
-          ) : <p class="nothing">Nobody is missing.</p>}
+          ) : <p class="nothing">All members are alive.</p>}
         </Section>
       )}
       <div class="columns">

@@ -39,7 +39,7 @@ function Row({ dc, areas }: { dc: string; areas: Area[] }) {
     <tr>
       <td><Mark state={state} label={missing ? `${missing} services do not resolve` : state} /><a href={to(dc, ['overview'])}>{dc}</a></td>
       <td class="n second">{roundTrip(areas, dc)}</td>
-      <td class={`n ${missing || read.error ? 'bad' : 'second'}`}>{read.error ? 'no answer' : missing === undefined ? '' : num(missing)}</td>
+      <td class={`n ${missing || read.error ? 'bad' : 'second'}`}>{read.error ? 'unreachable' : missing === undefined ? '' : num(missing)}</td>
     </tr>
   );
 }
@@ -49,7 +49,7 @@ export function Datacenters({ dc }: { dc: string }) {
   const areas = useRead<Area[]>(names.data && names.data.length > 1 ? 'v1/coordinate/datacenters' : null, {}, { every: 60 });
   return (
     <Section title="Datacenters">
-      <Table label="Datacenters" columns={[{ name: 'Datacenter' }, { name: 'Round trip', number: true }, { name: 'Do not resolve', number: true }]}>
+      <Table label="Datacenters" columns={[{ name: 'Datacenter' }, { name: 'Round trip', number: true }, { name: 'Not resolving', number: true }]}>
         {(names.data ?? [dc]).map((name) => <Row key={name} dc={name} areas={areas.data ?? []} />)}
       </Table>
     </Section>

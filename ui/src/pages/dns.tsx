@@ -21,7 +21,7 @@ function Shares({ title, head, rows }: { title: string; head: string; rows: [str
   return (
     <Section title={title}>
       {shown.length ? (
-        <Table label={title} columns={[{ name: head }, { name: 'A second', number: true }, { name: 'Share', number: true }, { name: '', width: 'w-36' }]}>
+        <Table label={title} columns={[{ name: head }, { name: 'Per second', number: true }, { name: 'Share', number: true }, { name: '', width: 'w-36' }]}>
           {shown.map(([name, value]) => (
             <tr key={name}><td>{name}</td><td class="n">{rate(value)}</td><td class="n second">{percent(value / all)}</td><td class="off"><Share share={value / all} bad={name === 'NXDOMAIN' || name === 'SERVFAIL'} /></td></tr>
           ))}
@@ -35,7 +35,7 @@ function Names({ route, title, read }: { route: Route; title: string; read: Aske
   return (
     <Section title={title}>
       {read?.Counted === false ? <p class="nothing">Names are not counted (dns_config.count_names is off).</p> : read?.Rows.length ? (
-        <Table label={title} columns={[{ name: 'Name' }, { name: 'A second', number: true }]}>
+        <Table label={title} columns={[{ name: 'Name' }, { name: 'Per second', number: true }]}>
           {read.Rows.slice(0, 10).map((row) => (
             <tr key={row.Name}>
               <td class="wrap"><a class="mono light" href={to(route.dc, ['ask'], { name: row.Name.replace(/(.)\.$/, '$1'), type: row.Type })}>{row.Name.replace(/(.)\.$/, '$1')}</a>{row.Rcode !== 'NOERROR' && <span class="quiet"> {row.Rcode}{row.Why && `, ${row.Why}`}</span>}</td>
@@ -43,7 +43,7 @@ function Names({ route, title, read }: { route: Route; title: string; read: Aske
             </tr>
           ))}
         </Table>
-      ) : <p class="nothing">None in the last minutes</p>}
+      ) : <p class="nothing">None in the last few minutes</p>}
     </Section>
   );
 }
@@ -60,16 +60,16 @@ export function Dns({ route }: { route: Route }) {
   const now = (name: string) => history.data?.Series[name]?.at(-1) ?? 0;
   const counted = cache.data, hits = counted?.Hits ?? 0, asked = hits + (counted?.Misses ?? 0);
   const facts: [string, string][] = [
-    ['Answers', num(counted?.Entries ?? 0)], ['Memory', `${octets(counted?.Bytes ?? 0)} of ${octets(counted?.BytesMax ?? 0)}`], ['Hits', asked ? percent(hits / asked) : 'none yet'],
-    ['Given after expiry', num(counted?.Stale ?? 0)], ['Renewed ahead', num(counted?.Prefetches ?? 0)], ['Left as it was full', num(counted?.Evictions ?? 0)],
+    ['Entries', num(counted?.Entries ?? 0)], ['Memory', `${octets(counted?.Bytes ?? 0)} of ${octets(counted?.BytesMax ?? 0)}`], ['Hits', asked ? percent(hits / asked) : 'none yet'],
+    ['Served stale', num(counted?.Stale ?? 0)], ['Prefetched', num(counted?.Prefetches ?? 0)], ['Evicted', num(counted?.Evictions ?? 0)],
   ];
   return (
     <>
-      <Top title={`DNS at ${agent.Node}`}>Every agent answers for itself and counts for itself. For all agents together, let Prometheus read them.</Top>
+      <Top title={`DNS on ${agent.Node}`}>These statistics cover this agent only. For cluster-wide totals, scrape all agents with Prometheus.</Top>
       <section><DnsFigures read={history} tall /></section>
-      <Section title="Recursors" note={`asked for names outside ${agent.Domain}`}>
+      <Section title="Recursors" note={`resolve names outside ${agent.Domain}`}>
         {upstreams.length ? (
-          <Table label="Recursors" columns={[{ name: 'Recursor' }, { name: 'State' }, { name: 'Round trip', number: true }, { name: 'Queries', number: true }, { name: 'Failures', number: true }, { name: 'Lacks' }]}>
+          <Table label="Recursors" columns={[{ name: 'Recursor' }, { name: 'State' }, { name: 'Round trip', number: true }, { name: 'Queries', number: true }, { name: 'Failures', number: true }, { name: 'Unsupported' }]}>
             {upstreams.map((upstream) => (
               <tr key={upstream.Address}>
                 <td class="mono wrap"><Mark state={upstream.State === 'up' ? 'passing' : 'critical'} label={upstream.State} />{upstream.Address}</td>
@@ -80,15 +80,15 @@ export function Dns({ route }: { route: Route }) {
               </tr>
             ))}
           </Table>
-        ) : <p class="nothing">None are set, so names outside are answered with REFUSED.</p>}
+        ) : <p class="nothing">No recursors are configured, so queries for external names get REFUSED.</p>}
       </Section>
       <div class="columns">
-        <Shares title="Replies" head="Status" rows={[['NOERROR', now('NoError')], ['NXDOMAIN', now('NxDomain')], ['SERVFAIL', now('ServFail')], ['REFUSED', now('Refused')]]} />
-        <Shares title="Questions" head="Type" rows={(metrics.data?.Counters ?? []).filter((counter) => counter.Name === 'pharos.dns.questions').map((counter) => [counter.Labels.type ?? '', counter.Rate])} />
-        <Names route={route} title="Asked most" read={most.data} />
-        <Names route={route} title="Asked most, without an answer" read={failing.data} />
+        <Shares title="Responses" head="Status" rows={[['NOERROR', now('NoError')], ['NXDOMAIN', now('NxDomain')], ['SERVFAIL', now('ServFail')], ['REFUSED', now('Refused')]]} />
+        <Shares title="Queries" head="Type" rows={(metrics.data?.Counters ?? []).filter((counter) => counter.Name === 'pharos.dns.questions').map((counter) => [counter.Labels.type ?? '', counter.Rate])} />
+        <Names route={route} title="Top names" read={most.data} />
+        <Names route={route} title="Top failing names" read={failing.data} />
       </div>
-      <Section title="Cache" note="of what recursors answered" right={mayForget && <button type="button" onClick={() => setForgetting(true)}>Forget answers…</button>}>
+      <Section title="Cache" note="responses from recursors" right={mayForget && <button type="button" onClick={() => setForgetting(true)}>Flush cache…</button>}>
         <dl class="numbers">{facts.map(([name, value]) => <div><dt>{name}</dt><dd>{value}</dd></div>)}</dl>
       </Section>
       {forgetting && <ForgetAnswers onClose={() => { setForgetting(false); cache.again(); }} />}

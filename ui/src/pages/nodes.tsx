@@ -57,31 +57,31 @@ export function Node({ route }: { route: Route }) {
   const node = about.data?.Rows[0];
   const failed = node?.Member === 'failed';
   useTitle(failed ? `${name} failed` : name);
-  if (about.data && !node) return <Top path={<a href={to(route.dc, ['nodes'])}>Nodes</a>} title={`No node is named ${name}`}><a href={to(route.dc, ['changes'], { filter: `node:${name}` })}>Changes of {name}</a></Top>;
+  if (about.data && !node) return <Top path={<a href={to(route.dc, ['nodes'])}>Nodes</a>} title={`Node not found: ${name}`}><a href={to(route.dc, ['changes'], { filter: `node:${name}` })}>Changes to {name}</a></Top>;
   const out = (node?.Instances ?? 0) - (node?.InDns ?? 0);
-  const title = !node ? name : failed ? `${name} has not answered${node.Since ? ` since ${clock(node.Since)}` : ''}` : out ? `${name}: ${num(out)} of ${count(node.Instances, 'instance is', 'instances are')} left out` : node.Instances ? `${name}: all it has is in DNS` : `${name}: nothing is registered here`;
+  const title = !node ? name : failed ? `${name} has not responded${node.Since ? ` since ${clock(node.Since)}` : ''}` : out ? `${name}: ${num(out)} of ${count(node.Instances, 'instance is', 'instances are')} excluded` : node.Instances ? `${name}: all instances are in DNS` : `${name}: no registered instances`;
   const lost = (read.data?.Rows ?? []).filter((row) => row.ServiceInDns === 0);
   return (
     <>
       <Top path={<a href={to(route.dc, ['nodes'])}>Nodes</a>} title={title} actions={failed && mayRemove && route.dc === agent.Datacenter && <button type="button" onClick={() => setLeaving(true)}>Force leave…</button>}>
-        {failed && `No agent reaches it by gossip, so its ${count(node.Instances, 'instance is', 'instances are')} left out of DNS. When it answers again they return by themselves.`}
-        {lost.length > 0 && ` Without any instance: ${[...new Set(lost.map((row) => row.Service))].slice(0, 5).join(', ')}.`}
+        {failed && `No agent can reach this node by gossip, so its ${count(node.Instances, 'instance is', 'instances are')} excluded from DNS until it responds again.`}
+        {lost.length > 0 && ` Services with no instance in DNS: ${[...new Set(lost.map((row) => row.Service))].slice(0, 5).join(', ')}.`}
       </Top>
-      <Section title="Instances here">
+      <Section title="Instances on this node">
         {read.data?.Rows.length ? <InstanceTable route={route} read={read} ofNode /> : <p class="nothing">None</p>}
       </Section>
       <div class="columns">
-        <Section title="Checks of the node">
-          <Table label="Checks of the node" columns={[{ name: 'Check' }, { name: 'Output' }]}>
+        <Section title="Node checks">
+          <Table label="Node checks" columns={[{ name: 'Check' }, { name: 'Output' }]}>
             {checks.data?.map((check) => <tr key={check.CheckID}><td><Mark state={check.Type === 'maintenance' ? 'maintenance' : check.Status} />{check.CheckID}</td><td class="below out whole">{check.Output || check.Notes}</td></tr>)}
           </Table>
         </Section>
-        <Section title="About it">
+        <Section title="Details">
           <dl class="facts">
             <dt>Address</dt><dd class="mono">{node?.Address}</dd>
-            <dt>Name in DNS</dt><dd><a class="mono" href={to(route.dc, ['ask'], { name: `${name}.node.${agent.Domain}` })}>{name}.node.{agent.Domain}</a>{failed && ', which still answers: names of nodes do not look at health'}</dd>
+            <dt>DNS name</dt><dd><a class="mono" href={to(route.dc, ['ask'], { name: `${name}.node.${agent.Domain}` })}>{name}.node.{agent.Domain}</a>{failed && ', which still resolves because node lookups ignore health'}</dd>
             {node?.RoundTripMs != null && <><dt>Round trip</dt><dd>{millis(node.RoundTripMs)} from {agent.Node}</dd></>}
-            {node?.Since && <><dt>So since</dt><dd>{clock(node.Since)}, {age(node.Since)} ago</dd></>}
+            {node?.Since && <><dt>Last state change</dt><dd>{clock(node.Since)}, {age(node.Since)} ago</dd></>}
             {Object.entries(node?.Meta ?? {}).map(([key, value]) => <><dt>{key}</dt><dd>{value}</dd></>)}
             {node?.ID && <><dt>ID</dt><dd class="mono">{node.ID}</dd></>}
           </dl>

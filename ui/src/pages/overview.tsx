@@ -18,7 +18,7 @@ function linkTo(dc: string, problem: Problem): string {
 function Wrong({ dc, problems }: { dc: string; problems: Problems }) {
   return (
     <>
-      <Table label="What is wrong" columns={[{ name: 'What', width: 'w-16' }, { name: 'What clients get', width: 'w-36' }, { name: 'Why' }, { name: 'Since', width: 'w-since', number: true }]}>
+      <Table label="Problems" columns={[{ name: 'Name', width: 'w-16' }, { name: 'What clients get', width: 'w-36' }, { name: 'Cause' }, { name: 'Since', width: 'w-since', number: true }]}>
         {problems.Rows.map((problem) => {
           const [front, rest, loud] = gets(problem);
           return (
@@ -40,12 +40,12 @@ function FirstSteps() {
   const at = `http://${location.host || '127.0.0.1:8500'}`;
   return (
     <>
-      <Top title="Register your first service">The agent runs and answers DNS on port {agent.DnsPort}. Nothing is registered yet.</Top>
+      <Top title="Register your first service">The agent is running and serving DNS on port {agent.DnsPort}. Nothing is registered yet.</Top>
       <ol class="lessons">
-        <li><h2>Tell the agent about a program</h2><p>This one listens on port 9000 and is checked every second.</p>
+        <li><h2>Register a service</h2><p>This example listens on port 9000 and is checked every second.</p>
           <Command text={`curl -X PUT ${at}/v1/agent/service/register \\\n  -d '{"Name": "hello", "Port": 9000,\n       "Check": {"TCP": "127.0.0.1:9000", "Interval": "1s"}}'`} /></li>
-        <li><h2>Start the program</h2><p>Until its check passes, the name has no answer.</p><Command text="python3 -m http.server 9000" /></li>
-        <li><h2>Ask for it by name</h2><p>This page changes by itself as soon as the agent knows the service.</p><Command text={`dig @${agent.DnsAddress} -p ${agent.DnsPort} hello.service.${agent.Domain} +short`} /></li>
+        <li><h2>Start the service</h2><p>Its name resolves once the health check passes.</p><Command text="python3 -m http.server 9000" /></li>
+        <li><h2>Look it up by name</h2><p>This page updates as soon as the service is registered.</p><Command text={`dig @${agent.DnsAddress} -p ${agent.DnsPort} hello.service.${agent.Domain} +short`} /></li>
       </ol>
     </>
   );
@@ -56,9 +56,9 @@ export function LastChanges({ dc, seen }: { dc: string; seen?: Date }) {
   const read = useRead<Changes>('v1/ui/changes', { dc: dcOf(dc), limit: 6, stale: '1', at: seen?.getTime() }, { every: 10 });
   const changes = read.data;
   return (
-    <Section title="Last changes" right={<a href={to(dc, ['changes'])}>All changes</a>}>
+    <Section title="Recent changes" right={<a href={to(dc, ['changes'])}>All changes</a>}>
       {changes?.Rows.length === 0 ? <p class="nothing">None since {clock(changes.KeptSince)}, when this agent started.</p> : (
-        <Table label="Last changes" columns={[{ name: 'What', width: 'w-28' }, { name: 'Time', width: 'w-time' }, { name: 'Change' }]}>
+        <Table label="Recent changes" columns={[{ name: 'Name', width: 'w-28' }, { name: 'Time', width: 'w-time' }, { name: 'Change' }]}>
           {changes?.Rows.map((change) => (
             <tr key={`${change.Time} ${change.Node} ${change.Name} ${change.Change}`}>
               <td><a class="line" href={linkOf(dc, change)}>{change.Name}</a></td>
@@ -77,14 +77,14 @@ function Servers({ dc }: { dc: string }) {
   const servers = health.data?.Servers ?? [];
   const well = servers.filter((server) => server.Healthy).length;
   const tolerance = health.data?.FailureTolerance ?? 0;
-  const note = health.error ? 'nobody can say' : well < servers.length ? `${servers.length - well} of ${servers.length} are not well` : tolerance ? `${tolerance} of ${servers.length} may fail` : 'none may fail';
+  const note = health.error ? 'health unknown' : well < servers.length ? `${servers.length - well} of ${servers.length} unhealthy` : tolerance ? `tolerates ${count(tolerance, 'failure')}` : 'no fault tolerance';
   return (
     <Section title={<a class="plain" href={to(dc, ['cluster'])}>Servers</a>} right={health.data || health.error ? note : ''} bad={!!health.error || well < servers.length}>
-      <Table label="Servers" columns={[{ name: 'Server' }, { name: 'Role' }, { name: 'Heard', number: true }]}>
+      <Table label="Servers" columns={[{ name: 'Server' }, { name: 'Role' }, { name: 'Last contact', number: true }]}>
         {servers.map((server) => (
           <tr key={server.ID}>
             <td><Mark state={server.Healthy ? 'passing' : 'critical'} />{server.Name}</td>
-            <td class="second">{server.Leader ? 'leader' : server.Voter ? 'follower' : 'no voter'}</td>
+            <td class="second">{server.Leader ? 'leader' : server.Voter ? 'follower' : 'non-voter'}</td>
             <td class="n second">{server.Leader ? '' : `${spaced(server.LastContact)} ago`}</td>
           </tr>
         ))}
@@ -100,16 +100,16 @@ export function Overview({ route }: { route: Route }) {
   const problems = read.data;
   const missing = problems?.Services.NotInDns ?? 0, services = problems?.Services.Total ?? 0;
   useTitle(missing ? `${num(missing)} ${missing === 1 ? 'does' : 'do'} not resolve` : 'Overview');
-  if (!problems) return <Top title={read.error ? 'The catalog cannot be read' : '\u00a0'}>{read.error?.message}</Top>;
+  if (!problems) return <Top title={read.error ? 'Cannot read the catalog' : '\u00a0'}>{read.error?.message}</Top>;
   if (services === 0 && problems.Total === 0) return <FirstSteps />;
   const others = problems.Total - missing;
   const some = `${num(missing)} of ${count(services, 'service')} ${missing === 1 ? 'does' : 'do'} not resolve`;
   return (
     <>
       <Top title={missing ? some : services === 1 ? 'The only service resolves' : `All ${num(services)} services resolve`}>
-        {missing > 0 && others > 0 && `${count(others, 'other problem does', 'other problems do')} not stop a name from resolving.`}
-        {!missing && others > 0 && `${count(others, 'problem does', 'problems do')} not stop a name from resolving.`}
-        {!problems.Total && `${count(problems.Instances, 'instance')} on ${count(problems.Nodes, 'node')}. No check is critical, no node has failed.`}
+        {missing > 0 && others > 0 && `${count(others, 'other problem does', 'other problems do')} not prevent any name from resolving.`}
+        {!missing && others > 0 && `${count(others, 'problem does', 'problems do')} not prevent any name from resolving.`}
+        {!problems.Total && `${count(problems.Instances, 'instance')} on ${count(problems.Nodes, 'node')}. No critical checks or failed nodes.`}
       </Top>
       {problems.Total > 0 && <section class="close"><Wrong dc={dc} problems={problems} /></section>}
       <Section title={<a class="plain" href={to(dc, ['dns'])}>DNS</a>} note={ofAgent}><DnsFigures read={history} /></Section>

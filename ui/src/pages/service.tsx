@@ -27,19 +27,19 @@ function Answer({ route, name, tags, seen }: { route: Route; name: string; tags:
   return (
     <section>
       <div class="section-head middle">
-        <h2>DNS answers now</h2>
+        <h2>Current DNS answer</h2>
         <div class="question">
           <select class="mono" aria-label="Name" value={tag} onChange={(event) => setTag(event.currentTarget.value)}>
             {['', ...tags].map((each) => <option value={each}>{nameOf(name, route.dc, each)}</option>)}
           </select>
           <select aria-label="Type" value={type} onChange={(event) => setType(event.currentTarget.value)}>{['A', 'AAAA', 'SRV', 'TXT'].map((each) => <option>{each}</option>)}</select>
         </div>
-        <div class="right"><a href={to(route.dc, ['ask'], { name: asked, type })}>Ask in another way</a></div>
+        <div class="right"><a href={to(route.dc, ['ask'], { name: asked, type })}>More lookup options</a></div>
       </div>
       <div class="answer">
         <pre class={`reply${bad ? ' bad' : ''}`}>{records.length ? records.slice(0, shownReply).join('\n') : explained ? (bad ? explained.Rcode : 'no records of this type') : ' '}{records.length > shownReply && <span class="quiet">{`\nand ${records.length - shownReply} more`}</span>}</pre>
         <dl class="facts">
-          {left.length > 0 && <><dt>left out</dt><dd>{left.slice(0, 3).map((instance) => `${instance.ID} on ${instance.Node}: ${instance.Output || instance.Check || 'no address for this type'}`).join('; ')}{left.length > 3 && `; and ${left.length - 3} more`}</dd></>}
+          {left.length > 0 && <><dt>excluded</dt><dd>{left.slice(0, 3).map((instance) => `${instance.ID} on ${instance.Node}: ${instance.Output || instance.Check || 'no address for this type'}`).join('; ')}{left.length > 3 && `; and ${left.length - 3} more`}</dd></>}
           {explained?.Steps.filter((step) => topics.includes(step.Topic)).map((step) => <><dt>{step.Topic}</dt><dd>{step.Text}</dd></>)}
         </dl>
       </div>
@@ -51,8 +51,8 @@ function Groups({ route, name }: { route: Route; name: string }) {
   const read = useRead<Group[]>('v1/ui/instances', { dc: dcOf(route.dc), service: name, group: 'output', stale: '1' }, { every: 10 });
   if (!read.data?.length) return null;
   return (
-    <Section title="Why instances are left out" note="outputs that differ only in numbers and addresses count as one">
-      <Table label="Why instances are left out" columns={[{ name: 'Output' }, { name: 'Instances', number: true }, { name: 'What they share, and others rarely have' }]}>
+    <Section title="Why instances are excluded" note="outputs that differ only in numbers and addresses are grouped">
+      <Table label="Why instances are excluded" columns={[{ name: 'Output' }, { name: 'Instances', number: true }, { name: 'Distinguishing attributes' }]}>
         {read.data.map((group) => {
           // The longest part without a gap finds them all.
           const word = group.Output.split('…').sort((a, b) => b.length - a.length)[0]?.trim() ?? '';
@@ -62,7 +62,7 @@ function Groups({ route, name }: { route: Route; name: string }) {
               <td class="n">{num(group.Count)}</td>
               <td class="below">{group.Shared.length ? group.Shared.map((shared) => (
                 <span class="shared"><a href={to(route.dc, ['services', name], { filter: shared.Key === 'tag' ? `tag:${shared.Value}` : `meta.${shared.Key}:${shared.Value}` })}>{shared.Key} {shared.Value}</a> <span class="quiet">{num(shared.Count)} of {num(group.Count)}</span></span>
-              )) : <span class="quiet">nothing</span>}</td>
+              )) : <span class="quiet">none</span>}</td>
             </tr>
           );
         })}
@@ -100,8 +100,8 @@ function Open({ route, row, seen }: { route: Route; row: InstanceRow; seen?: Dat
           </div>
           <div>
             <dl class="facts">
-              <dt>Health since</dt><dd>{row.Since ? clock(row.Since) : 'before this agent started'}</dd>
-              <dt>Agent</dt><dd>{own ? `this one, ${agent.Node}` : row.Node}</dd>
+              <dt>Last health change</dt><dd>{row.Since ? clock(row.Since) : 'before this agent started'}</dd>
+              <dt>Agent</dt><dd>{own ? `${agent.Node} (this agent)` : row.Node}</dd>
               <dt>Weight</dt><dd>{row.Weight}</dd>
               {Object.entries(row.Meta).map(([key, value]) => <><dt>{key}</dt><dd>{value}</dd></>)}
             </dl>
@@ -110,7 +110,7 @@ function Open({ route, row, seen }: { route: Route; row: InstanceRow; seen?: Dat
                 {own && <button type="button" onClick={() => setDoing('rest')}>{resting ? 'End maintenance…' : 'Maintenance…'}</button>}
                 <button type="button" onClick={() => setDoing('leave')}>Deregister…</button>
               </div>
-            ) : <p class="second">{agent.MayWrite ? 'To change it takes a token with the right to write this service.' : 'This agent takes no changes from here (allow_write_http_from).'}</p>}
+            ) : <p class="second">{agent.MayWrite ? 'Changes require a token with write permission for this service.' : 'This agent does not accept writes from your address (allow_write_http_from).'}</p>}
             {doing === 'rest' && <Maintenance id={row.ID} name={row.ID} resting={resting} stays={row.ServiceInDns - (row.InDns ? 1 : 0)} of={row.ServiceRegistered} onClose={() => setDoing('')} />}
             {doing === 'leave' && <Deregister row={row} own={own} dc={route.dc} failed={entry?.Checks.some((check) => check.CheckID === 'serfHealth' && check.Status === 'critical') ?? false} onClose={() => setDoing('')} />}
           </div>
@@ -140,7 +140,7 @@ export function InstanceTable({ route, read, open, ofNode }: { route: Route; rea
                   <td class="mono"><span class="line" title={`${row.Address}:${row.Port}`}>{row.Address}{row.Port ? `:${row.Port}` : ''}</span></td>
                   <td class="off"><span class="line"><Tags tags={row.Tags} /></span></td>
                   <td class="second off"><span class="line">{row.Meta.version ?? ''}</span></td>
-                  <td>{row.InDns ? 'in DNS' : 'left out'}</td>
+                  <td>{row.InDns ? 'in DNS' : 'excluded'}</td>
                   <td class={`below ${row.Failing && row.State !== 'maintenance' ? 'out' : 'second'}`}><span class="line" title={row.Failing?.Output}>{!row.Failing ? (row.Checks ? count(row.Checks, 'check passes', 'checks pass') : 'no checks') : row.State === 'maintenance' ? `in maintenance${row.Failing.Output && `: ${row.Failing.Output}`}` : `${row.Failing.Output || row.Failing.CheckID}`}</span></td>
                 </tr>
                 {opened && !ofNode && <Open key={`${key} open`} route={route} row={row} seen={read.at} />}
@@ -157,10 +157,10 @@ function Missing({ route, name }: { route: Route; name: string }) {
   const near = useRead<{ Services: { Name: string }[] }>('v1/ui/find', { dc: dcOf(route.dc), q: name.slice(0, Math.max(2, name.length - 2)), stale: '1' });
   return (
     <>
-      <Top path={<a href={to(route.dc, ['services'])}>Services</a>} title={`No service is named ${name}`}>DNS answers <span class="mono">{nameOf(name, route.dc)}</span> with NXDOMAIN.</Top>
+      <Top path={<a href={to(route.dc, ['services'])}>Services</a>} title={`Service not found: ${name}`}>DNS answers <span class="mono">{nameOf(name, route.dc)}</span> with NXDOMAIN.</Top>
       <section><dl class="facts">
-        <dt>Near that name</dt><dd>{near.data?.Services.length ? near.data.Services.map((service, i) => <>{i > 0 && ', '}<a href={to(route.dc, ['services', service.Name])}>{service.Name}</a></>) : 'none'}</dd>
-        <dt>What became of it</dt><dd><a href={to(route.dc, ['changes'], { filter: `service:${name}` })}>Changes of {name}</a></dd>
+        <dt>Similar names</dt><dd>{near.data?.Services.length ? near.data.Services.map((service, i) => <>{i > 0 && ', '}<a href={to(route.dc, ['services', service.Name])}>{service.Name}</a></>) : 'none'}</dd>
+        <dt>History</dt><dd><a href={to(route.dc, ['changes'], { filter: `service:${name}` })}>Changes to {name}</a></dd>
       </dl></section>
     </>
   );
@@ -185,14 +185,14 @@ export function Service({ route }: { route: Route }) {
   return (
     <>
       <Top path={<a href={to(route.dc, ['services'])}>Services</a>} actions={dashboard && <a class="button" href={new URL(dashboard, api).href} rel="noreferrer">Dashboard</a>}
-        title={!read.data ? name : all === 1 ? `${name}: its only instance is ${inDns ? 'in DNS' : 'left out of DNS'}` : inDns === all ? `${name}: all ${num(all)} instances are in DNS` : `${name}: ${num(inDns)} of ${num(all)} instances are in DNS`}>
+        title={!read.data ? name : all === 1 ? `${name}: its only instance is ${inDns ? 'in DNS' : 'excluded from DNS'}` : inDns === all ? `${name}: all ${num(all)} instances are in DNS` : `${name}: ${num(inDns)} of ${num(all)} instances are in DNS`}>
         {left > 0 && !route.query.get('filter') && `${rests ? `${num(left - rests)} are critical, ${num(rests)} in maintenance` : `${num(left)} ${left === 1 ? 'is' : 'are'} critical`}${newest ? `. The last change was ${age(newest)} ago` : ''}.`}
       </Top>
       {left >= 10 && <Groups route={route} name={name} />}
       <Answer route={route} name={name} tags={read.data?.ServiceTags ?? []} seen={read.at} />
       <Section title="Instances">
         <Filter route={route} read={read} hint="Instance, node, address, or tag:v4" states={[
-          { name: 'All', status: '', count: states?.All }, { name: 'Left out', status: 'left-out', count: states?.LeftOut }, ...(states?.Warning ? [{ name: 'Warning', status: 'warning', count: states.Warning }] : []), ...(rests ? [{ name: 'Maintenance', status: 'maintenance', count: rests }] : []),
+          { name: 'All', status: '', count: states?.All }, { name: 'Excluded', status: 'left-out', count: states?.LeftOut }, ...(states?.Warning ? [{ name: 'Warning', status: 'warning', count: states.Warning }] : []), ...(rests ? [{ name: 'Maintenance', status: 'maintenance', count: rests }] : []),
         ]} />
         <InstanceTable route={route} read={read} open={open} />
         {read.data && !read.data.Rows.length && <NoneFits route={{ ...route, parts: [name] }} what="instance" />}

@@ -21,7 +21,7 @@ export function Services({ route }: { route: Route }) {
     <>
       <Top title="Services" />
       <Filter route={route} read={read} hint="Name, or tag:v2, node:app-11" states={[
-        { name: 'All', status: '', count: states?.All }, { name: 'Do not resolve', status: 'not-in-dns', count: states?.NotInDns }, { name: 'Partly', status: 'partly', count: states?.Partly },
+        { name: 'All', status: '', count: states?.All }, { name: 'Not resolving', status: 'not-in-dns', count: states?.NotInDns }, { name: 'Degraded', status: 'partly', count: states?.Partly },
         { name: 'Warning', status: 'warning', count: states?.Warning }, { name: 'Maintenance', status: 'maintenance', count: states?.Maintenance },
       ]} />
       {offer}
@@ -49,12 +49,12 @@ export function Services({ route }: { route: Route }) {
 export function NoneFits({ route, what }: { route: Route; what: string }) {
   const filter = route.query.get('filter') ?? '', status = route.query.get('status') ?? '';
   const words = filter.split(' ').filter(Boolean);
-  if (!filter && !status) return <Nothing>There is no {what}.</Nothing>;
+  if (!filter && !status) return <Nothing>No {what}s.</Nothing>;
   const without = (query: Record<string, string>) => to(route.dc, [route.page, ...route.parts], query);
   return (
     <Nothing>
-      No {what} fits {filter && <code>{filter}</code>}{filter && status && ' and '}{status && <>the state {status.replaceAll('-', ' ')}</>}.{' '}
-      {words.length > 1 && <>Without the last word: <a href={without({ filter: words.slice(0, -1).join(' '), status })}>{words.slice(0, -1).join(' ')}</a>. </>}
+      No {what} matches {filter && <code>{filter}</code>}{filter && status && ' and '}{status && <>the state {status.replaceAll('-', ' ')}</>}.{' '}
+      {words.length > 1 && <>Try without the last word: <a href={without({ filter: words.slice(0, -1).join(' '), status })}>{words.slice(0, -1).join(' ')}</a>. </>}
       <a href={without({})}>Show all</a>
     </Nothing>
   );
