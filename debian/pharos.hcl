@@ -1,26 +1,27 @@
-# The agent of this machine. `man pharos.hcl` tells every key; files beside this one (*.hcl, *.json)
-# are read, too, and may define services. After a change:
+# Pharos agent configuration. See `man pharos.hcl` for all keys. The other *.hcl and *.json files in
+# this directory are also loaded and can define services. To apply a change:
 #   pharos validate /etc/pharos.d && systemctl reload-or-restart pharos
 
 data_dir = "/var/lib/pharos"
 
-# One server by itself, which only this machine can reach.
+# A single server, reachable only from this machine.
 server           = true
 bootstrap_expect = 1
 bind_addr        = "127.0.0.1"
 
-# Where programs register themselves by gRPC.
+# The port on which services register over gRPC.
 ports { grpc = 8502 }
 
-# One of three servers: these lines in place of those above. For an agent that asks the servers,
-# `server = false`, and no bootstrap_expect. `pharos keygen` makes the key, which all have in common.
-# The machine first forgets that it was alone: systemctl stop pharos && rm -r /var/lib/pharos/*
+# For a three-server cluster, replace the server settings above with these. On a client agent, set
+# `server = false` and omit bootstrap_expect. Generate the key with `pharos keygen` and use it on
+# every agent. Before joining, delete the single-server state:
+#   systemctl stop pharos && rm -r /var/lib/pharos/*
 #server           = true
 #bootstrap_expect = 3
 #bind_addr        = "{{ GetPrivateIP }}"
 #retry_join       = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 #encrypt          = "..."
 
-# DNS for the whole machine, with the resolvers that answer all other names; see also `pharos setup`.
+# Serve DNS for the whole machine and forward external names to the recursors. See also `pharos setup`.
 #ports { dns = 53  grpc = 8502 }
 #recursors = ["10.0.0.53"]

@@ -1,4 +1,4 @@
-# A service with a health check, to be put in a folder that the agent gets by -config-dir.
+# A service with a health check. Put this file in the agent's -config-dir directory.
 service {
   name = "redis"
   port = 6379

@@ -1,4 +1,4 @@
-- name: A cluster for service discovery
+- name: Deploy a Pharos cluster
   hosts: pharos_servers:pharos_agents
   become: true
   roles:

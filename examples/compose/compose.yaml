@@ -1,4 +1,4 @@
-# Three servers, and the DNS of one of them at port 8600 of this machine:
+# Three servers. The first one serves DNS on port 8600 of the host:
 #   podman compose up -d && dig @127.0.0.1 -p 8600 consul.service.consul
 x-server: &server
   image: pharos

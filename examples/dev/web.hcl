@@ -1,4 +1,4 @@
-# Two instances of one service, told apart by their tags:
+# Two instances of one service, with different tags:
 #   dig @127.0.0.1 -p 8600 web.service.consul
 #   dig @127.0.0.1 -p 8600 v2.web.service.consul SRV
 services = [

@@ -18,7 +18,7 @@ int main(int argc, char** argv) {
 
   const pharos::BalancedChannel orders(agents, "orders");
   if (!orders.Wait(std::chrono::seconds(10))) {
-    std::cerr << "nobody offers orders\n";
+    std::cerr << "no healthy instance of orders found\n";
     return 1;
   }
   int failed = 0;

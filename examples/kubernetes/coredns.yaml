@@ -1,5 +1,6 @@
-# The stub domain `consul` for CoreDNS. This is the whole ConfigMap of a cluster that kubeadm made, with a
-# second block; take that block into yours, then: kubectl -n kube-system rollout restart deployment coredns
+# Adds the stub domain `consul` to CoreDNS. This is kubeadm's default ConfigMap plus a `consul:53` block.
+# Copy that block into your own ConfigMap, then run:
+#   kubectl -n kube-system rollout restart deployment coredns
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,6 +1,6 @@
-# Three servers, an agent on each node, and names of services for all pods:
+# Three servers, an agent on each node, and service DNS for all pods:
 #   kubectl apply -f pharos.yaml
-# The cluster's DNS learns of them by coredns.yaml, beside this.
+# To forward the cluster's DNS queries to Pharos, see coredns.yaml in this directory.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -25,7 +25,7 @@ metadata:
   namespace: pharos
 spec:
   clusterIP: None
-  # Servers find each other before they are ready: that takes a leader.
+  # Servers must find each other before they are ready, because readiness requires a leader.
   publishNotReadyAddresses: true
   selector: {app: pharos, role: server}
   ports:
@@ -79,7 +79,7 @@ spec:
         resources:
           requests: {storage: 1Gi}
 ---
-# Pods register at the agent of their node: its address is `status.hostIP`, port 8500 or 8502.
+# Pods register with their node's agent at `status.hostIP`, port 8500 or 8502.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -96,7 +96,7 @@ spec:
       containers:
         - name: pharos
           image: pharos
-          # A pod of a DaemonSet gets a new name each time; the node keeps its own.
+          # Use the node's name, because a DaemonSet pod gets a new name each time it is created.
           args: [agent, -config-dir=/etc/pharos.d, -node=$(NODE)]
           env:
             - name: NODE
@@ -128,7 +128,7 @@ metadata:
   name: dns
   namespace: pharos
 spec:
-  # Inside the range of the cluster's services; coredns.yaml names it.
+  # Must be in the cluster's service range and match the address in coredns.yaml.
   clusterIP: 10.96.0.53
   selector: {app: pharos, role: agent}
   ports:

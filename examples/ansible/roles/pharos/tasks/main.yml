@@ -1,4 +1,4 @@
-- name: See whether this machine is in the cluster already
+- name: Check whether this machine has already joined the cluster
   ansible.builtin.stat:
     path: /etc/pharos.d/ca.pem
   register: pharos_ca
@@ -13,13 +13,13 @@
   ansible.builtin.apt:
     deb: /var/cache/pharos.deb
 
-- name: Stop the agent that the package has started
+- name: Stop the agent started by the package
   ansible.builtin.systemd:
     name: pharos
     state: stopped
   when: not pharos_ca.stat.exists
 
-- name: Forget the cluster of this machine alone
+- name: Delete the single-server state
   ansible.builtin.file:
     path: "/var/lib/pharos/{{ item }}"
     state: absent
@@ -55,14 +55,14 @@
     state: started
     enabled: true
 
-- name: Restart it if something has changed
+- name: Restart the agent if anything changed
   ansible.builtin.meta: flush_handlers
 
-- name: Let the resolver ask the agent
+- name: Point the resolver at the agent
   ansible.builtin.command: pharos setup -yes
   register: pharos_setup
   changed_when: "'already' not in pharos_setup.stdout"
-  # It works once most of the servers have started.
+  # Succeeds once a majority of the servers are running.
   until: pharos_setup.rc == 0
   retries: 10
   delay: 3
