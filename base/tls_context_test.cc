@@ -17,7 +17,7 @@ TEST(MakeTlsContext, TakesCipherSuitesByTheirNamesOfIana) {
                     "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256"),
             "");
   EXPECT_EQ(Refusal("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,BOGUS"),
-            "tls_cipher_suites has \"BOGUS\"; expected names such as "
+            "tls_cipher_suites contains \"BOGUS\"; expected names such as "
             "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256");
 }
 

@@ -85,8 +85,8 @@ TEST(Lookup, RefusesWrongArgumentsInWords) {
     std::vector<std::string_view> arguments;
     const char* want;
   } kRows[] = {
-      {{}, "expected NAME and perhaps TYPE"},
-      {{"a", "b", "c"}, "expected NAME and perhaps TYPE"},
+      {{}, "expected NAME and an optional TYPE"},
+      {{"a", "b", "c"}, "expected NAME and an optional TYPE"},
       {{"web.service.consul", "NOSUCH"}, "unknown type \"NOSUCH\"; expected a type such as A"},
       {{"-server=localhost", "x"}, "-server is \"localhost\"; expected an IP address"},
       {{"-port=0", "x"}, "-port is \"0\"; expected a port from 1 to 65535"},

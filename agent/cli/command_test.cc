@@ -171,7 +171,7 @@ TEST(Validate, SaysWhetherAnAgentCouldStart) {
       "ports { https = 8501 } experiments = [\"new\"]");
   const Outcome valid = RunPharos({"validate", good.path()});
   EXPECT_EQ(valid.exit_status, 0) << valid.err;
-  EXPECT_THAT(valid.out, HasSubstr("HTTPS is not started\n"));
+  EXPECT_THAT(valid.out, HasSubstr("HTTPS is disabled\n"));
   EXPECT_THAT(valid.out, HasSubstr("have no effect in this version: "));
   EXPECT_THAT(valid.out, testing::EndsWith("Configuration is valid!\n"));
   const Outcome quiet = RunPharos({"validate", "-quiet", good.path()});

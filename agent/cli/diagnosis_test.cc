@@ -68,7 +68,7 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        "pharos tls cert create -server"},
       {"certificate", true,
        [](Evidence& seen) {
-         seen.certificates = {{"/etc/a.pem", "has expired on 2026-01-01"}};
+         seen.certificates = {{"/etc/a.pem", "expired on 2026-01-01"}};
        },
        "pharos tls cert create -server"},
       {"dns-silent", true, [](Evidence& seen) { seen.dns_error = "no answer"; }, "pharos info"},

@@ -118,12 +118,12 @@ TEST_F(Tls, RefusesWhatMakesNoCertificate) {
       {{"cert", "create", "-server", "-client"}, "Please provide either"},
       {{"cert", "create", "-client", "-node", "x"}, "-node requires -server"},
       {{"cert", "create", "-server", "-ca", "none.pem"}, "Error reading CA: "},
-      {{"cert", "create", "-server", "-dc", "../x"}, "no name for a certificate"},
+      {{"cert", "create", "-server", "-dc", "../x"}, "not a valid certificate name"},
       {{"cert", "create", "-server", "-additional-dnsname", "a,DNS:b"},
-       "no name for a certificate"},
-      {{"cert", "create", "-server", "-additional-ipaddress", "10.0.0"}, "no IP address"},
+       "not a valid certificate name"},
+      {{"cert", "create", "-server", "-additional-ipaddress", "10.0.0"}, "not an IP address"},
       {{"cert", "create", "-server", "-days", "0"}, "expected an integer of at least 1"},
-      {{"ca", "create", "-domain", "a/b"}, "no name for a certificate"},
+      {{"ca", "create", "-domain", "a/b"}, "not a valid certificate name"},
   };
   for (const auto& row : kRows) {
     EXPECT_EQ(Run(row.arguments), 1);

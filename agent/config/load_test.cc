@@ -486,7 +486,7 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"a negative TTL", "dns_config { node_ttl = \"-5s\" }",
        "-hcl:2:25: dns_config.node_ttl: invalid duration: \"-5s\": it is negative"},
       {"encrypt of the wrong size", "encrypt = \"aGVsbG8=\"",
-       "-hcl:2:11: encrypt has invalid key: it has 5 octets; expected 16, 24 or 32"},
+       "-hcl:2:11: encrypt has invalid key: it is 5 bytes long; expected 16, 24 or 32"},
       {"an address to join that is none", "retry_join = [\"a:x\"]",
        "-hcl:2:14: retry_join: the address to join is \"a:x\"; expected an IP address or a host "
        "name, with or without a port, such as 10.0.0.1, [::1]:8301 or server-1:8301"},
@@ -496,7 +496,7 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "-hcl:2:30: gossip_lan.probe_timeout is longer than gossip_lan.probe_interval, so probes "
        "cannot finish in time"},
       {"encrypt that is no base64", "encrypt = \"<output of keygen>\"",
-       "-hcl:2:11: encrypt has invalid key: it is not base64"},
+       "-hcl:2:11: encrypt has invalid key: it is not valid base64"},
       {"log_level", "log_level = \"loud\"",
        "-hcl:2:13: Invalid log level: loud. Valid log levels are: [TRACE DEBUG INFO WARN ERR]"},
       {"a host name as address", "addresses { http = \"localhost\" }",
@@ -526,7 +526,7 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "-hcl:2:16: HTTP address 127.0.0.1:8600 already configured for DNS"},
       {"several at once", "domain = \"\"\nencrypt = \"?\"",
        "2 errors occurred:\n  * -hcl:2:10: domain is \"\"; expected a domain name such as "
-       "\"consul\"\n  * -hcl:3:11: encrypt has invalid key: it is not base64"},
+       "\"consul\"\n  * -hcl:3:11: encrypt has invalid key: it is not valid base64"},
   };
   for (const auto& row : kRows) EXPECT_EQ(Wrong(row.hcl), row.want) << row.shows;
 }

@@ -226,7 +226,7 @@ TEST(CheckUpstreams, RefusesOurselvesAndFilesThatAreNotThere) {
   options.forward_zones = {
       {*dns::Name::FromText("corp.example."), {*dns::ParseUpstream("127.0.0.1:8600")}}};
   EXPECT_THAT(std::string(CheckUpstreams(options, listening, {}).message()),
-              testing::HasSubstr("forward_zones: 127.0.0.1:8600 is this server itself"));
+              testing::HasSubstr("forward_zones: 127.0.0.1:8600 is this agent's own address"));
   options.forward_zones.clear();
   options.tls.ca_file = "/nonexistent/ca.pem";
   EXPECT_TRUE(CheckUpstreams(options, listening, {}).ok()) << "nobody is asked by TLS";

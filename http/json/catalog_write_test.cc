@@ -191,7 +191,7 @@ TEST(ParseCatalogRegister, RefusesInConsulsWords) {
 TEST(ParseCatalogRegister, BoundsTheDepth) {
   const std::string body = std::string(100'000, '[') + std::string(100'000, ']');
   EXPECT_THAT(std::string(ParseCatalogRegister(body, "dc1").status().message()),
-              HasSubstr("nested at most 32 deep"));
+              HasSubstr("nested at most 32 levels deep"));
 }
 
 TEST(ParseCatalogDeregister, ReadsWhatToRemove) {
