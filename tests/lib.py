@@ -141,6 +141,11 @@ def until(condition, what, seconds, pause=0.02):
         time.sleep(pause)
 
 
+def unwrapped(text):
+    """The text on one line: status, explain and doctor may wrap their output between any two words."""
+    return " ".join(text.split())
+
+
 def sanitizer_report(log):
     """The first report of ASan, LSan or UBSan in an agent's log; empty if there is none."""
     found = re.search(r"^.*(ERROR: \w+Sanitizer|: runtime error: )", log, re.MULTILINE)

@@ -53,7 +53,7 @@ class BadDisks(unittest.TestCase):
             with self.subTest(call=call):
                 server = self.alone([sys.executable, "-c", WITHOUT_CALL, str(call)])
                 self.assert_keeps_writes(server)
-                self.assertIn("not AIO", server.log())
+                self.assertIn("instead of AIO", server.log())
 
     def test_a_server_writes_snapshots_without_proc(self):
         hide = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /proc && exec "$@"', "sh"]
@@ -73,10 +73,11 @@ class BadDisks(unittest.TestCase):
             self.assertEqual(server.register("web", port), 200)
         self.cluster.wait(lambda: "not enough space" in server.log(), "the log has the cause")
         self.assertEqual(server.ask("PUT", "/v1/agent/service/register", {"Name": "db"})[0], 500)
-        self.assertRegex(server.cli("status")[1], "could not be stored")
+        self.assertRegex(lib.unwrapped(server.cli("status")[1]), "could not be stored")
         self.assertIn(server.stop(lib.STOP_SECONDS), (0, 1))
         server.start()
-        self.cluster.wait(lambda: "NOT healthy: This server has no part" in server.cli("status")[1], "status names the disk")
+        self.cluster.wait(lambda: "NOT healthy: This server is running as a client until" in server.cli("status")[1],
+                          "status names the disk")
         self.assertNotIn("did not stop in time", server.log())
 
     def test_a_damaged_snapshot_is_replaced_and_not_sent(self):

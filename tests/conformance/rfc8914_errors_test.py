@@ -84,7 +84,7 @@ class Recursors(catalog.CatalogTest):
         config = {**self.config, "dns_config": {"profile": "standard"}}
         with catalog.CatalogServer(config) as server:
             reply = ask(server.dns_port, query("plain.example.com", edns=opt()))
-            self.assertEqual(error_of(reply), (OTHER, "the recursors answered that they failed"))
+            self.assertEqual(error_of(reply), (OTHER, "the recursors reported a failure"))
 
     def test_fresh_answers_have_none(self):
         self.upstream.add("fresh.example.com", "A",

@@ -456,7 +456,7 @@ class Reload(unittest.TestCase):
             client = http_client.Client(agent.ports["http"])
             agent.write("conf.d/late.hcl",
                         'check { name = "beat" ttl = "1m" status = "passing" service_id = "late" }')
-            self.assertIn('check "beat" is of service "late", which no file defines', reload(agent))
+            self.assertIn('check "beat" refers to service "late", which no file defines', reload(agent))
             self.assertNotIn("beat", client.get("agent/checks").json)
             self.assertEqual(client.put("agent/service/register", {"Name": "late"}).status, 200)
             wire.until("the check is there", lambda: client.get(

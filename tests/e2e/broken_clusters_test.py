@@ -44,7 +44,7 @@ class Broken(unittest.TestCase):
         said = [""]
 
         def is_named():
-            said[0] = agent.command("explain", name)[1]
+            said[0] = lib.unwrapped(agent.command("explain", name)[1])
             return all(words in said[0] for words in (row, *details))
 
         try:
@@ -70,16 +70,16 @@ class TheNameOrWhatItStandsFor(Broken):
             self.assertEqual(server.ask("PUT", "agent/" + change)[0], 200, change)
         server.dig("www.example.org")  # A recursor is known to be down once it was asked in vain.
         for name, row, *details in (
-                ("wbe.service.consul", "nothing is registered for it", 'did you mean "web"'),
-                ("v2.web.service.consul", "none with the tag", "there are: v1"),
+                ("wbe.service.consul", "nothing is registered under this name", 'did you mean "web"'),
+                ("v2.web.service.consul", "none with the tag", "known tags: v1"),
                 ("sick.service.consul", "is critical:", "disk sda is gone"),
                 ("slow.service.consul", "(only_passing)", "9 s"),
                 ("paused.service.consul", "is in maintenance:", "moved by Ann"),
-                ("six.service.consul", "has no address for this type"),
-                ("web.service.berln.consul", "is not known (there are:", 'did you mean "berlin"'),
+                ("six.service.consul", "has no address for this record type"),
+                ("web.service.berln.consul", "is unknown (known datacenters:", 'did you mean "berlin"'),
                 ("web.service.consl", "this agent serves", "web.service.consul"),
-                ("web", "a service of this name is", "web.service.consul"),
-                ("www.example.org", "none of them answers:", "127.0.0.99:53")):
+                ("web", "to look up the service with this name", "web.service.consul"),
+                ("www.example.org", "none is responding:", "127.0.0.99:53")):
             with self.subTest(name=name):
                 self.explained(server, name, row, *details)
 
@@ -99,7 +99,7 @@ class Servers(Broken):
             self.explained(agent, "new.service.consul", "servers without data", "adds them: server-3")
         second.kill()
         first.kill()
-        self.explained(app, "new.service.consul", "no server is reached:", "127.0.0.2:8300")
+        self.explained(app, "new.service.consul", "no server is reachable:", "127.0.0.2:8300")
 
     def test_the_first_election_is_never_held(self):
         def start(i, expected):
@@ -108,11 +108,11 @@ class Servers(Broken):
 
         first, _, app = start(2, 3), start(3, 3), self.client(follows=False)
         for agent in first, app:
-            self.explained(agent, "web.service.consul", "no cluster has begun", "= 3", "server-2", "server-3")
+            self.explained(agent, "web.service.consul", "the cluster is not bootstrapped", "= 3", "server-2", "server-3")
         third = start(4, 0)
-        self.explained(first, "web.service.consul", "no cluster has begun", "server-4 has bootstrap_expect = 0")
-        self.explained(third, "web.service.consul", "no cluster has begun", "is not set on server-4")
-        wait(lambda: "no cluster has begun" in first.log(), "the log says so")
+        self.explained(first, "web.service.consul", "the cluster is not bootstrapped", "server-4 has bootstrap_expect = 0")
+        self.explained(third, "web.service.consul", "the cluster is not bootstrapped", "is not set on server-4")
+        wait(lambda: "the cluster is not bootstrapped" in first.log(), "the log says so")
         third.kill()
         third.start(bootstrap_expect=3)
         wait(lambda: app.addresses("consul.service.consul"), "it is mended", 60)
@@ -122,14 +122,14 @@ class Servers(Broken):
         third.kill()
         shutil.rmtree(third.folder / "data")
         third.start(bootstrap_expect=1)
-        wait(lambda: "another cluster: server-4 at" in first.command("status")[1], "it is named", 60)
+        wait(lambda: "another cluster: server-4 at" in lib.unwrapped(first.command("status")[1]), "it is named", 60)
 
     def test_two_that_began_alone_are_joined(self):
         one = self.server("one")
         two = self.server("two", "127.0.0.3", retry_join=["127.0.0.2"], services=[{"name": "web"}])
         for agent, other in (one, "two at 127.0.0.3:8300"), (two, "one at 127.0.0.2:8300"):
             self.explained(agent, "web.service.consul", "servers of another cluster", other)
-            self.assertIn(other, agent.command("status")[1])
+            self.assertIn(other, lib.unwrapped(agent.command("status")[1]))
             wait(lambda: other in agent.log(), "the log names it")
         two.kill()
         shutil.rmtree(two.folder / "data")
@@ -148,12 +148,12 @@ class Servers(Broken):
             self.server("secure", "127.0.0.3", verify_outgoing=True, ca_file=f"{folder}/ours.pem",
                         cert_file=f"{folder}/ours.pem", key_file=f"{folder}/ours.key")
             for i, (join, config, *causes) in enumerate((
-                    ("127.0.0.77", {}, "no server is reached:", "127.0.0.77:8300", "refused"),
-                    ("127.0.0.2", {"datacenter": "dc2"}, "this server is of the datacenter"),
+                    ("127.0.0.77", {}, "no server is reachable:", "127.0.0.77:8300", "refused"),
+                    ("127.0.0.2", {"datacenter": "dc2"}, "this server is in datacenter"),
                     ("127.0.0.2", {"verify_outgoing": True, "ca_file": f"{folder}/ours.pem"},
-                     "does not speak TLS", "127.0.0.2:8300"),
+                     "does not use TLS", "127.0.0.2:8300"),
                     ("127.0.0.3", {"verify_outgoing": True, "ca_file": f"{folder}/other.pem"},
-                     "no CA of ours has signed", "127.0.0.3:8300")), 11):
+                     "not signed by a trusted CA", "127.0.0.3:8300")), 11):
                 with self.subTest(causes=causes):
                     agent = self.client(f"app-{i}", f"127.0.0.{i}", join, follows=False, **config)
                     self.explained(agent, "web.service.consul", *causes)
@@ -167,7 +167,7 @@ class Nodes(Broken):
         wait(lambda: server.addresses("web.service.consul"), "the name")
         clone = self.client("clone", "127.0.0.11", node_name="app")
         clone.register("shop", "10.0.0.2")
-        self.explained(clone, "shop.service.consul", "needs a name of its own", "127.0.0.10")
+        self.explained(clone, "shop.service.consul", "needs a unique name", "127.0.0.10")
         clone.kill()
         app.kill()
         self.explained(server, "web.service.consul", "not live or unreachable", "web on app")
@@ -189,7 +189,7 @@ class Datacenters(Broken):
             wait(lambda agent=agent: "away" in agent.datacenters(), "the datacenters meet")
         away.kill()
         for agent in home, app:
-            self.explained(agent, "web.service.away.consul", "is not reached:", "127.0.1.2:8300")
+            self.explained(agent, "web.service.away.consul", "is unreachable:", "127.0.1.2:8300")
 
 
 if __name__ == "__main__":

@@ -104,18 +104,18 @@ class ChangingNetwork(unittest.TestCase):
 
     def test_dns_listens_on_the_address_of_an_interface_that_appears(self):
         self.start(client_addr='127.0.0.1 {{ GetInterfaceIP "late0" }}')
-        self.assertIn("DNS listens there once the address appears", self.warnings())
+        self.assertIn("DNS will listen on the address once it appears", self.warnings())
         self.add_interface("172.17.0.1/16")
         self.wait_for_external("172.17.0.1")
         self.wait_for_external("172.17.0.1", "+tcp")
-        lib.until(lambda: "HTTP and gRPC listen there after" in self.warnings(), "the warning changes", 20)
+        lib.until(lambda: "for HTTP and gRPC to listen on it" in self.warnings(), "the warning changes", 20)
 
     def test_a_link_local_recursor_is_used_whenever_its_interface_exists(self):
         relay = {"addresses": {"dns": "127.0.0.1 ::"}, "recursors": [self.recursor.address]}
         port = self.enterContext(lib.Agent(relay)).dns_port
         self.start(recursors=[f"[fe80::1%late0]:{port}"])
         for _ in range(2):  # The second interface has another index.
-            lib.until(lambda: "there is no interface late0" in self.warnings(), "a warning", 20)
+            lib.until(lambda: "interface late0 does not exist" in self.warnings(), "a warning", 20)
             self.assertEqual(self.agent.dig("consul.service.consul").status, "NOERROR")
             self.add_interface("fe80::1/64")
             self.wait_for_external()
@@ -144,7 +144,7 @@ class ChangingNetwork(unittest.TestCase):
     def test_the_agent_skips_itself_among_its_recursors(self):
         self.start(recursors=["127.0.0.1", self.recursor.address], ports={"dns": 53})
         self.assertEqual(self.external(), "NOERROR")
-        self.assertIn("127.0.0.1:53 is skipped: it is this agent itself", self.warnings())
+        self.assertIn("127.0.0.1:53 is skipped: it is this agent's own address", self.warnings())
 
 
 lib.main()

@@ -188,12 +188,12 @@ class Commands(lib.AgentTest):
 
     def test_no_option_is_dropped_without_a_word(self):
         rows = [
-            (("members", "all", "-wan"), '"all" is no option; expected options only'),
-            (("leave", "now"), '"now" is no option; expected options only'),
-            (("maint", "web", "-enable"), '"web" is no option; expected options only'),
-            (("members", "-datacenter=dc2"), "-datacenter has no effect here"),
+            (("members", "all", "-wan"), 'unexpected argument "all"; expected options only'),
+            (("leave", "now"), 'unexpected argument "now"; expected options only'),
+            (("maint", "web", "-enable"), 'unexpected argument "web"; expected options only'),
+            (("members", "-datacenter=dc2"), "-datacenter has no effect on this command"),
             (("watch", "-type=nodes", "-tag=a"), "-tag has no effect on a watch of type nodes"),
-            (("services", "register", "-name=a", "a.hcl"), "-name and -id are for a service without"),
+            (("services", "register", "-name=a", "a.hcl"), "-name and -id cannot be used with definition files"),
         ]
         for arguments, text in rows:
             run = pharos(*arguments, CONSUL_HTTP_ADDR=self.address)

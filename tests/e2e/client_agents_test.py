@@ -191,7 +191,7 @@ class ClientAgents(unittest.TestCase):
             client.start()
             dc.wait(lambda: lib.answers(client.ports["dns"]), "DNS", 5)
             self.assertEqual(client.dig("web.service.consul").status, "SERVFAIL")
-            self.assertIn("is not used", client.log())
+            self.assertIn("Ignoring the stored catalog replica", client.log())
             server.start()
             dc.wait_ready()
             self.wait_addresses(dc, [client], "web.service.consul", {"10.0.0.1"}, "from the server")

@@ -191,7 +191,7 @@ class Aws(CloudTest):
             self.assertEqual((found.returncode, found.stdout), (1, ""))
             self.assertIn(f"discover-aws: DescribeInstances: {want}", found.stderr)
         found = self.discover(*self.WORDS, AWS_REGION="eu-central-1")
-        self.assertIn("discover-aws: no keys: ", found.stderr)
+        self.assertIn("discover-aws: no credentials: ", found.stderr)
 
     def test_none_found_is_no_error(self):
         found = self.discover(*self.WORDS, **self.keys(self.ec2((200, page([])))))
@@ -268,7 +268,7 @@ users:
             self.assertEqual((found.returncode, found.stdout), (1, ""))
             self.assertIn(f"discover-k8s: listing pods: {want}", found.stderr)
         found = self.discover("provider=k8s", KUBECONFIG="/nonexistent")
-        self.assertIn("discover-k8s: how to ask the API server: ", found.stderr)
+        self.assertIn("discover-k8s: configuring the API client: ", found.stderr)
 
 
 class Joining(CloudTest):

@@ -183,7 +183,7 @@ class Datacenters(unittest.TestCase):
         # It says why, too.
         said = self.here[1].get("/v1/dns/explain?name=only-there.service.any.consul")
         self.assertIn("10.2.4.1", said["Reply"])
-        self.assertIn('answered by the nearest that has any, "dc2"',
+        self.assertIn('answered by the nearest datacenter with a match, "dc2"',
                       [step["Text"] for step in said["Steps"]])
         self.here[0].ask("PUT", "/v1/catalog/deregister", {"Node": "any-near"})
         for agent in self.here:

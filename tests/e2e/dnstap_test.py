@@ -133,7 +133,7 @@ class Dnstap(unittest.TestCase):
             def comes_back():
                 # That a collector has gone is seen by the next frame that is written.
                 agent.dig("agent-1.node.consul")
-                return agent.log(1000).count("can be reached again") == 2
+                return agent.log(1000).count("is reachable again") == 2
             wire.until("another connection", comes_back)
             self.until_connected(agent)
             agent.dig("web.service.consul", "TXT")

@@ -45,46 +45,45 @@ class ExplainTest(lib.AgentTest):
     def test_steps(self):
         rows = [
             ("name=web.service.consul&edns=0", [
-                'name: web.service.consul. is a service: "web"',
-                "instances: 7 of 7 instances are registered for it; 6 are healthy; taken are all but "
-                "the critical ones",
-                'instance: web on n1 (10.0.0.1 port 80), critical: left out, check "alive" is '
+                'name: web.service.consul. is a service lookup: "web"',
+                "instances: 7 of 7 instances match; 6 healthy; critical instances are excluded",
+                'instance: web on n1 (10.0.0.1 port 80), critical: excluded, check "alive" is '
                 "critical: connection refused",
-                "instance: web on n2 (10.0.0.2 port 80), passing: taken",
-                "order: in random order",
+                "instance: web on n2 (10.0.0.2 port 80), passing: included",
+                "order: random",
                 "ttl: the answer's TTL is 5 s",
-                "limit: 3 of 6 records are shown: over UDP without EDNS at most 3 "
+                "limit: 3 of 6 records are returned: the limit for UDP without EDNS is 3 "
                 "(udp_answer_limit 3)",
-                "reply: NOERROR with 3 answers; TC is not set for what was left out, as "
+                "reply: NOERROR with 3 answers; records were omitted without setting TC because "
                 "enable_truncate is off"]),
-            ("name=web.service.consul&type=SRV&transport=tcp", ["limit: all 6 records are shown"]),
+            ("name=web.service.consul&type=SRV&transport=tcp", ["limit: all 6 records are returned"]),
             ("name=v2.web.service.consul", [
-                'name: v2.web.service.consul. is a service: "web", with the tag "v2"',
-                'instance: web on n2 (10.0.0.2 port 80), passing: left out, it has not the tag "v2"',
+                'name: v2.web.service.consul. is a service lookup: "web", with tag "v2"',
+                'instance: web on n2 (10.0.0.2 port 80), passing: excluded, does not have the tag "v2"',
                 "reply: NOERROR with 2 answers"]),
             ("name=web.service.consul&type=AAAA", [
                 "instance: web on n2 (10.0.0.2 port 80), passing: healthy, but has no address for "
-                "this type",
-                "reply: NODATA: the name exists, without records of this type; may be remembered "
+                "this record type",
+                "reply: NODATA: the name exists but has no records of this type; may be cached "
                 "for 0 s (soa.min_ttl)"]),
             ("name=nosuch.service.consul", [
-                "instances: nothing is registered for it",
-                "reply: NXDOMAIN: no such name; may be remembered for 0 s (soa.min_ttl)"]),
+                "instances: nothing is registered under this name",
+                "reply: NXDOMAIN: no such name; may be cached for 0 s (soa.min_ttl)"]),
             ("name=wep.service.consul", [
-                'instances: nothing is registered for it; did you mean "web"?']),
+                'instances: nothing is registered under this name; did you mean "web"?']),
             ("name=v3.web.service.consul", [
-                'instances: 7 instances are registered, none with the tag "v3" (there are: v1, v2); '
+                'instances: 7 instances are registered, none with the tag "v3" (known tags: v1, v2); '
                 'did you mean "v1"?']),
             ("name=agen-1.node.consul", ['node: no node has this name; did you mean "agent-1"?']),
-            ("name=web.servce.consul", ['form: "servce" means nothing; did you mean "service"?']),
+            ("name=web.servce.consul", ['form: "servce" is not a lookup type; did you mean "service"?']),
             ("name=web.service.consl", [
-                "domain: this agent serves consul., so web.service.consul. may be meant"]),
+                "domain: this agent serves consul.; did you mean web.service.consul.?"]),
             ("name=web.service.dc9.consul", [
-                'datacenter: "dc9" is not known (there are: dc1); did you mean "dc1"?']),
+                'datacenter: "dc9" is unknown (known datacenters: dc1); did you mean "dc1"?']),
             ("name=hosted.service.consul", [
-                "chain: the address is the host name www.example.net., which is not ours, and there "
-                "are no recursors to ask"]),
-            ("name=www.example.com", ["name: www.example.com. is a name outside our zones"]),
+                "chain: the address is the host name www.example.net., which is external, and no "
+                "recursors are configured"]),
+            ("name=www.example.com", ["name: www.example.com. is an external name"]),
         ]
         for parameters, expected in rows:
             with self.subTest(parameters):
@@ -97,29 +96,29 @@ class ExplainTest(lib.AgentTest):
                  "Check": {"CheckID": "alive", "Name": "alive", "Status": "critical", "Output":
                            "Captured 4096 of 5049 bytes\n...\n99\n100\nno route to the database\n"}}
         self.assertEqual(self.http.put("catalog/register", check).status, 200)
-        self.assertIn('instance: broken on n9 (10.0.0.9 port 1), critical: left out, check "alive" is '
+        self.assertIn('instance: broken on n9 (10.0.0.9 port 1), critical: excluded, check "alive" is '
                       "critical: no route to the database", self.steps("name=broken.service.consul"))
         self.http.put("agent/service/register", {"Name": "kept", "Port": 2})
         self.http.put("agent/maintenance?enable=true&reason=new+disks")
         self.assertRegex("\n".join(self.steps("name=kept.service.consul")),
-                         "left out, the node is in maintenance: new disks")
+                         "excluded, the node is in maintenance: new disks")
         self.http.put("agent/maintenance?enable=false")
 
     def test_prepared_query(self):
         said = self.steps("name=best.query.consul")
         self.assertRegex(said[1], r'query: query "best" \(.{36}\) looks up service "web", tags v2')
-        self.assertIn("instance: web on n6 (10.0.0.6 port 80), passing: taken", said)
+        self.assertIn("instance: web on n6 (10.0.0.6 port 80), passing: included", said)
 
     def test_outside_names(self):
         config = {"recursors": ["127.0.0.1:1"], "forward_zones": {"corp.example": ["127.0.0.1:2"]}}
         with lib.Agent(config) as agent:
             http = http_client.Client(agent.ports["http"])
             rows = [
-                ("name=a.example.com", "the recursors are asked, unless the cache has the answer"),
+                ("name=a.example.com", "forwarded to the recursors, unless the answer is cached"),
                 ("name=a.corp.example",
-                 "the servers of its forward zone are asked, unless the cache has the answer"),
+                 "forwarded to the servers of its forward zone, unless the answer is cached"),
                 ("name=a.example.com&client=203.0.113.7",
-                 "REFUSED: 203.0.113.7 is on no network of dns_config.allow_recursion"),
+                 "REFUSED: 203.0.113.7 is not in dns_config.allow_recursion"),
             ]
             for parameters, text in rows:
                 steps = http.get("dns/explain?" + parameters).json["Steps"]
@@ -131,9 +130,9 @@ class ExplainTest(lib.AgentTest):
 
     def test_what_is_wrong_is_said(self):
         rows = [
-            ("", "name is missing; expected ?name=NAME, and perhaps &type=TYPE"),
+            ("", "name is missing; expected ?name=NAME and optionally &type=TYPE"),
             ("name=a&transport=x", 'transport is "x"; expected udp or tcp'),
-            ("name=a&edns=x", 'edns is "x"; expected the octets of a UDP reply, 0 to 65535'),
+            ("name=a&edns=x", 'edns is "x"; expected a UDP payload size from 0 to 65535 bytes'),
             ("name=a&client=x", 'client is "x"; expected an IP address'),
         ]
         for parameters, text in rows:
@@ -148,19 +147,19 @@ class ExplainTest(lib.AgentTest):
                 agent.dig("a.example.com", seconds=6)  # recursor_deadline, and some.
                 return http.get("dns/explain?name=b.example.com").json["Steps"][-1]["Text"]
             wire.until("both are down", lambda: says() == (
-                "the recursors are asked, unless the cache has the answer; none of them answers: "
+                "forwarded to the recursors, unless the answer is cached; none is responding: "
                 "127.0.0.1:1 is down, 127.0.0.1:2 is down"))
             status = subprocess.run([str(lib.PHAROS), "status", "-http-addr",
                                      f"127.0.0.1:{agent.ports['http']}"], capture_output=True, text=True)
             self.assertEqual(status.returncode, 1)
-            self.assertIn("no recursor answers", status.stdout)
+            self.assertIn("no recursor is responding", lib.unwrapped(status.stdout))
 
     def test_command(self):
         address = "127.0.0.1:%d" % self.agent.ports["http"]
         done = subprocess.run([str(lib.PHAROS), "explain", "-http-addr", address, "-edns=0",
                                "web.service.consul", "A"], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertRegex(done.stdout, r'^name +web\.service\.consul\. is a service: "web"')
+        self.assertRegex(done.stdout, r'^name +web\.service\.consul\. is a service lookup: "web"')
         self.assertLessEqual(max(map(len, done.stdout.splitlines())), 80)
         behind = subprocess.run([str(lib.PHAROS), "explain", "web.service.consul", "A", "-format=json",
                                  "-http-addr", address], capture_output=True, text=True)
@@ -184,7 +183,7 @@ class WithoutServers(unittest.TestCase):
             self.assertIn("Catalog:  fresh", client.cli("status")[1])
             server.kill()
             dc.wait(lambda: "EDE: 3 " in client.dig("web.service.consul").text, "DNS calls it stale")
-            refused = rf"no server is reached:\s+{server.address}\s+connection\s+refused"
+            refused = rf"no server is reachable:\s+{server.address}\s+connection\s+refused"
             dc.wait(lambda: re.search(refused, client.cli("status")[1]), "status names the server")
             said = client.cli("explain", "web.service.consul")[1]
             self.assertRegex(said, r"(?m)^catalog +stale, \d+ s old: " + refused)

@@ -183,7 +183,7 @@ class WithSerf(unittest.TestCase):
         self.assertIn(f"{OTHER_KEY} [3/3]", pharos(ours, "keyring", "-list").stdout)
         refused = pharos(ours, "keyring", "-local-only", "-use", KEY)
         self.assertEqual(refused.returncode, 1)
-        self.assertIn("is on 0 of 3 nodes", refused.stdout)
+        self.assertIn("is installed on 0 of 3 nodes", refused.stdout)
         self.assertEqual(status(ours, "alpha"), "alive", "nobody noticed")
 
     def check_leaving(self, alpha, beta, ours):

@@ -318,7 +318,7 @@ class Holds(GrpcTest):
                 with self.assertRaises(urllib.error.HTTPError) as refused:
                     urllib.request.urlopen(request, timeout=60)
                 self.assertEqual(refused.exception.code, 409)
-                self.assertIn(b"held by a program", refused.exception.read())
+                self.assertIn(b"held by a gRPC client", refused.exception.read())
                 refused.exception.close()
             self.assertEqual(addresses(self.agent, "taken"), ["127.0.0.9"])
 

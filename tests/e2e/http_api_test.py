@@ -135,7 +135,7 @@ ANSWERS = [
      'Invalid query parameter: "ns" is "other"; expected none, or "default"'),
     ("GET", "health/service/foo?peer=other", None, 400,
      'Invalid query parameter: "peer" is "other"; expected none, or "default"'),
-    ("GET", "health/service/a%07b", None, 400, "Invalid path: it has control characters"),
+    ("GET", "health/service/a%07b", None, 400, "Invalid path: it contains control characters"),
     ("GET", "catalog/services?filter=Bogus==1", None, 500,
      'Failed to create boolean expression evaluator: Selector "Bogus" is not valid'),
     ("GET", "catalog/nodes?max_stale=x", None, 400, 'Invalid max_stale value "x"'),

@@ -49,14 +49,14 @@ class Identity(unittest.TestCase):
         first = self.client("app", "web")
         self.cluster.wait(lambda: self.names("web"), "web is registered")
         clone = self.client("app", "other")
-        told = "Node name app is reserved by the living node"
+        told = "Node name app is reserved by live node"
         self.cluster.wait(lambda: told in clone.log(), "the clone is told")
-        self.cluster.wait(lambda: "Two nodes have one name" in first.log(), "and so is the other")
+        self.cluster.wait(lambda: "Two nodes have the same name" in first.log(), "and so is the other")
         self.assertEqual(self.names("web"), 1)
         self.assertEqual(self.names("other"), 0)
         code, text = self.status(clone)
         self.assertEqual(code, 1)
-        self.assertIn("belongs to the node", text)
+        self.assertIn("is already used by node", lib.unwrapped(text))
         self.assertEqual(self.status(first)[0], 0)
         # What is removed at the clone is not the other's either, nor is its departure.
         self.assertEqual(clone.ask("PUT", "/v1/agent/service/register", {"Name": "web"})[0], 200)
@@ -69,7 +69,7 @@ class Identity(unittest.TestCase):
         self.client("app", "web")
         self.cluster.wait(lambda: self.names("web"), "web is registered")
         twin = self.client("APP", "other")
-        self.cluster.wait(lambda: "is reserved by the living node" in twin.log(), "the twin is told")
+        self.cluster.wait(lambda: "is reserved by live node" in twin.log(), "the twin is told")
         self.assertEqual((self.names("web"), self.names("other")), (1, 0))
         twin.ask("PUT", "/v1/agent/leave")
         twin.process.wait(20)

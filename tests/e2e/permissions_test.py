@@ -247,10 +247,10 @@ class Rotation(AclTest):
         self.assertEqual(secured.reload(server, acl=deny(initial_management=successor))[0], 200)
         wait(lambda: must(server, "GET", "acl/token/self", token=successor), "the new token")
         secured.revoke(server, successor)
-        wait(lambda: "is not created again" in server.log(), "the warning")
+        wait(lambda: "will not be recreated" in server.log(), "the warning")
         secured.stop(server)
         server.start()
-        wait(lambda: server.log().count("is not created again") == 2, "the warning after a restart")
+        wait(lambda: server.log().count("will not be recreated") == 2, "the warning after a restart")
         self.assertEqual(call(server, "GET", "acl/token/self", token=successor)[0], 403)
 
     def test_status_explain_and_doctor_name_a_missing_permission(self):
@@ -259,8 +259,8 @@ class Rotation(AclTest):
         token = make_token(server, rules)
         client = self.start_client(acl=deny(default=token), services=[{"name": "db"}])
         for words in ["status"], ["explain", "db.service.consul"], ["doctor"]:
-            wait(lambda: "lacks permission 'service:write' on \"db\"" in client.command(words[0], "-token", MANAGER, *words[1:])[1],
-                 words[0])
+            wait(lambda: "lacks permission 'service:write' on \"db\"" in lib.unwrapped(
+                client.command(words[0], "-token", MANAGER, *words[1:])[1]), words[0])
         secured.set_rules(server, token, rules + writes("service", "db"))
         wait(lambda: client.addresses("db.service.consul"), "the service")
         wait(lambda: client.command("status", "-token", MANAGER)[0] == 0, "status is content")

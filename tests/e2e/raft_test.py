@@ -51,7 +51,7 @@ class OneServer(unittest.TestCase):
             second.log_path = second.folder / "second-log"
             second.start()
             self.assertNotEqual(second.process.wait(10), 0)
-            self.assertIn("another process uses", second.log())
+            self.assertIn("another process is using", second.log())
             server.kill()
             log = server.folder / "data" / "raft" / "log"
             segment = sorted(log.glob("open-*"))[0]
@@ -63,7 +63,7 @@ class OneServer(unittest.TestCase):
                 self.assertNotEqual(server.process.wait(10), 0)
                 server.process = None
                 said = server.log().splitlines()[-1]
-                self.assertRegex(said, "damaged: open-1 cannot be read.*recovery.md")
+                self.assertRegex(said, "damaged: open-1 is unreadable.*recovery.md")
 
     def test_backup_and_restore(self):
         with servers.Servers(1) as cluster:

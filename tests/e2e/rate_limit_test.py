@@ -73,8 +73,8 @@ class RateLimit(unittest.TestCase):
         first = next(each for each in replies if wire.Head(each).has(wire.TC))
         self.assertEqual((wire.Head(first).questions, wire.Head(first).additional), (1, 1))
         wire.until("a line in the log", lambda: re.search(
-            r"\[WARN\].*rate limit: limiting replies: network=127\.0\.0\.0/24", agent.log(200)))
-        self.assertEqual(agent.log(1000).count("limiting replies"), 1)
+            r"\[WARN\].*rate limit: limiting responses: network=127\.0\.0\.0/24", agent.log(200)))
+        self.assertEqual(agent.log(1000).count("limiting responses"), 1)
 
     def test_a_client_that_means_it_comes_back_over_tcp(self):
         agent = self.start(limits(responses_per_second=1, slip=1))

@@ -173,7 +173,7 @@ class Cache(RecursionTest):
         for name in WWW, CORP, "none.example.com":
             agent.dig(name)
         flushed = self.pharos(agent, "flush", "Example.com")
-        self.assertEqual((flushed.returncode, flushed.stdout), (0, "2 answers forgotten\n"),
+        self.assertEqual((flushed.returncode, flushed.stdout), (0, "Flushed 2 cached answers\n"),
                          flushed)
         for name in WWW, CORP:
             agent.dig(name)
@@ -225,7 +225,7 @@ class Circles(RecursionTest):
                            lambda: any("looping" in self.looping(each) for each in agents))
                 looping = next(each for each in agents if "looping" in self.looping(each))
                 self.assertEqual(looping.dig("other.example.com").status, "SERVFAIL")
-                self.assertIn("passes our questions back to us", looping.log(500))
+                self.assertIn("Forwarding loop detected, skipping the recursor", looping.log(500))
 
     def test_another_recursor_answers_in_spite_of_it(self):
         server = self.start_upstream()

@@ -78,9 +78,9 @@ class Kept(unittest.TestCase):
         with KeptAgent({"acl": {"enabled": True, "default_policy": "deny", "tokens": {
                 "initial_management": first, "agent": first, "dns": first}}}) as agent:
             wire.until("DNS answers", lambda: agent.dig("consul.service.consul").rdata())
-            self.assertNotIn("DNS answers no name", agent.log_path.read_text())
+            self.assertNotIn("DNS cannot resolve catalog names", agent.log_path.read_text())
             agent.client.put(f"agent/token/dns?token={first}", {"Token": other})
-            wire.until("it is said", lambda: "DNS answers no name" in agent.log_path.read_text())
+            wire.until("it is said", lambda: "DNS cannot resolve catalog names" in agent.log_path.read_text())
 
     def test_files_are_laid_over_what_was_registered(self):
         agent = KeptAgent()
@@ -219,7 +219,7 @@ class Health(lib.AgentTest):
             reply = self.client.put("agent/service/register",
                                     {"Name": name, "Check": {**check, "Status": status}})
             self.assertEqual(reply.status, 200 if name == "redis" else 400)
-        self.assertIn('CheckID "alive" is that of a check of service "redis"', reply.text)
+        self.assertIn('CheckID "alive" is already used by a check for service "redis"', reply.text)
         self.assertEqual(self.client.put("agent/check/register",
                                          {"Name": "node", **check}).status, 400)
         alive = self.client.get("agent/checks").json["alive"]

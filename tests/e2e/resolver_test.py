@@ -359,7 +359,7 @@ def by_a_file():
 
         with lib.Agent({"recursors": [f"file:{path}"], "ports": {"dns": 53},
                         "forward_zones": {"corp.example.com": [f"file:{path}.vpn"]}}) as agent:
-            assert "A file of recursors is missing" in agent.log(1000)
+            assert "Recursor file is missing" in agent.log(1000)
             # A denial would be kept by clients after the file has come.
             assert agent.dig("wiki.corp.example.com").status == "SERVFAIL"
             path.write_text("nameserver 127.0.0.1\nnameserver 127.0.0.2\n")
@@ -367,10 +367,10 @@ def by_a_file():
             path.with_name("new").write_text("search example.com\nnameserver 127.0.0.3\n")
             path.with_name("new").rename(path)
             wait_for(agent, 2)
-            files = agent.log(1000).count("Recursors named by a file")
+            files = agent.log(1000).count("Loaded recursors from a file")
             path.write_text("")
             wire.until("it is seen", lambda: (
-                agent.log(1000).count("Recursors named by a file") > files))
+                agent.log(1000).count("Loaded recursors from a file") > files))
             wait_for(agent, 2)
             path.unlink()
             path.with_name("other").write_text("nameserver 127.0.0.2\n")

@@ -41,7 +41,7 @@ class RetryJoin(unittest.TestCase):
     def test_a_client_in_the_pool_is_healthy_though_its_list_is_out_of_date(self):
         self.cluster.start("server", "127.0.0.2", **SERVER)
         app = self.cluster.start("app", "127.0.0.10", retry_join=["127.0.0.99"])
-        wait(lambda: "in no gossip pool" in app.command("status")[1], "it is alone")
+        wait(lambda: "has not joined a gossip pool" in lib.unwrapped(app.command("status")[1]), "it is alone")
         wait(lambda: app.command("join", "127.0.0.2")[0] == 0, "it joins")
         wait(lambda: app.command("status")[0] == 0, "it is healthy")
 

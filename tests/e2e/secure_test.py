@@ -156,10 +156,10 @@ class SetupSecure(unittest.TestCase):
         self.assertIn("Nothing was changed", run(first))
         self.assertFalse((first.folder / "state").exists())
         status, text = self.nodes[4].setup("-yes")
-        self.assertEqual((status, "expected to begin on one" in text), (1, True), text)
+        self.assertEqual((status, "run the first step on a server" in text), (1, True), text)
         run(first, "-yes")
         status, text = self.nodes[1].setup("-yes")
-        self.assertEqual((status, "is missing: copy it" in text), (1, True), text)
+        self.assertEqual((status, "is missing; copy it" in text), (1, True), text)
         for node in self.nodes[1:]:
             subprocess.run(["cp", "-r", first.folder / "state" / "nodes" / node.name,
                             node.etc / "secure"], check=True)

@@ -40,7 +40,7 @@ class ServerChanges(unittest.TestCase):
         wait(lambda: "failed" in first.command("members")[1], "it is missed", 60)
         first.command("leave")
         first.process.wait()
-        self.assertIn("remove the dead ones first", first.log())
+        self.assertIn("remove the dead servers first", first.log())
         first.start()
         wait(lambda: second.ask("PUT", "catalog/register", {"Node": "n", "Address": "10.0.0.1"})[0] == 200,
              "a change is taken", 60)
@@ -52,7 +52,7 @@ class ServerChanges(unittest.TestCase):
         shutil.copytree(original.folder / "data", copy.folder / "data")
         self.check_cluster(first, second, original.start())
         self.assertEqual(copy.start().process.wait(clusters.SECONDS), 1)
-        self.assertIn("a copy of that of the server server-4, which runs at 127.0.0.4:8300", copy.log())
+        self.assertIn("a copy from server server-4, which is running at 127.0.0.4:8300", copy.log())
         original.kill()
         self.check_cluster(first, second, copy.start())
 

@@ -75,7 +75,7 @@ class Sidecar(unittest.TestCase):
             self.assertEqual(reply.status, 200, reply.body)
         reply = agent.client.put("agent/service/register", {"Name": "c", **sidecar})
         self.assertEqual(reply.status, 400)
-        self.assertIn(f"no port from {agent.first} to {agent.first + 1} is left", str(reply.body))
+        self.assertIn(f"no free port from {agent.first} to {agent.first + 1} for", str(reply.body))
         wanted = {"a": 7, "a-sidecar-proxy": agent.first, "b": 7,
                   "b-sidecar-proxy": agent.first + 1}
         self.assertEqual(agent.ports_of_services(), wanted)

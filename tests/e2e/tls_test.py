@@ -123,7 +123,7 @@ class Identity(TlsTest):
         client = self.start_client(**self.ca.issue("client.dc1.consul"))
         wait(lambda: "it is not valid for server.dc1.consul" in client.log(), "the refusal")
         self.assertEqual(client.dig("consul.service.consul").status, "SERVFAIL")
-        self.assertIn("is no certificate for server.dc1.consul", server.log())
+        self.assertIn("is not a certificate for server.dc1.consul", server.log())
         self.assertEqual(secured.reload(server, **self.ca.issue(SERVER_NAME))[0], 200)
         wait(lambda: client.addresses("consul.service.consul"), "the client follows")
 
@@ -155,7 +155,7 @@ class AutoEncrypt(TlsTest):
         self.assertEqual(client.dig("consul.service.consul").status, "SERVFAIL")
         secured.set_rules(server, token, READS + writes("node", "app"))
         wait(lambda: client.addresses("consul.service.consul"), "the client follows")
-        wait(lambda: client.log().count("Got a certificate") >= 3, "two renewals")
+        wait(lambda: client.log().count("Received a certificate") >= 3, "two renewals")
         # A new connection needs a certificate that is valid now.
         server.kill()
         server.start()
@@ -198,7 +198,8 @@ class AutoEncrypt(TlsTest):
         wait(lambda: "auto_config" in agent.log() and agent.get("agent/self"), "the log")
         file = str(agent.folder / "agent.json")
         for words in ("validate", file), ("doctor", "-config-file", file):
-            self.assertIn("no gossip key, token or certificate", agent.command(*words)[1])
+            self.assertIn("do not send this agent a gossip key, token or certificate",
+                          lib.unwrapped(agent.command(*words)[1]))
 
 
 if __name__ == "__main__":

@@ -62,8 +62,8 @@ class Disks(unittest.TestCase):
                         client.start()
                         cluster.wait(lambda client=client: client.dig("web.service.consul").answer,
                                      "the client answers")
-                        self.assertIn("The id of this node is not kept", troubles(client))
-                        said = client.log().count("The id of this node is not kept")
+                        self.assertIn("Cannot save the node ID", troubles(client))
+                        said = client.log().count("Cannot save the node ID")
                         self.assertEqual(said, 1, client.log())
                         first = client.get("/v1/agent/self")["Config"]["NodeID"]
                         client.kill()
@@ -125,7 +125,7 @@ class Disks(unittest.TestCase):
                 cluster.wait_ready()
                 pool = cluster[0].get("/v1/agent/self")["Stats"]["serf_lan"]
                 self.assertEqual(pool["encrypted"], "true")
-                self.assertIn("The keys of the pool are damaged", str(troubles(cluster[0])))
+                self.assertIn("The gossip keyring is damaged", str(troubles(cluster[0])))
 
     def test_a_server_without_room_answers_as_a_client_until_it_has_some(self):
         with servers.Servers(1) as cluster, disk("size=64m") as folder:
@@ -137,7 +137,7 @@ class Disks(unittest.TestCase):
                 config.replace(str(late.folder / "data"), str(folder / "data")))
             late.start()
             cluster.wait(lambda: late.dig("web.service.consul").answer, "it answers")
-            self.assertIn(f"the disk of {folder}/data: No space left on device", late.log())
+            self.assertIn(f"the disk that holds {folder}/data: No space left on device", late.log())
             self.assertEqual(cluster.voters(cluster[0]), ["server-0"])
             ballast.unlink()
             cluster.wait(lambda: cluster.voters(cluster[0]) == ["server-0", "server-1"],
@@ -173,7 +173,7 @@ class Disks(unittest.TestCase):
                 cluster.wait(led_by_another, "another server leads", 60)
                 self.assertEqual(other.register("web", 2), 200)
                 self.assertTrue(full.dig("web.service.consul").answer)
-                self.assertIn("The disk takes no more of the Raft log", troubles(full))
+                self.assertIn("Cannot write the Raft log to disk", troubles(full))
                 ballast.unlink()
                 cluster.wait(lambda: full.port_of("web", "stale") == 2, "it follows", 30)
                 cluster.wait(lambda: troubles(full) == {}, "nothing is amiss", 30)
@@ -195,7 +195,7 @@ class Descriptors(unittest.TestCase):
                 self.assertEqual(agent.dig("agent-1.node.consul").status, "NOERROR")
                 self.assertEqual(agent.dig("agent-1.node.consul", "A", "+tcp").status, "NOERROR")
                 self.assertGreater(agent.metric("process_open_fds"), 0)
-            self.assertIn("may open 160 files", agent.log())
+            self.assertIn("the limit is 160;", agent.log())
             self.assertGreater(agent.metric("pharos_grpc_connections_refused_total"), 0)
             held.close()
             hello = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
@@ -230,7 +230,7 @@ class Systemd(unittest.TestCase):
             manager = Manager(folder)
             prefix = ["env", f"NOTIFY_SOCKET={manager.path}", "WATCHDOG_USEC=300000"]
             with lib.Agent(prefix=prefix) as agent:
-                self.assertIn(f"Answers DNS on 127.0.0.1:{agent.dns_port}", manager.next("READY"))
+                self.assertIn(f"Serving DNS on 127.0.0.1:{agent.dns_port}", manager.next("READY"))
                 self.assertEqual(manager.next("STATUS"), "READY=1")
                 self.assertEqual(manager.next("STATUS"), "WATCHDOG=1")
                 agent.process.send_signal(signal.SIGHUP)

@@ -91,7 +91,7 @@ class WebInterface(unittest.TestCase):
         self.assertTrue(page.url.endswith("/ui/"), page.url)
         self.assertIn("default-src 'self'", page.headers["Content-Security-Policy"])
         self.assertIn("<title>Pharos</title>", html)
-        self.assertIn("the API is below /v1/", self.call("/")[1])
+        self.assertIn("the API is under /v1/", self.call("/")[1])
 
     def test_is_off_unless_wanted(self):
         with lib.Agent({"ui_config": {"enabled": False}}) as agent:

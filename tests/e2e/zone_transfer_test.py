@@ -313,12 +313,12 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
         self.restart_primary("allow-update { key", "allow-update { !key")
         server = self.server()
         register(server, "web", "n", "10.0.0.1")
-        until(lambda: "updates are answered REFUSED" in server.log(), "the log says why", START_SECONDS)
+        until(lambda: "updates fail with REFUSED" in server.log(), "the log says why", START_SECONDS)
         path = self.primary.folder / "config"
         path.write_text(path.read_text().replace("!key", "key"))
         self.primary.signal(signal.SIGHUP)
         self.wait_for("web", "10.0.0.1")
-        self.assertNotIn("refuses a record", server.log())
+        self.assertNotIn("refused a record", server.log())
 
     def test_a_wildcard_is_not_taken_for_a_record_of_somebody_else(self):
         self.primary.update("update add *.service.example.com 60 CNAME mail.example.com",
@@ -329,8 +329,8 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
 
     def test_the_log_names_the_mistake(self):
         for mistake, said in (({"key": "xfr:d3Jvbmc="}, "BADSIG"), ({"key": "other:d3Jvbmc="}, "BADKEY"),
-                              ({"zone": "svc.example.com"}, "must be the top of a zone"),
-                              ({"zone": "example.org"}, "questions about example.org. are answered REFUSED")):
+                              ({"zone": "svc.example.com"}, "must be a zone apex"),
+                              ({"zone": "example.org"}, "queries for example.org. fail with REFUSED")):
             server = self.server(**mistake)
             until(lambda: said in server.log(), said, START_SECONDS)
 

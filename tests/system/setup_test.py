@@ -36,11 +36,11 @@ class Setup(unittest.TestCase):
         conf = node.run(CONF, check=False).stdout
         self.assertNotEqual(node.run(FOUND, check=False).returncode, 0)
         shown = node.run("pharos setup").stdout
-        self.assertIn(f"Resolver of this machine: {resolver}\n", shown)
+        self.assertIn(f"Detected resolver: {resolver}\n", shown)
         self.assertEqual(node.run(FILES, check=False).stdout, before, "without -yes")
         done = node.run("pharos setup -yes").stdout
         self.assertIn("127.0.0.1", node.run(FOUND).stdout, done)
-        self.assertIn("asks the agent already", node.run("pharos setup -yes").stdout)
+        self.assertIn("already forwards queries to the agent", node.run("pharos setup -yes").stdout)
         node.run(undo)
         self.assertEqual(node.run(CONF, check=False).stdout, conf)
         self.assertNotEqual(node.run(FOUND, check=False).returncode, 0)
@@ -68,7 +68,7 @@ class Setup(unittest.TestCase):
         self.assertEqual(node.run("cat /etc/bind/named.conf*").stdout, options)
 
     def test_no_resolver_and_removal_of_the_package(self):
-        self.try_setup(self.node(), "none: the agent becomes one", "apt-get remove -y pharos")
+        self.try_setup(self.node(), "none (the agent will act as the resolver)", "apt-get remove -y pharos")
 
     def test_what_does_not_work_is_taken_back(self):
         node = self.node("echo nameserver 127.0.0.1 >/etc/resolv.conf", "systemctl start dnsmasq",
@@ -76,7 +76,7 @@ class Setup(unittest.TestCase):
                          "sed -i 's/^CONFIG_DIR=.*//' /etc/default/dnsmasq && systemctl restart dnsmasq")
         run = node.run("pharos setup -yes", check=False)
         self.assertEqual(run.returncode, 1)
-        self.assertIn("does not work, and is taken back", run.stdout)
+        self.assertIn("Setup failed, reverting the changes", run.stdout)
         self.assertEqual(node.run("ls /etc/dnsmasq.d").stdout, "README\n")
 
     def test_a_file_that_somebody_changed_since_stays(self):
@@ -84,7 +84,7 @@ class Setup(unittest.TestCase):
                          "pharos setup -yes", "echo '# mine' >>/etc/dnsmasq.d/pharos.conf")
         run = node.run("pharos setup -undo", check=False)
         self.assertEqual(run.returncode, 1)
-        self.assertIn("/etc/dnsmasq.d/pharos.conf was changed since, and stays", run.stdout)
+        self.assertIn("/etc/dnsmasq.d/pharos.conf was modified after setup and has not been restored", run.stdout)
         self.assertIn("# mine", node.run("cat /etc/dnsmasq.d/pharos.conf").stdout)
 
 
