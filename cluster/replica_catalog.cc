@@ -381,7 +381,7 @@ void ReplicaCatalog::OnStreamEnded(uint64_t number, const absl::Status& why) {
   ++replica_counters_.failures;
   choice_.OnFailed(remote_->address, NowMs());
   PHAROS_LOG(kWarn, "agent.client", "The server at %s %s: %s", remote_->address,
-             heard_from_stream_ ? "stopped streaming the catalog" : "cannot be followed",
+             heard_from_stream_ ? "stopped streaming the catalog" : "is unavailable",
              LastCause(why));
   Settle();
 }

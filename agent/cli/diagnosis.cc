@@ -238,7 +238,7 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
     return absl::StrContains(seen.join_error, words);
   };
   const bool not_understood =
-      seen.gossip_refused > 0 || joining_said("no key of ours") || joining_said("encrypted") ||
+      seen.gossip_refused > 0 || joining_said("no installed key") || joining_said("encrypted") ||
       joining_said("closed by the other side") || joining_said("reset by peer");
   if (alone && not_understood) {
     findings.push_back(

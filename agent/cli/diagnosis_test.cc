@@ -106,7 +106,7 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
       {"versions", false, [](Evidence& seen) { seen.members[2].version = "0.9.0"; },
        "pharos members"},
       {"key", true,
-       [](Evidence& seen) { seen.join_error = "10.0.0.9: no key of ours decrypts the stream"; },
+       [](Evidence& seen) { seen.join_error = "10.0.0.9: no installed key decrypts the stream"; },
        "grep -rn encrypt"},
       {"join", false, [](Evidence& seen) { seen.join_error = "10.0.0.9 refuses"; }, "pharos join"},
       {"no-server", true,

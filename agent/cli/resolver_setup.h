@@ -1,5 +1,6 @@
 // How a machine's resolver is made to ask the agent: the files to change, and the service to
-// restart. The recipes are those of docs/guides/dns-forwarding.md. Pure; agent/cli/setup.cc reads and writes.
+// restart. The recipes are those of docs/guides/dns-forwarding.md. Pure; agent/cli/setup.cc reads
+// and writes.
 #pragma once
 
 #include <functional>

@@ -65,7 +65,8 @@ struct SoaConfig {
   uint32_t min_ttl_s = 0;
 };
 
-// Where Consul and the standards disagree and clients may depend on either (docs/reference/configuration.md).
+// Where Consul and the standards disagree and clients may depend on either
+// (docs/reference/configuration.md).
 enum class DnsProfile : uint8_t { kConsul, kStandard };
 
 struct DnsConfig {

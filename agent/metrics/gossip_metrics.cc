@@ -44,8 +44,8 @@ void CollectFailureDetection(const PoolFigures& pool, Families& families) {
   families.Counter("pharos_gossip_suspicions_timed_out_total",
                    "Suspected members that this node declared dead.", swim.dead_by_us, labels);
   families.Counter("pharos_gossip_stalls_total",
-                   "Times this process was stalled; a stall causes no accusations.", swim.stalls,
-                   labels);
+                   "Times this process stalled. No node is suspected because of a stall.",
+                   swim.stalls, labels);
   families.Counter("pharos_gossip_stalled_seconds_total", "Time this process spent stalled.",
                    absl::ToDoubleSeconds(swim.stalled), labels);
   families.Gauge("pharos_gossip_loop_lag_seconds",

@@ -188,7 +188,7 @@ int Run(const std::string& server, int streams, int connections, int rate, int s
   };
   std::cout << absl::StrFormat(
                    "changes: %d, failed %d, not at all %d, p50 %.1f ms, p99 %.1f ms, longest %.1f "
-                   "ms, messages %d, images anew %d\n",
+                   "ms, messages %d, new snapshots %d\n",
                    made.all.size(), made.failed.load(), missing, share(0.5), share(0.99), share(1),
                    totals.messages - messages_before,
                    totals.images - static_cast<uint64_t>(streams))

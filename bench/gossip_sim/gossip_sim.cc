@@ -25,7 +25,7 @@ void MeasureQuiet(SwimSim& sim, size_t nodes) {
   constexpr int kSeconds = 30;
   const uint64_t packets = sim.packets(), octets = sim.octets();
   sim.RunFor(absl::Seconds(kSeconds));
-  std::printf("quiet: %.2f packets/s, %.0f octets/s a node\n",
+  std::printf("quiet: %.2f packets/s, %.0f bytes/s per node\n",
               static_cast<double>(sim.packets() - packets) / kSeconds / static_cast<double>(nodes),
               static_cast<double>(sim.octets() - octets) / kSeconds / static_cast<double>(nodes));
 }

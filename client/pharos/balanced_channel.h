@@ -15,8 +15,8 @@ namespace pharos {
 
 // gRPC lets nobody add name resolvers by its public interface, so this makes a new channel whenever
 // the instances change. Connections are shared between channels, so those that stay are kept, and
-// calls under way end on the channel they began on. Where `xds:` names can be used (docs/reference/grpc.md),
-// gRPC does the same by itself.
+// calls under way end on the channel they began on. Where `xds:` names can be used
+// (docs/reference/grpc.md), gRPC does the same by itself.
 //
 // Any thread may call.
 class BalancedChannel {

@@ -131,7 +131,7 @@ absl::StatusOr<std::string> OpenPacket(Octets datagram, const Security& security
   std::optional<std::string> plain = security.keyring->Decrypt(packet, AsOctets(security.label));
   if (plain) return *std::move(plain);
   if (!security.verify_incoming) return std::string(AsText(packet));
-  return absl::UnauthenticatedError("no key of ours decrypts the packet");
+  return absl::UnauthenticatedError("no installed key decrypts the packet");
 }
 
 bool ForEachMessage(Octets packet, const std::function<void(Octets message)>& handle) {

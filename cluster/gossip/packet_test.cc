@@ -129,7 +129,8 @@ TEST(StreamReader, RefusesWhatNobodySends) {
   EXPECT_EQ(
       feed(keyed, "\x0a\x7f\xff\xff\xff"),
       "malformed stream: the encrypted message is 2147483647 bytes long; the limit is 20971520");
-  EXPECT_EQ(feed(keyed, std::string("\x0a\0\0\0\x02xx", 7)), "no key of ours decrypts the stream");
+  EXPECT_EQ(feed(keyed, std::string("\x0a\0\0\0\x02xx", 7)),
+            "no installed key decrypts the stream");
   EXPECT_EQ(feed(plain, "\x06\xff"), "malformed stream: push/pull");
 }
 

@@ -91,7 +91,7 @@ absl::StatusOr<bool> StreamReader::TakeEncrypted() {
       std::string(AsText(stream.first(kEncryptedHeadOctets))) + security_.label;
   std::optional<std::string> plain =
       security_.keyring->Decrypt(stream.subspan(kEncryptedHeadOctets, size), AsOctets(additional));
-  if (!plain) return absl::UnauthenticatedError("no key of ours decrypts the stream");
+  if (!plain) return absl::UnauthenticatedError("no installed key decrypts the stream");
   RETURN_IF_ERROR(Unpack(*std::move(plain)));
   return true;
 }

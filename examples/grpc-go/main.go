@@ -33,7 +33,7 @@ func hold(registration pb.RegistrationClient, instance *pb.InstanceSpec, leaseID
 		}
 		if opened := response.GetOpened(); opened != nil {
 			*leaseID = opened.LeaseId
-			fmt.Printf("%s is found from index %d on\n", instance.Service, opened.Index)
+			fmt.Printf("%s registered at index %d\n", instance.Service, opened.Index)
 		}
 	}
 }

@@ -22,7 +22,7 @@ function hold() {
   stream.on("data", ({ opened }) => {
     if (!opened) return;
     leaseId = opened.lease_id;
-    console.log(`${service} is found from index ${opened.index} on`);
+    console.log(`${service} registered at index ${opened.index}`);
   });
   stream.on("error", () => {});  // It is told as the status, too.
   stream.on("status", ({ code, details }) => {

@@ -35,7 +35,7 @@ def hold(channel: grpc.Channel, instance: discovery_pb2.InstanceSpec) -> NoRetur
             # Without wait_for_ready the call fails at once, and gRPC connects only while a call waits.
             for response in registration.Hold(iter(requests.get, None), wait_for_ready=True):
                 lease_id = response.opened.lease_id or lease_id
-                print(f"{instance.service} is found from index {response.opened.index} on",
+                print(f"{instance.service} registered at index {response.opened.index}",
                       flush=True)
         except grpc.RpcError as error:
             print(f"not registered: {error.code().name}: {error.details()}", flush=True)

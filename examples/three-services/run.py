@@ -45,7 +45,7 @@ def main() -> None:
                 command = [sys.executable, str(HERE / "service.py"), name, str(port)]
                 children.append(subprocess.Popen(command + ([following] if following else []),
                                                  env=environment))
-                print(f"{name}-{port} is process {children[-1].pid}", flush=True)
+                print(f"{name}-{port} started with PID {children[-1].pid}", flush=True)
             children[0].wait()
         except KeyboardInterrupt:
             pass

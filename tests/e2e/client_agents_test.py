@@ -258,7 +258,7 @@ class ClientWithoutACertificate(unittest.TestCase):
             for settings, shows in fails:
                 with self.subTest(shows=shows):
                     client = self.client(cluster, settings)
-                    what = f"The server at {cluster[0].address} cannot be followed"
+                    what = f"The server at {cluster[0].address} is unavailable"
                     cluster.wait(lambda client=client, what=what: what in client.log(), "it says so")
                     self.assertEqual(client.dig("web.service.consul").status, "SERVFAIL")
                     client.stop()

@@ -219,7 +219,7 @@ class WithSerf(unittest.TestCase):
                 Serf("alpha", key=NEW_KEY) as alpha:
             joined = alpha.run("join", f"127.0.0.1:{ours.ports['serf_lan']}", check=False)
             self.assertNotEqual(joined.returncode, 0)
-            self.assertIn("no key of ours decrypts the stream", ours.log())
+            self.assertIn("no installed key decrypts the stream", ours.log())
             self.assertIn("Refused a stream: from=127.0.0.1:", ours.log())
             self.assertEqual(list(members(ours)), ["ours"])
 

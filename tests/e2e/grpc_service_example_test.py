@@ -72,7 +72,7 @@ class Example(lib.AgentTest):
 
     def orders(self, instance_id):
         process = self.start("orders", instance_id, self.address)
-        self.assertRegex(process.stdout.readline(), rf"^orders {instance_id} is found at ")
+        self.assertRegex(process.stdout.readline(), rf"^orders {instance_id} registered at ")
         return process
 
     def until_answered_by(self, shop, instance_id):

@@ -558,7 +558,7 @@ class PythonExample(GrpcTest):
             [grpc_client.DEBIAN_PYTHON, str(program), "py", "80", f"127.0.0.1:{self.port}"],
             env={**os.environ, "PYTHONPATH": STUBS.name}, stdout=subprocess.PIPE, text=True)
         try:
-            self.assertRegex(process.stdout.readline(), r"^py is found from index \d+ on$")
+            self.assertRegex(process.stdout.readline(), r"^py registered at index \d+$")
             self.assertEqual(addresses(self.agent, "py"), ["127.0.0.1"])
         finally:
             process.kill()

@@ -26,7 +26,7 @@ class ThreeServices(unittest.TestCase):
         self.addCleanup(self.stop)
         self.processes = {}
         for line in self.run.stdout:
-            if started := re.match(r"(\S+) is process (\d+)", line):
+            if started := re.match(r"(\S+) started with PID (\d+)", line):
                 self.processes[started[1]] = int(started[2])
             if len(self.processes) == 4:
                 break

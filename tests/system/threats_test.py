@@ -39,7 +39,7 @@ class Threats(unittest.TestCase):
             tls = {**VERIFY, **secured.Authority(cluster.path).issue(SERVER_NAME)} if protected else {}
             secured.start_server(cluster, acl={}, **tls)
             machine = cluster.start("machine", CLIENT_IP, retry_join=[SERVER_IP])
-            wait(lambda: "cannot be followed" in machine.log() or machine.addresses("consul.service.consul"), "an outcome")
+            wait(lambda: "8300 is unavailable" in machine.log() or machine.addresses("consul.service.consul"), "an outcome")
             return machine.addresses("consul.service.consul")
         self.check(succeeds)
 

@@ -1,5 +1,5 @@
 # Path of the package on the control node.
-pharos_package: "{{ playbook_dir }}/files/pharos_0.1.0_amd64.deb"
+pharos_package: "{{ playbook_dir }}/files/pharos_0.2.0_amd64.deb"
 # Directory in which `pharos tls create` and `pharos keygen >gossip.key` were run.
 pharos_secrets: "{{ playbook_dir }}/files"
 pharos_servers: "{{ groups['pharos_servers'] }}"
