@@ -220,7 +220,7 @@ def main() -> None:
                     disturb(kind, count, options.d, pathlib.Path(folder))
         return
     print("| pool | nodes | join until all know, s | failure known to the first, s | to all, s | "
-          "packets/s a node | octets/s a node | CPU % a node |\n" + "| --- " * 8 + "|", flush=True)
+          "packets/s per node | bytes/s per node | CPU % per node |\n" + "| --- " * 8 + "|", flush=True)
     for count in (int(number) for number in options.n.split(",")):
         for kind in options.kinds:
             with tempfile.TemporaryDirectory() as folder:

@@ -172,7 +172,7 @@ TEST_F(PreparedQueryTest, RefusesTemplatesThatCouldNotBeFilledIn) {
        "Template.Regexp is \"(\""},
       {"an unknown reference",
        "template { type: 'name_prefix_match' } service { service: 'x' tags: '${nope}' }",
-       "\"${nope}\" holds \"${nope}\""},
+       "\"${nope}\" contains \"${nope}\""},
       {"a reference without an end",
        "template { type: 'name_prefix_match' } service { service: 'x' near: 'x${name.full' }",
        "expected ${name.full}"},

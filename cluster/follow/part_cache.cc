@@ -218,8 +218,11 @@ PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datac
     }
   }
   // First that it is not there, then what is left.
-  Publish();
-  if (options_.own && datacenter == options_.datacenter) PublishOwn(of);
+  if (options_.own && datacenter == options_.datacenter) {
+    PublishOwn(of);
+  } else {
+    Publish();
+  }
   counters_.parts = --part_count_;
   counters_.part_octets = part_octets_ -= part.octets;
   unkept_ = true;
@@ -599,6 +602,8 @@ void PartCache::Publish() {
 // The own datacenter ------------------------------------------------------------------------------
 
 void PartCache::PublishOwn(Datacenter& of) {
+  // DNS comes first, as the listeners acknowledge registrations.
+  Publish();
   const registry::Changes changes = of.catalog->changes();
   own_published_.Publish(of.catalog->MakeSnapshot());
   own_changes_.Emit(changes);
@@ -612,7 +617,6 @@ void PartCache::ApplyLocally(catalog::v1::Command command) {
     if (!of.catalog->ApplyLocally(command)) return;
     of.snapshot = of.catalog->MakeSnapshot();
     PublishOwn(of);
-    Publish();
   });
 }
 
