@@ -27,6 +27,7 @@ WebInterface::WebInterface(const Config& config, UiSettings settings, Parts part
                    [this] {
                      const std::lock_guard lock(mutex_);
                      std::vector<http::BadRecursor> bad;
+                     bad.reserve(bad_recursors_.size());
                      for (const auto& [address, recursor] : bad_recursors_) bad.push_back(recursor);
                      return bad;
                    },

@@ -15,6 +15,7 @@
 #include <memory>
 #include <tuple>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "base/log.h"
@@ -85,7 +86,8 @@ std::string NewestPeer() {
   std::pair<uint32_t, uint64_t> newest = {std::numeric_limits<uint32_t>::max(), 0};
   int found = -1;
   while (const dirent* entry = readdir(open.get())) {
-    const int fd = std::atoi(entry->d_name);
+    int fd = 0;
+    if (!absl::SimpleAtoi(entry->d_name, &fd)) continue;
     const auto heard = HeardBy(fd);
     if (!heard) continue;
     const std::pair<uint32_t, uint64_t> its = {heard->first < kNowMs ? 0 : heard->first,

@@ -78,6 +78,7 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
     if (services == services_) return;
     services_ = std::move(services);
     std::vector<registry::Topic> topics;
+    topics.reserve(services_.size());
     for (const std::string& service : services_)
       topics.push_back(registry::Topic::Service(service));
     this->Follow(std::move(topics), [this](const std::set<registry::Topic>& changed) {

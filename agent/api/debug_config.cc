@@ -115,6 +115,7 @@ void WriteDns(const DnsConfig& dns, JsonWriter& json) {
   json.BoolField("DNSOnlyPassing", dns.only_passing);
   WriteDuration("DNSRecursorTimeout", dns.recursor_timeout, json);
   std::vector<std::string> recursors;
+  recursors.reserve(dns.recursors.size());
   for (const dns::Upstream& recursor : dns.recursors) recursors.push_back(recursor.ToString());
   WriteList("DNSRecursors", recursors, json);
   json.Key("DNSSOA");

@@ -9,6 +9,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "base/file.h"
 #include "base/status_macros.h"
@@ -58,7 +59,7 @@ size_t TakeHeader(char* data, size_t size, size_t count, void* to) {
   auto& reply = static_cast<Transfer*>(to)->reply;
   const std::string line(data, size * count);
   if (line.starts_with("HTTP/")) {
-    reply.status = std::atoi(line.substr(line.find(' ') + 1).c_str());
+    if (!absl::SimpleAtoi(line.substr(line.find(' ') + 1, 3), &reply.status)) reply.status = 0;
   } else if (const size_t colon = line.find(':'); colon != std::string::npos) {
     reply.headers[absl::AsciiStrToLower(line.substr(0, colon))] =
         std::string(absl::StripAsciiWhitespace(line.substr(colon + 1)));

@@ -21,6 +21,7 @@ dns::AnswerConfig Answers(const Config& config) {
 
 std::vector<std::string> ZoneNames(const dns::AnswerConfig& answers) {
   std::vector<std::string> names;
+  names.reserve(answers.zones.size());
   for (const dns::Zone& zone : answers.zones) names.push_back(zone.name.ToText());
   return names;
 }

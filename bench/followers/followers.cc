@@ -20,6 +20,7 @@
 #include <thread>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "proto/peer.grpc.pb.h"
 
@@ -204,10 +205,12 @@ int Run(const std::string& server, int streams, int connections, int rate, int s
 }  // namespace
 
 int main(int argc, char** argv) {
-  if (argc != 6) {
+  int streams = 0, connections = 0, rate = 0, seconds = 0;
+  if (argc != 6 || !absl::SimpleAtoi(argv[2], &streams) ||
+      !absl::SimpleAtoi(argv[3], &connections) || !absl::SimpleAtoi(argv[4], &rate) ||
+      !absl::SimpleAtoi(argv[5], &seconds)) {
     std::cerr << "usage: followers SERVER STREAMS CONNECTIONS RATE SECONDS\n";
     return 2;
   }
-  return Run(argv[1], std::atoi(argv[2]), std::atoi(argv[3]), std::atoi(argv[4]),
-             std::atoi(argv[5]));
+  return Run(argv[1], streams, connections, rate, seconds);
 }

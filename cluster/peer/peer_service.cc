@@ -91,7 +91,8 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
     RETURN_IF_ERROR(events_.OnPeer(chunk_.from(), chunk_.to(), chunk_.cluster_id()));
     const uint64_t bytes = chunk_.snapshot().octets();
     counted_bytes_ = std::min(bytes, incoming_.bytes_max + 1);
-    if ((incoming_.bytes += counted_bytes_) > incoming_.bytes_max) {
+    const uint64_t total = incoming_.bytes += counted_bytes_;
+    if (total > incoming_.bytes_max) {
       return absl::ResourceExhaustedError(absl::StrFormat(
           "a snapshot of %d bytes exceeds this server's raft_incoming_snapshot_bytes (%d)", bytes,
           incoming_.bytes_max));

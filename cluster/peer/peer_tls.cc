@@ -57,7 +57,9 @@ class PeerGate : public grpc::AuthMetadataProcessor {
   }
 
  private:
-  static std::string_view ViewOf(grpc::string_ref text) { return {text.data(), text.size()}; }
+  static std::string_view ViewOf(const grpc::string_ref& text) {
+    return {text.data(), text.size()};
+  }
 
   const std::string server_name_;
 };

@@ -42,7 +42,7 @@ absl::StatusOr<bool> Answers(const SocketAddress& server,
   grpc::ClientContext context;
   context.set_deadline(absl::ToChronoTime(absl::Now() + kPortProbeTimeout));
   peer::v1::WriteResult result;
-  const absl::Status status = FromGrpc(stub->Write(&context, {}, &result));
+  absl::Status status = FromGrpc(stub->Write(&context, {}, &result));
   if (status.ok()) return true;
   if (absl::IsUnavailable(status) || absl::IsUnauthenticated(status)) return false;
   return status;

@@ -83,6 +83,7 @@ void Answerer::ExplainMissing() const {
                                                  : "with a mesh proxy or native mesh support"));
   }
   std::vector<std::string> tags;
+  tags.reserve(entry->by_tag.size());
   for (const auto& [tag, records] : entry->by_tag) tags.push_back(tag);
   Tell("instances",
        absl::StrFormat("%d instances are registered, none with the tag \"%s\" (known tags: %s)%s",
@@ -120,6 +121,7 @@ void Answerer::ExplainZone() const {
                                   labels.front(), config_.zones.front().name.ToText()));
     }
     std::vector<std::string> zones;
+    zones.reserve(config_.zones.size());
     for (const Zone& zone : config_.zones) zones.push_back(zone.name.ToText());
     return Tell("domain",
                 absl::StrFormat("this agent serves %s; did you mean %s.%s?", List(zones),

@@ -66,7 +66,7 @@ int main(int argc, char** argv) {
       std::cerr << "cannot register: " << registered.error_message() << "\n";
       return 1;
     }
-    std::cout << "orders " << id << " registered at 127.0.0.1:" << port << std::endl;
+    std::cout << "orders " << id << " registered at 127.0.0.1:" << port << '\n' << std::flush;
     int signal = 0;
     sigwait(&ending, &signal);
   }  // Here it is withdrawn; nobody who asks now is sent here.

@@ -35,15 +35,15 @@ int main(int argc, char** argv) {
         example::Orders::NewStub(orders.Get())->Count(&context, request, &response);
     if (status.ok()) {
       if (answered[response.answered_by()]++ == 0) {
-        std::cout << "answered by " << response.answered_by() << std::endl;
+        std::cout << "answered by " << response.answered_by() << '\n' << std::flush;
       }
     } else {
       ++failed;
-      std::cout << "failed: " << status.error_message() << std::endl;
+      std::cout << "failed: " << status.error_message() << '\n' << std::flush;
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
   for (const auto& [id, count] : answered) std::cout << id << " answered " << count << "\n";
-  std::cout << failed << " of " << calls << " calls failed" << std::endl;
+  std::cout << failed << " of " << calls << " calls failed" << '\n' << std::flush;
   return failed == 0 ? 0 : 1;
 }

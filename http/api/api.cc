@@ -124,7 +124,7 @@ absl::Status Api::Admit(Exchange& exchange, const Right& right) {
                                  .at_least = via_deny ? acl::Policy::kDeny : acl::Policy::kOff};
   exchange.SetAccess(std::make_shared<Access>(*control, context_.clock, SecretOf(request), lookup));
   exchange.SetRight(right);
-  const absl::Status known = exchange.access()->Refresh(
+  absl::Status known = exchange.access()->Refresh(
       *Published<registry::Snapshot>::ReadGuard(context_.catalog.published()));
   if (!known.ok()) {
     const std::string& peer = request.peer;

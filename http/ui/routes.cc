@@ -26,7 +26,7 @@ using Write = std::function<void(const RowSource&, JsonWriter&)>;
 template <size_t kCount>
 absl::StatusOr<std::string> OneOf(const Request& request, std::string_view name,
                                   const std::array<std::string_view, kCount>& words) {
-  const std::string given(request.Parameter(name).value_or(""));
+  std::string given(request.Parameter(name).value_or(""));
   if (given.empty() || std::ranges::find(words, given) != words.end()) return given;
   return absl::InvalidArgumentError(absl::StrFormat(
       "%s is \"%s\"; expected %s", name, given.substr(0, 64),
