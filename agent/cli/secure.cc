@@ -398,7 +398,7 @@ absl::Status Setup::MakeTokens() {
                               "agent-" + absl::StrReplaceAll(node.name, {{".", "-"}}), rules));
     RETURN_IF_ERROR(ReplaceFile(mark, ""));
   }
-  if (client) out_ << "==> Created tokens for every agent\n";
+  if (client) out_ << "==> Created the agents' tokens\n";
   return absl::OkStatus();
 }
 
@@ -577,9 +577,9 @@ absl::StatusOr<int> Setup::Conclude() {
   const std::vector<Finding> open = FindOpenings(options_, agent_.self, members);
   if (open.empty()) {
     if (has_all) out_ << "This cluster already uses access control, TLS and gossip encryption.\n";
-    out_ << "==> A write without a token and connections without a certificate were refused\n"
+    out_ << "==> Verified: writes need a token, and connections to servers need a certificate\n"
             "The cluster is secure. Registering a service requires a token:\n"
-            "  pharos acl token create -service-identity NAME\n";
+            "  pharos acl token create -token-file MANAGEMENT_TOKEN_FILE -service-identity NAME\n";
     return kExitOk;
   }
   out_ << "NOT SECURE. This command does not override your own settings. Fix the following:\n";

@@ -60,7 +60,8 @@ void ShowChecks(const json& checks, std::ostream& out, Reasons& reasons) {
   out << absl::StrFormat("Checks:   %d passing, %d warning, %d critical\n", counts["passing"],
                          counts["warning"], counts["critical"]);
   out << FormatProse(failing);
-  if (critical > 0) reasons.push_back(absl::StrFormat("%d critical checks", critical));
+  if (critical > 0)
+    reasons.push_back(absl::StrFormat("%d critical check%s", critical, critical == 1 ? "" : "s"));
 }
 
 // How the agent does with the servers: its catalog, who leads, and who is in its pool.

@@ -208,7 +208,9 @@ void Answerer::ExplainOrder(const Candidates& candidates) const {
 
 void Answerer::ExplainCut(size_t shown, size_t available, size_t count_limit) const {
   if (shown == available) {
-    return Tell("limit", absl::StrFormat("all %d records are returned", available));
+    return Tell("limit", available == 1
+                             ? "the only record is returned"
+                             : absl::StrFormat("all %d records are returned", available));
   }
   std::string why = absl::StrFormat("the response is limited to %d bytes", limits_.octets_max);
   if (shown >= count_limit) {
@@ -238,8 +240,9 @@ void Answerer::ExplainReply(Rcode rcode, bool truncated, const ExtendedError* wh
                          ? absl::StrCat(RcodeText(rcode), ": ", why == nullptr ? "" : WhyText(*why))
                      : writer_.answer_count() == 0
                          ? std::string("NODATA: the name exists but has no records of this type")
-                         : absl::StrFormat("NOERROR with %d answers", writer_.answer_count());
-  if (rcode == Rcode::kNxDomain || writer_.answer_count() == 0) {
+                         : absl::StrFormat("NOERROR with %d answer%s", writer_.answer_count(),
+                                           writer_.answer_count() == 1 ? "" : "s");
+  if (rcode == Rcode::kNxDomain || (rcode == Rcode::kNoError && writer_.answer_count() == 0)) {
     absl::StrAppendFormat(&text, "; may be cached for %d s (soa.min_ttl)", config_.soa.minimum_s);
   }
   if (truncated) {

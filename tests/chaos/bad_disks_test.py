@@ -76,8 +76,8 @@ class BadDisks(unittest.TestCase):
         self.assertRegex(lib.unwrapped(server.cli("status")[1]), "could not be stored")
         self.assertIn(server.stop(lib.STOP_SECONDS), (0, 1))
         server.start()
-        self.cluster.wait(lambda: "NOT healthy: This server is running as a client until" in server.cli("status")[1],
-                          "status names the disk")
+        self.cluster.wait(lambda: "This server is running as a client until" in
+                          lib.unwrapped(server.cli("status")[1]).partition("NOT healthy:")[2], "status names the disk")
         self.assertNotIn("did not stop in time", server.log())
 
     def test_a_damaged_snapshot_is_replaced_and_not_sent(self):

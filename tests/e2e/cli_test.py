@@ -128,7 +128,7 @@ class Commands(lib.AgentTest):
         status = pharos("status", PHAROS_HTTP_ADDR=self.address)
         self.assertEqual(status.returncode, 1)
         self.assertRegex(status.stdout, r"(?m)^  critical +disk +\(node\) +full$")
-        self.assertIn("NOT healthy: 1 critical checks", status.stdout)
+        self.assertIn("NOT healthy: 1 critical check", status.stdout)
         self.client.put("agent/check/update/disk", {
             "Status": "critical", "Output": "1\n2\n" * 300 + "cannot write: disk is full\n"})
         status = pharos("status", PHAROS_HTTP_ADDR=self.address)
