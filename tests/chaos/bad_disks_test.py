@@ -66,15 +66,19 @@ class BadDisks(unittest.TestCase):
         folder = self.mounted("-t", "tmpfs", "-o", "size=96m")
         server = self.alone(data_dir=str(folder), raft_snapshot_threshold=20)
         self.cluster.wait(lambda: len(list(folder.rglob("open-*"))) == 3, "its segments are prepared")
-        with open(folder / "ballast", "wb", buffering=0) as file, contextlib.suppress(OSError):
-            while file.write(bytes(1 << 20)):
-                pass
+
+        def fill():
+            with open(folder / "ballast", "ab", buffering=0) as file, contextlib.suppress(OSError):
+                while file.write(bytes(1 << 20)):
+                    pass
+        fill()
         for port in range(25):
             self.assertEqual(server.register("web", port), 200)
         self.cluster.wait(lambda: "not enough space" in server.log(), "the log has the cause")
         self.assertEqual(server.ask("PUT", "/v1/agent/service/register", {"Name": "db"})[0], 500)
         self.assertRegex(lib.unwrapped(server.cli("status")[1]), "could not be stored")
         self.assertIn(server.stop(lib.STOP_SECONDS), (0, 1))
+        fill()  # The stop has freed the unused segments.
         server.start()
         self.cluster.wait(lambda: "This server is running as a client until" in
                           lib.unwrapped(server.cli("status")[1]).partition("NOT healthy:")[2], "status names the disk")
