@@ -13,7 +13,8 @@ std::vector<RepeatedLines::Line> RepeatedLines::Take(const Line& line, bool is_t
   const auto tell = [&](const Known& known) {
     if (known.held_back == 0) return;
     lines.push_back(known.line);
-    absl::StrAppendFormat(&lines.back().message, " (%d more times in %d s)", known.held_back,
+    absl::StrAppendFormat(&lines.back().message, " (%d more time%s in %d s)", known.held_back,
+                          known.held_back == 1 ? "" : "s",
                           absl::ToInt64Seconds(now - known.written));
   };
   bool told = false;  // The line is counted, or what is told says it.

@@ -44,7 +44,7 @@ TEST(RepeatedLines, WhatWasOverIsSaidAgain) {
   Take(lines, "agent", "web is critical", 1);
   EXPECT_EQ(Take(lines, "dns", "started", 2, kInfo), Written{"dns: started"});
   EXPECT_EQ(Take(lines, "agent", "web is passing", 3, kInfo),
-            (Written{"agent: web is critical (1 more times in 3 s)", "agent: web is passing"}));
+            (Written{"agent: web is critical (1 more time in 3 s)", "agent: web is passing"}));
   EXPECT_EQ(Take(lines, "agent", "web is critical", 4), Written{"agent: web is critical"});
 }
 
@@ -52,8 +52,7 @@ TEST(RepeatedLines, WhatWasHeldBackIsToldByTheNextLineOfAnyone) {
   RepeatedLines lines;
   Take(lines, "a", "no", 0);
   Take(lines, "a", "no", 1);
-  EXPECT_EQ(Take(lines, "b", "yes", 70, kInfo),
-            (Written{"a: no (1 more times in 70 s)", "b: yes"}));
+  EXPECT_EQ(Take(lines, "b", "yes", 70, kInfo), (Written{"a: no (1 more time in 70 s)", "b: yes"}));
   EXPECT_EQ(Take(lines, "a", "no", 80), Written{"a: no"});
 }
 
@@ -65,7 +64,7 @@ TEST(RepeatedLines, ManyDifferentOnesTakeNoRoom) {
   for (size_t i = 0; i < RepeatedLines::kLinesMax; ++i) {
     for (const auto& line : Take(lines, "a", absl::StrCat(i), 1)) told.push_back(line);
   }
-  EXPECT_EQ(told[told.size() - 2], "a: first (1 more times in 1 s)");
+  EXPECT_EQ(told[told.size() - 2], "a: first (1 more time in 1 s)");
 }
 
 }  // namespace

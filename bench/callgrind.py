@@ -40,8 +40,8 @@ class Counted:
             raise SystemExit(f"valgrind does not list thread {self.task.name}:\n{threads}")
         self.thread_number = int(number[1])
 
-    def instrument(self) -> None:
-        self._command("instrumentation", "on")
+    def instrument(self, on: bool = True) -> None:
+        self._command("instrumentation", "on" if on else "off")
 
     def zero(self) -> None:
         self.wait_until_idle()
@@ -53,10 +53,12 @@ class Counted:
         self._command("dump")
         self.dumps += 1
         profile = self.folder / f"profile.{self.dumps}-{self.thread_number:02}"
-        total = re.search(r"^totals: (\d+)", profile.read_text(errors="replace"), re.MULTILINE)
-        if not total:
-            raise SystemExit(f"{profile} has no total")
-        return int(total[1]), profile
+        return _total_of(profile), profile
+
+    def dump_all(self) -> int:
+        """The instructions of all threads since `zero`."""
+        self.dump()
+        return sum(map(_total_of, self.folder.glob(f"profile.{self.dumps}-*")))
 
     def wait_until_idle(self) -> None:
         """Returns once the thread sleeps in its event loop, so has nothing left to read."""
@@ -91,6 +93,13 @@ class Counted:
         if run.returncode != 0:
             raise SystemExit(f"vgdb {' '.join(words)} failed:\n{run.stdout}")
         return run.stdout
+
+
+def _total_of(profile: pathlib.Path) -> int:
+    total = re.search(r"^totals: (\d+)", profile.read_text(errors="replace"), re.MULTILINE)
+    if not total:
+        raise SystemExit(f"{profile} has no total")
+    return int(total[1])
 
 
 def _read_or_empty(path: pathlib.Path) -> str:

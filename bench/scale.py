@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
-"""Usage: bench/scale.py [-services N] [-instances N] [-streams N] [-rates R,...] [-seconds S]
-       [-only PART,...] [-build FOLDER]
+"""Usage: bench/scale.py [-only PART,...] [-followers N] [-rate R] [-seconds S] [-tls]
+       [-services N] [-instances N] [-build FOLDER]
 
-What client agents cost, on this machine. Parts:
+Measures large catalogs and large fleets on this machine. Parts:
 
-  memory   a catalog of N services with N instances each: how long a client agent takes to have all of it,
-           and its memory; the same on demand, when it was asked for 1,000 names; from a kept copy
-  fanout   N followers of one server (simulated) and R changes a second: how long each takes until all
-           have it, and the server's CPU time a change and follower
+  reads    /v1/health/service/NAME beside nginx with the same bytes
+  names    the user time of a lookup among a thousand and among a million names
+  fleet    N (10,000) simulated client agents of three servers, and R (100) changes a second: how long
+           each takes to reach all, the servers' CPU time, the loss of the leader, and restarts
+  memory   a client agent with N (100,000) services of N (10) instances: how long it takes to have
+           them, its memory, what it writes for one change, and the same for an on-demand agent
 """
 import argparse
 import contextlib
@@ -26,18 +28,25 @@ sys.path.insert(0, str(ROOT / "tests"))
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
 parser.add_argument("-services", type=int, default=100_000)
 parser.add_argument("-instances", type=int, default=10)
-parser.add_argument("-streams", type=int, default=1000)
-parser.add_argument("-rates", default="1,10,100,1000")
+parser.add_argument("-followers", type=int, default=10_000)
+parser.add_argument("-rate", type=int, default=100)
 parser.add_argument("-seconds", type=int, default=10)
-parser.add_argument("-only", default="memory,fanout")
+parser.add_argument("-tls", action="store_true")
+parser.add_argument("-only", default="reads,names,fleet,memory")
 parser.add_argument("-build", default="build-release")
 options = parser.parse_args()
 BUILD = ROOT / options.build
 os.environ["PHAROS_BUILD"] = str(BUILD)
+import dns  # noqa: E402
+import fleet  # noqa: E402
+import http_api  # noqa: E402
 import lib  # noqa: E402
 import measure  # noqa: E402
+import namespace  # noqa: E402
+import rivals  # noqa: E402
 import servers  # noqa: E402
 import wire  # noqa: E402
+from agent_instructions import Api  # noqa: E402
 
 ASKED = 1000
 
@@ -109,6 +118,12 @@ def measure_memory() -> None:
         pid = full.process.pid
         print(f"  full: has all {took:.1f} s after its start; {megabytes(pid, 'VmRSS'):.0f} MB, at most "
               f"{megabytes(pid, 'VmHWM'):.0f} MB; CPU {measure.cpu_seconds(pid):.1f} s")
+        replica = full.folder / "data/replica"
+        image = (replica / "catalog").stat()
+        Api(full.ports["http"]).call("PUT", "agent/service/register", [{"Name": "one-more"}])
+        wait(lambda: (replica / "changes").exists() and b"one-more" in (replica / "changes").read_bytes(), 30)
+        print(f"  after one more registration: {(replica / 'changes').stat().st_size} bytes of changes on disk; its "
+              f"image was {'not ' if (replica / 'catalog').stat().st_ino == image.st_ino else ''}rewritten")
         some = make_client(folder, 2, server, catalog_replica="on-demand").start()
         wait(lambda: answers(some, last, options.instances))
         empty = megabytes(some.process.pid, "VmRSS")
@@ -133,32 +148,28 @@ def measure_memory() -> None:
             client.kill()
 
 
-def measure_fanout() -> None:
-    print(f"fanout: {options.streams} followers of one server, on the same cores")
-    for rate in map(int, options.rates.split(",")):
-        with catalog(1000, 3) as (process, server):
-            load = subprocess.Popen(
-                [BUILD / "bench/followers/followers", server, str(options.streams), "100", str(rate),
-                 str(options.seconds)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-            assert load.stdin and load.stdout
-            opened = load.stdout.readline().strip()
-            if not opened:
-                raise SystemExit("the followers ended")
-            rss = measure.resident_megabytes(process.pid)
-            cpu, began = measure.cpu_seconds(process.pid), time.monotonic()
-            load.stdin.write("\n")
-            load.stdin.flush()
-            said = load.stdout.readline().strip()
-            cpu, took = measure.cpu_seconds(process.pid) - cpu, time.monotonic() - began
-            load.kill()
-            load.wait()
-            found = re.search(r"changes: (\d+)", said)
-            assert found, said
-            count = int(found[1])
-            print(f"  {rate}/s: {opened}; server {rss:.0f} MB; {said}; server's CPU {cpu / took:.2f} "
-                  f"cores, {cpu * 1e6 / max(1, count * options.streams):.2f} us a change and follower")
+def measure_reads() -> None:
+    print("reads:")
+    with http_api.Agent(http_api.CONFIG) as agent:
+        http_api.reads(agent, argparse.Namespace(rounds=5, seconds=1))
 
 
-PARTS = {"memory": measure_memory, "fanout": measure_fanout}
+def measure_names() -> None:
+    sizes = 1000, 1_000_000
+    with contextlib.ExitStack() as stack:
+        agents = {size: stack.enter_context(rivals.agent(BUILD, measure.pin(0), (size, 1))) for size in sizes}
+        for title, more in ("8 ports", []), ("8 ports, merged", dns.MERGED):
+            result = dns.compare({f"{size:,}": (agent, [*dns.PLAIN, "-names", str(size), *more, "-answers", "1"])
+                                  for size, agent in agents.items()},
+                                 argparse.Namespace(build=BUILD, samples=7, seconds=1))
+            print(f"names, {title}: user time " +
+                  ", ".join(f"{row['user_ns']:.0f} ns with {name}" for name, row in result.items()), flush=True)
+
+
+PARTS: dict[str, Callable[[], None]] = {
+    "reads": measure_reads, "names": measure_names, "memory": measure_memory,
+    "fleet": lambda: fleet.run(BUILD / "bench/followers/followers", options.followers, options.rate, options.seconds,
+                               options.tls)}
+namespace.enter()
 for part in options.only.split(","):
     PARTS[part]()

@@ -11,7 +11,14 @@ AgentDesk::AgentDesk(Server server)
     : server_(std::move(server)),
       stream_(server_.datacenter, server_.make_image),
       parts_(server_.catalog.published()),
-      loop_("catalog-stream") {}
+      loop_("catalog-stream") {
+  loop_.PostAndWait([this] { timer_ = std::make_unique<LoopTimer>(loop_.uv()); });
+}
+
+void AgentDesk::Stop() {
+  loop_.Post([this] { timer_.reset(); });
+  loop_.Stop();
+}
 
 void AgentDesk::OnPublished(const registry::Changes& changes) {
   const bool watched = parts_.OnChanges(changes);
@@ -38,9 +45,19 @@ void AgentDesk::Wake() {
   if (wake_posted_.exchange(true)) return;
   loop_.Post([this] {
     wake_posted_ = false;
-    stream_.Wake();
+    WakeFollowers();
     parts_.Wake();
   });
+}
+
+void AgentDesk::WakeFollowers() {
+  const std::optional<uint64_t> again_ms = stream_.Wake();
+  if (!again_ms || timer_ == nullptr) return;
+  timer_->Once(absl::Milliseconds(*again_ms), [this] { WakeFollowers(); });
+}
+
+void AgentDesk::OnClientWaits(const std::string& connection) {
+  if (stream_.Hurry(connection)) Wake();
 }
 
 Subscription AgentDesk::ServeRemote(PartCache& remote) {

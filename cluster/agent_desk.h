@@ -44,7 +44,7 @@ class AgentDesk : private CatalogEvents {
   };
   explicit AgentDesk(Server server);
   // Tells nobody anything any more; not from the thread.
-  void Stop() { loop_.Stop(); }
+  void Stop();
 
   // To be added to a gRPC server, which ends before this.
   std::unique_ptr<grpc::Service> MakeService() {
@@ -61,6 +61,7 @@ class AgentDesk : private CatalogEvents {
     stream_.OnApplied(index, entry, previous_fingerprint);
   }
   void OnRestored(uint64_t index) { stream_.OnRestored(index); }
+  void OnEarlierEntries(const EarlierEntries& earlier) { stream_.OnEarlierEntries(earlier); }
   void OnPublished(const registry::Changes& changes);
   // As LocalParts::SetStaleSince.
   void SetStaleSince(uint64_t since_ms) {
@@ -82,8 +83,10 @@ class AgentDesk : private CatalogEvents {
   void OnClientWrite(peer::v1::WriteRequest request,
                      std::function<void(peer::v1::WriteResult)> done) override;
   void OnClientRead(bool consistent, std::function<void(peer::v1::ReadIndexResult)> done) override;
+  void OnClientWaits(const std::string& connection) override;
 
   void Wake();
+  void WakeFollowers();  // On the thread.
 
   const Server server_;
   CatalogStream stream_;
@@ -92,6 +95,7 @@ class AgentDesk : private CatalogEvents {
   PartCache* remote_ ABSL_GUARDED_BY(mutex_) = nullptr;
   HttpHandler http_ ABSL_GUARDED_BY(mutex_);
   std::atomic<bool> wake_posted_{false};
+  std::unique_ptr<LoopTimer> timer_;  // Of the thread; null once it is stopping.
   Loop loop_;
 };
 

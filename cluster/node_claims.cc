@@ -49,10 +49,10 @@ bool RegistersAlive(const NodeEntry& entry) {
 }  // namespace
 
 const registry::HealthCheck* FindSerfHealth(const NodeEntry& entry) {
-  for (const auto& check : entry.checks) {
-    if (check->id == kSerfHealth && check->service_id.empty()) return check.get();
-  }
-  return nullptr;
+  const auto* const check = entry.FindCheck(kSerfHealth);
+  const bool found =
+      check != nullptr && (*check)->id == kSerfHealth && (*check)->service_id.empty();
+  return found ? check->get() : nullptr;
 }
 
 void NodeClaims::OnMember(const gossip::MemberEvent& event, absl::Time now) {

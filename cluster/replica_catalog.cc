@@ -8,14 +8,12 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/file.h"
 #include "base/log.h"
 #include "base/monotonic.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/older_follower.h"
-#include "cluster/freshness_stamp.h"
 #include "cluster/peer/peer_grpc.h"
 #include "cluster/peer/peer_stream.h"
 #include "cluster/raft/image_file.h"
@@ -41,6 +39,13 @@ void SetDeadline(grpc::ClientContext& context, uint64_t deadline_ms) {
   const uint64_t left = deadline_ms > now ? deadline_ms - now : 0;
   context.set_deadline(std::chrono::system_clock::now() +
                        std::chrono::milliseconds(left + kCallSlackMs));
+}
+
+// Frees each part as soon as it is copied.
+std::string JoinParts(std::vector<std::string> parts) {
+  std::string image;
+  for (std::string& part : parts) image += std::exchange(part, {});
+  return image;
 }
 
 // After an image was read or written, which took as much as the catalog for a while.
@@ -84,10 +89,10 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
 absl::Status ReplicaCatalog::Open() {
   RETURN_IF_ERROR(CheckPeerTls(options_.tls));
   if (!options_.data_dir.empty() && !options_.pulses_only) {
-    kept_path_ = options_.data_dir + "/replica/catalog";
+    files_ = std::make_unique<ReplicaFiles>(options_.data_dir + "/replica");
   }
   loop_->PostAndWait([this] {
-    if (!kept_path_.empty()) LoadKept();
+    if (files_ != nullptr) LoadKept();
     ticker_ = std::make_unique<LoopTimer>(loop_->uv());
     ticker_->Every(kTick, [this] { Tick(); });
     Tick();
@@ -96,17 +101,15 @@ absl::Status ReplicaCatalog::Open() {
 }
 
 void ReplicaCatalog::LoadKept() {
-  const std::optional<absl::Time> stamp = ReadStamp(kept_path_);
-  if (!stamp) return;
-  absl::StatusOr<std::string> image = ReadFile(kept_path_, CatalogFollower::kImageOctetsMax);
-  const absl::Status loaded = image.ok() ? follower_->Load(AsOctets(*image)) : image.status();
-  image = std::string();
+  const absl::StatusOr<std::optional<absl::Time>> loaded = files_->Load(*follower_);
   if (!loaded.ok()) {
-    PHAROS_LOG(kWarn, "agent.client", "Ignoring the stored catalog replica in %s: %s", kept_path_,
-               std::string(loaded.message()));
+    PHAROS_LOG(kWarn, "agent.client", "Ignoring the stored catalog replica in %s: %s",
+               files_->image_path(), std::string(loaded.status().message()));
     return;
   }
-  fresh_at_ = *stamp;
+  if (!loaded->has_value()) return;
+  fresh_at_ = **loaded;
+  replica_counters_.kept_octets = files_->bytes();
   kept_age_ms_ = std::max<int64_t>(0, absl::ToInt64Milliseconds(clock_.Now() - fresh_at_));
   kept_index_ = follower_->index();
   knowledge_ = Knowledge::kWhatItHas;
@@ -411,7 +414,7 @@ void ReplicaCatalog::SetFreshness() {
   const Freshness before = freshness_.exchange(freshness, std::memory_order_relaxed);
   if (before == freshness || (IsStale(before) && IsStale(freshness))) return;
   if (freshness == Freshness::kFresh) {
-    PHAROS_LOG(kInfo, "agent.client", "The catalog is as new as the servers' copy again");
+    PHAROS_LOG(kInfo, "agent.client", "The catalog is up to date again");
   } else if (fresh_at_ == absl::InfinitePast()) {
     PHAROS_LOG(kInfo, "agent.client",
                "The catalog will be served once a server with a leader confirms it");
@@ -709,38 +712,41 @@ absl::Duration ReplicaCatalog::last_contact() const {
 // The copy on disk ------------------------------------------------------------------------------
 
 void ReplicaCatalog::Keep(bool last) {
-  if (kept_path_.empty() || keeping_ || !follower_->has_catalog()) return;
+  if (files_ == nullptr || keeping_ || !follower_->has_catalog()) return;
   const uint64_t now = NowMs();
   if (follower_->index() == kept_index_) {
     // The same catalog; only that it is still the newest is to be kept.
     if (!last && now - stamped_ms_ < kStampMs) return;
     stamped_ms_ = now;
-    WriteStamp(kept_path_, fresh_at_);
+    files_->SetCurrentAt(fresh_at_);
     return;
   }
   if (!last && now - kept_ms_ < kKeepMs) return;
   if (follower_->has_unpublished()) Publish();
   keeping_ = true;
   kept_ms_ = stamped_ms_ = now;
-  keep_loop_->Post([this, index = follower_->index(), time = fresh_at_,
-                    make = follower_->TakeImage(absl::ToUnixMillis(fresh_at_))] {
-    std::string image;
-    for (std::string& part : make()) {
-      image += part;
-      std::string().swap(part);
-    }
-    absl::Status kept = CreateDirectories(options_.data_dir + "/replica");
-    if (kept.ok()) kept = ReplaceFile(kept_path_, image);
+  std::function<absl::Status()> save;
+  std::optional<std::string> changes = follower_->TakeUnsaved();
+  if (changes && files_->CanAppend(changes->size())) {
+    save = [this, changes = *std::move(changes), time = fresh_at_] {
+      return files_->Append(changes, time);
+    };
+  } else {
+    save = [this, make = follower_->TakeImage(absl::ToUnixMillis(fresh_at_)), time = fresh_at_] {
+      absl::Status written = files_->WriteImage(JoinParts(make()), time);
+      GiveMemoryBack();
+      return written;
+    };
+  }
+  keep_loop_->Post([this, index = follower_->index(), save = std::move(save)] {
+    const absl::Status kept = save();
     ReportTrouble("agent.client", "Cannot save the catalog replica", kept);
     if (kept.ok()) {
-      WriteStamp(kept_path_, time);
       ++replica_counters_.kept;
-      replica_counters_.kept_octets = image.size();
+      replica_counters_.kept_octets = files_->bytes();
     } else {
       ++replica_counters_.keep_failures;
     }
-    std::string().swap(image);
-    GiveMemoryBack();
     loop_->Post([this, index, ok = kept.ok()] {
       keeping_ = false;
       if (ok) kept_index_ = index;

@@ -29,6 +29,7 @@
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_tls.h"
 #include "cluster/proposal_queue.h"
+#include "cluster/replica_files.h"
 #include "proto/peer.pb.h"
 #include "registry/acl/policy.h"
 #include "registry/freshness.h"
@@ -236,8 +237,8 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   absl::Time fresh_at_ = absl::InfinitePast();
   uint64_t kept_index_ = 0, kept_ms_ = 0, stamped_ms_ = 0;
   bool keeping_ = false;
-  std::string kept_path_;
-  std::unique_ptr<Loop> keep_loop_;  // Writes the copy, which takes a while.
+  std::unique_ptr<ReplicaFiles> files_;  // Null: none. Of keep_loop_ while keeping_.
+  std::unique_ptr<Loop> keep_loop_;      // Writes the copy, which takes a while.
   std::unique_ptr<Loop> loop_;
   ProposalQueue proposals_;
   bool stopped_ = false;

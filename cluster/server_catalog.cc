@@ -500,6 +500,10 @@ void ServerCatalog::OnRestored(uint64_t index) {
   desk_->OnRestored(index);
 }
 
+void ServerCatalog::OnEarlierEntries(const EarlierEntries& earlier) {
+  if (desk_ != nullptr) desk_->OnEarlierEntries(earlier);
+}
+
 void ServerCatalog::SetHealthGauges(const AutopilotState& state) {
   counters_.healthy = state.known && state.healthy;
   counters_.failure_tolerance = state.known ? static_cast<uint64_t>(state.failure_tolerance) : 0;

@@ -144,6 +144,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   void OnClusterId(const std::string& cluster_id) override;
   void OnApplied(uint64_t index, Octets entry) override;
   void OnRestored(uint64_t index) override;
+  void OnEarlierEntries(const EarlierEntries& earlier) override;
   std::string NewClusterId() override;
   [[noreturn]] void OnFatal(const std::string& why) override;
 

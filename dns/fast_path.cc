@@ -19,6 +19,19 @@ bool CatalogMayKnow(const Name& lower, const AnswerContext& context) {
          !context.snapshot.FindAddress(reverse.address).empty();
 }
 
+template <size_t kSize>
+void FindServices(std::span<ReadQuery* const, kSize> batch, const registry::Snapshot& snapshot,
+                  bool at_random) {
+  for (ReadQuery* each : batch) each->service.Start(snapshot);
+  for (ReadQuery* each : batch) each->service.PrefetchShard();
+  for (ReadQuery* each : batch) each->service.PrefetchSlot();
+  for (ReadQuery* each : batch) {
+    const RrType type = each->query.qtype;
+    each->service.Find(at_random && (type == RrType::kA || type == RrType::kAaaa));
+  }
+  for (const ReadQuery* each : batch) each->service.PrefetchRecords(each->query.qtype);
+}
+
 }  // namespace
 
 void FastPath::SetConfig(const AnswerConfig& config) {
@@ -48,7 +61,6 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
     read->parsed = ParseQuery(request, read->query);
     read->kind = Classify(*read);
     if (read->kind == ReadQuery::kService) {
-      read->service.Start(snapshot);
       services[service_count++] = read;
     } else if (read->kind == ReadQuery::kExternal) {
       cache_->PrefetchPlace(read->key);
@@ -60,10 +72,11 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
     cache_->PrefetchEntry(each->key);
   }
   const std::span<ReadQuery* const> batch = std::span(services).first(service_count);
-  for (ReadQuery* each : batch) each->service.PrefetchShard();
-  for (ReadQuery* each : batch) each->service.PrefetchSlot();
-  for (ReadQuery* each : batch) each->service.Find();
-  for (const ReadQuery* each : batch) each->service.PrefetchRecords(each->query.qtype);
+  if (batch.empty()) return;
+  const bool at_random = config_->locality == LocalityPreference::kOff;
+  // A quiet agent gets one query at a time, which needs no loops.
+  if (batch.size() == 1) return FindServices(batch.first<1>(), snapshot, at_random);
+  FindServices(batch, snapshot, at_random);
 }
 
 size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOctets reply) {

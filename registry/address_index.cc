@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <bit>
+#include <functional>
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
@@ -13,14 +14,27 @@ namespace {
 
 // Takes `before` (null: nothing) out of a list sorted by name, and puts `after` (null: nothing) in.
 template <typename T>
-void ReplaceByName(std::vector<Ref<const T>>& list, const T* before, const Ref<const T>* after) {
-  std::erase_if(list, [before](const Ref<const T>& element) { return element.get() == before; });
-  if (after == nullptr) return;
-  const auto at = std::upper_bound(list.begin(), list.end(), *after,
-                                   [](const Ref<const T>& a, const Ref<const T>& b) {
-                                     return LessIgnoringCase(a->name, b->name);
-                                   });
-  list.insert(at, *after);
+void ReplaceByName(PersistentList<Ref<const T>>& list, const T* before, const Ref<const T>* after) {
+  // The address of a record tells it from thousands with the same name.
+  const auto find = [&list](const T* record) {
+    return list.PartitionPoint([record](const Ref<const T>& each) {
+      const int order = CompareIgnoringCase(each->name, record->name);
+      if (order != 0) return order < 0;
+      return each->name != record->name ? each->name < record->name
+                                        : std::less<const T*>()(each.get(), record);
+    });
+  };
+  if (before != nullptr) {
+    const auto at = find(before);
+    if (at.element != nullptr && at.element->get() == before) list.Erase(at.position);
+  }
+  if (after != nullptr) list.Insert(find(after->get()).position, *after);
+}
+
+template <typename T>
+AddressHolders::Range<T> RangeOfOne(const Ref<const T>* holder) {
+  using Iterator = typename PersistentList<Ref<const T>>::Iterator;
+  return {Iterator(holder), Iterator()};
 }
 
 template <typename Map, typename Key>
@@ -39,13 +53,20 @@ AddressIndex::V4Key AddressIndex::KeyOf(const IpAddress& v4) {
   return std::bit_cast<V4Key>(octets);
 }
 
+const AddressIndex::Holder* AddressIndex::FindHolder(const IpAddress& address) const {
+  return address.is_v4() ? v4_.Find(KeyOf(address)) : v6_.Find(address);
+}
+
 AddressHolders AddressIndex::Find(const IpAddress& address) const {
-  const Holder* const found = address.is_v4() ? v4_.Find(KeyOf(address)) : v6_.Find(address);
+  const Holder* const found = FindHolder(address);
   if (found == nullptr) return {};
-  if (const auto* node = std::get_if<Ref<const Node>>(found)) return {{node, 1}, {}};
-  if (const auto* service = std::get_if<Ref<const Service>>(found)) return {{}, {service, 1}};
+  if (const auto* node = std::get_if<Ref<const Node>>(found)) return {RangeOfOne(node), {}};
+  if (const auto* service = std::get_if<Ref<const Service>>(found)) {
+    return {{}, RangeOfOne(service)};
+  }
   const Several& several = *std::get<Ref<const Several>>(*found);
-  return {several.nodes, several.services};
+  return {{several.nodes.begin(), several.nodes.end()},
+          {several.services.begin(), several.services.end()}};
 }
 
 void AddressIndex::Prefetch(std::span<const IpAddress> addresses) const {
@@ -71,13 +92,14 @@ void AddressIndex::Set(const IpAddress& address, Holder holder) {
 }
 
 template <typename T>
-int AddressIndex::ReplaceIn(std::vector<Ref<const T>> Several::*list, const IpAddress& address,
+int AddressIndex::ReplaceIn(PersistentList<Ref<const T>> Several::*list, const IpAddress& address,
                             const T* before, const Ref<const T>* after) {
-  const AddressHolders was = Find(address);
+  const Holder* const was = FindHolder(address);
+  const bool known = was != nullptr;
   Several several;
-  several.nodes.assign(was.nodes.begin(), was.nodes.end());
-  several.services.assign(was.services.begin(), was.services.end());
-  const bool known = !was.empty();
+  if (const auto* node = std::get_if<Ref<const Node>>(was)) several.nodes.Insert(0, *node);
+  if (const auto* one = std::get_if<Ref<const Service>>(was)) several.services.Insert(0, *one);
+  if (const auto* more = std::get_if<Ref<const Several>>(was)) several = **more;
   ReplaceByName(several.*list, before, after);
   const size_t count = several.nodes.size() + several.services.size();
   if (count == 0) {
@@ -86,9 +108,9 @@ int AddressIndex::ReplaceIn(std::vector<Ref<const T>> Several::*list, const IpAd
   } else if (count > 1) {
     Set(address, MakeRef<const Several>(std::move(several)));
   } else if (!several.nodes.empty()) {
-    Set(address, several.nodes.front());
+    Set(address, several.nodes[0]);
   } else {
-    Set(address, several.services.front());
+    Set(address, several.services[0]);
   }
   return static_cast<int>(count > 0) - static_cast<int>(known);
 }

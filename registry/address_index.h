@@ -6,9 +6,9 @@
 #include <cstdint>
 #include <span>
 #include <variant>
-#include <vector>
 
 #include "base/ip_address.h"
+#include "registry/persistent_list.h"
 #include "registry/persistent_map.h"
 #include "registry/ref.h"
 #include "registry/types.h"
@@ -17,8 +17,10 @@ namespace pharos::registry {
 
 // The holders of an address. Borrowed from the index they were found in.
 struct AddressHolders {
-  std::span<const Ref<const Node>> nodes;        // By name in lower case.
-  std::span<const Ref<const Service>> services;  // By name in lower case.
+  template <typename T>
+  using Range = typename PersistentList<Ref<const T>>::Range;
+  Range<Node> nodes;        // By name in lower case.
+  Range<Service> services;  // By name in lower case.
   bool empty() const { return nodes.empty() && services.empty(); }
 };
 
@@ -37,18 +39,19 @@ class AddressIndex {
 
  private:
   struct Several : RefCounted {
-    std::vector<Ref<const Node>> nodes;
-    std::vector<Ref<const Service>> services;
+    PersistentList<Ref<const Node>> nodes;
+    PersistentList<Ref<const Service>> services;
   };
   using Holder = std::variant<Ref<const Node>, Ref<const Service>, Ref<const Several>>;
   // IPv4 addresses are most of all by far, and short.
   using V4Key = uint32_t;
 
   static V4Key KeyOf(const IpAddress& v4);
+  const Holder* FindHolder(const IpAddress& address) const;
   void Set(const IpAddress& address, Holder holder);
   template <typename T>
-  int ReplaceIn(std::vector<Ref<const T>> Several::*list, const IpAddress& address, const T* before,
-                const Ref<const T>* after);
+  int ReplaceIn(PersistentList<Ref<const T>> Several::*list, const IpAddress& address,
+                const T* before, const Ref<const T>* after);
 
   PersistentMap<V4Key, Holder> v4_;
   PersistentMap<IpAddress, Holder> v6_;

@@ -3,10 +3,9 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
-#include "absl/container/inlined_vector.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
 #include "registry/command.h"
@@ -14,13 +13,12 @@
 #include "registry/network_key.h"
 #include "registry/other_state.h"
 #include "registry/records.h"
+#include "registry/service_update.h"
 
 namespace pharos::registry {
 namespace {
 
 constexpr std::string_view kConnectProxy = "connect-proxy";
-// When a command touches more services of a node than this, all of them are looked at.
-constexpr size_t kTouchedMax = 8;
 // Of SRV records of an instance that is in another state than Health has.
 constexpr uint16_t kOtherStateWeight = 1;
 
@@ -33,84 +31,47 @@ Ref<const T> KeepOrReplace(const Ref<const T>* before, std::unique_ptr<T> after,
   return Ref<const T>(after.release());
 }
 
-// The element of a list sorted by id (without regard to case), or where it would go.
-template <typename List>
-auto FindById(List& list, std::string_view id) {
-  return std::lower_bound(list.begin(), list.end(), id,
-                          [](const auto& element, std::string_view wanted) {
-                            return LessIgnoringCase(element->id, wanted);
-                          });
-}
-
-template <typename T>
-bool IsAt(const std::vector<Ref<const T>>& list,
-          typename std::vector<Ref<const T>>::const_iterator at, std::string_view id) {
-  return at != list.end() && !LessIgnoringCase(id, (*at)->id);
-}
-
-template <typename T>
-void Upsert(std::vector<Ref<const T>>& list, std::unique_ptr<T> record, uint64_t index) {
-  const auto at = FindById(list, record->id);
-  if (IsAt(list, at, record->id)) {
-    *at = KeepOrReplace(&*at, std::move(record), index);
-  } else {
-    list.insert(at, KeepOrReplace<T>(nullptr, std::move(record), index));
-  }
-}
-
-// The checks of a node, read once for all its services, or for those of `ids` (null: all).
-class NodeChecks {
- public:
-  NodeChecks(const NodeEntry* entry, const std::set<std::string>* ids) {
-    if (entry == nullptr) return;
-    for (const auto& check : entry->checks) {
-      if (ids != nullptr && !check->service_id.empty() && !Contains(*ids, check->service_id)) {
-        continue;
-      }
-      Of& of = check->service_id.empty() ? node_ : services_[LowerCase(check->service_id)];
-      of.worst = std::max(of.worst, check->status);
-      of.other |= check->status == Health::kWarning && !OtherState(check->definition.get()).empty();
-      of.checks.push_back(check.get());
+// The checks of a node itself or of one service on it, before and after a change.
+struct ComparedChecks {
+  ComparedChecks(const NodeEntry& before, const NodeEntry& after, std::string_view service_id) {
+    const NodeEntry::Checks was = before.ChecksOf(service_id), is = after.ChecksOf(service_id);
+    for (const HealthCheck* check : is) {
+      worst = std::max(worst, check->status);
+      has_other |= IsInOtherState(*check);
     }
+    identical = std::ranges::equal(was, is);
+    same_statuses = identical || std::ranges::equal(was, is, [](const auto* a, const auto* b) {
+                      return a->id == b->id && a->status == b->status &&
+                             IsInOtherState(*a) == IsInOtherState(*b);
+                    });
+  }
+  // In another state than Health has.
+  static bool IsInOtherState(const HealthCheck& check) {
+    return check.status == Health::kWarning && !OtherState(check.definition.get()).empty();
   }
 
-  // The worst of the node's own checks and those of the service.
-  Health WorstOf(const std::string& lower_service_id) const {
-    return std::max(node_.worst, OfService(lower_service_id).worst);
-  }
-  // Whether one of these checks is in another state than Health has.
-  bool HasOther(const std::string& lower_service_id) const {
-    return node_.other || OfService(lower_service_id).other;
-  }
-  // Whether the service (and its node) has the very same checks in both.
-  static bool SameFor(const std::string& lower_service_id, const NodeChecks& a,
-                      const NodeChecks& b) {
-    return a.node_.checks == b.node_.checks &&
-           a.OfService(lower_service_id).checks == b.OfService(lower_service_id).checks;
-  }
-
- private:
-  struct Of {
-    Health worst = Health::kPassing;
-    bool other = false;
-    std::vector<const HealthCheck*> checks;
-  };
-
-  const Of& OfService(const std::string& lower_service_id) const {
-    static const Of kNone;
-    const auto found = services_.find(lower_service_id);
-    return found == services_.end() ? kNone : found->second;
-  }
-
-  static bool Contains(const std::set<std::string>& lower_ids, const std::string& id) {
-    return std::any_of(lower_ids.begin(), lower_ids.end(), [&id](const std::string& lower_id) {
-      return absl::EqualsIgnoreCase(lower_id, id);
-    });
-  }
-
-  Of node_;
-  absl::flat_hash_map<std::string, Of> services_;
+  Health worst = Health::kPassing;  // After the change, as is has_other.
+  bool has_other = false;
+  bool identical = false, same_statuses = false;
 };
+
+// The IDs, in lower case, of the services that differ or whose checks differ.
+std::set<std::string> ChangedServiceIds(const NodeEntry& before, const NodeEntry& after) {
+  std::set<std::string> ids;
+  ForEachChanged(before.services, after.services, [&ids](const Service* was, const Service* is) {
+    ids.insert(LowerCase((is != nullptr ? is : was)->id));
+  });
+  ForEachChanged(before.checks, after.checks, [&ids](const auto* was, const auto* is) {
+    if (was != nullptr) ids.insert(LowerCase(was->service_id));
+    if (is != nullptr) ids.insert(LowerCase(is->service_id));
+  });
+  return ids;
+}
+
+ServiceSlot MakeSlot(std::unique_ptr<ServiceEntry> entry, uint64_t index) {
+  const FewAddresses few = FewAddresses::Of(*entry);
+  return {few, Ref<const ServiceEntry>(entry.release()), index};
+}
 
 // The service in a mesh that an instance of this one takes connections for, in lower case; empty
 // for one that is in no mesh.
@@ -125,26 +86,6 @@ Ref<const Instance> WithWeight(const Instance& instance, uint16_t srv_weight) {
   return Ref<const Instance>(copy);
 }
 
-InstanceKey KeyOf(const Instance& instance) {
-  return {instance.node.get(), instance.service.get()};
-}
-
-// Where the instance with a key is, if it is there.
-std::optional<uint32_t> FindInstance(const InstanceSequence& instances, const InstanceKey& key) {
-  uint32_t from = 0;
-  auto to = static_cast<uint32_t>(instances.size());
-  while (from < to) {
-    const uint32_t middle = from + (to - from) / 2;
-    if (Compare(KeyOf(*instances[middle]), key) < 0) {
-      from = middle + 1;
-    } else {
-      to = middle;
-    }
-  }
-  if (from == instances.size() || Compare(KeyOf(*instances[from]), key) != 0) return std::nullopt;
-  return from;
-}
-
 // The names of what has changed, in order.
 template <typename Changes>
 std::vector<std::string> NamesOf(const Changes& changes) {
@@ -157,7 +98,7 @@ std::vector<std::string> NamesOf(const Changes& changes) {
 
 // Whether the entries hold the very same records.
 bool HoldsTheSame(const NodeEntry& a, const NodeEntry& b) {
-  return a.node == b.node && a.services == b.services && a.checks == b.checks;
+  return a.node == b.node && a.services.SharesWith(b.services) && a.checks.SharesWith(b.checks);
 }
 
 // Adds to the count of a key; a count of 0 is not kept.
@@ -211,16 +152,7 @@ absl::Status Catalog::Apply(uint64_t index, const catalog::v1::Command& command)
   RETURN_IF_ERROR(ValidateCommand(command));
   changed_ = false;
   if (command.change_case() == catalog::v1::Command::kBatch) {
-    // All or nothing: a later command that fails takes the earlier ones back.
-    const Snapshot before = head_;
-    const Unpublished unpublished_before = unpublished_;
-    for (const catalog::v1::Command& single : command.batch().commands()) {
-      if (absl::Status applied = ApplyOne(index, single); !applied.ok()) {
-        head_ = before;
-        unpublished_ = unpublished_before;
-        return applied;
-      }
-    }
+    RETURN_IF_ERROR(ApplyBatch(index, command.batch()));
   } else {
     RETURN_IF_ERROR(ApplyOne(index, command));
   }
@@ -228,6 +160,38 @@ absl::Status Catalog::Apply(uint64_t index, const catalog::v1::Command& command)
   if (changed_) {
     head_.changed_unix_s_ = std::max(head_.changed_unix_s_, command.time_unix_ms() / 1000);
   }
+  return absl::OkStatus();
+}
+
+void Catalog::Unpublished::Append(Unpublished later) {
+  const auto append = [](ServiceChanges& from, ServiceChanges& to) {
+    for (auto& [name, change] : from) {
+      ServiceChange& all = to[name];
+      all.instances.Append(std::move(change.instances));
+      all.index = change.index;
+    }
+  };
+  append(later.services, services);
+  append(later.connect, connect);
+  nodes.merge(later.nodes);
+  for (const auto& [network, change] : later.networks) networks[network] += change;
+}
+
+// All or nothing: a later command that fails takes the earlier ones back.
+absl::Status Catalog::ApplyBatch(uint64_t index, const catalog::v1::Batch& batch) {
+  const Snapshot before = head_;
+  // Set aside and not copied: during a replay of the log it is as large as the catalog.
+  Unpublished earlier = std::exchange(unpublished_, {});
+  for (const catalog::v1::Command& single : batch.commands()) {
+    if (absl::Status applied = ApplyOne(index, single); !applied.ok()) {
+      head_ = before;
+      unpublished_ = std::move(earlier);
+      return applied;
+    }
+  }
+  if (earlier.nodes.empty() && earlier.services.empty()) return absl::OkStatus();
+  earlier.Append(std::move(unpublished_));
+  unpublished_ = std::move(earlier);
   return absl::OkStatus();
 }
 
@@ -262,42 +226,28 @@ absl::Status Catalog::Register(uint64_t index, const catalog::v1::Register& chan
     after->node = KeepOrReplace(before == nullptr ? nullptr : &before->node,
                                 MakeNode(change.node(), head_.datacenter_), index);
   }
-  Touched touched;
-  touched.all = before == nullptr || before->node != after->node;
-  const auto touch = [&touched](std::string_view service_id) {
-    if (service_id.empty()) {
-      touched.all = true;
-    } else {
-      touched.service_ids.insert(LowerCase(service_id));
-    }
-  };
-  if (before == nullptr) {
-    after->services.reserve(static_cast<size_t>(change.services_size()));
-    after->checks.reserve(static_cast<size_t>(change.checks_size()));
-  }
+  after->services.Reserve(static_cast<size_t>(change.services_size()));
+  after->checks.Reserve(static_cast<size_t>(change.checks_size()));
+  after->checks_by_service.Reserve(static_cast<size_t>(change.checks_size()));
   for (const auto& given : change.services()) {
     std::unique_ptr<Service> service = MakeService(given);
-    touch(service->id);
-    Upsert(after->services, std::move(service), index);
+    const Ref<const Service>* const known = after->FindService(service->id);
+    after->SetService(KeepOrReplace(known, std::move(service), index));
   }
   for (const auto& given : change.checks()) {
     std::unique_ptr<HealthCheck> check = MakeHealthCheck(given);
     if (!given.service_id().empty()) {
-      const auto service = FindById(after->services, given.service_id());
-      if (!IsAt(after->services, service, given.service_id())) {
+      const Ref<const Service>* const service = after->FindService(given.service_id());
+      if (service == nullptr) {
         return absl::NotFoundError(absl::StrFormat(
             "check \"%s\" refers to service \"%s\", which is not registered on node \"%s\"",
             given.id(), given.service_id(), change.node().name()));
       }
       check->service_name = (*service)->name;
     }
-    touch(check->service_id);
-    // It may have been another's before.
-    const auto old = FindById(after->checks, given.id());
-    if (IsAt(after->checks, old, given.id())) touch((*old)->service_id);
-    Upsert(after->checks, std::move(check), index);
+    after->SetCheck(KeepOrReplace(after->FindCheck(given.id()), std::move(check), index));
   }
-  Replace(index, before, std::move(after), touched);
+  Replace(index, before, std::move(after));
   return absl::OkStatus();
 }
 
@@ -305,42 +255,33 @@ void Catalog::Deregister(uint64_t index, const catalog::v1::Deregister& change) 
   const NodeEntry* before = head_.FindNode(LowerCase(change.node()));
   if (before == nullptr) return;
   if (change.service_id().empty() && change.check_id().empty()) {
-    Replace(index, before, nullptr, {.service_ids = {}, .all = true});
+    Replace(index, before, nullptr);
     return;
   }
   auto after = std::make_unique<NodeEntry>(*before);
-  Touched touched;
-  if (!change.service_id().empty()) {
-    const auto at = FindById(after->services, change.service_id());
-    if (IsAt(after->services, at, change.service_id())) after->services.erase(at);
-    std::erase_if(after->checks, [&change](const auto& check) {
-      return absl::EqualsIgnoreCase(check->service_id.get(), change.service_id());
-    });
-    touched.service_ids.insert(LowerCase(change.service_id()));
-  }
-  if (!change.check_id().empty()) {
-    const auto at = FindById(after->checks, change.check_id());
-    if (IsAt(after->checks, at, change.check_id())) {
-      touched.all |= (*at)->service_id.empty();
-      touched.service_ids.insert(LowerCase((*at)->service_id));
-      after->checks.erase(at);
-    }
-  }
-  Replace(index, before, std::move(after), touched);
+  if (!change.service_id().empty()) after->RemoveService(change.service_id());
+  if (!change.check_id().empty()) after->RemoveCheck(change.check_id());
+  Replace(index, before, std::move(after));
 }
 
 void Catalog::Replace(uint64_t index, const NodeEntry* before,
-                      std::unique_ptr<NodeEntry> replacement, const Touched& touched) {
+                      std::unique_ptr<NodeEntry> replacement) {
   if (before != nullptr && replacement != nullptr && HoldsTheSame(*before, *replacement)) return;
   changed_ = true;
   if (replacement != nullptr) replacement->modify_index = index;
   Ref<const NodeEntry> after(replacement.release());
   // Holds the old entry until everything that refers to it is brought up to date.
   const Ref<const NodeEntry> kept(before);
-  UpdateIndexes(index, before, after.get());
-  UpdateInstances(index, before, after.get(), touched);
-  UpdateAddress(before == nullptr ? nullptr : before->node.get(), after ? &after->node : nullptr);
-  const std::string key = LowerCase(after ? after->node->name : before->node->name);
+  const NodeEntry none;
+  const NodeEntry& was = before == nullptr ? none : *before;
+  const NodeEntry& is = after ? *after : none;
+  const std::string key = LowerCase((after ? is : was).node->name);
+  if (was.node != is.node) head_.nodes_index_ = index;
+  if (!was.services.SharesWith(is.services)) head_.services_index_ = index;
+  if (!was.checks.SharesWith(is.checks)) head_.checks_index_ = index;
+  CountChecks(key, was, is);
+  UpdateInstances(index, was, is);
+  UpdateAddress(was.node.get(), after ? &after->node : nullptr);
   unpublished_.nodes.insert(key);
   if (before == nullptr) CountSuffixes(head_.node_suffixes_, key, 1);
   if (!after) CountSuffixes(head_.node_suffixes_, key, -1);
@@ -351,71 +292,66 @@ void Catalog::Replace(uint64_t index, const NodeEntry* before,
   }
 }
 
-void Catalog::UpdateIndexes(uint64_t index, const NodeEntry* before, const NodeEntry* after) {
-  static const NodeEntry kNone{};
-  const NodeEntry& was = before == nullptr ? kNone : *before;
-  const NodeEntry& is = after == nullptr ? kNone : *after;
-  if (was.node != is.node) head_.nodes_index_ = index;
-  if (was.services != is.services) head_.services_index_ = index;
-  if (was.checks != is.checks) head_.checks_index_ = index;
+void Catalog::CountChecks(const std::string& lower_name, const NodeEntry& before,
+                          const NodeEntry& after) {
+  int failing = 0;
+  const auto count = [&](const HealthCheck* check, int change) {
+    if (check == nullptr) return;
+    head_.check_counts_[static_cast<size_t>(check->status)] += static_cast<uint64_t>(change);
+    if (check->status != Health::kPassing) failing += change;
+  };
+  ForEachChanged(before.checks, after.checks, [&](const auto* was, const auto* is) {
+    count(was, -1);
+    count(is, 1);
+  });
+  if (failing != 0) Count(head_.failing_nodes_, lower_name, failing);
 }
 
-void Catalog::UpdateInstances(uint64_t index, const NodeEntry* before, const NodeEntry* after,
-                              const Touched& touched) {
-  static const std::vector<Ref<const Service>> kNone;
-  const auto& old_services = before == nullptr ? kNone : before->services;
-  const auto& new_services = after == nullptr ? kNone : after->services;
-  const Ref<const Node>& node = (after != nullptr ? after : before)->node;
-  const bool same_node = before != nullptr && after != nullptr && before->node == after->node;
-
-  const bool few = !touched.all && touched.service_ids.size() <= kTouchedMax;
-  const std::set<std::string>* ids = few ? &touched.service_ids : nullptr;
-  const NodeChecks old_checks(before, ids), new_checks(after, ids);
+void Catalog::UpdateInstances(uint64_t index, const NodeEntry& before, const NodeEntry& after) {
+  const Ref<const Node>& node = after.node ? after.node : before.node;
+  const bool same_node = before.node == after.node;
+  const ComparedChecks of_node(before, after, "");
 
   // One service as it was and as it is (null: is not there).
   const auto update = [&](const Ref<const Service>* was, const Ref<const Service>* is) {
-    const std::string id = LowerCase((is != nullptr ? is : was)->get()->id);
-    const Health health = new_checks.WorstOf(id);
+    const ComparedChecks own(before, after, (is != nullptr ? is : was)->get()->id);
     if (was != nullptr && is != nullptr && *was == *is && same_node) {
-      if (NodeChecks::SameFor(id, old_checks, new_checks)) return;
-      if (health == old_checks.WorstOf(id) && new_checks.HasOther(id) == old_checks.HasOther(id)) {
-        UpdateInstance(index, node, was, is, {});
-        return;
+      if (of_node.identical && own.identical) return;
+      // Any new status makes a new instance, as a prepared query may ignore the other checks.
+      if (of_node.same_statuses && own.same_statuses) {
+        return UpdateInstance(index, node, was, is, {});
       }
     }
     UpdateAddress(was == nullptr ? nullptr : was->get(), is);
     Ref<const Instance> instance;
-    if (is != nullptr) instance = MakeInstance(node, *is, health);
-    if (instance && new_checks.HasOther(id)) instance = WithWeight(*instance, kOtherStateWeight);
+    if (is != nullptr) instance = MakeInstance(node, *is, std::max(of_node.worst, own.worst));
+    if (instance && (of_node.has_other || own.has_other)) {
+      instance = WithWeight(*instance, kOtherStateWeight);
+    }
     UpdateInstance(index, node, was, is, instance);
   };
 
-  if (ids != nullptr) {
-    for (const std::string& id : *ids) {
-      const auto was = FindById(old_services, id), is = FindById(new_services, id);
-      const bool was_there = IsAt(old_services, was, id), is_there = IsAt(new_services, is, id);
-      if (was_there || is_there) update(was_there ? &*was : nullptr, is_there ? &*is : nullptr);
+  if (same_node && of_node.identical) {
+    for (const std::string& id : ChangedServiceIds(before, after)) {
+      const Ref<const Service>* const was = before.FindService(id);
+      const Ref<const Service>* const is = after.FindService(id);
+      if (was != nullptr || is != nullptr) update(was, is);
     }
     return;
   }
-  Prefetch(new_services);
-  auto older = old_services.begin();
-  auto newer = new_services.begin();
-  // Both lists are sorted by id: one walk pairs what was with what is.
-  while (older != old_services.end() || newer != new_services.end()) {
-    const bool take_old =
-        newer == new_services.end() ||
-        (older != old_services.end() && !LessIgnoringCase((*newer)->id, (*older)->id));
-    const bool take_new =
-        older == old_services.end() ||
-        (newer != new_services.end() && !LessIgnoringCase((*older)->id, (*newer)->id));
-    const Ref<const Service>* was = take_old ? &*older++ : nullptr;
-    const Ref<const Service>* is = take_new ? &*newer++ : nullptr;
-    update(was, is);
+  Prefetch(after.services);
+  PersistentList<Ref<const Service>>::Diff(
+      before.services, after.services,
+      [](const auto& a, const auto& b) { return CompareIgnoringCase(a->id, b->id); }, update);
+  if (!before.node) return;
+  // The node or one of its checks has changed, which also affects the other services.
+  for (const Ref<const Service>& service : after.services) {
+    const Ref<const Service>* const was = before.FindService(service->id);
+    if (was != nullptr && *was == service) update(was, &service);
   }
 }
 
-void Catalog::Prefetch(const std::vector<Ref<const Service>>& services) const {
+void Catalog::Prefetch(const PersistentList<Ref<const Service>>& services) const {
   std::vector<IpAddress> addresses;
   addresses.reserve(services.size());
   for (const Ref<const Service>& service : services) {
@@ -459,89 +395,35 @@ void Catalog::UpdateAddress(const T* before, const Ref<const T>* after) {
   if (new_ip && old_ip != new_ip) update(*new_ip, after);
 }
 
-std::unique_ptr<ServiceEntry> Catalog::Merge(const std::string& name, const ServiceEntry* before,
-                                             const std::vector<InstanceChange>& changes) {
-  if (before != nullptr) {
-    if (auto entry = MergeHealth(*before, changes)) return entry;
-  }
-  std::vector<Ref<const Instance>> instances;
-  instances.reserve((before == nullptr ? 0 : before->instances.size()) + changes.size());
-  auto change = changes.begin();
-  const auto take_change = [&] {
-    if (change->instance) instances.push_back(change->instance);
-    ++change;
-  };
-  // The instances stay sorted by their key.
-  if (before != nullptr) {
-    for (const Ref<const Instance>& instance : before->instances) {
-      const InstanceKey key = KeyOf(*instance);
-      while (change != changes.end() && Compare(change->key(), key) < 0) take_change();
-      if (change != changes.end() && Compare(change->key(), key) == 0) {
-        take_change();
-      } else {
-        instances.push_back(instance);
-      }
-    }
-  }
-  while (change != changes.end()) take_change();
-  if (instances.empty()) return nullptr;
-  auto entry = std::make_unique<ServiceEntry>();
-  entry->name = name;
-  entry->instances = InstanceSequence(std::move(instances));
-  FillServiceRecords(*entry, selections_);
-  return entry;
-}
-
-std::unique_ptr<ServiceEntry> Catalog::MergeHealth(const ServiceEntry& before,
-                                                   const std::vector<InstanceChange>& changes) {
-  if (!CanUpdateHealth(before)) return nullptr;
-  std::vector<uint32_t> positions;
-  for (const InstanceChange& change : changes) {
-    const Ref<const Instance>& instance = change.instance;
-    if (!instance) return nullptr;
-    const std::optional<uint32_t> at = FindInstance(before.instances, change.key());
-    if (!at) return nullptr;
-    const Instance& was = *before.instances[*at];
-    if (was.node != instance->node || was.service != instance->service) return nullptr;
-    positions.push_back(*at);
-  }
-  auto entry = std::make_unique<ServiceEntry>();
-  entry->name = before.name;
-  entry->instances = before.instances;
-  auto at = positions.begin();
-  for (const InstanceChange& change : changes) entry->instances.Replace(*at++, change.instance);
-  UpdateServiceHealth(before, positions, *entry, selections_);
-  return entry;
-}
-
 void Catalog::FinishService(const std::string& name, ServiceChange& changed) {
   const ServiceSlot* slot = head_.services_.Find(name);
   if (slot != nullptr && changed.instances.empty()) {
-    head_.services_.Set(name, {slot->entry, changed.index});
+    head_.services_.Set(name, {slot->few, slot->entry, changed.index});
     return;
   }
   const ServiceEntry* before = slot == nullptr ? nullptr : slot->entry.get();
-  std::unique_ptr<ServiceEntry> entry = Merge(name, before, changed.instances.Sorted());
-  UpdateTags(before, entry.get());
+  std::unique_ptr<ServiceEntry> entry =
+      UpdateService(name, before, changed.instances.Sorted(), selections_);
+  CountService(before, entry.get());
   if (entry == nullptr) {
     if (head_.services_.Erase(name)) head_.extinction_index_ = changed.index;
     return;
   }
-  head_.services_.Set(name, {Ref<const ServiceEntry>(entry.release()), changed.index});
+  head_.services_.Set(name, MakeSlot(std::move(entry), changed.index));
 }
 
 void Catalog::FinishConnect(const std::string& name, ServiceChange& changed) {
   const ServiceSlot* slot = head_.connect_.Find(name);
   if (slot != nullptr && changed.instances.empty()) {
-    head_.connect_.Set(name, {slot->entry, changed.index});
+    head_.connect_.Set(name, {slot->few, slot->entry, changed.index});
     return;
   }
-  std::unique_ptr<ServiceEntry> entry =
-      Merge(name, slot == nullptr ? nullptr : slot->entry.get(), changed.instances.Sorted());
+  std::unique_ptr<ServiceEntry> entry = UpdateService(
+      name, slot == nullptr ? nullptr : slot->entry.get(), changed.instances.Sorted(), selections_);
   if (entry == nullptr) {
     head_.connect_.Erase(name);
   } else {
-    head_.connect_.Set(name, {Ref<const ServiceEntry>(entry.release()), changed.index});
+    head_.connect_.Set(name, MakeSlot(std::move(entry), changed.index));
   }
 }
 
@@ -628,15 +510,27 @@ void Catalog::DeleteIngress(uint64_t index, const std::string& name) {
   changed_ = true;
 }
 
-void Catalog::UpdateTags(const ServiceEntry* before, const ServiceEntry* after) {
-  const auto count_missing = [this](const ServiceEntry* in, const ServiceEntry* from, int change) {
-    if (in == nullptr) return;
-    for (const auto& [tag, records] : in->by_tag) {
-      if (from == nullptr || from->FindTag(tag) == nullptr) Count(head_.tags_, tag, change);
+void Catalog::CountService(const ServiceEntry* before, const ServiceEntry* after) {
+  const auto count_instances = [this](const ServiceEntry* entry, int change) {
+    if (entry == nullptr) return;
+    const Selection& everyone = entry->all.everyone;
+    const size_t by_health[] = {everyone.passing_count(),
+                                everyone.healthy_count() - everyone.passing_count(),
+                                everyone.size() - everyone.healthy_count()};
+    for (size_t i = 0; i < std::size(by_health); ++i) {
+      head_.instance_counts_[i] += static_cast<uint64_t>(change) * by_health[i];
     }
   };
-  count_missing(after, before, 1);
-  count_missing(before, after, -1);
+  count_instances(before, -1);
+  count_instances(after, 1);
+  const PersistentList<TagRecords> none;
+  PersistentList<TagRecords>::Diff(
+      before == nullptr ? none : before->by_tag, after == nullptr ? none : after->by_tag,
+      [](const TagRecords& a, const TagRecords& b) { return a.tag.compare(b.tag); },
+      [this](const TagRecords* was, const TagRecords* is) {
+        Count(head_.tags_, (is != nullptr ? is : was)->tag, is != nullptr ? 1 : -1);
+      },
+      [](const TagRecords& a, const TagRecords& b) { return a.tag == b.tag; });
 }
 
 absl::Status Catalog::AddFromImage(const catalog::v1::ImageNode& given) {
@@ -650,35 +544,29 @@ absl::Status Catalog::AddFromImage(const catalog::v1::ImageNode& given) {
     return absl::DataLossError(
         absl::StrFormat("the snapshot contains node \"%s\" twice", given.node().name()));
   }
-  const auto add = [](auto& list, auto record, uint64_t create_index, uint64_t modify_index) {
-    const auto at = FindById(list, record->id);
-    if (IsAt(list, at, record->id)) return false;
-    record->create_index = create_index;
-    record->modify_index = modify_index;
-    list.insert(at, typename std::decay_t<decltype(list)>::value_type(record.release()));
-    return true;
+  const auto with_indexes = []<typename T>(std::unique_ptr<T> record, const auto& image) {
+    record->create_index = image.create_index();
+    record->modify_index = image.modify_index();
+    return Ref<const T>(record.release());
   };
   auto entry = std::make_unique<NodeEntry>();
-  entry->services.reserve(static_cast<size_t>(given.services_size()));
-  entry->checks.reserve(static_cast<size_t>(given.checks_size()));
-  auto node = MakeNode(given.node(), head_.datacenter_);
-  node->create_index = given.create_index();
-  node->modify_index = given.modify_index();
-  entry->node = Ref<const Node>(node.release());
+  entry->services.Reserve(static_cast<size_t>(given.services_size()));
+  entry->checks.Reserve(static_cast<size_t>(given.checks_size()));
+  entry->checks_by_service.Reserve(static_cast<size_t>(given.checks_size()));
+  entry->node = with_indexes(MakeNode(given.node(), head_.datacenter_), given);
   for (const auto& service : given.services()) {
-    if (!add(entry->services, MakeService(service.service()), service.create_index(),
-             service.modify_index())) {
-      return known("service", service.service().id());
-    }
+    const size_t count = entry->services.size();
+    entry->SetService(with_indexes(MakeService(service.service()), service));
+    if (entry->services.size() == count) return known("service", service.service().id());
   }
   for (const auto& check : given.checks()) {
     auto record = MakeHealthCheck(check.check());
     record->service_name = check.service_name();
-    if (!add(entry->checks, std::move(record), check.create_index(), check.modify_index())) {
-      return known("check", check.check().id());
-    }
+    const size_t count = entry->checks.size();
+    entry->SetCheck(with_indexes(std::move(record), check));
+    if (entry->checks.size() == count) return known("check", check.check().id());
   }
-  Replace(given.entry_modify_index(), nullptr, std::move(entry), {.service_ids = {}, .all = true});
+  Replace(given.entry_modify_index(), nullptr, std::move(entry));
   return absl::OkStatus();
 }
 
@@ -769,6 +657,8 @@ void Catalog::Supersede(const Snapshot& before) {
 
 std::unique_ptr<const Snapshot> Catalog::MakeSnapshot() {
   const bool replaced = std::exchange(superseded_, false);
+  if (head_.index_ <= changes_.index && !unpublished_.nodes.empty()) epoch_ = Identity();
+  head_.epoch_ = epoch_.value();
   const uint64_t since = replaced ? 0 : changes_.index;
   changes_ = {.index = head_.index_,
               .nodes = head_.nodes_index_ > since,

@@ -4,7 +4,6 @@
 
 #include <cstdint>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -61,12 +60,6 @@ class Catalog {
     InstanceChanges instances;
     uint64_t index = 0;  // Of its last change.
   };
-  // Which of a node's services a command may have changed: so that a node with very many costs no
-  // more than what is changed.
-  struct Touched {
-    std::set<std::string> service_ids;  // In lower case.
-    bool all = false;                   // The node itself, or a check of it.
-  };
   // What is to be seen by the next snapshot. Bounded by what one batch of commands touches.
   using ServiceChanges = absl::flat_hash_map<std::string, ServiceChange>;  // By lower-case name.
   struct Unpublished {
@@ -75,8 +68,11 @@ class Catalog {
     absl::flat_hash_set<std::string> nodes;  // Names in lower case.
     // How many addresses more, or fewer, are in each network (registry/network_key.h).
     absl::flat_hash_map<std::string, int> networks;
+
+    void Append(Unpublished later);
   };
 
+  absl::Status ApplyBatch(uint64_t index, const catalog::v1::Batch& batch);
   absl::Status ApplyOne(uint64_t index, const catalog::v1::Command& command);
   absl::Status Register(uint64_t index, const catalog::v1::Register& change);
   void Deregister(uint64_t index, const catalog::v1::Deregister& change);
@@ -89,34 +85,28 @@ class Catalog {
 
   // Puts the entry in place of the one before (null: none) and brings all that depends on it up to
   // date: instances of services, addresses, indexes.
-  void Replace(uint64_t index, const NodeEntry* before, std::unique_ptr<NodeEntry> after,
-               const Touched& touched);
-  void UpdateIndexes(uint64_t index, const NodeEntry* before, const NodeEntry* after);
-  void UpdateInstances(uint64_t index, const NodeEntry* before, const NodeEntry* after,
-                       const Touched& touched);
+  void Replace(uint64_t index, const NodeEntry* before, std::unique_ptr<NodeEntry> after);
+  // In these two, a missing entry is an empty one.
+  void CountChecks(const std::string& lower_name, const NodeEntry& before, const NodeEntry& after);
+  void UpdateInstances(uint64_t index, const NodeEntry& before, const NodeEntry& after);
   // Asks the processor for what an update of these services reads, so that the waits for memory
   // overlap.
-  void Prefetch(const std::vector<Ref<const Service>>& services) const;
+  void Prefetch(const PersistentList<Ref<const Service>>& services) const;
   // The same for one of a node's services (null: is not there): `instance` is what it now is, null
-  // when what a check says of it has changed but not what that means.
+  // when one of its checks has changed, but not in status.
   void UpdateInstance(uint64_t index, const Ref<const Node>& node, const Ref<const Service>* was,
                       const Ref<const Service>* is, const Ref<const Instance>& instance);
   // Keeps the index of addresses true for a node or a service that changes (null: is not there).
   template <typename T>
   void UpdateAddress(const T* before, const Ref<const T>* after);
-  // The entry with what changed merged into it, null when nothing is left. `before` may be null.
-  std::unique_ptr<ServiceEntry> Merge(const std::string& name, const ServiceEntry* before,
-                                      const std::vector<InstanceChange>& changes);
-  // The same where nothing but the health of instances has changed; else null.
-  std::unique_ptr<ServiceEntry> MergeHealth(const ServiceEntry& before,
-                                            const std::vector<InstanceChange>& changes);
   void FinishService(const std::string& name, ServiceChange& change);
   void FinishConnect(const std::string& name, ServiceChange& change);
-  // Keeps the index of tags true for a service that changes (null: is not there).
-  void UpdateTags(const ServiceEntry* before, const ServiceEntry* after);
+  // Keeps the counts of tags and instances true for a service that changes (null: is not there).
+  void CountService(const ServiceEntry* before, const ServiceEntry* after);
 
   SelectionPool selections_;
   Snapshot head_;
+  Identity epoch_;        // A copy of the catalog gets another.
   bool changed_ = false;  // Whether the command being applied has changed anything so far.
   Unpublished unpublished_;
   Changes changes_;

@@ -38,6 +38,8 @@ void CopyLocality(const Locality& locality, catalog::v1::Locality& to) {
   to.set_zone(locality.zone);
 }
 
+}  // namespace
+
 void CopyNode(const Node& node, catalog::v1::Node& to) {
   to.set_name(node.name);
   to.set_id(node.id.str());
@@ -83,6 +85,8 @@ void CopyCheck(const HealthCheck& check, catalog::v1::HealthCheck& to) {
   to.set_timeout(check.timeout.get());
   to.set_definition(check.definition.get());
 }
+
+namespace {
 
 template <typename Record, typename Message>
 void CopyIndexes(const Record& record, Message& to) {
@@ -236,6 +240,12 @@ void WriteImage(const Snapshot& snapshot, const std::function<void(std::string)>
 
 namespace {
 
+void CopyChecksOf(const NodeEntry& entry, std::string_view service_id, catalog::v1::ImageNode& to) {
+  for (const HealthCheck* check : entry.ChecksOf(service_id)) {
+    CopyCheck(*check, *to.add_checks()->mutable_check());
+  }
+}
+
 void WriteInstances(const Snapshot& snapshot, const ServiceEntry* entry,
                     catalog::v1::ImageChunk& part) {
   if (entry == nullptr) return;
@@ -251,15 +261,8 @@ void WriteInstances(const Snapshot& snapshot, const ServiceEntry* entry,
     }
     CopyService(*instance->service, *node->add_services()->mutable_service());
     if (on == nullptr) continue;
-    const bool first = node->services_size() == 1;
-    for (const auto& check : on->checks) {
-      const bool of_node = check->service_id.empty();
-      if (of_node ? !first
-                  : LowerCase(check->service_id.get()) != LowerCase(instance->service->id)) {
-        continue;
-      }
-      CopyCheck(*check, *node->add_checks()->mutable_check());
-    }
+    if (node->services_size() == 1) CopyChecksOf(*on, "", *node);
+    CopyChecksOf(*on, instance->service->id, *node);
   }
 }
 
@@ -281,9 +284,7 @@ void WriteNodePart(const Snapshot& snapshot, std::string_view lower_name,
   if (entry == nullptr) return;
   catalog::v1::ImageNode& node = *part.add_records()->mutable_node();
   CopyNode(*entry->node, *node.mutable_node());
-  for (const auto& check : entry->checks) {
-    if (check->service_id.empty()) CopyCheck(*check, *node.add_checks()->mutable_check());
-  }
+  CopyChecksOf(*entry, "", node);
 }
 
 void WriteWholeNodePart(const Snapshot& snapshot, std::string_view lower_name,

@@ -23,6 +23,11 @@ inline constexpr size_t kImageChunkOctets = size_t{1} << 20;
 // which a token that is shown is known again: all that other agents get.
 enum class Secrets : uint8_t { kPlain, kDigests };
 
+// Records as messages, without their indexes.
+void CopyNode(const Node& node, catalog::v1::Node& to);
+void CopyService(const Service& service, catalog::v1::Service& to);
+void CopyCheck(const HealthCheck& check, catalog::v1::HealthCheck& to);
+
 // Calls `take` with each serialized ImageChunk in turn. On any thread, under a guard or a pin.
 void WriteImage(const Snapshot& snapshot, const std::function<void(std::string)>& take,
                 Secrets secrets = Secrets::kPlain);

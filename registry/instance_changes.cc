@@ -18,6 +18,10 @@ void InstanceChanges::Add(InstanceChange change) {
   if (changes_.size() > 2 * sorted_ + kUnsortedMax) Sorted();
 }
 
+void InstanceChanges::Append(InstanceChanges later) {
+  for (InstanceChange& change : later.changes_) Add(std::move(change));
+}
+
 const std::vector<InstanceChange>& InstanceChanges::Sorted() {
   if (sorted_ == changes_.size()) return changes_;
   // They lie all over the memory, and to compare them is to wait for each.

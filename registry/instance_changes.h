@@ -4,19 +4,11 @@
 #include <cstddef>
 #include <vector>
 
+#include "registry/instances.h"
 #include "registry/ref.h"
 #include "registry/types.h"
 
 namespace pharos::registry {
-
-// How a service's instances are sorted: by node name, then by service id, both without regard to
-// case.
-struct InstanceKey {
-  const Node* node;
-  const Service* service;
-};
-// Below 0 where a comes before b, 0 where they are the same instance.
-int Compare(const InstanceKey& a, const InstanceKey& b);
 
 // An instance that was put in its place, or whose place is empty now. The records say which.
 struct InstanceChange {
@@ -31,6 +23,8 @@ struct InstanceChange {
 class InstanceChanges {
  public:
   void Add(InstanceChange change);
+  // Adds all of `later`, which happened after these.
+  void Append(InstanceChanges later);
   bool empty() const { return changes_.empty(); }
   // By key, the last word on each.
   const std::vector<InstanceChange>& Sorted();

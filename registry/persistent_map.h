@@ -18,9 +18,11 @@
 #include <cstdint>
 #include <cstring>
 #include <memory>
+#include <memory_resource>
 #include <new>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -135,6 +137,18 @@ class PersistentMap {
     uint32_t capacity_;
   };
   struct Page : RefCounted {
+    // Every lookup reads a page. From a pool they lie close together and need few TLB entries;
+    // scattered over a large heap they would need one each.
+    static std::pmr::memory_resource& Pool() {
+      static auto& pool = *new std::pmr::synchronized_pool_resource(
+          {.max_blocks_per_chunk = 256, .largest_required_pool_block = sizeof(Page)});
+      return pool;
+    }
+    static void* operator new(size_t size) { return Pool().allocate(size, alignof(Page)); }
+    static void operator delete(void* page) {
+      Pool().deallocate(page, sizeof(Page), alignof(Page));
+    }
+
     std::array<Ref<Shard>, kShardsPerPage> shards;
   };
   struct Root : RefCounted {
@@ -224,15 +238,49 @@ class PersistentMap {
     if (root_) ForEachIn(root_, visit);
   }
 
+  // Calls visit(key, pointer_before, pointer_now) for each key for which `pointer_of(value)`
+  // differs between the maps. The pointer is null where the key is missing. Shared pages and shards
+  // are skipped.
+  template <typename PointerOf, typename Visit>
+  void Diff(const PersistentMap& before, PointerOf pointer_of, Visit visit) const {
+    if (root_ == before.root_) return;
+    const auto visit_new = [&](const Key& key, const Value& value) {
+      const Value* const was = before.Find(key);
+      const auto old = was == nullptr ? nullptr : pointer_of(*was);
+      if (old != pointer_of(value)) visit(key, old, pointer_of(value));
+    };
+    const auto visit_old = [&](const Key& key, const Value& value) {
+      if (Find(key) == nullptr)
+        visit(key, pointer_of(value), std::decay_t<decltype(pointer_of(value))>());
+    };
+    if (!root_ || !before.root_ || root_->pages.size() != before.root_->pages.size()) {
+      before.ForEach(visit_old);
+      return ForEach(visit_new);
+    }
+    for (size_t i = 0; i < root_->pages.size(); ++i) {
+      const Page* const old_page = before.root_->pages[i].get();
+      const Page* const new_page = root_->pages[i].get();
+      for (size_t j = 0; old_page != new_page && j < kShardsPerPage; ++j) {
+        const Shard* const was = old_page == nullptr ? nullptr : old_page->shards[j].get();
+        const Shard* const is = new_page == nullptr ? nullptr : new_page->shards[j].get();
+        if (was == is) continue;
+        ForEachIn(was, visit_old);
+        ForEachIn(is, visit_new);
+      }
+    }
+  }
+
  private:
+  template <typename Visit>
+  static void ForEachIn(const Shard* shard, Visit& visit) {
+    const uint32_t size = shard == nullptr ? 0 : shard->size();
+    for (uint32_t i = 0; i < size; ++i) visit(shard->entry(i).key, shard->entry(i).value);
+  }
   template <typename Visit>
   static void ForEachIn(const Ref<Root>& root, Visit visit) {
     for (const Ref<Page>& page : root->pages) {
       if (!page) continue;
-      for (const Ref<Shard>& shard : page->shards) {
-        const uint32_t size = shard ? shard->size() : 0;
-        for (uint32_t i = 0; i < size; ++i) visit(shard->entry(i).key, shard->entry(i).value);
-      }
+      for (const Ref<Shard>& shard : page->shards) ForEachIn(shard.get(), visit);
     }
   }
 

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <map>
 #include <random>
 
@@ -95,6 +96,27 @@ TEST(PersistentMap, ReleasesWhatNoCopyHolds) {
     EXPECT_EQ(copy.size(), 100u);
   }
   EXPECT_EQ(alive, 40);
+}
+
+TEST(PersistentMap, DiffFindsExactlyWhatChangedAlsoWhenTheMapGrows) {
+  const int one = 1, two = 2;
+  PersistentMap<int, const int*> map;
+  for (int size = 100; size < 6000; size += 700) {
+    const PersistentMap<int, const int*> before = map;
+    for (int key = size - 100; key < size + 600; ++key) map.Set(key, &one);
+    map.Set(size / 7, &two);
+    map.Erase(size / 5);
+    std::map<int, std::pair<const int*, const int*>> found, expected;
+    map.Diff(before, std::identity(), [&found](int key, const int* was, const int* is) {
+      EXPECT_TRUE(found.try_emplace(key, was, is).second);
+    });
+    for (int key = 0; key < size + 600; ++key) {
+      const int* const was = before.Find(key) == nullptr ? nullptr : *before.Find(key);
+      const int* const is = map.Find(key) == nullptr ? nullptr : *map.Find(key);
+      if (was != is) expected.try_emplace(key, was, is);
+    }
+    EXPECT_EQ(found, expected);
+  }
 }
 
 }  // namespace

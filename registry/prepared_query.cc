@@ -120,12 +120,6 @@ bool HasAll(const StringPairs& pairs,
   });
 }
 
-bool HasTag(const Service& service, std::string_view tag) {
-  return std::any_of(service.tags.begin(), service.tags.end(), [tag](const std::string& has) {
-    return absl::EqualsIgnoreCase(has, absl::string_view(tag.data(), tag.size()));
-  });
-}
-
 bool HasTags(const Service& service, const QuerySelection& selection) {
   return std::all_of(
       selection.tags().begin(), selection.tags().end(), [&service](const std::string& tag) {
@@ -140,14 +134,13 @@ Health HealthWithout(const Snapshot& snapshot, const Instance& instance,
   if (selection.ignore_check_ids().empty()) return instance.health;
   const NodeEntry* node = snapshot.FindNode(LowerCase(instance.node->name));
   if (node == nullptr) return instance.health;
-  const std::string id = LowerCase(instance.service->id);
   Health worst = Health::kPassing;
-  for (const auto& check : node->checks) {
-    if (!check->service_id.empty() && LowerCase(check->service_id) != id) continue;
-    const bool ignored =
-        std::find(selection.ignore_check_ids().begin(), selection.ignore_check_ids().end(),
-                  check->id) != selection.ignore_check_ids().end();
-    if (!ignored) worst = std::max(worst, check->status);
+  const auto& ignored = selection.ignore_check_ids();
+  for (const std::string_view service_id : {std::string_view(), instance.service->id.view()}) {
+    for (const HealthCheck* check : node->ChecksOf(service_id)) {
+      if (std::find(ignored.begin(), ignored.end(), check->id) != ignored.end()) continue;
+      worst = std::max(worst, check->status);
+    }
   }
   return worst;
 }
@@ -191,6 +184,20 @@ absl::StatusOr<ResolvedQuery> ResolveQuery(const Snapshot& snapshot, std::string
   return RenderQuery(*query, name_or_id);
 }
 
+bool HasTag(const Service& service, std::string_view tag) {
+  return std::any_of(service.tags.begin(), service.tags.end(), [tag](const std::string& has) {
+    return absl::EqualsIgnoreCase(has, absl::string_view(tag.data(), tag.size()));
+  });
+}
+
+bool IsSelected(const Snapshot& snapshot, const Instance& instance,
+                const QuerySelection& selection) {
+  return HasTags(*instance.service, selection) &&
+         HasAll(instance.node->meta, selection.node_meta()) &&
+         HasAll(instance.service->meta, selection.service_meta()) &&
+         Counts(HealthWithout(snapshot, instance, selection), selection.only_passing());
+}
+
 bool TakesEveryInstance(const QuerySelection& selection) {
   return selection.tags().empty() && selection.node_meta().empty() &&
          selection.service_meta().empty() && selection.ignore_check_ids().empty();
@@ -208,13 +215,29 @@ std::vector<const Instance*> SelectInstances(const Snapshot& snapshot,
   const ServiceEntry* entry = FindSelected(snapshot, selection);
   if (entry == nullptr) return chosen;
   for (const Ref<const Instance>& instance : entry->instances) {
-    if (!HasTags(*instance->service, selection)) continue;
-    if (!HasAll(instance->node->meta, selection.node_meta())) continue;
-    if (!HasAll(instance->service->meta, selection.service_meta())) continue;
-    if (!Counts(HealthWithout(snapshot, *instance, selection), selection.only_passing())) continue;
-    chosen.push_back(instance.get());
+    if (IsSelected(snapshot, *instance, selection)) chosen.push_back(instance.get());
   }
   return chosen;
+}
+
+bool SelectsAny(const Snapshot& snapshot, const QuerySelection& selection) {
+  const ServiceEntry* entry = FindSelected(snapshot, selection);
+  if (entry == nullptr) return false;
+  const RecordSet* records = &entry->all;
+  for (const std::string& tag : selection.tags()) {
+    if (tag.starts_with('!')) continue;
+    const RecordSet* const tagged = entry->FindTag(LowerCase(tag));
+    if (tagged == nullptr) return false;
+    if (tagged->everyone.size() < records->everyone.size()) records = tagged;
+  }
+  const Selection& everyone = records->everyone;
+  const size_t count =
+      selection.ignore_check_ids().empty() ? everyone.healthy_count() : everyone.size();
+  for (size_t i = 0; i < count; ++i) {
+    if (IsSelected(snapshot, everyone.Nth(InstanceList(entry->instances), i), selection))
+      return true;
+  }
+  return false;
 }
 
 std::vector<std::string> IngressGateways(const Snapshot& snapshot, std::string_view lower_service) {

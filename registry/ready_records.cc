@@ -58,7 +58,7 @@ Ref<const ReadyRecords> ReadyRecords::Make(const InstanceList& instances) {
   std::string records;
   bool has_node_meta = false;
   bool has_v4 = false;
-  bool has_srv = instances.size() <= kSrvInstancesMax;
+  bool has_srv = true;
   for (size_t i = 0; i < instances.size(); ++i) {
     const Instance& instance = instances[i];
     has_v4 = has_v4 || instance.dns.for_a == AddressKind::kV4;

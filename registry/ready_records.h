@@ -17,13 +17,9 @@ namespace pharos::registry {
 class InstanceList;
 
 // Immutable; made and destroyed on the writer's thread, read on any. By position, as the list of
-// instances it was made from.
+// instances it was made from, which is that of a small service.
 class ReadyRecords : public RefCounted {
  public:
-  // SRV records are made ready for so many instances at most. Of more, a reply shows a few, which
-  // are written faster one by one than thousands would be made ready at each change.
-  static constexpr size_t kSrvInstancesMax = 64;
-
   using AddressV4 = std::array<uint8_t, 4>;
 
   // An SRV record (RFC 2782) but for owner, TTL and the end of its target, which is the zone's:
@@ -48,8 +44,6 @@ class ReadyRecords : public RefCounted {
   bool has_node_meta() const { return has_node_meta_; }
   // Of an instance that is in a selection for SRV questions, if has_srv().
   Srv srv(uint32_t position) const;
-  // Whether something here depends on the instances' health: the weights of SRV records do.
-  bool has_health() const { return has_srv(); }
 
   // Asks the processor for the beginning, which is all of it for a few instances.
   void Prefetch() const {

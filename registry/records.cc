@@ -2,15 +2,14 @@
 
 #include <algorithm>
 #include <functional>
-#include <map>
 #include <optional>
-#include <tuple>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/ascii.h"
 #include "base/ip_address.h"
+#include "registry/record_keys.h"
 
 namespace pharos::registry {
 namespace {
@@ -22,10 +21,6 @@ constexpr std::string_view kSegmentKey = "consul-network-segment";
 constexpr std::string_view kPlainTextPrefix = "rfc1035-";
 
 enum class ForType : uint8_t { kA, kAaaa, kAny };
-
-constexpr Selection RecordSet::*kSelections[] = {&RecordSet::everyone, &RecordSet::a,
-                                                 &RecordSet::aaaa,     &RecordSet::any,
-                                                 &RecordSet::srv,      &RecordSet::names};
 
 // What a source (an instance, or its node) offers: its plain address and its tagged ones.
 struct Source {
@@ -172,123 +167,6 @@ Selection SelectDistinct(const InstanceList& instances, const std::vector<uint32
   }
   KeepDifferentWeights(parts.weights);
   return pool.Make(parts);
-}
-
-// Appends `from` (rising) to `positions` without those of `changed`, and with those of `arriving`
-// where they belong; both are rising, and `arriving` is part of `changed`.
-void AppendRegion(std::span<const uint32_t> from, std::span<const uint32_t> changed,
-                  std::span<const uint32_t> arriving, std::vector<uint32_t>& positions) {
-  auto at = from.begin();
-  auto next = arriving.begin();
-  for (const uint32_t position : changed) {
-    const auto found = std::lower_bound(at, from.end(), position);
-    positions.insert(positions.end(), at, found);
-    at = found != from.end() && *found == position ? found + 1 : found;
-    if (next != arriving.end() && *next == position) positions.push_back(*next++);
-  }
-  positions.insert(positions.end(), at, from.end());
-}
-
-// The weight of each position of `selection`, by position.
-std::vector<uint32_t> WeightsByPosition(const Selection& selection, const InstanceList& before) {
-  std::vector<uint32_t> weights(before.size());
-  const std::span<const uint64_t> sums = selection.WeightSums(Include::kAll);
-  const std::span<const uint32_t> positions = selection.positions();
-  for (size_t i = 0; i < positions.size(); ++i) {
-    weights[positions[i]] = sums.empty()
-                                ? before[positions[0]].srv_weight
-                                : static_cast<uint32_t>(sums[i] - (i == 0 ? 0 : sums[i - 1]));
-  }
-  return weights;
-}
-
-// `was` after the health of `changed` has changed; nobody in it stands for another one too.
-Selection MoveByHealth(const Selection& was, const InstanceList& before, const InstanceList& after,
-                       std::span<const uint32_t> changed, SelectionPool& pool) {
-  const std::span<const uint32_t> all = was.positions();
-  const std::span<const uint32_t> regions[] = {
-      all.first(was.passing_count()),
-      all.subspan(was.passing_count(), was.healthy_count() - was.passing_count()),
-      all.subspan(was.healthy_count())};
-  std::vector<uint32_t> arriving[3];
-  bool same_weight = was.WeightSums(Include::kAll).empty();
-  for (const uint32_t position : changed) {
-    const bool in = std::ranges::any_of(regions, [position](const auto& region) {
-      return std::ranges::binary_search(region, position);
-    });
-    if (!in) continue;
-    const Instance& instance = after[position];
-    arriving[static_cast<size_t>(instance.health)].push_back(position);
-    same_weight = same_weight && instance.srv_weight == before[all[0]].srv_weight;
-  }
-  Selection::Parts parts;
-  parts.positions.reserve(all.size());
-  for (size_t i = 0; i < 3; ++i) {
-    AppendRegion(regions[i], changed, arriving[i], parts.positions);
-    const auto count = static_cast<uint32_t>(parts.positions.size());
-    if (i == 0) parts.passing_count = count;
-    if (i == 1) parts.healthy_count = count;
-  }
-  if (!same_weight) {
-    std::vector<uint32_t> weights = WeightsByPosition(was, before);
-    for (const uint32_t position : changed) weights[position] = after[position].srv_weight;
-    for (const uint32_t position : parts.positions) parts.weights.push_back(weights[position]);
-    KeepDifferentWeights(parts.weights);
-  }
-  return pool.Make(parts);
-}
-
-using AddressKey = std::tuple<AddressKind, std::array<uint8_t, 16>>;
-
-std::optional<AddressKey> KeyOfAddress(const DnsAddresses& addresses, AddressKind kind) {
-  std::array<uint8_t, 16> octets{};
-  if (kind == AddressKind::kV4) {
-    std::copy(addresses.v4.begin(), addresses.v4.end(), octets.begin());
-  } else if (kind == AddressKind::kV6) {
-    octets = addresses.v6;
-  } else {
-    return std::nullopt;
-  }
-  return AddressKey{kind, octets};
-}
-
-// What makes an SRV record another one (RFC 2181 section 5): the target and the port. The target is
-// a node, an address or a host name in lower case.
-struct SrvKey {
-  SrvTarget target = SrvTarget::kNone;
-  uint16_t port = 0;
-  const Node* node = nullptr;
-  std::array<uint8_t, 16> address{};
-  std::string name;
-
-  friend bool operator==(const SrvKey&, const SrvKey&) = default;
-  template <typename H>
-  friend H AbslHashValue(H h, const SrvKey& key) {
-    return H::combine(std::move(h), key.target, key.port, key.node, key.address, key.name);
-  }
-};
-
-std::optional<SrvKey> KeyOfSrv(const Instance& instance) {
-  const DnsAddresses& dns = instance.dns;
-  SrvKey key{.target = instance.srv_target, .port = instance.service->port, .name = {}};
-  switch (instance.srv_target) {
-    case SrvTarget::kNone:
-      return std::nullopt;
-    case SrvTarget::kNode:
-      key.node = instance.node.get();
-      break;
-    case SrvTarget::kName:
-      key.name = LowerCase(dns.name_wire);
-      break;
-    case SrvTarget::kAddr:
-      if (dns.for_any == AddressKind::kV4) {
-        std::copy(dns.v4.begin(), dns.v4.end(), key.address.begin());
-      } else {
-        key.address = dns.v6;
-      }
-      break;
-  }
-  return key;
 }
 
 std::string_view MetaOf(const Node& node, std::string_view key) {
@@ -445,65 +323,6 @@ LocalityView LocalityOf(const Instance& instance) {
   const Node& node = *instance.node;
   if (const Locality& nodes = node.locality; !nodes.empty()) return {nodes.region, nodes.zone};
   return {MetaOf(node, kRegionMeta), MetaOf(node, kZoneMeta)};
-}
-
-void FillServiceRecords(ServiceEntry& entry, SelectionPool& pool) {
-  const InstanceList instances(entry.instances);
-  std::vector<uint32_t> everyone;
-  std::map<std::string, std::vector<uint32_t>> tagged;
-  for (uint32_t i = 0; i < instances.size(); ++i) {
-    everyone.push_back(i);
-    for (const std::string& tag : instances[i].service->tags) {
-      std::vector<uint32_t>& positions = tagged[LowerCase(tag)];
-      if (positions.empty() || positions.back() != i) positions.push_back(i);
-    }
-  }
-  entry.all = MakeRecordSet(instances, everyone, pool);
-  entry.by_tag.clear();
-  entry.by_tag.reserve(tagged.size());
-  for (const auto& [tag, positions] : tagged) {
-    entry.by_tag.emplace_back(tag, MakeRecordSet(instances, positions, pool));
-  }
-  entry.ready = ReadyRecords::Make(instances);
-}
-
-void UpdateServiceHealth(const ServiceEntry& before, std::span<const uint32_t> changed,
-                         ServiceEntry& entry, SelectionPool& pool) {
-  const InstanceList old_instances(before.instances);
-  const InstanceList instances(entry.instances);
-  // Selections that are one, stay one; so the work is done once for each.
-  std::vector<std::pair<const Selection*, const Selection*>> done;
-  const auto update = [&](const Selection& was, Selection& is) {
-    const auto known = std::ranges::find_if(
-        done, [&was](const auto& pair) { return pair.first->SharesWith(was); });
-    if (known != done.end()) {
-      is = *known->second;
-      return;
-    }
-    is = MoveByHealth(was, old_instances, instances, changed, pool);
-    done.emplace_back(&was, &is);
-  };
-  const auto update_set = [&](const RecordSet& was, RecordSet& is) {
-    for (const auto selection : kSelections) update(was.*selection, is.*selection);
-  };
-  entry.by_tag.resize(before.by_tag.size());
-  update_set(before.all, entry.all);
-  for (size_t i = 0; i < before.by_tag.size(); ++i) {
-    entry.by_tag[i].first = before.by_tag[i].first;
-    update_set(before.by_tag[i].second, entry.by_tag[i].second);
-  }
-  entry.ready =
-      before.ready && before.ready->has_health() ? ReadyRecords::Make(instances) : before.ready;
-}
-
-bool CanUpdateHealth(const ServiceEntry& entry) {
-  const auto merged = [](const RecordSet& set) {
-    return std::ranges::any_of(kSelections,
-                               [&set](const auto selection) { return (set.*selection).merged(); });
-  };
-  return !merged(entry.all) && std::ranges::none_of(entry.by_tag, [&merged](const auto& tagged) {
-    return merged(tagged.second);
-  });
 }
 
 }  // namespace pharos::registry

@@ -2,12 +2,11 @@
 // selections of a service's instances. Pure functions of the records.
 #pragma once
 
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "registry/snapshot.h"
+#include "registry/service_entry.h"
 #include "registry/types.h"
 
 namespace pharos::registry {
@@ -36,7 +35,7 @@ void FillNodeRecords(Node& node);
 // The instance of `service` on `node` with its ready-made parts.
 Ref<const Instance> MakeInstance(Ref<const Node> node, Ref<const Service> service, Health health);
 
-// The records of those instances that stand at the positions.
+// The records of the instances at these positions, as arrays. For a small list of instances.
 RecordSet MakeRecordSet(const InstanceList& instances, const std::vector<uint32_t>& positions,
                         SelectionPool& pool);
 // Where the instance is: its service's locality, else its node's, else what its node's metadata
@@ -47,15 +46,5 @@ struct LocalityView {
   std::string_view region, zone;
 };
 LocalityView LocalityOf(const Instance& instance);
-
-// Fills `all`, `by_tag` and `ready` from `instances`.
-void FillServiceRecords(ServiceEntry& entry, SelectionPool& pool);
-// Whether UpdateServiceHealth can do with the entry: no instance of it stands for another one too,
-// so a change of one's health is no matter of the others.
-bool CanUpdateHealth(const ServiceEntry& entry);
-// As FillServiceRecords, where only the health of the instances at `changed` (rising) differs from
-// `before`, of which CanUpdateHealth is true. Cheap even for thousands of instances.
-void UpdateServiceHealth(const ServiceEntry& before, std::span<const uint32_t> changed,
-                         ServiceEntry& entry, SelectionPool& pool);
 
 }  // namespace pharos::registry

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 #include <new>
+#include <utility>
 
 namespace pharos::registry {
 
@@ -17,6 +18,7 @@ Selection::Selection(const Parts& parts) {
   block->healthy_count = parts.healthy_count;
   block->weighted = weighted;
   block->merged = parts.merged;
+  block->plain = !weighted && size <= kSmallServiceMax;
   std::memcpy(static_cast<uint8_t*>(memory) + sizeof(Block), parts.positions.data(),
               size * sizeof(uint32_t));
   if (weighted) {
@@ -24,6 +26,31 @@ Selection::Selection(const Parts& parts) {
     uint64_t sum = 0;
     for (size_t i = 0; i < size; ++i) sums[i] = sum += parts.weights[i];
   }
+  block_ = Ref<const Block>(block);
+}
+
+Selection::Selection(SelectionTree tree) {
+  static_assert(sizeof(Block) <= kTreeOffset && kTreeOffset % alignof(Tree) == 0);
+  const PersistentList<SelectionTree::Entry>& entries = tree.entries;
+  const size_t size = entries.size();
+  if (size == 0) return;
+  const auto count_better_than = [&entries](Health health) {
+    const Place first = static_cast<Place>(health) * kPlacesInHealth;
+    return static_cast<uint32_t>(
+        entries.PartitionPoint([first](const auto& entry) { return entry.place < first; })
+            .position);
+  };
+  void* memory = ::operator new(kTreeOffset + sizeof(Tree));
+  auto* block = new (memory) Block;
+  block->size = static_cast<uint32_t>(size);
+  block->passing_count = count_better_than(Health::kWarning);
+  block->healthy_count = count_better_than(Health::kCritical);
+  // The variance of the weights is zero only if all are equal.
+  const absl::uint128 sum = entries.WeightBefore(size);
+  block->weighted = tree.squares * size != sum * sum;
+  block->merged = tree.members.size() > size;
+  new (static_cast<uint8_t*>(memory) + kTreeOffset) Tree{std::move(tree), {}};
+  block->is_tree = true;
   block_ = Ref<const Block>(block);
 }
 

@@ -1,15 +1,20 @@
-// Which instances of a service answer a kind of question: positions in its list, in one block of
-// memory that those who have the same positions share.
+// Which instances of a service answer a kind of question. In a small service these are positions in
+// its list, in one block of memory that those who have the same positions share. In a large service
+// they are a tree (registry/selection_tree.h).
 #pragma once
 
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <vector>
 
 #include "base/prefetch.h"
+#include "registry/identity.h"
+#include "registry/instances.h"
 #include "registry/ref.h"
+#include "registry/selection_tree.h"
 
 namespace pharos::registry {
 
@@ -20,9 +25,17 @@ enum class Include : uint8_t {
   kAll,
 };
 
-// Positions in a list of instances: the passing ones, then the warning ones, then the critical
-// ones, so that those who want fewer take the first; in rising order within each. Immutable; made,
-// copied and destroyed on the writer's thread (registry/ref.h), read by reference on any.
+inline bool IsIncluded(Health health, Include include) {
+  return include == Include::kAll || health == Health::kPassing ||
+         (include == Include::kHealthy && health == Health::kWarning);
+}
+
+// The passing instances, then the warning ones, then the critical ones, so that those who want
+// fewer take the first. Immutable; made, copied and destroyed on one thread (registry/ref.h), read
+// by reference on any.
+//
+// A "position" names one of them for At. In the array form it is a position in the list of
+// instances, rising within each health. In the tree form it is the index of an entry.
 class Selection {
  public:
   // What a selection is made of.
@@ -38,6 +51,7 @@ class Selection {
 
   Selection() = default;  // Nobody.
   explicit Selection(const Parts& parts);
+  explicit Selection(SelectionTree tree);
 
   size_t size() const { return block_ ? block_->size : 0; }
   size_t passing_count() const { return block_ ? block_->passing_count : 0; }
@@ -47,6 +61,29 @@ class Selection {
            : include == Include::kHealthy ? healthy_count()
                                           : size();
   }
+  // `instances` is the list that the selection was made from.
+  const Instance& At(const InstanceList& instances, uint32_t position) const {
+    return tree() != nullptr ? *tree()->entries[position].instance : instances[position];
+  }
+  // The i-th instance in the order of the selection.
+  const Instance& Nth(const InstanceList& instances, size_t i) const {
+    return block_->is_tree ? *TreeIn(block_.get())->tree.entries[i].instance
+                           : instances[PositionsOf(block_.get())[i]];
+  }
+  // Whether the weights differ.
+  bool weighted() const { return block_ && block_->weighted; }
+
+  // Null for the array form, and for an empty selection.
+  const SelectionTree* tree() const {
+    return block_ && block_->is_tree ? &TreeIn(block_.get())->tree : nullptr;
+  }
+  // Only for the tree form: a number that no other selection has.
+  uint64_t tree_identity() const { return TreeIn(block_.get())->identity.value(); }
+
+  // For a selection that is not empty: whether it is an array of at most kSmallServiceMax positions
+  // with equal weights.
+  bool is_plain() const { return block_->plain; }
+  // The next three are only for the array form.
   std::span<const uint32_t> positions() const { return {PositionsOf(block_.get()), size()}; }
   std::span<const uint32_t> Get(Include include) const { return positions().first(Count(include)); }
   // The sum of the weights of the first to each position of Get; empty where all weigh the same.
@@ -59,20 +96,37 @@ class Selection {
   // Asks the processor for the block and its first positions.
   void Prefetch() const { PrefetchLine(block_.get()); }
   bool SharesWith(const Selection& other) const { return block_ == other.block_; }
+  // Of the array form.
   friend bool operator==(const Selection& a, const Selection& b);
 
  private:
-  // The positions follow, and where they are weighted, the sums behind them.
+  struct Tree {
+    SelectionTree tree;
+    Identity identity;
+  };
+  // A Tree follows, or the positions, and where they are weighted, the sums behind them.
   struct Block : RefCounted {
-    uint32_t size;
-    uint32_t passing_count;
-    uint32_t healthy_count;
-    bool weighted;
-    bool merged;
+    uint32_t size = 0;
+    uint32_t passing_count = 0;
+    uint32_t healthy_count = 0;
+    bool weighted = false;
+    bool merged = false;
+    bool is_tree = false;
+    bool plain = false;
 
+    Block() = default;
+    Block(const Block&) = delete;
+    Block& operator=(const Block&) = delete;
+    ~Block() {
+      if (is_tree) std::destroy_at(TreeIn(this));
+    }
     static void operator delete(void* block) { ::operator delete(block); }
   };
 
+  static constexpr size_t kTreeOffset = 32;
+  static const Tree* TreeIn(const Block* block) {
+    return reinterpret_cast<const Tree*>(reinterpret_cast<const uint8_t*>(block) + kTreeOffset);
+  }
   static size_t SumsOffset(size_t size) {
     return (sizeof(Block) + size * sizeof(uint32_t) + 7) / 8 * 8;
   }
@@ -97,7 +151,7 @@ class SelectionPool {
   Selection Make(const Selection::Parts& parts);
 
  private:
-  static constexpr size_t kSharedMax = 64;
+  static constexpr size_t kSharedMax = kSmallServiceMax;
   std::array<Selection, kSharedMax + 1> all_passing_;
 };
 

@@ -2,6 +2,7 @@
 // holds the ReadGuard or Pin it was reached by (base/published.h); nothing in it ever changes.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -16,52 +17,19 @@
 #include "registry/acl_state.h"
 #include "registry/address_index.h"
 #include "registry/identity.h"
-#include "registry/instances.h"
+#include "registry/node_entry.h"
 #include "registry/persistent_map.h"
 #include "registry/prepared_query.h"
-#include "registry/ready_records.h"
-#include "registry/selection.h"
+#include "registry/service_entry.h"
 #include "registry/types.h"
 
 namespace pharos::registry {
 
-// The ready-made records of a service, or of its instances with one tag.
-struct RecordSet {
-  Selection everyone;  // Every instance.
-  Selection a;         // One instance per different IPv4 address that A questions see.
-  Selection aaaa;      // The same for AAAA and IPv6.
-  Selection any;       // The same for ANY: one per different for_any address (IPv4 or IPv6).
-  Selection srv;       // One per different SRV target and port.
-  Selection names;     // Every instance with a host name for a type (DnsAddresses::name_wire).
-};
-
-// All instances of the services that share a name without regard to case.
-struct ServiceEntry : RefCounted {
-  // What most questions need comes first, so that it is on one cache line.
-  RecordSet all;
-  Ref<const ReadyRecords> ready;
-  std::string name;            // Lower case: the key.
-  InstanceSequence instances;  // By node name, then service id; critical ones too.
-  // Sorted by tag, lower case; each tag once.
-  std::vector<std::pair<std::string, RecordSet>> by_tag;
-  Identity identity;
-
-  // The records with `tag` (lower case), or null when no instance has it.
-  const RecordSet* FindTag(std::string_view tag) const;
-};
-
 // A service with the index of its last change: of an instance, of its checks, or of its node.
 struct ServiceSlot {
+  FewAddresses few;
   Ref<const ServiceEntry> entry;
   uint64_t modify_index = 0;
-};
-
-// A node with all that is registered on it.
-struct NodeEntry : RefCounted {
-  Ref<const Node> node;
-  uint64_t modify_index = 0;                   // Of the last change of anything in it.
-  std::vector<Ref<const Service>> services;    // By id, compared in lower case.
-  std::vector<Ref<const HealthCheck>> checks;  // By id.
 };
 
 // The ingress gateways of a mesh, by the names of their services in lower case.
@@ -84,6 +52,9 @@ class Snapshot {
   uint64_t index() const { return index_; }
   // Identifies a published snapshot. The index does not: local changes and restores reuse it.
   uint64_t identity() const { return identity_.value(); }
+  // In snapshots of one epoch, equal indexes mean equal data. Restores and local changes begin a
+  // new one.
+  uint64_t epoch() const { return epoch_; }
   // When the newest change in it was proposed, Unix seconds; 0 while the catalog is empty.
   int64_t changed_unix_s() const { return changed_unix_s_; }
   // The datacenter whose catalog this is.
@@ -101,9 +72,8 @@ class Snapshot {
   }
   static void PrefetchServiceShard(ServiceCursor& cursor) { ServiceMap::PrefetchShard(cursor); }
   static void PrefetchServiceSlot(ServiceCursor& cursor) { ServiceMap::PrefetchEntry(cursor); }
-  static const ServiceEntry* FindService(std::string_view lower_name, const ServiceCursor& cursor) {
-    const ServiceSlot* slot = ServiceMap::Find(lower_name, cursor);
-    return slot == nullptr ? nullptr : slot->entry.get();
+  static const ServiceSlot* FindSlot(std::string_view lower_name, const ServiceCursor& cursor) {
+    return ServiceMap::Find(lower_name, cursor);
   }
   // The nodes whose plain address it is, and the instances whose service address.
   AddressHolders FindAddress(const IpAddress& address) const { return addresses_.Find(address); }
@@ -156,6 +126,29 @@ class Snapshot {
     queries_.ForEach(
         [&](const std::string&, const Ref<const PreparedQuery>& query) { visit(*query); });
   }
+  // The nodes that have a check that is not passing.
+  template <typename Visit>
+  void ForEachFailingNode(Visit visit) const {
+    failing_nodes_.ForEach([&](const std::string& name, uint32_t) { visit(*FindNode(name)); });
+  }
+  // Each calls visit(lower_name, entry_before, entry_now) for the entries that differ from those in
+  // another snapshot. A null pointer means that there is none. The cost depends on the differences.
+  template <typename Visit>
+  void ForEachChangedNode(const Snapshot& before, Visit visit) const {
+    nodes_.Diff(
+        before.nodes_, [](const Ref<const NodeEntry>& entry) { return entry.get(); }, visit);
+  }
+  template <typename Visit>
+  void ForEachChangedService(const Snapshot& before, Visit visit) const {
+    services_.Diff(before.services_, EntryIn, visit);
+  }
+  template <typename Visit>
+  void ForEachChangedConnect(const Snapshot& before, Visit visit) const {
+    connect_.Diff(before.connect_, EntryIn, visit);
+  }
+  // By Health.
+  const std::array<uint64_t, 3>& instance_counts() const { return instance_counts_; }
+  const std::array<uint64_t, 3>& check_counts() const { return check_counts_; }
   size_t query_count() const { return queries_.size(); }
   size_t node_count() const { return nodes_.size(); }
   size_t service_count() const { return services_.size(); }
@@ -171,7 +164,10 @@ class Snapshot {
 
  private:
   friend class Catalog;
+  static const ServiceEntry* EntryIn(const ServiceSlot& slot) { return slot.entry.get(); }
+
   uint64_t index_ = 0;
+  uint64_t epoch_ = 0;
   uint64_t nodes_index_ = 0;
   uint64_t services_index_ = 0;
   uint64_t checks_index_ = 0;
@@ -195,6 +191,9 @@ class Snapshot {
   // How many nodes have a name that ends in `.<key>`, and how many services have the tag.
   PersistentMap<std::string, uint32_t> node_suffixes_;
   PersistentMap<std::string, uint32_t> tags_;
+  // How many checks of each node are not passing.
+  PersistentMap<std::string, uint32_t> failing_nodes_;
+  std::array<uint64_t, 3> instance_counts_{}, check_counts_{};
   acl::State acl_;
   Identity identity_;
 };

@@ -276,9 +276,10 @@ void WriteInstances(const dns::NameQuestion& question, const dns::AnswerConfig& 
   if (records != nullptr) {
     const http::InDns in_dns(config, http::SeenService(*service), &questions);
     // Those left out are last, and tell more.
-    const std::span<const uint32_t> positions = records->everyone.positions();
-    for (size_t i = 0; i < std::min(positions.size(), kInstancesMax); ++i) {
-      const registry::Instance& instance = *service->instances[positions[positions.size() - 1 - i]];
+    const registry::Selection& everyone = records->everyone;
+    for (size_t i = 0; i < std::min(everyone.size(), kInstancesMax); ++i) {
+      const registry::Instance& instance =
+          everyone.Nth(registry::InstanceList(service->instances), everyone.size() - 1 - i);
       if (!asker.Sees(instance)) continue;
       const registry::HealthCheck* worst = http::WorstOf(snapshot, instance);
       json.BeginObject();

@@ -91,12 +91,16 @@ void UnresolvedHosts::Examine() {
   std::map<std::string, std::string> before;
   std::vector<UnresolvedHost> added;
   const auto examine = [&](const registry::ServiceEntry& service) {
-    for (const auto& instance : service.instances) {
-      const std::string host = UnresolvedHostOf(*instance, *config);
+    const registry::Selection& named = service.all.names;
+    for (size_t i = 0; i < named.size(); ++i) {
+      const registry::Instance& instance = named.Nth(registry::InstanceList(service.instances), i);
+      const std::string host = UnresolvedHostOf(instance, *config);
       if (host.empty()) continue;
       const auto [entry, is_first] = hosts_.try_emplace(service.name);
       if (is_first && !before.contains(service.name)) added.push_back({service.name, host});
-      if (instance->health != registry::Health::kCritical) entry->second = host;
+      // The healthy ones come first.
+      if (instance.health != registry::Health::kCritical) entry->second = host;
+      return;
     }
   };
   if (due.all) {

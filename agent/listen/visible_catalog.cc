@@ -1,6 +1,5 @@
 #include "agent/listen/visible_catalog.h"
 
-#include <optional>
 #include <utility>
 
 #include "base/log.h"
@@ -38,10 +37,7 @@ VisibleCatalog::VisibleCatalog(cluster::CatalogAccess& catalog, Source whole,
       loop_(std::make_unique<Loop>("dns-catalog")),
       mailbox_(std::make_shared<LoopMailbox>(*loop_)) {
   loop_->PostAndWait([this] {
-    shown_ = std::make_unique<registry::Catalog>(access_.options().datacenter);
-    // Removes what is not there: so that the catalog has an index, and is not taken for none at
-    // all.
-    Apply(DeregisterOf("-", "", ""));
+    Reset();
     published_ = std::make_unique<Published<registry::Snapshot>>(shown_->MakeSnapshot());
   });
   // It waits, as the catalog that the policy protects is published next.
@@ -66,6 +62,7 @@ void VisibleCatalog::Stop() {
     timer_.reset();
     published_.reset();
     shown_.reset();
+    shown_from_ = {};
   });
   loop_->Stop();
 }
@@ -115,6 +112,7 @@ void VisibleCatalog::Look() {
   if (!access_.enabled()) {
     has_token_ = true;
     authorizer_ = acl::Authorizer::Everything();
+    if (shown_from_) Reset();
     return Choose(whole_);
   }
   if (timer_ == nullptr) {
@@ -133,6 +131,7 @@ void VisibleCatalog::Look() {
   std::shared_ptr<const acl::Authorizer> authorizer =
       found.ok() ? *std::move(found) : acl::Authorizer::Nothing();
   const bool changed = authorizer != authorizer_;
+  if (shown_from_ && authorizer->fingerprint() != authorizer_->fingerprint()) Reset();
   authorizer_ = std::move(authorizer);
   if (acl::SeesAll(*authorizer_)) {
     return Choose(
@@ -144,7 +143,7 @@ void VisibleCatalog::Look() {
   // Changes may still be queued for this thread. They are needed before a name is denied.
   const bool begins_to_deny = freshness == Freshness::kFresh && freshness_ != Freshness::kFresh &&
                               freshness_ != Freshness::kStale;
-  if (changed || begins_to_deny) Update(nullptr);
+  if (changed || begins_to_deny) Update();
   freshness_ = freshness;
   if (changed && !has_token_ && !knows_tokens) {
     PHAROS_LOG(kInfo, "agent.dns",
@@ -169,72 +168,80 @@ void VisibleCatalog::Choose(const Source& source) {
 void VisibleCatalog::OnChanges(const registry::Changes& changes) {
   if (changes.acl || authorizer_ == nullptr) Look();
   if (acl::SeesAll(*authorizer_)) return;
-  const std::set<std::string> nodes(changes.node_names.begin(), changes.node_names.end());
-  if (!nodes.empty() || changes.queries || changes.ingress) Update(&nodes);
+  if (!changes.node_names.empty() || changes.queries || changes.ingress) Update();
 }
 
-void VisibleCatalog::Update(const std::set<std::string>* nodes) {
+void VisibleCatalog::Reset() {
+  shown_ = std::make_unique<registry::Catalog>(access_.options().datacenter);
+  // Removes what is not there: so that the catalog has an index, and is not taken for none at all.
+  Apply(DeregisterOf("-", "", ""));
+  shown_from_ = {};
+  queries_.clear();
+  gateways_.clear();
+  queries_index_ = ingress_index_ = 0;
+}
+
+void VisibleCatalog::Update() {
+  using Catalog = Published<registry::Snapshot>;
   // May take a while, which no guard should.
-  std::optional<Published<registry::Snapshot>::Pin> pin;
-  {
-    const Published<registry::Snapshot>::ReadGuard guard(catalog_.published());
-    pin.emplace(guard);
-  }
-  const registry::Snapshot& from = **pin;
-  std::set<std::string> all;
-  if (nodes == nullptr) {
-    for (const auto& [name, shown] : nodes_) all.insert(name);
-    from.ForEachNode([&all](const registry::NodeEntry& entry) {
-      all.insert(registry::LowerCase(entry.node->name));
-    });
-    nodes = &all;
-  }
-  for (const std::string& name : *nodes) UpdateNode(from, name);
-  UpdateQueries(from);
-  UpdateGateways(from);
-  pin.reset();
+  Catalog::Pin from{Catalog::ReadGuard(catalog_.published())};
+  const registry::Snapshot empty;
+  from->ForEachChangedNode(shown_from_ ? *shown_from_ : empty,
+                           [this](const std::string& name, auto* before, auto* after) {
+                             UpdateNode(name, before, after);
+                           });
+  UpdateQueries(*from);
+  UpdateGateways(*from);
+  shown_from_ = std::move(from);
   published_->Publish(shown_->MakeSnapshot());
 }
 
-void VisibleCatalog::UpdateNode(const registry::Snapshot& from, const std::string& lower_name) {
-  const registry::NodeEntry* const entry = from.FindNode(lower_name);
-  const bool seen = entry != nullptr &&
-                    authorizer_->May(acl::Resource::kNode, acl::Level::kRead, entry->node->name);
-  const auto known = nodes_.find(lower_name);
-  if (!seen) {
-    if (known == nodes_.end()) return;
-    Apply(DeregisterOf(lower_name, "", ""));
-    nodes_.erase(known);
+bool VisibleCatalog::Shows(const registry::Service* service) const {
+  return service != nullptr &&
+         authorizer_->May(acl::Resource::kService, acl::Level::kRead, service->name);
+}
+
+bool VisibleCatalog::Shows(const registry::NodeEntry& node,
+                           const registry::HealthCheck* check) const {
+  return check != nullptr &&
+         (check->service_id.empty() || Shows(acl::FindService(&node, check->service_id)));
+}
+
+void VisibleCatalog::UpdateNode(const std::string& lower_name, const registry::NodeEntry* before,
+                                const registry::NodeEntry* after) {
+  const auto shows = [this](const registry::NodeEntry* entry) {
+    return entry != nullptr &&
+           authorizer_->May(acl::Resource::kNode, acl::Level::kRead, entry->node->name);
+  };
+  if (!shows(after)) {
+    if (shows(before)) Apply(DeregisterOf(lower_name, "", ""));
     return;
   }
-  catalog::v1::ImageChunk part;
-  registry::WriteWholeNodePart(from, lower_name, part);
-  catalog::v1::ImageNode& node = *part.mutable_records(0)->mutable_node();
+  const registry::NodeEntry none;
+  const registry::NodeEntry& shown = shows(before) ? *before : none;
   catalog::v1::Command command;
   catalog::v1::Register& change = *command.mutable_register_();
-  *change.mutable_node() = std::move(*node.mutable_node());
-  Shown now;
-  for (catalog::v1::ImageService& service : *node.mutable_services()) {
-    const std::string& name = service.service().name();
-    if (!authorizer_->May(acl::Resource::kService, acl::Level::kRead, name)) continue;
-    now.services.insert(service.service().id());
-    *change.add_services() = std::move(*service.mutable_service());
-  }
-  for (catalog::v1::ImageCheck& check : *node.mutable_checks()) {
-    const std::string& service = check.check().service_id();
-    if (!service.empty() && !now.services.contains(service)) continue;
-    now.checks.insert(check.check().id());
-    *change.add_checks() = std::move(*check.mutable_check());
-  }
-  const Shown before = known == nodes_.end() ? Shown() : known->second;
+  registry::CopyNode(*after->node, *change.mutable_node());
+  std::set<const registry::HealthCheck*> checks;
+  registry::ForEachChanged(shown.services, after->services, [&](auto* was, auto* is) {
+    if (!Shows(is)) {
+      if (Shows(was)) Apply(DeregisterOf(lower_name, was->id.str(), ""));
+      return;
+    }
+    registry::CopyService(*is, *change.add_services());
+    if (Shows(was)) return;
+    for (const registry::HealthCheck* check : after->ChecksOf(is->id)) checks.insert(check);
+  });
+  registry::ForEachChanged(shown.checks, after->checks, [&](auto* was, auto* is) {
+    if (Shows(*after, is)) {
+      checks.insert(is);
+    } else if (Shows(shown, was)) {
+      Apply(DeregisterOf(lower_name, "", was->id));
+    }
+  });
+  for (const registry::HealthCheck* check : checks)
+    registry::CopyCheck(*check, *change.add_checks());
   Apply(command);
-  for (const std::string& id : before.services) {
-    if (!now.services.contains(id)) Apply(DeregisterOf(lower_name, id, ""));
-  }
-  for (const std::string& id : before.checks) {
-    if (!now.checks.contains(id)) Apply(DeregisterOf(lower_name, "", id));
-  }
-  nodes_[lower_name] = std::move(now);
 }
 
 // A query needs no right of its own: what it finds does.

@@ -6,7 +6,6 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -62,18 +61,19 @@ class VisibleCatalog {
   }
 
  private:
-  // What is shown of a node, by ids.
-  struct Shown {
-    std::set<std::string> services, checks;
-  };
-
   dns::QuestionRights MakeRights(bool sees_all) const;
   acl::AccessControl::Result FindToken(const registry::Snapshot& catalog) const;
   void Look();
   void OnChanges(const registry::Changes& changes);
-  // Brings what is shown of the nodes up to date (null: of all), and publishes it.
-  void Update(const std::set<std::string>* nodes);
-  void UpdateNode(const registry::Snapshot& from, const std::string& lower_name);
+  // Begins again with an empty catalog.
+  void Reset();
+  // Applies what has changed since the last call, and publishes it.
+  void Update();
+  // Null: the node does not exist.
+  void UpdateNode(const std::string& lower_name, const registry::NodeEntry* before,
+                  const registry::NodeEntry* after);
+  bool Shows(const registry::Service* service) const;
+  bool Shows(const registry::NodeEntry& node, const registry::HealthCheck* check) const;
   void UpdateQueries(const registry::Snapshot& from);
   void UpdateGateways(const registry::Snapshot& from);
   void Apply(const catalog::v1::Command& command);
@@ -91,10 +91,11 @@ class VisibleCatalog {
   std::shared_ptr<const acl::Authorizer> authorizer_;  // Null: nobody has looked yet.
   bool token_missing_ = false;                         // The catalog has tokens, and not ours.
   std::unique_ptr<registry::Catalog> shown_;
-  std::map<std::string, Shown> nodes_;  // By lower-case name.
-  std::set<std::string> queries_;       // Ids of what is shown
-  uint64_t queries_index_ = 0;          // as the whole catalog had it then.
-  std::set<std::string> gateways_;      // The same of ingress gateways.
+  // What shown_ was last made from; empty: it is empty.
+  Published<registry::Snapshot>::Pin shown_from_;
+  std::set<std::string> queries_;   // Ids of what is shown
+  uint64_t queries_index_ = 0;      // as the whole catalog had it then.
+  std::set<std::string> gateways_;  // The same of ingress gateways.
   uint64_t ingress_index_ = 0;
   uint64_t index_ = 0;
   std::unique_ptr<Published<registry::Snapshot>> published_;

@@ -163,13 +163,12 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
     }
     last_version_ = owner_.clock_.Now();
     changed_.store(false, std::memory_order_relaxed);
-    Published<registry::Snapshot>::Pin pin;
-    {
-      const Published<registry::Snapshot>::ReadGuard guard(owner_.catalog_.published());
-      pin = Published<registry::Snapshot>::Pin(guard);
-    }
+    using Catalog = Published<registry::Snapshot>;
+    const auto pin =
+        std::make_shared<Catalog::Pin>(Catalog::ReadGuard(owner_.catalog_.published()));
+    const std::shared_ptr<const registry::Snapshot> snapshot(pin, &**pin);
     if (history_ != nullptr) {
-      std::shared_ptr<const dns::ZoneVersion> version = history_->Advance(*pin);
+      std::shared_ptr<const dns::ZoneVersion> version = history_->Advance(snapshot);
       if (version != nullptr && !owner_.settings_.HandOut(settings_digest_, newest_ == nullptr)) {
         history_->DistrustLast();
       }
@@ -188,7 +187,7 @@ class ZonePublisher::OnLoop : public dns::UpstreamSocketOwner {
       }
     }
     if (content_ != nullptr) {
-      updater_->Change(content_->Update(*pin));
+      updater_->Change(content_->Update(snapshot));
       Update();
     }
     owner_.Tell(figures_);

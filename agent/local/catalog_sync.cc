@@ -147,10 +147,7 @@ bool CatalogSync::IsResolvable(const std::string& service_id) {
   if (entry == nullptr) return false;
   // An on-demand agent receives the change separately from its outcome.
   const bool has_service =
-      parts_.state.FindService(service_id) == nullptr ||
-      std::ranges::binary_search(entry->services, std::string_view(service_id),
-                                 registry::LessIgnoringCase,
-                                 [](const auto& service) { return service->id.view(); });
+      parts_.state.FindService(service_id) == nullptr || entry->FindService(service_id) != nullptr;
   if (!has_service) return false;
   if (joining_) {
     // A sync in flight may carry the node's check, which a server can still mark as critical.

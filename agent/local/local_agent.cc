@@ -484,10 +484,9 @@ std::optional<registry::HealthCheck> LocalAgent::FindInCatalog(const std::string
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   const registry::NodeEntry* const node = snapshot->FindNode(registry::LowerCase(node_name()));
   if (node == nullptr) return std::nullopt;
-  for (const auto& known : node->checks) {
-    if (known->id == check_id) return *known;
-  }
-  return std::nullopt;
+  const auto* const known = node->FindCheck(check_id);
+  if (known == nullptr || (*known)->id != check_id) return std::nullopt;
+  return **known;
 }
 
 void LocalAgent::AddMaintenance(const std::string& service_id, const std::string& reason) {

@@ -213,7 +213,7 @@ TEST_F(LocalAgentTest, TakesTagsOfTheCatalogWhereTheyMayBeOverridden) {
   ASSERT_TRUE(catalog_.ProposeAndWait(foreign).ok());
   agent_->Reload(config_);
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-  EXPECT_THAT(snapshot->FindNode("alpha")->services.at(0)->tags.get(), ElementsAre("b"));
+  EXPECT_THAT(snapshot->FindNode("alpha")->services[0]->tags.get(), ElementsAre("b"));
 }
 
 TEST_F(LocalAgentTest, AliasesFollowWhatTheyStandFor) {

@@ -48,7 +48,8 @@ std::string DurationText(absl::Duration duration) {
 
 // The records of a list by id in lower case.
 template <typename T>
-absl::flat_hash_map<std::string, const T*> ById(const std::vector<registry::Ref<const T>>& list) {
+absl::flat_hash_map<std::string, const T*> ById(
+    const registry::PersistentList<registry::Ref<const T>>& list) {
   absl::flat_hash_map<std::string, const T*> by_id;
   for (const auto& record : list) by_id.emplace(registry::LowerCase(record->id), record.get());
   return by_id;
@@ -201,12 +202,11 @@ catalog::v1::Register MakeRegistration(const catalog::v1::Register& node, const 
 void KeepWaitingOutputs(const registry::NodeEntry& entry, const LocalState& state,
                         catalog::v1::Register& wanted) {
   if (state.changed_outputs.empty()) return;
-  const auto checks = ById(entry.checks);
   for (catalog::v1::HealthCheck& check : *wanted.mutable_checks()) {
     if (!state.changed_outputs.contains(check.id())) continue;
-    const auto there = checks.find(registry::LowerCase(check.id()));
-    if (there != checks.end() && there->second->status == state.checks.at(check.id()).status) {
-      check.set_output(there->second->output.get());
+    const auto* const there = entry.FindCheck(check.id());
+    if (there != nullptr && (*there)->status == state.checks.at(check.id()).status) {
+      check.set_output((*there)->output.get());
     }
   }
 }

@@ -117,9 +117,8 @@ void RegistrationTokens::LeaveOutRefused(const std::string& node_name,
   // What the catalog has already goes on with the right to the node: so that a token which is gone
   // leaves nothing behind.
   const auto is_there = [&](const std::string& id) {
-    return entry != nullptr &&
-           std::any_of(entry->services.begin(), entry->services.end(),
-                       [&id](const auto& service) { return service->id == id; });
+    const registry::Service* const there = acl::FindService(entry, id);
+    return there != nullptr && there->id == id;
   };
   for (const catalog::v1::Service& service : change.services()) {
     const LocalService* const local = state_.FindService(service.id());
@@ -141,10 +140,8 @@ void RegistrationTokens::LeaveOutRefused(const std::string& node_name,
   const auto may_report = [&](const catalog::v1::HealthCheck& check) {
     const std::string& id = check.service_id();
     if (id.empty()) return owns_node;
-    const auto has_its_id = [&check](const auto& known) { return known->id == check.id(); };
-    if (owns_node && is_there(id) &&
-        std::any_of(entry->checks.begin(), entry->checks.end(), has_its_id))
-      return true;
+    const registry::HealthCheck* const known = acl::FindCheck(entry, check.id());
+    if (owns_node && is_there(id) && known != nullptr && known->id == check.id()) return true;
     // Of a service that never came in, nothing can be said.
     return !refused.contains(id) &&
            (is_there(id) || std::any_of(services.begin(), services.end(),

@@ -56,7 +56,7 @@ void CollectWorker(const dns::WorkerCounters& counters, Families& families) {
   families.Counter("pharos_dns_fast_path_total", "DNS queries answered on the fast path.",
                    counters.fast_path.value());
   families.Gauge("pharos_dns_prepared_query_cache_bytes",
-                 "Size of cached prepared query results in bytes, up to 4 MiB per DNS thread.",
+                 "Size of cached prepared query results and filtered services in bytes.",
                  static_cast<double>(counters.prepared_choice_bytes.value()));
   families.Counter("pharos_dns_stale_total",
                    "DNS queries received while the catalog was stale or too old to serve.",
@@ -429,6 +429,9 @@ void CollectHttp(http::Server& http, Families& families) {
     families.Counter(ended, "", watchers.timed_out, {{"by", "timeout"}});
     families.Counter("pharos_http_encoded_total", "Catalog responses encoded as JSON.",
                      watchers.encoded);
+    families.Gauge("pharos_http_response_cache_bytes",
+                   "Size of cached catalog responses in bytes, up to 16 MiB per HTTP thread.",
+                   static_cast<double>(watchers.cached_bytes));
   });
 }
 
@@ -576,14 +579,8 @@ CatalogCounts CollectCatalog(const cluster::CatalogAccess& catalog, absl::Time n
     changed_unix_s = snapshot->changed_unix_s();
     nodes = snapshot->node_count();
     services = snapshot->service_count();
-    snapshot->ForEachService([&](const registry::ServiceEntry& service) {
-      for (const auto& instance : service.instances) {
-        ++instances[static_cast<size_t>(instance->health)];
-      }
-    });
-    snapshot->ForEachNode([&](const registry::NodeEntry& node) {
-      for (const auto& check : node.checks) ++checks[static_cast<size_t>(check->status)];
-    });
+    instances = snapshot->instance_counts();
+    checks = snapshot->check_counts();
   }
   families.Gauge("pharos_catalog_index", "Index of the catalog being served.",
                  static_cast<double>(index));

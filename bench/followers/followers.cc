@@ -1,18 +1,18 @@
-// As many followers of a server's catalog as one likes, and what becomes of changes meanwhile.
-// usage:
+// Simulates the client agents of a datacenter, each with a connection of its own.
 //
-//   followers SERVER STREAMS CONNECTIONS RATE SECONDS
+//   followers SERVER,... COUNT [CA_FILE CERT_FILE KEY_FILE]
 //
-// SERVER is where the server takes the calls of other agents (ports.server). RATE registrations are
-// made a second, for SECONDS. Says how long each took from its request until all streams had it.
-#include <grpcpp/grpcpp.h>
-#include <grpcpp/support/client_callback.h>
+// A SERVER is IP:PORT of its server port. Each line of input is a command, and gets one line of
+// JSON with the totals so far:
+//
+//   wait SECONDS        until all followers are in step with a server that has a leader
+//   send RATE SECONDS   registers services
+//   write RATE SECONDS  the same, and reports how long each took to reach all followers
+#include <unistd.h>
 
 #include <algorithm>
-#include <array>
-#include <atomic>
 #include <chrono>
-#include <cstdlib>
+#include <deque>
 #include <iostream>
 #include <memory>
 #include <mutex>
@@ -22,195 +22,167 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
-#include "proto/peer.grpc.pb.h"
+#include "absl/strings/str_split.h"
+#include "base/descriptors.h"
+#include "base/monotonic.h"
+#include "bench/followers/follower.h"
+#include "cluster/peer/peer_channel.h"
+#include "cluster/peer/peer_tls.h"
 
+namespace pharos::bench {
 namespace {
 
-namespace v1 = pharos::peer::v1;
-using Clock = std::chrono::steady_clock;
-
-constexpr uint64_t kEntriesMax = 4'000'000;
+constexpr auto kTick = std::chrono::milliseconds(50);
 constexpr int kServices = 100;
+// How long the last changes may take to arrive.
+constexpr uint64_t kDrainMs = 30'000;
 
-// When all followers had each entry of the log, by its index.
-class Arrivals {
- public:
-  explicit Arrivals(uint32_t streams)
-      : streams_(streams), seen_(kEntriesMax), whole_(kEntriesMax) {}
-  void Add(uint64_t index) {
-    if (index >= kEntriesMax) return;
-    if (seen_[index].fetch_add(1, std::memory_order_relaxed) + 1 < streams_) return;
-    whole_[index].store(Clock::now().time_since_epoch().count(), std::memory_order_relaxed);
-  }
-  // Not yet, or never: the epoch.
-  Clock::time_point At(uint64_t index) const {
-    if (index >= kEntriesMax) return {};
-    return Clock::time_point(Clock::duration(whole_[index].load(std::memory_order_relaxed)));
-  }
-
- private:
-  const uint32_t streams_;
-  std::vector<std::atomic<uint32_t>> seen_;
-  std::vector<std::atomic<Clock::rep>> whole_;
-};
-
-struct Totals {
-  std::atomic<uint64_t> messages{0}, images{0}, following{0}, ended{0};
-};
-
-class Follower final : public grpc::ClientReadReactor<v1::FollowResponse> {
- public:
-  Follower(const std::shared_ptr<grpc::Channel>& channel, int number, Arrivals& arrivals,
-           Totals& totals)
-      : stub_(v1::CatalogServer::NewStub(channel)), arrivals_(arrivals), totals_(totals) {
-    request_.set_datacenter("dc1");
-    request_.set_node(absl::StrFormat("follower-%d", number));
-    stub_->async()->Follow(&context_, &request_, this);
-    StartRead(&response_);
-    StartCall();
-  }
-  void OnReadDone(bool ok) override {
-    if (!ok) return;
-    ++totals_.messages;
-    for (const v1::ImagePart& part : response_.image()) {
-      if (!part.last()) continue;
-      ++totals_.images;
-      if (!following_) ++totals_.following;
-      following_ = true;
-    }
-    for (const v1::Change& change : response_.changes()) arrivals_.Add(change.index());
-    StartRead(&response_);
-  }
-  void OnDone(const grpc::Status&) override {
-    ++totals_.ended;
-    delete this;
-  }
-  void Cancel() { context_.TryCancel(); }
-
- private:
-  std::unique_ptr<v1::CatalogServer::Stub> stub_;
-  Arrivals& arrivals_;
-  Totals& totals_;
-  grpc::ClientContext context_;
-  v1::FollowRequest request_;
-  v1::FollowResponse response_;
-  bool following_ = false;
-};
-
-// Registrations that were made: when they were asked for, and where in the log they are.
-struct Made {
-  std::mutex mutex;
-  std::vector<std::pair<Clock::time_point, uint64_t>> all;
-  std::atomic<uint64_t> under_way{0}, failed{0};
-};
-
-void Write(v1::CatalogServer::Stub& stub, int number, Made& made) {
-  struct Call {
-    grpc::ClientContext context;
-    v1::WriteRequest request;
-    v1::WriteResult result;
-    Clock::time_point begin = Clock::now();
-  };
-  auto call = std::make_shared<Call>();
-  auto& change = *call->request.add_commands()->mutable_register_();
-  change.mutable_node()->set_name("load");
-  change.mutable_node()->set_address("10.9.9.9");
-  auto& service = *change.add_services();
-  service.set_name(absl::StrFormat("load-%d", number % kServices));
-  service.set_port(static_cast<uint32_t>(1 + number % 60'000));
-  ++made.under_way;
-  stub.async()->Write(&call->context, &call->request, &call->result,
-                      [call, &made](const grpc::Status& status) {
-                        const bool ok = status.ok() && call->result.outcomes_size() == 1 &&
-                                        call->result.outcomes(0).status().code() == 0;
-                        if (ok) {
-                          const std::lock_guard lock(made.mutex);
-                          made.all.emplace_back(call->begin, call->result.outcomes(0).index());
-                        } else {
-                          ++made.failed;
-                        }
-                        --made.under_way;
-                      });
+template <typename Condition>
+void WaitUntil(uint64_t limit_ms, Condition condition) {
+  const uint64_t end_ms = NowMs() + limit_ms;
+  while (!condition() && NowMs() < end_ms) std::this_thread::sleep_for(kTick);
 }
 
-int Run(const std::string& server, int streams, int connections, int rate, int seconds) {
-  std::vector<std::shared_ptr<grpc::Channel>> channels;
-  for (int i = 0; i < connections; ++i) {
-    grpc::ChannelArguments arguments;
-    arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);  // A connection for each.
-    arguments.SetMaxReceiveMessageSize(-1);
-    channels.push_back(
-        grpc::CreateCustomChannel(server, grpc::InsecureChannelCredentials(), arguments));
-  }
-  Arrivals arrivals(static_cast<uint32_t>(streams));
-  Totals totals;
-  std::vector<Follower*> followers;
-  followers.reserve(static_cast<size_t>(streams));
-  const Clock::time_point opened = Clock::now();
-  for (int i = 0; i < streams; ++i) {
-    followers.push_back(
-        new Follower(channels[static_cast<size_t>(i % connections)], i, arrivals, totals));
-  }
-  while (totals.following < static_cast<uint64_t>(streams) && totals.ended == 0) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(5));
-  }
-  std::cout << absl::StrFormat("%d streams have the catalog after %.2f s\n", streams,
-                               std::chrono::duration<double>(Clock::now() - opened).count())
-            << std::flush;
-  std::string line;
-  std::getline(std::cin, line);  // Whoever measures says when.
-
-  auto stub =
-      v1::CatalogServer::NewStub(grpc::CreateChannel(server, grpc::InsecureChannelCredentials()));
-  Made made;
-  const uint64_t messages_before = totals.messages;
-  const Clock::time_point begin = Clock::now();
-  for (int i = 0; i < rate * seconds; ++i) {
-    std::this_thread::sleep_until(begin + std::chrono::microseconds(int64_t{1'000'000} * i / rate));
-    Write(*stub, i, made);
-  }
-  while (made.under_way > 0) std::this_thread::sleep_for(std::chrono::milliseconds(5));
-  std::this_thread::sleep_for(std::chrono::seconds(1));
-  std::vector<double> delays_ms;
-  size_t missing = 0;
-  for (const auto& [asked, index] : made.all) {
-    const Clock::time_point at = arrivals.At(index);
-    if (at == Clock::time_point()) {
-      ++missing;
-      continue;
+// Sends registrations to one server, and to the next after a failure.
+class Writer {
+ public:
+  explicit Writer(Fleet& fleet) : fleet_(fleet) {
+    for (const std::string& server : fleet.servers) {
+      stubs_.push_back(peer::v1::CatalogServer::NewStub(
+          cluster::MakePeerChannel(server, fleet.credentials, "writes")));
     }
-    delays_ms.push_back(std::chrono::duration<double, std::milli>(at - asked).count());
   }
-  std::sort(delays_ms.begin(), delays_ms.end());
-  const auto share = [&](double part) {
-    if (delays_ms.empty()) return 0.0;
-    return delays_ms[std::min(delays_ms.size() - 1,
-                              static_cast<size_t>(part * static_cast<double>(delays_ms.size())))];
+
+  void Send(int rate, int seconds) {
+    written_.clear();
+    const auto begin = std::chrono::steady_clock::now();
+    for (int i = 0; i < rate * seconds; ++i) {
+      std::this_thread::sleep_until(begin +
+                                    std::chrono::microseconds(int64_t{1'000'000} * i / rate));
+      Write();
+    }
+    while (under_way_ > 0) std::this_thread::sleep_for(kTick);
+  }
+
+  // Of what was last sent, as members of a JSON object.
+  std::string MeasureDelays() {
+    const auto arrived = [this](const Written& each) { return fleet_.complete_ms[each.index] > 0; };
+    WaitUntil(kDrainMs, [&] { return std::ranges::all_of(written_, arrived); });
+    std::vector<uint64_t> delays_ms;
+    for (const Written& each : written_) {
+      if (arrived(each)) delays_ms.push_back(fleet_.complete_ms[each.index] - each.sent_ms);
+    }
+    std::ranges::sort(delays_ms);
+    const auto percentile = [&delays_ms](size_t percent) {
+      return delays_ms.empty() ? 0 : delays_ms[(delays_ms.size() - 1) * percent / 100];
+    };
+    return absl::StrFormat(R"("written": %d, "missing": %d, "p50_ms": %d, "max_ms": %d, )",
+                           written_.size(), written_.size() - delays_ms.size(), percentile(50),
+                           percentile(100));
+  }
+
+ private:
+  struct Written {
+    uint64_t sent_ms, index;
   };
-  std::cout << absl::StrFormat(
-                   "changes: %d, failed %d, not at all %d, p50 %.1f ms, p99 %.1f ms, longest %.1f "
-                   "ms, messages %d, new snapshots %d\n",
-                   made.all.size(), made.failed.load(), missing, share(0.5), share(0.99), share(1),
-                   totals.messages - messages_before,
-                   totals.images - static_cast<uint64_t>(streams))
-            << std::flush;
-  std::getline(std::cin, line);
-  for (Follower* const follower : followers) follower->Cancel();
-  while (totals.ended < static_cast<uint64_t>(streams)) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(5));
+  struct Call {
+    grpc::ClientContext context;
+    peer::v1::WriteRequest request;
+    peer::v1::WriteResult result;
+    uint64_t sent_ms = NowMs();
+  };
+
+  void Write() {
+    const auto call = std::make_shared<Call>();
+    call->context.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(10));
+    catalog::v1::Register& change = *call->request.add_commands()->mutable_register_();
+    change.mutable_node()->set_name("load");
+    change.mutable_node()->set_address("10.9.9.9");
+    catalog::v1::Service& service = *change.add_services();
+    service.set_name(absl::StrFormat("load-%d", ++count_ % kServices));
+    service.set_port(1 + count_ % 60'000);
+    service.add_tags("http");
+    ++under_way_;
+    const size_t server = server_;
+    stubs_[server]->async()->Write(&call->context, &call->request, &call->result,
+                                   [this, call, server](const grpc::Status& status) {
+                                     if (!status.ok()) {
+                                       server_ = (server + 1) % stubs_.size();
+                                     } else if (const auto& outcome = call->result.outcomes(0);
+                                                outcome.status().code() == 0) {
+                                       const std::lock_guard lock(mutex_);
+                                       if (outcome.index() < Fleet::kEntriesMax)
+                                         written_.push_back({call->sent_ms, outcome.index()});
+                                     }
+                                     --under_way_;
+                                   });
   }
-  return 0;
+
+  Fleet& fleet_;
+  std::vector<std::unique_ptr<peer::v1::CatalogServer::Stub>> stubs_;
+  std::atomic<size_t> server_{0}, under_way_{0};
+  uint32_t count_ = 0;
+  std::mutex mutex_;  // For written_ while calls are under way.
+  std::vector<Written> written_;
+};
+
+[[noreturn]] void Run(Fleet& fleet) {
+  std::deque<Follower> followers;
+  for (uint32_t i = 0; i < fleet.size; ++i) {
+    followers.emplace_back(fleet, absl::StrFormat("follower-%d", i));
+  }
+  std::thread([&followers] {
+    while (true) {
+      for (Follower& follower : followers) follower.Tick(NowMs());
+      std::this_thread::sleep_for(kTick);
+    }
+  }).detach();
+  Writer writer(fleet);
+  std::string command;
+  int rate = 0, seconds = 0;
+  while (std::cin >> command) {
+    std::string members;
+    if ((command == "send" || command == "write") && std::cin >> rate >> seconds) {
+      writer.Send(rate, seconds);
+      if (command == "write") members = writer.MeasureDelays();
+    } else if (command == "wait" && std::cin >> seconds) {
+      WaitUntil(static_cast<uint64_t>(seconds) * 1000, [&] { return fleet.in_step == fleet.size; });
+    } else {
+      _exit(2);
+    }
+    std::cout << absl::StrFormat(
+                     R"({%s"in_step": %d, "messages": %d, "images": %d, "streams": %d})", members,
+                     fleet.in_step.load(), fleet.messages.load(), fleet.images.load(),
+                     fleet.streams.load())
+              << '\n'
+              << std::flush;
+  }
+  _exit(0);
 }
 
 }  // namespace
+}  // namespace pharos::bench
 
 int main(int argc, char** argv) {
-  int streams = 0, connections = 0, rate = 0, seconds = 0;
-  if (argc != 6 || !absl::SimpleAtoi(argv[2], &streams) ||
-      !absl::SimpleAtoi(argv[3], &connections) || !absl::SimpleAtoi(argv[4], &rate) ||
-      !absl::SimpleAtoi(argv[5], &seconds)) {
-    std::cerr << "usage: followers SERVER STREAMS CONNECTIONS RATE SECONDS\n";
+  pharos::bench::Fleet fleet;
+  if ((argc != 3 && argc != 6) || !absl::SimpleAtoi(argv[2], &fleet.size)) {
+    std::cerr << "usage: followers SERVER,... COUNT [CA_FILE CERT_FILE KEY_FILE]\n";
     return 2;
   }
-  return Run(argv[1], streams, connections, rate, seconds);
+  fleet.servers = absl::StrSplit(argv[1], ',');
+  pharos::cluster::PeerTls tls;
+  if (argc == 6) {
+    tls.source = std::make_shared<pharos::TlsSource>(
+        "followers",
+        pharos::TlsSettings{.ca_file = argv[3], .cert_file = argv[4], .key_file = argv[5]});
+    tls.verify_outgoing = true;
+  }
+  const auto credentials = pharos::cluster::PeerChannelCredentials(tls);
+  if (!credentials.ok()) {
+    std::cerr << credentials.status() << '\n';
+    return 1;
+  }
+  fleet.credentials = *credentials;
+  pharos::RaiseDescriptorLimit();
+  pharos::bench::Run(fleet);
 }

@@ -1,2 +1,2 @@
-executable('followers', 'followers.cc', cpp_args: '-Wno-overloaded-virtual',
-  dependencies: [proto, base, grpc, threads])
+executable('followers', 'follower.cc', 'followers.cc', cpp_args: '-Wno-overloaded-virtual',
+  dependencies: [cluster, grpc, threads])

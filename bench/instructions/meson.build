@@ -1,1 +1,2 @@
 executable('instructions', 'instructions.cc', dependencies: [dns])
+executable('startup', 'startup.cc', dependencies: [registry])

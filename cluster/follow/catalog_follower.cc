@@ -63,6 +63,7 @@ absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response
     const std::string image = std::exchange(image_, {});
     RETURN_IF_ERROR(state_.Restore(AsOctets(image)));
     ++counters_.images;
+    unsaved_.reset();
     has_catalog_ = true;
     broken_ = diverged_ = false;
     begun_at_ = 0;
@@ -77,16 +78,46 @@ absl::Status CatalogFollower::TakeChange(const peer::v1::Change& change) {
   if (change.index() <= state_.last_index()) return absl::OkStatus();
   RETURN_IF_ERROR(CheckFingerprint(change.previous_fingerprint()));
   counters_.octets += change.entry().size();
-  ASSIGN_OR_RETURN(const log::v1::Entry entry, DecodeEntry(AsOctets(change.entry())));
-  // What a command comes to is who proposed it told, and nothing to us.
-  RETURN_IF_ERROR(state_.Apply(change.index(), entry).status());
+  // Without fingerprints, LoadChanges could not tell which image a change belongs to.
+  if (change.previous_fingerprint() == 0 || state_.fingerprint() == 0) unsaved_.reset();
+  RETURN_IF_ERROR(Apply(change));
+  AddUnsaved(change);
   ++counters_.changes;
   return absl::OkStatus();
+}
+
+absl::Status CatalogFollower::Apply(const peer::v1::Change& change) {
+  ASSIGN_OR_RETURN(const log::v1::Entry entry, DecodeEntry(AsOctets(change.entry())));
+  // What a command comes to is who proposed it told, and nothing to us.
+  return state_.Apply(change.index(), entry).status();
+}
+
+void CatalogFollower::AddUnsaved(const peer::v1::Change& change) {
+  if (!unsaved_) return;
+  if (unsaved_->size() + change.entry().size() > kUnsavedBytesMax) return unsaved_.reset();
+  peer::v1::FollowResponse response;
+  *response.add_changes() = change;
+  *unsaved_ += response.SerializeAsString();
 }
 
 absl::Status CatalogFollower::Load(Octets image) {
   RETURN_IF_ERROR(state_.Restore(image, datacenter_));
   has_catalog_ = true;
+  unsaved_.emplace();
+  return absl::OkStatus();
+}
+
+absl::Status CatalogFollower::LoadChanges(std::string_view changes) {
+  peer::v1::FollowResponse response;
+  if (!response.ParseFromArray(changes.data(), static_cast<int>(changes.size()))) {
+    return absl::DataLossError("the stored changes cannot be read");
+  }
+  for (const peer::v1::Change& change : response.changes()) {
+    if (change.index() <= index() || change.previous_fingerprint() != state_.fingerprint()) {
+      return absl::DataLossError("a stored change does not follow the stored catalog");
+    }
+    RETURN_IF_ERROR(Apply(change));
+  }
   return absl::OkStatus();
 }
 

@@ -4,7 +4,10 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -23,6 +26,9 @@ class CatalogFollower {
  public:
   // No image is larger.
   static constexpr size_t kImageOctetsMax = size_t{4} << 30;
+
+  // Of changes that wait to be saved. Beyond it, the whole catalog is saved instead.
+  static constexpr size_t kUnsavedBytesMax = size_t{16} << 20;
 
   CatalogFollower(std::string datacenter, std::string node);
 
@@ -55,6 +61,11 @@ class CatalogFollower {
 
   // The catalog of an image that was kept.
   absl::Status Load(Octets image);
+  // After Load: what TakeUnsaved returned. Fails at a change that does not directly follow.
+  absl::Status LoadChanges(std::string_view changes);
+  // The changes since Load or the last call, serialized. nullopt if they do not lead from there to
+  // the present catalog.
+  std::optional<std::string> TakeUnsaved() { return std::exchange(unsaved_, std::string()); }
   // As in StateMachine: they last until a server sends a change, or they are discarded.
   absl::Status ApplyLocally(const catalog::v1::Command& command);
   void DiscardLocalChanges() { state_.DiscardLocalChanges(); }
@@ -71,6 +82,8 @@ class CatalogFollower {
   absl::Status TakeParts(const peer::v1::FollowResponse& response);
   absl::Status CheckFingerprint(uint64_t theirs);
   absl::Status TakeChange(const peer::v1::Change& change);
+  absl::Status Apply(const peer::v1::Change& change);
+  void AddUnsaved(const peer::v1::Change& change);
 
   const std::string datacenter_, node_;
   StateMachine state_;
@@ -79,6 +92,7 @@ class CatalogFollower {
   uint64_t begun_at_ = 0;
   bool broken_ = false;  // The whole is needed.
   std::string image_;    // As far as it came.
+  std::optional<std::string> unsaved_;
   peer::v1::Pulse pulse_;
   Counters counters_;
 };

@@ -2,6 +2,7 @@
 
 #include <grpcpp/grpcpp.h>
 
+#include <algorithm>
 #include <mutex>
 #include <utility>
 
@@ -13,8 +14,19 @@
 namespace pharos::cluster {
 namespace {
 
-// Several serialized messages as one, without copying any.
+// Up to this size, copying messages into one slice is cheaper than a slice for each.
+constexpr size_t kCopiedBytesMax = size_t{64} << 10;
+
+// Several serialized messages as one.
 grpc::ByteBuffer Join(const std::vector<SharedOctets>& messages) {
+  size_t bytes = 0;
+  for (const SharedOctets& octets : messages) bytes += octets->size();
+  if (bytes <= kCopiedBytesMax) {
+    const grpc::Slice all(bytes);
+    auto* at = const_cast<uint8_t*>(all.begin());  // Nobody else has the slice yet.
+    for (const SharedOctets& octets : messages) at = std::ranges::copy(AsOctets(*octets), at).out;
+    return grpc::ByteBuffer(&all, 1);
+  }
   std::vector<grpc::Slice> slices;
   slices.reserve(messages.size());
   for (const SharedOctets& octets : messages) {
@@ -199,19 +211,21 @@ class CatalogService : public Methods {
 
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Follow(grpc::CallbackServerContext* context,
                                                      const grpc::ByteBuffer* request) override {
-    if (!context->client_metadata().contains(kReadsLogVersion)) return FollowOlder(*request);
+    if (!context->client_metadata().contains(kReadsLogVersion))
+      return FollowOlder(*context, *request);
     context->AddInitialMetadata(kAclPolicyKey, std::string(acl::PolicyWord(policy_)));
     return StreamCall<peer::v1::FollowRequest, CatalogStream::Follower>::Make(
-        *request, [this](const peer::v1::FollowRequest& asked, std::function<void()> ready) {
-          return stream_.Follow(asked, std::move(ready));
+        *request, [&](const peer::v1::FollowRequest& asked, std::function<void()> ready) {
+          return stream_.Follow(asked, std::move(ready), context->peer());
         });
   }
-  grpc::ServerWriteReactor<grpc::ByteBuffer>* FollowOlder(const grpc::ByteBuffer& request) {
+  grpc::ServerWriteReactor<grpc::ByteBuffer>* FollowOlder(
+      const grpc::CallbackServerContext& context, const grpc::ByteBuffer& request) {
     return StreamCall<peer::v1::FollowRequest, OlderFollower>::Make(
         request,
-        [this](const peer::v1::FollowRequest& asked,
-               std::function<void()> ready) -> absl::StatusOr<std::unique_ptr<OlderFollower>> {
-          ASSIGN_OR_RETURN(auto follower, stream_.Follow(asked, std::move(ready)));
+        [&](const peer::v1::FollowRequest& asked,
+            std::function<void()> ready) -> absl::StatusOr<std::unique_ptr<OlderFollower>> {
+          ASSIGN_OR_RETURN(auto follower, stream_.Follow(asked, std::move(ready), context.peer()));
           return std::make_unique<OlderFollower>(std::move(follower));
         });
   }
@@ -232,21 +246,27 @@ class CatalogService : public Methods {
                                    }));
     return call.get();
   }
-  grpc::ServerUnaryReactor* Write(grpc::CallbackServerContext*,
+  grpc::ServerUnaryReactor* Write(grpc::CallbackServerContext* context,
                                   const peer::v1::WriteRequest* request,
                                   peer::v1::WriteResult* response) override {
     const auto call = AnswerCall<peer::v1::WriteResult>::Make(response);
-    events_.OnClientWrite(
-        *request, [call](peer::v1::WriteResult result) { call->Answer(std::move(result)); });
+    events_.OnClientWrite(*request, [&events = events_, call,
+                                     connection = context->peer()](peer::v1::WriteResult result) {
+      events.OnClientWaits(connection);
+      call->Answer(std::move(result));
+    });
     return call.get();
   }
-  grpc::ServerUnaryReactor* ReadIndex(grpc::CallbackServerContext*,
+  grpc::ServerUnaryReactor* ReadIndex(grpc::CallbackServerContext* context,
                                       const peer::v1::ReadIndexRequest* request,
                                       peer::v1::ReadIndexResult* response) override {
     const auto call = AnswerCall<peer::v1::ReadIndexResult>::Make(response);
-    events_.OnClientRead(request->consistent(), [call](peer::v1::ReadIndexResult result) {
-      call->Answer(std::move(result));
-    });
+    events_.OnClientRead(
+        request->consistent(),
+        [&events = events_, call, connection = context->peer()](peer::v1::ReadIndexResult result) {
+          events.OnClientWaits(connection);
+          call->Answer(std::move(result));
+        });
     return call.get();
   }
 

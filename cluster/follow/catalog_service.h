@@ -34,6 +34,8 @@ class CatalogEvents {
                              std::function<void(peer::v1::WriteResult)> done) = 0;
   virtual void OnClientRead(bool consistent,
                             std::function<void(peer::v1::ReadIndexResult)> done) = 0;
+  // The agent on this connection is about to wait for an index of its catalog stream.
+  virtual void OnClientWaits(const std::string& connection) = 0;
   // What is returned is called when who asked has gone: at most once, on any thread; null: nobody
   // needs to know.
   virtual std::function<void()> OnHttp(

@@ -12,19 +12,25 @@ namespace {
 
 // So many pulses after anybody took it, an image is forgotten: it is as large as the catalog.
 constexpr uint64_t kImageKeptPulses = 15;
+// How often in an interval all followers are looked at, however often the catalog changes.
+constexpr uint64_t kSearchesPerInterval = 16;
 
 }  // namespace
 
 CatalogStream::Follower::~Follower() {
   const std::lock_guard lock(stream_->mutex_);
   stream_->followers_.erase(this);
+  stream_->by_connection_.erase({connection_, this});
   stream_->counters_.followers = stream_->followers_.size();
 }
 
 std::vector<SharedOctets> CatalogStream::Follower::Next() { return stream_->Next(*this); }
 
-CatalogStream::CatalogStream(std::string datacenter, std::function<void(ImageDone)> take_image)
-    : datacenter_(std::move(datacenter)), take_image_(std::move(take_image)) {}
+CatalogStream::CatalogStream(std::string datacenter, std::function<void(ImageDone)> take_image,
+                             std::function<uint64_t()> now_ms)
+    : datacenter_(std::move(datacenter)),
+      take_image_(std::move(take_image)),
+      now_ms_(std::move(now_ms)) {}
 
 void CatalogStream::SetClusterId(const std::string& cluster_id) {
   const std::lock_guard lock(mutex_);
@@ -43,6 +49,16 @@ void CatalogStream::OnRestored(uint64_t index) {
   ring_.Reset(index);
 }
 
+void CatalogStream::OnEarlierEntries(const EarlierEntries& earlier) {
+  const std::lock_guard lock(mutex_);
+  ring_.Reset(earlier.floor);
+  for (const EarlierEntries::Entry& entry : earlier.entries) {
+    ring_.Add(entry.index, AsOctets(entry.for_clients), entry.previous_fingerprint);
+  }
+  counters_.ring_octets = ring_.octets();
+  counters_.ring_changes = ring_.size();
+}
+
 void CatalogStream::SetPulse(const peer::v1::Pulse& pulse) {
   peer::v1::FollowResponse response;
   *response.mutable_pulse() = pulse;
@@ -54,7 +70,7 @@ void CatalogStream::SetPulse(const peer::v1::Pulse& pulse) {
 }
 
 absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
-    const peer::v1::FollowRequest& request, std::function<void()> ready) {
+    const peer::v1::FollowRequest& request, std::function<void()> ready, std::string connection) {
   if (request.datacenter() != datacenter_) {
     ++counters_.refused;
     return absl::FailedPreconditionError(
@@ -66,25 +82,30 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   follower->ready_ = std::move(ready);
   follower->cluster_id_ = request.cluster_id();
   follower->at_least_ = std::max(request.at_least(), request.index());
+  follower->resume_at_ = request.index();
+  follower->connection_ = std::move(connection);
+  if (request.pulses_only()) follower->phase_ = Follower::Phase::kPulses;
   const std::lock_guard lock(mutex_);
-  const bool full = followers_.size() >= kFollowersMax;
-  if (!full) followers_.insert(follower.get());
-  const bool resumes = request.index() > 0 && !cluster_id_.empty() &&
-                       request.cluster_id() == cluster_id_ && ring_.Covers(request.index());
-  if (request.pulses_only()) {
-    follower->phase_ = Follower::Phase::kPulses;
-  } else if (resumes) {
-    follower->phase_ = Follower::Phase::kChanges;
-    follower->index_ = request.index();
+  if (followers_.size() >= kFollowersMax) {
+    ++counters_.refused;
+    return absl::ResourceExhaustedError(
+        absl::StrFormat("follower limit reached (%d)", kFollowersMax));
   }
+  followers_.insert(follower.get());
+  by_connection_.emplace(follower->connection_, follower.get());
   counters_.followers = followers_.size();
-  if (!full) {
-    if (resumes) ++counters_.resumed;
-    return follower;
-  }
-  ++counters_.refused;
-  return absl::ResourceExhaustedError(
-      absl::StrFormat("follower limit reached (%d)", kFollowersMax));
+  return follower;
+}
+
+// Not decided once: a server that is starting takes followers before it has read its log.
+bool CatalogStream::CanResume(const Follower& follower) const {
+  return follower.resume_at_ > 0 && !cluster_id_.empty() && follower.cluster_id_ == cluster_id_ &&
+         ring_.Covers(follower.resume_at_);
+}
+
+uint64_t CatalogStream::IntervalMs() const {
+  const uint64_t interval_ms = followers_.size() * kIntervalUsPerFollower / 1000;
+  return interval_ms < kIntervalMinMs ? 0 : std::min(interval_ms, kIntervalMaxMs);
 }
 
 bool CatalogStream::Helps(uint64_t index, const Follower& follower) const {
@@ -101,7 +122,8 @@ bool CatalogStream::HasNext(const Follower& follower) const {
   if (follower.pulse_ != pulse_number_) return true;
   switch (follower.phase_) {
     case Follower::Phase::kWaitsForImage:
-      return HasImageFor(follower) || (!image_wanted_ && Helps(ring_.last_index(), follower));
+      return CanResume(follower) || HasImageFor(follower) ||
+             (!image_wanted_ && Helps(ring_.last_index(), follower));
     case Follower::Phase::kImage:
       return true;
     case Follower::Phase::kChanges:
@@ -116,6 +138,16 @@ std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
   const std::lock_guard lock(mutex_);
   using Phase = Follower::Phase;
   std::vector<SharedOctets> next;
+  const uint64_t now_ms = now_ms_();
+  if (now_ms < follower.due_ms_) {
+    follower.idle_ = true;
+    return next;
+  }
+  if (follower.phase_ == Phase::kWaitsForImage && CanResume(follower)) {
+    follower.phase_ = Phase::kChanges;
+    follower.index_ = std::exchange(follower.resume_at_, 0);
+    ++counters_.resumed;
+  }
   if (follower.phase_ == Phase::kChanges && !ring_.Covers(follower.index_)) {
     ++counters_.left_behind;
     follower.phase_ = Phase::kWaitsForImage;
@@ -125,6 +157,7 @@ std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
       follower.phase_ = Phase::kImage;
       follower.image_ = image_;
       follower.image_at_ = 0;
+      follower.resume_at_ = 0;
       follower.index_ = image_index_;
       image_pulse_ = pulse_number_;
       ++counters_.images_sent;
@@ -150,22 +183,57 @@ std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
     next.push_back(pulse_);
   }
   follower.idle_ = next.empty();
-  if (!next.empty()) ++counters_.messages;
-  for (const SharedOctets& octets : next) counters_.octets += octets->size();
+  if (next.empty()) return next;
+  ++counters_.messages;
+  size_t bytes = 0;
+  for (const SharedOctets& octets : next) bytes += octets->size();
+  counters_.octets += bytes;
+  // An image or a backlog is sent without a pause.
+  if (follower.phase_ != Phase::kWaitsForImage && !HasNext(follower)) {
+    follower.due_ms_ = now_ms + IntervalMs();
+  }
   return next;
 }
 
-void CatalogStream::Wake() {
-  std::vector<std::function<void()>> ready;
-  {
-    const std::lock_guard lock(mutex_);
-    for (Follower* const follower : followers_) {
-      if (!follower->idle_ || !HasNext(*follower)) continue;
-      follower->idle_ = false;
-      ready.push_back(follower->ready_);
+bool CatalogStream::Hurry(const std::string& connection) {
+  const std::lock_guard lock(mutex_);
+  auto at = by_connection_.lower_bound({connection, nullptr});
+  for (; at != by_connection_.end() && at->first == connection; ++at) {
+    Follower& follower = *at->second;
+    follower.due_ms_ = 0;
+    if (HasNext(follower) && std::exchange(follower.idle_, false))
+      woken_.push_back(follower.ready_);
+  }
+  return !woken_.empty();
+}
+
+std::optional<uint64_t> CatalogStream::FindDue() {
+  const uint64_t now_ms = now_ms_();
+  if (now_ms < next_search_ms_) return next_search_ms_ - now_ms;
+  next_search_ms_ = now_ms + IntervalMs() / kSearchesPerInterval;
+  uint64_t next_due_ms = UINT64_MAX;
+  for (Follower* const follower : followers_) {
+    if (!HasNext(*follower)) continue;
+    if (now_ms < follower->due_ms_) {
+      next_due_ms = std::min(next_due_ms, follower->due_ms_);
+    } else if (std::exchange(follower->idle_, false)) {
+      woken_.push_back(follower->ready_);
     }
   }
+  if (next_due_ms == UINT64_MAX) return std::nullopt;
+  return std::max(next_due_ms, next_search_ms_) - now_ms;
+}
+
+std::optional<uint64_t> CatalogStream::Wake() {
+  std::vector<std::function<void()>> ready;
+  std::optional<uint64_t> again_ms;
+  {
+    const std::lock_guard lock(mutex_);
+    again_ms = FindDue();
+    ready.swap(woken_);
+  }
   for (const auto& each : ready) each();
+  return again_ms;
 }
 
 void CatalogStream::RequestImage() {
@@ -189,6 +257,7 @@ void CatalogStream::TakeImage(absl::StatusOr<Image> image) {
     image_index_ = image->index;
     image_pulse_ = pulse_number_;
     ++counters_.images_made;
+    next_search_ms_ = 0;
   }
   Wake();
 }

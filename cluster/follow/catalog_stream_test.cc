@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <deque>
 #include <optional>
 
 #include "absl/strings/str_format.h"
@@ -48,7 +49,9 @@ std::vector<std::string> ContentsOf(const std::string& image) {
 class Server {
  public:
   explicit Server(std::string cluster_id = "cluster-1")
-      : stream("dc1", [this](CatalogStream::ImageDone done) { image_wanted = std::move(done); }) {
+      : stream(
+            "dc1", [this](CatalogStream::ImageDone done) { image_wanted = std::move(done); },
+            [this] { return now_ms; }) {
     log::v1::Entry first;
     first.set_cluster_id(cluster_id);
     stream.SetClusterId(cluster_id);
@@ -75,7 +78,7 @@ class Server {
     stream.Wake();
   }
 
-  uint64_t index = 1;
+  uint64_t index = 1, now_ms = 0;
   StateMachine state{"dc1"};
   CatalogStream::ImageDone image_wanted;
   CatalogStream stream;
@@ -87,7 +90,8 @@ class Client {
   void Connect(Server& server) {
     connection.reset();
     ready = 0;
-    auto begun = server.stream.Follow(follower.Begin(), [this] { ++ready; });
+    auto begun = server.stream.Follow(
+        follower.Begin(), [this] { ++ready; }, "client");
     ASSERT_TRUE(begun.ok()) << begun.status();
     connection = *std::move(begun);
   }
@@ -347,6 +351,97 @@ TEST(CatalogStream, AtItsBoundFurtherFollowersAreRefused) {
   EXPECT_TRUE(absl::IsResourceExhausted(server.stream.Follow(request, [] {}).status()));
   followers.pop_back();
   EXPECT_TRUE(server.stream.Follow(request, [] {}).ok());
+}
+
+// A client with the catalog, among 3,000 followers: the interval is 300 ms.
+class LargeFleet : public testing::Test {
+ protected:
+  void SetUp() override {
+    client_.Connect(server_);
+    client_.Run();
+    server_.MakeImage();
+    client_.Run();
+    peer::v1::FollowRequest request;
+    request.set_datacenter("dc1");
+    request.set_pulses_only(true);
+    for (int i = 1; i < 3000; ++i) others_.push_back(*server_.stream.Follow(request, [] {}));
+    server_.Apply(RegisterEntry("first", 1));
+    client_.Run();
+    ASSERT_EQ(client_.follower.index(), server_.index) << "the first change does not wait";
+    client_.ready = 0;
+    server_.now_ms = 100;
+    server_.Apply(RegisterEntry("second", 1));
+    server_.Apply(RegisterEntry("third", 1));
+  }
+
+  Server server_;
+  Client client_;
+  std::vector<std::unique_ptr<CatalogStream::Follower>> others_;
+};
+
+TEST_F(LargeFleet, ChangesWithinAnIntervalShareAMessage) {
+  server_.now_ms = 200;
+  EXPECT_EQ(server_.stream.Wake(), 100U);
+  EXPECT_EQ(client_.ready, 0);
+  EXPECT_FALSE(client_.Step());
+  server_.now_ms = 300;
+  EXPECT_EQ(server_.stream.Wake(), std::nullopt);
+  EXPECT_EQ(client_.ready, 1);
+  EXPECT_TRUE(client_.Step());
+  EXPECT_EQ(client_.Image(), ImageOf(server_));
+}
+
+TEST_F(LargeFleet, AnAgentThatWaitsForAnIndexGetsItAtOnce) {
+  EXPECT_FALSE(server_.stream.Hurry("another"));
+  EXPECT_TRUE(server_.stream.Hurry("client"));
+  server_.stream.Wake();
+  EXPECT_EQ(client_.ready, 1);
+  EXPECT_TRUE(client_.Step());
+  EXPECT_EQ(client_.Image(), ImageOf(server_));
+}
+
+TEST(CatalogStream, AFollowerThatIsBehindResumesAtAServerThatHasRestarted) {
+  Server server;
+  Client client;
+  client.Connect(server);
+  client.Run();
+  server.MakeImage();
+  std::deque<std::string> log;
+  std::vector<StoredEntry> stored;
+  for (int port = 1; port <= 5; ++port) {
+    server.Apply(RegisterEntry("web", port));
+    stored.push_back(
+        {server.index, AsOctets(log.emplace_back(EncodeEntry(RegisterEntry("web", port))))});
+    if (port == 2) client.Run();
+  }
+  // The follower comes before the server has read its disk.
+  CatalogStream restarted("dc1",
+                          [](const CatalogStream::ImageDone&) { FAIL() << "made an image"; });
+  client.connection = *restarted.Follow(client.follower.Begin(), [] {});
+  client.Run();
+  restarted.OnRestored(server.index);
+  restarted.OnEarlierEntries(EarlierEntries::From(stored));
+  restarted.SetClusterId("cluster-1");
+  client.Run();
+  EXPECT_EQ(client.Image(), ImageOf(server));
+  EXPECT_EQ(restarted.counters().resumed, 1U);
+  client.connection.reset();
+}
+
+TEST(EarlierEntries, BeginAfterARestoreAndHaveNoSecrets) {
+  log::v1::Entry restore, token;
+  restore.mutable_restore()->set_last(true);
+  token.add_commands()->mutable_acl()->mutable_set_token()->mutable_token()->set_secret("hunter2");
+  const std::string bytes[] = {EncodeEntry(RegisterEntry("a", 1)),
+                               EncodeEntry(RegisterEntry("b", 1)), EncodeEntry(restore),
+                               EncodeEntry(token)};
+  std::vector<StoredEntry> stored;
+  for (const std::string& each : bytes) stored.push_back({10 + stored.size(), AsOctets(each)});
+  const EarlierEntries earlier = EarlierEntries::From(stored);
+  EXPECT_EQ(earlier.floor, 12U);
+  ASSERT_EQ(earlier.entries.size(), 1U);
+  EXPECT_EQ(earlier.entries[0].previous_fingerprint, FingerprintOf(12, restore));
+  EXPECT_EQ(earlier.entries[0].for_clients.find("hunter2"), std::string::npos);
 }
 
 TEST(CatalogFollower, DamageIsRefusedAndTheCatalogStaysAsItWas) {

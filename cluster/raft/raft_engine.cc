@@ -216,6 +216,9 @@ struct RaftEngine::Impl {
       self.sizes.Append((*entries)[i].term, (*entries)[i].buf.len);
       if ((*entries)[i].type == RAFT_CHANGE) change = &(*entries)[i];
     }
+    if (*snapshot != nullptr) {
+      self.TellEarlierEntries({*entries, *count}, *start_index, (*snapshot)->index);
+    }
     Configuration last;
     if (change != nullptr && raft_configuration_decode(&change->buf, last.get()) != 0) {
       return RAFT_MALFORMED;
@@ -226,6 +229,17 @@ struct RaftEngine::Impl {
       *voted_for = 0;
     }
     return 0;
+  }
+
+  void TellEarlierEntries(std::span<const raft_entry> entries, uint64_t first_index,
+                          uint64_t snapshot_index) {
+    std::vector<StoredEntry> earlier;
+    for (size_t i = 0; i < entries.size() && first_index + i <= snapshot_index; ++i) {
+      if (entries[i].type != RAFT_COMMAND) continue;
+      const raft_buffer& data = entries[i].buf;
+      earlier.push_back({first_index + i, {static_cast<const uint8_t*>(data.base), data.len}});
+    }
+    engine.host_.OnEarlierEntries(earlier);
   }
 
   // libraft stores a term once more with every vote, whereby the vote is lost for a moment.

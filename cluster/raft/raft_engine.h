@@ -8,12 +8,14 @@
 #include <functional>
 #include <memory>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/octets.h"
+#include "cluster/raft/earlier_entries.h"
 #include "cluster/raft/raft_buffer.h"
 #include "cluster/raft/raft_disk.h"
 #include "proto/peer.pb.h"
@@ -61,6 +63,8 @@ class RaftEngineHost {
   virtual void Apply(uint64_t index, Octets entry) = 0;
   // The image of all that was applied so far: the work of making it, for another thread.
   virtual std::function<std::vector<std::string>()> TakeImage() = 0;
+  // At the start, before Restore: the log's entries that the snapshot includes, in order.
+  virtual void OnEarlierEntries(std::span<const StoredEntry> /*entries*/) {}
   // The state becomes that of an image. An error stops the server.
   virtual absl::Status Restore(Octets image) = 0;
   // Runs `work` away from this thread, and then `done` on it.

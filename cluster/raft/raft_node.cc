@@ -894,9 +894,17 @@ std::function<std::vector<std::string>()> RaftNode::MakeImage(int64_t time_unix_
   return state_machine_.TakeImage(engine_.term(), time_unix_ms, secrets);
 }
 
+void RaftNode::OnEarlierEntries(std::span<const StoredEntry> entries) {
+  earlier_ = EarlierEntries::From(entries);
+}
+
 absl::Status RaftNode::Restore(Octets image) {
   RETURN_IF_ERROR(state_machine_.Restore(image));
   host_.OnRestored(state_machine_.last_index());
+  const EarlierEntries earlier = std::exchange(earlier_, {});
+  if (!earlier.entries.empty() && earlier.last_fingerprint == state_machine_.fingerprint()) {
+    host_.OnEarlierEntries(earlier);
+  }
   if (!state_machine_.cluster_id().empty()) host_.OnClusterId(state_machine_.cluster_id());
   return absl::OkStatus();
 }

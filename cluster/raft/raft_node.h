@@ -68,6 +68,8 @@ class RaftNodeHost {
   virtual void OnApplied(uint64_t /*index*/, Octets /*entry*/) {}
   // The catalog was replaced as a whole by one in which `index` was applied last.
   virtual void OnRestored(uint64_t /*index*/) {}
+  // After OnRestored at the start: the entries that led to that catalog.
+  virtual void OnEarlierEntries(const EarlierEntries& /*earlier*/) {}
   // This server cannot go on without doing harm.
   [[noreturn]] virtual void OnFatal(const std::string& why) = 0;
 };
@@ -208,6 +210,7 @@ class RaftNode : private RaftEngineHost {
                     std::shared_ptr<const RaftBuffer> data) override;
   void Apply(uint64_t index, Octets entry) override;
   std::function<std::vector<std::string>()> TakeImage() override;
+  void OnEarlierEntries(std::span<const StoredEntry> entries) override;
   absl::Status Restore(Octets image) override;
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override;
   [[noreturn]] void OnFatal(const std::string& why) override;
@@ -261,6 +264,7 @@ class RaftNode : private RaftEngineHost {
   RaftNodeOptions options_;
   RaftNodeHost& host_;
   StateMachine state_machine_;
+  EarlierEntries earlier_;  // From loading the log until the snapshot is restored.
   RaftEngine engine_;
   Counters counters_;
   bool closing_ = false;

@@ -61,18 +61,6 @@ void AddNames(const registry::Changes& changes, registry::Changes& all) {
   AddNames(changes.connect_names, all.connect_names);
 }
 
-// The same in every version, and with and without secrets.
-uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry) {
-  const int64_t time = entry.commands().empty() ? 0 : entry.commands(0).time_unix_ms();
-  uint64_t mixed = 0;
-  for (const uint64_t part :
-       {index, entry.proposer(), entry.batch(), static_cast<uint64_t>(time)}) {
-    mixed = (mixed ^ part) * 0x9e3779b97f4a7c15;
-    mixed ^= mixed >> 32;
-  }
-  return mixed;
-}
-
 // Earlier versions committed commands with strings that are not UTF-8, and then could not parse the
 // entry. Each command gets what a proposal gets today: free text is repaired, and a command with an
 // invalid identifier changes nothing. The result depends on the bytes alone, so all agents agree.
@@ -97,6 +85,17 @@ absl::StatusOr<log::v1::Entry> DecodeWithInvalidText(std::string_view bytes) {
 }
 
 }  // namespace
+
+uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry) {
+  const int64_t time = entry.commands().empty() ? 0 : entry.commands(0).time_unix_ms();
+  uint64_t mixed = 0;
+  for (const uint64_t part :
+       {index, entry.proposer(), entry.batch(), static_cast<uint64_t>(time)}) {
+    mixed = (mixed ^ part) * 0x9e3779b97f4a7c15;
+    mixed ^= mixed >> 32;
+  }
+  return mixed;
+}
 
 bool IsKnown(const catalog::v1::Command& command) {
   if (command.change_case() == catalog::v1::Command::CHANGE_NOT_SET) return false;

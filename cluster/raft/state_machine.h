@@ -32,6 +32,9 @@ std::string EncodeEntry(const log::v1::Entry& entry);
 // `repaired` says whether that was needed.
 absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired = nullptr);
 
+// The same in every version, and with and without secrets.
+uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry);
+
 // False for a kind of command that a newer version has added.
 bool IsKnown(const catalog::v1::Command& command);
 

@@ -35,6 +35,7 @@ struct AnswerScratch {
   std::vector<uint32_t> stamps;
   uint32_t stamp = 0;
   std::vector<std::pair<double, uint32_t>> keys;
+  std::vector<std::pair<uint64_t, uint64_t>> cuts;
   std::vector<uint8_t> ranks;
   std::vector<uint32_t> ranked, positions_of_rank;
   std::vector<uint64_t> sums_of_rank;

@@ -116,6 +116,11 @@ class Answerer {
   Found FindPreparedQuery(const NameQuestion& name);
   // `choice` is null if there is no such query.
   Found FindByChoice(const NameQuestion& name, const PreparedChoice* choice);
+  // For choice.service, which is large. nullopt: no instance matches.
+  std::optional<Candidates> FindInLargeService(const PreparedChoice& choice, std::string_view name,
+                                               uint32_t ttl_s);
+  // The instances of a large service that have the question's tag and that the viewer sees.
+  std::shared_ptr<const ChosenInstances> SeenInLargeService(const registry::ServiceEntry& service);
   // The included instances that the viewer sees; nullopt if there are none.
   std::optional<Candidates> OnlySeen(const Candidates& all);
   // Whether the viewer, if there is one, sees the instance.

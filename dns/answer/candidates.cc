@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "dns/answer/answerer.h"
 #include "registry/acl/sees.h"
 #include "registry/prepared_query.h"
@@ -94,7 +95,7 @@ std::optional<Handled> Answerer::FailOver() {
     if (home != nullptr && home->parts == nullptr && name == home->config.datacenter) {
       const bool believed =
           home->freshness == registry::Freshness::kFresh || IsStale(home->freshness);
-      if (!believed || registry::SelectInstances(home->snapshot, selection).empty()) continue;
+      if (!believed || !registry::SelectsAny(home->snapshot, selection)) continue;
       if (explains())
         Tell("failover", "answered by datacenter \"" + name + "\" (the local datacenter)");
       AnswerContext here = *home;
@@ -109,9 +110,7 @@ std::optional<Handled> Answerer::FailOver() {
       needed_part_ = std::make_unique<NeededPart>(NeededPart{name, part});
       return NeedsPartOr(std::span(order).subspan(i + 1));
     }
-    const std::vector<const Instance*> instances =
-        registry::SelectInstances(*known->snapshot, selection);
-    if (instances.empty()) continue;
+    if (!registry::SelectsAny(*known->snapshot, selection)) continue;
     if (explains()) Tell("failover", "answered by datacenter \"" + name + "\"");
     return AnswerFrom(name, *known, &snapshot_);
   }
@@ -132,15 +131,57 @@ void Answerer::KeepSeen(Found& found) {
     return;
   }
   const Candidates all = *found.candidates;
-  std::vector<const Instance*> seen;
-  for (const uint32_t position : all.records->everyone.positions()) {
-    if (IsSeen(all.instances[position])) seen.push_back(&all.instances[position]);
+  const registry::Selection& everyone = all.records->everyone;
+  const registry::ServiceEntry* const service =
+      question_.form == NameForm::kService   ? snapshot_.FindService(question_.name)
+      : question_.form == NameForm::kConnect ? snapshot_.FindConnect(question_.name)
+                                             : nullptr;
+  std::shared_ptr<const ChosenInstances> chosen;
+  if (service != nullptr && service->is_large()) {
+    if (acl::SeesAll(*context_.viewer)) return;
+    chosen = SeenInLargeService(*service);
+  } else {
+    std::vector<const Instance*> seen;
+    for (size_t i = 0; i < everyone.size(); ++i) {
+      const Instance& instance = everyone.Nth(all.instances, i);
+      if (IsSeen(instance)) seen.push_back(&instance);
+    }
+    if (seen.size() == everyone.size()) return;
+    chosen = std::make_shared<ChosenInstances>(std::move(seen));
   }
-  if (seen.size() == all.records->everyone.size()) return;
   found = {};
-  if (seen.empty()) return;
-  found.candidates = Choose(std::move(seen), all.ttl_s);
+  if (chosen->records.everyone.size() == 0) return;
+  found.candidates = Keep(std::move(chosen), all.ttl_s);
   found.candidates->include = IncludeFor(config_, *found.candidates->records);
+}
+
+std::shared_ptr<const ChosenInstances> Answerer::SeenInLargeService(
+    const registry::ServiceEntry& service) {
+  const bool is_connect = question_.form == NameForm::kConnect;
+  const std::string_view tag = is_connect ? std::string_view() : question_.tag;
+  const auto filter = [&](const Instance& instance) {
+    return (tag.empty() || registry::HasTag(*instance.service, tag)) && IsSeen(instance);
+  };
+  PreparedChoiceCache* const cache = context_.scratch.prepared_choices;
+  if (cache == nullptr) return FilterLargeService(service, filter);
+  const std::string key = absl::StrCat(is_connect ? "connect " : "service ", snapshot_.datacenter(),
+                                       " ", context_.viewer->fingerprint(), service.name.size(),
+                                       " ", service.name, std::string(tag));
+  return cache->subsets().Find(key, service, filter);
+}
+
+std::optional<Candidates> Answerer::FindInLargeService(const PreparedChoice& choice,
+                                                       std::string_view name, uint32_t ttl_s) {
+  static const std::vector<const Instance*>& unlisted = *new std::vector<const Instance*>();
+  PreparedChoiceCache* const cache = context_.scratch.prepared_choices;
+  LargeChoice large = ChooseInLargeService(snapshot_, choice, name, context_.viewer,
+                                           cache == nullptr ? nullptr : &cache->subsets());
+  if (large.records == nullptr) return std::nullopt;
+  if (large.owner != nullptr) chosen_.push_back(std::move(large.owner));
+  return Candidates{.instances = InstanceList(unlisted),
+                    .records = large.records,
+                    .include = large.include,
+                    .ttl_s = ttl_s};
 }
 
 Found Answerer::FindPreparedQuery(const NameQuestion& name) {
@@ -169,7 +210,10 @@ Found Answerer::FindByChoice(const NameQuestion& name, const PreparedChoice* cho
   const std::optional<uint32_t>& own_ttl_s = choice->resolved.query->dns_ttl_s;
   const uint32_t ttl_s = own_ttl_s ? *own_ttl_s : config_.service_ttls.Get(selection.service());
   std::optional<Candidates> candidates;
-  if (choice->chosen == nullptr) {
+  const bool is_large = choice->chosen == nullptr && choice->service->is_large();
+  if (is_large) {
+    candidates = FindInLargeService(*choice, name.name, ttl_s);
+  } else if (choice->chosen == nullptr) {
     candidates =
         Candidates{.instances = InstanceList(choice->service->instances),
                    .records = &choice->service->all,
@@ -178,7 +222,7 @@ Found Answerer::FindByChoice(const NameQuestion& name, const PreparedChoice* cho
   } else if (!choice->chosen->instances.empty()) {
     candidates = Keep(choice->chosen, ttl_s);
   }
-  if (candidates && context_.viewer != nullptr) candidates = OnlySeen(*candidates);
+  if (context_.viewer != nullptr && candidates && !is_large) candidates = OnlySeen(*candidates);
   if (candidates) candidates->nearest = FindNearest(selection.near());
   // RFC 7871 section 7.2.1: another client of the same network might get another order.
   if (candidates && selection.near() == kNearClient && !ClientSubnet().empty()) {

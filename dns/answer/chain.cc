@@ -141,9 +141,11 @@ std::optional<Octets> Answerer::FollowInstances(const Candidates& candidates,
   if (available > 0) {
     const ReplyWriter::Mark before = writer_.mark();
     size_t written = 0;
-    for (const uint32_t position :
-         Pick(candidates, *selection, LimitCount(config_, limits_, available, true).count)) {
-      const Octets address = AddressFor(candidates.instances[position].dns, type);
+    // No more is drawn than could fit, and one that shows that the rest does not.
+    const size_t count = std::min(LimitCount(config_, limits_, available, true).count,
+                                  writer_.Room() / (kPointerOctets + kRecordFixedOctets + 4) + 1);
+    for (const uint32_t position : Pick(candidates, *selection, count)) {
+      const Octets address = AddressFor(candidates.At(*selection, position).dns, type);
       if (!writer_.AddAddress(section, owner, address, ttl_s)) break;
       ++written;
     }
@@ -156,19 +158,21 @@ std::optional<Octets> Answerer::FollowInstances(const Candidates& candidates,
     if (half && config_.standard) writer_.Rewind(before);
     return std::nullopt;
   }
-  const registry::Selection& named = candidates.records->names;
-  for (const uint32_t position : Pick(candidates, named, named.Count(candidates.include))) {
-    const registry::Instance& instance = candidates.instances[position];
-    if (KindFor(instance.dns, type) != registry::AddressKind::kName) continue;
+  std::optional<Octets> next;
+  TakeNamedInstance(context_, candidates, [&](const registry::Instance& instance) {
+    if (KindFor(instance.dns, type) != registry::AddressKind::kName) return false;
     const Octets name = AsOctets(instance.dns.name_wire);
-    if (Name::FromWire(name) != Name::FromWire(owner.suffix)) return name;
+    if (Name::FromWire(name) != Name::FromWire(owner.suffix)) {
+      next = name;
+      return true;
+    }
     // The instance's address is the very name it is found by: its node's address is meant.
     const Octets address = AddressFor(instance.node->dns, type);
-    if (selection == nullptr || address.empty()) continue;
+    if (selection == nullptr || address.empty()) return false;
     writer_.AddAddress(section, owner, address, ttl_s);
-    return std::nullopt;
-  }
-  return std::nullopt;
+    return true;
+  });
+  return next;
 }
 
 // A name that is not ours: what the recursors said of it, or a question for them. What they say of

@@ -83,12 +83,12 @@ std::string Describe(const Instance& instance) {
 std::string FailingChecks(const registry::Snapshot& snapshot, const Instance& instance) {
   const auto* node = snapshot.FindNode(registry::LowerCase(instance.node->name));
   if (node == nullptr) return {};
-  const std::string id = registry::LowerCase(instance.service->id);
   std::vector<std::string> failing;
-  for (const auto& check : node->checks) {
-    const bool counts = check->service_id.empty() || registry::LowerCase(check->service_id) == id;
-    if (!counts || check->status == registry::Health::kPassing) continue;
-    failing.push_back(registry::DescribeFailure(*check));
+  for (const std::string_view service_id : {std::string_view(), instance.service->id.view()}) {
+    for (const registry::HealthCheck* check : node->ChecksOf(service_id)) {
+      if (check->status == registry::Health::kPassing) continue;
+      failing.push_back(registry::DescribeFailure(*check));
+    }
   }
   return absl::StrJoin(failing, "; ");
 }
@@ -97,11 +97,6 @@ std::string_view IncludeText(Include include) {
   if (include == Include::kPassing) return "only passing instances are included (only_passing)";
   return include == Include::kHealthy ? "critical instances are excluded"
                                       : "all instances are included";
-}
-
-bool IsIncluded(const Instance& instance, Include include) {
-  return include == Include::kAll || instance.health == registry::Health::kPassing ||
-         (include == Include::kHealthy && instance.health == registry::Health::kWarning);
 }
 
 }  // namespace
@@ -153,10 +148,10 @@ void Answerer::ExplainQuery(const registry::ResolvedQuery& resolved) const {
 
 void Answerer::ExplainCandidates(const Candidates& candidates) const {
   const auto& everyone = candidates.records->everyone;
-  Tell("instances",
-       absl::StrFormat("%d of %d instances match%s; %d healthy; %s", everyone.size(),
-                       candidates.instances.size(), question_.tag.empty() ? "" : " the tag",
-                       everyone.healthy_count(), IncludeText(candidates.include)));
+  const size_t total = std::max(candidates.instances.size(), everyone.size());
+  Tell("instances", absl::StrFormat("%d of %d instances match%s; %d healthy; %s", everyone.size(),
+                                    total, question_.tag.empty() ? "" : " the tag",
+                                    everyone.healthy_count(), IncludeText(candidates.include)));
   const Include usual = config_.only_passing ? Include::kPassing : Include::kHealthy;
   if (config_.panic_percent > 0 && candidates.include == Include::kAll &&
       everyone.Count(usual) < everyone.size()) {
@@ -165,15 +160,17 @@ void Answerer::ExplainCandidates(const Candidates& candidates) const {
              "fewer than %d percent are healthy (panic_threshold), so all instances are included",
              config_.panic_percent));
   }
-  std::vector<bool> fits(candidates.instances.size(), false);
-  for (const uint32_t position : everyone.positions()) fits[position] = true;
-  const size_t explained = std::min(candidates.instances.size(), kInstancesExplained);
+  // Of a large service, only the matching instances are listed, the least healthy first.
+  const bool is_large = everyone.tree() != nullptr;
+  const size_t listed = is_large ? everyone.size() : total;
+  const size_t explained = std::min(listed, kInstancesExplained);
   for (size_t i = 0; i < explained; ++i) {
-    const Instance& instance = candidates.instances[i];
+    const Instance& instance =
+        is_large ? everyone.Nth(candidates.instances, listed - 1 - i) : candidates.instances[i];
     std::string text = Describe(instance);
-    if (!fits[i]) {
+    if (!is_large && std::ranges::count(everyone.positions(), i) == 0) {
       absl::StrAppendFormat(&text, ": excluded, does not have the tag \"%s\"", question_.tag);
-    } else if (!IsIncluded(instance, candidates.include)) {
+    } else if (!registry::IsIncluded(instance.health, candidates.include)) {
       absl::StrAppend(&text, ": excluded, ", FailingChecks(snapshot_, instance));
     } else if (query_.qtype == RrType::kSrv
                    ? instance.srv_target == registry::SrvTarget::kNone
@@ -184,16 +181,13 @@ void Answerer::ExplainCandidates(const Candidates& candidates) const {
     }
     Tell("instance", std::move(text));
   }
-  if (explained < candidates.instances.size()) {
-    Tell("instance", absl::StrFormat("and %d more", candidates.instances.size() - explained));
-  }
+  if (explained < listed) Tell("instance", absl::StrFormat("and %d more", listed - explained));
   ExplainOrder(candidates);
   Tell("ttl", absl::StrFormat("the answer's TTL is %d s", candidates.ttl_s));
 }
 
 void Answerer::ExplainOrder(const Candidates& candidates) const {
-  std::string text =
-      candidates.records->everyone.WeightSums(Include::kAll).empty() ? "random" : "weighted random";
+  std::string text = candidates.records->everyone.weighted() ? "weighted random" : "random";
   if (candidates.nearest != nullptr) {
     absl::StrAppendFormat(&text, "; instances on node %s first%s", candidates.nearest->name,
                           config_.round_trips == nullptr ? "" : ", then the nearest ones");

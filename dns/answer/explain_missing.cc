@@ -75,9 +75,11 @@ void Answerer::ExplainMissing() const {
     return Tell("instances",
                 "nothing is registered under this name" + Suggest(question_.name, names));
   }
-  const size_t count = registry::InstanceList(entry->instances).size();
+  const size_t count = entry->instances.size();
+  const std::string registered =
+      count == 1 ? "1 instance is registered" : absl::StrCat(count, " instances are registered");
   if (question_.form != NameForm::kService) {
-    return Tell("instances", absl::StrFormat("%d instances are registered, none %s", count,
+    return Tell("instances", absl::StrFormat("%s, none %s", registered,
                                              question_.form == NameForm::kIngress
                                                  ? "behind an ingress gateway"
                                                  : "with a mesh proxy or native mesh support"));
@@ -85,9 +87,8 @@ void Answerer::ExplainMissing() const {
   std::vector<std::string> tags;
   tags.reserve(entry->by_tag.size());
   for (const auto& [tag, records] : entry->by_tag) tags.push_back(tag);
-  Tell("instances",
-       absl::StrFormat("%d instances are registered, none with the tag \"%s\" (known tags: %s)%s",
-                       count, question_.tag, List(tags), Suggest(question_.tag, tags)));
+  Tell("instances", absl::StrFormat("%s, none with the tag \"%s\" (known tags: %s)%s", registered,
+                                    question_.tag, List(tags), Suggest(question_.tag, tags)));
 }
 
 void Answerer::ExplainDatacenter() const {

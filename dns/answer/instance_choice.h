@@ -8,6 +8,7 @@
 #include <span>
 #include <string_view>
 
+#include "absl/functional/function_ref.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/answer_limits.h"
 #include "dns/answer/sample.h"
@@ -56,6 +57,10 @@ struct Candidates {
   uint32_t ttl_s;
   const registry::Node* nearest = nullptr;  // Its instances go first.
 
+  // `selection` is a member of `records`.
+  const registry::Instance& At(const registry::Selection& selection, uint32_t position) const {
+    return selection.At(instances, position);
+  }
   bool AllFail() const { return records->everyone.Count(include) == 0; }
 };
 
@@ -66,9 +71,6 @@ struct Found {
 };
 
 inline Rcode NoErrorIf(bool exists) { return exists ? Rcode::kNoError : Rcode::kNxDomain; }
-
-// Whether some instance has a tag that ends in `.<tag>`: then names below `tag` exist.
-bool HasTagBelow(const registry::ServiceEntry& entry, std::string_view tag);
 
 // The instances of service `name` that have `tag` (empty: all). `entry` is what the snapshot has
 // under that name, or null. Both strings are in lower case.
@@ -82,7 +84,7 @@ inline Found FindInService(const AnswerContext& context, const registry::Service
   }
   const registry::RecordSet* records = tag.empty() ? &entry->all : entry->FindTag(tag);
   if (records == nullptr) {
-    return {.candidates = {}, .otherwise = NoErrorIf(HasTagBelow(*entry, tag))};
+    return {.candidates = {}, .otherwise = NoErrorIf(entry->HasTagBelow(tag))};
   }
   return {.candidates = Candidates{.instances = registry::InstanceList(entry->instances),
                                    .records = records,
@@ -90,22 +92,36 @@ inline Found FindInService(const AnswerContext& context, const registry::Service
                                    .ttl_s = context.config.service_ttls.Get(name)}};
 }
 
-// PickInstances where near instances go first.
+// The uncommon cases of PickInstances: near instances first, weights, and large services.
 std::span<const uint32_t> PickNearInstances(const AnswerContext& context,
                                             const Candidates& candidates, const Population& all,
                                             size_t count);
+std::span<const uint32_t> PickFromTree(const AnswerContext& context, const Candidates& candidates,
+                                       const registry::Selection& selection, size_t count);
 
 // `count` positions of the selection (a member of candidates.records), in the order of the answer.
 // The result is in the context's scratch memory until the next call.
-inline std::span<const uint32_t> PickInstances(const AnswerContext& context,
-                                               const Candidates& candidates,
-                                               const registry::Selection& selection, size_t count) {
-  const Population all{selection.Get(candidates.include), selection.WeightSums(candidates.include)};
-  if (candidates.nearest == nullptr && context.config.locality == LocalityPreference::kOff) {
-    return Sample(all, count, context.random, context.scratch);
+[[gnu::always_inline]] inline std::span<const uint32_t> PickInstances(
+    const AnswerContext& context, const Candidates& candidates,
+    const registry::Selection& selection, size_t count) {
+  if (selection.size() == 0) return {};
+  const bool at_random =
+      candidates.nearest == nullptr && context.config.locality == LocalityPreference::kOff;
+  if (selection.is_plain()) {
+    const std::span<const uint32_t> positions = selection.Get(candidates.include);
+    if (at_random) return Shuffle(positions, count, context.random, context.scratch.few.data());
+    return PickNearInstances(context, candidates, {positions}, count);
   }
-  return PickNearInstances(context, candidates, all, count);
+  if (selection.tree() != nullptr) return PickFromTree(context, candidates, selection, count);
+  const Population all{selection.Get(candidates.include), selection.WeightSums(candidates.include)};
+  return at_random ? SampleManyOrWeighted(all, count, context.random, context.scratch)
+                   : PickNearInstances(context, candidates, all, count);
 }
+
+// Offers the instances that have a host name to `take`, in the order of an answer, until it returns
+// true. Returns whether it did.
+bool TakeNamedInstance(const AnswerContext& context, const Candidates& candidates,
+                       absl::FunctionRef<bool(const registry::Instance&)> take);
 
 // Why a service whose instances all fail gets NXDOMAIN (RFC 8914). The error borrows its text from
 // `text`. nullopt: there are no instances, or the service's name is longer than a label.

@@ -1,8 +1,9 @@
 #include "dns/answer/prepared_choice.h"
 
-#include <numeric>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "registry/acl/sees.h"
 #include "registry/records.h"
 
 namespace pharos::dns {
@@ -30,29 +31,52 @@ std::optional<PreparedChoice> FindQueryAndService(const registry::Snapshot& quer
 
 void FilterInstances(const registry::Snapshot& catalog, PreparedChoice& choice) {
   const auto& selection = choice.resolved.definition().service();
-  if (choice.service == nullptr || registry::TakesEveryInstance(selection)) return;
+  if (choice.service == nullptr || choice.service->is_large() ||
+      registry::TakesEveryInstance(selection))
+    return;
   choice.chosen = std::make_shared<ChosenInstances>(registry::SelectInstances(catalog, selection));
 }
 
 // An estimate of the memory that a choice owns.
 size_t OwnedBytes(const PreparedChoice& choice) {
-  // A pointer, and a position and a sum of weights in each of up to six selections.
-  constexpr size_t kInstanceBytes = sizeof(void*) + 6 * (sizeof(uint32_t) + sizeof(uint64_t));
-  size_t bytes = choice.resolved.rendered ? choice.resolved.rendered->SpaceUsedLong() : 0;
-  if (choice.chosen != nullptr) {
-    bytes += sizeof(ChosenInstances) + choice.chosen->instances.size() * kInstanceBytes;
-  }
-  return bytes;
+  return (choice.resolved.rendered ? choice.resolved.rendered->SpaceUsedLong() : 0) +
+         (choice.chosen != nullptr ? choice.chosen->bytes() : 0);
+}
+
+bool FiltersByOneTag(const catalog::v1::PreparedQuery::Selection& selection) {
+  return selection.tags_size() == 1 && !selection.tags(0).starts_with('!') &&
+         selection.node_meta().empty() && selection.service_meta().empty() &&
+         selection.ignore_check_ids().empty();
 }
 
 }  // namespace
 
-ChosenInstances::ChosenInstances(std::vector<const registry::Instance*> chosen)
-    : instances(std::move(chosen)) {
-  std::vector<uint32_t> everyone(instances.size());
-  std::iota(everyone.begin(), everyone.end(), 0);
-  registry::SelectionPool pool;
-  records = registry::MakeRecordSet(registry::InstanceList(instances), everyone, pool);
+LargeChoice ChooseInLargeService(const registry::Snapshot& catalog, const PreparedChoice& choice,
+                                 std::string_view name, const acl::Authorizer* viewer,
+                                 SubsetCache* cache) {
+  const registry::ServiceEntry& service = *choice.service;
+  const auto& selection = choice.resolved.definition().service();
+  if (viewer != nullptr && acl::SeesAll(*viewer)) viewer = nullptr;
+  const registry::Include include =
+      selection.only_passing() ? registry::Include::kPassing : registry::Include::kHealthy;
+  if (viewer == nullptr && registry::TakesEveryInstance(selection)) return {&service.all, include};
+  if (viewer == nullptr && FiltersByOneTag(selection)) {
+    return {service.FindTag(registry::LowerCase(selection.tags(0))), include};
+  }
+  const auto filter = [&](const registry::Instance& instance) {
+    return registry::IsSelected(catalog, instance, selection) &&
+           (viewer == nullptr || acl::Sees(*viewer, instance));
+  };
+  // Only a template depends on the name.
+  const std::string key =
+      absl::StrCat("query ", choice.resolved.query->identity.value(), " ", catalog.datacenter(),
+                   " ", viewer == nullptr ? "" : viewer->fingerprint(), " ",
+                   choice.resolved.rendered ? std::string(name) : "");
+  std::shared_ptr<const ChosenInstances> chosen =
+      cache == nullptr ? FilterLargeService(service, filter) : cache->Find(key, service, filter);
+  const registry::RecordSet* const records = &chosen->records;
+  if (records->everyone.size() == 0) return {};
+  return {records, registry::Include::kAll, std::move(chosen)};
 }
 
 absl::StatusOr<registry::ResolvedQuery> ResolveQueryName(const registry::Snapshot& queries,
@@ -85,7 +109,7 @@ const PreparedChoice* PreparedChoiceCache::Find(const registry::Snapshot& snapsh
 std::optional<PreparedChoiceCache::Entry> PreparedChoiceCache::Take(absl::string_view name) {
   auto node = entries_.extract(name);
   if (node.empty()) return std::nullopt;
-  bytes_.Set(bytes_.value() - node.mapped().bytes);
+  SetSize(size_ - node.mapped().bytes);
   return std::move(node.mapped());
 }
 
@@ -99,10 +123,8 @@ const PreparedChoice* PreparedChoiceCache::Refresh(const registry::Snapshot& sna
   Entry entry{.choice = *std::move(choice), .snapshot_identity = snapshot.identity()};
   entry.query_identity = entry.choice.resolved.query->identity.value();
   entry.service_identity = entry.choice.service->identity.value();
-  // With ignored checks, the result depends on single checks, which the service does not hold.
   const bool unchanged = old && old->query_identity == entry.query_identity &&
-                         old->service_identity == entry.service_identity &&
-                         entry.choice.resolved.definition().service().ignore_check_ids().empty();
+                         old->service_identity == entry.service_identity;
   if (unchanged) {
     entry.choice.chosen = old->choice.chosen;
     entry.bytes = old->bytes;
@@ -112,11 +134,11 @@ const PreparedChoice* PreparedChoiceCache::Refresh(const registry::Snapshot& sna
     entry.bytes =
         2 * sizeof(decltype(entries_)::value_type) + name.size() + OwnedBytes(entry.choice);
   }
-  if (bytes_.value() + entry.bytes > bytes_max_) {
+  if (size_ + entry.bytes > bytes_max_) {
     entries_.clear();
-    bytes_.Set(0);
+    SetSize(0);
   }
-  bytes_.Add(entry.bytes);
+  SetSize(size_ + entry.bytes);
   return &entries_.emplace(name, std::move(entry)).first->second.choice;
 }
 

@@ -8,23 +8,18 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
+#include <utility>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "base/counter.h"
+#include "dns/answer/chosen_instances.h"
+#include "dns/answer/near_order.h"
+#include "registry/acl/authorizer.h"
 #include "registry/prepared_query.h"
 #include "registry/snapshot.h"
 
 namespace pharos::dns {
-
-// Some instances of a snapshot, with the records that the snapshot has only for whole services.
-struct ChosenInstances {
-  explicit ChosenInstances(std::vector<const registry::Instance*> chosen);
-
-  std::vector<const registry::Instance*> instances;
-  registry::RecordSet records;
-};
 
 // A query of exactly that name has priority over the form of RFC 2782, and that over templates,
 // which might match any name.
@@ -35,7 +30,8 @@ absl::StatusOr<registry::ResolvedQuery> ResolveQueryName(const registry::Snapsho
 struct PreparedChoice {
   registry::ResolvedQuery resolved;
   const registry::ServiceEntry* service = nullptr;  // Null: it has no instances.
-  // Null if the query filters by health alone, so that the service's own records serve.
+  // Null if the query filters by health alone, so that the service's own records serve, and if the
+  // service is large (see ChooseInLargeService).
   std::shared_ptr<const ChosenInstances> chosen;
 };
 
@@ -43,6 +39,17 @@ struct PreparedChoice {
 std::optional<PreparedChoice> ChooseByQuery(const registry::Snapshot& queries,
                                             const registry::Snapshot& catalog,
                                             std::string_view name);
+
+struct LargeChoice {
+  const registry::RecordSet* records = nullptr;  // Null: no instance matches.
+  registry::Include include = registry::Include::kAll;
+  std::shared_ptr<const ChosenInstances> owner = nullptr;  // Of `records`, unless the service is.
+};
+// The instances of choice.service, which is large, that match the query called `name` and that
+// `viewer` may read. `viewer` and `cache` may be null.
+LargeChoice ChooseInLargeService(const registry::Snapshot& catalog, const PreparedChoice& choice,
+                                 std::string_view name, const acl::Authorizer* viewer,
+                                 SubsetCache* cache);
 
 // For one thread, and for published snapshots only. A choice is made again when its query or its
 // service has changed.
@@ -53,10 +60,14 @@ class PreparedChoiceCache {
   // `bytes` is borrowed and shows the size. The cache is emptied when a new choice would take it
   // beyond `bytes_max`; that choice is always kept.
   explicit PreparedChoiceCache(Counter& bytes, size_t bytes_max = kBytesMax)
-      : bytes_(bytes), bytes_max_(bytes_max) {}
+      : bytes_(bytes), bytes_max_(bytes_max), subsets_(bytes), near_orders_(bytes) {}
 
   // As ChooseByQuery(snapshot, snapshot, name). Valid until the next call; null: no such query.
   const PreparedChoice* Find(const registry::Snapshot& snapshot, std::string_view name);
+
+  // For large services. Each has a limit of its own.
+  SubsetCache& subsets() { return subsets_; }
+  NearOrderCache& near_orders() { return near_orders_; }
 
  private:
   // `choice` may point to freed memory unless the identities match.
@@ -66,12 +77,16 @@ class PreparedChoiceCache {
     size_t bytes = 0;
   };
 
+  void SetSize(size_t size) { bytes_.Set(bytes_.value() - std::exchange(size_, size) + size); }
   // Removes the entry from the cache, if there is one.
   std::optional<Entry> Take(absl::string_view name);
   const PreparedChoice* Refresh(const registry::Snapshot& snapshot, absl::string_view name);
 
   Counter& bytes_;
   const size_t bytes_max_;
+  size_t size_ = 0;  // Of entries_.
+  SubsetCache subsets_;
+  NearOrderCache near_orders_;
   absl::flat_hash_map<std::string, Entry> entries_;
   // Of a service that does not exist. Not cached, as a template matches any number of such names.
   std::optional<PreparedChoice> without_service_;

@@ -80,11 +80,11 @@ bool ReadNameAndTag(std::string_view labels, ServiceLookup& lookup) {
   return writer.Finish(rcode, AuthoritativeFlags(context.config, !whole));
 }
 
-// `address_at(position)` returns an array of `kOctets`. Returns 0 if not even one record fits.
-template <size_t kOctets, typename AddressAt>
-size_t WriteAddresses(const Query& query, const AnswerContext& context,
-                      const Candidates& candidates, const registry::Selection& selection,
-                      size_t available, const ExtendedError* why, MutableOctets reply,
+// `pick(count)` returns positions, and `address_at(position)` an array of `kOctets`. Returns 0 if
+// not even one record fits.
+template <size_t kOctets, typename Pick, typename AddressAt>
+size_t WriteAddresses(const Query& query, const AnswerContext& context, size_t available,
+                      uint32_t ttl_s, const ExtendedError* why, MutableOctets reply, Pick pick,
                       AddressAt address_at) {
   constexpr size_t kHeadOctets = kPointerOctets + kRecordFixedOctets;
   constexpr size_t kRecordOctets = kHeadOctets + kOctets;
@@ -96,7 +96,7 @@ size_t WriteAddresses(const Query& query, const AnswerContext& context,
   if (taken + kRecordOctets > limits.octets_max) return 0;
   const CountLimit limit = LimitCount(config, limits, available, true);
   const size_t drawn = std::min(limit.count, (limits.octets_max - taken) / kRecordOctets);
-  const std::span<const uint32_t> positions = PickInstances(context, candidates, selection, drawn);
+  const std::span<const uint32_t> positions = pick(drawn);
   size_t count = drawn;
   if (limit.by_udp_limit) {
     const size_t uncompressed = query.qname.size() + kRecordFixedOctets + kOctets;
@@ -109,7 +109,7 @@ size_t WriteAddresses(const Query& query, const AnswerContext& context,
               {static_cast<uint16_t>(count), 0, 0}, reply.data());
   std::array<uint8_t, kHeadOctets> head;
   ReplyWriter::PutFixed(Put16(head.data(), 0xc000 | kHeaderOctets),
-                        kOctets == 4 ? RrType::kA : RrType::kAaaa, candidates.ttl_s, kOctets);
+                        kOctets == 4 ? RrType::kA : RrType::kAaaa, ttl_s, kOctets);
   uint8_t* at = PutBytes(&reply[kHeaderOctets], query.question);
   for (const uint32_t position : positions.first(count)) {
     const std::array<uint8_t, kOctets> address = address_at(position);
@@ -119,6 +119,37 @@ size_t WriteAddresses(const Query& query, const AnswerContext& context,
   }
   at = opt.Write(Rcode::kNoError, at, reply.data() + limits.octets_max);
   return static_cast<size_t>(at - reply.data());
+}
+
+size_t WriteFew(const Query& query, const ServiceLookup& lookup, const AnswerContext& context,
+                const ExtendedError* why, MutableOctets reply) {
+  if (query.qtype == RrType::kAaaa) {
+    return WriteNegative(query, *lookup.zone, context, Rcode::kNoError, why, reply);
+  }
+  const registry::FewAddresses few = *lookup.few;
+  std::array<uint32_t, 3> order = {0, 1, 2};
+  const auto pick = [&](size_t count) {
+    ShuffleInPlace(std::span(order).first(few.count), count, context.random);
+    return std::span<const uint32_t>(order).first(count);
+  };
+  return WriteAddresses<4>(query, context, few.count, context.config.service_ttls.Get(lookup.name),
+                           why, reply, pick, [&few](uint32_t i) { return few.v4[i]; });
+}
+
+[[gnu::noinline]] size_t WriteFromTree(const Query& query, const AnswerContext& context,
+                                       const Candidates& candidates, size_t available,
+                                       const ExtendedError* why, MutableOctets reply) {
+  const registry::Selection& v4 = candidates.records->a;
+  const auto& entries = v4.tree()->entries;
+  const auto write = [&](auto address_at) {
+    return WriteAddresses<4>(
+        query, context, available, candidates.ttl_s, why, reply,
+        [&](size_t count) { return PickFromTree(context, candidates, v4, count); }, address_at);
+  };
+  if (const auto* const array = entries.data()) {
+    return write([array](uint32_t position) { return array[position].v4; });
+  }
+  return write([&entries](uint32_t position) { return entries[position].v4; });
 }
 
 // No target is a host name.
@@ -153,8 +184,9 @@ size_t WriteSrv(const Query& query, const ServiceLookup& lookup, const AnswerCon
   const size_t v6 = query.qtype == RrType::kAaaa ? records.aaaa.Count(candidates.include) : 0;
   if (v6 > 0) {
     return WriteAddresses<16>(
-        query, context, candidates, records.aaaa, v6, why, reply,
-        [&](uint32_t position) { return candidates.instances[position].dns.v6; });
+        query, context, v6, candidates.ttl_s, why, reply,
+        [&](size_t count) { return PickInstances(context, candidates, records.aaaa, count); },
+        [&](uint32_t position) { return candidates.At(records.aaaa, position).dns.v6; });
   }
   if (records.names.Count(candidates.include) > 0) return 0;
   if (query.qtype == RrType::kSrv) return WriteSrv(query, lookup, context, candidates, why, reply);
@@ -221,6 +253,7 @@ bool ReadyAnswers::Match(const Name& lower, ServiceLookup& lookup) const {
   if (lookup.name.empty()) {
     return WriteNegative(query, *lookup.zone, context, Rcode::kNoError, why, reply);
   }
+  if (lookup.few != nullptr) return WriteFew(query, lookup, context, why, reply);
   const Found found = FindInService(context, lookup.entry, lookup.name, lookup.tag);
   if (!found.candidates) {
     return WriteNegative(query, *lookup.zone, context, found.otherwise, why, reply);
@@ -230,8 +263,11 @@ bool ReadyAnswers::Match(const Name& lower, ServiceLookup& lookup) const {
   const size_t available = type == RrType::kA ? v4.Count(candidates.include) : 0;
   if (available == 0) return WriteOther(query, lookup, context, candidates, why, reply);
   const registry::ReadyRecords* const ready = lookup.entry->ready.get();
-  return WriteAddresses<4>(query, context, candidates, v4, available, why, reply,
-                           [ready](uint32_t position) { return ready->v4(position); });
+  if (ready == nullptr) return WriteFromTree(query, context, candidates, available, why, reply);
+  return WriteAddresses<4>(
+      query, context, available, candidates.ttl_s, why, reply,
+      [&](size_t count) { return PickInstances(context, candidates, v4, count); },
+      [ready](uint32_t position) { return ready->v4(position); });
 }
 
 }  // namespace pharos::dns

@@ -25,9 +25,17 @@ struct ServiceLookup {
   void Start(const registry::Snapshot& snapshot) { cursor = snapshot.StartService(name); }
   void PrefetchShard() { registry::Snapshot::PrefetchServiceShard(cursor); }
   void PrefetchSlot() { registry::Snapshot::PrefetchServiceSlot(cursor); }
-  void Find() {
-    entry = registry::Snapshot::FindService(name, cursor);
-    if (entry == nullptr) return;
+  // `may_use_few`: the query is for A or AAAA records, in random order.
+  void Find(bool may_use_few) {
+    const registry::ServiceSlot* const slot = registry::Snapshot::FindSlot(name, cursor);
+    few = nullptr;
+    entry = nullptr;
+    if (slot == nullptr) return;
+    if (may_use_few && slot->few.count > 0 && tag.empty()) {
+      few = &slot->few;
+      return;
+    }
+    entry = slot->entry.get();
     PrefetchLine(entry);
     PrefetchLine(&entry->ready);
   }
@@ -43,6 +51,8 @@ struct ServiceLookup {
   // no records but have names below them. An empty tag matches all instances.
   std::string_view name, tag;
   registry::Snapshot::ServiceCursor cursor;
+  // At most one of these is set.
+  const registry::FewAddresses* few = nullptr;
   const registry::ServiceEntry* entry = nullptr;
 };
 

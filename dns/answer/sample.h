@@ -5,9 +5,11 @@
 #include <span>
 #include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "base/random.h"
 #include "dns/answer/answer_scratch.h"
 #include "dns/wire/unchecked_write.h"
+#include "registry/selection.h"
 
 namespace pharos::dns {
 
@@ -20,14 +22,18 @@ struct Population {
 };
 
 // The steps of Sample. Shuffle needs room for all of `from` at `order`.
-inline std::span<const uint32_t> Shuffle(std::span<const uint32_t> from, size_t count,
-                                         Random& random, uint32_t* order) {
+inline void ShuffleInPlace(std::span<uint32_t> order, size_t count, Random& random) {
+  Random::Draws drawn(random);
+  for (size_t i = 0; i < count && i + 1 < order.size(); ++i) {
+    std::swap(order[i], order[i + drawn.Below(static_cast<uint32_t>(order.size() - i))]);
+  }
+}
+[[gnu::always_inline]] inline std::span<const uint32_t> Shuffle(std::span<const uint32_t> from,
+                                                                size_t count, Random& random,
+                                                                uint32_t* order) {
   PutBytes(reinterpret_cast<uint8_t*>(order),
            {reinterpret_cast<const uint8_t*>(from.data()), from.size_bytes()});
-  Random::Draws drawn(random);
-  for (size_t i = 0; i < count && i + 1 < from.size(); ++i) {
-    std::swap(order[i], order[i + drawn.Below(static_cast<uint32_t>(from.size() - i))]);
-  }
+  ShuffleInPlace({order, from.size()}, count, random);
   return {order, count};
 }
 std::span<const uint32_t> SampleManyOrWeighted(const Population& from, size_t count, Random& random,
@@ -44,6 +50,35 @@ inline std::span<const uint32_t> Sample(const Population& from, size_t count, Ra
   }
   return Shuffle(from.positions, count, random, scratch.few.data());
 }
+
+// Some ranges of the positions of a selection in the tree form.
+class TreePopulation {
+ public:
+  explicit TreePopulation(const registry::Selection& selection)
+      : entries_(selection.tree()->entries), weighted_(selection.weighted()) {}
+  void Add(size_t first, size_t end);
+
+  // The elements of all ranges are numbered from 0.
+  size_t size() const { return size_; }
+  bool weighted() const { return weighted_; }
+  uint64_t WeightBefore(size_t i) const;
+  size_t FindWeight(uint64_t weight) const;
+  // Replaces numbers of elements with their positions.
+  void ToPositions(std::span<uint32_t> numbers) const;
+
+ private:
+  struct Range {
+    size_t first, size;
+    uint64_t weight_before, weight;  // In the whole selection, and of this range.
+  };
+  const registry::PersistentList<registry::SelectionTree::Entry>& entries_;
+  bool weighted_;
+  size_t size_ = 0;
+  absl::InlinedVector<Range, 6> ranges_;
+};
+// As Sample.
+std::span<const uint32_t> SampleTree(const TreePopulation& from, size_t count, Random& random,
+                                     AnswerScratch& scratch);
 
 // The same with the elements of the lowest rank first, and those of each rank sampled among
 // themselves. `ranks` (below kRanksMax) are those of `from`. O(n).

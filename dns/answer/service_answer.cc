@@ -78,7 +78,7 @@ Handled Answerer::AnswerServiceAddresses(const Candidates& candidates) {
   const registry::InstanceList instances = candidates.instances;
   const RrType type = query_.qtype;
   for (const uint32_t position : Pick(candidates, *selection, drawn)) {
-    const Octets address = AddressFor(instances[position].dns, type);
+    const Octets address = AddressFor(selection->At(instances, position).dns, type);
     const size_t uncompressed = owner.suffix.size() + kRecordFixedOctets + address.size();
     if (limit.by_udp_limit && written > 0 && uncompressed > uncompressed_room) break;
     if (!writer_.AddAddress(Section::kAnswer, owner, address, candidates.ttl_s)) break;
@@ -92,23 +92,23 @@ Handled Answerer::AnswerServiceAddresses(const Candidates& candidates) {
 
 // No instance has an address of the type: the host name of one of them, whatever the type.
 Handled Answerer::AnswerServiceName(const Candidates& candidates) {
-  const registry::Selection& named = candidates.records->names;
   const uint32_t ttl_s = candidates.ttl_s;
-  for (const uint32_t position : Pick(candidates, named, named.Count(candidates.include))) {
-    const registry::Instance& instance = candidates.instances[position];
-    const registry::DnsAddresses& addresses = instance.dns;
-    if (KindFor(addresses, query_.qtype) != registry::AddressKind::kName) continue;
-    if (!IsAsked(AsOctets(addresses.name_wire))) {
-      AddChain(AsOctets(addresses.name_wire), ttl_s, ttl_s);
-      return Positive();
-    }
-    // The instance's address is the very name asked: its node's address is meant.
-    const Octets address = AddressFor(instance.node->dns, query_.qtype);
-    if (SelectionFor(*candidates.records, query_.qtype) == nullptr || address.empty()) continue;
-    writer_.AddAddress(Section::kAnswer, writer_.QnameOwner(), address, ttl_s);
-    return Positive();
-  }
-  return Negative(Rcode::kNoError);
+  const bool added =
+      TakeNamedInstance(context_, candidates, [&](const registry::Instance& instance) {
+        const registry::DnsAddresses& addresses = instance.dns;
+        if (KindFor(addresses, query_.qtype) != registry::AddressKind::kName) return false;
+        if (!IsAsked(AsOctets(addresses.name_wire))) {
+          AddChain(AsOctets(addresses.name_wire), ttl_s, ttl_s);
+          return true;
+        }
+        // The instance's address is the very name asked: its node's address is meant.
+        const Octets address = AddressFor(instance.node->dns, query_.qtype);
+        if (SelectionFor(*candidates.records, query_.qtype) == nullptr || address.empty())
+          return false;
+        writer_.AddAddress(Section::kAnswer, writer_.QnameOwner(), address, ttl_s);
+        return true;
+      });
+  return added ? Positive() : Negative(Rcode::kNoError);
 }
 
 bool Answerer::IsAsked(Octets name_wire) const {

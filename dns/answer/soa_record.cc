@@ -1,6 +1,7 @@
 #include "dns/answer/soa_record.h"
 
 #include <algorithm>
+#include <cstring>
 
 #include "registry/serial.h"
 
@@ -17,12 +18,19 @@ uint32_t SoaSerial(const AnswerContext& context) {
   return published != 0 ? published : static_cast<uint32_t>(registry::SerialOf(context.snapshot));
 }
 
+bool SameBytes(const uint8_t* at, Octets bytes) {
+  // The size of `consul.`. With a constant size the comparison needs no call.
+  constexpr size_t kUsualSize = 8;
+  if (bytes.size() == kUsualSize) return std::memcmp(at, bytes.data(), kUsualSize) == 0;
+  return std::memcmp(at, bytes.data(), bytes.size()) == 0;
+}
+
 }  // namespace
 
 NameParts ZoneInQuestion(const Query& query, const Zone& zone) {
   const Octets name = zone.name.wire();
   // The question keeps the case asked, so only what is the very same octets may be pointed at.
-  const bool same = AsText(query.qname.wire().last(name.size())) == AsText(name);
+  const bool same = SameBytes(query.qname.wire().last(name.size()).data(), name);
   const size_t offset = kHeaderOctets + query.qname.size() - name.size();
   const auto found_at = static_cast<uint16_t>(same ? offset : 0);
   return {{}, name, found_at, found_at};

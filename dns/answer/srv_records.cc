@@ -30,6 +30,10 @@ Octets SpellAddress(Octets address, MutableOctets spelled) {
   return spelled.first(at);
 }
 
+bool CanNameNode(Octets labels, Octets node_suffix) {
+  return !labels.empty() && labels.size() + node_suffix.size() <= kNameOctetsMax;
+}
+
 bool SameTarget(const SrvRecord& a, const SrvRecord& b) {
   return a.target == b.target && AsText(a.labels) == AsText(b.labels);
 }
@@ -98,8 +102,7 @@ bool SrvRecords::Choose(const registry::ReadyRecords* ready) {
        PickInstances(context_, candidates_, candidates_.records->srv, count)) {
     next->position = position;
     next->repeats_target = false;
-    if ((ready != nullptr && ReadReady(ready->srv(position), *next)) ||
-        ReadInstance(candidates_.instances[position], *next)) {
+    if ((ready != nullptr && ReadReady(ready->srv(position), *next)) || ReadInstance(*next)) {
       label_octets += next->labels.size();
       ++next;
     }
@@ -122,8 +125,8 @@ bool SrvRecords::Choose(const registry::ReadyRecords* ready) {
   return true;
 }
 
-[[gnu::noinline]] bool SrvRecords::ReadInstance(const registry::Instance& instance,
-                                                SrvRecord& record) const {
+[[gnu::noinline]] bool SrvRecords::ReadInstance(SrvRecord& record) const {
+  const registry::Instance& instance = candidates_.At(candidates_.records->srv, record.position);
   record.weight = instance.srv_weight;
   record.port = instance.service->port;
   record.target = instance.srv_target;
@@ -139,9 +142,7 @@ bool SrvRecords::Choose(const registry::ReadyRecords* ready) {
   record.address = AddressFor(*addresses, RrType::kSrv);
   if (record.target == SrvTarget::kNode) {
     record.labels = AsOctets(instance.node->name_labels);
-    const bool has_name =
-        !record.labels.empty() && record.labels.size() + node_suffix_.size() <= kNameOctetsMax;
-    if (has_name) return !record.address.empty();
+    if (CanNameNode(record.labels, node_suffix_)) return !record.address.empty();
     record.target = SrvTarget::kAddr;
   }
   record.labels = SpellAddress(record.address, record.spelled);
@@ -300,12 +301,15 @@ uint16_t SrvRecords::SuffixOffset(SrvTarget target) const {
 [[gnu::flatten]] void SrvRecords::WriteNodeMeta() {
   const std::span<SrvRecord> records = records_;
   const registry::InstanceList instances = candidates_.instances;
+  const registry::SelectionTree* const tree = candidates_.records->srv.tree();
   const uint32_t ttl_s = candidates_.ttl_s;
   const size_t suffix_octets = node_suffix_.size();
   // One bit for each node seen, so that most need no search.
   uint64_t seen = 0;
   for (auto record = records.begin(); record != records.end(); ++record) {
-    const registry::Node* const node = record->node = instances[record->position].node.get();
+    const registry::Instance& instance =
+        tree == nullptr ? instances[record->position] : *tree->entries[record->position].instance;
+    const registry::Node* const node = record->node = instance.node.get();
     const Octets meta = AsOctets(node->meta_txt);
     if (meta.empty()) continue;
     const uint64_t bit = uint64_t{1} << (reinterpret_cast<uintptr_t>(node) / 16 % 64);
@@ -320,6 +324,19 @@ uint16_t SrvRecords::SuffixOffset(SrvTarget target) const {
     AddMetaChecked(writer_, Section::kAdditional, meta,
                    {labels, node_suffix_, SuffixOffset(SrvTarget::kNode), offset}, ttl_s);
   }
+}
+
+std::string SrvRdata(const registry::Instance& instance, const Zone& zone) {
+  std::array<uint8_t, kSrvFixedOctets> fixed{};
+  Put16(Put16(Put16(fixed.data(), 1), instance.srv_weight), instance.service->port);
+  std::string rdata(AsText(fixed));
+  const Octets labels = AsOctets(instance.node->name_labels);
+  if (instance.srv_target == SrvTarget::kNode && CanNameNode(labels, zone.node_suffix.wire())) {
+    return rdata.append(AsText(labels)).append(AsText(zone.node_suffix.wire()));
+  }
+  decltype(SrvRecord::spelled) spelled{};
+  return rdata.append(AsText(SpellAddress(AddressFor(instance.dns, RrType::kSrv), spelled)))
+      .append(AsText(zone.addr_suffix.wire()));
 }
 
 bool AddNodeMetaRecords(ReplyWriter& writer, Section section, const registry::Node& node,

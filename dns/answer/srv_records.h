@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
 
 #include "absl/functional/function_ref.h"
 #include "dns/answer/answer.h"
@@ -38,8 +39,8 @@ class SrvRecords {
   void Write(AddHostAddresses add_host_addresses);
 
  private:
-  // Each fills `record`; false if it has no usable target.
-  bool ReadInstance(const registry::Instance& instance, SrvRecord& record) const;
+  // Each fills `record`, which has its position; false if it has no usable target.
+  bool ReadInstance(SrvRecord& record) const;
   bool ReadReady(const registry::ReadyRecords::Srv& srv, SrvRecord& record) const;
   // What follows the record's labels in its target.
   Octets SuffixOf(const SrvRecord& record) const;
@@ -69,6 +70,9 @@ class SrvRecords {
   // No target is a host name, all records fit, and pointers reach every target.
   bool unchecked_ = false;
 };
+
+// The uncompressed RDATA of the record for an instance whose address is an IP address.
+std::string SrvRdata(const registry::Instance& instance, const Zone& zone);
 
 // Adds a TXT record for each pair of the node's metadata. False if one does not fit. In the
 // additional section it then adds none, since half an RRset there would be taken for the whole.

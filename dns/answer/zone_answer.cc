@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <array>
+#include <numeric>
 #include <string_view>
+#include <vector>
 
 #include "dns/answer/answerer.h"
 #include "dns/answer/sample.h"
@@ -67,8 +69,9 @@ void Answerer::AddSoa(Section section) {
 void Answerer::AddNameServers(Section section) {
   const registry::ServiceEntry* servers = snapshot_.FindService(kServerService);
   if (servers == nullptr) return;
-  const std::span<const uint32_t> healthy =
-      servers->all.everyone.Get(IncludeFor(config_, servers->all));
+  const registry::Selection& everyone = servers->all.everyone;
+  std::vector<uint32_t> healthy(everyone.Count(IncludeFor(config_, servers->all)));
+  std::iota(healthy.begin(), healthy.end(), 0);
   struct Written {
     const registry::Instance* instance;
     uint16_t target_offset;
@@ -80,7 +83,8 @@ void Answerer::AddNameServers(Section section) {
   for (const uint32_t position :
        Sample({healthy}, healthy.size(), context_.random, context_.scratch)) {
     if (count == count_max) break;
-    const registry::Instance& instance = *servers->instances[position];
+    const registry::Instance& instance =
+        everyone.Nth(registry::InstanceList(servers->instances), position);
     if (!IsHostLabel(instance.node->name) || instance.node->name_labels.empty()) continue;
     const std::optional<Name> node = Name::FromText(instance.node->name);
     const Name labels = node->Lower();

@@ -4,7 +4,8 @@
 #include <array>
 #include <utility>
 
-#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "dns/answer/answer_limits.h"
 #include "dns/wire/rdata.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
@@ -14,8 +15,7 @@ namespace {
 
 constexpr size_t kReplyOctets = size_t{256} * 1024;
 constexpr size_t kReplyOctetsMax = size_t{64} << 20;
-// A compressed owner, type, class, TTL and length.
-constexpr size_t kOctetsBeforeRdata = 12;
+constexpr size_t kPartsPerPage = 128;
 constexpr size_t kSrvTargetOffset = 6;
 const std::vector<ExternalAnswer> kNothingResolved;
 
@@ -96,69 +96,161 @@ std::shared_ptr<const ZoneRecords> Without(const ZoneRecords& all, const ZoneRec
 size_t ZoneChange::octets() const { return OctetsOf(removed) + OctetsOf(added); }
 
 ZoneContent::ZoneContent(const AnswerConfig& config)
-    : config_(ForZone(config)), reply_(kReplyOctets) {}
+    : config_(ForZone(config)),
+      snapshot_(std::make_shared<const registry::Snapshot>()),
+      reply_(kReplyOctets) {
+  scratch_.prepared_choices = &choices_;
+}
 
-ZoneChange ZoneContent::Update(const registry::Snapshot& snapshot) {
-  snapshot_ = &snapshot;
-  change_ = {};
-  // An older catalog in the place of a newer one: nothing that is remembered can be relied on.
-  if (snapshot.index() < index_) index_ = 0;
-  const auto always = [](const auto& visit) { visit(std::string(), UINT64_MAX); };
-  UpdateKind(Kind::kZone, always, [this](const std::string&) { return MakeZone(); });
-  UpdateKind(
-      Kind::kNode,
-      [&snapshot](const auto& visit) {
-        snapshot.ForEachNode([&visit](const registry::NodeEntry& entry) {
-          visit(registry::LowerCase(entry.node->name), entry.node->modify_index);
-        });
-      },
-      [this](const std::string& name) { return MakeNode(name); });
-  UpdateKind(
-      Kind::kService, [&snapshot](const auto& visit) { snapshot.ForEachServiceIndex(visit); },
-      [this](const std::string& name) { return MakeService(name); });
-  UpdateKind(
-      Kind::kConnect, [&snapshot](const auto& visit) { snapshot.ForEachConnectIndex(visit); },
-      [this](const std::string& name) { return MakeOther(NameForm::kConnect, name); });
-  // Of these there are few, and what they stand for may be any service.
-  UpdateKind(
-      Kind::kIngress,
-      [&snapshot](const auto& visit) {
-        for (const auto& [name, gateways] : snapshot.ingress().by_service) visit(name, UINT64_MAX);
-      },
-      [this](const std::string& name) { return MakeOther(NameForm::kIngress, name); });
-  UpdateKind(
-      Kind::kQuery,
-      [&snapshot](const auto& visit) {
-        snapshot.ForEachQuery([&visit](const registry::PreparedQuery& query) {
-          if (!query.definition.template_().type().empty()) return;
-          visit(registry::LowerCase(query.definition.id()), UINT64_MAX);
-          if (query.definition.name().empty()) return;
-          visit(registry::LowerCase(query.definition.name()), UINT64_MAX);
-        });
-      },
-      [this](const std::string& name) { return MakeOther(NameForm::kPreparedQuery, name); });
+ZoneChange ZoneContent::Update(std::shared_ptr<const registry::Snapshot> snapshot) {
+  const auto before = std::exchange(snapshot_, std::move(snapshot));
+  Set(KeyOf(Kind::kZone, ""), MakeZone());
+  snapshot_->ForEachChangedNode(*before, [this](const std::string& name, auto* was, auto* is) {
+    if (is == nullptr) return Remove(KeyOf(Kind::kNode, name));
+    if (was == nullptr || was->node != is->node) Set(KeyOf(Kind::kNode, name), MakeNode(name));
+  });
+  snapshot_->ForEachChangedService(*before, [this](const std::string& name, auto* was, auto* is) {
+    UpdateService(NameForm::kService, name, was, is);
+  });
+  snapshot_->ForEachChangedConnect(*before, [this](const std::string& name, auto* was, auto* is) {
+    UpdateService(NameForm::kConnect, name, was, is);
+  });
+  UpdateIngress(*before);
+  UpdateQueries();
   UpdateAddresses();
-  index_ = snapshot.index();
-  snapshot_ = nullptr;
+  UpdatePages();
   return std::exchange(change_, {});
 }
 
-template <typename ForEach, typename Make>
-void ZoneContent::UpdateKind(Kind kind, const ForEach& for_each, const Make& make) {
-  size_t present = 0;
-  for_each([&](const std::string& name, uint64_t index) {
-    ++present;
-    if (index > index_) Set(kind, name, make(name));
-  });
-  if (counts_[kind] == present) return;
-  // Something is gone.
-  absl::flat_hash_set<std::string> left;
-  for_each([&](const std::string& name, uint64_t) { left.insert(static_cast<char>(kind) + name); });
-  std::vector<std::string> gone;
-  for (const auto& [key, place] : places_) {
-    if (key.front() == static_cast<char>(kind) && !left.contains(key)) gone.push_back(key);
+void ZoneContent::UpdateService(NameForm form, const std::string& name,
+                                const registry::ServiceEntry* before,
+                                const registry::ServiceEntry* after) {
+  using registry::RecordSet;
+  using registry::TagRecords;
+  const auto update = [&](std::string_view tag, const RecordSet* was, const RecordSet* is) {
+    Instances instances;
+    if (is != nullptr) instances = {is, IncludeFor(config_, *is), config_.service_ttls.Get(name)};
+    UpdateInstances({form, name, tag}, was, instances);
+  };
+  update({}, before == nullptr ? nullptr : &before->all, after == nullptr ? nullptr : &after->all);
+  if (form != NameForm::kService) return;
+  const registry::PersistentList<TagRecords> none;
+  registry::PersistentList<TagRecords>::Diff(
+      before == nullptr ? none : before->by_tag, after == nullptr ? none : after->by_tag,
+      [](const TagRecords& a, const TagRecords& b) { return a.tag.compare(b.tag); },
+      [&update](const TagRecords* was, const TagRecords* is) {
+        const std::string& tag = (is != nullptr ? is : was)->tag;
+        if (tag.empty()) return;
+        update(tag, was == nullptr ? nullptr : &was->records,
+               is == nullptr ? nullptr : &is->records);
+      },
+      // Arrays of positions are also shared by different instances.
+      [](const TagRecords& a, const TagRecords& b) {
+        return a.records.everyone.SharesWith(b.records.everyone) &&
+               a.records.everyone.tree() != nullptr && a.tag == b.tag;
+      });
+}
+
+// There are few of these, and what they stand for may be any service.
+void ZoneContent::UpdateIngress(const registry::Snapshot& before) {
+  const auto& names = snapshot_->ingress().by_service;
+  for (const auto& [name, gateways] : before.ingress().by_service) {
+    if (!names.contains(name)) Remove(KeyOf({NameForm::kIngress, name, {}}));
   }
-  for (const std::string& key : gone) Remove(key);
+  for (const auto& [name, gateways] : names) {
+    const Meaning meaning{NameForm::kIngress, name, {}};
+    Set(KeyOf(meaning), MakeInstances(meaning));
+  }
+}
+
+void ZoneContent::UpdateQueries() {
+  std::map<std::string, QueryState> gone = std::exchange(queries_, {});
+  const auto update = [&](const std::string& given) {
+    const std::string name = registry::LowerCase(given);
+    queries_.insert(gone.extract(name));
+    UpdateQuery(name, queries_[name]);
+  };
+  snapshot_->ForEachQuery([&update](const registry::PreparedQuery& query) {
+    if (query.is_template()) return;
+    update(query.definition.id());
+    if (!query.definition.name().empty()) update(query.definition.name());
+  });
+  for (const auto& [name, state] : gone) {
+    UpdateInstances({NameForm::kPreparedQuery, name, {}}, nullptr, {});
+  }
+}
+
+void ZoneContent::UpdateQuery(const std::string& name, QueryState& state) {
+  const PreparedChoice* const choice = choices_.Find(*snapshot_, name);
+  QueryState now;
+  if (choice != nullptr && choice->service != nullptr) {
+    now.query_identity = choice->resolved.query->identity.value();
+    now.service_identity = choice->service->identity.value();
+    if (now.query_identity == state.query_identity &&
+        now.service_identity == state.service_identity) {
+      return;
+    }
+    // For a small service, the answerer does the filtering.
+    now.instances.records = &choice->service->all;
+    if (choice->service->is_large()) {
+      LargeChoice large =
+          ChooseInLargeService(*snapshot_, *choice, name, nullptr, &choices_.subsets());
+      const uint32_t ttl_s = choice->resolved.query->dns_ttl_s.value_or(
+          config_.service_ttls.Get(choice->resolved.definition().service().service()));
+      now.instances = {large.records, large.include, ttl_s, std::move(large.owner)};
+    }
+  }
+  UpdateInstances({NameForm::kPreparedQuery, name, {}}, state.instances.records, now.instances);
+  state = std::move(now);
+}
+
+void ZoneContent::UpdateInstances(const Meaning& meaning, const registry::RecordSet* before,
+                                  const Instances& after) {
+  const std::string key = KeyOf(meaning);
+  if (after.records == nullptr || !LargeRrsets::CanHold(*after.records)) {
+    RemoveLarge(key);
+    return after.records == nullptr ? Remove(key) : Set(key, MakeInstances(meaning));
+  }
+  Remove(key);
+  const auto known = large_.find(key);
+  if (known != large_.end() && !known->second.IsFor(after.include, after.ttl_s)) RemoveLarge(key);
+  const auto [large, is_new] = large_.try_emplace(key, after.include, after.ttl_s);
+  const registry::RecordSet none;
+  for (const size_t bucket :
+       large->second.Update(is_new ? none : *before, *after.records, config_.zones.front())) {
+    Set(KeyOfBucket(key, bucket), MakeBucket(meaning, large->second.bucket(bucket)));
+  }
+}
+
+void ZoneContent::RemoveLarge(const std::string& key) {
+  if (large_.erase(key) == 0) return;
+  for (size_t i = 0; i < LargeRrsets::kBuckets; ++i) Remove(KeyOfBucket(key, i));
+}
+
+void ZoneContent::UpdatePages() {
+  pages_.resize((parts_.size() + kPartsPerPage - 1) / kPartsPerPage);
+  for (const size_t page : std::exchange(changed_pages_, {})) {
+    const auto rest = std::span(parts_).subspan(page * kPartsPerPage);
+    const auto parts = rest.first(std::min(rest.size(), kPartsPerPage));
+    pages_[page] = std::make_shared<const ZonePage>(parts.begin(), parts.end());
+  }
+}
+
+std::string ZoneContent::KeyOf(Kind kind, std::string_view name) {
+  return std::string(1, static_cast<char>(kind)).append(name);
+}
+
+std::string ZoneContent::KeyOf(const Meaning& meaning) {
+  const Kind kind = meaning.form == NameForm::kService   ? Kind::kService
+                    : meaning.form == NameForm::kConnect ? Kind::kConnect
+                    : meaning.form == NameForm::kIngress ? Kind::kIngress
+                                                         : Kind::kQuery;
+  std::string key = KeyOf(kind, absl::StrCat(meaning.name.size(), " "));
+  return key.append(meaning.name).append(meaning.tag);
+}
+
+std::string ZoneContent::KeyOfBucket(const std::string& key, size_t bucket) {
+  return KeyOf(Kind::kBucket, absl::StrCat(bucket, key));
 }
 
 void ZoneContent::UpdateAddresses() {
@@ -166,26 +258,25 @@ void ZoneContent::UpdateAddresses() {
   std::ranges::sort(touched);
   touched.erase(std::unique(touched.begin(), touched.end()), touched.end());
   for (const std::string& digits : touched) {
-    const std::string key = static_cast<char>(Kind::kAddress) + digits;
+    const std::string key = KeyOf(Kind::kAddress, digits);
     const auto uses = address_uses_.find(digits);
     if (uses != address_uses_.end() && uses->second > 0) {
-      if (!places_.contains(key)) Set(Kind::kAddress, digits, MakeAddress(digits));
+      if (!places_.contains(key)) Set(key, MakeAddress(digits));
       continue;
     }
     if (uses != address_uses_.end()) address_uses_.erase(uses);
-    if (places_.contains(key)) Remove(key);
+    Remove(key);
   }
 }
 
-void ZoneContent::Set(Kind kind, const std::string& name, ZonePart part) {
+void ZoneContent::Set(const std::string& key, ZonePart part) {
   static const ZonePart kNone;
   std::ranges::sort(part.names, {}, &OwnedRecords::labels);
   std::ranges::sort(part.addresses);
   part.addresses.erase(std::unique(part.addresses.begin(), part.addresses.end()),
                        part.addresses.end());
-  const auto [found, is_new] = places_.try_emplace(static_cast<char>(kind) + name, parts_.size());
+  const auto [found, is_new] = places_.try_emplace(key, parts_.size());
   if (is_new) {
-    ++counts_[kind];
     if (free_.empty()) {
       parts_.push_back(nullptr);
     } else {
@@ -196,15 +287,17 @@ void ZoneContent::Set(Kind kind, const std::string& name, ZonePart part) {
   std::shared_ptr<const ZonePart>& place = parts_[found->second];
   Compare(place == nullptr ? kNone : *place, part);
   place = std::make_shared<const ZonePart>(std::move(part));
+  changed_pages_.insert(found->second / kPartsPerPage);
 }
 
 void ZoneContent::Remove(const std::string& key) {
   const auto found = places_.find(key);
+  if (found == places_.end()) return;
   std::shared_ptr<const ZonePart>& place = parts_[found->second];
   Compare(*place, {});
   place = nullptr;
   free_.push_back(found->second);
-  --counts_[static_cast<Kind>(key.front())];
+  changed_pages_.insert(found->second / kPartsPerPage);
   places_.erase(found);
 }
 
@@ -282,34 +375,47 @@ ZonePart ZoneContent::MakeNode(const std::string& name) {
   return part;
 }
 
-ZonePart ZoneContent::MakeService(const std::string& name) {
+std::vector<ZoneContent::Owners> ZoneContent::OwnersOf(const Meaning& meaning) const {
+  const std::string name(meaning.name), tag(meaning.tag), datacenter = "." + config_.datacenter;
+  if (meaning.form != NameForm::kService) {
+    const std::string text = name + (meaning.form == NameForm::kConnect   ? ".connect"
+                                     : meaning.form == NameForm::kIngress ? ".ingress"
+                                                                          : ".query");
+    return {Owners{.texts = {text, text + datacenter}}};
+  }
+  const std::string plain = tag.empty() ? name : tag + "." + name;
+  const std::string in_srv_form = "_" + name + "._" + (tag.empty() ? "tcp" : tag);
+  return {Owners{.texts = {plain + ".service", plain + ".service" + datacenter}},
+          Owners{.texts = {in_srv_form + ".service", in_srv_form + ".service" + datacenter,
+                           in_srv_form, in_srv_form + datacenter},
+                 .only_srv = true}};
+}
+
+ZonePart ZoneContent::MakeInstances(const Meaning& meaning) {
   ZonePart part;
-  AddService(name, {}, part);
-  for (const auto& [tag, records] : snapshot_->FindService(name)->by_tag) {
-    AddService(name, tag, part);
+  for (const Owners& owners : OwnersOf(meaning)) {
+    if (owners.only_srv) {
+      AddNames(owners.texts, meaning, {RrType::kSrv}, part);
+    } else {
+      AddNames(owners.texts, meaning, {RrType::kA, RrType::kAaaa, RrType::kSrv}, part);
+    }
   }
   return part;
 }
 
-void ZoneContent::AddService(const std::string& name, const std::string& tag, ZonePart& part) {
-  const Meaning meaning{NameForm::kService, name, tag};
-  const std::string plain = tag.empty() ? name : tag + "." + name;
-  const std::string in_srv_form = "_" + name + "._" + (tag.empty() ? "tcp" : tag);
-  const std::string datacenter = "." + config_.datacenter;
-  AddNames({plain + ".service", plain + ".service" + datacenter}, meaning,
-           {RrType::kA, RrType::kAaaa, RrType::kSrv}, part);
-  AddNames({in_srv_form + ".service", in_srv_form + ".service" + datacenter, in_srv_form,
-            in_srv_form + datacenter},
-           meaning, {RrType::kSrv}, part);
-}
-
-ZonePart ZoneContent::MakeOther(NameForm form, const std::string& name) {
-  const std::string keyword = form == NameForm::kConnect   ? ".connect"
-                              : form == NameForm::kIngress ? ".ingress"
-                                                           : ".query";
+ZonePart ZoneContent::MakeBucket(const Meaning& meaning, const ZoneRecords& records) const {
   ZonePart part;
-  AddNames({name + keyword, name + keyword + "." + config_.datacenter}, {form, name, {}},
-           {RrType::kA, RrType::kAaaa, RrType::kSrv}, part);
+  // SRV is the last of the types.
+  const auto first_srv = std::ranges::find(records, RrType::kSrv, &ZoneRecord::type);
+  for (const Owners& owners : OwnersOf(meaning)) {
+    const auto shared = std::make_shared<const ZoneRecords>(
+        owners.only_srv ? first_srv : records.begin(), records.end());
+    for (const std::string& text : owners.texts) {
+      std::string labels = LabelsOf(text, meaning);
+      if (!labels.empty() && !shared->empty()) part.names.push_back({std::move(labels), shared});
+    }
+  }
+  if (!part.names.empty()) NoteAddresses(records, part);
   return part;
 }
 
@@ -324,23 +430,33 @@ void ZoneContent::AddNames(const std::vector<std::string>& texts, const Meaning&
                            std::initializer_list<RrType> types, ZonePart& part) {
   std::shared_ptr<const ZoneRecords> records;
   for (const std::string& text : texts) {
-    std::string labels = registry::WireLabels(text);
-    if (labels.empty() || !Means(labels, meaning)) continue;
+    std::string labels = LabelsOf(text, meaning);
+    if (labels.empty()) continue;
     if (records == nullptr) {
       records = Ask(labels, types);
-      const std::string suffix(AsText(config_.zones.front().addr_suffix.wire()));
-      for (const ZoneRecord& record : *records) {
-        if (record.type != RrType::kSrv) continue;
-        const std::string_view target = std::string_view(record.rdata).substr(kSrvTargetOffset);
-        const size_t first = static_cast<uint8_t>(target.front()) + size_t{1};
-        if (first < target.size() && target.substr(first) == suffix) {
-          part.addresses.emplace_back(target.substr(1, first - 1));
-        }
-      }
+      NoteAddresses(*records, part);
     }
     if (records->empty()) return;
     part.names.push_back({std::move(labels), records});
   }
+}
+
+void ZoneContent::NoteAddresses(const ZoneRecords& records, ZonePart& part) const {
+  const std::string_view suffix = AsText(config_.zones.front().addr_suffix.wire());
+  for (const ZoneRecord& record : records) {
+    if (record.type != RrType::kSrv) continue;
+    const std::string_view target = std::string_view(record.rdata).substr(kSrvTargetOffset);
+    const size_t first = static_cast<uint8_t>(target.front()) + size_t{1};
+    if (first < target.size() && target.substr(first) == suffix) {
+      part.addresses.emplace_back(target.substr(1, first - 1));
+    }
+  }
+}
+
+std::string ZoneContent::LabelsOf(const std::string& text, const Meaning& meaning) const {
+  std::string labels = registry::WireLabels(text);
+  if (!labels.empty() && !Means(labels, meaning)) labels.clear();
+  return labels;
 }
 
 bool ZoneContent::Means(const std::string& labels, const Meaning& meaning) const {

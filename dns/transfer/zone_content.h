@@ -3,39 +3,29 @@
 // secondary says what this server says. Pure, but for what it remembers of the catalog before.
 #pragma once
 
-#include <compare>
 #include <cstdint>
 #include <initializer_list>
 #include <map>
 #include <memory>
+#include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/node_hash_map.h"
+#include "base/counter.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/answer_config.h"
 #include "dns/answer/name_question.h"
+#include "dns/answer/prepared_choice.h"
+#include "dns/transfer/large_rrsets.h"
+#include "dns/transfer/zone_record.h"
 #include "dns/wire/types.h"
 #include "registry/snapshot.h"
 
 namespace pharos::dns {
-
-// No record of a zone lives longer in caches, whatever the TTLs of answers are: a secondary cannot
-// choose another instance for the next client, so that a wrong one must be forgotten soon.
-inline constexpr uint32_t kZoneTtlMaxS = 5;
-// What the records of one name and type may take in a message; further ones are left out. No reply
-// could hold them, and BIND refuses the whole zone for one RRset beyond 64 KiB.
-inline constexpr size_t kZoneRrsetOctetsMax = 60'000;
-
-struct ZoneRecord {
-  RrType type = RrType::kA;
-  uint32_t ttl_s = 0;
-  std::string rdata;  // Wire form, names uncompressed.
-  // NOLINTNEXTLINE(modernize-use-nullptr): it means the 0 that the compiler compares with.
-  friend auto operator<=>(const ZoneRecord&, const ZoneRecord&) = default;
-};
-using ZoneRecords = std::vector<ZoneRecord>;  // Sorted, none twice.
 
 // Names that have the same records share them, and versions of the zone share what did not change.
 struct OwnedRecords {
@@ -43,11 +33,15 @@ struct OwnedRecords {
   std::shared_ptr<const ZoneRecords> records;
 };
 
-// What one thing registered puts into the zone.
+// What one node, tag or query puts into the zone, or a share of that if it is large.
 struct ZonePart {
   std::vector<OwnedRecords> names;     // Sorted by labels.
   std::vector<std::string> addresses;  // Spelled as labels of addr.<dc>.<zone>, each once.
 };
+
+// Parts in no order; null for places that are free. Versions share the pages that did not change.
+using ZonePage = std::vector<std::shared_ptr<const ZonePart>>;
+using ZonePages = std::vector<std::shared_ptr<const ZonePage>>;
 
 struct ZoneChange {
   std::vector<OwnedRecords> removed, added;
@@ -61,12 +55,15 @@ class ZoneContent {
   // `config` is that of answers; the zone is the first of it.
   explicit ZoneContent(const AnswerConfig& config);
 
-  // Brings the zone to what the snapshot says; costs what changed since the last call, and a look
-  // at each service and each node.
-  ZoneChange Update(const registry::Snapshot& snapshot);
+  ZoneContent(const ZoneContent&) = delete;
+  ZoneContent& operator=(const ZoneContent&) = delete;
 
-  // In no order; null for places that are free. The zone's own SOA record is not among them.
-  const std::vector<std::shared_ptr<const ZonePart>>& parts() const { return parts_; }
+  // Brings the zone to what the snapshot says, and keeps the snapshot until the next call. Costs
+  // what changed since the last call, and a look at each prepared query.
+  ZoneChange Update(std::shared_ptr<const registry::Snapshot> snapshot);
+
+  // The zone's own SOA record is not among them.
+  const ZonePages& pages() const { return pages_; }
   size_t record_count() const { return record_count_; }
 
  private:
@@ -77,12 +74,31 @@ class ZoneContent {
     kConnect = 'c',
     kIngress = 'i',
     kQuery = 'q',
-    kAddress = 'a'
+    kAddress = 'a',
+    kBucket = 'b'
   };
   // What a name stands for, as the answerer reads it.
   struct Meaning {
     NameForm form;
     std::string_view name, tag;
+  };
+
+  // The instances that a name stands for. Borrows from a snapshot, or from `owner`.
+  struct Instances {
+    const registry::RecordSet* records = nullptr;  // Null: there are none.
+    registry::Include include = registry::Include::kAll;
+    uint32_t ttl_s = 0;
+    std::shared_ptr<const ChosenInstances> owner = nullptr;
+  };
+  // What the records of a prepared query were made from.
+  struct QueryState {
+    uint64_t query_identity = 0, service_identity = 0;
+    Instances instances;
+  };
+  // Names that have the same records.
+  struct Owners {
+    std::vector<std::string> texts;
+    bool only_srv = false;
   };
 
   // The records that clients get for a name, of all these types; those of the name alone.
@@ -96,29 +112,45 @@ class ZoneContent {
   bool Means(const std::string& labels, const Meaning& meaning) const;
   ZonePart MakeZone();
   ZonePart MakeNode(const std::string& name);
-  ZonePart MakeService(const std::string& name);
-  ZonePart MakeOther(NameForm form, const std::string& name);
   ZonePart MakeAddress(const std::string& digits);
-  void AddService(const std::string& name, const std::string& tag, ZonePart& part);
+  std::vector<Owners> OwnersOf(const Meaning& meaning) const;
+  ZonePart MakeInstances(const Meaning& meaning);
+  ZonePart MakeBucket(const Meaning& meaning, const ZoneRecords& records) const;
+  // The labels of a name in presentation form; empty if it does not mean what is given.
+  std::string LabelsOf(const std::string& text, const Meaning& meaning) const;
+  void NoteAddresses(const ZoneRecords& records, ZonePart& part) const;
 
-  // Brings the parts of a kind up to date. `for_each` visits all there are, with the index of their
-  // last change.
-  template <typename ForEach, typename Make>
-  void UpdateKind(Kind kind, const ForEach& for_each, const Make& make);
+  void UpdateService(NameForm form, const std::string& name, const registry::ServiceEntry* before,
+                     const registry::ServiceEntry* after);
+  void UpdateIngress(const registry::Snapshot& before);
+  void UpdateQueries();
+  void UpdateQuery(const std::string& name, QueryState& state);
+  // Brings the records of one name for instances up to date. `before` is what they were made from.
+  void UpdateInstances(const Meaning& meaning, const registry::RecordSet* before,
+                       const Instances& after);
+  void RemoveLarge(const std::string& key);
   void UpdateAddresses();
-  void Set(Kind kind, const std::string& name, ZonePart part);
+  void UpdatePages();
+  static std::string KeyOf(Kind kind, std::string_view name);
+  static std::string KeyOf(const Meaning& meaning);
+  static std::string KeyOfBucket(const std::string& key, size_t bucket);
+  void Set(const std::string& key, ZonePart part);
+  // Does nothing if there is no such part.
   void Remove(const std::string& key);
   void Compare(const ZonePart& before, const ZonePart& after);
 
   AnswerConfig config_;
-  const registry::Snapshot* snapshot_ = nullptr;  // During Update.
-  uint64_t index_ = 0;                            // Of the last one.
+  std::shared_ptr<const registry::Snapshot> snapshot_;
   std::vector<uint8_t> reply_;
+  Counter choice_bytes_;
+  PreparedChoiceCache choices_{choice_bytes_};
   AnswerScratch scratch_;
-  // Where each part is in parts_, by its kind and name, and how many there are of each kind.
-  absl::flat_hash_map<std::string, size_t> places_;
-  std::map<Kind, size_t> counts_;
-  std::vector<std::shared_ptr<const ZonePart>> parts_;
+  absl::flat_hash_map<std::string, size_t> places_;  // Where each part is in parts_, by its key.
+  ZonePage parts_;
+  ZonePages pages_;  // A copy of parts_.
+  std::set<size_t> changed_pages_;
+  absl::node_hash_map<std::string, LargeRrsets> large_;  // By key; each bucket is a part.
+  std::map<std::string, QueryState> queries_;            // By ID and by name, in lower case.
   std::vector<size_t> free_;
   size_t record_count_ = 0;
   // How many services point at an address, and those whose count changed.

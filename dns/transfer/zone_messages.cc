@@ -38,8 +38,10 @@ ZoneMessages::ZoneMessages(std::shared_ptr<const ZoneVersion> version,
       runs_.push_back({.names = &step.change.added});
     }
   } else {
-    for (const auto& part : version_->parts) {
-      if (part != nullptr && !part->names.empty()) runs_.push_back({.names = &part->names});
+    for (const auto& page : version_->pages) {
+      for (const auto& part : *page) {
+        if (part != nullptr && !part->names.empty()) runs_.push_back({.names = &part->names});
+      }
     }
   }
   runs_.push_back({.soa_serial = version_->serial});

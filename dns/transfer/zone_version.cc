@@ -47,8 +47,9 @@ std::optional<size_t> ZoneVersion::ChangesSince(uint32_t from) const {
 
 ZoneHistory::ZoneHistory(const AnswerConfig& config) : config_(config), content_(config) {}
 
-std::shared_ptr<const ZoneVersion> ZoneHistory::Advance(const registry::Snapshot& snapshot) {
-  const auto serial = static_cast<uint32_t>(registry::SerialOf(snapshot));
+std::shared_ptr<const ZoneVersion> ZoneHistory::Advance(
+    const std::shared_ptr<const registry::Snapshot>& snapshot) {
+  const auto serial = static_cast<uint32_t>(registry::SerialOf(*snapshot));
   if (serial_ == serial) return nullptr;
   ZoneChange change = content_.Update(snapshot);
   if (std::exchange(distrusted_, false)) {
@@ -69,11 +70,11 @@ std::shared_ptr<const ZoneVersion> ZoneHistory::Advance(const registry::Snapshot
   const Zone& zone = config_.zones.front();
   return std::make_shared<const ZoneVersion>(
       ZoneVersion{.serial = serial,
-                  .catalog_index = snapshot.index(),
+                  .catalog_index = snapshot->index(),
                   .zone = zone.name,
                   .soa_ttl_s = config_.soa.minimum_s,
                   .soa_rdata = MakeSoaRdata(zone, config_.soa, serial),
-                  .parts = content_.parts(),
+                  .pages = content_.pages(),
                   .record_count = content_.record_count(),
                   .changes = changes_});
 }

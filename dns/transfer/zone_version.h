@@ -33,8 +33,8 @@ struct ZoneVersion {
   uint64_t catalog_index = 0;
   Name zone;
   uint32_t soa_ttl_s = 0;
-  std::string soa_rdata;                               // With this serial number.
-  std::vector<std::shared_ptr<const ZonePart>> parts;  // As ZoneContent::parts.
+  std::string soa_rdata;  // With this serial number.
+  ZonePages pages;
   size_t record_count = 0;
   // Oldest first, each from where the one before ended, the last to this serial number.
   std::vector<std::shared_ptr<const SerialChange>> changes;
@@ -54,7 +54,8 @@ class ZoneHistory {
   explicit ZoneHistory(const AnswerConfig& config);
 
   // The zone that the snapshot says; null when its serial number is that of the last one.
-  std::shared_ptr<const ZoneVersion> Advance(const registry::Snapshot& snapshot);
+  std::shared_ptr<const ZoneVersion> Advance(
+      const std::shared_ptr<const registry::Snapshot>& snapshot);
   // Secondaries may have other records under the last serial number: no changes lead on from it, so
   // they get the next version whole.
   void DistrustLast() { distrusted_ = true; }

@@ -12,6 +12,8 @@
 #include "dns/testing/answer_test_world.h"
 #include "dns/transfer/transfer.h"
 #include "dns/transfer/zone_messages.h"
+#include "dns/wire/type_names.h"
+#include "registry/testing/random_change.h"
 
 namespace pharos::dns {
 namespace {
@@ -30,8 +32,11 @@ class ZoneTest : public AnswerTest {
     history_ = std::make_unique<ZoneHistory>(config_);
   }
 
+  std::shared_ptr<const registry::Snapshot> Newest() const {
+    return {std::shared_ptr<void>(), snapshots_.back().get()};
+  }
   std::shared_ptr<const ZoneVersion> Advance() {
-    std::shared_ptr<const ZoneVersion> version = history_->Advance(*snapshots_.back());
+    std::shared_ptr<const ZoneVersion> version = history_->Advance(Newest());
     if (version != nullptr) store_->Publish(version);
     return version;
   }
@@ -210,7 +215,7 @@ TEST_F(ZoneTest, ChangesLeadToTheSameZone) {
   EXPECT_EQ(Transfer(RrType::kIxfr, serial).size(), 1U) << "nothing is newer";
   // A new start makes the same zone of the same catalog.
   ZoneHistory anew(config_);
-  store_->Publish(anew.Advance(*snapshots_.back()));
+  store_->Publish(anew.Advance(Newest()));
   EXPECT_EQ(store_->serial(), serial);
   EXPECT_EQ(WithoutSoa(Transfer(RrType::kAxfr)), secondary);
   // It does not know what came before, so whoever has that gets the whole zone.
@@ -222,7 +227,9 @@ TEST_F(ZoneTest, OfAHugeServiceItHasWhatOneReplyHolds) {
   LoadBig("big", kInstances);
   const std::shared_ptr<const ZoneVersion> version = Advance();
   std::map<RrType, size_t> octets;
-  for (const auto& part : version->parts) {
+  ZonePage parts;
+  for (const auto& page : version->pages) parts.insert(parts.end(), page->begin(), page->end());
+  for (const auto& part : parts) {
     if (part == nullptr) continue;
     for (const OwnedRecords& name : part->names) {
       if (name.labels != std::string("\3big\7service", 12)) continue;
@@ -246,6 +253,59 @@ TEST_F(ZoneTest, OfAHugeServiceItHasWhatOneReplyHolds) {
     records += LoadU16(&message[6]);
   }
   EXPECT_EQ(records, version->record_count + 2) << "and the SOA record twice";
+}
+
+TEST_F(ZoneTest, FollowsALargeServiceChangeByChange) {
+  config_.panic_percent = 60;
+  history_ = std::make_unique<ZoneHistory>(config_);
+  LoadText(R"(
+      commands { set_prepared_query { create: true query { id: "1" name: "one"
+          service { service: "big" tags: "t0" } } } }
+      commands { set_prepared_query { create: true query { id: "2" name: "two"
+          service { service: "big" tags: "!t0" only_passing: true } } } })");
+  Random random(5);
+  for (int i = 0; i < 500; ++i) Load(registry::RandomChange("big", 500, 0, random));
+  Advance();
+  Lines secondary = WithoutSoa(Transfer(RrType::kAxfr));
+  for (int round = 0; round < 40; ++round) {
+    const uint32_t serial = store_->serial();
+    // The service shrinks below the size for buckets, and grows again.
+    for (int i = 0; i < 30; ++i) {
+      Load(registry::RandomChange("big", 500, round % 30 < 20 ? 85 : 0, random));
+    }
+    ASSERT_NE(Advance(), nullptr);
+    const std::vector<std::string> changes = Transfer(RrType::kIxfr, serial);
+    const Lines whole = WithoutSoa(Transfer(RrType::kAxfr));
+    if (store_->Get()->ChangesSince(serial)) {
+      Patch(secondary, changes);
+      ASSERT_EQ(secondary, whole) << "round " << round;
+    }
+    secondary = whole;
+    for (const std::string name : {"big.service", "t1.big.service", "one.query", "two.query"}) {
+      for (const RrType type : {RrType::kA, RrType::kAaaa, RrType::kSrv}) {
+        const std::string start = absl::StrFormat("%s.consul. 0 IN %s ", name, TypeName(type));
+        std::vector<std::string> in_zone;
+        std::ranges::copy_if(whole, std::back_inserter(in_zone),
+                             [&start](const std::string& line) { return line.starts_with(start); });
+        const Judged answer = Ask(name + ".consul.", type, 0, Transport::kTcp);
+        const std::set<std::string> answered(answer.answer.begin(), answer.answer.end());
+        ASSERT_THAT(in_zone, testing::ElementsAreArray(answered)) << start << "in round " << round;
+      }
+    }
+  }
+}
+
+TEST_F(ZoneTest, RecordsThatWereLeftOutMoveUpWhenOthersGo) {
+  Random random(6);
+  for (int i = 0; i < 4000; ++i) Load(registry::RandomChange("big", 4000, 0, random));
+  Advance();
+  for (int i = 0; i < 200; ++i) Load(registry::RandomChange("big", 4000, 70, random));
+  const std::shared_ptr<const ZoneVersion> version = Advance();
+  const Lines followed = WithoutSoa(Transfer(RrType::kAxfr));
+  EXPECT_LT(version->changes.back()->octets, 600'000U);
+  ZoneHistory anew(config_);
+  store_->Publish(anew.Advance(Newest()));
+  EXPECT_TRUE(WithoutSoa(Transfer(RrType::kAxfr)) == followed);
 }
 
 TEST_F(ZoneTest, IsForThoseWhoMayHaveIt) {

@@ -108,7 +108,8 @@ void Name::Capitalize(const std::array<uint8_t, 32>& bits) {
 bool Name::IsAtOrBelow(const Name& ancestor) const {
   if (ancestor.size_ > size_) return false;
   const size_t start = size_ - ancestor.size_;
-  // The ancestor must begin at a label.
+  // The ancestor must begin at a label, whose length rules out most names.
+  if (octets_[start] != ancestor.octets_[0]) return false;
   size_t at = 0;
   while (at < start) at += octets_[at] + size_t{1};
   return at == start && SameIgnoringCase(&octets_[start], ancestor.octets_.data(), ancestor.size_);

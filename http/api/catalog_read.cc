@@ -4,6 +4,7 @@
 
 #include "absl/strings/match.h"
 #include "base/check.h"
+#include "registry/acl/sees.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
 
@@ -18,14 +19,67 @@ bool Fits(const registry::Instance& instance, const ReadScope& scope) {
          HasTags(*instance.service, scope.tags);
 }
 
+// For a large service: whether no instance is hidden from the request. Only then may a read skip
+// instances, as the header about hidden results must not depend on what was asked.
+bool SeesEveryInstance(const registry::ServiceEntry& service, const Access& access) {
+  if (!access.SeesAll(acl::Resource::kNode)) return false;
+  const registry::Spelling* spelling = &service.spellings[0];
+  while (spelling != nullptr) {
+    const std::string& name = spelling->name;
+    if (!access.May(acl::Resource::kService, acl::Level::kRead, name)) return false;
+    spelling =
+        service.spellings.PartitionPoint([&name](const auto& each) { return each.name <= name; })
+            .element;
+  }
+  return true;
+}
+
+// The instances that have the rarest of the tags; null if no instance has one of them.
+const registry::Selection* WithRarestTag(const registry::ServiceEntry& service,
+                                         const std::vector<std::string>& tags) {
+  const registry::Selection* rarest = &service.all.everyone;
+  for (const std::string& tag : tags) {
+    const registry::RecordSet* const tagged = service.FindTag(registry::LowerCase(tag));
+    if (tagged == nullptr) return nullptr;
+    if (tagged->everyone.size() < rarest->size()) rarest = &tagged->everyone;
+  }
+  return rarest;
+}
+
 std::vector<const registry::Instance*> Fitting(const registry::ServiceEntry* service,
                                                const ReadScope& scope) {
   std::vector<const registry::Instance*> instances;
   if (service == nullptr) return instances;
-  for (const auto& instance : service->instances) {
-    if (Fits(*instance, scope)) instances.push_back(instance.get());
+  const registry::Selection* const tagged = WithRarestTag(*service, scope.tags);
+  if (tagged == &service->all.everyone || !service->is_large() ||
+      !SeesEveryInstance(*service, *scope.access)) {
+    for (const auto& instance : service->instances) {
+      if (Fits(*instance, scope)) instances.push_back(instance.get());
+    }
+  } else if (tagged != nullptr) {
+    for (const auto& entry : tagged->tree()->entries) {
+      if (Fits(*entry.instance, scope)) instances.push_back(entry.instance);
+    }
+    std::ranges::sort(instances, [](const auto* a, const auto* b) {
+      return registry::Compare(registry::KeyOf(*a), registry::KeyOf(*b)) < 0;
+    });
   }
   return instances;
+}
+
+// `for_each` visits the nodes to choose from.
+template <typename ForEach>
+std::vector<const registry::NodeEntry*> SortedNodesWith(const ReadScope& scope, ForEach for_each) {
+  std::vector<const registry::NodeEntry*> nodes;
+  for_each([&](const registry::NodeEntry& entry) {
+    if (scope.access->SeesNode(entry.node->name) && HasMeta(*entry.node, scope.node_meta)) {
+      nodes.push_back(&entry);
+    }
+  });
+  std::sort(nodes.begin(), nodes.end(), [](const auto* a, const auto* b) {
+    return registry::LessIgnoringCase(a->node->name, b->node->name);
+  });
+  return nodes;
 }
 
 }  // namespace
@@ -45,16 +99,13 @@ bool HasTags(const registry::Service& service, const std::vector<std::string>& w
 
 std::vector<const registry::NodeEntry*> NodesWith(const registry::Snapshot& snapshot,
                                                   const ReadScope& scope) {
-  std::vector<const registry::NodeEntry*> nodes;
-  snapshot.ForEachNode([&](const registry::NodeEntry& entry) {
-    if (scope.access->SeesNode(entry.node->name) && HasMeta(*entry.node, scope.node_meta)) {
-      nodes.push_back(&entry);
-    }
-  });
-  std::sort(nodes.begin(), nodes.end(), [](const auto* a, const auto* b) {
-    return registry::LessIgnoringCase(a->node->name, b->node->name);
-  });
-  return nodes;
+  return SortedNodesWith(scope, [&snapshot](auto visit) { snapshot.ForEachNode(visit); });
+}
+
+std::vector<const registry::NodeEntry*> FailingNodesWith(const registry::Snapshot& snapshot,
+                                                         const ReadScope& scope) {
+  if (!acl::SeesAll(scope.access->authorizer())) return NodesWith(snapshot, scope);
+  return SortedNodesWith(scope, [&snapshot](auto visit) { snapshot.ForEachFailingNode(visit); });
 }
 
 std::vector<const registry::Instance*> InstancesWith(const registry::Snapshot& snapshot,
@@ -85,11 +136,12 @@ void CountServiceQuery(Api& api, AskedIn asked_in, const std::string& service,
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     if (const auto* entry = snapshot->FindService(registry::LowerCase(service))) {
-      found = std::any_of(entry->instances.begin(), entry->instances.end(),
-                          [&scope](const auto& instance) {
-                            return HasMeta(*instance->node, scope.node_meta) &&
-                                   HasTags(*instance->service, scope.tags);
-                          });
+      const registry::Selection* const tagged = WithRarestTag(*entry, scope.tags);
+      for (size_t i = 0; !found && tagged != nullptr && i < tagged->size(); ++i) {
+        const registry::Instance& instance =
+            tagged->Nth(registry::InstanceList(entry->instances), i);
+        found = HasMeta(*instance.node, scope.node_meta) && HasTags(*instance.service, scope.tags);
+      }
     }
   }
   api.service_queries().Add(asked_in, service, scope.tags, found);

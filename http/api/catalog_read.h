@@ -20,6 +20,9 @@ bool HasTags(const registry::Service& service, const std::vector<std::string>& w
 // All nodes that have the metadata and may be seen, by name.
 std::vector<const registry::NodeEntry*> NodesWith(const registry::Snapshot& snapshot,
                                                   const ReadScope& scope);
+// The same, but it may leave out nodes whose checks all pass.
+std::vector<const registry::NodeEntry*> FailingNodesWith(const registry::Snapshot& snapshot,
+                                                         const ReadScope& scope);
 // The instances of a service that have the tags, on nodes that have the metadata, and may be seen,
 // by node name and service id.
 std::vector<const registry::Instance*> InstancesWith(const registry::Snapshot& snapshot,

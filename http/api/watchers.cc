@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "base/status_macros.h"
 #include "http/server/errors.h"
 
 namespace pharos::http {
@@ -53,13 +54,13 @@ bool IsNothing(std::string_view json) {
   return std::find(kNothing.begin(), kNothing.end(), compact) != kNothing.end();
 }
 
-// What was asked, without what only says how long to wait for it.
+// What was asked, without what only says how long to wait for it, or who asks.
 std::string KeyOf(const Request& request, bool pretty) {
-  std::string key = request.path;
-  key += pretty ? '!' : '?';
+  std::string key = absl::StrCat(request.path.size(), pretty ? "!" : "?", request.path);
   for (const auto& [name, value] : request.query) {
     if (name == "index" || name == "wait" || name == "stale" || name == "consistent") continue;
-    absl::StrAppend(&key, name, "=", value, "&");
+    if (name == "token") continue;
+    absl::StrAppend(&key, name.size(), ",", value.size(), ":", name, value);
   }
   return key;
 }
@@ -171,28 +172,47 @@ void Watchers::WakeExpired() {
   SetTimer();
 }
 
+absl::StatusOr<EncodedBody> Watchers::Encode(const Request& request, const Reading& reading,
+                                             const ReadStyle& style,
+                                             const registry::Snapshot& snapshot, Encoded& encoded) {
+  const Access& access = *reading.access;
+  // Distances change without a change of the catalog.
+  const Sharing sharing = request.HasParameter("near") ? Sharing::kNone : reading.sharing;
+  // Only a request with a token is told that something was left out.
+  const std::string viewer = sharing == Sharing::kNone ? "token " + access.secret()
+                             : access.secret().empty() ? "- " + access.authorizer().fingerprint()
+                                                       : "+ " + access.authorizer().fingerprint();
+  const std::string key = absl::StrCat(KeyOf(request, style.pretty), " ", viewer);
+  if (const auto found = encoded.find(key); found != encoded.end()) return found->second;
+  const ResponseCache::Version version =
+      sharing == Sharing::kWhileSameIndex
+          ? ResponseCache::Version(snapshot.epoch(), reading.index(snapshot))
+          : ResponseCache::Version(snapshot.identity(), 0);
+  if (const EncodedBody* const cached = cache_.Find(key, version)) return *cached;
+
+  JsonWriter json(style.pretty ? JsonWriter::Style::kIndented : JsonWriter::Style::kCompact);
+  RETURN_IF_ERROR(reading.write(snapshot, json));
+  ++counters_.encoded;
+  const EncodedBody body{std::make_shared<const Body>(json.Take()), access.TakeHasCut()};
+  if (sharing != Sharing::kNone) cache_.Insert(key, version, body);
+  counters_.cached_bytes = cache_.bytes();
+  return encoded[key] = body;
+}
+
 void Watchers::Respond(Exchange& exchange, const Reading& reading, const ReadStyle& style,
                        const registry::Snapshot& snapshot, Encoded& encoded) {
   if (const absl::Status known = reading.access->Refresh(snapshot); !known.ok()) {
     return exchange.Respond(ErrorResponse(known));
   }
-  const std::string key = KeyOf(exchange.request(), style.pretty);
-  // Who comes with another token may see other things.
-  auto& [body, has_cut] = encoded[absl::StrCat(key, "\n", reading.access->secret())];
-  if (body == nullptr) {
-    JsonWriter json(style.pretty ? JsonWriter::Style::kIndented : JsonWriter::Style::kCompact);
-    const absl::Status written = reading.write(snapshot, json);
-    std::string text = json.Take();
-    // Whoever has heard of no leader since the start cannot say that there is nothing.
-    const bool nothing = written.ok() ? IsNothing(text) : absl::IsNotFound(written);
-    if (nothing && !catalog_.has_leader() && catalog_.knowledge() != cluster::Knowledge::kAll) {
-      return exchange.Respond(ErrorResponse(absl::UnavailableError("No cluster leader")));
-    }
-    if (!written.ok()) return exchange.Respond(ErrorResponse(written));
-    body = std::make_shared<const Body>(std::move(text));
-    has_cut = reading.access->TakeHasCut();
-    ++counters_.encoded;
+  const absl::StatusOr<EncodedBody> written =
+      Encode(exchange.request(), reading, style, snapshot, encoded);
+  // Whoever has heard of no leader since the start cannot say that there is nothing.
+  if (!catalog_.has_leader() && catalog_.knowledge() != cluster::Knowledge::kAll &&
+      (written.ok() ? IsNothing(written->body->plain()) : absl::IsNotFound(written.status()))) {
+    return exchange.Respond(ErrorResponse(absl::UnavailableError("No cluster leader")));
   }
+  if (!written.ok()) return exchange.Respond(ErrorResponse(written.status()));
+  const auto& [body, has_cut] = *written;
   Response response{.status = 200,
                     .content_type = "application/json",
                     .headers = ReadHeaders(style, reading.index(snapshot), catalog_),
@@ -200,6 +220,7 @@ void Watchers::Respond(Exchange& exchange, const Reading& reading, const ReadSty
   if (has_cut) response.headers.emplace_back(kCutHeader, "true");
   if (style.cached) {
     const bool cut_off = !catalog_.has_leader();
+    const std::string key = KeyOf(exchange.request(), style.pretty);
     const bool hit = (cache_marks_.WasAsked(key) || cut_off) && !style.must_revalidate;
     response.headers.emplace_back("X-Cache", hit ? "HIT" : "MISS");
     const int64_t age_s = cut_off ? absl::ToInt64Seconds(catalog_.last_contact()) : 0;

@@ -12,6 +12,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/clock.h"
 #include "base/json_writer.h"
@@ -21,6 +22,7 @@
 #include "cluster/change_feed.h"
 #include "http/api/cache_marks.h"
 #include "http/api/read_options.h"
+#include "http/api/response_cache.h"
 #include "http/server/exchange.h"
 #include "registry/snapshot.h"
 #include "registry/topic.h"
@@ -28,6 +30,15 @@
 namespace pharos::http {
 
 using registry::Topic;
+
+// Who may get the same encoded answer.
+enum class Sharing : uint8_t {
+  kNone,  // Only requests with the same token that are woken together.
+  // Requests with the same permissions, for as long as the whole catalog stays the same.
+  kWhileSameSnapshot,
+  // The same for as long as the reading's index does, which must then follow every change.
+  kWhileSameIndex,
+};
 
 // One read of the catalog: what it waits for and how it is answered. Functions of the snapshot and
 // of what they hold; called on the thread that the request came to, any number of times.
@@ -38,12 +49,13 @@ struct Reading {
   std::function<uint64_t(const registry::Snapshot&)> index;
   // The answer as JSON; an error is answered as such (http/server/errors.h).
   std::function<absl::Status(const registry::Snapshot&, JsonWriter&)> write;
+  Sharing sharing = Sharing::kNone;
   // Of the request it is for; Watchers::Answer sees to it.
   std::shared_ptr<Access> access = nullptr;
 };
 
 struct WatcherCounters {
-  uint64_t asked = 0, waiting = 0, woken = 0, timed_out = 0, encoded = 0;
+  uint64_t asked = 0, waiting = 0, woken = 0, timed_out = 0, encoded = 0, cached_bytes = 0;
 };
 
 class Watchers {
@@ -73,10 +85,6 @@ class Watchers {
     uint64_t id;
   };
   // Bodies made in one round, by what was asked.
-  struct EncodedBody {
-    std::shared_ptr<const Body> body;
-    bool has_cut = false;  // Something was left out that the asker may not see.
-  };
   using Encoded = absl::flat_hash_map<std::string, EncodedBody>;
 
   void WakeChanged(const std::set<Topic>& topics);
@@ -84,6 +92,10 @@ class Watchers {
   void Add(Waiter waiter);
   void Remove(uint64_t id);
   void SetTimer();
+  // From `encoded` or the cache if it is there.
+  absl::StatusOr<EncodedBody> Encode(const Request& request, const Reading& reading,
+                                     const ReadStyle& style, const registry::Snapshot& snapshot,
+                                     Encoded& encoded);
   void Respond(Exchange& exchange, const Reading& reading, const ReadStyle& style,
                const registry::Snapshot& snapshot, Encoded& encoded);
 
@@ -97,6 +109,7 @@ class Watchers {
   absl::flat_hash_map<uint64_t, std::unique_ptr<Waiter>> waiters_;
   absl::flat_hash_map<Topic, absl::flat_hash_set<uint64_t>> by_topic_;
   std::set<std::pair<absl::Time, uint64_t>> by_deadline_;
+  ResponseCache cache_;
   WatcherCounters counters_;
 };
 

@@ -128,6 +128,35 @@ TEST_F(WatchersTest, EncodesOnceWhatManyWaitFor) {
   EXPECT_EQ(Counters().encoded, before + 1);
 }
 
+TEST_F(WatchersTest, SharesAnAnswerAmongTokensWithTheSamePermissions) {
+  const auto may_read = [](const std::string& service, const std::string& accessor) {
+    return acl::Authorizer({{.name = service, .level = acl::Level::kRead}},
+                           acl::Authorizer::Otherwise::kDeny, accessor);
+  };
+  const acl::Authorizer first = may_read("web", "1"), second = may_read("web", "2");
+  const acl::Authorizer other = may_read("api", "3");
+  const auto read = [this](const acl::Authorizer& who, TextPairs query = {}) {
+    auto exchange = std::make_shared<TestExchange>();
+    exchange->given.query = std::move(query);
+    exchange->SetAccess(std::make_shared<Access>(who, who.accessor_id()));
+    Reading reading = PortOf("web");
+    reading.sharing = Sharing::kWhileSameIndex;
+    loop_.PostAndWait([&] { watchers_->Answer(exchange, {}, reading); });
+    return exchange->responses.at(0).body;
+  };
+  Register("web", 80);
+  const auto body = read(first);
+  Register("api", 90);
+  EXPECT_EQ(read(second, {{"token", "2"}}), body);
+  EXPECT_NE(read(other), body);
+  const auto two_tags = read(first, {{"tag", "a"}, {"tag", "b"}});
+  EXPECT_NE(read(first, {{"tag", "a&tag=b"}}), two_tags);
+  const auto near = read(first, {{"near", "_agent"}});
+  EXPECT_NE(read(first, {{"near", "_agent"}}), near);
+  Register("web", 81);
+  EXPECT_EQ(read(second)->plain(), "81");
+}
+
 TEST_F(WatchersTest, AnswersUnchangedWhenTheWaitIsOver) {
   const uint64_t web = Register("web", 80);
   std::latch answered(1);

@@ -2,9 +2,7 @@
 
 #include <algorithm>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/string_view.h"
 #include "registry/other_state.h"
 #include "registry/records.h"
 
@@ -14,13 +12,7 @@ namespace {
 using registry::HealthCheck;
 using registry::Node;
 using registry::NodeEntry;
-using registry::Ref;
 using registry::Service;
-
-bool SameName(std::string_view a, std::string_view b) {
-  return absl::EqualsIgnoreCase(absl::string_view(a.data(), a.size()),
-                                absl::string_view(b.data(), b.size()));
-}
 
 void WriteWeights(std::string_view key, const Service& service, JsonWriter& json) {
   json.Key(key);
@@ -220,14 +212,8 @@ void WriteCheck(const HealthCheck& check, std::string_view node,
 
 std::vector<const HealthCheck*> ChecksOf(const NodeEntry& node, const Service& service) {
   std::vector<const HealthCheck*> checks;
-  for (const Ref<const HealthCheck>& check : node.checks) {
-    if (check->service_id.empty()) checks.push_back(check.get());
-  }
-  for (const Ref<const HealthCheck>& check : node.checks) {
-    if (!check->service_id.empty() && SameName(check->service_id, service.id)) {
-      checks.push_back(check.get());
-    }
-  }
+  for (const HealthCheck* check : node.ChecksOf("")) checks.push_back(check);
+  for (const HealthCheck* check : node.ChecksOf(service.id)) checks.push_back(check);
   return checks;
 }
 

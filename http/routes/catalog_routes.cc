@@ -39,7 +39,8 @@ absl::StatusOr<Reading> ReadNodes(Api& api, const ReadOptions& options) {
                        }
                        json.EndArray();
                        return absl::OkStatus();
-                     }};
+                     },
+                 .sharing = Sharing::kWhileSameIndex};
 }
 
 // Every name with all tags that any of its instances has, of those that fit.
@@ -49,6 +50,14 @@ std::map<std::string, std::set<std::string>> TagsByName(
   std::map<std::string, std::set<std::string>> tags_by_name;
   const registry::Node hidden_node{};
   snapshot.ForEachService([&](const registry::ServiceEntry& entry) {
+    if (entry.is_large() && filter == nullptr && scope.node_meta.empty()) {
+      for (const registry::Spelling& spelling : entry.spellings) {
+        if (!scope.access->SeesService(spelling.name)) continue;
+        std::set<std::string>& tags = tags_by_name[spelling.name];
+        if (spelling.tag) tags.insert(*spelling.tag);
+      }
+      return;
+    }
     for (const auto& instance : entry.instances) {
       if (!scope.access->SeesService(instance->service->name.str())) continue;
       // The service is listed without permission for its node, but filters must not see that.
@@ -70,6 +79,7 @@ absl::StatusOr<Reading> ReadServices(const Request&, const ReadOptions& options,
   // What nodes are like decides only when it is asked for.
   const bool by_node = !options.node_meta.empty() || filter != nullptr;
   Reading reading;
+  reading.sharing = Sharing::kWhileSameIndex;
   reading.topics = {Topic::Services()};
   if (by_node) reading.topics.push_back(Topic::Nodes());
   reading.index = [by_node](const Snapshot& snapshot) {
@@ -123,7 +133,8 @@ absl::StatusOr<Reading> ReadService(Api& api, const ReadOptions& options, const 
             }
             json.EndArray();
             return absl::OkStatus();
-          }};
+          },
+      .sharing = Sharing::kWhileSameIndex};
 }
 
 enum class ServicesAs { kMap, kList };
@@ -178,7 +189,8 @@ Api::MakeReading ReadNode(ServicesAs as) {
                          WriteNodeServices(FindNodeByNameOrId(snapshot, name), as, filter, *access,
                                            json);
                          return absl::OkStatus();
-                       }};
+                       },
+                   .sharing = Sharing::kWhileSameSnapshot};
   };
 }
 

@@ -24,14 +24,8 @@ using registry::Snapshot;
 const std::vector<std::string>& TagsOf(const NodeEntry& node, const HealthCheck& check) {
   static const std::vector<std::string> kNone;
   if (check.service_id.empty()) return kNone;
-  const std::string wanted = registry::LowerCase(check.service_id);
-  const auto found = std::lower_bound(
-      node.services.begin(), node.services.end(), wanted,
-      [](const registry::Ref<const registry::Service>& service, const std::string& id) {
-        return registry::LessIgnoringCase(service->id, id);
-      });
-  const bool there = found != node.services.end() && registry::LowerCase((*found)->id) == wanted;
-  return there ? (*found)->tags.get() : kNone;
+  const auto* const service = node.FindService(check.service_id);
+  return service == nullptr ? kNone : (*service)->tags.get();
 }
 
 // Writes those checks of a node that `takes` says and the filter lets through.
@@ -70,7 +64,8 @@ absl::StatusOr<Reading> ReadNodeChecks(const Request&, const ReadOptions& option
             }
             json.EndArray();
             return absl::OkStatus();
-          }};
+          },
+      .sharing = Sharing::kWhileSameSnapshot};
 }
 
 absl::StatusOr<Reading> ReadServiceChecks(const Api& api, const ReadOptions& options,
@@ -99,7 +94,8 @@ absl::StatusOr<Reading> ReadServiceChecks(const Api& api, const ReadOptions& opt
             }
             json.EndArray();
             return absl::OkStatus();
-          }};
+          },
+      .sharing = Sharing::kWhileSameIndex};
 }
 
 // Which instances of a service are meant.
@@ -192,7 +188,8 @@ Api::MakeReading ReadInstances(Api& api, InstanceSource source) {
                        [query, &api](const Snapshot& snapshot, JsonWriter& json) {
                          WriteInstances(api, *query, snapshot, json);
                          return absl::OkStatus();
-                       }};
+                       },
+                   .sharing = Sharing::kWhileSameIndex};
   };
 }
 
@@ -208,7 +205,9 @@ absl::StatusOr<Reading> ReadState(const Api& api, const ReadOptions& options,
                  .write =
                      [&api, filter, state, near = options.near, scope = ReadScope(options)](
                          const Snapshot& snapshot, JsonWriter& json) {
-                       std::vector<const NodeEntry*> nodes = NodesWith(snapshot, scope);
+                       std::vector<const NodeEntry*> nodes =
+                           state == "any" || state == "passing" ? NodesWith(snapshot, scope)
+                                                                : FailingNodesWith(snapshot, scope);
                        api.context().DistancesFrom(near).Sort(
                            nodes, [](const auto* entry) -> const auto& { return *entry->node; });
                        json.BeginArray();
@@ -223,7 +222,8 @@ absl::StatusOr<Reading> ReadState(const Api& api, const ReadOptions& options,
                        }
                        json.EndArray();
                        return absl::OkStatus();
-                     }};
+                     },
+                 .sharing = Sharing::kWhileSameSnapshot};
 }
 
 }  // namespace

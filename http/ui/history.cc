@@ -22,20 +22,6 @@ using registry::Service;
 
 constexpr std::string_view kSerfHealth = "serfHealth";
 
-// Visits what stands in either of two sorted lists: visit(before, after), one of them null where it
-// is only in the other. `compare` is below, at or above 0.
-template <typename List, typename Compare, typename Visit>
-void Merge(const List& before, const List& after, Compare compare, Visit visit) {
-  auto old = before.begin();
-  auto next = after.begin();
-  while (old != before.end() || next != after.end()) {
-    const int order = old == before.end() ? 1 : next == after.end() ? -1 : compare(**old, **next);
-    visit(order <= 0 ? old->get() : nullptr, order >= 0 ? next->get() : nullptr);
-    if (order <= 0) ++old;
-    if (order >= 0) ++next;
-  }
-}
-
 std::string AddressOf(const Service& service) {
   const std::string_view address = service.address;
   return absl::StrCat(absl::string_view(address.data(), address.size()), ":", service.port);
@@ -128,11 +114,8 @@ void History::CompareNode(const NodeEntry& before, const NodeEntry& after) {
 
 void History::CompareServices(const NodeEntry& before, const NodeEntry& after) {
   const std::string& node = after.node->name;
-  Merge(
-      before.services, after.services,
-      [](const Service& a, const Service& b) { return registry::CompareIgnoringCase(a.id, b.id); },
-      [&](const Service* old, const Service* next) {
-        if (old == next) return;
+  registry::ForEachChanged(
+      before.services, after.services, [&](const Service* old, const Service* next) {
         const Service& service = next == nullptr ? *old : *next;
         Change change{.name = service.id.str(), .service = service.name.str(), .node = node};
         if (old != nullptr && next != nullptr) {
@@ -152,14 +135,12 @@ void History::CompareServices(const NodeEntry& before, const NodeEntry& after) {
 }
 
 void History::CompareChecks(const NodeEntry& before, const NodeEntry& after) {
-  Merge(
-      before.checks, after.checks,
-      [](const HealthCheck& a, const HealthCheck& b) { return a.id.compare(b.id); },
-      [&](const HealthCheck* old, const HealthCheck* next) {
-        if (old == next) return;
-        if (old != nullptr && next != nullptr && old->status == next->status) return;
-        NoteCheck(after, old, next);
-      });
+  registry::ForEachChanged(before.checks, after.checks,
+                           [&](const HealthCheck* old, const HealthCheck* next) {
+                             if (old != nullptr && next != nullptr && old->status == next->status)
+                               return;
+                             NoteCheck(after, old, next);
+                           });
 }
 
 void History::NoteCheck(const NodeEntry& node, const HealthCheck* before,

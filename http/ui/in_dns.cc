@@ -38,8 +38,7 @@ InDns::InDns(const dns::AnswerConfig& config, const SeenService& service,
 bool InDns::Has(const registry::Instance& instance) const {
   if (instance.srv_target == registry::SrvTarget::kNone || !WhyHidden(instance).empty())
     return false;
-  return include_ == registry::Include::kAll || instance.health == registry::Health::kPassing ||
-         (include_ == registry::Include::kHealthy && instance.health == registry::Health::kWarning);
+  return registry::IsIncluded(instance.health, include_);
 }
 
 std::string_view InDns::WhyHidden(const registry::Instance& instance) const {

@@ -28,8 +28,9 @@ class InDns {
   void ForEachLeftOut(Visit visit) const {
     if (count_ == service_.registered()) return;
     const registry::ServiceEntry& entry = service_.entry();
-    for (const uint32_t position : entry.all.everyone.positions().subspan(first_to_look_at_)) {
-      const registry::Instance& instance = *entry.instances[position];
+    const registry::Selection& everyone = entry.all.everyone;
+    for (size_t i = first_to_look_at_; i < everyone.size(); ++i) {
+      const registry::Instance& instance = everyone.Nth(registry::InstanceList(entry.instances), i);
       if (!Has(instance) && service_.Sees(instance)) visit(instance);
     }
   }

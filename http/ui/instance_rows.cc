@@ -39,16 +39,8 @@ void ForEachInstance(const RowSource& source, const InstancesOf& of, Visit visit
   node->ForEachService([&](const registry::Service& own) {
     const std::optional<SeenService> service = source.FindService(registry::LowerCase(own.name));
     if (!service) return;
-    // Sorted by node, then by id.
-    const auto order = [](const auto& instance, const auto& wanted) {
-      const int nodes = registry::CompareIgnoringCase(instance->node->name, wanted.first);
-      return nodes != 0 ? nodes < 0
-                        : registry::LessIgnoringCase(instance->service->id, wanted.second);
-    };
-    const std::pair<std::string_view, std::string_view> wanted(node->node().name, own.id);
-    const registry::InstanceSequence& instances = service->entry().instances;
-    const auto found = std::lower_bound(instances.begin(), instances.end(), wanted, order);
-    if (found != instances.end() && (*found)->service->id == own.id) visit(*service, **found);
+    const registry::Instance* const found = service->entry().FindInstance({&node->node(), &own});
+    if (found != nullptr) visit(*service, *found);
   });
 }
 

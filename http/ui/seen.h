@@ -66,9 +66,8 @@ class SeenService {
   void ForEachTag(Visit visit) const {
     for (const auto& [tag, records] : entry_->by_tag) {
       bool seen = viewer_ == nullptr;
-      for (const uint32_t position : records.everyone.positions()) {
-        if (seen) break;
-        seen = Sees(*entry_->instances[position]);
+      for (size_t i = 0; !seen && i < records.everyone.size(); ++i) {
+        seen = Sees(records.everyone.Nth(registry::InstanceList(entry_->instances), i));
       }
       if (seen) visit(tag);
     }
@@ -78,8 +77,10 @@ class SeenService {
   // The first behind so many, by their health.
   template <typename Predicate>
   const registry::Instance* FindFrom(size_t first, Predicate predicate) const {
-    for (const uint32_t position : entry_->all.everyone.positions().subspan(first)) {
-      const registry::Instance& instance = *entry_->instances[position];
+    const registry::Selection& everyone = entry_->all.everyone;
+    for (size_t i = first; i < everyone.size(); ++i) {
+      const registry::Instance& instance =
+          everyone.Nth(registry::InstanceList(entry_->instances), i);
       if (Sees(instance) && predicate(instance)) return &instance;
     }
     return nullptr;

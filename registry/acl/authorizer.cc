@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "registry/acl_state.h"
 
 namespace pharos::acl {
 namespace {
@@ -39,12 +40,31 @@ Authorizer::Authorizer(const std::vector<Rule>& rules, Otherwise otherwise, std:
       return a.first.size() != b.first.size() ? a.first.size() > b.first.size() : a.first < b.first;
     });
   }
+  fingerprint_ = MakeFingerprint();
+}
+
+std::string Authorizer::MakeFingerprint() const {
+  std::string text = otherwise_ == Otherwise::kAllow ? "allow" : "deny";
+  const auto append = [&text](const std::vector<std::pair<std::string, Level>>& rules) {
+    for (const auto& [name, level] : rules) {
+      absl::StrAppend(&text, name.size(), ":", name, static_cast<int>(level), ",");
+    }
+    text += ';';
+  };
+  for (const Rules& of : rules_) {
+    std::vector<std::pair<std::string, Level>> exact(of.exact.begin(), of.exact.end());
+    std::ranges::sort(exact);
+    append(exact);
+    append(of.prefixes);
+  }
+  return DigestOf(text);
 }
 
 const std::shared_ptr<const Authorizer>& Authorizer::Everything() {
   static const std::shared_ptr<const Authorizer> kEverything = [] {
     auto made = std::make_shared<Authorizer>(std::vector<Rule>(), Otherwise::kAllow, "");
     made->everything_ = true;
+    made->fingerprint_ = DigestOf("everything");
     return made;
   }();
   return kEverything;
@@ -89,8 +109,7 @@ bool Authorizer::MayAll(Resource resource, Level level) const {
 }
 
 bool Authorizer::IsLike(const Authorizer& other) const {
-  return everything_ == other.everything_ && otherwise_ == other.otherwise_ &&
-         accessor_id_ == other.accessor_id_ && rules_ == other.rules_;
+  return accessor_id_ == other.accessor_id_ && fingerprint_ == other.fingerprint_;
 }
 
 absl::Status Authorizer::Check(Resource resource, Level level, std::string_view name) const {

@@ -42,6 +42,9 @@ class Authorizer {
   // Whether it allows just what the other one does, by the same rules.
   bool IsLike(const Authorizer& other) const;
 
+  // Equal for authorizers that allow the same by the same rules, whichever tokens they are of.
+  const std::string& fingerprint() const { return fingerprint_; }
+
   bool everything() const { return everything_; }
   const std::string& accessor_id() const { return accessor_id_; }
 
@@ -49,12 +52,14 @@ class Authorizer {
   struct Rules {
     absl::flat_hash_map<std::string, Level> exact;
     std::vector<std::pair<std::string, Level>> prefixes;  // The longest first.
-    friend bool operator==(const Rules&, const Rules&) = default;
   };
+  std::string MakeFingerprint() const;
+
   std::array<Rules, kResources> rules_;
   Otherwise otherwise_;
   bool everything_ = false;
   std::string accessor_id_;
+  std::string fingerprint_;
 };
 
 // That somebody lacks a right, in the words of Authorizer::Check.

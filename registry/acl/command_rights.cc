@@ -32,16 +32,6 @@ class Holders {
   const std::vector<std::shared_ptr<const Authorizer>>& holders_;
 };
 
-template <typename Record>
-const Record* FindWithId(const std::vector<registry::Ref<const Record>>& sorted,
-                         std::string_view id) {
-  const auto at = std::partition_point(sorted.begin(), sorted.end(), [id](const auto& record) {
-    return registry::CompareIgnoringCase(record->id, id) < 0;
-  });
-  return at != sorted.end() && registry::CompareIgnoringCase((*at)->id, id) == 0 ? at->get()
-                                                                                 : nullptr;
-}
-
 // The catalog ignores the letter case of names and rules do not, so both spellings are checked.
 absl::Status CheckNode(const Holders& holders, const std::string& node, const NodeEntry* entry) {
   RETURN_IF_ERROR(holders.Check(Resource::kNode, node));
@@ -149,11 +139,13 @@ absl::Status CheckOne(const Holders& holders, const Snapshot& catalog, const Com
 }  // namespace
 
 const registry::Service* FindService(const NodeEntry* entry, std::string_view id) {
-  return entry == nullptr ? nullptr : FindWithId(entry->services, id);
+  const auto* const found = entry == nullptr ? nullptr : entry->FindService(id);
+  return found == nullptr ? nullptr : found->get();
 }
 
 const registry::HealthCheck* FindCheck(const NodeEntry* entry, std::string_view id) {
-  return entry == nullptr ? nullptr : FindWithId(entry->checks, id);
+  const auto* const found = entry == nullptr ? nullptr : entry->FindCheck(id);
+  return found == nullptr ? nullptr : found->get();
 }
 
 std::vector<std::string> ServicesWrittenBy(const Snapshot& catalog, const std::string& name,

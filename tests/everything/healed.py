@@ -6,7 +6,7 @@ import time
 import grpc
 
 import lib
-from . import credentials
+from . import credentials, crowd
 from .fleet import CLIENTS, MIXED, PORTS, SERVERS, addresses_of_mine, say
 
 PATIENCE_S = 60
@@ -54,6 +54,8 @@ class Healed:
             eventually(self.has_newest_credentials, agent)
         eventually(self.all_agree)
         eventually(self.secondary_agrees)
+        eventually(crowd.create, fleet.agents[0])
+        eventually(crowd.agrees, fleet)
         for dc in 1, 2:
             eventually(self.servers_have_caught_up, dc)
         for agent in fleet.agents:

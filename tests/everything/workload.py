@@ -1,6 +1,7 @@
 """What users do while things fail: they register, change and read services by every way there is, and
 one of them has a narrow token. A new feature adds its operations to Workload.OPERATIONS."""
 import collections
+import contextlib
 import random
 import threading
 import time
@@ -10,7 +11,7 @@ import grpc
 from proto import discovery_pb2, discovery_pb2_grpc
 
 import wire
-from . import credentials
+from . import credentials, crowd
 from .fleet import MIXED, OWNERS, PORTS, addresses_in, extended_error
 
 OUTSIDE = {"Node": "outside", "Address": "192.0.2.1"}  # A node without an agent, which never fails.
@@ -35,7 +36,7 @@ class Instance:
 class Workload:
     """Runs on a thread of its own between start() and stop()."""
 
-    OPERATIONS = ["change"] * 16 + ["read", "overstep"] * 4 + ["write_large"]
+    OPERATIONS = ["change"] * 16 + ["read", "overstep", "change_crowd"] * 4 + ["write_large"]
 
     def __init__(self, fleet, seed, report):
         self.fleet, self.random, self.report = fleet, random.Random(seed), report
@@ -141,6 +142,13 @@ class Workload:
                 return
             if not addresses_in(message) and wire.Head(message).rcode == wire.NXDOMAIN and not extended_error(message):
                 self.report(f"{agent.name} denies {instance.qname}, which it has just acknowledged")
+
+    def change_crowd(self):
+        self.counts["crowd", "acknowledged" if crowd.change(self._any_agent(), self.random) else "failed"] += 1
+        agent = self._any_agent()
+        if agent.awake:
+            with contextlib.suppress(OSError):
+                agent.ask(self.random.choice(crowd.NAMES))
 
     def write_large(self):
         """A body above the size at which its permission is checked early, for either datacenter."""

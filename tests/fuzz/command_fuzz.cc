@@ -13,6 +13,8 @@ namespace {
 void CheckSelection(const pharos::registry::Selection& selection, size_t instances) {
   CHECK(selection.passing_count() <= selection.healthy_count());
   CHECK(selection.healthy_count() <= selection.size());
+  CHECK(selection.size() <= instances);
+  if (selection.tree() != nullptr) return;
   for (const uint32_t position : selection.positions()) CHECK(position < instances);
 }
 

@@ -1,0 +1,50 @@
+// A client agent's catalog on disk: an image (`catalog`), and the changes after it (`changes`). The
+// modification time of the newer file says when the catalog was last known to be current. Versions
+// that do not know `changes` read the image alone, with its own time.
+//
+// `changes` is a sequence of records: a 32-bit length, a CRC-32, and a FollowResponse.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "cluster/follow/catalog_follower.h"
+
+namespace pharos::cluster {
+
+// One thread at a time.
+class ReplicaFiles {
+ public:
+  // A smaller image is always rewritten.
+  static constexpr size_t kSmallImageBytes = size_t{32} << 10;
+
+  explicit ReplicaFiles(std::string directory);
+
+  const std::string& image_path() const { return image_path_; }
+  size_t bytes() const { return image_bytes_ + change_bytes_; }
+
+  // Loads the image, and the changes up to the first damaged one. Returns when the result was last
+  // current; nullopt if there is no image.
+  absl::StatusOr<std::optional<absl::Time>> Load(CatalogFollower& follower);
+  // False if an image must be written instead. Changes are limited to half the size of the image.
+  bool CanAppend(size_t bytes) const;
+  // `changes` is from CatalogFollower::TakeUnsaved.
+  absl::Status Append(std::string_view changes, absl::Time current_at);
+  absl::Status WriteImage(std::string_view image, absl::Time current_at);
+  void SetCurrentAt(absl::Time time) const;
+
+ private:
+  // False unless all of them were applied.
+  bool LoadChanges(CatalogFollower& follower);
+
+  const std::string directory_, image_path_, changes_path_;
+  size_t image_bytes_ = 0, change_bytes_ = 0;
+  bool intact_ = false;  // The files hold exactly what was last loaded or saved.
+};
+
+}  // namespace pharos::cluster
