@@ -19,7 +19,7 @@ namespace pharos::dns {
 
 class LargeRrsets {
  public:
-  static constexpr size_t kBuckets = 64;
+  static constexpr size_t kBuckets = 256;
 
   // False for few instances, and for those with host names, whose records depend on each other.
   static bool CanHold(const registry::RecordSet& records);

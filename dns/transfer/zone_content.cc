@@ -302,14 +302,14 @@ void ZoneContent::Remove(const std::string& key) {
 }
 
 void ZoneContent::Compare(const ZonePart& before, const ZonePart& after) {
-  for (const std::string& digits : before.addresses) {
-    --address_uses_[digits];
-    touched_addresses_.push_back(digits);
-  }
-  for (const std::string& digits : after.addresses) {
-    ++address_uses_[digits];
-    touched_addresses_.push_back(digits);
-  }
+  const auto touch_only_in = [this](const ZonePart& part, const ZonePart& other) {
+    const size_t known = touched_addresses_.size();
+    std::ranges::set_difference(part.addresses, other.addresses,
+                                std::back_inserter(touched_addresses_));
+    return std::span(touched_addresses_).subspan(known);
+  };
+  for (const std::string& digits : touch_only_in(before, after)) --address_uses_[digits];
+  for (const std::string& digits : touch_only_in(after, before)) ++address_uses_[digits];
   record_count_ += CountOf(after);
   record_count_ -= CountOf(before);
   // Most names of a part share their records, so what differs is worked out once for them.
