@@ -57,7 +57,7 @@ const AddressIndex::Holder* AddressIndex::FindHolder(const IpAddress& address) c
   return address.is_v4() ? v4_.Find(KeyOf(address)) : v6_.Find(address);
 }
 
-AddressHolders AddressIndex::Find(const IpAddress& address) const {
+[[gnu::flatten]] AddressHolders AddressIndex::Find(const IpAddress& address) const {
   const Holder* const found = FindHolder(address);
   if (found == nullptr) return {};
   if (const auto* node = std::get_if<Ref<const Node>>(found)) return {RangeOfOne(node), {}};

@@ -30,6 +30,12 @@ inline bool IsIncluded(Health health, Include include) {
          (include == Include::kHealthy && health == Health::kWarning);
 }
 
+// Selection::At for a loop, which needs to get the selection's tree only once.
+inline const Instance& InstanceAt(const InstanceList& instances, const SelectionTree* tree,
+                                  uint32_t position) {
+  return tree != nullptr ? *tree->entries[position].instance : instances[position];
+}
+
 // The passing instances, then the warning ones, then the critical ones, so that those who want
 // fewer take the first. Immutable; made, copied and destroyed on one thread (registry/ref.h), read
 // by reference on any.
@@ -63,7 +69,7 @@ class Selection {
   }
   // `instances` is the list that the selection was made from.
   const Instance& At(const InstanceList& instances, uint32_t position) const {
-    return tree() != nullptr ? *tree()->entries[position].instance : instances[position];
+    return InstanceAt(instances, tree(), position);
   }
   // The i-th instance in the order of the selection.
   const Instance& Nth(const InstanceList& instances, size_t i) const {

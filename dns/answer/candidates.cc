@@ -247,7 +247,8 @@ Candidates Answerer::Choose(std::vector<const Instance*> instances, uint32_t ttl
   return Keep(std::make_shared<ChosenInstances>(std::move(instances)), ttl_s);
 }
 
-Candidates Answerer::Keep(std::shared_ptr<const ChosenInstances> chosen, uint32_t ttl_s) {
+[[gnu::flatten]] Candidates Answerer::Keep(std::shared_ptr<const ChosenInstances> chosen,
+                                           uint32_t ttl_s) {
   const ChosenInstances& kept = *chosen_.emplace_back(std::move(chosen));
   return {.instances = InstanceList(kept.instances),
           .records = &kept.records,

@@ -13,8 +13,9 @@
 namespace pharos::dns {
 namespace {
 
-uint8_t RankOf(const AnswerConfig& config, const Candidates& candidates,
-               const registry::Instance& instance) {
+[[gnu::always_inline]] inline uint8_t RankOf(const AnswerConfig& config,
+                                             const Candidates& candidates,
+                                             const registry::Instance& instance) {
   if (instance.node.get() == candidates.nearest) return 0;
   if (config.locality == LocalityPreference::kOff) return 1;
   const registry::LocalityView at = registry::LocalityOf(instance);
@@ -142,10 +143,10 @@ std::span<const uint32_t> PickNearInstances(const AnswerContext& context,
                                             size_t count) {
   const AnswerConfig& config = context.config;
   AnswerScratch& scratch = context.scratch;
-  scratch.ranks.clear();
-  for (const uint32_t position : all.positions) {
-    scratch.ranks.push_back(RankOf(config, candidates, candidates.instances[position]));
-  }
+  scratch.ranks.resize(all.size());
+  std::ranges::transform(all.positions, scratch.ranks.begin(), [&](uint32_t position) {
+    return RankOf(config, candidates, candidates.instances[position]);
+  });
   if (candidates.nearest == nullptr || config.round_trips == nullptr) {
     return SampleByRank(all, scratch.ranks, count, context.random, scratch);
   }

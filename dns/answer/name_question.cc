@@ -18,12 +18,12 @@ struct Labels {
   size_t count = 0;
   std::string_view text;
 
-  std::string_view Get(size_t i) const { return text.substr(at[i].offset, at[i].length); }
+  std::string_view Get(size_t i) const { return {text.data() + at[i].offset, at[i].length}; }
   // Labels [from, to) with the dots between them.
   std::string_view Join(size_t from, size_t to) const {
     if (from >= to) return {};
     const size_t begin = at[from].offset;
-    return text.substr(begin, at[to - 1].offset + size_t{at[to - 1].length} - begin);
+    return {text.data() + begin, at[to - 1].offset + size_t{at[to - 1].length} - begin};
   }
 };
 
@@ -144,8 +144,8 @@ NameForm FormWithoutKeyword(const Labels& labels, size_t count, const AnswerConf
 
 }  // namespace
 
-void ParseNameQuestion(const Name& qname, RrType qtype, const AnswerConfig& config,
-                       NameQuestion& question) {
+[[gnu::flatten]] void ParseNameQuestion(const Name& qname, RrType qtype, const AnswerConfig& config,
+                                        NameQuestion& question) {
   Labels labels;
   SplitLabels(qname, question.lower, labels);
   question.zone = FindZone(qname, config);

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <array>
+#include <cstring>
 #include <optional>
 #include <span>
+#include <string_view>
 
 namespace pharos::dns {
 namespace {
@@ -13,6 +15,12 @@ constexpr size_t kReverseLabelsMax = kNameOctetsMax / 2;
 // Points at a label's length byte. Unlike spans, an array of these needs no initialization.
 using LabelStart = const uint8_t*;
 Octets TextOf(LabelStart label) { return {label + 1, *label}; }
+
+bool IsLabel(LabelStart label, std::string_view lower) {
+  if (*label != lower.size()) return false;
+  return std::memcmp(label + 1, lower.data(), lower.size()) == 0 ||
+         std::ranges::equal(TextOf(label), AsOctets(lower), {}, LowerOctet);
+}
 
 std::optional<uint8_t> DecimalLabel(Octets label) {
   if (label.empty() || label.size() > 3 || (label.size() > 1 && label[0] == '0')) {
@@ -78,15 +86,14 @@ ReverseName ReadV6(std::span<const LabelStart> labels) {
 
 }  // namespace
 
-ReverseName ReadReverseName(const Name& qname) {
+[[gnu::flatten]] ReverseName ReadReverseName(const Name& qname) {
   std::array<LabelStart, kReverseLabelsMax> labels;
   size_t count = 0;
   for (LabelStart at = qname.wire().data(); *at != 0; at += *at + 1) labels[count++] = at;
-  static const Name kInAddr = *Name::FromText("in-addr.arpa.");
-  static const Name kIp6 = *Name::FromText("ip6.arpa.");
-  const std::span<const LabelStart> left = std::span(labels).first(count < 2 ? 0 : count - 2);
-  if (qname.IsAtOrBelow(kInAddr)) return ReadV4(left);
-  if (qname.IsAtOrBelow(kIp6)) return ReadV6(left);
+  if (count < kDomainLabels || !IsLabel(labels[count - 1], "arpa")) return {};
+  const std::span<const LabelStart> left = std::span(labels).first(count - kDomainLabels);
+  if (IsLabel(labels[count - 2], "in-addr")) return ReadV4(left);
+  if (IsLabel(labels[count - 2], "ip6")) return ReadV6(left);
   return {};
 }
 

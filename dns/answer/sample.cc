@@ -179,7 +179,10 @@ std::span<const uint32_t> SampleTree(const TreePopulation& from, size_t count, R
 std::span<const uint32_t> SampleByRank(const Population& from, std::span<const uint8_t> ranks,
                                        size_t count, Random& random, AnswerScratch& scratch) {
   scratch.ranked.clear();
+  unsigned present = 0;
+  for (const uint8_t rank : ranks) present |= 1U << rank;
   for (uint8_t rank = 0; rank < kRanksMax && scratch.ranked.size() < count; ++rank) {
+    if ((present >> rank & 1) == 0) continue;
     std::vector<uint32_t>& positions = scratch.positions_of_rank;
     std::vector<uint64_t>& sums = scratch.sums_of_rank;
     positions.clear();
@@ -190,7 +193,6 @@ std::span<const uint32_t> SampleByRank(const Population& from, std::span<const u
       if (from.weight_sums.empty()) continue;
       sums.push_back((sums.empty() ? 0 : sums.back()) + WeightAt(ArrayPopulation{from}, i));
     }
-    if (positions.empty()) continue;
     const size_t wanted = std::min(positions.size(), count - scratch.ranked.size());
     const std::span<const uint32_t> drawn = Sample({positions, sums}, wanted, random, scratch);
     scratch.ranked.insert(scratch.ranked.end(), drawn.begin(), drawn.end());

@@ -22,7 +22,8 @@ struct Population {
 };
 
 // The steps of Sample. Shuffle needs room for all of `from` at `order`.
-inline void ShuffleInPlace(std::span<uint32_t> order, size_t count, Random& random) {
+[[gnu::always_inline]] inline void ShuffleInPlace(std::span<uint32_t> order, size_t count,
+                                                  Random& random) {
   Random::Draws drawn(random);
   for (size_t i = 0; i < count && i + 1 < order.size(); ++i) {
     std::swap(order[i], order[i + drawn.Below(static_cast<uint32_t>(order.size() - i))]);

@@ -76,9 +76,10 @@ Handled Answerer::AnswerServiceAddresses(const Candidates& candidates) {
   const size_t drawn = std::max<size_t>(std::min(limit.count, fitting), 1);
   // Copies, which the compiler need not read again after each write.
   const registry::InstanceList instances = candidates.instances;
+  const registry::SelectionTree* const tree = selection->tree();
   const RrType type = query_.qtype;
   for (const uint32_t position : Pick(candidates, *selection, drawn)) {
-    const Octets address = AddressFor(selection->At(instances, position).dns, type);
+    const Octets address = AddressFor(registry::InstanceAt(instances, tree, position).dns, type);
     const size_t uncompressed = owner.suffix.size() + kRecordFixedOctets + address.size();
     if (limit.by_udp_limit && written > 0 && uncompressed > uncompressed_room) break;
     if (!writer_.AddAddress(Section::kAnswer, owner, address, candidates.ttl_s)) break;

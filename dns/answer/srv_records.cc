@@ -227,16 +227,6 @@ size_t SrvRecords::CountFittingUncompressed() const {
   return records_.size();
 }
 
-void SrvRecords::Write(AddHostAddresses add_host_addresses) {
-  if (unchecked_) {
-    WriteUnchecked();
-  } else {
-    WriteAnswers();
-    WriteGlue(add_host_addresses);
-  }
-  if (!cut_ && may_have_meta_ && context_.config.node_meta_txt) WriteNodeMeta();
-}
-
 void SrvRecords::WriteUnchecked() {
   const uint32_t ttl_s = candidates_.ttl_s;
   const std::span<SrvRecord> records = records_;
@@ -307,8 +297,7 @@ uint16_t SrvRecords::SuffixOffset(SrvTarget target) const {
   // One bit for each node seen, so that most need no search.
   uint64_t seen = 0;
   for (auto record = records.begin(); record != records.end(); ++record) {
-    const registry::Instance& instance =
-        tree == nullptr ? instances[record->position] : *tree->entries[record->position].instance;
+    const registry::Instance& instance = registry::InstanceAt(instances, tree, record->position);
     const registry::Node* const node = record->node = instance.node.get();
     const Octets meta = AsOctets(node->meta_txt);
     if (meta.empty()) continue;

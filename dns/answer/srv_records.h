@@ -36,7 +36,15 @@ class SrvRecords {
   // Called once for each target that is a host name, to add its addresses. It gets the name and its
   // offset in the message, or 0 if no pointer reaches it.
   using AddHostAddresses = absl::FunctionRef<void(Octets host_name, uint16_t offset)>;
-  void Write(AddHostAddresses add_host_addresses);
+  void Write(AddHostAddresses add_host_addresses) {
+    if (unchecked_) {
+      WriteUnchecked();
+    } else {
+      WriteAnswers();
+      WriteGlue(add_host_addresses);
+    }
+    if (!cut_ && may_have_meta_ && context_.config.node_meta_txt) WriteNodeMeta();
+  }
 
  private:
   // Each fills `record`, which has its position; false if it has no usable target.

@@ -15,6 +15,9 @@ constexpr int kPointersMax = 127;
 bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
 bool SameIgnoringCase(const uint8_t* a, const uint8_t* b, size_t size) {
+  // The size of `consul.`. With a constant size the comparison needs no call.
+  constexpr size_t kUsualSize = 8;
+  if (size == kUsualSize && std::memcmp(a, b, kUsualSize) == 0) return true;
   // Equal names nearly always have the same case, and others differ early.
   return std::memcmp(a, b, size) == 0 || std::equal(a, a + size, b, [](uint8_t x, uint8_t y) {
            return LowerOctet(x) == LowerOctet(y);
