@@ -7,6 +7,7 @@
 #include "agent/cli/command.h"
 #include "agent/cli/completion.h"
 #include "agent/cli/node_commands.h"
+#include "base/deadlock_detection.h"
 #include "base/process_arguments.h"
 
 namespace pharos::agent {
@@ -55,6 +56,7 @@ int main(int argc, char** argv) {
     }
     return pharos::agent::kExitOk;
   }
+  pharos::DisableDeadlockDetection();
   pharos::TakeProcessArguments(argc, argv);
   const std::vector<std::string>& all = pharos::ProcessArguments();
   const std::vector<std::string_view> arguments(all.begin() + (all.empty() ? 0 : 1), all.end());
