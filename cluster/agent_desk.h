@@ -71,6 +71,7 @@ class AgentDesk : private CatalogEvents {
   void Tell(peer::v1::Pulse pulse);
 
   const CatalogStreamCounters& counters() const { return stream_.counters(); }
+  CatalogStreamCounters& counters() { return stream_.counters(); }
 
  private:
   // CatalogEvents; on gRPC's threads.

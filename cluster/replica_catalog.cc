@@ -419,12 +419,11 @@ void ReplicaCatalog::SetFreshness() {
     PHAROS_LOG(kInfo, "agent.client",
                "The catalog will be served once a server with a leader confirms it");
   } else {
-    PHAROS_LOG(
-        kWarn, "agent.client",
-        "The catalog is stale: no server with a leader is reachable. It is %s and %s",
-        absl::FormatDuration(absl::Trunc(clock_.Now() - fresh_at_, absl::Seconds(1))) + " old",
-        IsStale(freshness) ? "is still being served"
-                           : "is no longer being served (dns_config.max_stale)");
+    PHAROS_LOG(kWarn, "agent.client",
+               "The catalog is stale: no server with a leader is reachable. It is %s old and %s",
+               absl::FormatDuration(absl::Ceil(clock_.Now() - fresh_at_, absl::Seconds(1))),
+               IsStale(freshness) ? "is still being served"
+                                  : "is no longer being served (dns_config.max_stale)");
   }
 }
 

@@ -110,7 +110,8 @@ absl::Status ServerCatalog::StartNode() {
                             .admits = options_.admits,
                             .incoming_snapshot_bytes = options_.incoming_snapshot_bytes,
                             .connections_per_client_max = options_.connections_per_client_max,
-                            .handshake_timeout = options_.handshake_timeout},
+                            .handshake_timeout = options_.handshake_timeout,
+                            .waiting = &desk_->counters().connections_waiting},
                            *this, std::move(others));
     if (!service.ok() && !options_.alone) return service.status();
     if (service.ok()) {

@@ -546,6 +546,9 @@ void CollectReplication(const cluster::CatalogAccess& catalog, Families& familie
   }
   if (const cluster::CatalogStreamCounters* const stream = catalog.stream_counters()) {
     gauge("pharos_stream_followers", "Agents following this server's catalog.", stream->followers);
+    gauge("pharos_rpc_connections_waiting",
+          "Connections to the server port that wait for their handshake.",
+          stream->connections_waiting);
     gauge("pharos_stream_ring_changes", "Catalog changes buffered for followers.",
           stream->ring_changes);
     gauge("pharos_stream_ring_bytes", "Size of the changes buffered for followers in bytes.",

@@ -22,7 +22,7 @@ grpc::ByteBuffer Join(const std::vector<SharedOctets>& messages) {
   size_t bytes = 0;
   for (const SharedOctets& octets : messages) bytes += octets->size();
   if (bytes <= kCopiedBytesMax) {
-    const grpc::Slice all(bytes);
+    grpc::Slice all(bytes);
     auto* at = const_cast<uint8_t*>(all.begin());  // Nobody else has the slice yet.
     for (const SharedOctets& octets : messages) at = std::ranges::copy(AsOctets(*octets), at).out;
     return grpc::ByteBuffer(&all, 1);

@@ -35,16 +35,17 @@ struct CatalogStreamCounters {
   std::atomic<uint64_t> followers{0}, refused{0}, resumed{0}, images_made{0}, images_sent{0};
   std::atomic<uint64_t> left_behind{0}, octets{0}, messages{0};
   std::atomic<uint64_t> ring_octets{0}, ring_changes{0};
+  std::atomic<uint64_t> connections_waiting{0};  // At the server port, for their handshake.
 };
 
 class CatalogStream {
  public:
   // One more is refused.
   static constexpr size_t kFollowersMax = 16'384;
-  // The interval is this much for each follower: about twice the CPU time of a message, so that
-  // messages take half a core. Below the minimum there is none.
-  static constexpr uint64_t kIntervalUsPerFollower = 100;
-  static constexpr uint64_t kIntervalMinMs = 10, kIntervalMaxMs = 700;
+  // The interval is this much for each follower: about four times the CPU time of a message, so
+  // that messages take a quarter of a core. Below the minimum there is none.
+  static constexpr uint64_t kIntervalUsPerFollower = 200;
+  static constexpr uint64_t kIntervalMinMs = 20, kIntervalMaxMs = 700;
   // Of one message, but for a single change that is longer.
   static constexpr size_t kMessageOctetsMax = size_t{1} << 20;
 

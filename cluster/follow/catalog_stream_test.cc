@@ -353,7 +353,7 @@ TEST(CatalogStream, AtItsBoundFurtherFollowersAreRefused) {
   EXPECT_TRUE(server.stream.Follow(request, [] {}).ok());
 }
 
-// A client with the catalog, among 3,000 followers: the interval is 300 ms.
+// A client with the catalog, among 1,500 followers: the interval is 300 ms.
 class LargeFleet : public testing::Test {
  protected:
   void SetUp() override {
@@ -364,7 +364,7 @@ class LargeFleet : public testing::Test {
     peer::v1::FollowRequest request;
     request.set_datacenter("dc1");
     request.set_pulses_only(true);
-    for (int i = 1; i < 3000; ++i) others_.push_back(*server_.stream.Follow(request, [] {}));
+    for (int i = 1; i < 1500; ++i) others_.push_back(*server_.stream.Follow(request, [] {}));
     server_.Apply(RegisterEntry("first", 1));
     client_.Run();
     ASSERT_EQ(client_.follower.index(), server_.index) << "the first change does not wait";

@@ -16,7 +16,9 @@
 
 #include "absl/strings/str_format.h"
 #include "base/log.h"
+#include "base/monotonic.h"
 #include "cluster/peer/first_octet.h"
+#include "cluster/peer/handshake_queue.h"
 
 namespace pharos::cluster {
 namespace {
@@ -24,7 +26,8 @@ namespace {
 constexpr int kBacklog = 4096;
 constexpr absl::Duration kRetry = absl::Milliseconds(200);
 // Taken in one go, before the other ports have their turn.
-constexpr int kAtOnce = 64;
+constexpr int kAtOnce = 1024;
+constexpr absl::Duration kHandshakePoll = absl::Milliseconds(1);
 // A client is asked by TCP's own keepalive (RFC 9293 section 3.8.4) after so many seconds without a
 // word. Kernels answer for programs that are busy, and a machine that has started again says at
 // once that it knows nothing of the connection.
@@ -68,6 +71,8 @@ GrpcPorts::~GrpcPorts() {
     if (retry_ == nullptr) return;
     retry_.reset();
     first_octet_.reset();
+    handshake_timer_.reset();
+    handshakes_.reset();
     for (const auto& port : ports_)
       uv_close(reinterpret_cast<uv_handle_t*>(&port->readable), nullptr);
   });
@@ -99,6 +104,8 @@ void GrpcPorts::Start() {
   loop_.PostAndWait([this] {
     retry_ = std::make_unique<LoopTimer>(loop_.uv());
     first_octet_ = std::make_unique<FirstOctet>(loop_.uv());
+    handshake_timer_ = std::make_unique<LoopTimer>(loop_.uv());
+    handshakes_ = std::make_unique<HandshakeQueue>();
     for (const auto& port : ports_) {
       uv_poll_init(loop_.uv(), &port->readable, port->socket.fd());
       port->readable.data = port.get();
@@ -168,7 +175,7 @@ void GrpcPorts::Accept(Port& port) {
     if (port.plain == nullptr) {
       HandOn(port, std::move(client), true);
     } else {
-      first_octet_->Await(std::move(client), [&port](Socket spoken, bool tls) {
+      first_octet_->Await(std::move(client), [this, &port](Socket spoken, bool tls) {
         HandOn(port, std::move(spoken), tls);
       });
     }
@@ -176,10 +183,23 @@ void GrpcPorts::Accept(Port& port) {
 }
 
 void GrpcPorts::HandOn(const Port& port, Socket client, bool tls) {
-  Acceptor::NewConnectionParameters taken;
-  taken.listener_fd = port.socket.fd();
-  taken.fd = client.Release();
-  (tls ? port.acceptor : port.plain)->HandleNewConnection(&taken);
+  handshakes_->Add(std::move(client), [&port, tls](Socket started) {
+    Acceptor::NewConnectionParameters taken;
+    taken.listener_fd = port.socket.fd();
+    taken.fd = started.Release();
+    (tls ? port.acceptor : port.plain)->HandleNewConnection(&taken);
+  });
+  // After all that the kernel has accepted, so that the newest is known.
+  if (handshakes_->waiting() == 1) {
+    handshake_timer_->Once(absl::ZeroDuration(), [this] { StartHandshakes(); });
+  }
+}
+
+void GrpcPorts::StartHandshakes() {
+  handshakes_->Advance(NowMs());
+  if (options_.waiting != nullptr) *options_.waiting = handshakes_->waiting();
+  if (handshakes_->waiting() == 0) return;
+  handshake_timer_->Once(kHandshakePoll, [this] { StartHandshakes(); });
 }
 
 bool GrpcPorts::HasTooMany(const IpAddress& client) const {

@@ -28,6 +28,7 @@ class ServerCredentials;
 namespace pharos::cluster {
 
 class FirstOctet;
+class HandshakeQueue;
 
 class GrpcPorts {
  public:
@@ -40,6 +41,8 @@ class GrpcPorts {
     // Whether somebody at the address may connect; null: everybody may. On the thread.
     std::function<bool(const IpAddress&)> admits = nullptr;
     size_t connections_per_client_max = 0;  // Of one address; 0: no limit.
+    // Null, or set to the number of connections that wait for their handshake.
+    std::atomic<uint64_t>* waiting = nullptr;
   };
   struct Counts {
     uint64_t accepted = 0, refused = 0, open = 0;
@@ -73,13 +76,15 @@ class GrpcPorts {
 
   void Watch();
   void Accept(Port& port);
-  static void HandOn(const Port& port, Socket client, bool tls);
+  void HandOn(const Port& port, Socket client, bool tls);
+  void StartHandshakes();
   bool HasTooMany(const IpAddress& client) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void ForgetEnded() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Options options_;
   std::vector<std::unique_ptr<Port>> ports_;
-  std::unique_ptr<LoopTimer> retry_;
+  std::unique_ptr<LoopTimer> retry_, handshake_timer_;
+  std::unique_ptr<HandshakeQueue> handshakes_;
   std::unique_ptr<FirstOctet> first_octet_;
   std::atomic<uint64_t> accepted_{0}, refused_{0};
   mutable std::mutex mutex_;

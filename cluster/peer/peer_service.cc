@@ -193,7 +193,8 @@ class GrpcPeerService : public PeerService {
                            .connections_max = static_cast<size_t>(DescriptorLimit() / 2),
                            .silence_max = absl::Milliseconds(kKeepaliveMs),
                            .admits = options.admits,
-                           .connections_per_client_max = options.connections_per_client_max});
+                           .connections_per_client_max = options.connections_per_client_max,
+                           .waiting = options.waiting});
     RETURN_IF_ERROR(ports_->Add(*std::move(bound), *credentials, builder, or_plain));
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, kPingMinMs);
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);

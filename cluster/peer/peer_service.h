@@ -3,6 +3,7 @@
 
 #include <grpcpp/impl/service_type.h>
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -42,8 +43,9 @@ class PeerService {
     PeerTls tls{};
     std::function<bool(const IpAddress&)> admits = nullptr;  // As GrpcPorts has it.
     uint64_t incoming_snapshot_bytes = kDefaultIncomingSnapshotBytes;
-    size_t connections_per_client_max = 0;  // 0: no limit.
-    absl::Duration handshake_timeout{};     // Zero: gRPC's two minutes.
+    size_t connections_per_client_max = 0;     // 0: no limit.
+    absl::Duration handshake_timeout{};        // Zero: gRPC's two minutes.
+    std::atomic<uint64_t>* waiting = nullptr;  // As GrpcPorts has it.
   };
 
   // `events` is borrowed; `others` are served at the same port.
