@@ -7,7 +7,7 @@ import re
 import subprocess
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import clusters
@@ -17,7 +17,7 @@ import secured
 ADDRESSES = "127.0.0.2", "127.0.0.3", "127.0.0.4"
 # Each follower downloads them once.
 INSTANCES = 300
-WAIT_SECONDS = 300
+WAIT_SECONDS = 60
 
 
 class Followers:
@@ -104,18 +104,40 @@ def restart_all(title: str, followers: Followers, servers: Sequence[clusters.Age
     print(f"    {elections(servers) - term} further elections", flush=True)
 
 
-def run(program: pathlib.Path, count: int, rate: int, seconds: int, tls: bool) -> None:
-    print(f"fleet: {count} followers of three servers{', with TLS' if tls else ''}, {rate} changes a second")
-    with clusters.Clusters() as cluster, contextlib.ExitStack() as stack:
+@contextlib.contextmanager
+def three_servers(tls: bool) -> Iterator[tuple[list[clusters.Agent], list[str]]]:
+    """Three servers, and the CA, certificate and key of the followers if they need them."""
+    with clusters.Clusters() as cluster:
         settings: dict[str, Any] = {}
         files = []
         if tls:
             authority = secured.Authority(cluster.path)
             settings = authority.issue("server.dc1.consul") | {"verify_incoming_rpc": True, "verify_outgoing": True}
             files = list(authority.issue("client.dc1.consul").values())
-        servers = start_servers(cluster, settings)
-        followers = stack.enter_context(contextlib.closing(
-            Followers([program, ",".join(f"{address}:8300" for address in ADDRESSES), str(count), *files])))
+        yield start_servers(cluster, settings), files
+
+
+def follow(program: pathlib.Path, servers: Sequence[clusters.Agent], count: int,
+           files: Sequence[str]) -> contextlib.closing[Followers]:
+    addresses = ",".join(f"{server.address}:8300" for server in servers)
+    return contextlib.closing(Followers([program, addresses, str(count), *files]))
+
+
+def run_share(program: pathlib.Path, count: int, rate: int, seconds: int, tls: bool) -> None:
+    """Only the leader has followers: as many as it would have in a fleet too large for this machine."""
+    for alive in 3, 2:
+        share = -(-count // alive)
+        print(f"share: {share} followers of one server, as in a fleet of {count} with {alive} servers"
+              f"{', with TLS' if tls else ''}, {rate} changes a second")
+        with three_servers(tls) as (servers, files), follow(program, [leader_of(servers)], share, files) as followers:
+            wait_in_step("first start", followers)
+            write("writes", followers, servers, rate, seconds)
+            restart_all("all servers restarted", followers, servers, kill=False)
+
+
+def run(program: pathlib.Path, count: int, rate: int, seconds: int, tls: bool) -> None:
+    print(f"fleet: {count} followers of three servers{', with TLS' if tls else ''}, {rate} changes a second")
+    with three_servers(tls) as (servers, files), follow(program, servers, count, files) as followers:
         wait_in_step("first start", followers)
         write("three servers", followers, servers, rate, seconds)
         leader = leader_of(servers)

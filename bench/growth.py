@@ -31,6 +31,8 @@ from agent_instructions import Api  # noqa: E402
 
 # The highest ratios. Trees grow by a level, and sorting is not quite linear.
 CONSTANT, LINEAR = 2.0, 13.0
+# A zone version copies one bucket of an RRset, which grows until the RRset fills a DNS message.
+BUCKET = 3.0
 # The lower count is taken: a timer that fires during a round only adds to it.
 ROUNDS = 2
 Body = dict[str, object]
@@ -66,6 +68,11 @@ def registration(shape: str, i: int, status: str = "passing") -> Body:
             "Check": {"CheckID": name, "Name": "alive", "ServiceID": name, "Status": status}}
 
 
+def prepared_query(name: str) -> Body:
+    selection: Body = {"Service": "own-tags", **QUERIES[name]}
+    return {"Name": name, "Service": selection}
+
+
 def local_service(i: int) -> Body:
     return {"ID": f"local-{i}", "Name": "local", "Port": 1 + i, "Check": {"TTL": "24h", "Status": "passing"}}
 
@@ -90,8 +97,7 @@ class Agent:
         self.api = Api(self.ports["http"])
         self.api.call("PUT", "catalog/register", [registration(shape, i) for shape in SHAPES for i in range(size)])
         self.api.call("PUT", "agent/service/register", [local_service(i) for i in range(size)])
-        self.api.call("POST", "query", [{"Name": name, "Service": {"Service": "own-tags", **query}}
-                                        for name, query in QUERIES.items()])
+        self.api.call("POST", "query", [prepared_query(name) for name in QUERIES])
         self.failing: set[str] = set()
         self.socket = stack.enter_context(wire.udp(self.ports["dns"]))
         self.socket.settimeout(callgrind.WAIT_SECONDS)
@@ -193,7 +199,7 @@ MODES: list[tuple[Callable[[Agent], None], dict[str, Row]]] = [
         **{f"lookup, query {name}": lookup(f"{name}.query") for name in QUERIES},
         "lookup after a change, query tagged": Row(lambda agent: agent.toggle_and_ask("tagged.query.consul"), "dns-0"),
         "lookup after a change, query filtered": Row(lambda agent: agent.toggle_and_ask("filtered.query.consul"),
-                                                     "dns-0"),
+                                                     "dns-0", 10),
         "read, one tag": read("health/service/own-tags?tag=pod-8.eu", CONSTANT),
         "read, health of one node's instances": read("health/service/one-node", LINEAR),
     }),
@@ -201,7 +207,7 @@ MODES: list[tuple[Callable[[Agent], None], dict[str, Row]]] = [
         "lookup, locality": lookup("shared-hosts.service", "SRV"),
     }),
     (Agent.enable_transfers, {
-        f"zone version, {shape}": Row(functools.partial(Agent.toggle_in_zone, shape=shape), "zone", 1)
+        f"zone version, {shape}": Row(functools.partial(Agent.toggle_in_zone, shape=shape), "zone", 1, BUCKET)
         for shape in SHAPES}),
     (Agent.restrict_dns_token, changes(", restricted DNS token", "dns-catalog")),
 ]
@@ -209,7 +215,7 @@ MODES: list[tuple[Callable[[Agent], None], dict[str, Row]]] = [
 
 def count(agent: Agent, row: Row) -> int:
     """Instructions for each step."""
-    agent.counted.select_thread(row.thread or "raft")
+    agent.counted.select_thread(row.thread or "dns-0")
     # callgrind translates code when it first runs, which is slow enough to make timers fire.
     row.step(agent)
     counts = []
@@ -235,7 +241,7 @@ def measure(arguments: argparse.Namespace, size: int) -> Mapping[str, tuple[int,
     """The count and the limit of each row."""
     def is_wanted(name: str) -> bool:
         return any(word in name for word in arguments.only.split(","))
-    results = {}
+    results: dict[str, tuple[int, float]] = {}
     with contextlib.ExitStack() as stack:
         agent = Agent(arguments.binary or arguments.build / "agent/pharos", size, stack)
         for prepare, rows in MODES:
@@ -260,7 +266,7 @@ def main() -> None:
     arguments = parser.parse_args()
     namespace.enter()
     sizes = arguments.size, 10 * arguments.size
-    with concurrent.futures.ProcessPoolExecutor(2) as pool:
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
         small, large = pool.map(functools.partial(measure, arguments), sizes)
     failed = 0
     print(f"{'':50} {sizes[0]:>12,} {sizes[1]:>13,}  ratio")

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
-"""Usage: bench/scale.py [-only PART,...] [-followers N] [-rate R] [-seconds S] [-tls]
+"""Usage: bench/scale.py [-only PART,...] [-followers N] [-agents N] [-rate R] [-seconds S] [-tls]
        [-services N] [-instances N] [-build FOLDER]
 
 Measures large catalogs and large fleets on this machine. Parts:
 
   reads    /v1/health/service/NAME beside nginx with the same bytes
   names    the user time of a lookup among a thousand and among a million names
-  fleet    N (10,000) simulated client agents of three servers, and R (100) changes a second: how long
+  fleet    N (3,000) simulated client agents of three servers, and R (100) changes a second: how long
            each takes to reach all, the servers' CPU time, the loss of the leader, and restarts
+  share    the same for one server with its share of N (10,000) agents: a third, then half
   memory   a client agent with N (100,000) services of N (10) instances: how long it takes to have
            them, its memory, what it writes for one change, and the same for an on-demand agent
 """
@@ -28,15 +29,19 @@ sys.path.insert(0, str(ROOT / "tests"))
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
 parser.add_argument("-services", type=int, default=100_000)
 parser.add_argument("-instances", type=int, default=10)
-parser.add_argument("-followers", type=int, default=10_000)
+parser.add_argument("-followers", type=int, default=3000)
+parser.add_argument("-agents", type=int, default=10_000)
 parser.add_argument("-rate", type=int, default=100)
 parser.add_argument("-seconds", type=int, default=10)
 parser.add_argument("-tls", action="store_true")
-parser.add_argument("-only", default="reads,names,fleet,memory")
+parser.add_argument("-only", default="reads,names,fleet,share,memory")
 parser.add_argument("-build", default="build-release")
 options = parser.parse_args()
 BUILD = ROOT / options.build
 os.environ["PHAROS_BUILD"] = str(BUILD)
+import servers  # noqa: E402  (first: the others put bench/servers.py ahead of it on the path)
+
+# isort: split
 import dns  # noqa: E402
 import fleet  # noqa: E402
 import http_api  # noqa: E402
@@ -44,11 +49,11 @@ import lib  # noqa: E402
 import measure  # noqa: E402
 import namespace  # noqa: E402
 import rivals  # noqa: E402
-import servers  # noqa: E402
 import wire  # noqa: E402
 from agent_instructions import Api  # noqa: E402
 
 ASKED = 1000
+FOLLOWERS = BUILD / "bench/followers/followers"
 
 
 @contextlib.contextmanager
@@ -158,8 +163,8 @@ def measure_names() -> None:
     sizes = 1000, 1_000_000
     with contextlib.ExitStack() as stack:
         agents = {size: stack.enter_context(rivals.agent(BUILD, measure.pin(0), (size, 1))) for size in sizes}
-        for title, more in ("8 ports", []), ("8 ports, merged", dns.MERGED):
-            result = dns.compare({f"{size:,}": (agent, [*dns.PLAIN, "-names", str(size), *more, "-answers", "1"])
+        for title, more in {"8 ports": dns.PLAIN, "8 ports, merged": dns.PLAIN + dns.MERGED}.items():
+            result = dns.compare({f"{size:,}": (agent, more + ["-names", str(size), "-answers", "1"])
                                   for size, agent in agents.items()},
                                  argparse.Namespace(build=BUILD, samples=7, seconds=1))
             print(f"names, {title}: user time " +
@@ -168,8 +173,8 @@ def measure_names() -> None:
 
 PARTS: dict[str, Callable[[], None]] = {
     "reads": measure_reads, "names": measure_names, "memory": measure_memory,
-    "fleet": lambda: fleet.run(BUILD / "bench/followers/followers", options.followers, options.rate, options.seconds,
-                               options.tls)}
+    "fleet": lambda: fleet.run(FOLLOWERS, options.followers, options.rate, options.seconds, options.tls),
+    "share": lambda: fleet.run_share(FOLLOWERS, options.agents, options.rate, options.seconds, options.tls)}
 namespace.enter()
 for part in options.only.split(","):
     PARTS[part]()

@@ -63,8 +63,16 @@ void Follower::Tick(uint64_t now_ms) {
     if (silent) stream->TryCancel();
     return;
   }
+  // gRPC would go on reconnecting the channel, regardless of the limit.
+  if (fleet_.connecting_max < fleet_.size) {
+    stub_ = nullptr;
+    address_.clear();
+  }
+  if (fleet_.connecting >= fleet_.connecting_max) return;
   const std::optional<std::string> address = choice_.Pick(now_ms);
   if (!address) return;
+  connecting_ = true;
+  ++fleet_.connecting;
   if (std::exchange(address_, *address) != *address) {
     stub_ = peer::v1::CatalogServer::NewStub(
         cluster::MakePeerChannel(address_, fleet_.credentials, "catalog"));
@@ -81,6 +89,7 @@ void Follower::OnResponse(const peer::v1::FollowResponse& response) {
   const std::lock_guard lock(mutex_);
   heard_ms_ = NowMs();
   choice_.OnGood(address_);
+  if (std::exchange(connecting_, false)) --fleet_.connecting;
   ++fleet_.messages;
   for (const peer::v1::ImagePart& part : response.image()) OnImagePart(part);
   for (const peer::v1::Change& change : response.changes()) {
@@ -112,6 +121,7 @@ void Follower::OnImagePart(const peer::v1::ImagePart& part) {
 void Follower::OnEnded() {
   const std::lock_guard lock(mutex_);
   stream_ = nullptr;
+  if (std::exchange(connecting_, false)) --fleet_.connecting;
   choice_.OnFailed(address_, NowMs());
   if (std::exchange(in_step_, false)) --fleet_.in_step;
 }

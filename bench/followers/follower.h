@@ -24,6 +24,9 @@ struct Fleet {
   std::vector<std::string> servers;
   std::shared_ptr<grpc::ChannelCredentials> credentials;
   uint32_t size = 0;
+  // Followers that wait for their first message.
+  std::atomic<uint32_t> connecting{0};
+  uint32_t connecting_max = UINT32_MAX;
   std::atomic<uint64_t> messages{0}, images{0}, streams{0};
   std::atomic<uint32_t> in_step{0};  // Followers that have all of a server with a leader.
   // By log index: how many followers have the entry, and when the last one got it (NowMs).
@@ -56,7 +59,7 @@ class Follower {
   std::shared_ptr<grpc::ClientContext> stream_;  // Null: there is none.
   uint64_t heard_ms_ = 0, index_ = 0;
   std::string cluster_id_, image_start_;
-  bool in_step_ = false;
+  bool in_step_ = false, connecting_ = false;
 };
 
 }  // namespace pharos::bench

@@ -23,6 +23,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
+#include "base/deadlock_detection.h"
 #include "base/descriptors.h"
 #include "base/monotonic.h"
 #include "bench/followers/follower.h"
@@ -164,6 +165,7 @@ class Writer {
 }  // namespace pharos::bench
 
 int main(int argc, char** argv) {
+  pharos::DisableDeadlockDetection();
   pharos::bench::Fleet fleet;
   if ((argc != 3 && argc != 6) || !absl::SimpleAtoi(argv[2], &fleet.size)) {
     std::cerr << "usage: followers SERVER,... COUNT [CA_FILE CERT_FILE KEY_FILE]\n";
@@ -176,6 +178,8 @@ int main(int argc, char** argv) {
         "followers",
         pharos::TlsSettings{.ca_file = argv[3], .cert_file = argv[4], .key_file = argv[5]});
     tls.verify_outgoing = true;
+    // One process cannot finish more handshakes than this before they time out.
+    fleet.connecting_max = 100;
   }
   const auto credentials = pharos::cluster::PeerChannelCredentials(tls);
   if (!credentials.ok()) {

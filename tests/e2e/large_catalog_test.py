@@ -124,7 +124,7 @@ class LargeCatalog(unittest.TestCase):
         self.assertEqual(metric(server, "pharos_stream_resumed_total"), 1)
 
     def test_every_change_reaches_followers_that_get_messages_at_intervals(self):
-        server = secured.start_server(self.cluster, acl={}, limits={"rpc_max_conns_per_client": 0})
+        secured.start_server(self.cluster, acl={}, limits={"rpc_max_conns_per_client": 0})
         client = self.start_client()
         followers = subprocess.run([lib.BUILD / "bench/followers/followers", f"{SERVER_IP}:8300", "400"],
                                    input="wait 60\nwrite 100 2\n", capture_output=True, text=True, timeout=100, check=True)
