@@ -443,7 +443,7 @@ class PersistentList {
     Add(item, EndOf<Item>(block, at));
     Item* const items = block.template items<Item>();
     Item* const end = items + block.size++;
-    new (end) Item();
+    new (end) Item();  // NOLINT(bugprone-multi-level-implicit-pointer-conversion)
     std::move_backward(items + at, end, end + 1);
     items[at] = std::move(item);
   }
