@@ -33,6 +33,7 @@ base_lib = static_library('base',
   'queued_syslog.cc',
   'host_lookup.cc',
   'stop_deadline.cc',
+  'cores.cc',
   override_options: library_options + on_the_way,
   include_directories: source_root,
   dependencies: absl + [fmt, openssl, spdlog, libuv, urcu, threads])
@@ -61,5 +62,6 @@ base_test = executable('base_test',
   'certificate_authority_test.cc',
   'utf8_test.cc',
   'standard_output_test.cc',
+  'cores_test.cc',
   dependencies: [base, gtest, gmock])
 test('base', base_test, protocol: 'gtest')

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/config/load.h"
+#include "base/cores.h"
 #include "base/descriptors.h"
 #include "base/random.h"
 #include "base/status_macros.h"
@@ -107,9 +108,7 @@ dns::ServerOptions MakeServerOptions(const Config& config) {
       options.addresses.push_back({ip, static_cast<uint16_t>(config.ports.dns)});
     }
   }
-  // As many as the cores this process may use, which the affinity mask tells.
-  const int cores = static_cast<int>(std::max(1U, std::thread::hardware_concurrency()));
-  options.threads = config.dns.threads > 0 ? config.dns.threads : cores;
+  options.threads = config.dns.threads > 0 ? config.dns.threads : UsableCores();
   const int connections_max =
       std::min(config.dns.tcp_connections_max, DescriptorsForClients(DescriptorLimit()));
   options.tcp.connections_max = static_cast<size_t>(std::max(1, connections_max / options.threads));
