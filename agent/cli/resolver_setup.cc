@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "base/ip_address.h"
 #include "base/status_macros.h"
 
@@ -108,6 +109,25 @@ std::vector<std::string> NameserversOf(const std::string& resolv_conf) {
     if (words.size() > 1 && words[0] == "nameserver") found.push_back(words[1]);
   }
   return found;
+}
+
+std::string WithoutAgent(const std::string& now, const std::string& written,
+                         const std::string& before) {
+  const std::vector<std::string> ours = NameserversOf(written), present = NameserversOf(now);
+  std::string result;
+  for (const absl::string_view piece : absl::StrSplit(absl::StripSuffix(now, "\n"), '\n')) {
+    const std::string line = absl::StrCat(piece, "\n");
+    if (line == absl::StrCat("# ", kHead)) continue;
+    if (NameserversOf(line) != ours) {
+      result += line;
+      continue;
+    }
+    for (const std::string& server : NameserversOf(before)) {
+      const bool stays = std::ranges::count(present, server) > std::ranges::count(ours, server);
+      if (!stays) absl::StrAppend(&result, "nameserver ", server, "\n");
+    }
+  }
+  return result;
 }
 
 absl::StatusOr<ResolverKind> DetectResolver(const std::string& resolv_conf,

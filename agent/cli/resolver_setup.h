@@ -48,6 +48,11 @@ absl::StatusOr<ResolverKind> DetectResolver(const std::string& resolv_conf,
 // FailedPrecondition, with what to do, where a file is not as Debian has it.
 absl::StatusOr<ResolverPlan> PlanResolver(const ResolverSituation& situation, const ReadText& read);
 
+// A resolv.conf that was edited after setup wrote `written`: the agent's line is replaced with the
+// `nameserver` lines that the file had `before`, and all other lines stay.
+std::string WithoutAgent(const std::string& now, const std::string& written,
+                         const std::string& before);
+
 // The addresses of the `nameserver` lines.
 std::vector<std::string> NameserversOf(const std::string& resolv_conf);
 

@@ -11,6 +11,17 @@ using testing::HasSubstr;
 
 std::optional<std::string> NoFile(const std::string&) { return std::nullopt; }
 
+TEST(WithoutAgent, RestoresTheNameServersAndKeepsLaterEdits) {
+  const std::string before = "nameserver 10.0.0.1\nnameserver 10.0.0.2\n";
+  const auto plan =
+      PlanResolver({.domain = "consul", .dns_address = "127.0.0.1", .resolv_conf = before}, NoFile);
+  ASSERT_TRUE(plan.ok()) << plan.status();
+  const std::string& written = plan->files.back().content;
+  EXPECT_EQ(WithoutAgent(written + "search a", written, before), before + "search a\n");
+  EXPECT_EQ(WithoutAgent(written + "nameserver 10.0.0.2\n", written, before), before);
+  EXPECT_EQ(WithoutAgent("nameserver 10.9.9.9\n", written, before), "nameserver 10.9.9.9\n");
+}
+
 TEST(DetectResolver, KnowsWhoAnswersTheMachinesPrograms) {
   const struct {
     std::string resolv_conf, holder;

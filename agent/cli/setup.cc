@@ -88,6 +88,14 @@ bool WorksSoon(const std::string& domain) {
   return true;
 }
 
+// systemd-resolved sends all names to one of its global servers, and changes to another when that
+// one refuses a name.
+bool WorksAfterAnotherName(const std::string& domain) {
+  addrinfo* found = nullptr;
+  if (getaddrinfo("pharos-setup.example.com.", nullptr, nullptr, &found) == 0) freeaddrinfo(found);
+  return Works(domain);
+}
+
 absl::Status Restart(const std::vector<std::string>& units, std::ostream& out) {
   for (const std::string& unit : units) {
     out << "==> systemctl restart " << unit << "\n" << std::flush;
@@ -107,6 +115,7 @@ json Remember(const FileChange& change) {
   const std::filesystem::path path = change.path;
   if (std::filesystem::is_symlink(path, ignored)) {
     entry["Link"] = std::filesystem::read_symlink(path, ignored).string();
+    entry["Content"] = ReadText(path).value_or("");
   } else if (const std::optional<std::string> before = ReadText(path)) {
     struct stat status {};
     stat(path.c_str(), &status);
@@ -117,12 +126,23 @@ json Remember(const FileChange& change) {
   return entry;
 }
 
+absl::Status RemoveAgentFrom(const std::string& resolv_conf, const json& entry) {
+  // Journals of earlier versions have only the target of a link.
+  const std::string target = std::filesystem::path("/etc") / entry.value("Link", "");
+  const std::string before = entry.value("Content", ReadText(target).value_or(""));
+  const std::string restored = WithoutAgent(resolv_conf, entry.value("Written", ""), before);
+  if (NameserversOf(restored) == NameserversOf(resolv_conf)) return absl::OkStatus();
+  return WriteConfigText(kResolvConf, restored, entry.value("Mode", kModeOfNewFile));
+}
+
 // Writes back what a file was. FailedPrecondition if somebody has changed it since, who would lose
 // that.
 absl::Status TakeBack(const json& entry) {
   const std::string path = entry.value("Path", "");
   const std::optional<std::string> now = ReadText(path);
   if (now && *now != entry.value("Written", "")) {
+    // Left as it is, the machine would have no resolver once the agent is gone.
+    if (path == kResolvConf) return RemoveAgentFrom(*now, entry);
     return absl::FailedPreconditionError(
         absl::StrFormat("%s was modified after setup and has not been restored; remove the lines "
                         "that setup added manually",
@@ -219,6 +239,11 @@ absl::StatusOr<int> Apply(const ResolverPlan& plan, const std::string& domain, s
     done =
         absl::UnavailableError(absl::StrFormat("consul.service.%s still does not resolve after %s",
                                                domain, absl::FormatDuration(kWorksWithin)));
+  }
+  if (done.ok() && plan.units.front() == "systemd-resolved" && !WorksAfterAnotherName(domain)) {
+    done = absl::FailedPreconditionError(
+        "systemd-resolved has other global servers and switches to them. Move their DNS= setting "
+        "from resolved.conf to the network's link, or make them the agent's recursors");
   }
   if (done.ok()) {
     out << "Programs on this machine can now resolve NAME.service." << domain << ".\n";

@@ -70,6 +70,11 @@ class Setup(unittest.TestCase):
     def test_no_resolver_and_removal_of_the_package(self):
         self.try_setup(self.node(), "none (the agent will act as the resolver)", "apt-get remove -y pharos")
 
+    def test_removal_restores_the_name_servers_of_an_edited_file(self):
+        node = self.node("echo nameserver 10.0.0.53 >/etc/resolv.conf", "pharos setup -yes",
+                         "echo search service.consul >>/etc/resolv.conf", "apt-get remove -y pharos")
+        self.assertEqual(node.run("cat /etc/resolv.conf").stdout, "nameserver 10.0.0.53\nsearch service.consul\n")
+
     def test_what_does_not_work_is_taken_back(self):
         node = self.node("echo nameserver 127.0.0.1 >/etc/resolv.conf", "systemctl start dnsmasq",
                          # Its configuration folder is not read any more.
