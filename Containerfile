@@ -9,8 +9,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 FROM scratch
 COPY --from=files /image /
 USER 10001:10001
-VOLUME /data
+VOLUME /data /consul/data
 # DNS, HTTP, gRPC; servers; gossip.
 EXPOSE 8600/udp 8600/tcp 8500 8502 8300 8301/udp 8301/tcp 8302/udp 8302/tcp
-ENTRYPOINT ["/usr/bin/pharos"]
-CMD ["agent", "-data-dir=/data", "-config-dir=/etc/pharos.d"]
+ENTRYPOINT ["/usr/local/bin/docker-entrypoint.sh"]

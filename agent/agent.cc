@@ -327,6 +327,7 @@ void Agent::AddRoutes(http::Api& api) const {
   AddDnsRoutes(api, *api_);
   AddMetricsRoutes(api, *api_);
   AddExplainRoute(api, *api_);
+  AddReadyRoute(api, *api_);
   web_->AddAgentRoutes(api, *api_);
   AddGossipRoutes(api, *api_);
 }

@@ -9,6 +9,8 @@ discover_lib = static_library('discover',
   'discover/discover.cc',
   'discover/kubernetes.cc',
   'discover/request.cc',
+  'discover/aws_credentials.cc',
+  'discover/aws_metadata.cc',
   override_options: library_options,
   include_directories: source_root,
   cpp_args: for_use ? [] : ['-DPHAROS_LOOPBACK_ONLY=1'],
@@ -30,6 +32,7 @@ agent_lib = static_library('agent',
   'api/datacenter_routes.cc',
   'api/dns_routes.cc',
   'api/explain_route.cc',
+  'api/ready_route.cc',
   'api/gossip_routes.cc',
   'api/local_routes.cc',
   'api/lookup_message.cc',
@@ -189,7 +192,8 @@ agent_lib = static_library('agent',
                  openssl, prometheus, re2])
 agent = declare_dependency(link_with: [agent_lib, discover_lib], dependencies: [base, dns, cluster, http, rpc])
 
-executable('pharos', 'cli/main.cc', dependencies: [agent], install: true)
+executable('pharos', 'cli/main.cc', 'cli/image_entry.cc', 'cli/process_one.cc',
+  dependencies: [agent], install: true)
 
 agent_test = executable('agent_test',
   'node_id_test.cc',

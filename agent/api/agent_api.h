@@ -81,6 +81,7 @@ void AddMetricsRoutes(http::Api& api, const AgentApi& agent);
 // Services as targets for Prometheus.
 void AddTargetRoutes(http::Api& api);
 void AddExplainRoute(http::Api& api, const AgentApi& agent);
+void AddReadyRoute(http::Api& api, const AgentApi& agent);
 // What keeps this agent from other datacenters.
 void AddDatacenterRoutes(http::Api& api);
 // The members of the pools and their keys.

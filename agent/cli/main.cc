@@ -1,12 +1,16 @@
 // The program: picks the subcommand.
 #include <cstdlib>
 #include <iostream>
+#include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "agent/cli/command.h"
 #include "agent/cli/completion.h"
+#include "agent/cli/image_entry.h"
 #include "agent/cli/node_commands.h"
+#include "agent/cli/process_one.h"
 #include "base/deadlock_detection.h"
 #include "base/process_arguments.h"
 
@@ -59,7 +63,12 @@ int main(int argc, char** argv) {
   pharos::DisableDeadlockDetection();
   pharos::TakeProcessArguments(argc, argv);
   const std::vector<std::string>& all = pharos::ProcessArguments();
-  const std::vector<std::string_view> arguments(all.begin() + (all.empty() ? 0 : 1), all.end());
+  std::vector<std::string> words(all.begin() + (all.empty() ? 0 : 1), all.end());
+  if (!all.empty() && pharos::agent::IsImageEntry(all[0])) {
+    words = pharos::agent::ImageArguments(std::move(words));
+  }
+  if (!words.empty() && words[0] == "agent") pharos::agent::ForkIfProcessOne();
+  const std::vector<std::string_view> arguments(words.begin(), words.end());
   return pharos::agent::RunCommandLine(pharos::agent::kCommands, arguments,
                                        {.out = std::cout, .err = std::cerr});
 }

@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 
@@ -27,11 +28,18 @@ constexpr int kAskWantedMs = 500;
 constexpr size_t kOutputOctetsMax = size_t{1} << 20;
 
 absl::Status CommandFailed(std::string_view command, std::string_view why) {
-  return absl::UnavailableError(absl::StrFormat("discover-exec: %s: %s", command, why));
+  return absl::UnavailableError(absl::StrFormat("%s: %s", command, why));
 }
 
-// Starts `sh -c COMMAND` as the leader of a group, with `output` as standard output.
-int Start(const std::string& command, int output, pid_t& child) {
+std::vector<char*> Pointers(std::vector<std::string>& texts) {
+  std::vector<char*> pointers;
+  pointers.reserve(texts.size() + 1);
+  for (std::string& text : texts) pointers.push_back(text.data());
+  return pointers;
+}
+
+// Starts it as the leader of a group, with `output` as standard output.
+int Start(DiscoverProgram program, int output, pid_t& child) {
   posix_spawn_file_actions_t files;
   posix_spawnattr_t attributes;
   posix_spawn_file_actions_init(&files);
@@ -49,9 +57,17 @@ int Start(const std::string& command, int output, pid_t& child) {
   posix_spawnattr_setsigdefault(&attributes, &all);
   posix_spawnattr_setflags(&attributes,
                            POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-  const char* const arguments[] = {"sh", "-c", command.c_str(), nullptr};
-  return posix_spawn(&child, "/bin/sh", &files, &attributes, const_cast<char**>(arguments),
-                     environ);
+  std::vector<char*> arguments = Pointers(program.arguments);
+  arguments.push_back(nullptr);
+  std::vector<char*> variables = Pointers(program.variables);
+  for (char** inherited = environ; *inherited != nullptr; ++inherited) {
+    const std::string_view name(*inherited, std::strcspn(*inherited, "=") + 1);
+    const auto replaces = [name](const std::string& own) { return own.starts_with(name); };
+    if (std::ranges::none_of(program.variables, replaces)) variables.push_back(*inherited);
+  }
+  variables.push_back(nullptr);
+  return posix_spawnp(&child, arguments[0], &files, &attributes, arguments.data(),
+                      variables.data());
 }
 
 // Reads until the other end is closed. The reason why not; empty: it was.
@@ -73,13 +89,14 @@ std::string ReadAll(int pipe, const StillWanted& wanted, std::string& output) {
 
 }  // namespace
 
-absl::StatusOr<std::vector<std::string>> DiscoverByCommand(std::string_view command,
-                                                           const StillWanted& wanted) {
+absl::StatusOr<std::string> RunForOutput(const DiscoverProgram& program,
+                                         const StillWanted& wanted) {
+  const std::string& command = program.name;
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) return CommandFailed(command, std::strerror(errno));
   const absl::Cleanup close_reading = [&] { close(ends[0]); };
   pid_t child = 0;
-  const int error = Start(std::string(command), ends[1], child);
+  const int error = Start(program, ends[1], child);
   close(ends[1]);
   if (error != 0) return CommandFailed(command, std::strerror(error));
   std::string output;
@@ -96,7 +113,18 @@ absl::StatusOr<std::vector<std::string>> DiscoverByCommand(std::string_view comm
   if (WEXITSTATUS(status) != 0) {
     return CommandFailed(command, absl::StrFormat("exited with status %d", WEXITSTATUS(status)));
   }
-  return std::vector<std::string>(absl::StrSplit(absl::StripAsciiWhitespace(output),
+  return output;
+}
+
+absl::StatusOr<std::vector<std::string>> DiscoverByCommand(std::string_view command,
+                                                           const StillWanted& wanted) {
+  const std::string text(command);
+  const absl::StatusOr<std::string> output =
+      RunForOutput({.name = text, .arguments = {"/bin/sh", "-c", text}, .variables = {}}, wanted);
+  if (!output.ok()) {
+    return absl::UnavailableError(absl::StrCat("discover-exec: ", output.status().message()));
+  }
+  return std::vector<std::string>(absl::StrSplit(absl::StripAsciiWhitespace(*output),
                                                  absl::ByAnyChar(" \t\r\n"), absl::SkipEmpty()));
 }
 

@@ -78,20 +78,68 @@ absl::StatusOr<std::string> ReadPem(const YAML::Node& node, const std::string& n
   return ReadFile(folder / node[name].as<std::string>(), kFileOctetsMax);
 }
 
+// Runs a credential plugin. Sets the certificate that it returns, and returns its token.
+// https://kubernetes.io/docs/reference/access-authn-authz/authentication/#client-go-credential-plugins
+absl::StatusOr<std::string> RunPlugin(const YAML::Node& plugin, const std::filesystem::path& folder,
+                                      const StillWanted& wanted, DiscoverRequest& request) {
+  const auto command = plugin["command"].as<std::string>();
+  json info = {{"apiVersion", plugin["apiVersion"].as<std::string>("")},
+               {"kind", "ExecCredential"},
+               {"spec", {{"interactive", false}}}};
+  if (plugin["provideClusterInfo"].as<bool>(false)) {
+    info["spec"]["cluster"] = {
+        {"server", request.url},
+        {"tls-server-name", request.server_name},
+        {"certificate-authority-data", absl::Base64Escape(request.authorities)}};
+  }
+  DiscoverProgram program{
+      .name = command,
+      .arguments = {absl::StrContains(command, '/') ? (folder / command).string() : command},
+      .variables = {"KUBERNETES_EXEC_INFO=" +
+                    info.dump(-1, ' ', false, json::error_handler_t::replace)}};
+  for (const YAML::Node& argument : plugin["args"]) {
+    program.arguments.push_back(argument.as<std::string>());
+  }
+  for (const YAML::Node& variable : plugin["env"]) {
+    program.variables.push_back(absl::StrCat(variable["name"].as<std::string>(), "=",
+                                             variable["value"].as<std::string>("")));
+  }
+  ASSIGN_OR_RETURN(const std::string output, RunForOutput(program, wanted));
+  const json credential = json::parse(output, nullptr, false);
+  const auto status = [&credential](const char* name) {
+    const json::json_pointer at(absl::StrCat("/status/", name));
+    return credential.contains(at) && credential[at].is_string() ? credential[at].get<std::string>()
+                                                                 : "";
+  };
+  if (!status("clientCertificateData").empty()) {
+    request.certificate = status("clientCertificateData");
+    request.key = status("clientKeyData");
+  } else if (status("token").empty()) {
+    return absl::InvalidArgumentError(
+        command +
+        " printed no credentials; expected an ExecCredential with a token or a certificate");
+  }
+  return status("token");
+}
+
 absl::StatusOr<DiscoverRequest> FromNodes(const YAML::Node& config,
-                                          const std::filesystem::path& folder) {
+                                          const std::filesystem::path& folder,
+                                          const StillWanted& wanted) {
   const YAML::Node context =
       Named(config["contexts"], config["current-context"].as<std::string>(""), "context");
   const YAML::Node cluster =
       Named(config["clusters"], context["cluster"].as<std::string>(""), "cluster");
-  const YAML::Node user = Named(config["users"], context["user"].as<std::string>(""), "user");
-  if (user["exec"] || user["auth-provider"]) {
+  const auto user_name = context["user"].as<std::string>("");
+  const YAML::Node user = user_name.empty() ? YAML::Node(YAML::NodeType::Map)
+                                            : Named(config["users"], user_name, "user");
+  if (user["auth-provider"]) {
     return absl::UnimplementedError(
-        "the user authenticates through an external program, which is not supported; expected a "
-        "token or a client certificate");
+        "the user has an auth-provider, which is not supported; expected a token, a client "
+        "certificate or exec");
   }
   DiscoverRequest request;
   request.url = std::string(absl::StripSuffix(cluster["server"].as<std::string>(), "/"));
+  request.server_name = cluster["tls-server-name"].as<std::string>("");
   request.verify = !cluster["insecure-skip-tls-verify"].as<bool>(false);
   ASSIGN_OR_RETURN(request.authorities, ReadPem(cluster, "certificate-authority", folder));
   ASSIGN_OR_RETURN(request.certificate, ReadPem(user, "client-certificate", folder));
@@ -100,6 +148,9 @@ absl::StatusOr<DiscoverRequest> FromNodes(const YAML::Node& config,
   if (user["tokenFile"]) {
     ASSIGN_OR_RETURN(token, ReadFile(folder / user["tokenFile"].as<std::string>(), kFileOctetsMax));
   }
+  if (token.empty() && user["exec"] && !user["exec"].IsNull()) {
+    ASSIGN_OR_RETURN(token, RunPlugin(user["exec"], folder, wanted, request));
+  }
   if (!token.empty()) {
     request.headers.push_back(
         absl::StrCat("Authorization: Bearer ", absl::StripAsciiWhitespace(token)));
@@ -107,11 +158,11 @@ absl::StatusOr<DiscoverRequest> FromNodes(const YAML::Node& config,
   return request;
 }
 
-absl::StatusOr<DiscoverRequest> FromKubeconfig(const std::string& path) {
+absl::StatusOr<DiscoverRequest> FromKubeconfig(const std::string& path, const StillWanted& wanted) {
   ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kFileOctetsMax));
   try {
     absl::StatusOr<DiscoverRequest> request =
-        FromNodes(YAML::Load(text), std::filesystem::path(path).parent_path());
+        FromNodes(YAML::Load(text), std::filesystem::path(path).parent_path(), wanted);
     if (request.ok()) return request;
     return absl::Status(request.status().code(),
                         absl::StrFormat("%s: %s", path, request.status().message()));
@@ -121,12 +172,12 @@ absl::StatusOr<DiscoverRequest> FromKubeconfig(const std::string& path) {
   }
 }
 
-absl::StatusOr<DiscoverRequest> FindServer(const DiscoverWords& words) {
+absl::StatusOr<DiscoverRequest> FindServer(const DiscoverWords& words, const StillWanted& wanted) {
   const std::string listed = Environment("KUBECONFIG");  // Of several files, the first counts.
   std::string path = KubernetesWord(words, "kubeconfig", listed.substr(0, listed.find(':')));
   if (path.empty() && !Environment("KUBERNETES_SERVICE_HOST").empty()) return ForPod();
   if (path.empty()) path = Environment("HOME", "/root") + "/.kube/config";
-  return FromKubeconfig(path);
+  return FromKubeconfig(path, wanted);
 }
 
 bool IsReady(const json& status) {
@@ -170,7 +221,7 @@ std::string AddressOf(const json& pod, bool of_host) {
 
 absl::StatusOr<std::vector<std::string>> DiscoverKubernetes(const DiscoverWords& words,
                                                             const StillWanted& wanted) {
-  absl::StatusOr<DiscoverRequest> request = FindServer(words);
+  absl::StatusOr<DiscoverRequest> request = FindServer(words, wanted);
   if (!request.ok())
     return KubernetesFailed("configuring the API client", std::string(request.status().message()));
   std::string base =

@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <memory>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "base/ip_address.h"
 
@@ -72,15 +73,20 @@ std::string Environment(const char* name, std::string_view otherwise) {
   return value != nullptr && *value != '\0' ? value : std::string(otherwise);
 }
 
-bool IsLoopbackUrl(std::string_view url) {
+std::string HostOfUrl(std::string_view url) {
   const std::unique_ptr<CURLU, FreeUrl> parsed(curl_url());
   char* part = nullptr;
   if (curl_url_set(parsed.get(), CURLUPART_URL, std::string(url).c_str(), 0) != CURLUE_OK ||
       curl_url_get(parsed.get(), CURLUPART_HOST, &part, 0) != CURLUE_OK) {
-    return false;
+    return "";
   }
   std::string host(part);
   curl_free(part);
+  return host;
+}
+
+bool IsLoopbackUrl(std::string_view url) {
+  std::string host = HostOfUrl(url);
   if (host.starts_with('[')) host = host.substr(1, host.size() - 2);
   if (host == "localhost" || host == "::1") return true;
   in_addr address{};
@@ -100,7 +106,17 @@ absl::StatusOr<DiscoverReply> SendRequest(const DiscoverRequest& request,
   curl_slist* list = nullptr;
   for (const std::string& header : request.headers) list = curl_slist_append(list, header.c_str());
   const std::unique_ptr<curl_slist, FreeList> headers(list);
-  curl_easy_setopt(easy.get(), CURLOPT_URL, request.url.c_str());
+  std::string url = request.url;
+  std::unique_ptr<curl_slist, FreeList> connect_to;
+  if (const std::string host = HostOfUrl(url); !request.server_name.empty() && !host.empty()) {
+    // libcurl verifies the name in the URL, and can be told to connect elsewhere.
+    const size_t at = absl::AsciiStrToLower(url).find(absl::AsciiStrToLower(host), url.find("//"));
+    if (at == std::string::npos) return absl::InvalidArgumentError(url + " is not a plain URL");
+    url.replace(at, host.size(), request.server_name);
+    connect_to.reset(curl_slist_append(nullptr, ("::" + host + ":").c_str()));
+    curl_easy_setopt(easy.get(), CURLOPT_CONNECT_TO, connect_to.get());
+  }
+  curl_easy_setopt(easy.get(), CURLOPT_URL, url.c_str());
   curl_easy_setopt(easy.get(), CURLOPT_PROTOCOLS_STR, "http,https");
   curl_easy_setopt(easy.get(), CURLOPT_CUSTOMREQUEST, request.method.c_str());
   curl_easy_setopt(easy.get(), CURLOPT_HTTPHEADER, headers.get());

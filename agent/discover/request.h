@@ -23,8 +23,9 @@ struct DiscoverRequest {
   std::string sign, credentials;
   // As PEM; empty: those of the system, and none.
   std::string authorities, certificate, key;
-  bool verify = true;   // Whom it talks to.
-  bool direct = false;  // Past any proxy that the environment names.
+  std::string server_name;  // The name that the certificate must have; empty: the host of the URL.
+  bool verify = true;       // Whom it talks to.
+  bool direct = false;      // Past any proxy that the environment names.
   absl::Duration connect_timeout = absl::Seconds(5);
   absl::Duration timeout = absl::Seconds(20);
 };
@@ -33,6 +34,9 @@ struct DiscoverReply {
   long status = 0;
   std::string body;
 };
+
+// An IPv6 address is in brackets. Empty for what is not a URL.
+std::string HostOfUrl(std::string_view url);
 
 // Whether a request to this URL is allowed in a build for tests: its host is 127.0.0.0/8, ::1 or
 // localhost.

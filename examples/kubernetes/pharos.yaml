@@ -112,7 +112,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
           readinessProbe:
-            httpGet: {path: /v1/status/leader, port: 8500}
+            httpGet: {path: /v1/dns/ready, port: 8500}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: config, mountPath: /etc/pharos.d}

@@ -9,6 +9,7 @@ import http.server
 import json
 import os
 import pathlib
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -19,6 +20,7 @@ import urllib.parse
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
 import lib
+import secured
 
 KEY, SECRET, SESSION = "AKIAEXAMPLE", "secret/of+the=tests", "session-token"
 ROLE = "agents"
@@ -28,7 +30,7 @@ SPACE = "http://ec2.amazonaws.com/doc/2016-11-15/"
 class Mock:
     """An HTTP server on loopback; `answer(method, path, headers, body)` returns status and text."""
 
-    def __init__(self, answer):
+    def __init__(self, answer, tls=None):
         mock = self
         self.requests = []
 
@@ -51,7 +53,11 @@ class Mock:
                 pass
 
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server.server_port}"
+        if tls:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(tls["cert_file"], tls["key_file"])
+            self.server.socket = context.wrap_socket(self.server.socket, server_side=True)
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server.server_port}"
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 
     def close(self):
@@ -101,10 +107,13 @@ def signature(headers, body, region):
 class CloudTest(unittest.TestCase):
     maxDiff = None
 
-    def mock(self, answer):
-        made = Mock(answer)
+    def mock(self, answer, tls=None):
+        made = Mock(answer, tls)
         self.addCleanup(made.close)
         return made
+
+    def folder(self):
+        return pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
     def discover(self, *words, **environment):
         """Runs `pharos discover` with nothing but loopback to ask."""
@@ -177,6 +186,47 @@ class Aws(CloudTest):
         self.assertEqual(headers["x-amz-security-token"], SESSION)
         self.assertEqual(headers["authorization"].replace(",Sig", ", Sig"),
                          signature(headers, body, "us-west-2"))
+
+    def signer(self, **environment):
+        """The key and the session token with which EC2 is asked."""
+        ec2 = self.ec2((200, page([instance("10.0.0.1")])))
+        found = self.discover(*self.WORDS, AWS_ENDPOINT_URL_EC2=ec2.url, **{"AWS_REGION": "eu-west-1", **environment})
+        self.assertEqual(found.stdout.split(), ["10.0.0.1"], found.stderr)
+        headers = ec2.requests[0][2]
+        return headers["authorization"].split("=")[1].split("/")[0], headers.get("x-amz-security-token")
+
+    def test_credentials_come_from_the_first_source_that_is_configured(self):
+        def answer(method, path, headers, body):
+            if method == "PUT":
+                return 403, ""
+            if method == "POST":
+                asked = dict(urllib.parse.parse_qsl(body))
+                if (asked["RoleArn"], asked["WebIdentityToken"]) != ("arn:role/a", "e.y+J"):
+                    return 400, "<ErrorResponse><Error><Code>AccessDenied</Code></Error></ErrorResponse>"
+                return 200, ("<R><Credentials><AccessKeyId>WEB</AccessKeyId><SecretAccessKey>s</SecretAccessKey>"
+                             "<SessionToken>w</SessionToken></Credentials></R>")
+            if path.endswith("/security-credentials/"):
+                return 200, ROLE
+            if path == "/task" and headers.get("authorization") != "e.y+J":
+                return 401, ""
+            return 200, json.dumps({"AccessKeyId": path.split("/")[-1], "SecretAccessKey": "s", "Token": "t"})
+        aws, home = self.mock(answer), self.folder()
+        (home / "token").write_text("e.y+J\n")
+        (home / ".aws").mkdir()
+        (home / ".aws/credentials").write_text("\ufeff[ops]\r\naws_access_key_id = FILE ; ours\r\naws_secret_access_key=s\r\n")
+        (home / ".aws/config").write_text("[default]\n[profile ops]\nregion = eu-north-1\n")
+        sources = {"AWS_EC2_METADATA_SERVICE_ENDPOINT": aws.url, "AWS_ENDPOINT_URL_STS": aws.url, "HOME": str(home)}
+        self.assertEqual(self.signer(**sources), (ROLE, "t"), "IMDSv1")
+        refused = self.discover(*self.WORDS, **sources, AWS_REGION="eu-west-1", AWS_EC2_METADATA_V1_DISABLED="true")
+        self.assertIn("api/token returned status 403", refused.stderr)
+        sources |= {"AWS_CONTAINER_CREDENTIALS_FULL_URI": aws.url + "/task",
+                    "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": str(home / "token")}
+        self.assertEqual(self.signer(**sources), ("task", "t"))
+        sources |= {"AWS_PROFILE": "ops", "AWS_REGION": ""}
+        self.assertEqual(self.signer(**sources), ("FILE", None))
+        sources |= {"AWS_WEB_IDENTITY_TOKEN_FILE": str(home / "token")}
+        self.assertEqual(self.signer(**sources, AWS_ROLE_ARN="arn:role/a"), ("WEB", "w"))
+        self.assertIn("web identity: status 400: AccessDenied", self.discover(*self.WORDS, **sources, AWS_ROLE_ARN="b").stderr)
 
     def test_says_what_went_wrong(self):
         for pages, want in (
@@ -252,6 +302,28 @@ users:
         self.assertEqual(parsed.path, "/api/v1/namespaces/mesh/pods")
         self.assertEqual(urllib.parse.parse_qs(parsed.query)["labelSelector"],
                          ["app=consul,component=server"])
+
+    def test_follows_plugins_server_names_and_contexts_without_a_user(self):
+        folder = self.folder()
+        tls = secured.Authority(folder).issue("kubernetes.test")
+        api = self.mock(lambda *unused: (200, json.dumps({"items": [pod("10.1.0.1")]})), tls)
+
+        def discover(user, name="kubernetes.test"):
+            (folder / "config").write_text(json.dumps({
+                "current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "one", "user": user and "me"}}],
+                "clusters": [{"name": "one", "cluster": {
+                    "server": api.url, "tls-server-name": name, "certificate-authority": "ca.pem"}}],
+                "users": [{"name": "me", "user": user}]}))
+            return self.discover("provider=k8s", KUBECONFIG=str(folder / "config"), WHO="inherited")
+        self.assertEqual(discover("").stdout.split(), ["10.1.0.1"])
+        self.assertNotIn("authorization", api.requests[-1][2])
+        self.assertIn("other.test", discover("", "other.test").stderr)
+        (folder / "plugin").write_text("""#!/bin/sh
+case $KUBERNETES_EXEC_INFO in *ExecCredential*) printf '{"status": {"token": "%s"}}' "$1$WHO" ;; esac""")
+        (folder / "plugin").chmod(0o755)
+        found = discover({"exec": {"command": "./plugin", "args": ["a; "], "env": [{"name": "WHO", "value": "b"}]}})
+        self.assertEqual(api.requests[-1][2].get("authorization"), "Bearer a; b", found.stderr)
+        self.assertIn("true printed no credentials", discover({"exec": {"command": "true", "env": None}}).stderr)
 
     def test_takes_the_hosts_addresses_if_asked(self):
         api = self.api([pod("10.1.0.1", annotations={"consul.hashicorp.com/auto-join-port": "serf"})])

@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
 """What the image of the Containerfile holds is run as the image is: read-only, as a user without rights, with
 nothing else in the file system. The examples for compose and Kubernetes are read by their own tools."""
+import contextlib
+import http.client
 import json
 import os
 import pathlib
+import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -25,6 +29,10 @@ def fields(value, path=""):
     if isinstance(value, list):
         return set().union(*(fields(member, f"{path}[{i}]") for i, member in enumerate(value)))
     return {path}
+
+
+def children(pid):
+    return [int(word) for word in pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
 
 
 class Image(unittest.TestCase):
@@ -55,6 +63,60 @@ class Image(unittest.TestCase):
                 agent.kill()
                 agent.communicate()
                 subprocess.run(["umount", root / "data", root], check=True)
+
+
+class AsConsulsImage(unittest.TestCase):
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="pharos-image-")))
+        self.root.chmod(0o755)
+        subprocess.run([lib.ROOT / "scripts" / "image-root", lib.PHAROS, self.root], check=True)
+
+    def start(self, *arguments, **variables):
+        """The entry point as process 1, on one core. Returns what waits for it, and its PID."""
+        entry = json.loads((lib.ROOT / "Containerfile").read_text().split("ENTRYPOINT ")[1])
+        outer = subprocess.Popen(["taskset", "-c", str(min(os.sched_getaffinity(0))), "unshare", "--pid", "--fork",
+                                  "chroot", "--userspec=10001:10001", self.root, *entry, *arguments],
+                                 env={**os.environ, **variables}, stdout=subprocess.DEVNULL)
+        first, = lib.until(lambda: children(outer.pid), "process 1 starts", 30)
+        self.addCleanup(outer.wait)
+        self.addCleanup(lambda: outer.poll() is None and os.kill(first, signal.SIGKILL))
+        lib.until(self.ready, "the agent listens", 30)
+        return outer, first
+
+    def ready(self):
+        """The status of the readiness probe; 0 if nobody listens."""
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", 8500, timeout=10)) as connection:
+            try:
+                connection.request("GET", "/v1/dns/ready")
+                return connection.getresponse().status
+            except OSError:
+                return 0
+
+    def test_reads_its_folders_and_variables(self):
+        (self.root / "consul/config/web.hcl").write_text('service { name = "web" }')
+        outer, first = self.start("agent", "-server", "-bootstrap-expect=1", CONSUL_BIND_INTERFACE="lo",
+                                  CONSUL_LOCAL_CONFIG='{"datacenter": "east", "leave_on_terminate": true}')
+        lib.until(lambda: lib.dig(8600, "web.service.east.consul").rdata() == ["127.0.0.1"], "the service resolves", 30)
+        self.assertEqual(self.ready(), 200)
+        self.assertTrue((self.root / "consul/data/node-id").exists())
+        threads = [file.read_text().strip() for file in pathlib.Path(f"/proc/{children(first)[0]}/task").glob("*/comm")]
+        self.assertEqual([name for name in threads if re.fullmatch(r"dns-\d+", name)], ["dns-0"])
+        os.kill(first, signal.SIGTERM)
+        self.assertEqual(outer.wait(30), 0)
+
+    def test_keeps_a_configured_data_directory_and_is_not_ready_without_a_catalog(self):
+        (self.root / "etc/pharos.d/a.hcl").write_text('data_dir = "/data"')
+        self.start("agent", "-config-dir=/etc/pharos.d", "-bind=127.0.0.1")
+        self.assertEqual(self.ready(), 503)
+        self.assertTrue((self.root / "data/node-id").exists())
+
+    def test_reaps_orphans(self):
+        _, first = self.start()
+        agent = children(first)
+        subprocess.run(["nsenter", "--pid", f"--target={first}", "sh", "-c", "sleep 600 &"], check=True)
+        orphan, = set(children(first)) - set(agent)
+        os.kill(orphan, signal.SIGKILL)
+        lib.until(lambda: children(first) == agent, "the orphan is reaped", 20)
 
 
 class Examples(unittest.TestCase):
