@@ -3,8 +3,8 @@
 namespace pharos::cluster {
 namespace {
 
-// The slowest link on which a probe has arrived before it is repeated.
-constexpr uint64_t kProbeBytesPerMs = 1000;
+// The slowest link on which entries have arrived before they are sent again.
+constexpr uint64_t kSlowBytesPerMs = 1000;
 
 }  // namespace
 
@@ -16,20 +16,27 @@ uint64_t SendWindow::Admit(const Append& append, uint64_t now_ms) {
          sizes_.Bytes(acknowledged, append.previous_index + count + 1) <= bytes_max_) {
     ++count;
   }
-  const uint64_t bytes = sizes_.Bytes(acknowledged, acknowledged + count);
-  if (!append.probes || bytes <= kBusyBytes) return count;
-  // Copies of a large probe would pile up on a slow link.
+  const uint64_t end = append.previous_index + count;
+  const uint64_t bytes = sizes_.Bytes(acknowledged, end);
+  if (count == 0 || bytes <= kBusyBytes) return count;
+  // Copies of large entries would pile up on a slow link. libraft probes with entries that are
+  // still in flight as soon as one reply takes longer than its tick.
   Follower& follower = followers_[append.to];
-  if (follower.probed_index == append.previous_index && now_ms < follower.repeat_ms) return 0;
-  follower.probed_index = append.previous_index;
-  follower.repeat_ms = now_ms + bytes / kProbeBytesPerMs;
+  const bool in_flight = now_ms < follower.arrival_ms && follower.sent_after <= acknowledged &&
+                         acknowledged < follower.sent_until;
+  if (append.probes && in_flight) return 0;
+  follower.sent_after = acknowledged;
+  follower.sent_until = end;
+  follower.arrival_ms = now_ms + bytes / kSlowBytesPerMs;
   return count;
 }
 
 bool SendWindow::TakeHeartbeat(const Append& append, uint64_t now_ms, uint64_t interval_ms) {
   const uint64_t bytes = sizes_.Bytes(append.match_index, append.previous_index + append.count);
-  if (bytes <= kBusyBytes) return false;
-  uint64_t& last_ms = followers_[append.to].heartbeat_ms;
+  Follower& follower = followers_[append.to];
+  // A second copy of acknowledged entries may still occupy the connection.
+  if (bytes <= kBusyBytes && now_ms >= follower.arrival_ms) return false;
+  uint64_t& last_ms = follower.heartbeat_ms;
   if (last_ms != 0 && now_ms - last_ms < interval_ms) return false;
   last_ms = now_ms;
   return true;

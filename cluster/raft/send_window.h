@@ -34,8 +34,8 @@ class SendWindow {
 
  private:
   struct Follower {
-    // Of the last large probe: the entry before its own, and when it may be repeated.
-    uint64_t probed_index = 0, repeat_ms = 0;
+    // The large entries that were last in flight, and when they have arrived even on a slow link.
+    uint64_t sent_after = 0, sent_until = 0, arrival_ms = 0;
     uint64_t heartbeat_ms = 0;
   };
 

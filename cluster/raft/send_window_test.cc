@@ -52,5 +52,19 @@ TEST(SendWindow, RepeatsALargeProbeOnlyWhenItCouldHaveArrived) {
   EXPECT_EQ(window.Admit(probe, 3001), 1);
 }
 
+TEST(SendWindow, DoesNotProbeWithALargeEntryThatIsInFlight) {
+  const LogSizes sizes = EntriesOf(2'000'000);
+  SendWindow window(sizes, kWindowBytes);
+  SendWindow::Append append = {.to = 2, .previous_index = 9, .count = 1, .match_index = 9};
+  EXPECT_EQ(window.Admit(append, 1000), 1);
+  append.probes = true;
+  EXPECT_EQ(window.Admit(append, 1200), 0);
+  EXPECT_EQ(window.Admit(append, 3000), 1);
+  // The first copy is acknowledged while the second is on its way.
+  const SendWindow::Append heartbeat = {.to = 2, .previous_index = 10, .match_index = 10};
+  EXPECT_TRUE(window.TakeHeartbeat(heartbeat, 4999, 50));
+  EXPECT_FALSE(window.TakeHeartbeat(heartbeat, 5100, 50));
+}
+
 }  // namespace
 }  // namespace pharos::cluster
