@@ -34,6 +34,9 @@ base_lib = static_library('base',
   'host_lookup.cc',
   'stop_deadline.cc',
   'cores.cc',
+  'program_output.cc',
+  'name_service.cc',
+  'system_authorities.cc',
   override_options: library_options + on_the_way,
   include_directories: source_root,
   dependencies: absl + [fmt, openssl, spdlog, libuv, urcu, threads])
@@ -63,5 +66,6 @@ base_test = executable('base_test',
   'utf8_test.cc',
   'standard_output_test.cc',
   'cores_test.cc',
+  'name_service_test.cc',
   dependencies: [base, gtest, gmock])
 test('base', base_test, protocol: 'gtest')

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/ip_address.h"
 #include "base/status_macros.h"
+#include "base/system_authorities.h"
 
 namespace pharos {
 namespace {
@@ -163,7 +164,7 @@ absl::Status TlsClient::LoadAuthorities() {
   // As in Go, an intermediate authority that is listed is trusted without its root.
   X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN);
   if (files_.ca_file.empty() && files_.ca_path.empty()) {
-    SSL_CTX_set_default_verify_paths(context);
+    TrustSystemAuthorities(context);
     return absl::OkStatus();
   }
   for (const std::string& path : AuthorityFilesOf(files_)) {

@@ -17,6 +17,7 @@
 #include "base/file.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/system_authorities.h"
 
 namespace pharos {
 namespace {
@@ -75,7 +76,10 @@ absl::Status UseAuthorities(const TlsSettings& settings, const TlsRole& role, SS
   // As in Go, an intermediate authority that is listed is trusted without its root.
   X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
   if (!settings.has_authorities()) {
-    if (!role.is_server && SSL_CTX_set_default_verify_paths(context) == 1) return absl::OkStatus();
+    if (!role.is_server) {
+      TrustSystemAuthorities(context);
+      return absl::OkStatus();
+    }
     return absl::InvalidArgumentError(
         "client verification is enabled, but neither ca_file nor ca_path is set");
   }

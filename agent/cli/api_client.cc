@@ -13,6 +13,7 @@
 #include "absl/strings/str_format.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/system_authorities.h"
 #include "base/url.h"
 #include "http/api/read_options.h"
 
@@ -206,7 +207,7 @@ absl::StatusOr<ApiReply> ApiClient::Perform(
   };
   set(CURLOPT_UNIX_SOCKET_PATH, options_.unix_path);
   set(CURLOPT_USERPWD, options_.user_and_password);
-  set(CURLOPT_CAINFO, options_.ca_file);
+  set(CURLOPT_CAINFO, options_.ca_file.empty() ? SystemCaFile() : options_.ca_file);
   set(CURLOPT_CAPATH, options_.ca_path);
   set(CURLOPT_SSLCERT, options_.client_cert);
   set(CURLOPT_SSLKEY, options_.client_key);

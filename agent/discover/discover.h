@@ -37,14 +37,6 @@ std::string HideSecrets(std::string_view text);
 // a minute. Errors begin with `discover-PROVIDER: ` and say what was answered.
 absl::StatusOr<std::vector<std::string>> Discover(std::string_view text, const StillWanted& wanted);
 
-struct DiscoverProgram {
-  std::string name;                    // For errors.
-  std::vector<std::string> arguments;  // The first is looked for in PATH.
-  std::vector<std::string> variables;  // `NAME=VALUE`, beside those of this process.
-};
-// The standard output of a program that succeeds within 20 seconds.
-absl::StatusOr<std::string> RunForOutput(const DiscoverProgram& program, const StillWanted& wanted);
-
 // Each provider's, in the file of its name.
 absl::StatusOr<std::vector<std::string>> DiscoverAws(const DiscoverWords& words,
                                                      const StillWanted& wanted);

@@ -17,6 +17,7 @@
 #include "agent/discover/request.h"
 #include "base/file.h"
 #include "base/ip_address.h"
+#include "base/program_output.h"
 #include "base/status_macros.h"
 #include "base/url.h"
 
@@ -92,7 +93,7 @@ absl::StatusOr<std::string> RunPlugin(const YAML::Node& plugin, const std::files
         {"tls-server-name", request.server_name},
         {"certificate-authority-data", absl::Base64Escape(request.authorities)}};
   }
-  DiscoverProgram program{
+  Program program{
       .name = command,
       .arguments = {absl::StrContains(command, '/') ? (folder / command).string() : command},
       .variables = {"KUBERNETES_EXEC_INFO=" +

@@ -12,6 +12,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "base/ip_address.h"
+#include "base/system_authorities.h"
 
 namespace pharos::agent {
 namespace {
@@ -141,6 +142,9 @@ absl::StatusOr<DiscoverReply> SendRequest(const DiscoverRequest& request,
   if (!request.sign.empty()) {
     curl_easy_setopt(easy.get(), CURLOPT_AWS_SIGV4, request.sign.c_str());
     curl_easy_setopt(easy.get(), CURLOPT_USERPWD, request.credentials.c_str());
+  }
+  if (const std::string bundle = SystemCaFile(); request.authorities.empty() && !bundle.empty()) {
+    curl_easy_setopt(easy.get(), CURLOPT_CAINFO, bundle.c_str());
   }
   SetPem(easy.get(), CURLOPT_CAINFO_BLOB, request.authorities);
   SetPem(easy.get(), CURLOPT_SSLCERT_BLOB, request.certificate);

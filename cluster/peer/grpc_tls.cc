@@ -117,9 +117,17 @@ std::shared_ptr<grpc::Channel> MakeGrpcChannel(
 
 }  // namespace pharos::cluster
 
+#ifdef PHAROS_STATIC
+// NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): the names of --wrap.
+extern "C" SSL* __real_SSL_new(SSL_CTX* ctx);
+extern "C" SSL* __wrap_SSL_new(SSL_CTX* ctx) {
+  constexpr auto kOfLibssl = __real_SSL_new;
+// NOLINTEND(bugprone-reserved-identifier,readability-identifier-naming)
+#else
 // The dynamic linker prefers this one to libssl's.
 extern "C" [[gnu::visibility("default")]] SSL* SSL_new(SSL_CTX* ctx) {
   static const auto kOfLibssl = reinterpret_cast<SSL* (*)(SSL_CTX*)>(dlsym(RTLD_NEXT, "SSL_new"));
+#endif
   const auto make = pharos::cluster::FindMaker(ctx);
   return make == nullptr ? kOfLibssl(ctx) : (*make)();
 }

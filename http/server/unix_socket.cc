@@ -15,6 +15,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_format.h"
+#include "base/name_service.h"
 #include "base/status_macros.h"
 
 namespace pharos::http {
@@ -35,6 +36,7 @@ absl::StatusOr<uid_t> FindUser(const std::string& user) {
   if (const auto number = ParseNumber(user, 10)) return *number;
   const passwd* found = getpwnam(user.c_str());
   if (found != nullptr) return found->pw_uid;
+  if (const auto id = GetentId("passwd", user)) return *id;
   return absl::InvalidArgumentError(
       absl::StrFormat("unix_sockets.user is \"%s\"; expected a user on this machine", user));
 }
@@ -44,6 +46,7 @@ absl::StatusOr<gid_t> FindGroup(const std::string& name) {
   if (const auto number = ParseNumber(name, 10)) return *number;
   const group* found = getgrnam(name.c_str());
   if (found != nullptr) return found->gr_gid;
+  if (const auto id = GetentId("group", name)) return *id;
   return absl::InvalidArgumentError(
       absl::StrFormat("unix_sockets.group is \"%s\"; expected a group on this machine", name));
 }

@@ -1,0 +1,116 @@
+#include "base/program_output.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
+
+namespace pharos {
+namespace {
+
+constexpr absl::Duration kTakesAtMost = absl::Seconds(20);
+constexpr int kAskWantedMs = 500;
+constexpr size_t kOutputBytesMax = size_t{1} << 20;
+
+absl::Status CommandFailed(std::string_view command, std::string_view why) {
+  return absl::UnavailableError(absl::StrFormat("%s: %s", command, why));
+}
+
+std::vector<char*> Pointers(std::vector<std::string>& texts) {
+  std::vector<char*> pointers;
+  pointers.reserve(texts.size() + 1);
+  for (std::string& text : texts) pointers.push_back(text.data());
+  return pointers;
+}
+
+// Starts it as the leader of a group, with `output` as standard output.
+int Start(Program program, int output, pid_t& child) {
+  posix_spawn_file_actions_t files;
+  posix_spawnattr_t attributes;
+  posix_spawn_file_actions_init(&files);
+  posix_spawnattr_init(&attributes);
+  const absl::Cleanup release = [&] {
+    posix_spawn_file_actions_destroy(&files);
+    posix_spawnattr_destroy(&attributes);
+  };
+  posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+  posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
+  sigset_t none, all;
+  sigemptyset(&none);
+  sigfillset(&all);
+  posix_spawnattr_setsigmask(&attributes, &none);
+  posix_spawnattr_setsigdefault(&attributes, &all);
+  posix_spawnattr_setflags(&attributes,
+                           POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
+  std::vector<char*> arguments = Pointers(program.arguments);
+  arguments.push_back(nullptr);
+  std::vector<char*> variables = Pointers(program.variables);
+  for (char** inherited = environ; *inherited != nullptr; ++inherited) {
+    const std::string_view name(*inherited, std::strcspn(*inherited, "=") + 1);
+    const auto replaces = [name](const std::string& own) { return own.starts_with(name); };
+    if (std::ranges::none_of(program.variables, replaces)) variables.push_back(*inherited);
+  }
+  variables.push_back(nullptr);
+  return posix_spawnp(&child, arguments[0], &files, &attributes, arguments.data(),
+                      variables.data());
+}
+
+// Reads until the other end is closed. The reason why not; empty: it was.
+std::string ReadAll(int pipe, const std::function<bool()>& wanted, std::string& output) {
+  const absl::Time until = absl::Now() + kTakesAtMost;
+  while (true) {
+    if (wanted != nullptr && !wanted()) return "lookup canceled";
+    if (absl::Now() > until)
+      return absl::StrCat("timed out after ", absl::FormatDuration(kTakesAtMost));
+    if (output.size() > kOutputBytesMax) return "output is too large";
+    pollfd waiting{.fd = pipe, .events = POLLIN, .revents = 0};
+    if (poll(&waiting, 1, kAskWantedMs) <= 0) continue;
+    char buffer[4096];
+    const ssize_t got = read(pipe, buffer, sizeof(buffer));
+    if (got == 0) return "";
+    if (got > 0) output.append(buffer, static_cast<size_t>(got));
+  }
+}
+
+}  // namespace
+
+absl::StatusOr<std::string> RunForOutput(const Program& program,
+                                         const std::function<bool()>& wanted) {
+  const std::string& command = program.name;
+  int ends[2];
+  if (pipe2(ends, O_CLOEXEC) != 0) return CommandFailed(command, std::strerror(errno));
+  const absl::Cleanup close_reading = [&] { close(ends[0]); };
+  pid_t child = 0;
+  const int error = Start(program, ends[1], child);
+  close(ends[1]);
+  if (error != 0) return CommandFailed(command, std::strerror(error));
+  std::string output;
+  const std::string why = ReadAll(ends[0], wanted, output);
+  // Its group: what it started may still run.
+  if (!why.empty()) kill(-child, SIGKILL);
+  int status = 0;
+  while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
+  }
+  if (!why.empty()) return CommandFailed(command, why);
+  if (WIFSIGNALED(status)) {
+    return CommandFailed(command, absl::StrFormat("terminated by signal %d", WTERMSIG(status)));
+  }
+  if (WEXITSTATUS(status) != 0) {
+    return absl::AbortedError(
+        absl::StrFormat("%s: exited with status %d", command, WEXITSTATUS(status)));
+  }
+  return output;
+}
+
+}  // namespace pharos
