@@ -63,10 +63,13 @@ cluster_lib = static_library('cluster',
   'last_contact.cc',
   'own_changes.cc',
   'peer/handshake_queue.cc',
+  'unused_cluster.cc',
   override_options: library_options + on_the_way,
   include_directories: source_root,
+  cpp_args: one_file ? ['-DPHAROS_STATIC=1'] : [],
   dependencies: [base, gossip, proto, registry, grpc, raft, json, zlib])
 cluster = declare_dependency(link_with: cluster_lib,
+  link_args: one_file ? ['-Wl,--wrap=SSL_new'] : [],  # peer/grpc_tls.cc
   dependencies: [base, gossip, proto, registry, grpc, raft, zlib])
 
 cluster_test = executable('cluster_test',

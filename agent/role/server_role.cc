@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "cluster/departures.h"
+#include "cluster/unused_cluster.h"
 #include "http/api/forward.h"
 
 namespace pharos::agent {
@@ -20,6 +21,11 @@ bool LetsInByAddress(const Config& config) {
   const bool shows_certificates =
       peers.verify_incoming && !peers.tls.cert_file.empty() && !peers.tls.key_file.empty();
   return config.acl.enabled && config.acl.deny && config.ports.serf_lan > 0 && !shows_certificates;
+}
+
+bool ExpectsOtherServers(const Config& config) {
+  const bool joins = !config.cluster.retry_join.empty() || !config.gossip.lan.start_join.empty();
+  return !config.bootstrap && (config.bootstrap_expect > 1 || joins);
 }
 
 }  // namespace
@@ -39,6 +45,7 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
                                                         const acl::AccessControl& access) {
   std::unique_ptr<ServerRole> role(new ServerRole(config, node_id, clock, access));
   cluster::ServerCatalogOptions options = MakeServerCatalogOptions(config, node_id, role->tls());
+  if (ExpectsOtherServers(config)) RETURN_IF_ERROR(cluster::SetUnusedClusterAside(options, clock));
   options.access = &access;
   if (LetsInByAddress(config)) {
     role->members_.Set("self", config.advertise_addr);

@@ -74,11 +74,9 @@ class ThreeMachines(unittest.TestCase):
                        env={**os.environ, "HOME": "/nonexistent"})
         package = machine.packages()["pharos"]
         nodes = start(self, package)
-        defaults = (ROLE / "roles/pharos/defaults/main.yml").read_text()
-        expected = re.search(r"files/(\S+\.deb)", defaults)[1]
         for node in nodes:
             shutil.copytree(ROLE, node.path("/root/ansible"))
-            node.run(f"mkdir ansible/files && mv {package.name} ansible/files/{expected}")
+            node.run(f"mkdir ansible/files && mv {package.name} ansible/files")
         # The secrets are made on the machine that runs Ansible, which needs the program alone.
         nodes[0].run("cd ansible/files && dpkg-deb -x *.deb /root/program && PATH=/root/program/usr/bin && "
                      "pharos tls create -servers=3 && pharos keygen >gossip.key && /bin/rm -r /root/program")

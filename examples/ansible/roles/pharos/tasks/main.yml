@@ -1,8 +1,3 @@
-- name: Check whether this machine has already joined the cluster
-  ansible.builtin.stat:
-    path: /etc/pharos.d/ca.pem
-  register: pharos_ca
-
 - name: Copy the package
   ansible.builtin.copy:
     src: "{{ pharos_package }}"
@@ -12,19 +7,6 @@
 - name: Install the package
   ansible.builtin.apt:
     deb: /var/cache/pharos.deb
-
-- name: Stop the agent started by the package
-  ansible.builtin.systemd:
-    name: pharos
-    state: stopped
-  when: not pharos_ca.stat.exists
-
-- name: Delete the single-server state
-  ansible.builtin.file:
-    path: "/var/lib/pharos/{{ item }}"
-    state: absent
-  loop: [raft, serf]
-  when: not pharos_ca.stat.exists
 
 - name: Copy the certificates
   ansible.builtin.copy:
