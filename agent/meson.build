@@ -186,6 +186,7 @@ agent_lib = static_library('agent',
   'listen/network_watch.cc',
   'listen/unresolved_hosts.cc',
   'listen/usable_recursors.cc',
+  'cli/service_unit.cc',
   override_options: library_options,
   include_directories: source_root,
   dependencies: [base, proto, dns, cluster, http, rpc, curl, grpc, json, ldns, nghttp2,
@@ -193,6 +194,8 @@ agent_lib = static_library('agent',
 agent = declare_dependency(link_with: [agent_lib, discover_lib], dependencies: [base, dns, cluster, http, rpc])
 
 executable('pharos', 'cli/main.cc', 'cli/image_entry.cc', 'cli/process_one.cc',
+  one_file ? ['../base/static_names.cc'] : [],
+  link_args: one_file ? ['-static-pie', '-Wl,--wrap=getaddrinfo,--gc-sections'] : [],
   dependencies: [agent], install: true)
 
 agent_test = executable('agent_test',
@@ -247,6 +250,7 @@ agent_test = executable('agent_test',
   'metrics/history_test.cc',
   'pool/user_events_test.cc',
   'pool/wan_watch_test.cc',
+  'cli/service_unit_test.cc',
   cpp_args: '-DPHAROS_CONFIGURATION_DOCUMENT="@0@/docs/reference/configuration.md"'.format(
     meson.project_source_root()),
   dependencies: [agent, proto, curl, grpc, nghttp2, openssl, gtest, gmock, json])

@@ -65,9 +65,10 @@ void WriteAddresses(const Config& config, JsonWriter& json) {
   std::vector<std::string> clients, dns;
   for (const IpAddress& ip : addresses.dns) {
     clients.push_back(ip.ToString());
-    if (ports.dns < 0) continue;
-    dns.push_back(Url("tcp", ip, ports.dns));
-    dns.push_back(Url("udp", ip, ports.dns));
+    for (const int port : ports.AllDns()) {
+      dns.push_back(Url("tcp", ip, port));
+      dns.push_back(Url("udp", ip, port));
+    }
   }
   for (const ListenAddress& address : addresses.http) {
     const std::string ip = address.ip.ToString();

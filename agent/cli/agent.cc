@@ -47,8 +47,11 @@ namespace {
 sigset_t BlockSignals() {
   sigset_t taken;
   sigemptyset(&taken);
-  for (const int signal : {SIGINT, SIGTERM, SIGHUP, SIGUSR1}) sigaddset(&taken, signal);
+  for (const int signal : {SIGINT, SIGTERM, SIGHUP, SIGUSR1, SIGUSR2}) sigaddset(&taken, signal);
   pthread_sigmask(SIG_BLOCK, &taken, nullptr);
+  // The handler never runs. The package looks for it in /proc before it sends the signal, which
+  // would kill earlier versions.
+  signal(SIGUSR2, [](int) {});
   // A client that leaves is an error of one write, not the end of the agent.
   signal(SIGPIPE, SIG_IGN);
   return taken;
@@ -369,6 +372,9 @@ absl::Status AgentRun::Run(bool& left) {
         break;
       case SIGUSR1:
         agent_->LogMetrics();
+        break;
+      case SIGUSR2:
+        RETURN_IF_ERROR(Restart({}));
         break;
       default:
         manager_.Stopping();

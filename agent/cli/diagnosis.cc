@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -17,6 +18,54 @@ constexpr int64_t kRoomOctets = int64_t{256} << 20;
 constexpr double kFilesNearLimit = 0.9;
 
 using Findings = std::vector<Finding>;
+
+std::string FixForStartError(const Evidence& seen) {
+  const std::string path = PathInError(seen.start_error);
+  if (!path.empty() && SandboxHides(seen.unit, path)) {
+    return absl::StrFormat("grep -rn %s %s  # the unit's sandbox hides this path; move it to %s",
+                           path, seen.config_path, seen.config_path);
+  }
+  if (!path.empty() &&
+      absl::StrContains(absl::AsciiStrToLower(seen.start_error), "permission denied")) {
+    return absl::StrFormat(
+        "namei -l %1$s; chgrp pharos %1$s && chmod g+rX %1$s  # user pharos needs access", path);
+  }
+  return "journalctl -u pharos -n 20";
+}
+
+// What only the service runs into: doctor itself has another user, and no sandbox.
+void JudgeService(const Evidence& seen, bool down, Findings& findings) {
+  if ((down ? seen.unit.loaded : seen.unit.in_use) && seen.data_dir.starts_with('/') &&
+      SandboxForbidsWriting(seen.unit, seen.data_dir)) {
+    findings.push_back(
+        {true, "sandbox",
+         absl::StrFormat("data_dir %s is outside the sandbox of the systemd unit", seen.data_dir),
+         "The service cannot keep its data there, whatever the permissions are.",
+         SandboxHides(seen.unit, seen.data_dir)
+             ? absl::StrFormat("grep -rn data_dir %s  # use /var/lib/pharos", seen.config_path)
+             : absl::StrFormat("systemctl edit pharos  # [Service] ReadWritePaths=%s",
+                               seen.data_dir)});
+  } else if (!seen.start_error.empty() && seen.config_error.empty() && seen.listen_error.empty() &&
+             seen.taken.empty() && seen.data_error.empty()) {
+    findings.push_back({true, "start-error",
+                        absl::StrCat("The service failed to start: ", seen.start_error),
+                        "Service names do not resolve on this node.", FixForStartError(seen)});
+  }
+  for (const Evidence::File& check : seen.script_outputs) {
+    const auto says = [&](const char* words) { return absl::StrContains(check.error, words); };
+    const bool lacks_capability = says("Operation not permitted") || says("cap_net_raw");
+    if (!seen.unit.in_use || !(lacks_capability || says("no new privileges"))) continue;
+    findings.push_back(
+        {false, "check-sandbox",
+         absl::StrFormat("The script of check %s lacks a privilege: %s", check.path,
+                         check.error.substr(0, check.error.find('\n'))),
+         "Scripts run in the sandbox of the systemd unit, where ping and sudo do not work.",
+         lacks_capability ? "systemctl edit pharos  # for ping: [Service] "
+                            "CapabilityBoundingSet=CAP_NET_RAW and AmbientCapabilities=CAP_NET_RAW"
+                          : "systemctl cat pharos  # sudo cannot work with these restrictions; use "
+                            "a TTL check that a separate timer updates"});
+  }
+}
 
 // What keeps an agent from starting. `down`: none answers.
 void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
@@ -227,6 +276,13 @@ void JudgeServers(const Evidence& seen, Findings& findings) {
 }
 
 void JudgeCluster(const Evidence& seen, Findings& findings) {
+  if (!seen.other_clusters.empty()) {
+    findings.push_back(
+        {true, "split-cluster", absl::StrCat("The cluster is split: ", seen.other_clusters),
+         "Each part has its own catalog, so some services do not resolve on this node.",
+         "systemctl stop pharos && mv /var/lib/pharos/raft /var/lib/pharos/raft.old && systemctl "
+         "start pharos  # on the servers whose catalog you give up"});
+  }
   JudgeServers(seen, findings);
   const auto is_server = [](const Evidence::Member& member) {
     return member.server && member.alive;
@@ -333,7 +389,9 @@ bool StopsServer(std::string_view trouble) {
 
 std::vector<Finding> Diagnose(const Evidence& seen) {
   Findings findings;
-  // First, as it is the cause of most that follows.
+  const bool down = !seen.agent_error.empty();
+  JudgeService(seen, down, findings);
+  // Early, as it is the cause of most that follows.
   for (const Evidence::File& trouble : seen.troubles) {
     if (!StopsServer(trouble.path)) continue;
     findings.push_back({true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
@@ -341,7 +399,6 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
                         "other servers form a quorum.",
                         absl::StrFormat("df -h %s; journalctl -u pharos -n 20", seen.data_dir)});
   }
-  const bool down = !seen.agent_error.empty();
   if (!down) JudgeBootstrap(seen, findings);
   JudgeMachine(seen, down, findings);
   if (!seen.refusal.empty()) {

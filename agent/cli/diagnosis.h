@@ -7,6 +7,8 @@
 #include <string_view>
 #include <vector>
 
+#include "agent/cli/service_unit.h"
+
 namespace pharos::agent {
 
 struct Finding {
@@ -41,6 +43,8 @@ struct Evidence {
 
   // The machine.
   std::string listen_error;  // Why a listener has no address at all; empty: each has one.
+  ServiceUnit unit;
+  std::string start_error;  // Of the unit's last run, from the journal; empty: none is known.
   bool clock_synchronized = true;
   // Ports of the configuration that a process which is no agent listens on.
   struct Port {
@@ -74,6 +78,7 @@ struct Evidence {
     std::string unreachable;  // Why its port for agents cannot be connected to; empty: it can.
   };
   std::vector<Member> members;  // Without those that left.
+  std::string other_clusters;   // Names the servers in the pool that have another catalog.
   int voters = 0, voters_alive = 0;
   bool catalog_served = true;  // False: it is absent, or older than max_stale.
   std::string catalog_why;     // Why the catalog is not fresh; empty: it is.
@@ -82,6 +87,7 @@ struct Evidence {
   std::string unresolved_service, unresolved_host;
   bool node_in_maintenance = false;
   std::vector<std::string> failing_checks;
+  std::vector<File> script_outputs;  // The ID and the output of each script check that fails.
   // What the agent itself says that it cannot do, each with the reason.
   std::vector<File> troubles;
 };

@@ -1,6 +1,5 @@
 // `pharos doctor`: looks at the configuration, the machine and the agent, and says what is wrong.
 
-#include <netdb.h>
 #include <poll.h>
 #include <pwd.h>
 #include <sys/socket.h>
@@ -38,6 +37,8 @@
 #include "agent/start_check.h"
 #include "base/file.h"
 #include "base/json_writer.h"
+#include "base/name_service.h"
+#include "base/program_output.h"
 #include "base/socket.h"
 
 namespace pharos::agent {
@@ -89,7 +90,7 @@ void LookAtPorts(const Config& config, Evidence& seen) {
   const auto look = [&](const std::string& key, int port, const IpAddress& ip,
                         Transport transport) {
     if (port <= 0) return;
-    const bool for_clients = key == "ports.dns" || key == "ports.http";
+    const bool for_clients = key.starts_with("ports.dns") || key == "ports.http";
     if (IsAbsentAddress(ip)) {
       // Unlike the listeners for clients, those for other agents have only this address.
       if (seen.listen_error.empty() && !for_clients) {
@@ -104,7 +105,9 @@ void LookAtPorts(const Config& config, Evidence& seen) {
     seen.taken.push_back({.key = key, .port = port, .holder = FindPortHolder(port)});
   };
   for (const IpAddress& ip : config.addresses.dns) {
-    look("ports.dns", config.ports.dns, ip, Transport::kUdp);
+    for (const int port : config.ports.AllDns()) {
+      look(port == config.ports.dns ? "ports.dns" : "ports.dns_alt", port, ip, Transport::kUdp);
+    }
   }
   for (const ListenAddress& address : config.addresses.http) {
     if (address.unix_path.empty())
@@ -215,14 +218,6 @@ void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence
   if (!agent_answers) LookAtPorts(config, seen);
 }
 
-// As programs do it, with all that /etc/nsswitch.conf says.
-bool MachineResolves(const std::string& name) {
-  addrinfo* found = nullptr;
-  if (getaddrinfo(name.c_str(), nullptr, nullptr, &found) != 0) return false;
-  freeaddrinfo(found);
-  return true;
-}
-
 // A resolver in front of the agent may follow the CNAME itself, so the fault is tested for.
 void LookAtHostNames(const json& self, Evidence& seen) {
   const json statistics = self.value("Stats", json::object());
@@ -232,6 +227,17 @@ void LookAtHostNames(const json& self, Evidence& seen) {
   if (MachineResolves(absl::StrCat(service, ".service.", seen.domain))) return;
   seen.unresolved_service = service;
   seen.unresolved_host = host;
+}
+
+void LookAtService(Evidence& seen) {
+  if (!std::filesystem::exists("/run/systemd/system")) return;
+  const auto run = [](const std::vector<std::string>& command) {
+    return RunForOutput({.name = command[0], .arguments = command, .variables = {}}).value_or("");
+  };
+  seen.unit = ParseServiceUnit(run({"systemctl", "show", "pharos.service"}));
+  if (seen.agent_error.empty() || !seen.unit.loaded) return;
+  seen.start_error = LastStartError(
+      run({"journalctl", "--quiet", "--unit=pharos", "--output=cat", "--lines=200"}));
 }
 
 void LookAtMachine(Evidence& seen) {
@@ -338,6 +344,9 @@ void LookAtChecks(const ApiClient& client, Evidence& seen) {
     } else if (check.value("Status", "") == "critical") {
       seen.failing_checks.push_back(id);
     }
+    if (check.value("Type", "") == "script" && check.value("Status", "") != "passing") {
+      seen.script_outputs.push_back({.path = id, .error = check.value("Output", "")});
+    }
   }
 }
 
@@ -377,6 +386,7 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   seen.permission_error = Text(statistics, "agent", "permission_error");
   const std::string catalog_state = Text(statistics, "catalog", "state");
   seen.catalog_served = catalog_state != "absent" && catalog_state != "expired";
+  seen.other_clusters = Text(statistics, "catalog", "other_clusters");
   seen.catalog_why = Text(statistics, "catalog", "why");
   // It has a name, as `items` only refers to it.
   const json troubles = statistics.value("troubles", json::object());
@@ -445,6 +455,8 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
     LookAtFiles(seen);
     LookAtSecurity(client, self, seen);
   }
+  // The unit runs with the package's configuration, and no other.
+  if (RequestedFiles(parsed).paths[0] == kConfigPath) LookAtService(seen);
   LookAtMachine(seen);
   if (self.is_object()) LookAtHostNames(self, seen);
   return seen;

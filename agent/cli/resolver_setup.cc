@@ -92,9 +92,11 @@ absl::StatusOr<ResolverPlan> ForPlain(const ResolverSituation& situation) {
   }
   ResolverPlan plan{
       .name = "none (the agent will act as the resolver)", .files = {}, .units = {"pharos"}};
-  plan.files.push_back(
-      {"/etc/pharos.d/resolver.hcl", absl::StrFormat("# %sports { dns = 53 }\nrecursors = [%s]\n",
-                                                     kHead, absl::StrJoin(recursors, ", "))});
+  const std::string earlier_port =
+      situation.dns_port == 53 ? "" : absl::StrCat("  dns_alt = ", situation.dns_port);
+  plan.files.push_back({"/etc/pharos.d/resolver.hcl",
+                        absl::StrFormat("# %sports { dns = 53%s }\nrecursors = [%s]\n", kHead,
+                                        earlier_port, absl::StrJoin(recursors, ", "))});
   plan.files.push_back({"/etc/resolv.conf", resolv_conf});
   return plan;
 }
@@ -128,6 +130,22 @@ std::string WithoutAgent(const std::string& now, const std::string& written,
     }
   }
   return result;
+}
+
+std::string WithRecursorsInstead(const std::string& resolv_conf,
+                                 const std::vector<std::string>& agent,
+                                 const std::vector<std::string>& recursors) {
+  std::string rest;
+  for (const absl::string_view line : absl::StrSplit(absl::StripSuffix(resolv_conf, "\n"), '\n')) {
+    const std::vector<std::string> server = NameserversOf(std::string(line));
+    if (server.empty()) {
+      absl::StrAppend(&rest, line, "\n");
+    } else if (std::ranges::count(agent, server[0]) == 0) {
+      return resolv_conf;
+    }
+  }
+  for (const std::string& server : recursors) absl::StrAppend(&rest, "nameserver ", server, "\n");
+  return rest;
 }
 
 absl::StatusOr<ResolverKind> DetectResolver(const std::string& resolv_conf,

@@ -53,6 +53,11 @@ absl::StatusOr<ResolverPlan> PlanResolver(const ResolverSituation& situation, co
 std::string WithoutAgent(const std::string& now, const std::string& written,
                          const std::string& before);
 
+// Replaces the name servers with `recursors` if all of them are addresses of the `agent`.
+std::string WithRecursorsInstead(const std::string& resolv_conf,
+                                 const std::vector<std::string>& agent,
+                                 const std::vector<std::string>& recursors);
+
 // The addresses of the `nameserver` lines.
 std::vector<std::string> NameserversOf(const std::string& resolv_conf);
 

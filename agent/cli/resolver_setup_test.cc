@@ -54,7 +54,7 @@ TEST(PlanResolver, MakesTheAgentTheResolverOfAMachineWithoutOne) {
                    NoFile);
   ASSERT_TRUE(plan.ok());
   EXPECT_THAT(plan->files[0].content,
-              HasSubstr("ports { dns = 53 }\nrecursors = [\"10.0.0.53\"]\n"));
+              HasSubstr("ports { dns = 53  dns_alt = 8600 }\nrecursors = [\"10.0.0.53\"]\n"));
   EXPECT_EQ(plan->files[1].path, "/etc/resolv.conf");
   EXPECT_THAT(plan->files[1].content, HasSubstr("nameserver 127.0.0.1\nsearch lan\n"));
   EXPECT_THAT(plan->units, ElementsAre("pharos"));
@@ -76,6 +76,13 @@ TEST(PlanResolver, AddsToTheFilesOfBind) {
   EXPECT_THAT(plan->files[1].content,
               HasSubstr("options {\n\tvalidate-except { \"consul\"; };\n\tdnssec-validation"));
   EXPECT_FALSE(PlanResolver(situation, NoFile).ok());
+}
+
+TEST(ResolverSetup, ReplacesTheAgentOnlyWhereItIsTheOnlyNameServer) {
+  EXPECT_EQ(WithRecursorsInstead("nameserver ::1\nsearch a\n", {"::1"}, {"10.0.0.53"}),
+            "search a\nnameserver 10.0.0.53\n");
+  const std::string two = "nameserver ::1\nnameserver 10.0.0.2\n";
+  EXPECT_EQ(WithRecursorsInstead(two, {"::1"}, {"10.0.0.53"}), two);
 }
 
 }  // namespace

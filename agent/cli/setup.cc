@@ -1,7 +1,5 @@
 // `pharos setup`: makes this machine's resolver ask the agent, and takes that back.
 
-#include <netdb.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -22,8 +20,11 @@
 #include "agent/cli/node_commands.h"
 #include "agent/cli/port_holder.h"
 #include "agent/cli/resolver_setup.h"
+#include "agent/config/load.h"
+#include "agent/listen/dns_setup.h"
 #include "base/file.h"
 #include "base/ip_address.h"
+#include "base/name_service.h"
 #include "base/status_macros.h"
 
 namespace pharos::agent {
@@ -71,13 +72,7 @@ absl::Status WriteConfigText(const std::string& path, const std::string& content
 }
 
 // Whether programs of this machine find the agent by name, with all that /etc/nsswitch.conf says.
-bool Works(const std::string& domain) {
-  addrinfo* found = nullptr;
-  const std::string name = absl::StrCat("consul.service.", domain);
-  if (getaddrinfo(name.c_str(), nullptr, nullptr, &found) != 0) return false;
-  freeaddrinfo(found);
-  return true;
-}
+bool Works(const std::string& domain) { return MachineResolves("consul.service." + domain); }
 
 bool WorksSoon(const std::string& domain) {
   const absl::Time until = absl::Now() + kWorksWithin;
@@ -91,8 +86,7 @@ bool WorksSoon(const std::string& domain) {
 // systemd-resolved sends all names to one of its global servers, and changes to another when that
 // one refuses a name.
 bool WorksAfterAnotherName(const std::string& domain) {
-  addrinfo* found = nullptr;
-  if (getaddrinfo("pharos-setup.example.com.", nullptr, nullptr, &found) == 0) freeaddrinfo(found);
+  MachineResolves("pharos-setup.example.com.");
   return Works(domain);
 }
 
@@ -183,6 +177,41 @@ absl::StatusOr<int> Undo(std::ostream& out) {
   return status;
 }
 
+// For a resolv.conf that was pointed at the agent by hand.
+absl::Status RemoveAgentAsOnlyResolver(std::ostream& out) {
+  ConfigRequest request;
+  request.paths = {"/etc/pharos.d"};
+  ASSIGN_OR_RETURN(const LoadedConfig loaded, LoadConfig(request, ReadMachine()));
+  const Config& config = loaded.config;
+  if (std::ranges::count(config.ports.AllDns(), kDnsPort) == 0) return absl::OkStatus();
+  std::vector<std::string> agent, recursors;
+  for (const IpAddress& ip : config.addresses.dns) {
+    for (const IpAddress& own : ip.IsUnspecified() ? LocalAddresses() : std::vector{ip}) {
+      agent.push_back(own.ToString());
+    }
+  }
+  for (const dns::Upstream& upstream : config.dns.recursors) {
+    if (!upstream.file.empty()) {
+      std::ranges::move(NameserversOf(ReadText(upstream.file).value_or("")),
+                        std::back_inserter(recursors));
+    } else if (upstream.deferred.empty() && upstream.address.port == kDnsPort) {
+      recursors.push_back(upstream.address.ip.ToString());
+    }
+  }
+  std::erase_if(recursors,
+                [&](const std::string& ip) { return std::ranges::count(agent, ip) > 0; });
+  const std::string before = ReadText(kResolvConf).value_or("");
+  const std::string after = WithRecursorsInstead(before, agent, recursors);
+  if (NameserversOf(after) == NameserversOf(before)) return absl::OkStatus();
+  if (recursors.empty()) {
+    return absl::FailedPreconditionError(
+        "the agent is the only name server in /etc/resolv.conf, and none of its recursors is an IP "
+        "address with port 53; add a name server to that file");
+  }
+  out << "==> " << kResolvConf << " now lists the agent's recursors\n";
+  return WriteConfigText(kResolvConf, after, kModeOfNewFile);
+}
+
 // The lines that go and come. Good enough for what is added to files here, not for any two texts.
 void ShowChange(const FileChange& change, std::ostream& out) {
   const std::vector<std::string> before = absl::StrSplit(ReadText(change.path).value_or(""), '\n');
@@ -255,6 +284,11 @@ absl::StatusOr<int> Apply(const ResolverPlan& plan, const std::string& domain, s
 }
 
 absl::StatusOr<int> Run(const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
+  if (parsed.Has("uninstall")) {
+    const absl::StatusOr<int> undone = Undo(out);
+    RETURN_IF_ERROR(RemoveAgentAsOnlyResolver(out));
+    return undone;
+  }
   if (parsed.Has("undo")) return Undo(out);
   ASSIGN_OR_RETURN(ResolverSituation situation, LookAround(client));
   if (Works(situation.domain)) {
@@ -294,7 +328,11 @@ int RunSetup(Arguments arguments, const Streams& streams) {
       "  default, only shows the changes. With -yes, applies them, tests the result and\n"
       "  reverts them if the test fails. To secure a cluster, see `pharos setup\n"
       "  secure -h`.",
-      {{"undo", "", "Revert the changes made by setup."}, {"yes", "", "Apply the changes."}},
+      {{"undo", "", "Revert the changes made by setup."},
+       {"uninstall", "",
+        "Like -undo. If /etc/resolv.conf then still lists only the agent, also replace it with the "
+        "agent's recursors. The package runs this when it is removed."},
+       {"yes", "", "Apply the changes."}},
       "FAILED", arguments, streams, Run);
 }
 

@@ -159,6 +159,7 @@ void BuildPorts(const Settings& settings, Config& config) {
   Ports& ports = config.ports;
   if (config.server) ports.grpc_tls = kGrpcTlsServerPort;
   settings.ReadPort("ports.dns", ports.dns);
+  settings.ReadPort("ports.dns_alt", ports.dns_alt);
   settings.ReadPort("ports.http", ports.http);
   settings.ReadPort("ports.https", ports.https);
   settings.ReadPort("ports.grpc", ports.grpc);
@@ -297,7 +298,9 @@ void CheckClashes(const Settings& settings, const Config& config) {
   const ListenAddress advertised = {config.advertise_addr, ""};
   AddressClashes clashes(settings);
   for (const IpAddress& ip : config.addresses.dns) {
-    clashes.Add("DNS", "ports.dns", {ip, ""}, ports.dns);
+    for (const int port : ports.AllDns()) {
+      clashes.Add("DNS", port == ports.dns ? "ports.dns" : "ports.dns_alt", {ip, ""}, port);
+    }
   }
   for (const ListenAddress& at : config.addresses.http) {
     clashes.Add("HTTP", "ports.http", at, ports.http);

@@ -46,6 +46,7 @@ struct Addresses {
 // -1: the listener is off.
 struct Ports {
   int dns = 8600;
+  int dns_alt = -1;
   int http = 8500;
   int https = -1;
   int grpc = -1;
@@ -54,6 +55,12 @@ struct Ports {
   int serf_wan = 8302;
   int server = 8300;
   int sidecar_min = 21000, sidecar_max = 21255;  // For sidecars that name no port.
+
+  // The ports on which DNS listens.
+  std::vector<int> AllDns() const {
+    if (dns < 0) return {};
+    return dns_alt > 0 && dns_alt != dns ? std::vector{dns, dns_alt} : std::vector{dns};
+  }
 };
 
 // Fields of the zones' SOA record (RFC 1035 section 3.3.13); min_ttl is the negative TTL (RFC

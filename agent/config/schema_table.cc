@@ -244,6 +244,7 @@ constexpr Key kKeys[] = {
     {"performance.rpc_hold_timeout", kDuration, kYes, kRestart},
     {"pid_file", kText, kYes, kRestart},
     {"ports.dns", kPort, kYes, kRestart},
+    {"ports.dns_alt", kPort, kYes, kRestart},
     {"ports.expose_max_port", kPort, kNone, kRestart},
     {"ports.expose_min_port", kPort, kNone, kRestart},
     {"ports.grpc", kPort, kYes, kRestart},

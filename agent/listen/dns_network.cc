@@ -128,18 +128,23 @@ std::vector<Cidr> DnsNetwork::MakeMayRecurse() const {
 }
 
 void DnsNetwork::ListenOnNewAddresses() {
-  absl::Status failure;
+  std::vector<SocketAddress> wanted;
   for (const PendingAddresses& pending : config_.addresses.pending) {
     if (!pending.for_dns) continue;
     for (const IpAddress& ip : ExpandPending(pending, network_.interfaces())) {
-      const SocketAddress address{ip, static_cast<uint16_t>(config_.ports.dns)};
-      if (std::ranges::find(listening_, address) != listening_.end()) continue;
-      const absl::Status opened = follower_.listen(address);
-      failure.Update(opened);
-      if (!opened.ok()) continue;
-      listening_.push_back(address);
-      PHAROS_LOG(kInfo, "agent", "Started DNS server: address=%s", address.ToString());
+      for (const int port : config_.ports.AllDns()) {
+        wanted.push_back({ip, static_cast<uint16_t>(port)});
+      }
     }
+  }
+  absl::Status failure;
+  for (const SocketAddress& address : wanted) {
+    if (std::ranges::find(listening_, address) != listening_.end()) continue;
+    const absl::Status opened = follower_.listen(address);
+    failure.Update(opened);
+    if (!opened.ok()) continue;
+    listening_.push_back(address);
+    PHAROS_LOG(kInfo, "agent", "Started DNS server: address=%s", address.ToString());
   }
   ReportTrouble("agent.dns", "DNS cannot listen on a new address", failure);
 }

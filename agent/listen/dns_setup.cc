@@ -103,9 +103,9 @@ absl::StatusOr<dns::AnswerConfig> MakeAnswerConfig(const Config& config) {
 
 dns::ServerOptions MakeServerOptions(const Config& config) {
   dns::ServerOptions options;
-  if (config.ports.dns >= 0) {
+  for (const int port : config.ports.AllDns()) {
     for (const IpAddress& ip : config.addresses.dns) {
-      options.addresses.push_back({ip, static_cast<uint16_t>(config.ports.dns)});
+      options.addresses.push_back({ip, static_cast<uint16_t>(port)});
     }
   }
   options.threads = config.dns.threads > 0 ? config.dns.threads : UsableCores();

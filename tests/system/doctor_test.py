@@ -27,8 +27,7 @@ class DoctorTest(unittest.TestCase):
         node.run("apt-get install -y ./pharos.deb")
         if config:
             node.path(CONFIG).write_text(f'data_dir = "/var/lib/pharos"\n{config}')
-            # The package has begun a cluster of this machine alone.
-            node.run("systemctl stop pharos && rm -r /var/lib/pharos/* && systemctl start pharos")
+            node.run("systemctl restart pharos")
         return node
 
     def findings(self, node):
@@ -79,6 +78,28 @@ class OneMachine(DoctorTest):
                                  2 if "CRITICAL" in text.stdout else 1, text.stdout)
                 node.run(mends)
                 node.wait_for(lambda: name not in self.findings(node)[0], f"the end of {name}", 40)
+
+    def test_what_only_the_service_runs_into_comes_first(self):
+        node = self.node()
+        node.run("pharos setup -yes && cd /etc/pharos.d && pharos tls ca create && chmod 644 *.pem && cp *ca.pem /root")
+        for name, config, prepare, words in (
+                ("start-error", "", "chmod 600 /etc/pharos.d/x.hcl", "chgrp pharos /etc/pharos.d/x.hcl"),
+                ("start-error", 'ca_file = "/root/consul-agent-ca.pem"  verify_outgoing = true', "true", "sandbox hides"),
+                ("sandbox", 'data_dir = "/opt/consul"', "install -d -o pharos /opt/consul", "ReadWritePaths=/opt/consul"),
+                ("check-sandbox", 'enable_local_script_checks = true  check { name = "ping"  interval = "1s"  args = ['
+                 '"/usr/bin/python3", "-c", "import socket\\ntry: socket.socket(2, 3, 1)\\n'
+                 'except OSError as e: print(e); exit(2)"] }', "true", "CAP_NET_RAW")):
+            with self.subTest(words):
+                node.path("/etc/pharos.d/x.hcl").write_text(config)
+                node.run(f"chmod 644 /etc/pharos.d/x.hcl && {prepare} && systemctl --no-block restart pharos")
+
+                def is_first():
+                    found = [each for each in self.findings(node)[0].values() if each["Name"] != "clock"]
+                    return found and found[0]["Name"] == name and words in found[0]["Mend"]
+                try:
+                    node.wait_for(is_first, name, 40)
+                except AssertionError as error:
+                    raise AssertionError(f"{error}; there were {self.findings(node)}") from None
 
 
 class SeveralMachines(DoctorTest):

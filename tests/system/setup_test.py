@@ -70,6 +70,12 @@ class Setup(unittest.TestCase):
     def test_no_resolver_and_removal_of_the_package(self):
         self.try_setup(self.node(), "none (the agent will act as the resolver)", "apt-get remove -y pharos")
 
+    def test_removal_replaces_an_agent_that_was_made_the_resolver_by_hand(self):
+        node = self.node("""echo 'ports { dns = 53 }  recursors = ["10.0.0.53"]' >/etc/pharos.d/port.hcl""",
+                         "systemctl restart pharos && echo nameserver 127.0.0.1 >/etc/resolv.conf",
+                         "apt-get remove -y pharos")
+        self.assertEqual(node.run("cat /etc/resolv.conf").stdout, "nameserver 10.0.0.53\n")
+
     def test_removal_restores_the_name_servers_of_an_edited_file(self):
         node = self.node("echo nameserver 10.0.0.53 >/etc/resolv.conf", "pharos setup -yes",
                          "echo search service.consul >>/etc/resolv.conf", "apt-get remove -y pharos")

@@ -1,0 +1,30 @@
+// What systemd says about the agent's unit: its sandbox, and why it did not start. Pure.
+#pragma once
+
+#include <string>
+#include <vector>
+
+namespace pharos::agent {
+
+struct ServiceUnit {
+  bool loaded = false;
+  bool in_use = false;     // It runs, is being restarted, or has failed.
+  bool read_only = false;  // ProtectSystem=strict
+  std::vector<std::string> writable;
+  std::vector<std::string> hidden;  // By ProtectHome or PrivateTmp.
+};
+
+// From the output of `systemctl show`.
+ServiceUnit ParseServiceUnit(const std::string& properties);
+
+// Whether the sandbox keeps the agent from seeing, or from writing to, an absolute path.
+bool SandboxHides(const ServiceUnit& unit, const std::string& path);
+bool SandboxForbidsWriting(const ServiceUnit& unit, const std::string& path);
+
+// The error that ended the last run in the agent's output; empty if that run started.
+std::string LastStartError(const std::string& output);
+
+// The first absolute path in an error message; empty if there is none.
+std::string PathInError(const std::string& error);
+
+}  // namespace pharos::agent
