@@ -3,8 +3,10 @@
 #   podman run --read-only --network=host pharos agent -dev
 FROM docker.io/library/debian:bookworm-slim AS files
 COPY packages/pharos_*.deb scripts/image-root /
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates /pharos_*.deb \
- && /image-root /usr/bin/pharos /image
+# The slim image would drop the notices.
+RUN rm -f /etc/dpkg/dpkg.cfg.d/docker && apt-get update && apt-get install -y --no-install-recommends ca-certificates /pharos_*.deb \
+ && /image-root /usr/bin/pharos /image \
+ && install -D -m 644 /usr/share/doc/pharos/THIRD-PARTY-NOTICES /image/THIRD-PARTY-NOTICES
 
 FROM scratch
 COPY --from=files /image /

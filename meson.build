@@ -30,6 +30,15 @@ if cpp.get_id() == 'gcc'
 endif
 source_root = include_directories('.')
 
+# The release is one static file (docs/decisions/0034-one-static-file.md).
+one_file = get_option('prefer_static')
+if get_option('buildtype') in ['release', 'minsize'] and not meson.is_subproject()
+  add_project_arguments(cpp.get_supported_arguments([
+      '-fstack-protector-strong', '-fstack-clash-protection', '-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2']),
+    language: ['c', 'cpp'])
+  add_project_link_arguments('-Wl,-z,relro,-z,now', language: ['c', 'cpp'])
+endif
+
 # The way of a query is optimised in each build that people use, as it is what they try; so is what
 # thousands of simulated clusters run.
 on_the_way = []
@@ -88,7 +97,8 @@ if cpp.get_id() == 'gcc'
   json = declare_dependency(dependencies: json, compile_args: '-Wno-shadow')
 endif
 ldns = dependency('ldns', version: '>= 1.8', include_type: 'system')
-libuv = dependency('libuv', version: '>= 1.44', include_type: 'system')
+# Debian 12 has the archive under another name.
+libuv = dependency(one_file ? ['libuv-static', 'libuv'] : 'libuv', version: '>= 1.44', include_type: 'system')
 openssl = dependency('openssl', version: '>= 3.0', include_type: 'system')
 nghttp2 = dependency('libnghttp2', version: '>= 1.52', include_type: 'system')
 prometheus = dependency('prometheus-cpp-core', version: '>= 1.0', include_type: 'system')

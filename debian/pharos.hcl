@@ -14,8 +14,7 @@ ports { grpc = 8502 }
 
 # For a three-server cluster, replace the server settings above with these. On a client agent, set
 # `server = false` and omit bootstrap_expect. Generate the key with `pharos keygen` and use it on
-# every agent. Before joining, delete the single-server state:
-#   systemctl stop pharos && rm -r /var/lib/pharos/*
+# every agent. Then run `systemctl restart pharos`.
 #server           = true
 #bootstrap_expect = 3
 #bind_addr        = "{{ GetPrivateIP }}"

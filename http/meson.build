@@ -1,10 +1,13 @@
-# llhttp comes as C sources (package node-llhttp).
-llhttp_sources = '/usr/share/llhttp'
-llhttp_include = include_directories('/usr/share/include/llhttp', is_system: true)
-llhttp_lib = static_library('llhttp',
-  llhttp_sources / 'api.c', llhttp_sources / 'http.c', llhttp_sources / 'llhttp.c',
-  c_args: '-w', include_directories: llhttp_include)
-llhttp = declare_dependency(link_with: llhttp_lib, include_directories: llhttp_include)
+# Debian 12 has llhttp only as C sources (package node-llhttp).
+llhttp = dependency('libllhttp', required: false, include_type: 'system')
+if not llhttp.found()
+  llhttp_sources = '/usr/share/llhttp'
+  llhttp_include = include_directories('/usr/share/include/llhttp', is_system: true)
+  llhttp_lib = static_library('llhttp',
+    llhttp_sources / 'api.c', llhttp_sources / 'http.c', llhttp_sources / 'llhttp.c',
+    c_args: '-w', include_directories: llhttp_include)
+  llhttp = declare_dependency(link_with: llhttp_lib, include_directories: llhttp_include)
+endif
 
 # The web interface: made by Node from ui/, or nothing.
 if get_option('ui')

@@ -4,6 +4,12 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+# The Debian release, and the version of LLVM that is used on it.
+# shellcheck disable=SC1091,SC2034
+debian=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
+# shellcheck disable=SC2034
+if [ "$debian" = trixie ]; then llvm=19; else llvm=14; fi
+
 # Prints the comment at the head of the calling script.
 usage() { sed -n '2,/^[^#]/s/^# \{0,1\}//p' "scripts/$(basename "$0")"; }
 

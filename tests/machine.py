@@ -126,4 +126,5 @@ def packages():
     else:
         made = subprocess.run([lib.ROOT / "scripts" / "package", "-b", str(lib.BUILD)], check=True,
                               stdout=subprocess.PIPE, text=True).stdout.split()
-    return {pathlib.Path(path).name.split("_")[0]: pathlib.Path(path).resolve() for path in made}
+    return {pathlib.Path(path).name.split("_")[0]: pathlib.Path(path).resolve() for path in made
+            if str(path).endswith(".deb")}

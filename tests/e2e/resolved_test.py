@@ -31,7 +31,7 @@ class Resolved(behind.Resolver):
         return installed if installed.exists() else UNPACKED / "lib/systemd/systemd-resolved"
 
     def environment(self):
-        libraries = UNPACKED / "usr/lib/x86_64-linux-gnu/systemd"
+        libraries = UNPACKED / f"usr/lib/{os.uname().machine}-linux-gnu/systemd"
         return {**os.environ, "LD_LIBRARY_PATH": str(libraries), "SYSTEMD_LOG_LEVEL": "debug",
                 "SYSTEMD_LOG_TARGET": "console"}
 

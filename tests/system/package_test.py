@@ -14,6 +14,18 @@ import machine
 # What the first released version (data format 1) has kept: a server named `one` with 40 instances of web.
 DATA = pathlib.Path(__file__).parent / "data" / "format1.tar.gz"
 DIG = "dig +short +time=2 +tries=1 @127.0.0.1 -p 8600 "
+# Resolves a name as programs do, for as long as the command in its arguments runs.
+LOOKUPS = """
+import socket, subprocess, sys
+command, answered, failed = subprocess.Popen(sys.argv[1:]), 0, 0
+while command.poll() is None:
+    try:
+        socket.getaddrinfo("consul.service.consul.", 80)
+        answered += 1
+    except OSError:
+        failed += 1
+print(answered, "answered,", failed, "failed")
+"""
 
 
 class Package(unittest.TestCase):
@@ -99,12 +111,43 @@ class Package(unittest.TestCase):
         before = self.process(node)
         self.assertNotEqual(before, "0")
         self.install(node)
-        self.assertNotIn(self.process(node), ("0", before), "it runs the new program")
+        node.run(f"[ /proc/{self.process(node)}/exe -ef /usr/bin/pharos ]")
         node.run("systemctl stop pharos && apt-get install -y --allow-downgrades ./older.deb")
         self.assertEqual(self.process(node), "0", "somebody stopped it")
         node.run("apt-get remove -y pharos")
         self.install(node)
         self.assertNotEqual(self.process(node), "0", "it was installed anew")
+
+    def test_an_upgrade_of_the_only_resolver_loses_no_lookup(self):
+        node = self.machine()
+        self.install(node)
+        # The package has no token.
+        node.path("/etc/pharos.d/acl.hcl").write_text("""
+            acl { enabled = true  default_policy = "deny"  tokens { initial_management = "%s"  dns = "%s" } }
+            """ % (("7f1d4b0e-0c0a-4a55-9f57-2f0b0c7d1a11",) * 2))
+        node.run("systemctl restart pharos")
+        node.wait_for(lambda: node.run("pharos setup -yes -token 7f1d4b0e-0c0a-4a55-9f57-2f0b0c7d1a11",
+                                       check=False).returncode == 0, "setup")
+        self.assertIn("127.0.0.1", node.run(DIG + "consul.service.consul").stdout)
+        node.path("/root/lookups.py").write_text(LOOKUPS)
+        said = node.run("python3 lookups.py dpkg -i package.deb").stdout
+        self.assertRegex(said, r"\n[1-9]\d+ answered, 0 failed")
+        node.run(f"[ /proc/{self.process(node)}/exe -ef /usr/bin/pharos ]")
+        # A restart would leave the machine without a resolver.
+        node.path("/etc/pharos.d/bad.hcl").write_text("servre = true")
+        said = node.run("python3 lookups.py dpkg -i package.deb").stdout
+        self.assertRegex(said, r"(?s)previous version of Pharos is still running.* answered, 0 failed")
+
+    def test_it_never_takes_the_ports_of_consul(self):
+        node = self.machine()
+        node.run("systemd-run --unit=consul python3 -m http.server --bind 127.0.0.1 8500")
+        node.wait_for(lambda: node.run("curl -s 127.0.0.1:8500", check=False).returncode == 0, "the other program")
+        self.assertIn("Pharos was not started or enabled", self.install(node))
+        node.run("systemctl stop consul && dpkg -i package.deb")
+        self.assertEqual(node.run("systemctl is-active pharos; systemctl is-enabled pharos", check=False).stdout,
+                         "inactive\ndisabled\n")
+        node.run("systemctl enable --now pharos && dpkg -i package.deb && systemctl is-enabled pharos")
+        self.assertIn("127.0.0.1", node.run(DIG + "consul.service.consul").stdout)
 
     def process(self, node):
         """The id of the agent's process; 0 if there is none."""
