@@ -9,6 +9,10 @@ cpp = meson.get_compiler('cpp')
 add_project_arguments(cpp.get_supported_arguments([
     '-Wshadow', '-Wnon-virtual-dtor', '-Wold-style-cast', '-Woverloaded-virtual',
     '-Wimplicit-fallthrough', '-fno-omit-frame-pointer']), language: 'cpp')
+# Clang 14 captures a structured binding only as `[name = name]`, which later versions take for shadowing.
+if cpp.get_id() == 'clang' and cpp.version().version_compare('>= 15')
+  add_project_arguments('-Wno-shadow', language: 'cpp')
+endif
 if get_option('b_sanitize').contains('thread')
   # TSan does not model atomic_thread_fence, which headers we use contain; GCC warns for each of
   # them. And the headers of Debian's protobuf and abseil lay out their types otherwise when they

@@ -20,6 +20,7 @@ configuration are compatible with Consul.
 cp -a %{pharos_files}/etc %{pharos_files}/usr %{buildroot}
 rm -r %{buildroot}/usr/share/lintian
 install -D -m 644 %{pharos_files}/lib/systemd/system/pharos.service -t %{buildroot}/usr/lib/systemd/system
+mv %{buildroot}/usr/share/pharos/pharos.hcl %{buildroot}/etc/pharos.d
 install -d %{buildroot}/var/lib/pharos
 install -D -m 644 /usr/share/common-licenses/Apache-2.0 %{buildroot}/usr/share/doc/pharos/LICENSE
 mv %{buildroot}/usr/share/zsh/vendor-completions %{buildroot}/usr/share/zsh/site-functions
@@ -42,6 +43,9 @@ if [ "$1" -eq 0 ]; then
   pharos setup -uninstall || true
   systemctl --quiet disable --now pharos.service || true
 fi
+
+%postun
+[ ! -d /run/systemd/system ] || systemctl daemon-reload || true
 
 %files
 /usr/bin/pharos

@@ -184,10 +184,12 @@ class Package(unittest.TestCase):
 
 
 def older(package, folder):
-    """The same package with a lower version, made in `folder`."""
+    """The same package with a lower version and, like 0.1.0, a conffile with other comments. Made in `folder`."""
     subprocess.run(["sh", "-ec", """
         dpkg-deb -R "$0" content
         sed -i 's/^Version: .*/Version: 0.0.1/' content/DEBIAN/control
+        sed 1d content/usr/share/pharos/pharos.hcl >content/etc/pharos.d/pharos.hcl
+        echo /etc/pharos.d/pharos.hcl >content/DEBIAN/conffiles
         dpkg-deb -Zgzip --root-owner-group -b content older.deb""", str(package)], cwd=folder, check=True, stdout=subprocess.DEVNULL)
     return pathlib.Path(folder) / "older.deb"
 
