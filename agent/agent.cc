@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "absl/time/clock.h"
 #include "agent/acl/own_tokens.h"
 #include "agent/config/build_acl.h"
 #include "agent/listen/absent_addresses.h"
@@ -44,6 +45,16 @@ TelemetryOptions MakeTelemetryOptions(const Config& config) {
   options.datacenter = config.datacenter;
   options.server = config.server;
   return options;
+}
+
+// After a restart, queries wait in the sockets. Those for other datacenters would fail until the
+// server is back in the WAN pool.
+void WaitForDatacenters(const cluster::PartCache& remote) {
+  const absl::Time until = absl::Now() + absl::Milliseconds(500);
+  using Guard = Published<registry::RemoteCatalogs>::ReadGuard;
+  while (!Guard(remote.published())->complete && absl::Now() < until) {
+    absl::SleepFor(absl::Milliseconds(5));
+  }
 }
 
 }  // namespace
@@ -134,6 +145,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   RETURN_IF_ERROR(StartGrpc());
   RETURN_IF_ERROR(StartHttp());
   if (opened) opened(*this);
+  if (goes_on && config.server) WaitForDatacenters(role_->remote());
   RETURN_IF_ERROR(dns_.Serve(config));
   Metrics::Sources sources = {.dns = dns_.server(),
                               .resolver = dns_.resolver(),

@@ -170,9 +170,6 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
   // The WAN pool first: who hears of this server in the LAN pool brings it into the other at once.
   if (config.server && config.ports.serf_wan > 0) {
     wan_complete_ = events.wan_complete;
-    if (!config.gossip.lan.retry_join.empty() || !config.gossip.lan.start_join.empty()) {
-      wan_complete_(false);
-    }
     const auto on_member = [this, member = events.wan_member](const gossip::MemberEvent& event) {
       member(event);
       if (publish_timer_ != nullptr) loop_->Post([this] { TellWanComplete(); });

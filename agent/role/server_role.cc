@@ -37,7 +37,11 @@ ServerRole::ServerRole(const Config& config, std::string node_id, const Clock& c
       node_id_(std::move(node_id)),
       clock_(clock),
       access_(access),
-      wan_paths_(config.datacenter, config.node_name) {}
+      wan_paths_(config.datacenter, config.node_name) {
+  // Until the WAN pool says otherwise, a datacenter that is not known may still exist.
+  wan_paths_.SetComplete(!config.server || config.ports.serf_lan <= 0 ||
+                         config.ports.serf_wan <= 0);
+}
 
 absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
                                                         const std::string& node_id,

@@ -1,5 +1,7 @@
 """Datacenters that are far apart, lost, given up, or reached by some of the servers only."""
 import pathlib
+import signal
+import socket
 import subprocess
 import sys
 import time
@@ -149,6 +151,24 @@ class Datacenters(unittest.TestCase):
         one = self.server("one", "127.0.0.2", retry_join_wan=["127.0.1.2"], retry_interval_wan="30s")
         two = self.server("two", "127.0.1.2", retry_join_wan=["127.0.0.2"], retry_interval_wan="30s")
         meet(one, two)
+
+    def test_a_restarted_server_never_denies_the_other_datacenter(self):
+        one = self.server("one", "127.0.0.2")
+        self.server("two", "127.0.1.2", retry_join_wan=["127.0.0.2"])
+        self.wait_addresses(one, "consul.service.two.consul", ["127.0.1.2"])
+        query = b"\0\1\1\0\0\1\0\0\0\0\0\0\6consul\7service\3two\6consul\0\0\1\0\1"
+        with socket.socket(type=socket.SOCK_DGRAM) as client:
+            client.settimeout(20)
+            client.connect((one.address, 8600))
+            one.process.send_signal(signal.SIGUSR2)
+            codes = []
+
+            def is_back():
+                client.send(query)
+                codes.append(client.recv(512)[3] & 15)
+                return one.log().count("Pharos agent running") == 2 and codes[-1] == 0
+            lib.until(is_back, "it answers again", 30, pause=0.001)
+        self.assertNotIn(3, codes)  # NXDOMAIN
 
     def test_names_with_dots_and_capitals(self):
         home = self.server("ceph-1.example.fr", "127.0.0.2", "home")
