@@ -324,6 +324,9 @@ void AgentRun::Reload() {
     PHAROS_LOG(kError, "agent", "Reload failed, keeping the current configuration: %s",
                std::string(status.message()));
   }
+  // `systemctl reload` cannot report it, and the next start may fail for the same reason.
+  ReportTrouble("agent", "The configuration files are not in effect", status, LogLevel::kDebug);
+  ShowStatus();
   manager_.Ready();
   for (const auto& done : waiting) done(status);
 }

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "cluster/raft/disk_traces.h"
 
 namespace pharos::agent {
@@ -43,7 +44,8 @@ void JudgeService(const Evidence& seen, bool down, Findings& findings) {
          "The service cannot keep its data there, whatever the permissions are.",
          SandboxHides(seen.unit, seen.data_dir)
              ? absl::StrFormat("grep -rn data_dir %s  # use /var/lib/pharos", seen.config_path)
-             : absl::StrFormat("systemctl edit pharos  # [Service] ReadWritePaths=%s",
+             : absl::StrFormat("install -d -o pharos -g pharos %1$s; systemctl edit pharos  # "
+                               "[Service] ReadWritePaths=%1$s",
                                seen.data_dir)});
   } else if (!seen.start_error.empty() && seen.config_error.empty() && seen.listen_error.empty() &&
              seen.taken.empty() && seen.data_error.empty()) {
@@ -51,19 +53,41 @@ void JudgeService(const Evidence& seen, bool down, Findings& findings) {
                         absl::StrCat("The service failed to start: ", seen.start_error),
                         "Service names do not resolve on this node.", FixForStartError(seen)});
   }
+}
+
+// The fix for a line of a script's output; empty if the sandbox is not the cause.
+std::string FixForScript(const ServiceUnit& unit, const std::string& line) {
+  const auto says = [&](const char* words) { return absl::StrContains(line, words); };
+  if (says("no new privileges")) {
+    return "systemctl cat pharos  # sudo cannot work here; use a TTL check that a timer updates";
+  }
+  if (says("Operation not permitted") || says("cap_net_raw")) {
+    return "systemctl edit pharos  # for ping: [Service] CapabilityBoundingSet=CAP_NET_RAW and "
+           "AmbientCapabilities=CAP_NET_RAW";
+  }
+  if (says("Read-only file system")) {
+    return "systemctl edit pharos  # [Service] ReadWritePaths=DIRECTORY";
+  }
+  const std::string path = PathInError(line);
+  return (says("Permission denied") || says("No such file")) && SandboxHides(unit, path)
+             ? absl::StrFormat("cp %s /usr/local/bin  # and change the path in the check", path)
+             : "";
+}
+
+void JudgeScripts(const Evidence& seen, Findings& findings) {
+  if (!seen.unit.in_use) return;
   for (const Evidence::File& check : seen.script_outputs) {
-    const auto says = [&](const char* words) { return absl::StrContains(check.error, words); };
-    const bool lacks_capability = says("Operation not permitted") || says("cap_net_raw");
-    if (!seen.unit.in_use || !(lacks_capability || says("no new privileges"))) continue;
-    findings.push_back(
-        {false, "check-sandbox",
-         absl::StrFormat("The script of check %s lacks a privilege: %s", check.path,
-                         check.error.substr(0, check.error.find('\n'))),
-         "Scripts run in the sandbox of the systemd unit, where ping and sudo do not work.",
-         lacks_capability ? "systemctl edit pharos  # for ping: [Service] "
-                            "CapabilityBoundingSet=CAP_NET_RAW and AmbientCapabilities=CAP_NET_RAW"
-                          : "systemctl cat pharos  # sudo cannot work with these restrictions; use "
-                            "a TTL check that a separate timer updates"});
+    for (const absl::string_view line : absl::StrSplit(check.error, '\n')) {
+      const std::string fix = FixForScript(seen.unit, std::string(line));
+      if (fix.empty()) continue;
+      findings.push_back(
+          {false, "check-sandbox",
+           absl::StrFormat("The sandbox of the systemd unit blocks check %s: %s", check.path, line),
+           "Scripts have no privileges, cannot read /home or /tmp, and cannot write to most "
+           "directories.",
+           fix});
+      break;
+    }
   }
 }
 
@@ -89,13 +113,13 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
   for (const Evidence::Port& port : seen.taken) {
     const std::string holder = port.holder.empty() ? "another process" : port.holder;
     const std::string program = holder.substr(0, holder.find(' '));
+    std::string fix = absl::StrFormat("ss -lntup 'sport = :%d'  # stop that program, or change %s",
+                                      port.port, port.key);
+    if (program == "consul") fix = "systemctl disable --now consul";
+    if (port.key == "ports.dns" && port.port == 53) fix = "pharos setup";
     findings.push_back({true, "port-taken",
                         absl::StrFormat("%s: port %d is in use by %s", port.key, port.port, holder),
-                        "The agent cannot start because it cannot listen on that port.",
-                        port.key == "ports.dns" && port.port == 53
-                            ? "pharos setup"
-                            : absl::StrFormat("systemctl disable --now %s",
-                                              port.holder.empty() ? "UNIT" : program)});
+                        "The agent cannot start because it cannot listen on that port.", fix});
   }
   if (!seen.data_error.empty()) {
     findings.push_back(
@@ -391,6 +415,7 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
   Findings findings;
   const bool down = !seen.agent_error.empty();
   JudgeService(seen, down, findings);
+  JudgeScripts(seen, findings);
   // Early, as it is the cause of most that follows.
   for (const Evidence::File& trouble : seen.troubles) {
     if (!StopsServer(trouble.path)) continue;

@@ -92,6 +92,11 @@ absl::StatusOr<ResolverPlan> ForPlain(const ResolverSituation& situation) {
   }
   ResolverPlan plan{
       .name = "none (the agent will act as the resolver)", .files = {}, .units = {"pharos"}};
+  if (recursors.empty()) {
+    plan.warning =
+        "/etc/resolv.conf lists no name server on another machine, so external names will not "
+        "resolve until you add recursors to /etc/pharos.d/resolver.hcl.";
+  }
   const std::string earlier_port =
       situation.dns_port == 53 ? "" : absl::StrCat("  dns_alt = ", situation.dns_port);
   plan.files.push_back({"/etc/pharos.d/resolver.hcl",

@@ -34,6 +34,7 @@ struct ResolverPlan {
   std::vector<FileChange> files;
   // The units to restart, in this order, once the files are written.
   std::vector<std::string> units;
+  std::string warning{};
 };
 
 // Reads a file; nullopt if it is not there.

@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <map>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
@@ -67,6 +68,8 @@ std::string LastStartError(const std::string& output) {
       "Pharos agent running|Caught signal|Gracefully shutting|did not stop in time|log lines were");
   std::string error;
   for (absl::string_view line : absl::StrSplit(output, '\n')) {
+    // systemd's own message, if it cannot even run the agent.
+    if (absl::StrContains(line, "Failed to set up ")) error = std::string(line);
     if (!absl::ConsumePrefix(&line, "==> ")) continue;
     const std::string text(line);
     if (RE2::PartialMatch(text, starting)) continue;

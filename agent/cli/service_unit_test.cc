@@ -25,6 +25,8 @@ TEST(ServiceUnit, FindsTheErrorOfTheLastStart) {
   const std::string failed = "==> no such file\nStopped pharos.\n==> Starting Pharos agent...\n";
   EXPECT_EQ(LastStartError(failed), "no such file");
   EXPECT_EQ(LastStartError(failed + "==> Pharos agent running!\n"), "");
+  EXPECT_EQ(LastStartError(failed + "Failed to set up mount namespacing"),
+            "Failed to set up mount namespacing");
 }
 
 TEST(ServiceUnit, TakesNoShellSyntaxFromAnError) {

@@ -72,7 +72,11 @@ absl::Status WriteConfigText(const std::string& path, const std::string& content
 }
 
 // Whether programs of this machine find the agent by name, with all that /etc/nsswitch.conf says.
-bool Works(const std::string& domain) { return MachineResolves("consul.service." + domain); }
+// Some resolvers return an address for every name.
+bool Works(const std::string& domain) {
+  return MachineResolves("consul.service." + domain) &&
+         !MachineResolves(absl::StrCat("pharos-setup-probe.node.", domain, "."));
+}
 
 bool WorksSoon(const std::string& domain) {
   const absl::Time until = absl::Now() + kWorksWithin;
@@ -167,8 +171,10 @@ absl::StatusOr<int> Undo(std::ostream& out) {
   int status = kExitOk;
   for (const json& entry : journal.value("Files", json::array())) {
     const absl::Status back = TakeBack(entry);
+    const bool existed = entry.value("Existed", false) || entry.contains("Link");
     out << "==> "
-        << (back.ok() ? entry.value("Path", "") + " restored" : std::string(back.message()))
+        << (back.ok() ? entry.value("Path", "") + (existed ? " restored" : " removed")
+                      : std::string(back.message()))
         << "\n";
     if (!back.ok()) status = kExitError;
   }
@@ -305,6 +311,7 @@ absl::StatusOr<int> Run(const ApiClient& client, const ParsedFlags& parsed, std:
   out << "Detected resolver: " << plan.name << "\n\n";
   for (const FileChange& change : plan.files) ShowChange(change, out);
   out << "\n";
+  if (!plan.warning.empty()) out << "Warning: " << plan.warning << "\n\n";
   if (!parsed.Has("yes")) {
     out << "Nothing was changed. Run `pharos setup -yes` to apply these changes; `pharos setup "
            "-undo` reverts them.\n";

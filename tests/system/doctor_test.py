@@ -62,6 +62,8 @@ class OneMachine(DoctorTest):
             ("dns-loop", "echo 'recursors = [\"127.0.0.1\"]' >/etc/pharos.d/x.hcl", "rm /etc/pharos.d/x.hcl"),
             ("resolver", "cp /etc/resolv.conf . && echo nameserver 127.0.0.2 >/etc/resolv.conf",
              "cat resolv.conf >/etc/resolv.conf"),
+            ("trouble", "install -m 600 /dev/null /etc/pharos.d/y.hcl && systemctl reload pharos",
+             "rm /etc/pharos.d/y.hcl && systemctl reload pharos"),
             ("maintenance", "pharos maint -enable", "pharos maint -disable"),
             ("checks", "curl -sfX PUT 127.0.0.1:8500/v1/agent/service/register -d '"
              '{"Name":"web","Check":{"TCP":"127.0.0.1:1","Interval":"1s"}}\'',

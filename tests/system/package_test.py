@@ -142,7 +142,7 @@ class Package(unittest.TestCase):
         node = self.machine()
         node.run("systemd-run --unit=consul python3 -m http.server --bind 127.0.0.1 8500")
         node.wait_for(lambda: node.run("curl -s 127.0.0.1:8500", check=False).returncode == 0, "the other program")
-        self.assertIn("Pharos was not started or enabled", self.install(node))
+        self.assertIn("Pharos is left stopped and disabled", self.install(node))
         node.run("systemctl stop consul && dpkg -i package.deb")
         self.assertEqual(node.run("systemctl is-active pharos; systemctl is-enabled pharos", check=False).stdout,
                          "inactive\ndisabled\n")

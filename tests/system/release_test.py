@@ -111,6 +111,15 @@ class Release(unittest.TestCase):
         (root / "etc/nsswitch.conf").write_text("hosts: files myhostname dns\n")
         self.run_in(root, "only.myhostname.localhost")
 
+    def test_the_tarball_installs_as_the_guide_says(self):
+        guide = (lib.ROOT / "docs/guides/installation.md").read_text()
+        commands = guide[guide.index("useradd --system"):].split("```")[0]
+        with machine.Machine() as node:
+            for name in "pharos", "pharos.hcl", "pharos.service":
+                node.copy(self.folder / name, "/root")
+            node.run("set -e\n" + commands)
+            node.wait_for(lambda: node.run("dig +short @127.0.0.1 -p 8600 consul.service.consul").stdout, "DNS")
+
     def test_the_rpm_installs_upgrades_and_removes(self):
         with machine.Machine() as node:
             node.copy(next(self.packages.glob("*.rpm")), "/root/pharos.rpm")
