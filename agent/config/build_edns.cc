@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
+#include "base/hex.h"
 #include "dns/wire/reply_frame.h"
 
 namespace pharos::agent {
@@ -44,7 +44,7 @@ void BuildCookies(const Settings& settings, DnsConfig& dns) {
                                        text.size()));
       continue;
     }
-    const std::string octets = absl::HexStringToBytes(text);
+    const std::string octets = BytesOfHex(text);
     std::copy(octets.begin(), octets.end(), secret.begin());
     dns.cookie_secrets.push_back(secret);
   }

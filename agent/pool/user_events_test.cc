@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "absl/strings/escaping.h"
+#include "base/hex.h"
 
 namespace pharos::agent {
 namespace {
@@ -12,7 +12,7 @@ TEST(ParseEvent, ReadsWhatConsulWrites) {
   const gossip::UserEvent sent{
       .time = 2,
       .name = "consul:event:hello",
-      .payload = absl::HexStringToBytes(
+      .payload = BytesOfHex(
           "84a24944d92437313030303163362d343237322d333032352d373331382d323264346464646163663734a16e"
           "a568656c6c6fa170c4087061796c6f616421a17601"),
       .coalesce = false};

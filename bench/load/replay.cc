@@ -13,11 +13,11 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "base/descriptors.h"
+#include "base/hex.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "dns/wire/types.h"
@@ -35,7 +35,7 @@ std::optional<Question> ReadQuery(const std::string& word) {
   if (hex.size() % 2 != 0 || hex.find_first_not_of("0123456789abcdef") != std::string::npos) {
     return std::nullopt;
   }
-  const std::string bytes = absl::HexStringToBytes(hex);
+  const std::string bytes = BytesOfHex(hex);
   size_t end = dns::kHeaderOctets;
   while (end < bytes.size() && bytes[end] != 0) end += 1 + static_cast<uint8_t>(bytes[end]);
   end += 1 + 4;  // The root label, type and class.

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "base/file.h"
+#include "base/hex.h"
 #include "cluster/gossip/coordinate.h"
 #include "cluster/gossip/lzw.h"
 #include "cluster/gossip/packet.h"
@@ -30,7 +31,7 @@ std::string ReadTestData(const std::string& name) {
 
 std::string FromHex(std::string text) {
   text.erase(std::remove(text.begin(), text.end(), '\n'), text.end());
-  return absl::HexStringToBytes(text);
+  return BytesOfHex(text);
 }
 
 std::string Hex(Octets octets) { return absl::BytesToHexString(std::string(AsText(octets))); }

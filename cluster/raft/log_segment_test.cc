@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "base/file.h"
+#include "base/hex.h"
 
 namespace pharos::cluster {
 namespace {
@@ -37,8 +37,7 @@ constexpr std::string_view kBatches =
     "0831302e302e302e311a0a12056f776e2d3628fa0600000000000000";
 
 std::string Segment() {
-  return absl::HexStringToBytes(absl::string_view(kBatches.data(), kBatches.size())) +
-         std::string(352, '\0');
+  return BytesOfHex(absl::string_view(kBatches.data(), kBatches.size())) + std::string(352, '\0');
 }
 
 std::string Damaged(size_t at) {

@@ -10,6 +10,7 @@
 
 #include "absl/strings/escaping.h"
 #include "base/check.h"
+#include "base/hex.h"
 #include "dns/testing/judge.h"
 #include "dns/wire/reply_frame.h"
 #include "registry/catalog.h"
@@ -47,7 +48,7 @@ class HandlerTest : public testing::Test {
   Judged Ask(const std::string& options_hex, const std::string& name = "web.service.consul.",
              RrType type = RrType::kA, uint16_t edns_octets = 1232) {
     std::vector<uint8_t> request = MakeQuery(name, type, edns_octets);
-    const std::string options = absl::HexStringToBytes(options_hex);
+    const std::string options = BytesOfHex(options_hex);
     request[request.size() - 1] = static_cast<uint8_t>(options.size());
     request.insert(request.end(), options.begin(), options.end());
     return Handle(request);
@@ -173,9 +174,9 @@ TEST_F(HandlerTest, RefusesWithoutAValidCookieWhereRequired) {
 
 TEST_F(HandlerTest, AnswersACookieWithoutAQuestion) {
   const auto ask = [&](const std::string& option) {
-    std::string octets = absl::HexStringToBytes("1234000000000000000000010000290200000000000000");
+    std::string octets = BytesOfHex("1234000000000000000000010000290200000000000000");
     octets.back() = static_cast<char>(option.size() / 2);
-    octets += absl::HexStringToBytes(option);
+    octets += BytesOfHex(option);
     return Handle(AsOctets(octets)).rcode;
   };
   EXPECT_EQ(ask(kClientCookie), 0);
@@ -241,7 +242,7 @@ TEST_F(HandlerTest, SaysThatInstancesFailWhereNoneIsLeft) {
   };
   for (const auto& row : kRows) {
     EXPECT_EQ(Ask("", row.name, row.type).Status(), "NXDOMAIN QR AA RD") << row.name;
-    const std::string error = absl::HexStringToBytes(options_[EdnsOption::kExtendedError]);
+    const std::string error = BytesOfHex(options_[EdnsOption::kExtendedError]);
     EXPECT_EQ(error, std::string(2, '\0') + row.text);
   }
   Ask("", "none.service.consul.");
@@ -269,7 +270,7 @@ TEST_F(HandlerTest, ErrorsHaveTheQuestionAndOptAsFarAsTheyCouldBeRead) {
   };
   for (const auto& row : kRows) {
     std::vector<uint8_t> request = MakeQuery("web.service.consul.", RrType::kA, 1232);
-    const std::string options = absl::HexStringToBytes(row.options);
+    const std::string options = BytesOfHex(row.options);
     request.back() = static_cast<uint8_t>(options.size());
     request.insert(request.end(), options.begin(), options.end());
     request[2] = static_cast<uint8_t>(row.opcode << 3);

@@ -6,11 +6,12 @@
 
 #include "absl/strings/escaping.h"
 #include "base/check.h"
+#include "base/hex.h"
 
 namespace pharos::dns {
 namespace {
 
-std::string FromHex(const std::string& text) { return absl::HexStringToBytes(text); }
+std::string FromHex(const std::string& text) { return BytesOfHex(text); }
 
 std::string ToHex(Octets octets) { return absl::BytesToHexString(std::string(AsText(octets))); }
 

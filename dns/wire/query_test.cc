@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/escaping.h"
+#include "base/hex.h"
 #include "dns/testing/judge.h"
 
 namespace pharos::dns {
@@ -14,7 +14,7 @@ namespace {
 // A query with an OPT record of `version` whose RDATA is `options` in hexadecimal digits.
 std::vector<uint8_t> WithOptions(const std::string& options_hex, uint8_t version = 0) {
   std::vector<uint8_t> message = MakeQuery("web.service.consul.", RrType::kA);
-  const std::string options = absl::HexStringToBytes(options_hex);
+  const std::string options = BytesOfHex(options_hex);
   message[11] = 1;  // One additional record.
   const std::vector<uint8_t> opt = {0,
                                     0,

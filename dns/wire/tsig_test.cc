@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "absl/strings/escaping.h"
+#include "base/hex.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -13,7 +13,7 @@ const absl::Time kNow = absl::FromUnixSeconds(1'700'000'000);
 TsigKey Key(std::string_view text) { return *TsigKey::Parse(text); }
 
 std::vector<uint8_t> Message() {
-  const std::string octets = absl::HexStringToBytes(
+  const std::string octets = BytesOfHex(
       "4a5d01000001000000000000"
       "06636f6e73756c0000fc0001");
   return {octets.begin(), octets.end()};

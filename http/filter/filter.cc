@@ -24,7 +24,7 @@ bool MatchesText(const FilterMatch& match, std::string_view value) {
     case FilterOperator::kIsEmpty:
       return value.empty() != match.negated;
     case FilterOperator::kMatches:
-      return re2::RE2::PartialMatch(value, *match.regex) != match.negated;
+      return re2::RE2::PartialMatch({value.data(), value.size()}, *match.regex) != match.negated;
   }
   return false;
 }
