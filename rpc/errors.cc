@@ -13,8 +13,9 @@ constexpr char kTypePrefix[] = "type.googleapis.com/";
 
 template <typename Message>
 void AddDetail(absl::Status& status, const Message& message) {
+  // Clang 19 and GCC disagree on the symbol of the constructor for a std::string.
   status.SetPayload(absl::StrCat(kTypePrefix, Message::descriptor()->full_name()),
-                    absl::Cord(message.SerializeAsString()));
+                    absl::Cord(absl::string_view(message.SerializeAsString())));
 }
 
 }  // namespace
