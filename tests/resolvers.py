@@ -1,5 +1,6 @@
 """Debian's resolvers, each configured to stand in front of an agent."""
 import getpass
+import subprocess
 
 import behind
 
@@ -25,7 +26,6 @@ options {{
   listen-on port {self.port} {{ 127.0.0.1; }};
   listen-on-v6 {{ none; }};
   pid-file none;
-  lock-file none;
   session-keyfile none;
   dnssec-validation auto;
   forward only;
@@ -110,7 +110,9 @@ class Recursor(behind.Resolver):
 
     def arguments(self, config_path):
         config_path.rename(self.folder / "recursor.conf")
-        return [f"--config-dir={self.folder}"]
+        usage = subprocess.run([self.program_path(), "--help"], capture_output=True, text=True, check=False)
+        old = ["--enable-old-settings"] if "enable-old-settings" in usage.stdout + usage.stderr else []
+        return [f"--config-dir={self.folder}", *old]
 
     def config(self):
         settings, lua = self.zone

@@ -101,7 +101,7 @@ options {{
   directory "{self.folder}";
   listen-on port {self.port} {{ 127.0.0.1; }};
   listen-on-v6 {{ none; }};
-  pid-file none; lock-file none; session-keyfile none;
+  pid-file none; session-keyfile none;
   recursion no; notify no; dnssec-validation no;
   allow-transfer {{ 127.0.0.1; }};
 }};

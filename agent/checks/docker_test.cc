@@ -228,7 +228,7 @@ TEST(DockerCheck, IsCriticalWithoutADaemon) {
   const CheckReport report = RunAgainst(path, InContainer("web"));
   EXPECT_EQ(report.status, Health::kCritical);
   EXPECT_THAT(report.output, HasSubstr("Docker at " + path + ": "));
-  EXPECT_THAT(report.output, HasSubstr("ouldn't connect"));
+  EXPECT_THAT(report.output, HasSubstr("connect to server"));
 }
 
 TEST(DockerCheck, KeepsTheEndOfWhatIsPrinted) {

@@ -189,6 +189,7 @@ absl::StatusOr<ApiReply> ApiClient::Perform(
     curl_easy_setopt(c, CURLOPT_HTTPHEADER, headers.get());
   }
   curl_easy_setopt(c, CURLOPT_URL, url.c_str());
+  curl_easy_setopt(c, CURLOPT_PATH_AS_IS, 1L);  // An ID may be `.` or `..`.
   curl_easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(c, CURLOPT_PROXY, "");
   curl_easy_setopt(c, CURLOPT_CONNECTTIMEOUT, kConnectTimeoutS);

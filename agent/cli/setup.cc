@@ -291,7 +291,7 @@ absl::StatusOr<int> Apply(const ResolverPlan& plan, const std::string& domain, s
 
 absl::StatusOr<int> Run(const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
   if (parsed.Has("uninstall")) {
-    const absl::StatusOr<int> undone = Undo(out);
+    absl::StatusOr<int> undone = Undo(out);
     RETURN_IF_ERROR(RemoveAgentAsOnlyResolver(out));
     return undone;
   }

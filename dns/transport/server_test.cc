@@ -68,7 +68,7 @@ class Client {
   // Empty: closed by the server, or nothing came.
   std::string Receive(size_t octets_max = 65536) {
     std::string text(octets_max, 0);
-    const ssize_t got = recv(fd_, text.data(), text.size(), 0);
+    const ssize_t got = TEMP_FAILURE_RETRY(recv(fd_, text.data(), text.size(), 0));
     text.resize(got < 0 ? 0 : static_cast<size_t>(got));
     return text;
   }

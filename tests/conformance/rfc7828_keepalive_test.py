@@ -52,7 +52,7 @@ class Keepalive(catalog.CatalogTest):
             self.assertGreaterEqual(time.monotonic() - asked, seconds - 0.1)
 
     def test_dig_shows_it(self):
-        self.assertIn("TCP KEEPALIVE: ", str(self.dig(NAME, "A", "+tcp", "+keepalive")))
+        self.assertIn("KEEPALIVE: ", str(self.dig(NAME, "A", "+tcp", "+keepalive")))
 
 
 lib.main()

@@ -8,11 +8,14 @@ import behind
 import lib
 from resolvers import Dnsmasq
 
+# Without EDNS, Debian 13's dnsmasq truncates, and the client gets all records over TCP.
+LARGE_ANSWERS = [*behind.THREE, *behind.ALL], behind.ONE_DATAGRAM, behind.ALL
+
 
 class Recipe(behind.BehindResolver, unittest.TestCase):
     """As docs/guides/dns-forwarding.md has it."""
 
-    large_answers = behind.THREE, behind.ONE_DATAGRAM, behind.ALL
+    large_answers = LARGE_ANSWERS
 
     @staticmethod
     def resolver_for(agent_port, outside_port):
@@ -22,7 +25,7 @@ class Recipe(behind.BehindResolver, unittest.TestCase):
 class RecipeAgainstRebinding(behind.BehindResolver, unittest.TestCase):
     """Private addresses, which are most of what the agent answers with, get through."""
 
-    large_answers = behind.THREE, behind.ONE_DATAGRAM, behind.ALL
+    large_answers = LARGE_ANSWERS
 
     @staticmethod
     def resolver_for(agent_port, outside_port):

@@ -118,7 +118,7 @@ class DockerCheck(unittest.TestCase):
         wire.until("DNS follows", lambda: self.is_in_dns() == (status != "critical"))
 
     def test_follows_the_container_and_the_daemon(self):
-        self.wait_for("critical", f"Docker at {self.socket}: ", "ouldn't connect")
+        self.wait_for("critical", f"Docker at {self.socket}: ", "connect to server")
         with Daemon(self.socket) as daemon:
             self.wait_for("critical", "No such container: web")
             daemon.containers["web"] = 0
@@ -130,7 +130,7 @@ class DockerCheck(unittest.TestCase):
             daemon.containers["web"] = 0
             self.wait_for("passing")
         # The daemon has died, and its socket is still there.
-        self.wait_for("critical", f"Docker at {self.socket}: ", "ouldn't connect")
+        self.wait_for("critical", f"Docker at {self.socket}: ", "connect to server")
 
 
 lib.main()

@@ -81,7 +81,9 @@ class InvalidText(unittest.TestCase):
                        b"/v1/config/ingress-gateway/f%FCr"):
             status, body = send(agent, b"DELETE", target)
             self.assertEqual(status, 400, body)
-            self.assertIn('is "f\\xfcr"; expected valid UTF-8', body)
+            # From version 9 on, llhttp itself refuses a byte that is not encoded.
+            if target.isascii() or "Invalid char in url" not in body:
+                self.assertIn('is "f\\xfcr"; expected valid UTF-8', body)
         self.assertEqual(send(agent, b"DELETE", b"/v1/query/%FC", token=b"")[0], 400)
         self.assertIn(send(agent, b"DELETE", b"/v1/config/ingress-gateway/a", token=b"\xfc")[0],
                       (200, 403))

@@ -28,7 +28,7 @@ class Resolved(behind.Resolver):
 
     def program_path(self):
         installed = pathlib.Path("/lib/systemd/systemd-resolved")
-        return installed if installed.exists() else UNPACKED / "lib/systemd/systemd-resolved"
+        return installed if installed.exists() else next(UNPACKED.glob("**/lib/systemd/systemd-resolved"))
 
     def environment(self):
         libraries = UNPACKED / f"usr/lib/{os.uname().machine}-linux-gnu/systemd"
