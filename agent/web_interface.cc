@@ -59,6 +59,8 @@ void WebInterface::NoteRecursors() {
     const absl::Time since = known == bad_recursors_.end() ? now : known->second.since;
     bad[address] = {.address = address, .state = state, .since = since};
   }
+  const bool none_is_up = bad.size() == stats.value("Upstreams", nlohmann::json::array()).size();
+  for (auto& [address, recursor] : bad) recursor.none_is_up = none_is_up;
   bad_recursors_ = std::move(bad);
 }
 
@@ -71,8 +73,10 @@ std::string WebInterface::WhyText(const AskedNames::Row& row, const registry::Sn
   if (question.form != dns::NameForm::kService || !question.datacenter.empty()) return {};
   const registry::ServiceEntry* service = snapshot.FindService(question.name);
   if (service == nullptr) return "not registered";
-  if (!question.tag.empty() && service->FindTag(question.tag) == nullptr) {
-    return absl::StrFormat("no instance has the tag %s", question.tag);
+  if (!question.tag.empty()) {
+    return absl::StrFormat("no %sinstance has the tag %s",
+                           service->FindTag(question.tag) == nullptr ? "" : "healthy ",
+                           question.tag);
   }
   return absl::StrFormat("0 of %d instances are healthy", service->instances.size());
 }
@@ -111,7 +115,8 @@ http::UiPage WebInterface::MakePage() const {
           .dns_address = (asked.IsUnspecified() ? config_.advertise_addr : asked).ToString(),
           .dns_port = config_.ports.dns,
           .dashboard_url = settings_.dashboard_url,
-          .counts_names = settings_.count_names};
+          .counts_names = settings_.count_names,
+          .on_demand = !config_.server && config_.cluster.replica == CatalogReplica::kOnDemand};
 }
 
 void WebInterface::AddAgentRoutes(http::Api& api, const AgentApi& agent) {

@@ -135,7 +135,9 @@ void AnswerMembers(http::Api& api, const AgentApi& agent, const Shared& exchange
       [answer = Answer(api, exchange), filter = *std::move(filter), access = exchange->access(),
        json = api.MakeJson(exchange->request())](const auto& members) mutable {
         WriteMembers(members, filter, *access, json);
-        answer(JsonResponse(json.Take()));
+        http::Response response = JsonResponse(json.Take());
+        if (access->TakeHasCut()) response.headers.emplace_back(http::kCutHeader, "true");
+        answer(std::move(response));
       });
 }
 

@@ -16,8 +16,15 @@ bool IsWanted(const Change& change, std::string_view status) {
   return status == "failed" ? IsFailure(change.what) : status == WordOf(change.what);
 }
 
-bool Fits(const Change& change, const std::vector<Word>& words) {
-  const auto has = [&change](const Word& word) {
+// That of a node which comes or goes counts all its instances, also those that a viewer may not
+// see.
+std::string_view DetailOf(const Change& change, const Access* viewer) {
+  const bool counts = change.what == What::kRegistered || change.what == What::kDeregistered;
+  return counts && viewer != nullptr ? std::string_view() : change.detail;
+}
+
+bool Fits(const Change& change, const Access* viewer, const std::vector<Word>& words) {
+  const auto has = [&](const Word& word) {
     switch (word.about) {
       case Word::About::kService:
         return Holds(change.service, word.value) && change.service.size() == word.value.size();
@@ -27,7 +34,7 @@ bool Fits(const Change& change, const std::vector<Word>& words) {
         return Holds(change.name, word.value) || Holds(change.service, word.value) ||
                Holds(change.node, word.value);
       default:
-        return Holds(change.detail, word.value) || Holds(change.to, word.value);
+        return Holds(DetailOf(change, viewer), word.value) || Holds(change.to, word.value);
     }
   };
   for (const Word& word : words) {
@@ -41,7 +48,7 @@ bool IsSeen(const Change& change, const Access* viewer) {
                                (change.service.empty() || viewer->SeesService(change.service)));
 }
 
-void WriteRow(const Change& change, JsonWriter& json) {
+void WriteRow(const Change& change, const Access* viewer, JsonWriter& json) {
   json.BeginObject();
   TimeField("Time", change.time, json);
   json.UintField("Index", change.index);
@@ -52,7 +59,7 @@ void WriteRow(const Change& change, JsonWriter& json) {
   json.Field("Change", WordOf(change.what));
   json.Field("From", change.from);
   json.Field("To", change.to);
-  json.Field("Detail", change.detail);
+  json.Field("Detail", DetailOf(change, viewer));
   json.EndObject();
 }
 
@@ -67,7 +74,7 @@ void WriteChanges(const RowSource& source, const ListQuery& query, JsonWriter& j
   std::vector<ChangeRow> rows;
   size_t all = 0, failed = 0, registered = 0, deregistered = 0;
   for (const Change& change : source.history.changes()) {
-    if (!IsSeen(change, source.viewer) || !Fits(change, query.words)) continue;
+    if (!IsSeen(change, source.viewer) || !Fits(change, source.viewer, query.words)) continue;
     ++all;
     failed += IsFailure(change.what) ? 1 : 0;
     registered += change.what == What::kRegistered ? 1 : 0;
@@ -86,7 +93,7 @@ void WriteChanges(const RowSource& source, const ListQuery& query, JsonWriter& j
   TimeField("KeptSince", source.history.started(), json);
   json.Key("Rows");
   json.BeginArray();
-  for (const ChangeRow* row : page.rows) WriteRow(*row->change, json);
+  for (const ChangeRow* row : page.rows) WriteRow(*row->change, source.viewer, json);
   json.EndArray();
   json.EndObject();
 }

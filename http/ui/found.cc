@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/numbers.h"
+#include "base/ip_address.h"
 #include "http/ui/row_parts.h"
 #include "registry/records.h"
 
@@ -15,10 +17,12 @@ class Best {
  public:
   Best(std::string text, size_t limit) : text_(std::move(text)), limit_(limit) {}
 
-  void Offer(std::string_view name, const Item& item) {
-    if (!Holds(name, text_)) return;
+  // `exact`: it is what was asked for, whatever its name.
+  void Offer(std::string_view name, const Item& item, bool exact = false) {
+    if (!exact && !Holds(name, text_)) return;
     const bool begins = registry::CompareIgnoringCase(name.substr(0, text_.size()), text_) == 0;
-    const uint64_t rank = !begins ? 2 : name.size() == text_.size() ? 0 : 1;
+    uint64_t rank = begins ? 1 : 2;
+    if (exact || name.size() == text_.size()) rank = 0;
     const SortKey key{rank, name, {}};
     if (found_.size() == limit_ && !(key < found_.back().first)) return;
     const auto place = std::upper_bound(
@@ -35,6 +39,44 @@ class Best {
   std::vector<std::pair<SortKey, Item>> found_;
 };
 
+// An IP address or host name, with or without a port.
+class WantedAddress {
+ public:
+  explicit WantedAddress(std::string_view text) : host_(text), ip_(IpAddress::Parse(text)) {
+    const size_t colon = text.rfind(':');
+    if (!ip_ && colon != std::string_view::npos &&
+        absl::SimpleAtoi(std::string(text.substr(colon + 1)), &port_)) {
+      host_ = text.substr(0, colon);
+    }
+    if (host_.starts_with('[') && host_.ends_with(']')) host_ = host_.substr(1, host_.size() - 2);
+    ip_ = IpAddress::Parse(host_);
+  }
+
+  bool Fits(const registry::Node& node) const {
+    return Is(node.address) ||
+           std::ranges::any_of(node.tagged_addresses.get(),
+                               [this](const auto& tagged) { return Is(tagged.second); });
+  }
+  // One without an address of its own has its node's, which finds it only with the port.
+  bool Fits(const registry::Instance& instance) const {
+    const registry::Service& service = *instance.service;
+    if (port_ != 0 && port_ != service.port) return false;
+    if (service.address.empty()) return port_ != 0 && Fits(*instance.node);
+    return Is(service.address);
+  }
+
+ private:
+  // An IPv6 address has many spellings.
+  bool Is(std::string_view address) const {
+    if (ip_ && !ip_->is_v4()) return IpAddress::Parse(address) == ip_;
+    return !address.empty() && registry::CompareIgnoringCase(address, host_) == 0;
+  }
+
+  std::string_view host_;
+  std::optional<IpAddress> ip_;
+  uint32_t port_ = 0;
+};
+
 }  // namespace
 
 void WriteFound(const RowSource& source, const std::string& text, size_t limit, JsonWriter& json) {
@@ -43,16 +85,22 @@ void WriteFound(const RowSource& source, const std::string& text, size_t limit, 
   Best<const registry::Instance*> instances(wanted, limit);
   Best<const registry::Node*> nodes(wanted, limit);
   if (!wanted.empty()) {
+    const WantedAddress address(wanted);
     source.ForEachService([&](const SeenService& service) {
       const std::string_view name = service.entry().name;
       services.Offer(name, service);
       service.ForEach([&](const registry::Instance& instance) {
         const std::string_view id = instance.service->id;
         // Most have the name of their service: that is found already.
-        if (id.size() != name.size()) instances.Offer(id, &instance);
+        const bool has_address = address.Fits(instance);
+        if (has_address || registry::CompareIgnoringCase(id, name) != 0) {
+          instances.Offer(id, &instance, has_address);
+        }
       });
     });
-    source.ForEachNode([&](const SeenNode& node) { nodes.Offer(node.node().name, &node.node()); });
+    source.ForEachNode([&](const SeenNode& node) {
+      nodes.Offer(node.node().name, &node.node(), address.Fits(node.node()));
+    });
   }
   json.BeginObject();
   json.Key("Services");

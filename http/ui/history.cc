@@ -94,6 +94,9 @@ void History::Compare(const registry::Snapshot& before, const registry::Snapshot
     }
     const NodeEntry& entry = old == nullptr ? *next : *old;
     NoteAllOf(entry);
+    for (const auto& check : entry.checks) {
+      if (check->status != registry::Health::kPassing) Note(Of::kCheck, name, check->id);
+    }
     Change change{.kind = Change::Kind::kNode,
                   .what = old == nullptr ? Change::What::kRegistered : Change::What::kDeregistered,
                   .name = entry.node->name,
@@ -104,6 +107,7 @@ void History::Compare(const registry::Snapshot& before, const registry::Snapshot
     }
     Add(std::move(change));
   }
+  for (const auto& [name, tag] : std::exchange(touched_, {})) NoteOutages(before, after, name, tag);
   if (times_ms_.size() > kTimesMax) Forget();
 }
 
@@ -117,6 +121,8 @@ void History::CompareServices(const NodeEntry& before, const NodeEntry& after) {
   registry::ForEachChanged(
       before.services, after.services, [&](const Service* old, const Service* next) {
         const Service& service = next == nullptr ? *old : *next;
+        if (old != nullptr) Touch(*old);
+        if (next != nullptr) Touch(*next);
         Change change{.name = service.id.str(), .service = service.name.str(), .node = node};
         if (old != nullptr && next != nullptr) {
           std::vector<std::string> from, to;
@@ -158,6 +164,7 @@ void History::NoteCheck(const NodeEntry& node, const HealthCheck* before,
     change.service = check.service_name;
     Note(Of::kInstance, name, check.service_id.get());
     Note(Of::kService, check.service_name.get(), "");
+    if (const auto* service = node.FindService(check.service_id.get())) Touch(**service);
   }
   if (IsMaintenance(check)) {
     change.what = after == nullptr ? Change::What::kMaintenanceEnded : Change::What::kMaintenance;
@@ -180,7 +187,14 @@ void History::NoteAllOf(const NodeEntry& node) {
   for (const auto& service : node.services) {
     Note(Of::kInstance, node.node->name, service->id);
     Note(Of::kService, service->name, "");
+    Touch(*service);
   }
+}
+
+void History::Touch(const Service& service) {
+  const std::string name = registry::LowerCase(service.name);
+  touched_.emplace(name, "");
+  for (const std::string& tag : service.tags) touched_.emplace(name, registry::LowerCase(tag));
 }
 
 void History::Add(Change change) {
@@ -201,6 +215,43 @@ uint64_t KeyOf(uint8_t of, std::string_view first, std::string_view second) {
 
 void History::Note(Of of, std::string_view first, std::string_view second) {
   times_ms_[KeyOf(static_cast<uint8_t>(of), first, second)] = absl::ToUnixMillis(now_);
+}
+
+void History::NoteOutages(const registry::Snapshot& before, const registry::Snapshot& after,
+                          const std::string& name, const std::string& tag) {
+  // A scheduler may remove the last instance before it starts the next.
+  constexpr absl::Duration kLongestGap = absl::Minutes(10);
+  const auto find = [&](const registry::Snapshot& snapshot) -> const registry::Selection* {
+    const registry::ServiceEntry* const entry = snapshot.FindService(name);
+    if (entry == nullptr) return nullptr;
+    const registry::RecordSet* const records = tag.empty() ? &entry->all : entry->FindTag(tag);
+    return records == nullptr ? nullptr : &records->everyone;
+  };
+  const registry::Selection *const old = find(before), *const next = find(after);
+  const bool returns =
+      tag.empty() && now_ - Find(Of::kGone, name, "").value_or(absl::InfinitePast()) < kLongestGap;
+  const auto follow = [&](Of of, auto is_bad) {
+    if (next == nullptr ? !tag.empty() : !is_bad(*next)) {
+      times_ms_.erase(KeyOf(static_cast<uint8_t>(of), name, tag));
+    } else if (old == nullptr ? !returns : !is_bad(*old)) {
+      Note(of, name, tag);
+    }
+  };
+  using registry::Selection;
+  follow(Of::kNoneHealthy, [](const Selection& all) { return all.healthy_count() == 0; });
+  follow(Of::kNonePassing, [](const Selection& all) { return all.passing_count() == 0; });
+  if (!tag.empty()) return;
+  follow(Of::kDegraded, [](const Selection& all) { return all.passing_count() < all.size(); });
+  if (next == nullptr) Note(Of::kGone, name, "");
+}
+
+std::optional<absl::Time> History::OutageSince(std::string_view name, std::string_view tag,
+                                               bool only_passing) const {
+  return Find(only_passing ? Of::kNonePassing : Of::kNoneHealthy, name, tag);
+}
+
+std::optional<absl::Time> History::DegradedSince(std::string_view name) const {
+  return Find(Of::kDegraded, name, "");
 }
 
 std::optional<absl::Time> History::Find(Of of, std::string_view first,

@@ -9,6 +9,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
@@ -69,9 +70,27 @@ class History {
   std::optional<absl::Time> InstanceSince(std::string_view node, std::string_view id) const;
   // The status of a check.
   std::optional<absl::Time> CheckSince(std::string_view node, std::string_view id) const;
+  // When the last healthy instance of a service went, or of those with `tag` (empty: all). With
+  // `only_passing`, one with a warning is not healthy.
+  std::optional<absl::Time> OutageSince(std::string_view name, std::string_view tag,
+                                        bool only_passing) const;
+  // Since when some instance of a service has not been passing, without a break.
+  std::optional<absl::Time> DegradedSince(std::string_view name) const;
 
  private:
-  enum class Of : uint8_t { kService, kInstance, kCheck };
+  enum class Of : uint8_t {
+    kService,
+    kInstance,
+    kCheck,
+    kNoneHealthy,
+    kNonePassing,
+    kDegraded,
+    kGone
+  };
+
+  void Touch(const registry::Service& service);
+  void NoteOutages(const registry::Snapshot& before, const registry::Snapshot& after,
+                   const std::string& name, const std::string& tag);
 
   void CompareNode(const registry::NodeEntry& before, const registry::NodeEntry& after);
   void CompareServices(const registry::NodeEntry& before, const registry::NodeEntry& after);
@@ -89,6 +108,8 @@ class History {
   uint64_t index_ = 0;
   uint64_t sequence_ = 0;
   std::deque<Change> changes_;
+  // The services and tags (empty: all instances) that the comparison has met, in lower case.
+  std::set<std::pair<std::string, std::string>> touched_;
   // By a hash of what it is about: two that have the same hash would share a time, which nobody
   // will live to see.
   absl::flat_hash_map<uint64_t, int64_t> times_ms_;

@@ -101,5 +101,17 @@ TEST_F(HistoryTest, IsBounded) {
   EXPECT_EQ(history_.changes().size(), History::kChangesMax);
 }
 
+TEST_F(HistoryTest, AnOutageKeepsItsStartUntilAnInstanceIsHealthy) {
+  After(Web("1", "PASSING", ""));
+  After(Web("1", "CRITICAL", "refused"), kStart + 5);
+  After(R"(deregister { node: "app-1" service_id: "web-1" })", kStart + 6);
+  After(Web("2", "CRITICAL", "refused"), kStart + 7);
+  EXPECT_EQ(history_.OutageSince("web", "", false), absl::FromUnixSeconds(kStart + 5));
+  After(Web("2", "WARNING", "slow"), kStart + 8);
+  EXPECT_EQ(history_.OutageSince("web", "", false), std::nullopt);
+  EXPECT_EQ(history_.OutageSince("web", "", true), absl::FromUnixSeconds(kStart + 5));
+  EXPECT_EQ(history_.DegradedSince("web"), absl::FromUnixSeconds(kStart + 5));
+}
+
 }  // namespace
 }  // namespace pharos::http

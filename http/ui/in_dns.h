@@ -46,5 +46,9 @@ class InDns {
 
 // Whether the check is maintenance, of an instance or of a node.
 bool IsMaintenance(const registry::HealthCheck& check);
+// Critical, and not because it is maintenance.
+inline bool IsCritical(const registry::HealthCheck& check) {
+  return check.status == registry::Health::kCritical && !IsMaintenance(check);
+}
 
 }  // namespace pharos::http

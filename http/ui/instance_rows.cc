@@ -63,6 +63,9 @@ void WriteRow(const RowSource& source, const InstanceRow& row, JsonWriter& json)
   json.BoolField("InDns", row.in_dns);
   json.Field("State", NameOf(row.state));
   json.UintField("Checks", checks.size());
+  json.UintField("CriticalChecks", std::ranges::count_if(checks, [](const auto* check) {
+                   return IsCritical(*check);
+                 }));
   TimeField("Since", source.history.InstanceSince(instance.node->name, service.id), json);
   FailingField(WorstOf(checks), instance.node->name, json);
   // What clients get of the service all the same.

@@ -14,32 +14,42 @@ struct NodeRow {
   size_t left_out = 0;
   const registry::HealthCheck* worst = nullptr;  // Null: all pass.
   const registry::HealthCheck* pool = nullptr;   // What gossip says; null: it has no agent.
+  bool drained = false;                          // The node itself is in maintenance.
+  bool critical = false, warning = false;        // Some check is.
 
   bool failed() const { return pool != nullptr && pool->status == registry::Health::kCritical; }
   RowState state() const {
-    if (worst == nullptr) return RowState::kPassing;
-    if (failed() || (!IsMaintenance(*worst) && worst->status == registry::Health::kCritical)) {
-      return RowState::kCritical;
-    }
-    return IsMaintenance(*worst) ? RowState::kMaintenance : RowState::kWarning;
+    if (critical) return RowState::kCritical;
+    if (drained) return RowState::kMaintenance;
+    return warning ? RowState::kWarning : RowState::kPassing;
   }
 };
 
+// What excludes the whole node comes before what excludes one service.
+int GravityOf(const registry::HealthCheck& check) {
+  const int of_node = check.service_id.empty() ? 1 : 0;
+  if (IsCritical(check)) return check.id == kNodeHealth ? 6 : 4 + of_node;
+  if (IsMaintenance(check)) return 1 + 2 * of_node;
+  return check.status == registry::Health::kWarning ? 2 : 0;
+}
+
 NodeRow MakeRow(const SeenNode& node) {
   NodeRow row{.node = node};
-  std::vector<const registry::HealthCheck*> failing;
   node.ForEachCheck([&](const registry::HealthCheck& check) {
     if (check.id == kNodeHealth && check.service_id.empty()) row.pool = &check;
-    if (check.status != registry::Health::kPassing) failing.push_back(&check);
+    row.drained |= IsMaintenance(check) && check.service_id.empty();
+    row.critical |= IsCritical(check);
+    row.warning |= check.status == registry::Health::kWarning;
+    if (GravityOf(check) > (row.worst == nullptr ? 0 : GravityOf(*row.worst))) row.worst = &check;
   });
-  row.worst = row.failed() ? row.pool : WorstOf(failing);
   return row;
 }
 
 bool IsNodeWanted(const NodeRow& row, std::string_view status) {
   if (status.empty()) return true;
   if (status == "failed") return row.failed();
-  if (status == "failing") return row.state() == RowState::kCritical;
+  if (status == "failing") return row.critical;
+  if (status == "maintenance") return row.drained;
   return status == NameOf(row.state());
 }
 
@@ -54,6 +64,10 @@ void WriteNodeRow(const NodeRow& row, const RowSource& source, const Distances& 
   // Without an agent nobody in the pool knows it.
   json.Field("Member", row.pool == nullptr ? "none" : row.failed() ? "failed" : "alive");
   json.Field("State", NameOf(row.state()));
+  json.BoolField("Maintenance", row.drained);
+  json.BoolField("Server", row.node.AnyService([](const registry::Service& service) {
+    return service.id.str() == "consul";
+  }));
   json.UintField("Instances", instances);
   json.UintField("InDns", instances - row.left_out);
   json.Key("Meta");
@@ -96,7 +110,7 @@ void WriteNodes(const RowSource& source, const ListQuery& query, const Distances
     failed += row.failed() ? 1 : 0;
     failing += state == RowState::kCritical ? 1 : 0;
     warning += state == RowState::kWarning ? 1 : 0;
-    maintenance += state == RowState::kMaintenance ? 1 : 0;
+    maintenance += row.drained ? 1 : 0;
     if (!IsNodeWanted(row, query.status)) return;
     const uint64_t rank = row.failed() ? 0 : static_cast<uint64_t>(state) + 1;
     row.key = {query.sort == "name" ? 0 : rank, node.node().name, {}};

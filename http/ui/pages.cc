@@ -54,6 +54,7 @@ std::string MakeHtml(const UiPage& page, const Request& request, const RouterOpt
   facts.Field("Dashboard", page.dashboard_url);
   facts.BoolField("MayWrite", MayWrite(request, options));
   facts.BoolField("CountsNames", page.counts_names);
+  facts.BoolField("OnDemand", page.on_demand);
   facts.BoolField("Acl", page.access_control);
   facts.EndObject();
   std::string html = absl::StrFormat(

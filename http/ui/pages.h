@@ -17,6 +17,7 @@ struct UiPage {
   int dns_port = 0;
   std::string dashboard_url = {};  // With {{Service.Name}}; empty: none.
   bool counts_names = true;
+  bool on_demand = false;
   bool access_control = false;  // Whether requests may need a token.
 };
 

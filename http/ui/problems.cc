@@ -1,9 +1,12 @@
-// /v1/ui/problems
+// /v1/ui/problems: one row for each cause.
 
 #include <algorithm>
 #include <map>
 #include <set>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "dns/answer/answer_limits.h"
 #include "http/api/catalog_read.h"
 #include "http/ui/row_parts.h"
 #include "registry/records.h"
@@ -11,98 +14,221 @@
 namespace pharos::http {
 namespace {
 
-// The worst first.
-enum class Rank : uint8_t { kNotInDns, kNodeFailed, kPartly, kRecursor, kWarning };
+// The worst first. Up to kNodeFailed they are critical.
+enum class Rank : uint8_t {
+  kNoRecursor,
+  kNodeTakesNames,
+  kNotInDns,
+  kTagNotInDns,
+  kNodeFailed,
+  kPartly,
+  kRecursor,
+  kWarning,
+  kNodeDrained,
+};
 
 struct Problem {
   Rank rank = Rank::kWarning;
   std::string kind = {}, name = {};
   size_t in_dns = 0, registered = 0, critical = 0, maintenance = 0, warning = 0, hidden = 0;
-  std::string cause_kind = {}, cause_name = {};  // What takes it along; empty: itself.
+  std::string cause_kind = {}, cause_name = {};  // Of a node: gossip, check or maintenance.
   std::string output = {};
-  std::vector<std::string> services = {};  // Of a node: what is left out with it.
+  std::set<std::string> services = {};       // Of a node: those that it takes instances from.
+  std::set<std::string> not_resolving = {};  // SERVICE or TAG.SERVICE.
+  std::set<std::string> checks = {};         // Of a node: its critical checks.
   std::optional<absl::Time> since = {};
 };
 
-constexpr size_t kServicesNamed = 20;
+constexpr size_t kNamesMax = 20;
 
-bool HasFailed(const SeenNode& node) {
-  return node.AnyCheck([](const registry::HealthCheck& check) {
-    return check.id == "serfHealth" && check.service_id.empty() &&
-           check.status == registry::Health::kCritical;
-  });
+std::string TitleOf(const registry::HealthCheck& check) {
+  return check.name.empty() ? check.id : check.name;
 }
 
-// A node that failed, and whose services are left out with it.
-using FailedNodes = std::map<const registry::Node*, Problem>;
+// The nodes whose own checks exclude all their instances.
+using BadNodes = std::map<const registry::Node*, Problem>;
 
-FailedNodes FindFailedNodes(const RowSource& source) {
-  FailedNodes failed;
-  source.ForEachNode([&](const SeenNode& node) {
-    if (!HasFailed(node)) return;
-    Problem problem{.rank = Rank::kNodeFailed, .kind = "node", .name = node.node().name};
-    problem.registered = node.service_count();
-    node.ForEachCheck([&problem](const registry::HealthCheck& check) {
-      if (check.id == "serfHealth") problem.output = check.output;
-    });
-    problem.since = source.history.CheckSince(node.node().name, "serfHealth");
-    failed.emplace(&node.node(), std::move(problem));
+std::optional<Problem> JudgeNode(const RowSource& source, const SeenNode& node) {
+  const registry::HealthCheck *gossip = nullptr, *critical = nullptr, *drained = nullptr;
+  node.ForEachCheck([&](const registry::HealthCheck& check) {
+    if (check.status != registry::Health::kCritical || !check.service_id.empty()) return;
+    (check.id == "serfHealth" ? gossip : IsMaintenance(check) ? drained : critical) = &check;
   });
-  return failed;
-}
-
-// What is wrong with a service; nullopt: nothing, or no more than that a node has failed.
-std::optional<Problem> Judge(const RowSource& source, const SeenService& service,
-                             FailedNodes& failed_nodes) {
-  const InDns in_dns(source.config, service, source.questions);
-  if (in_dns.count() == service.registered() && service.passing() == service.registered()) {
-    return std::nullopt;
+  const registry::HealthCheck* cause = gossip;
+  if (cause == nullptr) cause = critical == nullptr ? drained : critical;
+  if (cause == nullptr) return std::nullopt;
+  Problem problem{.rank = Rank::kNodeFailed, .kind = "node", .name = node.node().name};
+  problem.cause_kind = cause == gossip ? "gossip" : "check";
+  if (cause == drained) {
+    problem.rank = Rank::kNodeDrained;
+    problem.cause_kind = "maintenance";
   }
-  Problem problem{.kind = "service", .name = std::string(service.name())};
-  problem.in_dns = in_dns.count();
-  problem.registered = service.registered();
-  problem.warning = service.healthy() - service.passing();
-  problem.since = source.history.ServiceSince(service.entry().name);
-  std::set<const registry::Node*> nodes;  // Failed ones that have instances of it.
-  const registry::Instance* own = nullptr;
-  in_dns.ForEachLeftOut([&](const registry::Instance& instance) {
-    if (const std::string_view why = in_dns.WhyHidden(instance); !why.empty()) {
-      ++problem.hidden;
-      problem.output = why;
+  problem.maintenance = drained == nullptr ? 0 : node.service_count();
+  problem.cause_name = TitleOf(*cause);
+  problem.output = CauseOf(*cause);
+  problem.in_dns = problem.registered = node.service_count();
+  problem.since = source.history.CheckSince(node.node().name, cause->id);
+  node.ForEachCheck([&](const registry::HealthCheck& check) {
+    if (&check == cause || !IsCritical(check)) return;
+    ++problem.critical;
+    problem.checks.insert(TitleOf(check));
+    problem.rank = std::min(problem.rank, Rank::kWarning);
+  });
+  return problem;
+}
+
+// Tags such as Traefik's `a.b=c` are settings, which nobody looks up.
+bool IsHostName(const std::string& tag) {
+  return !tag.empty() && std::ranges::all_of(tag, [](char c) {
+    return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '-' || c == '_' || c == '.';
+  });
+}
+
+// Judges one service, and adds to `bad_nodes` what they alone cause.
+class ServiceJudge {
+ public:
+  ServiceJudge(const RowSource& source, const SeenService& service, BadNodes& bad_nodes)
+      : source_(source),
+        service_(service),
+        bad_nodes_(bad_nodes),
+        in_dns_(source.config, service, source.questions) {}
+
+  bool resolves() const { return in_dns_.count() > 0; }
+
+  // nullopt: nothing is wrong, or only with nodes.
+  std::optional<Problem> Judge() {
+    if (in_dns_.count() == service_.registered() && service_.passing() == service_.registered()) {
+      return std::nullopt;
+    }
+    problem_ = {.kind = "service", .name = std::string(service_.name())};
+    problem_.in_dns = in_dns_.count();
+    problem_.registered = service_.registered();
+    problem_.warning = service_.healthy() - service_.passing();
+    in_dns_.ForEachLeftOut([this](const registry::Instance& instance) { Count(instance); });
+    if (!resolves()) Blame(problem_.name, "", all_, Rank::kNotInDns);
+    for (const auto& [tag, causes] : by_tag_) {
+      if (TagResolves(tag)) continue;
+      Blame(absl::StrCat(tag, ".", problem_.name), tag, causes, Rank::kTagNotInDns);
+    }
+    if (!all_.own && !FindFailingInDns()) return std::nullopt;
+    if (problem_.rank == Rank::kWarning) {
+      if (all_.own) problem_.rank = Rank::kPartly;
+      problem_.since = source_.history.DegradedSince(service_.entry().name);
+    }
+    if (shown_ != nullptr && problem_.hidden == 0) problem_.output = CauseOf(*shown_);
+    if (shown_ != nullptr && problem_.output.empty()) problem_.output = TitleOf(*shown_);
+    return std::move(problem_);
+  }
+
+ private:
+  // Why some instances are excluded.
+  struct Causes {
+    bool own = false;
+    std::set<Problem*> nodes;
+  };
+
+  void Show(const registry::HealthCheck* check) {
+    const bool better =
+        shown_ == nullptr || (check != nullptr && !IsCritical(*shown_) && IsCritical(*check));
+    if (better) shown_ = check;
+  }
+
+  void Count(const registry::Instance& instance) {
+    if (const std::string_view why = in_dns_.WhyHidden(instance); !why.empty()) {
+      ++problem_.hidden;
+      problem_.output = why;
+      all_.own = true;
       return;
     }
-    const auto node = failed_nodes.find(instance.node.get());
-    if (node != failed_nodes.end()) {
-      if (nodes.insert(instance.node.get()).second) node->second.services.push_back(problem.name);
+    const std::vector<const registry::HealthCheck*> checks =
+        ChecksOf(EntryOf(source_.snapshot, *instance.node), *instance.service);
+    const auto critical = std::ranges::find_if(checks, [](const registry::HealthCheck* check) {
+      return IsCritical(*check) && !check->service_id.empty();
+    });
+    const bool fails = critical != checks.end();
+    const bool rests = StateOf(source_.snapshot, instance) == RowState::kMaintenance;
+    ++(rests && !fails ? problem_.maintenance : problem_.critical);
+    const auto found = bad_nodes_.find(instance.node.get());
+    Problem* const node = found == bad_nodes_.end() ? nullptr : &found->second;
+    if (node != nullptr) {
+      --node->in_dns;
+      node->services.insert(problem_.name);
     }
-    if (StateOf(source.snapshot, instance) == RowState::kMaintenance) {
-      ++problem.maintenance;
-    } else {
-      ++problem.critical;
-      if (node == failed_nodes.end() && own == nullptr) own = &instance;
+    // On a failed or drained node, services are expected to fail; its row lists their checks.
+    const bool own =
+        node == nullptr || (fails && node->cause_kind == "check" && node->maintenance == 0);
+    if (own) Show(fails ? *critical : WorstOf(checks));
+    const auto add = [&](Causes& causes) {
+      causes.own |= own;
+      if (!own) causes.nodes.insert(node);
+    };
+    add(all_);
+    if (!resolves()) return;
+    for (const std::string& tag : instance.service->tags) {
+      if (IsHostName(tag)) add(by_tag_[registry::LowerCase(tag)]);
     }
-  });
-  const bool by_nodes_alone = own == nullptr && !nodes.empty() && problem.hidden == 0;
-  if (problem.in_dns == 0) {
-    problem.rank = Rank::kNotInDns;
-  } else if (problem.critical + problem.maintenance + problem.hidden > 0) {
-    if (by_nodes_alone) return std::nullopt;
-    problem.rank = Rank::kPartly;
   }
-  if (by_nodes_alone) {
-    problem.cause_kind = "node";
-    problem.cause_name = (*nodes.begin())->name;
-    problem.output = failed_nodes.at(*nodes.begin()).output;
-    return problem;
+
+  bool TagResolves(const std::string& tag) const {
+    const registry::ServiceEntry& entry = service_.entry();
+    const registry::RecordSet* const records = entry.FindTag(tag);
+    if (records == nullptr) return false;
+    const size_t included = records->everyone.Count(dns::IncludeFor(source_.config, *records));
+    for (size_t i = 0; i < included; ++i) {
+      const registry::Instance& instance =
+          records->everyone.Nth(registry::InstanceList(entry.instances), i);
+      if (service_.Sees(instance) && in_dns_.WhyHidden(instance).empty()) return true;
+    }
+    return false;
   }
-  if (own == nullptr && problem.hidden == 0) {
-    // In maintenance, or with warnings: the first that does not pass.
-    own = service.FirstFailing();
+
+  // `name` does not resolve.
+  void Blame(const std::string& name, const std::string& tag, const Causes& causes, Rank rank) {
+    if (!causes.own) {
+      for (Problem* node : causes.nodes) {
+        node->not_resolving.insert(name);
+        node->rank = Rank::kNodeTakesNames;
+      }
+      return;
+    }
+    const std::optional<absl::Time> since =
+        source_.history.OutageSince(service_.entry().name, tag, source_.config.only_passing);
+    problem_.since = problem_.not_resolving.empty() ? since : std::min(problem_.since, since);
+    problem_.not_resolving.insert(name);
+    problem_.rank = rank;
   }
-  const registry::HealthCheck* const worst =
-      own == nullptr ? nullptr : WorstOf(source.snapshot, *own);
-  if (worst != nullptr) problem.output = CauseOf(*worst);
-  return problem;
+
+  // Whether there are warnings, or critical instances that `panic_threshold` keeps in DNS.
+  bool FindFailingInDns() {
+    bool found = false;
+    service_.ForEachFailing([&](const registry::Instance& instance) {
+      if (!in_dns_.Has(instance) || bad_nodes_.contains(instance.node.get())) return;
+      found = true;
+      Show(WorstOf(source_.snapshot, instance));
+    });
+    return found;
+  }
+
+  const RowSource& source_;
+  const SeenService& service_;
+  BadNodes& bad_nodes_;
+  const InDns in_dns_;
+  Problem problem_;
+  Causes all_;
+  std::map<std::string, Causes> by_tag_;
+  const registry::HealthCheck* shown_ = nullptr;
+};
+
+void WriteNames(std::string_view field, const std::set<std::string>& names, JsonWriter& json) {
+  json.Key(field);
+  json.BeginArray();
+  size_t written = 0;
+  for (const std::string& name : names) {
+    if (written++ == kNamesMax) break;
+    json.String(name);
+  }
+  json.EndArray();
+  json.UintField(std::string(field) + "Total", names.size());
 }
 
 void WriteProblem(const Problem& problem, JsonWriter& json) {
@@ -125,12 +251,9 @@ void WriteProblem(const Problem& problem, JsonWriter& json) {
     json.Field("Name", problem.cause_name);
     json.EndObject();
   }
-  json.Key("Services");
-  json.BeginArray();
-  for (size_t i = 0; i < std::min(problem.services.size(), kServicesNamed); ++i) {
-    json.String(problem.services[i]);
-  }
-  json.EndArray();
+  WriteNames("Services", problem.services, json);
+  WriteNames("NotResolving", problem.not_resolving, json);
+  WriteNames("CriticalChecks", problem.checks, json);
   json.Field("Output", problem.output);
   TimeField("Since", problem.since, json);
   json.EndObject();
@@ -140,24 +263,26 @@ void WriteProblem(const Problem& problem, JsonWriter& json) {
 
 void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recursors, size_t limit,
                    JsonWriter& json) {
-  FailedNodes failed_nodes = FindFailedNodes(source);
+  BadNodes bad_nodes;
   std::vector<Problem> problems;
   size_t services = 0, instances = 0, not_in_dns = 0, nodes = 0;
-  source.ForEachNode([&nodes](const SeenNode&) { ++nodes; });
+  source.ForEachNode([&](const SeenNode& node) {
+    ++nodes;
+    if (auto problem = JudgeNode(source, node))
+      bad_nodes.emplace(&node.node(), *std::move(problem));
+  });
   source.ForEachService([&](const SeenService& service) {
     ++services;
     instances += service.registered();
-    std::optional<Problem> problem = Judge(source, service, failed_nodes);
-    if (!problem) return;
-    not_in_dns += problem->in_dns == 0 ? 1 : 0;
-    problems.push_back(*std::move(problem));
+    ServiceJudge judge(source, service, bad_nodes);
+    not_in_dns += judge.resolves() ? 0 : 1;
+    if (std::optional<Problem> problem = judge.Judge()) problems.push_back(*std::move(problem));
   });
-  for (auto& [node, problem] : failed_nodes) {
-    std::ranges::sort(problem.services);
-    problems.push_back(std::move(problem));
-  }
+  for (auto& [node, problem] : bad_nodes) problems.push_back(std::move(problem));
   for (const BadRecursor& recursor : recursors) {
-    Problem problem{.rank = Rank::kRecursor, .kind = "recursor", .name = recursor.address};
+    Problem problem{.rank = recursor.none_is_up ? Rank::kNoRecursor : Rank::kRecursor,
+                    .kind = "recursor",
+                    .name = recursor.address};
     problem.output = recursor.state;
     if (recursor.since != absl::InfinitePast()) problem.since = recursor.since;
     problems.push_back(std::move(problem));
@@ -174,6 +299,9 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
   json.UintField("Instances", instances);
   json.UintField("Nodes", nodes);
   json.UintField("Total", problems.size());
+  json.UintField("Critical", std::ranges::count_if(problems, [](const Problem& problem) {
+                   return problem.rank <= Rank::kNodeFailed;
+                 }));
   json.Key("Rows");
   json.BeginArray();
   for (size_t i = 0; i < std::min(problems.size(), limit); ++i) WriteProblem(problems[i], json);

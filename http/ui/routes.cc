@@ -77,8 +77,8 @@ Reading MakeReading(const UiSources& sources, const std::shared_ptr<Access>& acc
 
 absl::StatusOr<Reading> ReadServices(const UiSources& sources, const Request& request,
                                      const ReadOptions& options) {
-  constexpr std::array<std::string_view, 4> kStates = {"not-in-dns", "partly", "warning",
-                                                       "maintenance"};
+  constexpr std::array<std::string_view, 5> kStates = {"not-in-dns", "partly", "warning",
+                                                       "maintenance", "critical"};
   constexpr std::array<std::string_view, 3> kSorts = {"status", "name", "changed"};
   ASSIGN_OR_RETURN(ListQuery query, ReadQuery(request, kStates, kSorts));
   return MakeReading(sources, options.access,

@@ -57,6 +57,8 @@ void FailingField(const registry::HealthCheck* check, std::string_view node, Jso
   json.BeginObject();
   json.Field("Node", node);
   json.Field("CheckID", check->id);
+  json.Field("Name", check->name);
+  json.Field("ServiceID", check->service_id.get());
   json.Field("Status", IsMaintenance(*check) ? "maintenance" : HealthName(check->status));
   json.Field("Output", CauseOf(*check));
   json.EndObject();

@@ -24,8 +24,9 @@ namespace pharos::http {
 // An upstream that does not do its work.
 struct BadRecursor {
   std::string address;
-  std::string state;  // down, looping
-  absl::Time since;   // InfinitePast: nobody knows.
+  std::string state;        // down, looping
+  absl::Time since;         // InfinitePast: nobody knows.
+  bool none_is_up = false;  // The other recursors are down too.
 };
 
 // What all lists are made from; borrowed for one call.
@@ -62,7 +63,7 @@ struct ListQuery {
   PageOptions page = {};
 };
 
-// Of `status`: not-in-dns, partly, warning, maintenance. `sort`: name, changed.
+// Of `status`: not-in-dns, partly, warning, maintenance, critical. `sort`: name, changed.
 void WriteServices(const RowSource& source, const ListQuery& query, JsonWriter& json);
 
 // Of a service or of a node, by their names in lower case; the other is empty. `status`: left-out,
@@ -84,7 +85,7 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
                    JsonWriter& json);
 
 // Services, nodes and instances, of each as many as `limit`, whose names begin with `text`, then
-// those that have it within.
+// those that have it within. Nodes and instances are also found by their addresses.
 void WriteFound(const RowSource& source, const std::string& text, size_t limit, JsonWriter& json);
 
 // `status`: a word of WordOf, or `failed` for critical, warning and maintenance together.

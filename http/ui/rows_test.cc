@@ -92,11 +92,65 @@ TEST_F(RowsTest, AFailedNodeIsOneProblemWithWhatItTakesAlong) {
   Register("b-1", "web", "CRITICAL", "refused");
   Fail("a-1");
   const json problems = Problems({{"10.0.0.53:53", "down", absl::InfinitePast()}});
-  EXPECT_EQ(Names(problems), "ledger web a-1 10.0.0.53:53") << "redis has another one";
+  EXPECT_EQ(Names(problems), "a-1 web 10.0.0.53:53");
   EXPECT_EQ(problems["Services"], json::parse(R"({"Total": 3, "NotInDns": 2})"));
-  EXPECT_EQ(problems["Rows"][0]["Cause"]["Name"], "a-1");
+  EXPECT_EQ(problems["Rows"][0]["Services"], json::parse(R"(["ledger", "redis"])"));
+  EXPECT_EQ(problems["Rows"][0]["NotResolving"], json::parse(R"(["ledger"])"));
   EXPECT_EQ(problems["Rows"][1]["Cause"], nullptr);
-  EXPECT_EQ(problems["Rows"][2]["Services"], json::parse(R"(["ledger", "redis"])"));
+  EXPECT_EQ(problems["Rows"][2]["State"], "warning");
+  EXPECT_EQ(Problems({{"10.0.0.53:53", "down", absl::InfinitePast(), true}})["Critical"], 3);
+}
+
+TEST_F(RowsTest, ANodeCheckOrADrainIsOneProblemAndHidesNoCriticalCheck) {
+  for (int i = 0; i < 25; ++i) {
+    for (const char* node : {"a-1", "b-1", "c-1"}) {
+      Register(node, absl::StrCat("s", i), i == 7 && node[0] != 'c' ? "CRITICAL" : "PASSING");
+    }
+  }
+  catalog_.Apply(R"(register { node { name: "a-1" address: "10.0.0.1" }
+      checks { id: "disk" status: HEALTH_STATUS_CRITICAL output: "full" } })");
+  catalog_.Apply(R"(register { node { name: "b-1" address: "10.0.0.1" }
+      checks { id: "_node_maintenance" status: HEALTH_STATUS_CRITICAL notes: "kernel" } })");
+  const json problems = Problems();
+  EXPECT_EQ(Names(problems), "a-1 s7 b-1");
+  EXPECT_EQ(problems["Rows"][0]["ServicesTotal"], 25);
+  EXPECT_EQ(problems["Rows"][0]["Output"], "full");
+  EXPECT_EQ(problems["Rows"][2]["Cause"]["Kind"], "maintenance");
+  EXPECT_EQ(problems["Rows"][2]["CriticalChecksTotal"], 1);
+}
+
+TEST_F(RowsTest, ATagThatDoesNotResolveIsCritical) {
+  Register("a-1", "db", "CRITICAL", "refused", R"(tags: "Primary" tags: "sql" tags: "a.b=c")");
+  Register("b-1", "db", "PASSING", "", R"(tags: "sql")");
+  const json row = Problems()["Rows"][0];
+  EXPECT_EQ(row["State"], "critical");
+  EXPECT_EQ(row["NotResolving"], json::parse(R"(["primary.db"])"));
+}
+
+TEST_F(RowsTest, FindsByAddress) {
+  Register("a-1", "web", "PASSING", "", R"(address: "2001:db8::7")");
+  Register("a-1", "db", "PASSING");
+  const auto find = [&](const std::string& text) {
+    return Read([&](JsonWriter& writer) { WriteFound(source(), text, 5, writer); });
+  };
+  EXPECT_EQ(find("[2001:DB8:0::7]:80")["Instances"][0]["ID"], "web-a-1");
+  EXPECT_EQ(find("10.0.0.1")["Nodes"][0]["Name"], "a-1");
+  EXPECT_EQ(find("10.0.0.1:80")["Instances"][0]["ID"], "db-a-1");
+  EXPECT_TRUE(find("10.0.0.1:81")["Instances"].empty());
+}
+
+TEST_F(RowsTest, AServiceInMaintenanceDoesNotDrainItsNode) {
+  Register("a-1", "web", "PASSING");
+  catalog_.Apply(R"(register { node { name: "a-1" address: "10.0.0.1" }
+      checks { id: "_service_maintenance:web-a-1" service_id: "web-a-1" status: HEALTH_STATUS_CRITICAL } })");
+  const auto state = [&] {
+    const json nodes =
+        Read([&](JsonWriter& writer) { WriteNodes(source(), {}, Distances("", nullptr), writer); });
+    return nodes["Rows"][0]["State"].get<std::string>();
+  };
+  EXPECT_EQ(state(), "passing");
+  Register("a-1", "db", "CRITICAL");
+  EXPECT_EQ(state(), "critical");
 }
 
 TEST_F(RowsTest, InstancesThatAreLeftOutComeFirstWithTheirReason) {

@@ -61,6 +61,14 @@ class SeenService {
     return FindFrom(entry_->all.everyone.passing_count(),
                     [](const registry::Instance&) { return true; });
   }
+  // Those that do not pass: visit(const Instance&).
+  template <typename Visit>
+  void ForEachFailing(Visit visit) const {
+    FindFrom(entry_->all.everyone.passing_count(), [&](const registry::Instance& instance) {
+      visit(instance);
+      return false;
+    });
+  }
   // Each tag that some instance has, in lower case: visit(const std::string&).
   template <typename Visit>
   void ForEachTag(Visit visit) const {

@@ -43,6 +43,7 @@ bool IsWanted(const ServiceRow& row, std::string_view status) {
   if (status.empty()) return true;
   if (status == "not-in-dns") return row.in_dns == 0;
   if (status == "partly") return row.partly();
+  if (status == "critical") return row.service.healthy() < row.registered();
   if (status == "warning") return row.rank() == 2;
   return status == "maintenance" && row.maintenance > 0;
 }
