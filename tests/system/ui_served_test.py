@@ -4,7 +4,6 @@ sets it up, over HTTPS, at an agent that is no server, for another datacenter, a
 import json
 import os
 import pathlib
-import re
 import subprocess
 import sys
 
@@ -13,30 +12,9 @@ sys.path.insert(0, str(HERE.parent))
 import clusters
 import lib
 import namespace
+import ui_proxy
 
 SERVER, OTHER, CLIENT, FAR, PROXY = "127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.1.2", "127.0.0.9"
-LOCATION = re.search(r"```nginx\n(.*?)```", (lib.ROOT / "docs" / "guides/web-interface.md").read_text(), re.S)[1]
-
-
-def proxy(folder, certificate):
-    """nginx with the location of the document, at a port for HTTP and one for HTTPS."""
-    scratch = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in (
-        "client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-    (folder / "nginx.conf").write_text(f"""
-        daemon off; pid {folder}/pid; error_log stderr; worker_processes 1;
-        events {{ worker_connections 256; }}
-        http {{
-          {scratch} access_log off;
-          server {{
-            listen {PROXY}:80;
-            listen {PROXY}:443 ssl;
-            ssl_certificate {certificate}.pem;
-            ssl_certificate_key {certificate}-key.pem;
-            {LOCATION.replace("127.0.0.1:8500", CLIENT + ":8500")}
-          }}
-        }}""")
-    return subprocess.Popen(["nginx", "-c", folder / "nginx.conf", "-p", folder],
-                            env={**os.environ, "PATH": os.environ["PATH"] + ":/usr/sbin"})
 
 
 def main():
@@ -60,17 +38,13 @@ def main():
         client.register("desk-tool", "10.1.0.4")
         far.register("ledger", "10.2.0.1")
         clusters.wait(lambda: client.addresses("web.service.consul"), "the service is known here")
-        nginx = proxy(folder, certificate)
-        try:
+        with ui_proxy.running(folder, PROXY, CLIENT, certificate):
             run = subprocess.run(
                 ["node", HERE / "ui" / "served.mjs", *sys.argv[1:]], check=False,
                 env={**os.environ, "PICTURES": str(lib.ROOT / "build-logs" / "ui"), "PLACES": json.dumps({
                     "proxy": f"http://{PROXY}/pharos", "secureProxy": f"https://{PROXY}/pharos",
                     "client": f"http://{CLIENT}:8500", "secure": f"https://{CLIENT}:8501"}),
                      "SERVER_PID": str(other.process.pid)})
-        finally:
-            nginx.terminate()
-            nginx.wait()
         if run.returncode != 0:
             print(client.log()[-3000:], file=sys.stderr)
     return run.returncode

@@ -2,10 +2,10 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { agent } from './agent';
+import { dcOf, request, send, url, type Query } from './api';
 import { count, num } from './format';
-import { dcOf, headers, send, url, type Query } from './live';
 import { Command, Dialog, Mark } from './parts';
-import type { Health, InstanceRow } from './shapes';
+import type { Health, InstanceRow, NodeRow } from './shapes';
 
 const quote = (text: string) => (/^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
 
@@ -72,7 +72,23 @@ export function Maintenance({ id, name, resting, stays, of, onClose }: { id: str
   );
 }
 
-export function Deregister({ row, own, dc, failed, onClose }: { row: InstanceRow; own: boolean; dc: string; failed: boolean; onClose: () => void }) {
+export function NodeMaintenance({ drained, instances, onClose }: { drained: boolean; instances: number; onClose: () => void }) {
+  const [reason, setReason] = useState('');
+  const verb = drained ? `End maintenance of ${agent.Node}` : `Put ${agent.Node} in maintenance`;
+  return (
+    <Action title={`${verb}?`} verb={verb} command={drained ? 'pharos maint -disable' : `pharos maint -enable${reason ? ` -reason=${quote(reason)}` : ''}`} onClose={onClose}
+      run={() => send('PUT', 'v1/agent/maintenance', { enable: String(!drained), reason })}>
+      {drained ? <p>Its instances return to DNS as soon as their checks pass.</p> : (
+        <>
+          <p>Its {count(instances, 'instance is', 'instances are')} excluded from DNS until you end maintenance, even across restarts. The services keep running.</p>
+          <label>Reason (visible to other users)<input value={reason} onInput={(event) => setReason(event.currentTarget.value)} /></label>
+        </>
+      )}
+    </Action>
+  );
+}
+
+export function Deregister({ row, own, dc, member, onClose }: { row: InstanceRow; own: boolean; dc: string; member: NodeRow['Member']; onClose: () => void }) {
   const stays = row.ServiceInDns - (row.InDns ? 1 : 0);
   const rest = stays ? `${num(stays)} of ${num(row.ServiceRegistered - 1)} other instances will remain in DNS.` : 'No other instance is in DNS: clients get NXDOMAIN.';
   const command = `pharos services deregister -id=${quote(row.ID)}`;
@@ -83,16 +99,12 @@ export function Deregister({ row, own, dc, failed, onClose }: { row: InstanceRow
       </Action>
     );
   }
-  if (failed) {
-    const body = JSON.stringify({ Node: row.Node, ServiceID: row.ID, Datacenter: dc });
-    const run = async () => {
-      const response = await fetch(url('v1/catalog/deregister', { dc: dcOf(dc) }), { method: 'PUT', headers: headers(), body });
-      if (!response.ok) throw new Error(await response.text());
-      return '';
-    };
+  if (member !== 'alive') {
+    const body = { Node: row.Node, ServiceID: row.ID, Datacenter: dc };
+    const run = () => send('PUT', 'v1/catalog/deregister', { dc: dcOf(dc) }, body);
     return (
-      <Action title={`Deregister ${row.ID} on ${row.Node}?`} verb={`Deregister ${row.ID}`} danger onClose={onClose} run={run} command={`curl -X PUT ${url('v1/catalog/deregister').href} -d '${body}'`}>
-        <p>{rest}</p><p>The agent on {row.Node} is not responding. The instance stays deregistered until that agent is running again.</p>
+      <Action title={`Deregister ${row.ID} on ${row.Node}?`} verb={`Deregister ${row.ID}`} danger onClose={onClose} run={run} command={`curl -X PUT ${url('v1/catalog/deregister').href} -d ${quote(JSON.stringify(body))}`}>
+        <p>{rest}</p><p>{member === 'none' ? `${row.Node} has no agent, so the instance is removed from the catalog.` : `The agent on ${row.Node} is not responding. The instance stays deregistered until that agent is running again.`}</p>
       </Action>
     );
   }
@@ -148,10 +160,12 @@ export function RemoveServer({ id, name, tolerance, onClose }: { id: string; nam
 
 /** The whole catalog, as a file of the browser's. */
 export async function saveSnapshot(dc: string): Promise<void> {
-  const response = await fetch(url('v1/snapshot', { dc: dcOf(dc) }), { headers: headers() });
-  if (!response.ok) return alert(await response.text());
   const link = document.createElement('a');
-  link.href = URL.createObjectURL(await response.blob());
+  try {
+    link.href = URL.createObjectURL((await request(url('v1/snapshot', { dc: dcOf(dc) }), { seconds: 600 })).content);
+  } catch (failure) {
+    return alert(failure instanceof Error ? failure.message : failure);
+  }
   link.download = `${dc}-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.snap`;
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);

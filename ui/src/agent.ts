@@ -10,6 +10,7 @@ export interface Agent {
   Dashboard: string;
   MayWrite: boolean;
   CountsNames: boolean;
+  OnDemand: boolean;
   Acl: boolean; // Whether requests may need a token.
 }
 

@@ -4,6 +4,7 @@ import { micros, num, percent, rate } from './format';
 import type { Read } from './live';
 import { Figure } from './parts';
 import type { History } from './shapes';
+import { Shown } from './shown';
 
 const shown = 60; // Intervals of 10 s.
 
@@ -13,8 +14,11 @@ function average(values: (number | null)[]): number {
 }
 
 export function DnsFigures({ read, tall }: { read: Read<History>; tall?: boolean }) {
-  const history = read.data;
-  const all = (name: string) => history?.Series[name] ?? [];
+  return <Shown read={read} what="DNS statistics">{(history) => history.Series.Queries?.length ? <Figures history={history} tall={tall} /> : <p class="nothing">No samples yet. The first is taken 10 s after the agent starts.</p>}</Shown>;
+}
+
+function Figures({ history, tall }: { history: History; tall?: boolean }) {
+  const all = (name: string) => history.Series[name] ?? [];
   const last = (name: string) => all(name).slice(-shown);
   const now = (name: string) => last(name).at(-1) ?? 0;
   const failures = (values: (n: string) => (number | null)[]) => values('NxDomain').map((value, i) => (value ?? 0) + (values('ServFail')[i] ?? 0));
@@ -30,16 +34,16 @@ export function DnsFigures({ read, tall }: { read: Read<History>; tall?: boolean
     return of ? ((value ?? 0) / of) * 100 : null;
   });
   const hit = hits.findLast((value) => value !== null);
-  const end = history ? new Date(history.End) : new Date();
+  const end = new Date(history.End);
   const minutes = (when: Date) => when.toTimeString().slice(0, 5);
   const times: [string, string] = [minutes(new Date(end.getTime() - (failing.length - 1) * 10_000)), minutes(end)];
   const common = { tall, times };
   return (
     <div class="figures">
-      <Figure {...common} label="Queries" value={rate(queries)} unit="per second" also={queries ? `${Math.round((now('QueriesUdp') / queries) * 100)} % over UDP` : `none in the last 10 s`} lines={[{ values: last('Queries') }]} max={(top) => rate(top)} />
-      <Figure {...common} label="NXDOMAIN, SERVFAIL" value={queries ? percent(share) : '0 %'} unit={`${rate(failingNow)} per second`} bad={loud}
+      <Figure {...common} label="Queries" value={rate(queries)} unit="QPS" also={queries ? `${Math.round((now('QueriesUdp') / queries) * 100)} % over UDP` : `none in the last 10 s`} lines={[{ values: last('Queries') }]} max={(top) => rate(top)} />
+      <Figure {...common} label="NXDOMAIN, SERVFAIL" value={queries ? percent(share) : '0 %'} unit={`${rate(failingNow)} QPS`} bad={loud}
         also={loud && before > 0 ? `${num(Math.round(failingNow / before))} times the usual rate` : loud ? 'up from zero' : ''} lines={[{ values: failing, tone: loud ? 'bad' : undefined }]} max={(top) => rate(top)} />
-      <Figure {...common} label="Response time" value={p50 == null ? 'none' : micros(p50)} unit={p50 == null ? '' : 'median'} also={p99 == null ? 'no samples' : `99 % within ${micros(p99)}`} lines={[{ values: last('P99Us'), tone: 'faint' }, { values: last('P50Us') }]} max={micros} />
+      <Figure {...common} label="Latency" value={p50 == null ? 'none' : micros(p50)} unit={p50 == null ? '' : 'median'} also={p99 == null ? 'no samples' : `p99 ${micros(p99)}`} lines={[{ values: last('P99Us'), tone: 'faint' }, { values: last('P50Us') }]} max={micros} />
       <Figure {...common} label="Cache hits" value={hit == null ? 'none' : percent(hit / 100)} also={asked ? `${rate(now('Forwarded'))} external queries per second` : 'no external queries in the last 10 s'} lines={[{ values: hits }]} max={() => '100 %'} />
     </div>
   );

@@ -1,7 +1,7 @@
 // The field of the bar: something with a dot is asked of DNS first, all else is looked for.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { agent } from './agent';
-import { dcOf, headers, url } from './live';
+import { dcOf, request, url } from './api';
 import { Mark } from './parts';
 import { go, to } from './route';
 import type { Found } from './shapes';
@@ -19,7 +19,9 @@ function options(dc: string, text: string, found: Found | null): Option[] {
   const asks = (name: string): Option => ({ group: 'DNS lookup', href: to(dc, ['ask'], { name }), left: <span class="mono">{name}</span> });
   const own = text.includes('.') || text.includes(':');
   const results: Option[] = [];
-  if (own) results.push(asks(text));
+  // A pasted address is most likely meant to find what has it.
+  const isAddress = /^[\d.]+$|:/.test(text);
+  if (own && !isAddress) results.push(asks(text));
   for (const service of found?.Services ?? []) {
     results.push({
       group: 'Services', href: to(dc, ['services', service.Name]), left: <><Mark state={service.InDns === 0 ? 'critical' : service.InDns < service.Registered ? 'warning' : 'passing'} /><span class="line">{service.Name}</span></>,
@@ -30,23 +32,23 @@ function options(dc: string, text: string, found: Found | null): Option[] {
   for (const instance of found?.Instances ?? []) {
     results.push({ group: 'Instances', href: to(dc, ['services', instance.Service, 'instances', instance.Node, instance.ID]), left: <><Mark state={instance.State} /><span class="line">{instance.ID}</span></>, right: <span class="quiet">{instance.Node}</span> });
   }
+  if (own && isAddress) results.push(asks(text));
   if (!own) results.push(asks(nameOf(found?.Services[0]?.Name ?? text, dc)));
   return results;
 }
 
 export function Finder({ dc }: { dc: string }) {
-  const [text, setText] = useState(''), [found, setFound] = useState<Found | null>(null), [open, setOpen] = useState(false), [at, setAt] = useState(0);
+  const [text, setText] = useState(''), [found, setFound] = useState<Found | null>(null), [open, setOpen] = useState(false), [at, setAt] = useState(0), [error, setError] = useState('');
   const field = useRef<HTMLInputElement>(null);
   useEffect(() => {
     if (!text) return setFound(null);
-    const request = new AbortController();
+    const abort = new AbortController();
     const timer = setTimeout(() => {
-      fetch(url('v1/ui/find', { q: text, limit: 5, dc: dcOf(dc), stale: '1' }), { signal: request.signal, headers: headers() })
-        .then((response) => (response.ok ? response.json() : null))
-        .then((answer) => { setFound(answer as Found | null); setAt(0); })
-        .catch(() => {});
+      request(url('v1/ui/find', { q: text, limit: 5, dc: dcOf(dc), stale: '1' }), { signal: abort.signal, seconds: 8 })
+        .then(async ({ content }) => { setFound(JSON.parse(await content.text()) as Found); setError(''); setAt(0); })
+        .catch((failure: Error) => { if (!abort.signal.aborted) { setFound(null); setError(failure.message); } });
     }, 120);
-    return () => { clearTimeout(timer); request.abort(); };
+    return () => { clearTimeout(timer); abort.abort(); };
   }, [text, dc]);
   const shown = open && text ? options(dc, text, found) : [];
   const lead = (option: Option | undefined) => {
@@ -65,13 +67,14 @@ export function Finder({ dc }: { dc: string }) {
       field.current?.blur();
     }
   };
-  const hint = 'Find a service, node or DNS name';
+  const hint = 'Find a service, node, address or DNS name';
   return (
     <form class="find" role="search" aria-label="Global search" onSubmit={(event) => { event.preventDefault(); lead(shown[at]); }}>
       <input ref={field} data-key="/" aria-label={hint} placeholder={hint} value={text} spellcheck={false} autocomplete="off" autocapitalize="off" role="combobox" aria-autocomplete="list" aria-expanded={shown.length > 0} aria-controls="found" aria-activedescendant={shown.length ? `found-${at}` : undefined}
-        onInput={(event) => { setText(event.currentTarget.value.trim()); setOpen(true); }} onFocus={() => setOpen(true)} onBlur={() => setTimeout(() => setOpen(false), 150)} onKeyDown={onKey} />
+        onInput={(event) => { setText(event.currentTarget.value.trim()); setOpen(true); }} onFocus={(event) => { event.currentTarget.select(); setOpen(true); }} onBlur={() => setTimeout(() => setOpen(document.activeElement === field.current), 150)} onKeyDown={onKey} />
       <kbd>/</kbd>
       <div id="found" class={shown.length ? 'found' : 'none'} role="listbox" aria-label={`Search results from ${agent.Node}`}>
+        {error && shown.length > 0 && <span class="head bad" role="presentation">Search failed. {error}</span>}
         {shown.map((option, i) => (
           <>
             {option.group !== shown[i - 1]?.group && <span class="head" role="presentation">{option.group}</span>}

@@ -19,8 +19,8 @@ export function octets(n: number): string {
   return n >= 1e6 ? `${(n / 1e6).toFixed(1)} MB` : n >= 1e3 ? `${(n / 1e3).toFixed(1)} kB` : `${n} bytes`;
 }
 
-/** A duration of the API's, as `12.4ms`. */
-export const spaced = (text: string) => text.replace(/\.\d+(?=ms|µs)/, '').replace(/(\d)([a-zµ]+)$/, '$1 $2');
+/** A duration of the API's, as `12.4ms`. Its largest value stands for unknown. */
+export const spaced = (text: string) => /^\d{6,}h/.test(text) ? 'unknown' : text.replace(/\.\d+(?=ms|µs)/, '').replace(/(\d)([a-zµ]+)$/, '$1 $2');
 
 /** How long ago: `12 s`, `4 min`, `18 h`, `12 d`. */
 export function age(time: string | Date | null | undefined, now = Date.now()): string {
@@ -42,5 +42,8 @@ export function clock(time: string | Date): string {
 /** `1 instance`, `3 instances`. */
 export const count = (n: number, one: string, many = `${one}s`) => `${num(n)} ${n === 1 ? one : many}`;
 
-export const list = (items: string[], shown = 2) =>
-  items.length <= shown + 1 ? items.join(', ').replace(/, ([^,]*)$/, ' and $1') : `${items.slice(0, shown).join(', ')} and ${items.length - shown} more`;
+/** `a, b and 3 more`. `total` is for a list that was cut. */
+export const list = (items: string[], total = items.length, shown = 2) =>
+  total <= shown + 1 ? items.join(', ').replace(/, ([^,]*)$/, ' and $1') : `${items.slice(0, shown).join(', ')} and ${num(total - shown)} more`;
+
+export const hostPort = (host: string, port: number) => (!port ? host : host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);

@@ -1,189 +1,194 @@
-// Reading from the agent. Browsers give a host six connections for all tabs together, so a tab holds one
-// request at most, and none while it is hidden. What fails leaves the last data in place.
+// Reads that stay up to date, each in an explicit state, and what they say together about the page.
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { agent, api } from './agent';
+import { agent } from './agent';
+import { dcOf, Failure, request, token, url, type FailureKind, type Query } from './api';
 
-const tokenKey = 'pharos-token';
-export const token = {
-  get: () => sessionStorage.getItem(tokenKey) ?? '',
-  set: (value: string) => (value ? sessionStorage.setItem(tokenKey, value) : sessionStorage.removeItem(tokenKey)),
-};
-
-export class Refused extends Error {
-  constructor(readonly status: number, message: string) {
-    super(message);
-  }
+/** Why a read is not fresh. */
+export interface Trouble {
+  kind: FailureKind | 'leaderless' | 'behind';
+  message: string;
 }
-
-export type Query = Record<string, string | number | undefined>;
-
-export function url(path: string, query: Query = {}): URL {
-  const address = new URL(path, api);
-  for (const [name, value] of Object.entries(query)) if (value !== undefined && value !== '') address.searchParams.set(name, String(value));
-  return address;
-}
-
-export const headers = (): HeadersInit => (token.get() ? { 'X-Consul-Token': token.get() } : {});
-
-/** Asks the agent to do something; a refusal has its words. */
-export async function send(method: string, path: string, query: Query = {}): Promise<string> {
-  const response = await fetch(url(path, query), { method, headers: headers() });
-  const text = await response.text();
-  if (!response.ok) throw new Refused(response.status, text || `The agent returned HTTP ${response.status}`);
-  return text;
-}
-
-// How the agent is, for the notice above all pages.
-export interface Connection {
-  lostSince?: Date; // No answer since then.
-  retryAt?: Date;
-  leaderlessSince?: Date; // No server leads; what is shown is from then.
-  lastContactMs: number;
-  open: boolean; // Without a token nothing is hidden but what is denied by name.
-  refused: boolean; // Something on this page was not allowed; so it stays until it is loaded anew.
-}
-let connection: Connection = { lastContactMs: 0, open: true, refused: false };
-const watchers = new Set<(now: Connection) => void>();
-function note(change: Partial<Connection>): void {
-  const next = { ...connection, ...change };
-  if (JSON.stringify(next) === JSON.stringify(connection)) return;
-  connection = next;
-  watchers.forEach((watcher) => watcher(connection));
-}
-export function useConnection(): Connection {
-  const [now, setNow] = useState(connection);
-  useEffect(() => {
-    watchers.add(setNow);
-    setNow(connection);
-    return () => void watchers.delete(setNow);
-  }, []);
-  return now;
-}
-
-// Whoever waits for the next try is woken by this.
-const retries = new Set<() => void>();
-export const retryNow = () => retries.forEach((retry) => retry());
-
-// All reads of the page.
-const reads = new Set<() => void>();
 
 export interface Read<T> {
-  data?: T;
-  error?: Refused;
-  at?: Date; // When the data came.
-  waiting: boolean; // For the first answer to this very question.
+  state: 'loading' | 'fresh' | 'stale' | 'forbidden' | 'failed';
+  data?: T; // Fresh or stale; while loading, that of the previous filter or page.
+  at?: Date; // When the data was last known to be true.
+  index?: string;
+  trouble?: Trouble;
+  partial?: boolean; // ACLs may hide some of it.
   again: () => void;
 }
+type Result<T> = Omit<Read<T>, 'again'>;
 
 interface How {
   held?: boolean; // The agent answers when something has changed.
-  every?: number; // Else it is asked anew after so many seconds.
-  accepts?: number[]; // Statuses that have an answer all the same.
+  every?: number; // Else it is asked again after so many seconds.
+  after?: string; // It is also asked again when this changes.
+  accepts?: number[];
+  aside?: boolean; // If it fails, the rest of the page is still true.
+  pulse?: 'agent' | 'datacenter'; // It asks for the leader, to learn that this is alive.
 }
 
-const shortest = 1000, longestRetry = 30_000;
+// A browser has six connections to a host for all its windows. Short waits leave them free often, and give every
+// request a deadline.
+const heldSeconds = 4, answerSeconds = 8, shortestMs = 1000, restMs = 250, longestRetryMs = 10_000, foreverMs = 3_600_000;
+const behindMs = 10_000;
 
-async function ask(address: URL, how: How, signal: AbortSignal): Promise<{ body: unknown; index: string | null }> {
-  const response = await fetch(address, { signal, headers: headers() });
-  if (!response.ok && !how.accepts?.includes(response.status)) throw new Refused(response.status, await response.text());
-  const known = response.headers.get('X-Consul-Knownleader');
-  note({ lostSince: undefined, retryAt: undefined, open: response.headers.get('X-Consul-Default-Acl-Policy') !== 'deny' });
-  if (known !== null) {
-    const silentMs = Number(response.headers.get('X-Consul-Lastcontact') ?? 0);
-    note({ leaderlessSince: known === 'true' ? undefined : connection.leaderlessSince ?? new Date(Date.now() - silentMs), lastContactMs: Math.floor(silentMs / 10_000) * 10_000 });
+const spoilsAll = (trouble?: Trouble) => trouble?.kind === 'unreachable' || trouble?.kind === 'expired';
+
+async function fetchResult<T>(address: string, how: How, last: Result<T>, signal: AbortSignal): Promise<Result<T>> {
+  const next = new URL(address), holds = how.held && last.index;
+  if (holds) {
+    next.searchParams.set('index', holds);
+    next.searchParams.set('wait', `${heldSeconds}s`);
   }
-  return { body: await response.json(), index: response.headers.get('X-Consul-Index') };
+  try {
+    const { headers, content } = await request(next, { signal, accepts: how.accepts, seconds: answerSeconds + (holds ? heldSeconds : 0) });
+    const data = JSON.parse(await content.text()) as T;
+    const silentMs = Number(headers.get('X-Consul-Lastcontact') ?? 0);
+    const anonymous = agent.Acl && !token.get() && headers.get('X-Consul-Default-Acl-Policy') === 'deny';
+    const result = { data, index: headers.get('X-Consul-Index') ?? undefined, partial: anonymous || headers.has('X-Consul-Results-Filtered-By-ACLs') };
+    const leaderless = how.pulse ? data === '' : headers.get('X-Consul-Knownleader') === 'false';
+    if (!leaderless && silentMs < behindMs) return { ...result, state: 'fresh', at: new Date() };
+    const trouble: Trouble = leaderless ? { kind: 'leaderless', message: 'No cluster leader.' } : { kind: 'behind', message: 'The agent has lost contact with the leader.' };
+    return { ...result, state: 'stale', trouble, at: last.state === 'stale' || how.pulse ? last.at : new Date(Date.now() - silentMs) };
+  } catch (error) {
+    let trouble: Trouble = error instanceof Failure ? { kind: error.kind, message: error.message } : { kind: 'failed', message: 'The response is not valid JSON.' };
+    // Other requests may be slow because they wait for a leader or another datacenter.
+    if (trouble.kind === 'timeout' && how.pulse === 'agent') trouble = { ...trouble, kind: 'unreachable' };
+    if (trouble.kind === 'forbidden') return { state: 'forbidden', trouble };
+    const keeps = last.data !== undefined && (!how.aside || spoilsAll(trouble));
+    return keeps ? { ...last, index: undefined, state: 'stale', trouble } : { state: trouble.kind === 'expired' ? 'forbidden' : 'failed', trouble };
+  }
+}
+
+// The reads of the page that is shown.
+interface Reader {
+  how: How;
+  result: Result<unknown>;
+  again: () => void;
+}
+const readers = new Set<Reader>();
+const watchers = new Set<() => void>();
+const tell = () => watchers.forEach((watcher) => watcher());
+export const retryNow = () => readers.forEach((reader) => reader.again());
+
+/** Starts reading; the function that it returns stops that. */
+function follow(address: string, reader: Reader, onResult: () => void): () => void {
+  let ended = false, failures = 0, abort = new AbortController(), wake = () => {};
+  const pause = (ms: number) => new Promise<void>((resolve) => {
+    const timer = setTimeout(resolve, ms);
+    wake = () => { clearTimeout(timer); resolve(); };
+  });
+  const show = (result: Result<unknown>) => {
+    reader.result = result;
+    onResult();
+    tell();
+  };
+  reader.again = () => {
+    reader.result = { ...reader.result, index: undefined };
+    abort.abort();
+    wake();
+  };
+  const onVisible = () => {
+    // A hidden tab reads nothing, so what it has is not known to be true any more.
+    if (document.hidden && reader.result.state === 'fresh') show({ ...reader.result, state: 'loading' });
+    reader.again();
+  };
+  const run = async () => {
+    while (!ended) {
+      if (document.hidden) {
+        await pause(foreverMs);
+        continue;
+      }
+      const began = Date.now();
+      abort = new AbortController();
+      const result = await fetchResult(address, reader.how, reader.result, abort.signal);
+      if (abort.signal.aborted) continue;
+      show(result);
+      const answered = !result.trouble || result.trouble.kind === 'leaderless' || result.trouble.kind === 'behind';
+      if (answered) failures = 0;
+      if (!answered) await pause(Math.min(longestRetryMs, 1000 * 2 ** failures++));
+      else if (reader.how.held) await pause(Math.max(restMs, shortestMs - (Date.now() - began)));
+      else await pause((reader.how.every ?? 0) * 1000 || foreverMs);
+    }
+  };
+  readers.add(reader);
+  tell();
+  document.addEventListener('visibilitychange', onVisible);
+  void run();
+  return () => {
+    ended = true;
+    reader.again();
+    readers.delete(reader);
+    tell();
+    document.removeEventListener('visibilitychange', onVisible);
+  };
 }
 
 /** Reads `path` for as long as the page shows it; null: not now. */
 export function useRead<T>(path: string | null, query: Query = {}, how: How = {}): Read<T> {
   const address = path === null ? '' : url(path, query).href;
-  const [state, setState] = useState<Omit<Read<T>, 'again'> & { of?: string }>({ waiting: true });
-  const again = useRef(() => {});
+  const [shown, setShown] = useState<{ of: string; result: Result<unknown> }>();
+  const current = useRef<Reader | undefined>(undefined);
   useEffect(() => {
     if (!address) return;
-    let ended = false, failures = 0, index: string | null = null;
-    let request = new AbortController();
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    let wake = () => {};
-    const pause = (ms: number) =>
-      new Promise<void>((resolve) => {
-        wake = resolve;
-        timer = setTimeout(resolve, ms);
-      }).finally(() => clearTimeout(timer));
-    const retry = () => wake();
-    const onVisible = () => {
-      if (document.hidden) request.abort();
-      else wake();
-    };
-    const run = async () => {
-      while (!ended) {
-        if (document.hidden) {
-          await pause(3_600_000);
-          continue;
-        }
-        const began = Date.now();
-        try {
-          request = new AbortController();
-          const next = new URL(address);
-          if (how.held && index !== null) {
-            next.searchParams.set('index', index);
-            next.searchParams.set('wait', '55s');
-          }
-          const answer = await ask(next, how, request.signal);
-          if (ended) return;
-          failures = 0;
-          index = answer.index;
-          setState({ data: answer.body as T, at: new Date(), waiting: false, of: address });
-          if (how.held) await pause(Math.max(0, shortest - (Date.now() - began)));
-          else await pause(how.every ? how.every * 1000 : 3_600_000);
-        } catch (error) {
-          if (ended) return;
-          if (error instanceof DOMException && error.name === 'AbortError') continue;
-          index = null;
-          const refused = error instanceof Refused ? error : undefined;
-          if (refused) {
-            if (refused.status === 401 || refused.status === 403) note({ refused: true });
-            setState((last) => ({ ...last, data: last.of === address ? last.data : undefined, error: refused, waiting: false, of: address }));
-          }
-          const wait = Math.min(longestRetry, 1000 * 2 ** failures++);
-          if (!refused) note({ lostSince: connection.lostSince ?? new Date(), retryAt: new Date(Date.now() + wait) });
-          await pause(wait);
-        }
-      }
-    };
-    again.current = () => {
-      index = null;
-      request.abort();
-      wake();
-    };
-    const askAgain = again.current;
-    reads.add(askAgain);
-    retries.add(retry);
-    document.addEventListener('visibilitychange', onVisible);
-    void run();
-    return () => {
-      ended = true;
-      request.abort();
-      wake();
-      reads.delete(askAgain);
-      retries.delete(retry);
-      document.removeEventListener('visibilitychange', onVisible);
-    };
+    const reader: Reader = { how, result: { state: 'loading' }, again: () => {} };
+    current.current = reader;
+    return follow(address, reader, () => setShown({ of: address, result: reader.result }));
   }, [address]);
-  return { ...state, waiting: state.of !== address, again: () => again.current() };
-}
-
-/** Has the page know within seconds that a datacenter's leader is lost, or is there again: a held request says
- *  neither before it ends. */
-export function useLeader(dc: string): void {
-  const leader = useRead<string>('v1/status/leader', { dc: dcOf(dc) }, { every: 5 }).data;
-  const last = useRef(leader);
+  const after = useRef(how.after);
   useEffect(() => {
-    if (last.current !== undefined && leader !== undefined && !last.current !== !leader) reads.forEach((again) => again());
-    last.current = leader;
-  }, [leader]);
+    if (how.after && how.after !== after.current) current.current?.again();
+    after.current = how.after ?? after.current;
+  }, [how.after]);
+  const result = shown?.of === address ? shown.result : { state: 'loading' as const, data: shown?.result.data, partial: shown?.result.partial };
+  return { ...(result as Result<T>), again: () => current.current?.again() };
 }
 
-/** For `?dc=`: nothing for the agent's own datacenter. */
-export const dcOf = (dc: string) => (dc === agent.Datacenter ? undefined : dc);
+/** What the reads of a page say together. */
+export interface PageState {
+  state: Read<unknown>['state'];
+  trouble?: Trouble; // The worst.
+  at?: Date; // Of the oldest data, if the page is stale.
+  partial: boolean;
+}
+
+const gravity: Trouble['kind'][] = ['unreachable', 'expired', 'leaderless', 'timeout', 'failed', 'behind', 'forbidden'];
+
+function judgePage(): PageState {
+  const all = [...readers], main = all.filter((reader) => !reader.how.aside).map((reader) => reader.result);
+  const troubles = all.flatMap(({ how, result }) => (result.trouble && (!how.aside || spoilsAll(result.trouble)) ? [result.trouble] : []));
+  const trouble = troubles.sort((a, b) => gravity.indexOf(a.kind) - gravity.indexOf(b.kind))[0];
+  const partial = all.some(({ how, result }) => !how.pulse && !how.aside && result.partial);
+  const lacking = all.find(({ how, result }) => !how.pulse && !how.aside && (result.state === 'failed' || result.state === 'forbidden'));
+  if (lacking) return { state: lacking.result.state, trouble, partial };
+  if (!trouble) return { state: !main.length || main.some((result) => result.state === 'loading') ? 'loading' : 'fresh', partial };
+  const times = main.flatMap((result) => (result.at ? [result.at.getTime()] : []));
+  return { state: 'stale', trouble, partial, at: times.length ? new Date(Math.min(...times)) : undefined };
+}
+
+export function usePageState(): PageState {
+  const [now, setNow] = useState(judgePage);
+  useEffect(() => {
+    const watcher = () => setNow((last) => {
+      const next = judgePage();
+      return JSON.stringify(next) === JSON.stringify(last) ? last : next;
+    });
+    watchers.add(watcher);
+    watcher();
+    return () => void watchers.delete(watcher);
+  }, []);
+  return now;
+}
+
+/** Notices within seconds that the agent, the datacenter or its leader is lost, or is back. */
+export function usePulse(dc: string): void {
+  const own = useRead<string>('v1/status/leader', {}, { every: 3, pulse: 'agent', aside: !!dcOf(dc) });
+  const other = useRead<string>(dcOf(dc) ? 'v1/status/leader' : null, { dc }, { every: 3, pulse: 'datacenter' });
+  const troubled = !!(own.trouble ?? other.trouble), was = useRef(troubled);
+  useEffect(() => {
+    if (was.current && !troubled) retryNow();
+    was.current = troubled;
+  }, [troubled]);
+}

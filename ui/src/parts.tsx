@@ -7,12 +7,13 @@ import { go, withQuery, type Route, read as here } from './route';
 import { num } from './format';
 
 /** The health of something by its shape; the name is for screen readers. */
-export function Mark({ state, label = state, inline }: { state: State | 'left'; label?: string; inline?: boolean }) {
+export function Mark({ state, label = state, inline }: { state: State | 'left' | 'unknown'; label?: string; inline?: boolean }) {
   const inner: Record<string, JSX.Element> = {
     critical: <><circle cx="8" cy="8" r="7" fill="currentColor" /><path d="M5.4 5.4l5.2 5.2M10.6 5.4l-5.2 5.2" class="cut" /></>,
     warning: <><path d="M8 1.6l7 12.4H1z" fill="currentColor" stroke="currentColor" stroke-linejoin="round" /><path d="M8 6v4M8 11.9v.1" class="cut" /></>,
     passing: <circle cx="8" cy="8" r="3" fill="currentColor" />,
     maintenance: <path d="M5.5 4v8M10.5 4v8" stroke="currentColor" stroke-width="2.2" />,
+    unknown: <path d="M5.5 6a2.5 2.5 0 1 1 2.5 2.5V10M8 12.4v.1" fill="none" stroke="currentColor" stroke-width="1.5" stroke-linecap="round" />,
     left: <circle cx="8" cy="8" r="3" fill="none" stroke="currentColor" stroke-width="1.3" />,
   };
   return <svg class={`mark ${state}${inline ? ' inline' : ''}`} viewBox="0 0 16 16" role="img" aria-label={label}>{inner[state]}</svg>;
@@ -55,8 +56,15 @@ export interface Column {
 /** A table whose rows become two or three lines on a phone. */
 export function Table({ columns, label, route, waiting, children }: { columns: Column[]; label: string; route?: Route; waiting?: boolean; children: ComponentChildren }) {
   const sort = route?.query.get('sort') ?? 'status';
+  const table = useRef<HTMLTableElement>(null);
+  // A phone shows no heads, so numbers carry theirs.
+  useLayoutEffect(() => {
+    for (const row of table.current?.tBodies[0]?.rows ?? []) {
+      columns.forEach((column, i) => column.number && row.cells[i]?.setAttribute('data-label', column.name));
+    }
+  });
   return (
-    <table class={`stack${columns.some((column) => column.width) ? ' fixed' : ''}${waiting ? ' waiting' : ''}`} aria-label={label}>
+    <table ref={table} class={`stack${columns.some((column) => column.width) ? ' fixed' : ''}${waiting ? ' waiting' : ''}`} aria-label={label}>
       {columns.some((column) => column.width) && <colgroup>{columns.map((column) => <col class={column.width ?? ''} />)}</colgroup>}
       <thead>
         <tr>
@@ -149,29 +157,33 @@ export function Tags({ tags }: { tags: string[] }) {
 
 /** A text to be taken to a terminal. */
 export function Command({ text }: { text: string }) {
-  const [copied, setCopied] = useState(false);
+  const [label, setLabel] = useState('Copy');
   const copy = async () => {
-    await copyText(text);
-    setCopied(true);
-    setTimeout(() => setCopied(false), 2000);
+    setLabel((await copyText(text)) ? 'Copied' : 'Copy failed');
+    setTimeout(() => setLabel('Copy'), 2000);
   };
   return (
     <div class="command">
       <pre tabIndex={0}>{text}</pre>
-      <button type="button" onClick={() => void copy()} aria-label={`Copy ${text.slice(0, 60)}`}>{copied ? 'Copied' : 'Copy'}</button>
+      <button type="button" onClick={() => void copy()} aria-label={`Copy ${text.slice(0, 60)}`}>{label}</button>
     </div>
   );
 }
 
-export async function copyText(text: string): Promise<void> {
+/** Whether it worked. */
+export async function copyText(text: string): Promise<boolean> {
   // The clipboard is there on HTTPS and on this machine only.
-  if (navigator.clipboard) return navigator.clipboard.writeText(text);
-  const area = document.createElement('textarea');
+  if (navigator.clipboard) return navigator.clipboard.writeText(text).then(() => true, () => false);
+  const area = document.createElement('textarea'), before = document.activeElement as HTMLElement | null;
   area.value = text;
-  document.body.append(area);
+  area.className = 'hidden';
+  // Nothing outside a modal dialog can be selected.
+  (document.querySelector('dialog[open]') ?? document.body).append(area);
   area.select();
-  document.execCommand('copy');
+  const copied = document.execCommand('copy');
   area.remove();
+  before?.focus();
+  return copied;
 }
 
 /** A dialog that is open as long as it is there; the focus begins on its first button, which is the safe one. */

@@ -1,15 +1,19 @@
-// What this tab's token may do: no more is offered.
+// What the token may do: no more is offered.
 import { useEffect, useState } from 'preact/hooks';
 import { agent } from './agent';
-import { headers, url } from './live';
+import { send } from './api';
 
 export interface Right {
   Resource: 'acl' | 'agent' | 'node' | 'operator' | 'service';
   Access: 'read' | 'write';
   Segment?: string; // The name that it is about; the others have none.
 }
+interface Verdict {
+  allowed?: boolean; // Undefined: not known.
+  why: string; // If it is not allowed.
+}
 interface Waiting extends Right {
-  tell: (allowed: boolean) => void;
+  tell: (verdict: Verdict) => void;
 }
 
 // Those that are asked for together, as by one page, go in one request.
@@ -17,21 +21,33 @@ let waiting: Waiting[] = [];
 async function askAll(): Promise<void> {
   const asked = waiting;
   waiting = [];
-  const body = JSON.stringify(asked.map(({ Resource, Access, Segment }) => ({ Resource, Access, Segment })));
-  const response = await fetch(url('v1/internal/acl/authorize'), { method: 'POST', headers: headers(), body }).catch(() => null);
-  const answers = response?.ok ? ((await response.json()) as { Allow: boolean }[]) : [];
-  asked.forEach((right, i) => right.tell(answers[i]?.Allow ?? false));
+  try {
+    const text = await send('POST', 'v1/internal/acl/authorize', {}, asked.map(({ Resource, Access, Segment }) => ({ Resource, Access, Segment })));
+    const answers = JSON.parse(text) as { Allow: boolean }[];
+    asked.forEach((right, i) => right.tell({ allowed: !!answers[i]?.Allow, why: `Changes require an ACL token with the permission ${right.Resource}:${right.Access}.` }));
+  } catch (failure) {
+    // The agent refuses this POST whenever it refuses writes, such as from an origin that is not in allowed_origins.
+    asked.forEach((right) => right.tell({ why: `Changes are unavailable. ${failure instanceof Error ? failure.message : ''}` }));
+  }
 }
 
-/** Whether the token has the right; false until that is known. Settings may still forbid changes: agent.MayWrite. */
-export function useMay(Resource: Right['Resource'], Access: Right['Access'], Segment?: string): boolean {
-  const [allowed, setAllowed] = useState(!agent.Acl);
+function useVerdict(Resource: Right['Resource'], Access: Right['Access'], Segment?: string): Verdict {
+  const [verdict, setVerdict] = useState<Verdict>({ allowed: !agent.Acl, why: '' });
   useEffect(() => {
     if (!agent.Acl) return;
     let ended = false;
     if (!waiting.length) queueMicrotask(() => void askAll());
-    waiting.push({ Resource, Access, Segment, tell: (now) => !ended && setAllowed(now) });
+    waiting.push({ Resource, Access, Segment, tell: (now) => !ended && setVerdict(now) });
     return () => void (ended = true);
   }, [Resource, Access, Segment]);
-  return allowed;
+  return verdict;
+}
+
+/** For a control that only reads. It is also offered if the agent does not say whether the token may use it. */
+export const useMayRead = (resource: Right['Resource'], access: Right['Access']) => useVerdict(resource, access).allowed ?? true;
+
+/** Whether to offer a change, and else why not. */
+export function useMayWrite(resource: Right['Resource'], segment?: string): [boolean, string] {
+  const { allowed, why } = useVerdict(resource, 'write', segment);
+  return agent.MayWrite ? [!!allowed, why] : [false, 'This agent does not accept writes from your address (allow_write_http_from).'];
 }

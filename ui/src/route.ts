@@ -35,6 +35,21 @@ function fromConsul(page: string, parts: string[]): [string, string[]] {
   return [page, parts];
 }
 
+// The parameters of Consul's lists, such as `status=critical,warning` and `sort=Name:asc`, as the nearest of ours.
+function fromConsulQuery(page: string, parts: string[], query: URLSearchParams): void {
+  if (page !== 'services' && page !== 'nodes') return;
+  const known = parts.length ? ['left-out', 'critical', 'warning', 'maintenance', 'passing'] : page === 'nodes' ? ['failed', 'failing', 'warning', 'maintenance'] : ['not-in-dns', 'partly', 'critical', 'warning', 'maintenance'];
+  const asked = (query.get('status') ?? '').split(',').map((word) => (word === 'critical' && !known.includes(word) ? 'failing' : word));
+  const sort = (query.get('sort') ?? '').split(':')[0]?.toLowerCase() ?? '';
+  const sorts = parts.length ? [] : page === 'nodes' ? ['name'] : ['name', 'changed'];
+  // Without a status, what fails comes first.
+  const values = { status: asked.length === 1 ? asked.find((word) => known.includes(word)) : undefined, sort: sorts.find((word) => word === (sort === 'node' ? 'name' : sort)) };
+  for (const [name, value] of Object.entries(values)) {
+    if (value) query.set(name, value);
+    else query.delete(name);
+  }
+}
+
 function decode(part: string): string {
   try {
     return decodeURIComponent(part).replaceAll('%2F', '/');
@@ -48,6 +63,7 @@ export function read(): Route {
   const [dc = agent.Datacenter, asked = 'overview', ...rest] = all;
   const [page, parts] = fromConsul(asked, rest);
   const query = new URLSearchParams(location.search);
+  fromConsulQuery(page, parts, query);
   if (all.length < 2 || page !== asked || parts.length !== rest.length || parts.some((part, i) => part !== rest[i])) {
     history.replaceState(null, '', to(dc, [page, ...parts]) + location.search);
   }
@@ -56,11 +72,33 @@ export function read(): Route {
 
 const listeners = new Set<() => void>();
 const tell = () => listeners.forEach((listener) => listener());
-addEventListener('popstate', tell);
+
+// The browser would restore the position before the rows have arrived.
+history.scrollRestoration = 'manual';
+let restoring = 0;
+function restoreScroll(): void {
+  const top = (history.state as { top?: number } | null)?.top ?? 0, until = performance.now() + 5000;
+  const step = () => {
+    scrollTo(0, top);
+    if (scrollY < top - 1 && performance.now() < until) restoring = requestAnimationFrame(step);
+  };
+  cancelAnimationFrame(restoring);
+  restoring = requestAnimationFrame(step);
+}
+for (const name of ['wheel', 'touchstart', 'keydown']) addEventListener(name, () => cancelAnimationFrame(restoring), { passive: true });
+addEventListener('popstate', () => {
+  tell();
+  restoreScroll();
+});
+
+// An open instance is a row of its service's page.
+const pageOf = (path: string) => path.slice(base.length).split('/').slice(0, 3).join('/');
 
 /** Leads there; `replace` leaves no entry for the back button. */
 export function go(url: string, replace = false): void {
-  const moved = new URL(url, location.href).pathname !== location.pathname;
+  const moved = pageOf(new URL(url, location.href).pathname) !== pageOf(location.pathname);
+  cancelAnimationFrame(restoring);
+  history.replaceState({ ...(history.state as object | null), top: scrollY }, '');
   history[replace ? 'replaceState' : 'pushState'](null, '', url);
   if (moved) scrollTo(0, 0);
   tell();

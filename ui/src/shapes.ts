@@ -1,10 +1,12 @@
-// The answers of the API, as far as pages read them.
+// The answers of the API, as far as pages read them. Servers of 0.1.0 in another datacenter lack the optional fields.
 
 export type State = 'critical' | 'maintenance' | 'warning' | 'passing';
 
 export interface Failing {
   Node: string;
   CheckID: string;
+  Name?: string;
+  ServiceID?: string;
   Status: State;
   Output: string;
 }
@@ -37,6 +39,7 @@ export interface InstanceRow {
   InDns: boolean;
   State: State;
   Checks: number;
+  CriticalChecks?: number;
   Since: string | null;
   Failing: Failing | null;
   ServiceInDns: number;
@@ -56,6 +59,8 @@ export interface NodeRow {
   Node: string;
   ID: string;
   Address: string;
+  Maintenance?: boolean;
+  Server?: boolean;
   Member: 'alive' | 'failed' | 'none';
   State: State;
   Instances: number;
@@ -77,6 +82,11 @@ export interface Problem {
   Warning: number;
   Cause: { Kind: string; Name: string } | null;
   Services: string[];
+  ServicesTotal?: number;
+  NotResolving?: string[];
+  NotResolvingTotal?: number;
+  CriticalChecks?: string[];
+  CriticalChecksTotal?: number;
   Output: string;
   Since: string | null;
 }
@@ -85,6 +95,7 @@ export interface Problems {
   Instances: number;
   Nodes: number;
   Total: number;
+  Critical?: number;
   Rows: Problem[];
 }
 export interface Change {
@@ -166,7 +177,7 @@ export interface Check {
 }
 export interface HealthEntry {
   Node: { ID: string; Node: string; Address: string; Meta: Record<string, string> | null };
-  Service: { ID: string; Service: string; Meta: Record<string, string> | null; Weights: { Passing: number; Warning: number } };
+  Service: { ID: string; Service: string; TaggedAddresses?: Record<string, { Address: string; Port: number }>; Meta: Record<string, string> | null; Weights: { Passing: number; Warning: number } };
   Checks: Check[];
 }
 export interface Member {

@@ -1,7 +1,7 @@
 // Sentences that several pages say.
 import { agent } from './agent';
 import { count, list, num } from './format';
-import type { Change, Problem } from './shapes';
+import type { Change, Failing, Problem } from './shapes';
 import { to } from './route';
 
 /** The name that DNS answers for a service. */
@@ -9,17 +9,27 @@ export function nameOf(service: string, dc: string, tag = ''): string {
   return `${tag ? `${tag}.` : ''}${service}.service.${dc === agent.Datacenter ? '' : `${dc}.`}${agent.Domain}`;
 }
 
+export const withoutLeader = `DNS keeps serving the last known data${agent.OnDemand ? ' for names that this on-demand agent has cached, and returns SERVFAIL for others' : ''}`;
+
 /** What clients get of what is wrong: a word in front, which may be loud, and the rest. */
-export function gets(problem: Problem): [string, string, boolean] {
+export function gets(problem: Problem, partial?: boolean): [string, string, boolean] {
+  const [front, rest, loud] = getsOfAll(problem);
+  // Instances that the token cannot read may be healthy.
+  return partial && front === 'NXDOMAIN' ? ['No readable instance in DNS', rest.replace('its only instance', 'the one readable instance'), loud] : [front, rest, loud];
+}
+
+function getsOfAll(problem: Problem): [string, string, boolean] {
   const { Kind: kind, Registered: all, InDns: inDns, Critical: critical, Maintenance: rests, Warning: warning } = problem;
-  if (kind === 'recursor') return ['skipped', 'while other recursors respond', false];
+  if (kind === 'recursor') return problem.State === 'critical' ? ['SERVFAIL', 'for external names that are not cached', true] : ['skipped', 'while other recursors respond', false];
+  const lost = list(problem.NotResolving ?? [], problem.NotResolvingTotal);
   if (kind === 'node') {
-    if (!all) return ['no impact', 'nothing is registered on this node', false];
-    return [`${count(all, 'instance is', 'instances are')} excluded`, problem.Services.length ? `affecting ${list(problem.Services)}` : '', false];
+    const excluded = `${count(all - inDns, 'instance is', 'instances are')} excluded`;
+    if (lost) return ['NXDOMAIN', `for ${lost}; ${excluded}`, true];
+    return all > inDns ? [excluded, `affecting ${list(problem.Services, problem.ServicesTotal)}`, false] : ['no impact', all ? 'its instances stay in DNS' : 'nothing is registered on this node', false];
   }
+  if (lost && inDns) return ['NXDOMAIN', `for ${lost}; ${num(inDns)} of ${num(all)} instances are in DNS`, true];
   if (problem.Hidden) return [`${num(inDns)} of ${num(all)} instances`, `${num(problem.Hidden)} hidden from DNS`, !inDns];
   if (inDns === 0) {
-    if (problem.Cause) return ['NXDOMAIN', all === 1 ? `its only instance is on ${problem.Cause.Name}` : `all ${num(all)} instances are on failed nodes`, true];
     const state = critical === 0 && rests ? 'in maintenance' : rests ? 'critical or in maintenance' : critical ? 'critical' : 'without an address';
     return ['NXDOMAIN', all === 1 ? `its only instance is ${state}` : `all ${num(all)} instances are ${state}`, true];
   }
@@ -29,6 +39,17 @@ export function gets(problem: Problem): [string, string, boolean] {
   }
   return [all === 1 ? 'its only instance' : `all ${num(all)} instances`, warning ? `${num(warning)} with a warning` : 'though some are critical', false];
 }
+
+export function causeOf(problem: Problem): string {
+  const { Cause: cause, Output: output } = problem;
+  const front = cause?.Kind === 'maintenance' ? 'in maintenance' : cause?.Kind === 'check' ? cause.Name : '';
+  const others = problem.CriticalChecksTotal ? `; ${cause?.Kind === 'maintenance' ? '' : 'also '}critical: ${list(problem.CriticalChecks ?? [], problem.CriticalChecksTotal)}` : '';
+  const drained = cause && cause.Kind !== 'maintenance' && problem.Maintenance ? 'in maintenance; ' : '';
+  return drained + [front, output].filter(Boolean).join(': ') + others;
+}
+
+/** A check by its name, as generated IDs say nothing. */
+export const checkText = (failing: Failing) => [failing.Status === 'maintenance' ? 'in maintenance' : failing.Name || failing.CheckID, failing.Output].filter(Boolean).join(': ');
 
 const said: Record<string, string> = {
   registered: 'registered', changed: 're-registered', deregistered: 'deregistered', critical: 'became critical', warning: 'has a warning',

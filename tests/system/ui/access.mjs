@@ -68,10 +68,8 @@ const tab = await newTab();
 
 await test('who has no token is led to the log-in, and sees nothing until then', async () => {
   await open(tab, 'dc1/services');
-  await tab.getByText('You are not logged in, so some data may be hidden.').waitFor();
-  assert.equal(await tab.getByRole('link', { name: 'web', exact: true }).count(), 0);
-  await tab.getByRole('alert').getByRole('link', { name: 'Log in' }).click();
   await tab.getByRole('heading', { name: 'Log in to dc1' }).waitFor();
+  assert.equal(await tab.getByRole('link', { name: 'web', exact: true }).count(), 0);
   await look(tab, 'login');
   await tab.getByLabel('Token').fill('deadbeef-0000-4000-8000-000000000000');
   await button(tab, 'Log in').click();
@@ -79,21 +77,20 @@ await test('who has no token is led to the log-in, and sees nothing until then',
   await tab.getByLabel('Token').fill(manager);
   await button(tab, 'Log in').click();
   await button(tab, 'Log out').waitFor();
-  await open(tab, 'dc1/services');
   await tab.getByRole('link', { name: 'ledger', exact: true }).waitFor();
-  assert.equal(await tab.evaluate(() => document.body.innerText.includes(sessionStorage.getItem('pharos-token'))), false);
+  assert.equal((await tab.content()).includes(manager), false);
 });
 
 let secret = '';
 await test('policies, roles and tokens are made there, and a secret is shown once', async () => {
   await open(tab, 'dc1/cluster');
-  await tab.getByRole('link', { name: 'Access' }).click();
+  await tab.getByRole('link', { name: 'ACLs' }).click();
   await tab.getByRole('heading', { name: 'Tokens' }).waitFor();
   await tab.getByRole('button', { name: 'New policy…' }).click();
   await field(tab, 'Name').fill('writes web');
   await field(tab, 'Rules').fill('service "web" { policy = "write" }\nnode_prefix "" { policy = "read" }');
   await button(tab, 'Create policy').click();
-  await tab.getByText(/invalid Name/).waitFor();
+  await tab.getByText(/invalid Name/i).waitFor();
   await field(tab, 'Name').fill('writes-web');
   await tab.screenshot({ path: `${pictures}/policy.png` });
   await button(tab, 'Create policy').click();
@@ -114,7 +111,11 @@ await test('policies, roles and tokens are made there, and a secret is shown onc
   assert.match(secret, /^[0-9a-f-]{36}$/);
   await button(tab, 'Close').click();
   await button(tab, 'of the web team').waitFor();
+  await tab.getByText('(your token)').waitFor();
   await look(tab, 'access');
+  await tab.getByLabel('Search ACLs').fill('web team');
+  await tab.getByText('No roles match.').waitFor();
+  await tab.getByLabel('Search ACLs').fill('');
   await button(tab, 'of the web team').click();
   await tab.getByRole('dialog').waitFor();
   assert.equal((await tab.content()).includes(secret), false);
@@ -134,9 +135,9 @@ await test('what a token may not do is not offered', async () => {
   await other.screenshot({ path: `${pictures}/narrow.png` });
   await open(other, 'dc1/cluster');
   await other.getByRole('heading', { name: 'Gossip pool' }).waitFor();
-  await other.waitForLoadState('networkidle');
+  await other.getByText('Changes require').or(other.getByText('operator:read')).first().waitFor();
   for (const name of ['Save a snapshot', 'Transfer leadership…']) assert.equal(await button(other, name).count(), 0, name);
-  assert.equal(await other.getByRole('link', { name: 'Access' }).count(), 0);
+  assert.equal(await other.getByRole('link', { name: 'ACLs' }).count(), 0);
   await other.context().close();
 });
 
@@ -154,7 +155,7 @@ await test('what is changed or deleted counts at once', async () => {
   await button(tab, 'of the web team').waitFor({ state: 'detached' });
   assert.equal((await fetch(`${agent}/v1/catalog/services`, { headers: { 'X-Consul-Token': secret } })).status, 403);
   await button(tab, 'Log out').click();
-  await tab.getByText('You are not logged in, so some data may be hidden.').waitFor();
+  await tab.getByRole('heading', { name: 'Log in to dc1' }).waitFor();
 });
 
 await browser.close();

@@ -4,12 +4,9 @@
 // Ends with `N passed, N failed`.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { errors, finish, heading, page, pictures, test } from './browser.mjs';
+import { errors, finish, heading, inspect, page, pictures, settled, test } from './browser.mjs';
 
 const { AGENT: agent, AGENT_PID: pid, DNS_PORT: dnsPort } = process.env;
-const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
 async function ask(method, path, body) {
   const response = await fetch(`${agent}/v1/${path}`, { method, body: body && JSON.stringify(body) });
@@ -50,7 +47,6 @@ async function registerHostile() {
 }
 
 const open = (path) => page.goto(`${agent}/ui/${path}`);
-const settled = () => page.waitForFunction(() => document.querySelector('h1')?.textContent.trim(), null, { timeout: 10_000 });
 
 await registerAll();
 
@@ -59,7 +55,7 @@ await test('a browser that comes to the root is led to the overview', async () =
   await heading(/2 of \d+ services do not resolve/);
   assert.match(page.url(), /\/ui\/dc1\/overview$/);
   await page.getByRole('row', { name: /payments.*NXDOMAIN.*connection refused/ }).waitFor();
-  await page.getByRole('row', { name: /ledger.*NXDOMAIN.*on db-07/ }).waitFor();
+  await page.getByRole('row', { name: /db-07.*NXDOMAIN, for ledger/ }).waitFor();
   assert.match(await page.title(), /^2 do not resolve – dc1 – Pharos$/);
 });
 
@@ -88,7 +84,7 @@ await test('services are filtered by words and states, which stand in the addres
   await page.goBack();
   await page.getByRole('link', { name: 'web', exact: true }).waitFor();
   await open('dc1/services?filter=nothing-like-it');
-  await page.getByText('No service matches').waitFor();
+  await page.getByText('No services match').waitFor();
 });
 
 await test('a service says what DNS answers, and why instances are left out', async () => {
@@ -178,26 +174,6 @@ const pages = {
   overview: 'dc1/overview', services: 'dc1/services', service: 'dc1/services/web/instances/app-1/web-3', payments: 'dc1/services/payments', nodes: 'dc1/nodes', node: 'dc1/nodes/db-07',
   ask: 'dc1/ask?name=payments.service.consul', dns: 'dc1/dns', cluster: 'dc1/cluster', changes: 'dc1/changes', missing: 'dc1/services/wbe',
 };
-// Nothing that axe knows is wrong, nothing scrolls sideways, and no two texts of a row overlap.
-async function check(name) {
-  await settled();
-  await page.waitForTimeout(300);
-  await page.evaluate(axe);
-  const found = await page.evaluate(async () => (await window.axe.run()).violations.map((each) => `${each.id}: ${each.nodes.map((node) => node.html.slice(0, 160)).slice(0, 3).join(' | ')}`));
-  assert.deepEqual(found, [], `axe on ${name}`);
-  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} scrolls sideways`);
-  const overlaps = await page.evaluate(() => [...document.querySelectorAll('main tr')].flatMap((row) => {
-    const boxes = [...row.children].map((cell) => {
-      const range = document.createRange();
-      range.selectNodeContents(cell);
-      const clip = cell.getBoundingClientRect(), text = range.getBoundingClientRect();
-      return { left: text.left, right: Math.min(text.right, [...cell.querySelectorAll('.line')].length ? clip.right : Infinity), top: text.top, bottom: text.bottom, text: cell.textContent.slice(0, 40) };
-    }).filter((box) => box.right > box.left);
-    return boxes.flatMap((a, i) => boxes.slice(i + 1).filter((b) => a.right > b.left + 1 && b.right > a.left + 1 && a.bottom > b.top + 1 && b.bottom > a.top + 1).map((b) => `${a.text} / ${b.text}`));
-  }).slice(0, 5));
-  assert.deepEqual(overlaps, [], `texts of ${name} overlap`);
-}
-
 for (const [width, size, theme] of [[1440, 'wide', 'light'], [390, 'phone', 'dark']]) {
   await test(`all pages fit, ${size} and ${theme}`, async () => {
     await page.emulateMedia({ colorScheme: theme });
@@ -205,7 +181,7 @@ for (const [width, size, theme] of [[1440, 'wide', 'light'], [390, 'phone', 'dar
     const problems = [];
     for (const [name, path] of Object.entries(pages)) {
       await open(path);
-      await check(name).catch((error) => problems.push(error.message));
+      await inspect(page, name).catch((error) => problems.push(error.message));
       await page.screenshot({ path: `${pictures}/${name}-${size}-${theme}.png`, fullPage: true });
     }
     assert.equal(problems.join('\n\n'), '');
@@ -218,8 +194,7 @@ await test('what others registered stays text', async () => {
   await registerHostile();
   for (const path of ['dc1/overview', 'dc1/services', 'dc1/nodes', 'dc1/changes', 'dc1/nodes/odd-0', ...hostile.map((name) => `dc1/services/${encodeURIComponent(name.slice(0, 200)).replaceAll('%2F', '%252F')}`)]) {
     await open(path);
-    await settled();
-    await page.waitForTimeout(300);
+    await settled(page);
     assert.equal(await page.evaluate(() => window.broken), undefined, path);
     assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${path} scrolls sideways`);
   }

@@ -75,7 +75,7 @@ await test('without a leader a page goes grey, and says from when it is', async 
   assert.equal(await page.locator('main.old').count(), 0);
   process.kill(Number(process.env.SERVER_PID), 'SIGKILL');
   const notice = page.getByRole('alert');
-  await notice.getByText('The cluster has no leader.').waitFor({ timeout: 60_000 });
+  await notice.getByText('No cluster leader.').waitFor({ timeout: 60_000 });
   const [, ...time] = /from (\d+):(\d+):(\d+)/.exec(await notice.innerText()) ?? [];
   const now = new Date(), seconds = (h, m, s) => (h * 60 + Number(m)) * 60 + Number(s);
   const age = seconds(now.getHours(), now.getMinutes(), now.getSeconds()) - seconds(...time);

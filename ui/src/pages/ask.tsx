@@ -6,6 +6,7 @@ import { useRead } from '../live';
 import { Command, Mark, Section, Top } from '../parts';
 import { go, to, type Route } from '../route';
 import type { Explained } from '../shapes';
+import { Shown } from '../shown';
 import { useTitle } from '../title';
 
 const ways: Record<string, { name: string; transport: string; edns: string; dig: string }> = {
@@ -28,7 +29,7 @@ export function Ask({ route }: { route: Route }) {
   const taken = explained?.Instances.filter((instance) => instance.Taken).length ?? 0, all = explained?.Instances.length ?? 0;
   const bad = rcode === 'NXDOMAIN' || rcode === 'SERVFAIL' || rcode === 'REFUSED';
   useTitle(asked.name ? `${rcode || 'Look up'} ${asked.name}` : 'DNS lookup');
-  const why = bad && all > 0 && !taken ? (all === 1 ? 'its only instance is excluded' : `all ${all} instances are excluded`) : last.replace(/^[A-Z]+: /, '');
+  const why = bad && all > 0 && !taken ? (all === 1 ? 'its only instance is excluded' : `all ${all} instances are excluded`) : last.replace(/^[A-Z]+(:| with) /, '');
   const set = (change: Partial<typeof form>) => setForm({ ...form, ...change });
   const submit = (event: Event) => {
     event.preventDefault();
@@ -45,10 +46,9 @@ export function Ask({ route }: { route: Route }) {
       </form>
       <div class="after-form">
         {!asked.name && <Top title="Explain a DNS answer">Enter a service name, node name, address or external name to see how this agent would answer, step by step.</Top>}
-        {read.error && <Top title="Lookup failed">{read.error.message}</Top>}
-        {explained && <Top title={rcode ? <><span class={bad ? 'bad' : ''}>{rcode}</span>{why && `: ${why}`}</> : last || explained.Name} />}
+        {asked.name && <Shown read={read} what={`the answer for ${asked.name}`} page>{({ Name: name }) => <Top title={rcode ? <><span class={bad ? 'bad' : ''}>{rcode}</span>{why && `: ${why}`}</> : last || name} />}</Shown>}
       </div>
-      {explained && !read.error && (
+      {explained && (
         <div class="columns wide-left">
           <Section title="Explanation">
             <table class="steps"><tbody>

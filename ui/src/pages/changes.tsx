@@ -4,9 +4,10 @@ import { useRead } from '../live';
 import { Filter, Mark, Table, Top } from '../parts';
 import { to, type Route } from '../route';
 import type { Change, Changes as Page, State } from '../shapes';
+import { Shown } from '../shown';
 import { useTitle } from '../title';
 import { detailOf, linkOf, saying } from '../words';
-import { listQuery, NoneFits } from './services';
+import { isEmpty, listQuery, NoneFits } from './services';
 
 const stateOf = (change: Change): State | 'left' =>
   change.Change === 'deregistered' ? 'left' : change.Change === 'critical' || change.Change === 'warning' || change.Change === 'maintenance' ? change.Change : 'passing';
@@ -16,13 +17,13 @@ export function Changes({ route }: { route: Route }) {
   const states = read.data?.States;
   useTitle('Changes');
   return (
-    <>
-      <Top path={<a href={to(route.dc, ['overview'])}>Overview</a>} title="Changes">{read.data && `Changes seen by this agent since it started at ${clock(read.data.KeptSince)} (up to 10 000).`}</Top>
+    <Shown read={read} what="the changes" page empty={isEmpty(route)}>{(page) => <>
+      <Top path={<a href={to(route.dc, ['overview'])}>Overview</a>} title="Changes">Changes seen by this agent since it started at {clock(page.KeptSince)} (up to 10 000).</Top>
       <Filter route={route} read={read} hint="Name, or service:web, node:app-14" states={[
         { name: 'All', status: '', count: states?.All }, { name: 'Failed', status: 'failed', count: states?.Failed }, { name: 'Registered', status: 'registered', count: states?.Registered }, { name: 'Left', status: 'deregistered', count: states?.Deregistered },
       ]} />
-      <Table label="Changes" waiting={read.waiting} columns={[{ name: 'Name', width: 'w-16' }, { name: 'Time', width: 'w-time' }, { name: 'Kind', width: 'w-20' }, { name: 'Change', width: 'w-12' }, { name: 'Detail' }]}>
-        {read.data?.Rows.map((change) => (
+      <Table label="Changes" waiting={read.state === 'loading'} columns={[{ name: 'Name', width: 'w-16' }, { name: 'Time', width: 'w-time' }, { name: 'Kind', width: 'w-20' }, { name: 'Change', width: 'w-12' }, { name: 'Detail' }]}>
+        {page.Rows.map((change) => (
           <tr key={`${change.Index} ${change.Node} ${change.Name} ${change.Change}`}>
             <td><Mark state={stateOf(change)} label={change.Change} /><a class="line" href={linkOf(route.dc, change)} title={change.Name}>{change.Name}</a></td>
             <td class="second" title={`index ${change.Index}`}>{clock(change.Time)}</td>
@@ -32,7 +33,7 @@ export function Changes({ route }: { route: Route }) {
           </tr>
         ))}
       </Table>
-      {read.data && !read.data.Rows.length && <NoneFits route={route} what="change" />}
-    </>
+      {!page.Rows.length && <NoneFits route={route} what="change" />}
+    </>}</Shown>
   );
 }

@@ -1,10 +1,12 @@
 // Datacenters with their distance, and how many services of each do not resolve.
 import { agent } from '../agent';
+import { dcOf } from '../api';
 import { millis, num } from '../format';
-import { dcOf, useRead } from '../live';
+import { useRead } from '../live';
 import { Mark, Section, Table } from '../parts';
 import { to } from '../route';
 import type { Problems } from '../shapes';
+import { Shown } from '../shown';
 
 interface Coordinate {
   Vec: number[];
@@ -32,26 +34,30 @@ function roundTrip(areas: Area[], dc: string): string {
 }
 
 function Row({ dc, areas }: { dc: string; areas: Area[] }) {
-  const read = useRead<Problems>('v1/ui/problems', { dc: dcOf(dc), limit: 1, stale: '1' }, { every: 30 });
-  const missing = read.data?.Services.NotInDns;
-  const state = read.error || missing ? 'critical' : 'passing';
+  const read = useRead<Problems>('v1/ui/problems', { dc: dcOf(dc), limit: 1, stale: '1' }, { every: 10, aside: true });
+  const missing = read.data?.Services.NotInDns ?? 0;
+  const unknown = { loading: 'loading', stale: read.trouble?.kind === 'leaderless' ? 'no leader' : 'stale', forbidden: 'no access', failed: 'unreachable', fresh: read.partial ? 'filtered' : '' }[read.state];
+  const bad = unknown === 'unreachable' || unknown === 'no leader' || (!unknown && missing > 0);
+  const state = bad ? 'critical' : unknown ? 'unknown' : read.data?.Critical ? 'warning' : 'passing';
   return (
     <tr>
-      <td><Mark state={state} label={missing ? `${missing} services do not resolve` : state} /><a href={to(dc, ['overview'])}>{dc}</a></td>
-      <td class="n second">{roundTrip(areas, dc)}</td>
-      <td class={`n ${missing || read.error ? 'bad' : 'second'}`}>{read.error ? 'unreachable' : missing === undefined ? '' : num(missing)}</td>
+      <td><Mark state={state} /><a href={to(dc, ['overview'])}>{dc}</a></td>
+      <td class="n second" data-label="Round trip">{read.state === 'fresh' ? roundTrip(areas, dc) : ''}</td>
+      <td class={`n ${bad ? 'bad' : 'second'}`} data-label="Not resolving" title={read.trouble?.message}>{unknown || num(missing)}</td>
     </tr>
   );
 }
 
-export function Datacenters({ dc }: { dc: string }) {
-  const names = useRead<string[]>('v1/catalog/datacenters', {}, { every: 60 });
-  const areas = useRead<Area[]>(names.data && names.data.length > 1 ? 'v1/coordinate/datacenters' : null, {}, { every: 60 });
+export function Datacenters() {
+  const read = useRead<string[]>('v1/catalog/datacenters', {}, { every: 60, aside: true });
+  const areas = useRead<Area[]>(read.data && read.data.length > 1 ? 'v1/coordinate/datacenters' : null, {}, { every: 60, aside: true });
   return (
     <Section title="Datacenters">
-      <Table label="Datacenters" columns={[{ name: 'Datacenter' }, { name: 'Round trip', number: true }, { name: 'Not resolving', number: true }]}>
-        {(names.data ?? [dc]).map((name) => <Row key={name} dc={name} areas={areas.data ?? []} />)}
-      </Table>
+      <Shown read={read} what="the datacenters">{(names) => (
+        <Table label="Datacenters" columns={[{ name: 'Datacenter' }, { name: 'Round trip', number: true }, { name: 'Not resolving', number: true }]}>
+          {names.map((name) => <Row key={name} dc={name} areas={areas.data ?? []} />)}
+        </Table>
+      )}</Shown>
     </Section>
   );
 }

@@ -4,71 +4,71 @@ import { ForgetAnswers } from '../actions';
 import { agent } from '../agent';
 import { DnsFigures } from '../figures';
 import { millis, num, octets, percent, rate } from '../format';
-import { useRead } from '../live';
+import { useRead, type Read } from '../live';
 import { Mark, Section, Share, Table, Top } from '../parts';
-import { useMay } from '../rights';
+import { useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { AskedNames, DnsCache, History } from '../shapes';
+import { Shown } from '../shown';
 import { useTitle } from '../title';
 
 interface Metrics {
   Counters: { Name: string; Rate: number; Labels: Record<string, string> }[];
 }
 
-function Shares({ title, head, rows }: { title: string; head: string; rows: [string, number][] }) {
-  const all = rows.reduce((sum, [, value]) => sum + value, 0);
-  const shown = rows.filter(([, value]) => value > 0).sort((a, b) => b[1] - a[1]);
-  return (
-    <Section title={title}>
-      {shown.length ? (
-        <Table label={title} columns={[{ name: head }, { name: 'Per second', number: true }, { name: 'Share', number: true }, { name: '', width: 'w-36' }]}>
-          {shown.map(([name, value]) => (
-            <tr key={name}><td>{name}</td><td class="n">{rate(value)}</td><td class="n second">{percent(value / all)}</td><td class="off"><Share share={value / all} bad={name === 'NXDOMAIN' || name === 'SERVFAIL'} /></td></tr>
-          ))}
-        </Table>
-      ) : <p class="nothing">None in the last 10 s</p>}
-    </Section>
-  );
+function Shares<T>({ title, head, read, rowsOf }: { title: string; head: string; read: Read<T>; rowsOf: (data: T) => [string, number][] }) {
+  const table = (data: T) => {
+    const rows = rowsOf(data).filter(([, value]) => value > 0).sort((a, b) => b[1] - a[1]), all = rows.reduce((sum, [, value]) => sum + value, 0);
+    return rows.length ? (
+      <Table label={title} columns={[{ name: head }, { name: 'QPS', number: true }, { name: 'Share', number: true }, { name: '', width: 'w-36' }]}>
+        {rows.map(([name, value]) => (
+          <tr key={name}><td>{name}</td><td class="n">{rate(value)}</td><td class="n second">{percent(value / all)}</td><td class="off"><Share share={value / all} bad={name === 'NXDOMAIN' || name === 'SERVFAIL'} /></td></tr>
+        ))}
+      </Table>
+    ) : <p class="nothing">None in the last sample of 10 s</p>;
+  };
+  return <Section title={title}><Shown read={read} what={title.toLowerCase()}>{table}</Shown></Section>;
 }
 
-function Names({ route, title, read }: { route: Route; title: string; read: AskedNames | undefined }) {
+function Names({ route, title, read }: { route: Route; title: string; read: Read<AskedNames> }) {
   return (
     <Section title={title}>
-      {read?.Counted === false ? <p class="nothing">Names are not counted (dns_config.count_names is off).</p> : read?.Rows.length ? (
-        <Table label={title} columns={[{ name: 'Name' }, { name: 'Per second', number: true }]}>
-          {read.Rows.slice(0, 10).map((row) => (
+      <Shown read={read} what={title.toLowerCase()}>{(names) => !names.Counted ? <p class="nothing">Names are not counted (dns_config.count_names is off).</p> : names.Rows.length ? (
+        <Table label={title} columns={[{ name: 'Name' }, { name: 'QPS', number: true }]}>
+          {names.Rows.slice(0, 10).map((row) => (
             <tr key={row.Name}>
               <td class="wrap"><a class="mono light" href={to(route.dc, ['ask'], { name: row.Name.replace(/(.)\.$/, '$1'), type: row.Type })}>{row.Name.replace(/(.)\.$/, '$1')}</a>{row.Rcode !== 'NOERROR' && <span class="quiet"> {row.Rcode}{row.Why && `, ${row.Why}`}</span>}</td>
               <td class="n">{rate(row.Rate)}</td>
             </tr>
           ))}
         </Table>
-      ) : <p class="nothing">None in the last few minutes</p>}
+      ) : <p class="nothing">None in the last few minutes</p>}</Shown>
     </Section>
   );
 }
 
 export function Dns({ route }: { route: Route }) {
   const history = useRead<History>('v1/agent/metrics/history', {}, { every: 10 });
-  const cache = useRead<DnsCache>('v1/dns/cache', {}, { every: 10 });
-  const most = useRead<AskedNames>('v1/dns/names', { by: 'queries' }, { every: 10 });
-  const failing = useRead<AskedNames>('v1/dns/names', { by: 'failures' }, { every: 10 });
-  const metrics = useRead<Metrics>('v1/agent/metrics', {}, { every: 10 });
-  const [forgetting, setForgetting] = useState(false), mayForget = useMay('agent', 'write', agent.Node) && agent.MayWrite;
+  const cache = useRead<DnsCache>('v1/dns/cache', {}, { every: 10, aside: true });
+  const most = useRead<AskedNames>('v1/dns/names', { by: 'queries' }, { every: 10, aside: true });
+  const failing = useRead<AskedNames>('v1/dns/names', { by: 'failures' }, { every: 10, aside: true });
+  const metrics = useRead<Metrics>('v1/agent/metrics', {}, { every: 10, aside: true });
+  const [forgetting, setForgetting] = useState(false), [mayForget] = useMayWrite('agent', agent.Node);
   const upstreams = cache.data?.Upstreams ?? [], bad = upstreams.filter((upstream) => upstream.State !== 'up').length;
   useTitle(bad ? `${bad} of ${upstreams.length} recursors down` : 'DNS');
-  const now = (name: string) => history.data?.Series[name]?.at(-1) ?? 0;
+  const codes = ({ Series: series }: History) => ['NoError', 'NxDomain', 'ServFail', 'Refused'].map((name): [string, number] => [name.toUpperCase(), series[name]?.at(-1) ?? 0]);
+  const types = ({ Counters: counters }: Metrics) => counters.filter((counter) => counter.Name === 'pharos.dns.questions').map((counter): [string, number] => [counter.Labels.type ?? '', counter.Rate]);
   const counted = cache.data, hits = counted?.Hits ?? 0, asked = hits + (counted?.Misses ?? 0);
   const facts: [string, string][] = [
     ['Entries', num(counted?.Entries ?? 0)], ['Memory', `${octets(counted?.Bytes ?? 0)} of ${octets(counted?.BytesMax ?? 0)}`], ['Hits', asked ? percent(hits / asked) : 'none yet'],
-    ['Served stale', num(counted?.Stale ?? 0)], ['Prefetched', num(counted?.Prefetches ?? 0)], ['Evicted', num(counted?.Evictions ?? 0)],
+    ['Served stale', num(counted?.Stale ?? 0)], ['Prefetched', num(counted?.Prefetches ?? 0)], ['Evictions', num(counted?.Evictions ?? 0)],
   ];
   return (
     <>
       <Top title={`DNS on ${agent.Node}`}>These statistics cover this agent only. For cluster-wide totals, scrape all agents with Prometheus.</Top>
       <section><DnsFigures read={history} tall /></section>
       <Section title="Recursors" note={`resolve names outside ${agent.Domain}`}>
-        {upstreams.length ? (
+        <Shown read={cache} what="the recursors">{() => upstreams.length ? (
           <Table label="Recursors" columns={[{ name: 'Recursor' }, { name: 'State' }, { name: 'Round trip', number: true }, { name: 'Queries', number: true }, { name: 'Failures', number: true }, { name: 'Unsupported' }]}>
             {upstreams.map((upstream) => (
               <tr key={upstream.Address}>
@@ -80,16 +80,16 @@ export function Dns({ route }: { route: Route }) {
               </tr>
             ))}
           </Table>
-        ) : <p class="nothing">No recursors are configured, so queries for external names get REFUSED.</p>}
+        ) : <p class="nothing">No recursors are configured, so queries for external names get REFUSED.</p>}</Shown>
       </Section>
       <div class="columns">
-        <Shares title="Responses" head="Status" rows={[['NOERROR', now('NoError')], ['NXDOMAIN', now('NxDomain')], ['SERVFAIL', now('ServFail')], ['REFUSED', now('Refused')]]} />
-        <Shares title="Queries" head="Type" rows={(metrics.data?.Counters ?? []).filter((counter) => counter.Name === 'pharos.dns.questions').map((counter) => [counter.Labels.type ?? '', counter.Rate])} />
-        <Names route={route} title="Top names" read={most.data} />
-        <Names route={route} title="Top failing names" read={failing.data} />
+        <Shares title="Response codes" head="Code" read={history} rowsOf={codes} />
+        <Shares title="Query types" head="Type" read={metrics} rowsOf={types} />
+        <Names route={route} title="Top names" read={most} />
+        <Names route={route} title="Top failing names" read={failing} />
       </div>
       <Section title="Cache" note="responses from recursors" right={mayForget && <button type="button" onClick={() => setForgetting(true)}>Flush cache…</button>}>
-        <dl class="numbers">{facts.map(([name, value]) => <div><dt>{name}</dt><dd>{value}</dd></div>)}</dl>
+        <Shown read={cache} what="the cache">{() => <dl class="numbers">{facts.map(([name, value]) => <div><dt>{name}</dt><dd>{value}</dd></div>)}</dl>}</Shown>
       </Section>
       {forgetting && <ForgetAnswers onClose={() => { setForgetting(false); cache.again(); }} />}
     </>

@@ -1,0 +1,67 @@
+// How the state of a read appears. Pages get at its data through Shown, so none can present a failure as a fact.
+import type { ComponentChildren } from 'preact';
+import { agent } from './agent';
+import { token } from './api';
+import { clock } from './format';
+import { retryNow, type PageState, type Read } from './live';
+import { LogIn, logInLink } from './login';
+import { Mark, Top } from './parts';
+import { withoutLeader } from './words';
+
+interface Props<T> {
+  read: Read<T>;
+  what: string; // Such as `the services`.
+  page?: boolean; // It is the whole page, not one part.
+  empty?: (data: T) => boolean; // If ACLs filter, that does not mean that there is nothing.
+  children: (data: T) => ComponentChildren;
+}
+
+export function Shown<T>({ read, what, page, empty, children }: Props<T>) {
+  const hidden = read.data !== undefined && read.partial && empty?.(read.data);
+  if (read.data !== undefined && !hidden) {
+    return page || read.state !== 'stale' ? <>{children(read.data)}</> : <div class="old">{children(read.data)}</div>;
+  }
+  if (read.state === 'loading') return page ? <Top title={'\u00a0'}>Loading {what}…</Top> : <p class="nothing">Loading…</p>;
+  const forbidden = hidden || read.state === 'forbidden';
+  if (page && forbidden && agent.Acl && (!token.get() || read.trouble?.kind === 'expired')) return <LogIn why={read.trouble?.kind === 'expired' ? read.trouble.message : undefined} />;
+  const why = hidden ? 'An ACL token with the permissions service:read and node:read is required.' : read.trouble?.message;
+  const title = `${forbidden ? 'No permission to read' : 'Cannot read'} ${what}`;
+  return page ? <Top title={title}>{why}</Top> : <p class={`nothing${forbidden ? '' : ' bad'}`}>{title}. {why}</p>;
+}
+
+const headlines = {
+  unreachable: 'This agent is not responding.', expired: 'Your token is no longer valid.', leaderless: 'No cluster leader.',
+  timeout: 'This page cannot be updated.', failed: 'This page cannot be updated.', behind: 'This agent has lost contact with the leader.', forbidden: 'Permission denied.',
+};
+
+/** One notice at a time, the worst. */
+export function Notice({ page, dc, clusterLink }: { page: PageState; dc: string; clusterLink: string }) {
+  const { trouble } = page;
+  if (trouble && (page.state === 'stale' || trouble.kind === 'leaderless')) {
+    const remote = dc !== agent.Datacenter && (trouble.kind === 'timeout' || trouble.kind === 'failed');
+    return (
+      <div class="notice" role="alert">
+        <Mark state="critical" /><strong>{remote ? `Datacenter ${dc} is not responding.` : headlines[trouble.kind]}</strong>
+        <span>
+          {page.at && `Showing data from ${clock(page.at)}. `}
+          {trouble.kind === 'leaderless' ? <>{withoutLeader}; writes are unavailable. <a href={clusterLink}>Cluster</a></> : `${trouble.message} `}
+          {trouble.kind === 'expired' ? <a href={logInLink(dc)}>Log in again</a> : trouble.kind !== 'leaderless' && <button type="button" class="plain" onClick={retryNow}>Retry now</button>}
+        </span>
+      </div>
+    );
+  }
+  if (!page.partial) return null;
+  return (
+    <div class="notice soft" role="alert">
+      <Mark state="warning" /><strong>{token.get() ? 'Results are filtered by ACLs.' : 'You are not logged in, so some data may be hidden.'}</strong>
+      <span>Lists and counts include only what you may read. <a href={logInLink(dc)}>Log in{token.get() && ' with another token'}</a></span>
+    </div>
+  );
+}
+
+const labels = { loading: 'loading', fresh: 'live', stale: 'stale', forbidden: 'no access', failed: 'no data' };
+
+export function Liveness({ page }: { page: PageState }) {
+  const text = page.state === 'fresh' && page.partial ? 'filtered' : labels[page.state];
+  return <span class={`live ${text === 'live' ? 'fresh' : page.trouble ? 'lost' : ''}`} role="status"><span class="agent">{agent.Node},</span> {text}</span>;
+}
