@@ -37,6 +37,7 @@ def main():
         client = start("desk", CLIENT, "client.dc1.consul", retry_join=SERVERS)
         clusters.wait(lambda: client.addresses("consul.service.dc2.consul"), "the other datacenter is known", 90)
         clusters.wait(lambda: secured.must(client, "GET", "operator/autopilot/health")["FailureTolerance"], "three vote", 90)
+        clusters.wait(lambda: secured.must(far, "GET", "catalog/nodes"), "the token is replicated", 90)
         with ui_proxy.running(pathlib.Path(cluster.path), PROXY, CLIENT):
             return subprocess.run(
                 ["node", HERE / "ui" / "states.mjs", *sys.argv[1:]], check=False,

@@ -4,7 +4,7 @@ import { agent } from './agent';
 import { dcOf, Failure, request, token, url, type FailureKind, type Query } from './api';
 
 /** Why a read is not fresh. */
-export interface Trouble {
+export interface Fault {
   kind: FailureKind | 'leaderless' | 'behind';
   message: string;
 }
@@ -14,7 +14,7 @@ export interface Read<T> {
   data?: T; // Fresh or stale; while loading, that of the previous filter or page.
   at?: Date; // When the data was last known to be true.
   index?: string;
-  trouble?: Trouble;
+  fault?: Fault;
   partial?: boolean; // ACLs may hide some of it.
   again: () => void;
 }
@@ -34,7 +34,7 @@ interface How {
 const heldSeconds = 4, answerSeconds = 8, shortestMs = 1000, restMs = 250, longestRetryMs = 10_000, foreverMs = 3_600_000;
 const behindMs = 10_000;
 
-const spoilsAll = (trouble?: Trouble) => trouble?.kind === 'unreachable' || trouble?.kind === 'expired';
+const spoilsAll = (fault?: Fault) => fault?.kind === 'unreachable' || fault?.kind === 'expired';
 
 async function fetchResult<T>(address: string, how: How, last: Result<T>, signal: AbortSignal): Promise<Result<T>> {
   const next = new URL(address), holds = how.held && last.index;
@@ -50,15 +50,15 @@ async function fetchResult<T>(address: string, how: How, last: Result<T>, signal
     const result = { data, index: headers.get('X-Consul-Index') ?? undefined, partial: anonymous || headers.has('X-Consul-Results-Filtered-By-ACLs') };
     const leaderless = how.pulse ? data === '' : headers.get('X-Consul-Knownleader') === 'false';
     if (!leaderless && silentMs < behindMs) return { ...result, state: 'fresh', at: new Date() };
-    const trouble: Trouble = leaderless ? { kind: 'leaderless', message: 'No cluster leader.' } : { kind: 'behind', message: 'The agent has lost contact with the leader.' };
-    return { ...result, state: 'stale', trouble, at: last.state === 'stale' || how.pulse ? last.at : new Date(Date.now() - silentMs) };
+    const fault: Fault = leaderless ? { kind: 'leaderless', message: 'No cluster leader.' } : { kind: 'behind', message: 'The agent has lost contact with the leader.' };
+    return { ...result, state: 'stale', fault, at: last.state === 'stale' || how.pulse ? last.at : new Date(Date.now() - silentMs) };
   } catch (error) {
-    let trouble: Trouble = error instanceof Failure ? { kind: error.kind, message: error.message } : { kind: 'failed', message: 'The response is not valid JSON.' };
+    let fault: Fault = error instanceof Failure ? { kind: error.kind, message: error.message } : { kind: 'failed', message: 'The response is not valid JSON.' };
     // Other requests may be slow because they wait for a leader or another datacenter.
-    if (trouble.kind === 'timeout' && how.pulse === 'agent') trouble = { ...trouble, kind: 'unreachable' };
-    if (trouble.kind === 'forbidden') return { state: 'forbidden', trouble };
-    const keeps = last.data !== undefined && (!how.aside || spoilsAll(trouble));
-    return keeps ? { ...last, index: undefined, state: 'stale', trouble } : { state: trouble.kind === 'expired' ? 'forbidden' : 'failed', trouble };
+    if (fault.kind === 'timeout' && how.pulse === 'agent') fault = { ...fault, kind: 'unreachable' };
+    if (fault.kind === 'forbidden') return { state: 'forbidden', fault };
+    const keeps = last.data !== undefined && (!how.aside || spoilsAll(fault));
+    return keeps ? { ...last, index: undefined, state: 'stale', fault } : { state: fault.kind === 'expired' ? 'forbidden' : 'failed', fault };
   }
 }
 
@@ -106,7 +106,7 @@ function follow(address: string, reader: Reader, onResult: () => void): () => vo
       const result = await fetchResult(address, reader.how, reader.result, abort.signal);
       if (abort.signal.aborted) continue;
       show(result);
-      const answered = !result.trouble || result.trouble.kind === 'leaderless' || result.trouble.kind === 'behind';
+      const answered = !result.fault || result.fault.kind === 'leaderless' || result.fault.kind === 'behind';
       if (answered) failures = 0;
       if (!answered) await pause(Math.min(longestRetryMs, 1000 * 2 ** failures++));
       else if (reader.how.held) await pause(Math.max(restMs, shortestMs - (Date.now() - began)));
@@ -149,23 +149,23 @@ export function useRead<T>(path: string | null, query: Query = {}, how: How = {}
 /** What the reads of a page say together. */
 export interface PageState {
   state: Read<unknown>['state'];
-  trouble?: Trouble; // The worst.
+  fault?: Fault; // The worst.
   at?: Date; // Of the oldest data, if the page is stale.
   partial: boolean;
 }
 
-const gravity: Trouble['kind'][] = ['unreachable', 'expired', 'leaderless', 'timeout', 'failed', 'behind', 'forbidden'];
+const gravity: Fault['kind'][] = ['unreachable', 'expired', 'leaderless', 'timeout', 'failed', 'behind', 'forbidden'];
 
 function judgePage(): PageState {
   const all = [...readers], main = all.filter((reader) => !reader.how.aside).map((reader) => reader.result);
-  const troubles = all.flatMap(({ how, result }) => (result.trouble && (!how.aside || spoilsAll(result.trouble)) ? [result.trouble] : []));
-  const trouble = troubles.sort((a, b) => gravity.indexOf(a.kind) - gravity.indexOf(b.kind))[0];
+  const faults = all.flatMap(({ how, result }) => (result.fault && (!how.aside || spoilsAll(result.fault)) ? [result.fault] : []));
+  const fault = faults.sort((a, b) => gravity.indexOf(a.kind) - gravity.indexOf(b.kind))[0];
   const partial = all.some(({ how, result }) => !how.pulse && !how.aside && result.partial);
   const lacking = all.find(({ how, result }) => !how.pulse && !how.aside && (result.state === 'failed' || result.state === 'forbidden'));
-  if (lacking) return { state: lacking.result.state, trouble, partial };
-  if (!trouble) return { state: !main.length || main.some((result) => result.state === 'loading') ? 'loading' : 'fresh', partial };
+  if (lacking) return { state: lacking.result.state, fault, partial };
+  if (!fault) return { state: !main.length || main.some((result) => result.state === 'loading') ? 'loading' : 'fresh', partial };
   const times = main.flatMap((result) => (result.at ? [result.at.getTime()] : []));
-  return { state: 'stale', trouble, partial, at: times.length ? new Date(Math.min(...times)) : undefined };
+  return { state: 'stale', fault, partial, at: times.length ? new Date(Math.min(...times)) : undefined };
 }
 
 export function usePageState(): PageState {
@@ -186,9 +186,9 @@ export function usePageState(): PageState {
 export function usePulse(dc: string): void {
   const own = useRead<string>('v1/status/leader', {}, { every: 3, pulse: 'agent', aside: !!dcOf(dc) });
   const other = useRead<string>(dcOf(dc) ? 'v1/status/leader' : null, { dc }, { every: 3, pulse: 'datacenter' });
-  const troubled = !!(own.trouble ?? other.trouble), was = useRef(troubled);
+  const faulty = !!(own.fault ?? other.fault), was = useRef(faulty);
   useEffect(() => {
-    if (was.current && !troubled) retryNow();
-    was.current = troubled;
-  }, [troubled]);
+    if (was.current && !faulty) retryNow();
+    was.current = faulty;
+  }, [faulty]);
 }

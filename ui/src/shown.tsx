@@ -23,8 +23,8 @@ export function Shown<T>({ read, what, page, empty, children }: Props<T>) {
   }
   if (read.state === 'loading') return page ? <Top title={'\u00a0'}>Loading {what}…</Top> : <p class="nothing">Loading…</p>;
   const forbidden = hidden || read.state === 'forbidden';
-  if (page && forbidden && agent.Acl && (!token.get() || read.trouble?.kind === 'expired')) return <LogIn why={read.trouble?.kind === 'expired' ? read.trouble.message : undefined} />;
-  const why = hidden ? 'An ACL token with the permissions service:read and node:read is required.' : read.trouble?.message;
+  if (page && forbidden && agent.Acl && (!token.get() || read.fault?.kind === 'expired')) return <LogIn why={read.fault?.kind === 'expired' ? read.fault.message : undefined} />;
+  const why = hidden ? 'An ACL token with the permissions service:read and node:read is required.' : read.fault?.message;
   const title = `${forbidden ? 'No permission to read' : 'Cannot read'} ${what}`;
   return page ? <Top title={title}>{why}</Top> : <p class={`nothing${forbidden ? '' : ' bad'}`}>{title}. {why}</p>;
 }
@@ -36,16 +36,16 @@ const headlines = {
 
 /** One notice at a time, the worst. */
 export function Notice({ page, dc, clusterLink }: { page: PageState; dc: string; clusterLink: string }) {
-  const { trouble } = page;
-  if (trouble && (page.state === 'stale' || trouble.kind === 'leaderless')) {
-    const remote = dc !== agent.Datacenter && (trouble.kind === 'timeout' || trouble.kind === 'failed');
+  const { fault } = page;
+  if (fault && (page.state === 'stale' || fault.kind === 'leaderless')) {
+    const remote = dc !== agent.Datacenter && (fault.kind === 'timeout' || fault.kind === 'failed');
     return (
       <div class="notice" role="alert">
-        <Mark state="critical" /><strong>{remote ? `Datacenter ${dc} is not responding.` : headlines[trouble.kind]}</strong>
+        <Mark state="critical" /><strong>{remote ? `Datacenter ${dc} is not responding.` : headlines[fault.kind]}</strong>
         <span>
           {page.at && `Showing data from ${clock(page.at)}. `}
-          {trouble.kind === 'leaderless' ? <>{withoutLeader}; writes are unavailable. <a href={clusterLink}>Cluster</a></> : `${trouble.message} `}
-          {trouble.kind === 'expired' ? <a href={logInLink(dc)}>Log in again</a> : trouble.kind !== 'leaderless' && <button type="button" class="plain" onClick={retryNow}>Retry now</button>}
+          {fault.kind === 'leaderless' ? <>{withoutLeader}; writes are unavailable. <a href={clusterLink}>Cluster</a></> : `${fault.message} `}
+          {fault.kind === 'expired' ? <a href={logInLink(dc)}>Log in again</a> : fault.kind !== 'leaderless' && <button type="button" class="plain" onClick={retryNow}>Retry now</button>}
         </span>
       </div>
     );
@@ -63,5 +63,5 @@ const labels = { loading: 'loading', fresh: 'live', stale: 'stale', forbidden: '
 
 export function Liveness({ page }: { page: PageState }) {
   const text = page.state === 'fresh' && page.partial ? 'filtered' : labels[page.state];
-  return <span class={`live ${text === 'live' ? 'fresh' : page.trouble ? 'lost' : ''}`} role="status"><span class="agent">{agent.Node},</span> {text}</span>;
+  return <span class={`live ${text === 'live' ? 'fresh' : page.fault ? 'lost' : ''}`} role="status"><span class="agent">{agent.Node},</span> {text}</span>;
 }

@@ -73,7 +73,7 @@ function Editor({ kind, entry, lists, onClose }: { kind: Kind; entry: Entry; lis
   const [changed, setChanged] = useState<Partial<Entry>>({}), [registers, setRegisters] = useState(services(entry));
   const now = { ...entry, ...whole.data, ...changed };
   const run = () => {
-    if (lacksRules) return Promise.reject(new Error(`The policy's rules have not been read. ${whole.trouble?.message ?? ''}`));
+    if (lacksRules) return Promise.reject(new Error(`The policy's rules have not been read. ${whole.fault?.message ?? ''}`));
     const names = registers.split(/[\s,]+/).filter(Boolean), before = entry.ServiceIdentities ?? [];
     const ServiceIdentities = names.map((ServiceName) => before.find((identity) => identity.ServiceName === ServiceName) ?? { ServiceName });
     return send('PUT', `v1/acl/${kind.one}${id && `/${id}`}`, {}, { ...now, ...(kind.one !== 'policy' && { ServiceIdentities }), SecretID: undefined });

@@ -21,7 +21,7 @@ const means = {
 
 function Leaving({ dc, node, onClose }: { dc: string; node: string; onClose: () => void }) {
   const read = useRead<PageOf<InstanceRow>>('v1/ui/instances', { dc: dcOf(dc), node, stale: '1' }, { aside: true });
-  if (!read.data) return read.trouble ? <Dialog title={`Cannot read the instances of ${node}`} onClose={onClose}><p>{read.trouble.message}</p></Dialog> : null;
+  if (!read.data) return read.fault ? <Dialog title={`Cannot read the instances of ${node}`} onClose={onClose}><p>{read.fault.message}</p></Dialog> : null;
   const lost = read.data.Rows.filter((row) => row.ServiceInDns === 0).map((row) => row.Service);
   return <ForceLeave node={node} instances={read.data.Total} lost={[...new Set(lost)]} onClose={onClose} />;
 }
@@ -97,7 +97,7 @@ export function Cluster({ route }: { route: Route }) {
   const { dc } = route, local = !dcOf(dc);
   const read = useRead<Health>('v1/operator/autopilot/health', { dc: dcOf(dc) }, { every: 5, accepts: [429], aside: true });
   const members = useRead<Member[]>(local ? 'v1/agent/members' : null, {}, { every: 10, aside: true });
-  const leaderless = usePageState().trouble?.kind === 'leaderless';
+  const leaderless = usePageState().fault?.kind === 'leaderless';
   const [doing, setDoing] = useState<{ what: 'lead' | 'leave' | 'remove'; id: string; name: string } | null>(null);
   const servers = read.data?.Servers ?? [], well = servers.filter((server) => server.Healthy).length, tolerance = read.data?.FailureTolerance ?? 0;
   const leader = leaderless ? undefined : servers.find((server) => server.Leader);

@@ -36,14 +36,14 @@ function roundTrip(areas: Area[], dc: string): string {
 function Row({ dc, areas }: { dc: string; areas: Area[] }) {
   const read = useRead<Problems>('v1/ui/problems', { dc: dcOf(dc), limit: 1, stale: '1' }, { every: 10, aside: true });
   const missing = read.data?.Services.NotInDns ?? 0;
-  const unknown = { loading: 'loading', stale: read.trouble?.kind === 'leaderless' ? 'no leader' : 'stale', forbidden: 'no access', failed: 'unreachable', fresh: read.partial ? 'filtered' : '' }[read.state];
+  const unknown = { loading: 'loading', stale: read.fault?.kind === 'leaderless' ? 'no leader' : 'stale', forbidden: 'no access', failed: 'unreachable', fresh: read.partial ? 'filtered' : '' }[read.state];
   const bad = unknown === 'unreachable' || unknown === 'no leader' || (!unknown && missing > 0);
   const state = bad ? 'critical' : unknown ? 'unknown' : read.data?.Critical ? 'warning' : 'passing';
   return (
     <tr>
       <td><Mark state={state} /><a href={to(dc, ['overview'])}>{dc}</a></td>
       <td class="n second" data-label="Round trip">{read.state === 'fresh' ? roundTrip(areas, dc) : ''}</td>
-      <td class={`n ${bad ? 'bad' : 'second'}`} data-label="Not resolving" title={read.trouble?.message}>{unknown || num(missing)}</td>
+      <td class={`n ${bad ? 'bad' : 'second'}`} data-label="Not resolving" title={read.fault?.message}>{unknown || num(missing)}</td>
     </tr>
   );
 }

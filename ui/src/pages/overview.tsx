@@ -74,7 +74,7 @@ function LastChanges({ dc, after }: { dc: string; after?: string }) {
 
 function Servers({ dc }: { dc: string }) {
   const read = useRead<Health>('v1/operator/autopilot/health', { dc: dcOf(dc) }, { every: 5, accepts: [429], aside: true });
-  const leaderless = usePageState().trouble?.kind === 'leaderless';
+  const leaderless = usePageState().fault?.kind === 'leaderless';
   const servers = read.data?.Servers ?? [], unwell = servers.filter((server) => !server.Healthy).length;
   const known = !leaderless && servers.some((server) => server.Leader);
   const note = !known ? 'Server health unavailable' : unwell ? `${unwell} of ${servers.length} unhealthy` : `Fault tolerance: ${read.data?.FailureTolerance}`;
