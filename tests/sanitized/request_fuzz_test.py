@@ -25,9 +25,8 @@ class RequestFuzz(unittest.TestCase):
         # Requests that are all refused would show nothing.
         for target in "PUT /v1/catalog/register", "PUT /v1/agent/service/register":
             self.assertLessEqual({200, 400}, set(outcomes[target]), target)
-        # Which method gets a valid message by chance changes with every new route.
-        succeeded = [target for target, counts in outcomes.items() if "discovery.v1" in target and "OK" in counts]
-        self.assertGreaterEqual(len(succeeded), 2, succeeded)
+        self.assertIn("OK", outcomes["/pharos.discovery.v1.Registration/Hold"])
+        self.assertTrue({"OK", "NOT_FOUND"} & set(outcomes["/pharos.discovery.v1.Discovery/Lookup"]))
 
 
 if __name__ == "__main__":
