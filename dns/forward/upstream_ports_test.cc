@@ -25,11 +25,15 @@ class Recursor {
     uint16_t port() const { return from.sin_port; }
   };
 
-  Recursor() { Open(0); }
+  Recursor() {
+    // Below the ephemeral ports, so that no other socket gets it while this one is closed.
+    for (auto port = static_cast<uint16_t>(10000 + getpid() % 9000); !Open(port); ++port)
+      CHECK(port < 20000);
+  }
 
   SocketAddress address() const { return {IpAddress::V4({127, 0, 0, 1}), port_}; }
   void Close() { socket_ = Socket(); }
-  void OpenAgain() { Open(port_); }
+  void OpenAgain() { CHECK(Open(port_)); }
 
   std::optional<Query> Receive() {
     Query query;
@@ -50,12 +54,12 @@ class Recursor {
   }
 
  private:
-  void Open(uint16_t port) {
+  bool Open(uint16_t port) {
     socket_ = Socket(::socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
     sockaddr_storage any;
     const socklen_t octets = SocketAddress{IpAddress::V4({127, 0, 0, 1}), port}.ToSockaddr(any);
-    CHECK(bind(socket_.fd(), reinterpret_cast<const sockaddr*>(&any), octets) == 0);
-    port_ = BoundAddress(socket_).port;
+    port_ = port;
+    return bind(socket_.fd(), reinterpret_cast<const sockaddr*>(&any), octets) == 0;
   }
 
   Socket socket_;
