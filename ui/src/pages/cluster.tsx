@@ -112,7 +112,7 @@ export function Cluster({ route }: { route: Route }) {
     {maySave && leader && <button type="button" onClick={() => void saveSnapshot(dc)}>Save a snapshot</button>}
     {writes && well > 1 && <button type="button" onClick={() => setDoing({ what: 'lead', id: '', name: '' })}>Transfer leadership…</button>}
   </>;
-  const nobody = (pool: Member[]) => !pool.length;
+  const isEmpty = (pool: Member[]) => !pool.length;
   return (
     <>
       <Top title={title} actions={actions}>
@@ -125,12 +125,12 @@ export function Cluster({ route }: { route: Route }) {
       </Section>
       {local && (
         <Section title="Gossip pool" note={!!members.data?.length && `${of(1)} alive, ${of(4)} failed, ${of(3)} left${members.partial ? ' (filtered by ACLs)' : ''}`} right={<a href={to(dc, ['nodes'])}>All nodes</a>}>
-          <Shown read={members} what="the members" empty={nobody}>{(pool) => <Pool dc={dc} pool={pool} partial={members.partial} onLeave={writes ? (name) => setDoing({ what: 'leave', id: '', name }) : undefined} />}</Shown>
+          <Shown read={members} what="the members" empty={isEmpty}>{(pool) => <Pool dc={dc} pool={pool} partial={members.partial} onLeave={writes ? (name) => setDoing({ what: 'leave', id: '', name }) : undefined} />}</Shown>
         </Section>
       )}
       <div class="columns">
         <Datacenters />
-        {local && <Section title="Versions"><Shown read={members} what="the members" empty={nobody}>{(pool) => <Versions pool={pool} />}</Shown></Section>}
+        {local && <Section title="Versions"><Shown read={members} what="the members" empty={isEmpty}>{(pool) => <Versions pool={pool} />}</Shown></Section>}
       </div>
       {doing?.what === 'lead' && <LetLead servers={servers} onClose={() => { setDoing(null); read.again(); }} />}
       {doing?.what === 'leave' && <Leaving dc={dc} node={doing.name} onClose={() => { setDoing(null); members.again(); }} />}
