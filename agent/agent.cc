@@ -358,6 +358,7 @@ absl::Status Agent::StartHttp() {
       .metrics_json = [this](JsonWriter json) { return metrics_->Json(std::move(json)); },
       .answer_config = [this] { return dns_.answer_config(); },
       .unresolved_hosts = dns_.unresolved_hosts(),
+      .zone_problems = [this] { return dns_.ZoneProblems(); },
       .freshness = &role_->freshness(),
       .visible = visible_.get(),
       .replica = role_->replica(),

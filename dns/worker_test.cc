@@ -159,6 +159,7 @@ TEST_F(WorkerTest, EveryReplyToASignedQueryIsSigned) {
   const TsigKey key = *TsigKey::Parse("key:c2VjcmV0");
   config_.transfer = std::make_shared<TransferConfig>(
       TransferConfig{.allow = {}, .keys = {key}, .store = std::make_shared<ZoneStore>()});
+  config_.transferred_zones = {config_.zones.front().name};
   config_.transfer_serial = [] { return 1; };
   config_.may_recurse = {*Cidr::Parse("192.0.2.0/24")};
   worker_->SetConfig(std::make_shared<const AnswerConfig>(config_));

@@ -5,8 +5,12 @@
 namespace pharos::registry {
 
 uint64_t SerialOf(const Snapshot& snapshot) {
+  return SerialOf(snapshot, snapshot.changed_unix_s());
+}
+
+uint64_t SerialOf(const Snapshot& snapshot, int64_t changed_unix_s) {
   return SerialAt(
-      snapshot.changed_unix_s(),
+      changed_unix_s,
       std::max({snapshot.nodes_index(), snapshot.services_index(), snapshot.checks_index(),
                 snapshot.queries_index(), snapshot.ingress_index(), snapshot.extinction_index()}));
 }

@@ -37,10 +37,11 @@ def transfer(port, zone="consul", options=()):
 
 class Secondary:
     """A server of the zone `consul`, for use in `with`. `primary` is the port of its primary on
-    127.0.0.1; with `key` it signs what it asks."""
+    `primary_address`; with `key` it signs what it asks. `more_zones` has the address of each one's primary."""
 
-    def __init__(self, primary, port=None, key=False, zone="consul"):
+    def __init__(self, primary, port=None, key=False, zone="consul", primary_address="127.0.0.1", more_zones=None):
         self.primary, self.key, self.zone = primary, key, zone
+        self.zones = {zone: primary_address, **(more_zones or {})}
         self.port = port or lib.free_ports(1)[0]
         self._folder = tempfile.TemporaryDirectory(prefix=f"pharos-{self.program}-")
         self.folder = pathlib.Path(self._folder.name)
@@ -90,6 +91,7 @@ class Secondary:
 
 class Bind(Secondary):
     program = "named"
+    recursion = "no"
 
     def command(self):
         return ["named", "-g", "-n", "1", "-c", str(self.folder / "config")]
@@ -102,18 +104,18 @@ options {{
   listen-on port {self.port} {{ 127.0.0.1; }};
   listen-on-v6 {{ none; }};
   pid-file none; session-keyfile none;
-  recursion no; notify no; dnssec-validation no;
+  recursion {self.recursion}; notify no; dnssec-validation no;
   allow-transfer {{ 127.0.0.1; }};
 }};
 controls {{ }};
 {key}
-zone "{self.zone}" {{
+""" + "".join(f"""zone "{zone}" {{
   type secondary;
-  file "zone";
+  file "{'zone' if zone == self.zone else zone}";
   max-records-per-type 0;
-  primaries {{ 127.0.0.1 port {self.primary}{f' key {KEY[0]}' if self.key else ''}; }};
+  primaries {{ {address} port {self.primary}{f' key {KEY[0]}' if self.key else ''}; }};
 }};
-"""
+""" for zone, address in self.zones.items())
 
 
 class Nsd(Secondary):
@@ -139,13 +141,13 @@ server:
   zonelistfile: "{self.folder}/zones"
 remote-control:
   control-enable: no
-{key}zone:
-  name: "{self.zone}"
-  zonefile: "zone"
-  request-xfr: 127.0.0.1@{self.primary} {name}
-  allow-notify: 127.0.0.1 NOKEY
+{key}""" + "".join(f"""zone:
+  name: "{zone}"
+  zonefile: "{zone}.zone"
+  request-xfr: {address}@{self.primary} {name}
+  allow-notify: {address} NOKEY
   provide-xfr: 127.0.0.1 NOKEY
-"""
+""" for zone, address in self.zones.items())
 
 
 class Knot(Secondary):
@@ -169,22 +171,22 @@ log:
     any: info
 database:
   storage: "{self.folder}"
-{key}remote:
-  - id: pharos
-    address: 127.0.0.1@{self.primary}
-{f'    key: {KEY[0]}' if self.key else ''}
-acl:
+{key}acl:
   - id: notify
-    address: 127.0.0.1
+    address: 127.0.0.0/8
     action: [notify, transfer]
+""" + "".join(f"""remote:
+  - id: {zone}
+    address: {address}@{self.primary}
+{f'    key: {KEY[0]}' if self.key else ''}
 zone:
-  - domain: {self.zone}
+  - domain: {zone}
     storage: "{self.folder}"
-    master: pharos
+    master: {zone}
     acl: notify
     journal-content: none
-    zonefile-sync: 60
-"""
+    zonefile-sync: 10
+""" for zone, address in self.zones.items())
 
 
 class PowerDns(Secondary):
@@ -195,10 +197,10 @@ class PowerDns(Secondary):
         super().prepare()
         database = sqlite3.connect(self.folder / "zones")
         database.executescript(self.SCHEMA.read_text())
-        database.execute("INSERT INTO domains (name, type, master) VALUES (?, 'SLAVE', ?)",
-                         (self.zone, f"127.0.0.1:{self.primary}"))
-        database.execute("INSERT INTO domainmetadata (domain_id, kind, content) "
-                         "VALUES (1, 'IXFR', '1')")
+        for number, (zone, address) in enumerate(self.zones.items(), 1):
+            database.execute("INSERT INTO domains (name, type, master) VALUES (?, 'SLAVE', ?)",
+                             (zone, f"{address}:{self.primary}"))
+            database.execute("INSERT INTO domainmetadata (domain_id, kind, content) VALUES (?, 'IXFR', '1')", (number,))
         if self.key:
             database.execute("INSERT INTO tsigkeys (name, algorithm, secret) VALUES (?, ?, ?)", KEY)
             database.execute("INSERT INTO domainmetadata (domain_id, kind, content) "

@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "agent/acl/acl_replication.h"
@@ -13,6 +14,7 @@
 #include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"
 #include "dns/answer/answer_config.h"
+#include "dns/transfer/zone_problem.h"
 #include "http/api/api.h"
 #include "registry/acl/access_control.h"
 #include "registry/freshness.h"
@@ -40,7 +42,8 @@ struct AgentApi {
   std::function<std::string(JsonWriter)> metrics_json;
   // Any thread: how DNS answers now; null where it is not served.
   std::function<std::shared_ptr<const dns::AnswerConfig>()> answer_config;
-  const UnresolvedHosts* unresolved_hosts;  // Null where DNS is not served.
+  const UnresolvedHosts* unresolved_hosts;                       // Null where DNS is not served.
+  std::function<std::vector<dns::ZoneProblem>()> zone_problems;  // Any thread.
   // Of the catalog; null: it is always as new as it gets.
   const registry::SharedFreshness* freshness;
   const VisibleCatalog* visible;           // What questions see; null: all of the catalog.

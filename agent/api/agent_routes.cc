@@ -104,6 +104,9 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
       all["dns"] = {{"unresolved_service", example->service}, {"unresolved_host", example->host}};
     }
   }
+  for (const dns::ZoneProblem& problem : agent.zone_problems()) {
+    all["zone_problems"][problem.Key()] = problem.text;
+  }
   all["build"] = {{"prerelease", ""}, {"revision", ""}, {"version", std::string(kApiVersion)}};
   all["catalog"] = {{"state", catalog.word}};
   if (!raft.other_clusters.empty()) all["catalog"]["other_clusters"] = raft.other_clusters;

@@ -9,8 +9,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "base/ip_address.h"
 #include "cluster/raft/disk_traces.h"
+#include "dns/transfer/zone_problem.h"
 
 namespace pharos::agent {
 namespace {
@@ -19,6 +22,14 @@ constexpr int64_t kRoomOctets = int64_t{256} << 20;
 constexpr double kFilesNearLimit = 0.9;
 
 using Findings = std::vector<Finding>;
+
+// Quoted for a shell, if it needs that.
+std::string ShellWord(const std::string& text) {
+  const bool is_plain = std::ranges::all_of(text, [](char c) {
+    return absl::ascii_isalnum(static_cast<unsigned char>(c)) || absl::StrContains("/._-", c);
+  });
+  return is_plain ? text : absl::StrCat("'", absl::StrReplaceAll(text, {{"'", "'\\''"}}), "'");
+}
 
 std::string FixForStartError(const Evidence& seen) {
   const std::string path = PathInError(seen.start_error);
@@ -46,7 +57,7 @@ void JudgeService(const Evidence& seen, bool down, Findings& findings) {
              ? absl::StrFormat("grep -rn data_dir %s  # use /var/lib/pharos", seen.config_path)
              : absl::StrFormat("install -d -o pharos -g pharos %1$s; systemctl edit pharos  # "
                                "[Service] ReadWritePaths=%1$s",
-                               seen.data_dir)});
+                               ShellWord(seen.data_dir))});
   } else if (!seen.start_error.empty() && seen.config_error.empty() && seen.listen_error.empty() &&
              seen.taken.empty() && seen.data_error.empty()) {
     findings.push_back({true, "start-error",
@@ -125,7 +136,7 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
     findings.push_back(
         {true, "data-dir", absl::StrFormat("data_dir %s: %s", seen.data_dir, seen.data_error),
          "A server cannot start, and a client agent loses its copy of the catalog when it stops.",
-         absl::StrFormat("chown -R pharos:pharos %s", seen.data_dir)});
+         absl::StrFormat("chown -R pharos:pharos %s", ShellWord(seen.data_dir))});
   }
   if (seen.free_octets >= 0 && seen.free_octets < kRoomOctets) {
     findings.push_back(
@@ -304,8 +315,9 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
     findings.push_back(
         {true, "split-cluster", absl::StrCat("The cluster is split: ", seen.other_clusters),
          "Each part has its own catalog, so some services do not resolve on this node.",
-         "systemctl stop pharos && mv /var/lib/pharos/raft /var/lib/pharos/raft.old && systemctl "
-         "start pharos  # on the servers whose catalog you give up"});
+         absl::StrFormat("systemctl stop pharos && mv %1$s/raft %1$s/raft.old && systemctl start "
+                         "pharos  # on the servers whose catalog you give up",
+                         seen.data_dir.empty() ? "/var/lib/pharos" : ShellWord(seen.data_dir))});
   }
   JudgeServers(seen, findings);
   const auto is_server = [](const Evidence::Member& member) {
@@ -388,6 +400,41 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
   }
 }
 
+void JudgeZones(const Evidence& seen, Findings& findings) {
+  using dns::ZoneProblem;
+  for (const Evidence::File& problem : seen.zone_problems) {
+    std::vector<std::string> words = absl::StrSplit(problem.path, ' ');
+    words.resize(3);
+    const std::string &kind = words[0], zone = ShellWord(words[2]);
+    const SocketAddress server = ParseSocketAddress(words[1], 0).value_or(SocketAddress());
+    Finding finding{false, kind, problem.error, "Its clients may get outdated addresses.",
+                    absl::StrFormat("dig @%s -p %d %s SOA  # and read that server's log",
+                                    server.ip.ToString(), server.port, zone)};
+    if (kind == ZoneProblem::kMissing) {
+      finding.means = "Other name servers get no changes from this agent.";
+      finding.mend = absl::StrContains(problem.error, "DNS token")
+                         ? "pharos acl set-agent-token dns SECRET  # a token that can read "
+                           "node_prefix \"\" and service_prefix \"\""
+                         : absl::StrFormat("pharos status; grep -rnE 'zone_(transfer|update)' %s",
+                                           ShellWord(seen.config_path));
+    } else if (kind == ZoneProblem::kNotify) {
+      finding.means =
+          "It gets changes only at the SOA refresh interval. It must have the zone, list this "
+          "agent's DNS address as a primary, and have the key that zone_transfer.notify names.";
+    } else if (kind == ZoneProblem::kSerial) {
+      finding.means = "It ignores all changes until it is made to transfer the whole zone.";
+      finding.mend = absl::StrFormat(
+          "rndc retransfer %s  # on the secondary; or nsd-control force_transfer, knotc "
+          "zone-retransfer, pdns_control retrieve",
+          zone);
+    } else if (kind == ZoneProblem::kRefused) {
+      finding.means = "Those records are missing from the zone. Pharos keeps retrying.";
+      finding.mend = "journalctl -u named -g 'update'  # on the primary, for the reason";
+    }
+    findings.push_back(std::move(finding));
+  }
+}
+
 void JudgeSecurity(const Evidence& seen, Findings& findings) {
   if (!seen.permission_error.empty()) {
     findings.push_back(
@@ -419,10 +466,11 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
   // Early, as it is the cause of most that follows.
   for (const Evidence::File& trouble : seen.troubles) {
     if (!StopsServer(trouble.path)) continue;
-    findings.push_back({true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
-                        "This server cannot store changes. Nothing can be registered unless the "
-                        "other servers form a quorum.",
-                        absl::StrFormat("df -h %s; journalctl -u pharos -n 20", seen.data_dir)});
+    findings.push_back(
+        {true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
+         "This server cannot store changes. Nothing can be registered unless the "
+         "other servers form a quorum.",
+         absl::StrFormat("df -h %s; journalctl -u pharos -n 20", ShellWord(seen.data_dir))});
   }
   if (!down) JudgeBootstrap(seen, findings);
   JudgeMachine(seen, down, findings);
@@ -435,6 +483,7 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
     JudgeDns(seen, findings);
     JudgeCluster(seen, findings);
     JudgeAgent(seen, findings);
+    JudgeZones(seen, findings);
   }
   JudgeSecurity(seen, findings);
   std::stable_partition(findings.begin(), findings.end(),

@@ -88,6 +88,8 @@ struct Evidence {
   bool node_in_maintenance = false;
   std::vector<std::string> failing_checks;
   std::vector<File> script_outputs;  // The ID and the output of each script check that fails.
+  // Each with its key (dns/transfer/zone_problem.h) and its text.
+  std::vector<File> zone_problems;
   // What the agent itself says that it cannot do, each with the reason.
   std::vector<File> troubles;
 };

@@ -393,6 +393,10 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   for (const auto& [what, why] : troubles.items()) {
     seen.troubles.push_back({.path = what, .error = why.get<std::string>()});
   }
+  const json zone_problems = statistics.value("zone_problems", json::object());
+  for (const auto& [key, text] : zone_problems.items()) {
+    seen.zone_problems.push_back({.path = key, .error = text.get<std::string>()});
+  }
   LookAtMembers(client, seen);
   LookAtVoters(client, seen);
   LookAtChecks(client, seen);

@@ -193,8 +193,8 @@ void BuildDns(const Settings& settings, const Machine& machine, Config& config) 
   DnsConfig& dns = config.dns;
   BuildProfile(settings, dns);
   BuildEdns(settings, config);
-  BuildZone(settings, config.dns.domain);  // Read again by who needs it.
   BuildDomains(settings, config);
+  BuildZone(settings, config);  // Read again by who needs it.
   BuildRecursion(settings, machine, config);
   settings.Read("dns_config.node_ttl", dns.node_ttl);
   settings.Read("dns_config.service_ttl", dns.service_ttl);

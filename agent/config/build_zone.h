@@ -11,6 +11,7 @@
 #include "base/cidr.h"
 #include "base/ip_address.h"
 #include "dns/transfer/notify.h"
+#include "dns/transfer/zone_options.h"
 #include "dns/wire/name.h"
 #include "dns/wire/tsig.h"
 
@@ -21,6 +22,7 @@ struct ZoneTransferConfig {
   std::vector<Cidr> allow;
   std::vector<dns::TsigKey> keys;
   std::vector<dns::NotifyTarget> notify;
+  std::vector<dns::Name> zones;  // As AnswerConfig::transferred_zones.
 
   bool enabled() const { return !allow.empty() || !keys.empty(); }
 };
@@ -36,13 +38,16 @@ struct ZoneUpdateConfig {
 struct ZoneConfig {
   ZoneTransferConfig transfer;
   ZoneUpdateConfig update;
+  dns::ZoneOptions options;
   // Differs whenever the same catalog may make other records. Set by ZoneConfigOf.
   std::string settings_digest;
+
+  bool enabled() const { return transfer.enabled() || update.server; }
 };
 
-// Reads the keys; `own_domain` is the domain that we answer for. What is wrong goes to the problems
-// of the settings.
-ZoneConfig BuildZone(const Settings& settings, const std::string& own_domain);
+// Reads the keys; `agent` has the domains and the datacenter. What is wrong goes to the problems of
+// the settings.
+ZoneConfig BuildZone(const Settings& settings, const Config& agent);
 // The same of a configuration that was found to be right.
 ZoneConfig ZoneConfigOf(const LoadedConfig& loaded);
 

@@ -473,6 +473,16 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "\"b.example\" } }",
        "-hcl:2:76: dns_config.zone_update.domain is \"b.example.\"; expected a name in the zone "
        "\"a.example.\""},
+      {"another domain", "dns_config { zone_transfer { zones = [\"a.example\"] } }",
+       "-hcl:2:38: dns_config.zone_transfer.zones contains \"a.example\"; expected one of consul., "
+       "dc1.consul. (to use another domain, set alt_domain)"},
+      {"an empty filter", "dns_config { zone_publish { tags = [] } }",
+       "-hcl:2:36: dns_config.zone_publish.tags is empty; expected at least one service or tag, or "
+       "neither key to publish everything"},
+      {"an address as name server",
+       "dns_config { zone_transfer { name_servers = [\"10.0.0.1\"] } }",
+       "-hcl:2:45: dns_config.zone_transfer.name_servers contains \"10.0.0.1\"; expected a host "
+       "name outside the zone, or the name of a node or service in it"},
       {"updates to nobody", "dns_config { zone_update { zone = \"a.example\" } }",
        "-hcl:2:35: dns_config.zone_update.zone is set without zone_update.server; expected both or "
        "neither"},

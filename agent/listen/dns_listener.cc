@@ -31,6 +31,7 @@ struct DnsListener::Prepared {
 absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   const Config& config = loaded.config;
   dns::ServerOptions options = MakeServerOptions(config);
+  wants_zone_ = ZoneConfigOf(loaded).enabled();
   if (options.addresses.empty()) return absl::OkStatus();
   sources_ = std::make_unique<Sources>(std::move(sources));
   options.handed = std::exchange(sources_->handed, nullptr);
@@ -48,10 +49,16 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   VisibleCatalog* const visible = sources_->visible;
   if (!sources_->on_demand) {
     zones_ = std::make_unique<ZonePublisher>(
-        sources_->catalog, sources_->clock, config.data_dir, options.addresses,
-        [visible, whole = sources_->whole.catalog] {
-          return visible == nullptr || visible->source().catalog == whole;
-        });
+        ZonePublisher::Sources{.catalog = sources_->catalog,
+                               .remote = sources_->remote.published(),
+                               .clock = sources_->clock,
+                               .listening = options.addresses,
+                               .sees_everything =
+                                   [visible, whole = sources_->whole.catalog] {
+                                     return visible == nullptr ||
+                                            visible->source().catalog == whole;
+                                   }},
+        config.data_dir);
     zones_->Set(ZoneConfigOf(loaded), answers);
   }
   SetAnswerConfig(std::make_shared<const dns::AnswerConfig>(std::move(answers)));
@@ -177,11 +184,13 @@ absl::StatusOr<std::function<void()>> DnsListener::Prepare(const LoadedConfig& n
   ASSIGN_OR_RETURN(prepared->answers, MakeAnswerConfig(config));
   const dns::ServerOptions options = MakeServerOptions(config);
   RETURN_IF_ERROR(CheckUpstreams(MakeResolverOptions(config), options.addresses, LocalAddresses()));
-  if (server_ == nullptr) return std::function<void()>([] {});
+  prepared->zone = ZoneConfigOf(next);
+  if (server_ == nullptr) {
+    return std::function<void()>([this, prepared] { wants_zone_ = prepared->zone.enabled(); });
+  }
   ASSIGN_OR_RETURN(prepared->taps, taps_->Prepare(config.dns));
   prepared->answers = Complete(std::move(prepared->answers));
   prepared->config = config;
-  prepared->zone = ZoneConfigOf(next);
   prepared->worker = MakeWorkerOptions(config);
   // While the recursors that are in use may still help to resolve them.
   network_->LookUpRecursors(config);
@@ -195,6 +204,7 @@ absl::StatusOr<std::function<void()>> DnsListener::Prepare(const LoadedConfig& n
 // On the thread `network`, so that no change of the network comes between its steps.
 void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) {
   prepared.answers.may_recurse = network.may_recurse;
+  wants_zone_ = prepared.zone.enabled();
   if (zones_ != nullptr) zones_->Set(prepared.zone, prepared.answers);
   const auto answers = std::make_shared<const dns::AnswerConfig>(std::move(prepared.answers));
   SetAnswerConfig(answers);
@@ -214,6 +224,13 @@ void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) 
 std::shared_ptr<const dns::AnswerConfig> DnsListener::answer_config() const {
   const std::lock_guard lock(mutex_);
   return answer_config_;
+}
+
+std::vector<dns::ZoneProblem> DnsListener::ZoneProblems() const {
+  if (zones_ != nullptr) return zones_->figures().problems;
+  if (!wants_zone_) return {};
+  return {NoZone(sources_ == nullptr ? "ports.dns is off"
+                                     : "an on-demand agent has only parts of the catalog")};
 }
 
 void DnsListener::SetAnswerConfig(std::shared_ptr<const dns::AnswerConfig> config) {

@@ -2,6 +2,7 @@
 // who are told of queries, and the registry as a zone.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -80,6 +81,8 @@ class DnsListener {
 
   // Any thread: how questions are answered now; null before Open.
   std::shared_ptr<const dns::AnswerConfig> answer_config() const;
+  // Any thread, between Open and Stop.
+  std::vector<dns::ZoneProblem> ZoneProblems() const;
   DnsCache& cache() { return cache_; }
   // After Open; null without DNS.
   const UnresolvedHosts* unresolved_hosts() const { return unresolved_hosts_.get(); }
@@ -112,7 +115,8 @@ class DnsListener {
   mutable std::mutex mutex_;
   std::shared_ptr<const dns::AnswerConfig> answer_config_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<Sources> sources_;
-  HandedSockets sockets_;   // From Open until Serve.
+  HandedSockets sockets_;  // From Open until Serve.
+  std::atomic<bool> wants_zone_{false};
   bool restarted_ = false;  // Queries that a previous process left may be waiting.
   std::vector<std::shared_ptr<dns::NameSample>> names_;  // By thread.
   // Each uses those before it, and ends before them.

@@ -4,23 +4,12 @@
 
 #include "base/log.h"
 #include "registry/acl/sees.h"
-#include "registry/image.h"
-#include "registry/records.h"
 
 namespace pharos::agent {
 namespace {
 
 // How soon a token that was changed, or has expired, counts for questions.
 constexpr absl::Duration kLookInterval = absl::Milliseconds(500);
-
-catalog::v1::Command DeregisterOf(const std::string& node, const std::string& service_id,
-                                  const std::string& check_id) {
-  catalog::v1::Command command;
-  command.mutable_deregister()->set_node(node);
-  command.mutable_deregister()->set_service_id(service_id);
-  command.mutable_deregister()->set_check_id(check_id);
-  return command;
-}
 
 }  // namespace
 
@@ -172,13 +161,18 @@ void VisibleCatalog::OnChanges(const registry::Changes& changes) {
 }
 
 void VisibleCatalog::Reset() {
-  shown_ = std::make_unique<registry::Catalog>(access_.options().datacenter);
-  // Removes what is not there: so that the catalog has an index, and is not taken for none at all.
-  Apply(DeregisterOf("-", "", ""));
+  const auto may_read = [this](acl::Resource resource, std::string_view name) {
+    return authorizer_->May(resource, acl::Level::kRead, name);
+  };
+  shown_ = std::make_unique<registry::FilteredCatalog>(
+      access_.options().datacenter,
+      registry::FilteredCatalog::Filter{
+          .node = [may_read](auto& node) { return may_read(acl::Resource::kNode, node.name); },
+          .service =
+              [may_read](auto& service) {
+                return may_read(acl::Resource::kService, service.name);
+              }});
   shown_from_ = {};
-  queries_.clear();
-  gateways_.clear();
-  queries_index_ = ingress_index_ = 0;
 }
 
 void VisibleCatalog::Update() {
@@ -186,103 +180,13 @@ void VisibleCatalog::Update() {
   // May take a while, which no guard should.
   Catalog::Pin from{Catalog::ReadGuard(catalog_.published())};
   const registry::Snapshot empty;
-  from->ForEachChangedNode(shown_from_ ? *shown_from_ : empty,
-                           [this](const std::string& name, auto* before, auto* after) {
-                             UpdateNode(name, before, after);
-                           });
-  UpdateQueries(*from);
-  UpdateGateways(*from);
+  if (const absl::Status copied = shown_->Update(shown_from_ ? *shown_from_ : empty, *from);
+      !copied.ok()) {
+    PHAROS_LOG(kError, "agent.dns", "Cannot apply a catalog change to DNS: %s",
+               std::string(copied.message()));
+  }
   shown_from_ = std::move(from);
   published_->Publish(shown_->MakeSnapshot());
-}
-
-bool VisibleCatalog::Shows(const registry::Service* service) const {
-  return service != nullptr &&
-         authorizer_->May(acl::Resource::kService, acl::Level::kRead, service->name);
-}
-
-bool VisibleCatalog::Shows(const registry::NodeEntry& node,
-                           const registry::HealthCheck* check) const {
-  return check != nullptr &&
-         (check->service_id.empty() || Shows(acl::FindService(&node, check->service_id)));
-}
-
-void VisibleCatalog::UpdateNode(const std::string& lower_name, const registry::NodeEntry* before,
-                                const registry::NodeEntry* after) {
-  const auto shows = [this](const registry::NodeEntry* entry) {
-    return entry != nullptr &&
-           authorizer_->May(acl::Resource::kNode, acl::Level::kRead, entry->node->name);
-  };
-  if (!shows(after)) {
-    if (shows(before)) Apply(DeregisterOf(lower_name, "", ""));
-    return;
-  }
-  const registry::NodeEntry none;
-  const registry::NodeEntry& shown = shows(before) ? *before : none;
-  catalog::v1::Command command;
-  catalog::v1::Register& change = *command.mutable_register_();
-  registry::CopyNode(*after->node, *change.mutable_node());
-  std::set<const registry::HealthCheck*> checks;
-  registry::ForEachChanged(shown.services, after->services, [&](auto* was, auto* is) {
-    if (!Shows(is)) {
-      if (Shows(was)) Apply(DeregisterOf(lower_name, was->id.str(), ""));
-      return;
-    }
-    registry::CopyService(*is, *change.add_services());
-    if (Shows(was)) return;
-    for (const registry::HealthCheck* check : after->ChecksOf(is->id)) checks.insert(check);
-  });
-  registry::ForEachChanged(shown.checks, after->checks, [&](auto* was, auto* is) {
-    if (Shows(*after, is)) {
-      checks.insert(is);
-    } else if (Shows(shown, was)) {
-      Apply(DeregisterOf(lower_name, "", was->id));
-    }
-  });
-  for (const registry::HealthCheck* check : checks)
-    registry::CopyCheck(*check, *change.add_checks());
-  Apply(command);
-}
-
-// A query needs no right of its own: what it finds does.
-void VisibleCatalog::UpdateQueries(const registry::Snapshot& from) {
-  if (from.queries_index() == queries_index_) return;
-  queries_index_ = from.queries_index();
-  for (const std::string& id : std::exchange(queries_, {})) {
-    catalog::v1::Command command;
-    command.mutable_delete_prepared_query()->set_id(id);
-    Apply(command);
-  }
-  from.ForEachQuery([this](const registry::PreparedQuery& query) {
-    catalog::v1::Command command;
-    command.mutable_set_prepared_query()->set_create(true);
-    *command.mutable_set_prepared_query()->mutable_query() = query.definition;
-    queries_.insert(query.definition.id());
-    Apply(command);
-  });
-}
-
-// Nor does an ingress gateway: its instances do.
-void VisibleCatalog::UpdateGateways(const registry::Snapshot& from) {
-  if (std::exchange(ingress_index_, from.ingress_index()) == from.ingress_index()) return;
-  catalog::v1::Command command;
-  for (const std::string& name : std::exchange(gateways_, {})) {
-    command.mutable_delete_ingress_gateway()->set_name(name);
-    Apply(command);
-  }
-  for (const auto& [name, gateway] : from.ingress().gateways) {
-    *command.mutable_set_ingress_gateway() = gateway.definition;
-    gateways_.insert(name);
-    Apply(command);
-  }
-}
-
-void VisibleCatalog::Apply(const catalog::v1::Command& command) {
-  // What the whole catalog has taken is taken here, too.
-  if (const absl::Status applied = shown_->Apply(++index_, command); !applied.ok()) {
-    PHAROS_LOG(kError, "agent.dns", "Cannot apply a catalog change to DNS: %s",
-               std::string(applied.message()));
-  }
 }
 
 }  // namespace pharos::agent

@@ -4,11 +4,9 @@
 #pragma once
 
 #include <atomic>
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <mutex>
-#include <set>
 #include <string>
 #include <utility>
 
@@ -21,7 +19,7 @@
 #include "cluster/catalog_access.h"
 #include "dns/answer/question_rights.h"
 #include "registry/acl/access_control.h"
-#include "registry/catalog.h"
+#include "registry/filtered_catalog.h"
 #include "registry/freshness.h"
 #include "registry/snapshot.h"
 
@@ -69,14 +67,6 @@ class VisibleCatalog {
   void Reset();
   // Applies what has changed since the last call, and publishes it.
   void Update();
-  // Null: the node does not exist.
-  void UpdateNode(const std::string& lower_name, const registry::NodeEntry* before,
-                  const registry::NodeEntry* after);
-  bool Shows(const registry::Service* service) const;
-  bool Shows(const registry::NodeEntry& node, const registry::HealthCheck* check) const;
-  void UpdateQueries(const registry::Snapshot& from);
-  void UpdateGateways(const registry::Snapshot& from);
-  void Apply(const catalog::v1::Command& command);
   void Choose(const Source& source);
 
   cluster::CatalogAccess& catalog_;
@@ -90,14 +80,9 @@ class VisibleCatalog {
   // Of the thread.
   std::shared_ptr<const acl::Authorizer> authorizer_;  // Null: nobody has looked yet.
   bool token_missing_ = false;                         // The catalog has tokens, and not ours.
-  std::unique_ptr<registry::Catalog> shown_;
+  std::unique_ptr<registry::FilteredCatalog> shown_;
   // What shown_ was last made from; empty: it is empty.
   Published<registry::Snapshot>::Pin shown_from_;
-  std::set<std::string> queries_;   // Ids of what is shown
-  uint64_t queries_index_ = 0;      // as the whole catalog had it then.
-  std::set<std::string> gateways_;  // The same of ingress gateways.
-  uint64_t ingress_index_ = 0;
-  uint64_t index_ = 0;
   std::unique_ptr<Published<registry::Snapshot>> published_;
   registry::SharedFreshness freshness_{registry::Freshness::kAbsent};
   Signal<const Source&> chosen_;

@@ -1,7 +1,6 @@
 // The registry as a zone for other name servers: made anew as the catalog changes, at most once a
 // second, for secondaries that are told of it, and written to a primary that cannot ask for it.
-// What is said and when, dns/transfer decides; here are the thread `zone`, its timers and its
-// sockets.
+// What is said and when, dns/transfer decides; here is the thread `zone`.
 #pragma once
 
 #include <cstdint>
@@ -19,29 +18,39 @@
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/notify.h"
 #include "dns/transfer/transfer.h"
+#include "dns/transfer/zone_problem.h"
 #include "dns/transfer/zone_updater.h"
 #include "dns/transfer/zone_version.h"
+#include "registry/remote_catalogs.h"
 
 namespace pharos::agent {
 
 // As they last were.
 struct ZoneFigures {
-  bool transferred = false, updated = false;  // Whether either is configured.
   uint32_t serial = 0;
-  uint64_t versions = 0, records = 0, changes_kept = 0;
+  uint64_t records = 0, changes_kept = 0;
   dns::Notifier::Counts notify;
   dns::ZoneUpdater::Counts update;
-  uint64_t update_backlog = 0;
+  uint64_t update_backlog = 0, update_refused = 0;
+  std::vector<dns::ZoneProblem> problems;
 };
+
+dns::ZoneProblem NoZone(const std::string& why);
 
 // All calls on the main thread, unless it says otherwise.
 class ZonePublisher {
  public:
-  // What is borrowed outlives this. `listening` is where DNS is answered, which secondaries know us
-  // by. `may_tell`, which any thread may call: whether questions see the whole catalog. While they
-  // do not, nobody gets a zone.
-  ZonePublisher(cluster::CatalogAccess& catalog, const Clock& clock, const std::string& data_dir,
-                std::vector<SocketAddress> listening, std::function<bool()> may_tell);
+  // What is borrowed outlives the publisher.
+  struct Sources {
+    cluster::CatalogAccess& catalog;
+    const Published<registry::RemoteCatalogs>& remote;
+    const Clock& clock;
+    std::vector<SocketAddress> listening;  // Where DNS is answered, which secondaries know us by.
+    // Any thread: whether queries see the whole catalog. While they do not, there is no zone.
+    std::function<bool()> sees_everything;
+  };
+
+  ZonePublisher(Sources sources, const std::string& data_dir);
   ~ZonePublisher();
   ZonePublisher(const ZonePublisher&) = delete;
   ZonePublisher& operator=(const ZonePublisher&) = delete;
@@ -57,12 +66,9 @@ class ZonePublisher {
  private:
   class OnLoop;
 
-  void Tell(const ZoneFigures& figures);
+  void Tell(ZoneFigures figures);
 
-  cluster::CatalogAccess& catalog_;
-  const Clock& clock_;
-  const std::vector<SocketAddress> listening_;
-  const std::function<bool()> may_tell_;
+  const Sources sources_;
   const std::shared_ptr<dns::ZoneStore> store_;
   ZoneSettings settings_;  // Of the thread `zone`.
   std::unique_ptr<OnLoop> on_loop_;

@@ -1,35 +1,75 @@
 #include "agent/listen/zone_settings.h"
 
+#include <algorithm>
 #include <utility>
+#include <vector>
 
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "base/file.h"
 #include "base/log.h"
 
 namespace pharos::agent {
 namespace {
 
-constexpr size_t kZoneSettingsOctetsMax = 1024;
-constexpr char kMixedSettings[] = "mixed\n";  // Equals no digest.
+constexpr size_t kZoneSettingsBytesMax = size_t{1} << 20;
 
 }  // namespace
 
+// The file's lines are the digest, the time, and each datacenter. Version 0.1 wrote only the first.
 ZoneSettings::ZoneSettings(const std::string& data_dir)
     : path_(data_dir.empty() ? "" : data_dir + "/zone-settings") {
   if (path_.empty()) return;
-  if (auto kept = ReadFile(path_, kZoneSettingsOctetsMax); kept.ok()) digest_ = *std::move(kept);
+  const absl::StatusOr<std::string> stored = ReadFile(path_, kZoneSettingsBytesMax);
+  if (!stored.ok()) return;
+  const std::vector<std::string> lines = absl::StrSplit(*stored, '\n', absl::SkipEmpty());
+  uint32_t changed_unix_s = 0;
+  const bool has_time = lines.size() > 1 && absl::SimpleAtoi(lines[1], &changed_unix_s);
+  digest_ = has_time ? lines[0] : "";
+  if (!has_time) return;
+  changed_unix_s_ = changed_unix_s;
+  for (size_t i = 2; i < lines.size(); ++i) datacenters_.emplace(lines[i], absl::InfiniteFuture());
 }
 
-bool ZoneSettings::HandOut(const std::string& digest, bool is_first) {
-  if (digest_ == digest) return true;
-  const bool alike = !is_first || !digest_;
-  digest_ = alike ? digest : kMixedSettings;
-  const absl::Status kept = path_.empty() ? absl::OkStatus() : ReplaceFile(path_, *digest_);
-  if (!kept.ok()) {
-    PHAROS_LOG(kWarn, "agent.zone",
-               "Secondaries may miss settings that change at the next restart: %s",
-               std::string(kept.message()));
+bool ZoneSettings::Update(const Current& current, absl::Time now) {
+  const bool is_first = !digest_;
+  bool changed = std::exchange(digest_, current.digest).value_or(current.digest) != current.digest;
+  for (const std::string& name : current.datacenters) {
+    changed |= datacenters_.insert_or_assign(name, now).second;
   }
-  return alike;
+  for (auto& [name, last_known] : datacenters_) {
+    last_known = current.knows_all_datacenters ? std::min(last_known, now) : now;
+  }
+  changed |= std::erase_if(datacenters_, [now](const auto& each) {
+               return now >= each.second + kForgetAfter;
+             }) > 0;
+  const bool raises = changed || now >= repeat_;
+  if (raises) {
+    repeat_ = changed ? now + kRepeatAfter : absl::InfiniteFuture();
+    changed_unix_s_ = std::max(absl::ToUnixSeconds(now),
+                               std::max(changed_unix_s_, current.catalog_changed_unix_s) + 1);
+  }
+  if (raises || is_first) Store();
+  return raises;
+}
+
+std::set<std::string> ZoneSettings::datacenters() const {
+  std::set<std::string> names;
+  for (const auto& [name, last_known] : datacenters_) names.insert(name);
+  return names;
+}
+
+void ZoneSettings::Store() const {
+  if (path_.empty()) return;
+  const absl::Status stored =
+      ReplaceFile(path_, absl::StrCat(*digest_, "\n", changed_unix_s_, "\n",
+                                      absl::StrJoin(datacenters(), "\n"), "\n"));
+  if (stored.ok()) return;
+  PHAROS_LOG(kWarn, "agent.zone",
+             "Secondaries may miss settings that change at the next restart: %s",
+             std::string(stored.message()));
 }
 
 }  // namespace pharos::agent

@@ -1,27 +1,54 @@
-// The settings that secondaries' copies of the zone were made with. The serial number counts
-// changes of the catalog alone, so other settings make other records under the same number, and no
-// IXFR would ever put those right.
+// What the zone depends on besides the catalog: the configuration and the other datacenters.
+//
+// The serial number is the time of the catalog's last change plus its index. A change of these
+// inputs counts as a later time, so it raises this agent's serial number at once, and all agents
+// agree again with the next change of the catalog.
 #pragma once
 
+#include <cstdint>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
+
+#include "absl/time/time.h"
 
 namespace pharos::agent {
 
 // One thread at a time.
 class ZoneSettings {
  public:
+  // Agents notice a change at different times, and a secondary may take a version from one that has
+  // not. So the serial number is raised a second time, this much later.
+  static constexpr absl::Duration kRepeatAfter = absl::Seconds(30);
+  // A datacenter that has been unknown for this long leaves the zone.
+  static constexpr absl::Duration kForgetAfter = absl::Minutes(1);
+
   // Remembers them in `data_dir`; if that is empty, until the process ends.
   explicit ZoneSettings(const std::string& data_dir);
 
-  // Call it before a version is handed out; `is_first` for the first since a start or reload, whose
-  // serial number may have been handed out already. Returns whether all copies with that number
-  // have the settings of `digest`. A failure to write goes to the log.
-  bool HandOut(const std::string& digest, bool is_first);
+  struct Current {
+    std::string digest;  // ZoneConfig::settings_digest
+    std::set<std::string> datacenters;
+    bool knows_all_datacenters = true;
+    int64_t catalog_changed_unix_s = 0;
+  };
+  // Returns true if changed_unix_s() has grown; secondaries then need the whole zone. A failure to
+  // write goes to the log.
+  bool Update(const Current& current, absl::Time now);
+
+  std::set<std::string> datacenters() const;
+  // When these inputs last changed; 0 if they never have.
+  int64_t changed_unix_s() const { return changed_unix_s_; }
 
  private:
+  void Store() const;
+
   const std::string path_;
-  std::optional<std::string> digest_;  // Of the last serial number; nullopt: there was none.
+  std::optional<std::string> digest_;              // nullopt: no zone has been made yet.
+  std::map<std::string, absl::Time> datacenters_;  // With the time that each was last known.
+  int64_t changed_unix_s_ = 0;
+  absl::Time repeat_ = absl::InfiniteFuture();
 };
 
 }  // namespace pharos::agent

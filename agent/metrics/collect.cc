@@ -367,6 +367,12 @@ void CollectZones(const ZonePublisher& zones, Families& families) {
   families.Gauge("pharos_zone_update_backlog",
                  "Records waiting to be written to the zone_update primary.",
                  static_cast<double>(figures.update_backlog));
+  families.Gauge("pharos_zone_update_refused",
+                 "Records that the zone_update primary has refused and that wait for a retry.",
+                 static_cast<double>(figures.update_refused));
+  families.Gauge("pharos_zone_problems",
+                 "Problems with secondaries or the zone_update primary, as doctor lists them.",
+                 static_cast<double>(figures.problems.size()));
 }
 
 void CollectTaps(const TapCounts& counts, Families& families) {

@@ -41,9 +41,7 @@ Handled Answerer::Answer() {
     return Refuse(Rcode::kRefused, {InfoCode::kNotSupported, "only class IN is served"});
   }
   if (query_.qtype == RrType::kAxfr || query_.qtype == RrType::kIxfr) {
-    const bool whole =
-        question_.form == NameForm::kApex && question_.zone == &config_.zones.front();
-    if (whole && config_.transfer != nullptr) {
+    if (config_.IsTransferred(query_.qname)) {
       return {.outcome = Outcome::kTransfer, .reply_octets = 0, .needed = {}};
     }
     return Refuse(Rcode::kRefused, {InfoCode::kNotSupported, "zone transfer not offered"});
@@ -338,6 +336,10 @@ Handled Answerer::AnswerZone() {
     case NameForm::kNameServer:
       return AnswerNameServer();
     case NameForm::kEmptyNonTerminal:
+      if (query_.qtype == RrType::kSoa && config_.IsTransferred(query_.qname)) {
+        AddSoa(Section::kAnswer);
+        return Positive();
+      }
       return Negative(Rcode::kNoError);
     case NameForm::kTag:
       // No part says which tags there are.

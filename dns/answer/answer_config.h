@@ -58,7 +58,7 @@ struct Zone {
   static absl::StatusOr<Zone> Make(std::string_view domain, std::string_view datacenter);
 
   Name name;
-  Name node_suffix;     // node.<dc>.<zone>
+  Name node_suffix;     // node.<dc>.<zone>; the root if SRV records are not to name nodes.
   Name addr_suffix;     // addr.<dc>.<zone>
   Name service_suffix;  // service.<dc>.<zone>
   Name mname;           // ns.<zone>
@@ -100,6 +100,8 @@ struct AnswerConfig {
   uint32_t a_record_limit = 0;    // Of addresses in any answer; 0: none.
   // Who may have the whole zone (dns/transfer/transfer.h); null: nobody.
   std::shared_ptr<const TransferConfig> transfer;
+  // With `transfer`: the zones on offer. Each is one of `zones`, or the datacenter's name in one.
+  std::vector<Name> transferred_zones;
   // The serial of the zone that secondaries get, or 0 before its first version. Set together with
   // `transfer`. Any thread may call it.
   std::function<uint32_t()> transfer_serial;
@@ -119,6 +121,9 @@ struct AnswerConfig {
   // Whether there is anybody to ask about a name that is not ours.
   bool CanForward(const Name& name) const {
     return recursion_available && (!only_forward_zones || forward_zones.Find(name) != nullptr);
+  }
+  bool IsTransferred(const Name& zone) const {
+    return transfer != nullptr && std::ranges::count(transferred_zones, zone) > 0;
   }
   bool MayRecurse(const IpAddress& client) const {
     return !may_recurse || std::ranges::any_of(*may_recurse, [&client](const Cidr& network) {

@@ -100,6 +100,7 @@ class Answerer {
                          Section section, uint32_t ttl_s);
   static bool IsSpelledAddress(std::string_view digits);
   NameParts ZoneOwner() const { return ZoneInQuestion(query_, *question_.zone); }
+  NameParts NearestZoneCut() const;
   void AddSoa(Section section);
   void AddReverseSoa(const ReverseName& reverse);
   void AddReverseTarget(const registry::AddressHolders& holders);

@@ -31,7 +31,8 @@ Octets SpellAddress(Octets address, MutableOctets spelled) {
 }
 
 bool CanNameNode(Octets labels, Octets node_suffix) {
-  return !labels.empty() && labels.size() + node_suffix.size() <= kNameOctetsMax;
+  return !labels.empty() && node_suffix.size() > 1 &&
+         labels.size() + node_suffix.size() <= kNameOctetsMax;
 }
 
 bool SameTarget(const SrvRecord& a, const SrvRecord& b) {

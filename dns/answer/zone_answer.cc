@@ -61,8 +61,28 @@ Handled Answerer::AnswerApex() {
   }
 }
 
+// Secondaries delegate other datacenters, and queries that fail over, to the servers. A resolver
+// that follows such a referral rejects an SOA record from above it.
+NameParts Answerer::NearestZoneCut() const {
+  if (question_.zone_offset == 0) return ZoneOwner();
+  const Name qname = query_.qname.Lower();
+  const Octets wire = qname.wire();
+  size_t last = 0;  // Of the label just below the zone.
+  for (size_t at = 0; at < question_.zone_offset; at += wire[at] + size_t{1}) last = at;
+  const std::string_view label = AsText(wire.subspan(last + 1, wire[last]));
+  const AnswerContext& home = context_.home != nullptr ? *context_.home : context_;
+  if (label != home.config.datacenter && home.others != nullptr &&
+      (home.others->catalogs.Find(label) != nullptr ||
+       (config_.any_datacenter && label == "any"))) {
+    return writer_.QnameSuffix(last);
+  }
+  const bool is_cut = context_.query_snapshot != nullptr || config_.IsTransferred(qname);
+  return is_cut ? writer_.QnameOwner() : ZoneOwner();
+}
+
 void Answerer::AddSoa(Section section) {
-  if (!AddSoaRecord(writer_, section, ZoneOwner(), *question_.zone, context_)) cut_partial_ = true;
+  const NameParts owner = config_.transfer == nullptr ? ZoneOwner() : NearestZoneCut();
+  if (!AddSoaRecord(writer_, section, owner, *question_.zone, context_)) cut_partial_ = true;
 }
 
 // Up to three servers (or more, see above), at random; their addresses go to additional.

@@ -1,8 +1,7 @@
 #include "dns/forward/upstream_socket.h"
 
-#include <algorithm>
-
 #include "base/check.h"
+#include "dns/wire/put_octets.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -18,23 +17,21 @@ uv_buf_t AsBuffer(MutableOctets octets) {
 }  // namespace
 
 UpstreamSocket::UpstreamSocket(uv_loop_t* loop, UpstreamSocketOwner& owner, uint64_t exchange,
-                               const SocketAddress& upstream, Octets message)
-    : owner_(owner),
-      exchange_(exchange),
-      upstream_(upstream),
-      // Length and message in one write: some servers expect both in one segment (RFC 7766 section
-      // 8).
-      outgoing_(kLengthOctets + message.size()) {
+                               const SocketAddress& upstream, std::span<const Octets> messages)
+    : owner_(owner), exchange_(exchange), upstream_(upstream), replies_left_(messages.size()) {
   CHECK(uv_tcp_init(loop, &tcp_) == 0);  // Fails only for flags that we do not give.
   tcp_.data = this;
-  StoreU16(outgoing_.data(), static_cast<uint16_t>(message.size()));
-  std::ranges::copy(message, outgoing_.begin() + kLengthOctets);
+  // Length and message in one write: some servers expect both in one segment (RFC 7766 section 8).
+  for (const Octets message : messages) {
+    PutU16(outgoing_, message.size());
+    Put(outgoing_, message);
+  }
 }
 
 UpstreamSocket::Owned UpstreamSocket::Open(uv_loop_t* loop, UpstreamSocketOwner& owner,
                                            uint64_t exchange, const SocketAddress& upstream,
-                                           Octets message) {
-  Owned socket(new UpstreamSocket(loop, owner, exchange, upstream, message));
+                                           std::span<const Octets> messages) {
+  Owned socket(new UpstreamSocket(loop, owner, exchange, upstream, messages));
   if (!socket->Connect()) socket.reset();
   return socket;
 }
@@ -76,12 +73,17 @@ void UpstreamSocket::OnRead(ssize_t octets, const uv_buf_t* buffer) {
 
 void UpstreamSocket::Take(Octets piece) {
   incoming_.insert(incoming_.end(), piece.begin(), piece.end());
-  if (incoming_.size() < kLengthOctets) return;
-  const size_t message_octets = LoadU16(incoming_.data());
-  if (incoming_.size() < kLengthOctets + message_octets) return;
-  uv_read_stop(reinterpret_cast<uv_stream_t*>(&tcp_));
-  owner_.OnMessage(exchange_, upstream_,
-                   MutableOctets(incoming_).subspan(kLengthOctets, message_octets));
+  MutableOctets rest(incoming_);
+  // The owner may close this socket in OnMessage. It is freed later.
+  while (replies_left_ > 0 && rest.size() >= kLengthOctets &&
+         uv_is_closing(reinterpret_cast<uv_handle_t*>(&tcp_)) == 0) {
+    const size_t size = LoadU16(rest.data());
+    if (rest.size() < kLengthOctets + size) break;
+    if (--replies_left_ == 0) uv_read_stop(reinterpret_cast<uv_stream_t*>(&tcp_));
+    owner_.OnMessage(exchange_, upstream_, rest.subspan(kLengthOctets, size));
+    rest = rest.subspan(kLengthOctets + size);
+  }
+  incoming_.erase(incoming_.begin(), incoming_.end() - static_cast<ptrdiff_t>(rest.size()));
 }
 
 void UpstreamSocket::BeginClose() {

@@ -1,11 +1,12 @@
-// TCP towards recursors on a libuv loop: each connection carries one query and its reply, then is
-// closed.
+// TCP towards other name servers on a libuv loop: each connection carries one query, or one batch
+// of them, and the replies, then is closed.
 #pragma once
 
 #include <uv.h>
 
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <vector>
 
 #include "base/ip_address.h"
@@ -42,23 +43,29 @@ class UpstreamSocket {
   // The owner is borrowed and outlives OnClosed, which is called even for what did not open.
   // nullptr: the system has no socket for us, or no route.
   static Owned Open(uv_loop_t* loop, UpstreamSocketOwner& owner, uint64_t exchange,
-                    const SocketAddress& upstream, Octets message);
+                    const SocketAddress& upstream, Octets message) {
+    return Open(loop, owner, exchange, upstream, std::span(&message, 1));
+  }
+  // The same with pipelined messages (RFC 7766 section 6.2.1.1). OnMessage is called for each.
+  static Owned Open(uv_loop_t* loop, UpstreamSocketOwner& owner, uint64_t exchange,
+                    const SocketAddress& upstream, std::span<const Octets> messages);
 
  private:
   UpstreamSocket(uv_loop_t* loop, UpstreamSocketOwner& owner, uint64_t exchange,
-                 const SocketAddress& upstream, Octets message);
+                 const SocketAddress& upstream, std::span<const Octets> messages);
   ~UpstreamSocket() = default;
 
   bool Connect();
   void OnConnected(int status);
   void OnRead(ssize_t octets, const uv_buf_t* buffer);
-  // Gathers pieces until the message is whole; what follows it was not asked for.
+  // Gathers pieces until a message is whole; what follows the last one was not asked for.
   void Take(Octets piece);
   void BeginClose();
 
   UpstreamSocketOwner& owner_;
   const uint64_t exchange_;
   const SocketAddress upstream_;
+  size_t replies_left_;
   uv_tcp_t tcp_;
   uv_connect_t connect_;
   uv_write_t write_;

@@ -87,7 +87,7 @@ void LargeRrsets::FitToLimit(Rrset& rrset) {
 void LargeRrsets::SetShown(Rrset& rrset, const std::string& rdata, bool shown) {
   const size_t index = absl::HashOf(rdata) % kBuckets;
   ZoneRecords& bucket = buckets_[index];
-  ZoneRecord record{rrset.type, std::min(ttl_s_, kZoneTtlMaxS), rdata};
+  ZoneRecord record{rrset.type, ttl_s_, rdata};
   const auto at = std::ranges::lower_bound(bucket, record);
   if (shown) {
     bucket.insert(at, std::move(record));

@@ -6,7 +6,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "dns/wire/put_octets.h"
+#include "dns/transfer/requests.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -14,27 +14,12 @@ namespace {
 
 constexpr absl::Duration kFirstInterval = absl::Seconds(1);
 constexpr uint16_t kNotifyFlags = static_cast<uint16_t>(Opcode::kNotify) << 11;
-constexpr uint16_t kOpcodeBits = 0x7800;
 
 // RFC 1996 section 3: the SOA record of the newer zone is a hint.
 std::vector<uint8_t> MakeNotify(const Name& zone, uint16_t id, const std::string& soa_rdata) {
-  std::vector<uint8_t> message;
-  PutU16(message, id);
-  PutU16(message, kNotifyFlags | kFlagAa);
-  PutU16(message, 1);
-  PutU16(message, 1);
-  message.resize(kHeaderOctets);
-  message.insert(message.end(), zone.wire().begin(), zone.wire().end());
-  PutU16(message, static_cast<uint16_t>(RrType::kSoa));
-  PutU16(message, static_cast<uint16_t>(RrClass::kIn));
-  PutU16(message, 0xc000 | kHeaderOctets);
-  PutU16(message, static_cast<uint16_t>(RrType::kSoa));
-  PutU16(message, static_cast<uint16_t>(RrClass::kIn));
-  PutU16(message, 0);
-  PutU16(message, 0);
-  PutU16(message, soa_rdata.size());
-  const Octets rdata = AsOctets(soa_rdata);
-  message.insert(message.end(), rdata.begin(), rdata.end());
+  std::vector<uint8_t> message = MakeRequest(id, kNotifyFlags | kFlagAa, {}, zone, RrType::kSoa);
+  AppendRecord(message, {}, RrClass::kIn, {RrType::kSoa, 0, soa_rdata});
+  StoreU16(&message[6], 1);
   return message;
 }
 
@@ -77,6 +62,7 @@ void Notifier::Announce(const std::string& soa_rdata, absl::Time now) {
   // Who has not answered for the one before may just have come up; an answer that is still on its
   // way is about an older zone.
   for (Target& target : targets_) {
+    if (target.unused && target.waiting) continue;
     if (!std::exchange(target.waiting, true)) target.interval = kFirstInterval;
     target.id.reset();
     target.due = now;
@@ -85,6 +71,13 @@ void Notifier::Announce(const std::string& soa_rdata, absl::Time now) {
 
 void Notifier::RepeatOnce() {
   for (Target& target : targets_) target.repeat = true;
+}
+
+void Notifier::SetUnused(size_t target, bool unused) {
+  Target& changed = targets_[target];
+  const bool is_used_again = std::exchange(changed.unused, unused) && !unused;
+  if (is_used_again && changed.waiting && !changed.status.accepted)
+    changed.due = absl::InfinitePast();
 }
 
 std::vector<Notifier::Outgoing> Notifier::TakeDue(absl::Time now) {
@@ -98,7 +91,8 @@ std::vector<Notifier::Outgoing> Notifier::TakeDue(absl::Time now) {
       target.context.emplace(*target.target.key);
       target.context->Sign(outgoing.message, now);
     }
-    target.due = now + target.interval;
+    target.status.silent_since = std::min(target.status.silent_since, now);
+    target.due = now + (target.unused ? kUnusedNotifyInterval : target.interval);
     target.interval = std::min(2 * target.interval, kNotifyIntervalMax);
     ++counts_.sent;
     due.push_back(std::move(outgoing));
@@ -119,20 +113,21 @@ void Notifier::OnMessage(const SocketAddress& from, Octets message, absl::Time n
   for (Target& target : targets_) {
     if (!target.waiting || !(target.target.address == from)) continue;
     if (LoadU16(message.data()) != target.id) continue;
-    if (target.context) {
-      const FoundTsig found = FindTsig(message);
-      if (!found.record) continue;
-      TsigContext context = *target.context;
-      if (context.Check(message, *found.record, now) != TsigError::kNone) continue;
+    std::string refusal = target.context ? WhyNotVerified(*target.context, message, now) : "";
+    if (refusal.empty() && RcodeOf(message) != Rcode::kNoError) {
+      refusal = DescribeRcode(RcodeOf(message));
     }
-    if ((flags & 0x0f) != 0) {
+    if (!refusal.empty()) {
       // It may be told to take the zone from us later, so it is asked again, but no sooner.
       ++counts_.refused;
+      target.status = {.refusal = std::move(refusal),
+                       .refused_since = std::min(target.status.refused_since, now)};
       target.interval = kNotifyIntervalMax;
-      target.due = now + kNotifyIntervalMax;
+      target.due = now + (target.unused ? kUnusedNotifyInterval : kNotifyIntervalMax);
       continue;
     }
     ++counts_.answered;
+    target.status = {.accepted = true, .refusal = {}};
     target.id.reset();
     target.waiting = std::exchange(target.repeat, false);
     target.due = target.waiting ? now + kFirstInterval : absl::InfiniteFuture();

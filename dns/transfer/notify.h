@@ -21,6 +21,8 @@ namespace pharos::dns {
 // Every secondary is told of every version. One that does not answer is told again after a second,
 // then after twice as long, and so on up to this.
 inline constexpr absl::Duration kNotifyIntervalMax = absl::Seconds(10);
+// For a secondary that uses only other zones of this agent.
+inline constexpr absl::Duration kUnusedNotifyInterval = absl::Minutes(1);
 
 struct NotifyTarget {
   // Reads `ADDRESS[:PORT] [KEY]`: port 53 unless given, and the name of one of `keys` where the
@@ -43,6 +45,13 @@ class Notifier {
     uint64_t sent = 0, answered = 0, refused = 0;
   };
 
+  struct Status {
+    bool accepted = false;  // Whether its last response did.
+    std::string refusal;    // Otherwise, why not.
+    absl::Time refused_since = absl::InfiniteFuture();
+    absl::Time silent_since = absl::InfiniteFuture();
+  };
+
   Notifier(const Name& zone, const std::vector<NotifyTarget>& targets, uint64_t seed);
 
   // There is a newer zone; `soa_rdata` is its SOA record's.
@@ -57,12 +66,18 @@ class Notifier {
   // What came from an address; ignored unless it answers what was sent there.
   void OnMessage(const SocketAddress& from, Octets message, absl::Time now);
   const Counts& counts() const { return counts_; }
+  // `target` is an index of the constructor's list.
+  const Status& StatusOf(size_t target) const { return targets_[target].status; }
+  // An unused target is notified every kUnusedNotifyInterval, however often the zone changes.
+  void SetUnused(size_t target, bool unused);
 
  private:
   struct Target {
     NotifyTarget target;
     bool waiting = false;
     bool repeat = false;
+    bool unused = false;
+    Status status;
     std::optional<uint16_t> id;  // Of what was sent last, if that is about the newest zone.
     absl::Duration interval;
     absl::Time due = absl::InfiniteFuture();

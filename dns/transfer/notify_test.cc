@@ -112,6 +112,12 @@ TEST_F(NotifyTest, ASignedMessageWantsASignedAnswer) {
   answer = Answer(answer);
   notifier.OnMessage(one_, answer, kNow);
   EXPECT_EQ(notifier.counts().answered, 0U);
+  EXPECT_EQ(notifier.StatusOf(0).refusal, "the response, NOERROR, is not signed");
+  std::vector<uint8_t> rejection = Answer(answer, 9);
+  AppendUnsignedTsig(*found.record, TsigError::kBadKey, rejection);
+  notifier.OnMessage(one_, rejection, kNow);
+  EXPECT_EQ(notifier.counts().refused, 2U);
+  EXPECT_TRUE(notifier.StatusOf(0).refusal.starts_with("BADKEY"));
   secondary.Sign(answer, kNow);
   notifier.OnMessage(one_, answer, kNow);
   EXPECT_EQ(notifier.counts().answered, 1U);

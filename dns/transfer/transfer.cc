@@ -112,6 +112,7 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
   ZoneStore::Counters& counters = config->store->counters();
   const auto refuse = [&](Rcode rcode, std::string_view text) {
     counters.refused.fetch_add(1, std::memory_order_relaxed);
+    config->store->NoteRequest(client, query.qname, {std::nullopt, std::string(text)});
     const ExtendedError why{InfoCode::kProhibited, text};
     return TransferAnswer{
         .messages = nullptr,
@@ -124,7 +125,7 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
   if (!config->keys.empty() && !verdict.proven()) {
     return refuse(Rcode::kRefused, "zone transfers require a TSIG signature");
   }
-  std::shared_ptr<const ZoneVersion> version = config->store->Get();
+  std::shared_ptr<const ZoneVersion> version = config->store->Get(query.qname);
   if (version == nullptr) return refuse(Rcode::kServFail, "the zone is not ready");
   const bool incremental = query.qtype == RrType::kIxfr;
   const std::optional<uint32_t> has = incremental ? ReadIxfrSerial(request) : std::nullopt;
@@ -133,6 +134,7 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
   if (incremental &&
       (transport == Transport::kUdp || (has && !IsSerialAbove(version->serial, *has)))) {
     counters.unchanged.fetch_add(1, std::memory_order_relaxed);
+    config->store->NoteRequest(client, query.qname, {has, {}});
     ReplyWriter writer(query, reply, kPlainUdpOctetsMax, true);
     writer.AddRecord(Section::kAnswer, RrType::kSoa, writer.QnameOwner(), version->soa_ttl_s,
                      AsOctets(version->soa_rdata));
@@ -145,6 +147,7 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
   }
   const std::optional<size_t> from = has ? version->ChangesSince(*has) : std::nullopt;
   (from ? counters.changes : counters.whole).fetch_add(1, std::memory_order_relaxed);
+  config->store->NoteRequest(client, query.qname, {version->serial, {}});
   return {.messages = std::make_unique<ZoneMessages>(std::move(version), from, query,
                                                      std::move(verdict.context), config, clock,
                                                      config->store)};

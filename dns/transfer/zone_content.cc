@@ -6,8 +6,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "dns/answer/answer_limits.h"
-#include "dns/wire/rdata.h"
-#include "registry/prepared_query.h"
 #include "registry/records.h"
 
 namespace pharos::dns {
@@ -16,26 +14,22 @@ namespace {
 constexpr size_t kReplyOctets = size_t{256} * 1024;
 constexpr size_t kReplyOctetsMax = size_t{64} << 20;
 constexpr size_t kPartsPerPage = 128;
-constexpr size_t kSrvTargetOffset = 6;
 const std::vector<ExternalAnswer> kNothingResolved;
 
 // As answers are made, but whole, the same for everybody, and without pointers in them.
-AnswerConfig ForZone(AnswerConfig config) {
+AnswerConfig ForZone(AnswerConfig config, const ZoneOptions& options) {
   config.zones.resize(1);
+  if (!options.nodes) config.zones.front().node_suffix = Name();
+  config.transfer = nullptr;
   config.locality = LocalityPreference::kOff;
   config.round_trips = nullptr;
   config.standard = true;
-  config.any_datacenter = false;
   config.enable_truncate = true;
   config.compression = false;
   config.node_meta_txt = false;
   config.a_record_limit = 0;
   config.recursion_available = false;
   return config;
-}
-
-std::string WireName(const std::string& labels, const Zone& zone) {
-  return labels + std::string(AsText(zone.name.wire()));
 }
 
 // A label `*` would make a secondary answer for names that do not exist (RFC 4592).
@@ -95,19 +89,21 @@ std::shared_ptr<const ZoneRecords> Without(const ZoneRecords& all, const ZoneRec
 
 size_t ZoneChange::octets() const { return OctetsOf(removed) + OctetsOf(added); }
 
-ZoneContent::ZoneContent(const AnswerConfig& config)
-    : config_(ForZone(config)),
+ZoneContent::ZoneContent(const AnswerConfig& config, ZoneOptions options)
+    : options_(std::move(options)),
+      config_(ForZone(config, options_)),
       snapshot_(std::make_shared<const registry::Snapshot>()),
       reply_(kReplyOctets) {
   scratch_.prepared_choices = &choices_;
 }
 
-ZoneChange ZoneContent::Update(std::shared_ptr<const registry::Snapshot> snapshot) {
-  const auto before = std::exchange(snapshot_, std::move(snapshot));
-  Set(KeyOf(Kind::kZone, ""), MakeZone());
+ZoneChange ZoneContent::Update(const ZoneSource& source) {
+  const auto before = std::exchange(snapshot_, source.published);
+  const bool datacenters_changed =
+      std::exchange(datacenters_, source.datacenters) != source.datacenters;
   snapshot_->ForEachChangedNode(*before, [this](const std::string& name, auto* was, auto* is) {
-    if (is == nullptr) return Remove(KeyOf(Kind::kNode, name));
-    if (was == nullptr || was->node != is->node) Set(KeyOf(Kind::kNode, name), MakeNode(name));
+    if (!HasNode(is)) return Remove(KeyOf(Kind::kNode, name));
+    if (!HasNode(was) || was->node != is->node) Set(KeyOf(Kind::kNode, name), MakeNode(name));
   });
   snapshot_->ForEachChangedService(*before, [this](const std::string& name, auto* was, auto* is) {
     UpdateService(NameForm::kService, name, was, is);
@@ -116,7 +112,8 @@ ZoneChange ZoneContent::Update(std::shared_ptr<const registry::Snapshot> snapsho
     UpdateService(NameForm::kConnect, name, was, is);
   });
   UpdateIngress(*before);
-  UpdateQueries();
+  UpdateQueries(*before, datacenters_changed);
+  Set(KeyOf(Kind::kZone, ""), MakeApex(*source.whole));
   UpdateAddresses();
   UpdatePages();
   return std::exchange(change_, {});
@@ -163,47 +160,6 @@ void ZoneContent::UpdateIngress(const registry::Snapshot& before) {
   }
 }
 
-void ZoneContent::UpdateQueries() {
-  std::map<std::string, QueryState> gone = std::exchange(queries_, {});
-  const auto update = [&](const std::string& given) {
-    const std::string name = registry::LowerCase(given);
-    queries_.insert(gone.extract(name));
-    UpdateQuery(name, queries_[name]);
-  };
-  snapshot_->ForEachQuery([&update](const registry::PreparedQuery& query) {
-    if (query.is_template()) return;
-    update(query.definition.id());
-    if (!query.definition.name().empty()) update(query.definition.name());
-  });
-  for (const auto& [name, state] : gone) {
-    UpdateInstances({NameForm::kPreparedQuery, name, {}}, nullptr, {});
-  }
-}
-
-void ZoneContent::UpdateQuery(const std::string& name, QueryState& state) {
-  const PreparedChoice* const choice = choices_.Find(*snapshot_, name);
-  QueryState now;
-  if (choice != nullptr && choice->service != nullptr) {
-    now.query_identity = choice->resolved.query->identity.value();
-    now.service_identity = choice->service->identity.value();
-    if (now.query_identity == state.query_identity &&
-        now.service_identity == state.service_identity) {
-      return;
-    }
-    // For a small service, the answerer does the filtering.
-    now.instances.records = &choice->service->all;
-    if (choice->service->is_large()) {
-      LargeChoice large =
-          ChooseInLargeService(*snapshot_, *choice, name, nullptr, &choices_.subsets());
-      const uint32_t ttl_s = choice->resolved.query->dns_ttl_s.value_or(
-          config_.service_ttls.Get(choice->resolved.definition().service().service()));
-      now.instances = {large.records, large.include, ttl_s, std::move(large.owner)};
-    }
-  }
-  UpdateInstances({NameForm::kPreparedQuery, name, {}}, state.instances.records, now.instances);
-  state = std::move(now);
-}
-
 void ZoneContent::UpdateInstances(const Meaning& meaning, const registry::RecordSet* before,
                                   const Instances& after) {
   const std::string key = KeyOf(meaning);
@@ -212,9 +168,10 @@ void ZoneContent::UpdateInstances(const Meaning& meaning, const registry::Record
     return after.records == nullptr ? Remove(key) : Set(key, MakeInstances(meaning));
   }
   Remove(key);
+  const uint32_t ttl_s = options_.ttls.Clamp(after.ttl_s);
   const auto known = large_.find(key);
-  if (known != large_.end() && !known->second.IsFor(after.include, after.ttl_s)) RemoveLarge(key);
-  const auto [large, is_new] = large_.try_emplace(key, after.include, after.ttl_s);
+  if (known != large_.end() && !known->second.IsFor(after.include, ttl_s)) RemoveLarge(key);
+  const auto [large, is_new] = large_.try_emplace(key, after.include, ttl_s);
   const registry::RecordSet none;
   for (const size_t bucket :
        large->second.Update(is_new ? none : *before, *after.records, config_.zones.front())) {
@@ -348,30 +305,19 @@ void ZoneContent::Compare(const ZonePart& before, const ZonePart& after) {
   }
 }
 
-ZonePart ZoneContent::MakeZone() {
-  ZonePart part;
-  const Zone& zone = config_.zones.front();
-  auto own = std::make_shared<ZoneRecords>(*Ask({}, {RrType::kNs}));
-  if (own->empty()) {
-    // A zone without name servers is none to many secondaries.
-    own->push_back({RrType::kNs, config_.node_ttl_s, std::string(AsText(zone.mname.wire()))});
-  }
-  part.names.push_back({{}, std::move(own)});
-  AddNames({"ns"}, {NameForm::kNameServer, {}, {}}, {RrType::kA, RrType::kAaaa}, part);
-  // <name>.<dc>.dc is <name>.<dc> (RFC 6672).
-  const std::string datacenter = registry::WireLabels(config_.datacenter);
-  if (config_.datacenter != "dc" && !datacenter.empty()) {
-    part.names.push_back({registry::WireLabels(config_.datacenter + ".dc"),
-                          std::make_shared<const ZoneRecords>(ZoneRecords{
-                              {kTypeDname, kZoneTtlMaxS, WireName(datacenter, zone)}})});
-  }
-  return part;
+bool ZoneContent::HasNode(const registry::NodeEntry* entry) const {
+  return entry != nullptr && options_.nodes && (!options_.has_filter() || !entry->services.empty());
 }
 
 ZonePart ZoneContent::MakeNode(const std::string& name) {
   ZonePart part;
-  AddNames({name + ".node", name + ".node." + config_.datacenter}, {NameForm::kNode, name, {}},
-           {RrType::kA, RrType::kAaaa, RrType::kTxt}, part);
+  const Owners owners{{name + ".node", name + ".node." + config_.datacenter},
+                      {NameForm::kNode, name, {}}};
+  if (options_.node_meta) {
+    AddNames(owners, {RrType::kA, RrType::kAaaa, RrType::kTxt}, part);
+  } else {
+    AddNames(owners, {RrType::kA, RrType::kAaaa}, part);
+  }
   return part;
 }
 
@@ -381,13 +327,22 @@ std::vector<ZoneContent::Owners> ZoneContent::OwnersOf(const Meaning& meaning) c
     const std::string text = name + (meaning.form == NameForm::kConnect   ? ".connect"
                                      : meaning.form == NameForm::kIngress ? ".ingress"
                                                                           : ".query");
-    return {Owners{.texts = {text, text + datacenter}}};
+    std::vector<Owners> all = {{{text, text + datacenter}, meaning}};
+    if (meaning.form == NameForm::kPreparedQuery && HasSrvForm(name)) {
+      const std::string in_srv_form = "_" + name + "._tcp.query";
+      all.push_back({.texts = {in_srv_form, in_srv_form + datacenter},
+                     .meaning = meaning,
+                     .only_srv = true,
+                     .is_query_in_srv_form = true});
+    }
+    return all;
   }
   const std::string plain = tag.empty() ? name : tag + "." + name;
   const std::string in_srv_form = "_" + name + "._" + (tag.empty() ? "tcp" : tag);
-  return {Owners{.texts = {plain + ".service", plain + ".service" + datacenter}},
+  return {Owners{{plain + ".service", plain + ".service" + datacenter}, meaning},
           Owners{.texts = {in_srv_form + ".service", in_srv_form + ".service" + datacenter,
                            in_srv_form, in_srv_form + datacenter},
+                 .meaning = meaning,
                  .only_srv = true}};
 }
 
@@ -395,9 +350,9 @@ ZonePart ZoneContent::MakeInstances(const Meaning& meaning) {
   ZonePart part;
   for (const Owners& owners : OwnersOf(meaning)) {
     if (owners.only_srv) {
-      AddNames(owners.texts, meaning, {RrType::kSrv}, part);
+      AddNames(owners, {RrType::kSrv}, part);
     } else {
-      AddNames(owners.texts, meaning, {RrType::kA, RrType::kAaaa, RrType::kSrv}, part);
+      AddNames(owners, {RrType::kA, RrType::kAaaa, RrType::kSrv}, part);
     }
   }
   return part;
@@ -410,10 +365,8 @@ ZonePart ZoneContent::MakeBucket(const Meaning& meaning, const ZoneRecords& reco
   for (const Owners& owners : OwnersOf(meaning)) {
     const auto shared = std::make_shared<const ZoneRecords>(
         owners.only_srv ? first_srv : records.begin(), records.end());
-    for (const std::string& text : owners.texts) {
-      std::string labels = LabelsOf(text, meaning);
-      if (!labels.empty() && !shared->empty()) part.names.push_back({std::move(labels), shared});
-    }
+    if (shared->empty()) continue;
+    for (std::string& labels : LabelsOf(owners)) part.names.push_back({std::move(labels), shared});
   }
   if (!part.names.empty()) NoteAddresses(records, part);
   return part;
@@ -421,31 +374,27 @@ ZonePart ZoneContent::MakeBucket(const Meaning& meaning, const ZoneRecords& reco
 
 ZonePart ZoneContent::MakeAddress(const std::string& digits) {
   ZonePart part;
-  AddNames({digits + ".addr." + config_.datacenter}, {NameForm::kAddress, digits, {}},
+  AddNames({{digits + ".addr." + config_.datacenter}, {NameForm::kAddress, digits, {}}},
            {RrType::kA, RrType::kAaaa}, part);
   return part;
 }
 
-void ZoneContent::AddNames(const std::vector<std::string>& texts, const Meaning& meaning,
-                           std::initializer_list<RrType> types, ZonePart& part) {
-  std::shared_ptr<const ZoneRecords> records;
-  for (const std::string& text : texts) {
-    std::string labels = LabelsOf(text, meaning);
-    if (labels.empty()) continue;
-    if (records == nullptr) {
-      records = Ask(labels, types);
-      NoteAddresses(*records, part);
-    }
-    if (records->empty()) return;
-    part.names.push_back({std::move(labels), records});
-  }
+void ZoneContent::AddNames(const Owners& owners, std::initializer_list<RrType> types,
+                           ZonePart& part) {
+  std::vector<std::string> all = LabelsOf(owners);
+  if (all.empty()) return;
+  const std::shared_ptr<const ZoneRecords> records = Ask(*snapshot_, all.front(), types);
+  if (records->empty()) return;
+  NoteAddresses(*records, part);
+  for (std::string& labels : all) part.names.push_back({std::move(labels), records});
 }
 
 void ZoneContent::NoteAddresses(const ZoneRecords& records, ZonePart& part) const {
   const std::string_view suffix = AsText(config_.zones.front().addr_suffix.wire());
   for (const ZoneRecord& record : records) {
     if (record.type != RrType::kSrv) continue;
-    const std::string_view target = std::string_view(record.rdata).substr(kSrvTargetOffset);
+    const std::string_view target =
+        std::string_view(record.rdata).substr(*TargetOffset(RrType::kSrv));
     const size_t first = static_cast<uint8_t>(target.front()) + size_t{1};
     if (first < target.size() && target.substr(first) == suffix) {
       part.addresses.emplace_back(target.substr(1, first - 1));
@@ -453,29 +402,48 @@ void ZoneContent::NoteAddresses(const ZoneRecords& records, ZonePart& part) cons
   }
 }
 
-std::string ZoneContent::LabelsOf(const std::string& text, const Meaning& meaning) const {
-  std::string labels = registry::WireLabels(text);
-  if (!labels.empty() && !Means(labels, meaning)) labels.clear();
-  return labels;
+std::vector<std::string> ZoneContent::LabelsOf(const Owners& owners) const {
+  Meaning meaning = owners.meaning;
+  std::string in_srv_form;
+  if (owners.is_query_in_srv_form) {
+    in_srv_form = "_" + std::string(meaning.name) + "._tcp";
+    meaning.name = in_srv_form;
+  }
+  std::vector<std::string> all;
+  all.reserve(owners.texts.size());
+  for (const std::string& text : owners.texts) {
+    std::string labels = registry::WireLabels(text);
+    if (!labels.empty() && Means(labels, meaning, config_.datacenter)) {
+      all.push_back(std::move(labels));
+    }
+  }
+  return all;
 }
 
-bool ZoneContent::Means(const std::string& labels, const Meaning& meaning) const {
-  const std::string wire = WireName(labels, config_.zones.front());
+std::string ZoneContent::WireName(const std::string& labels) const {
+  return labels + std::string(AsText(config_.zones.front().name.wire()));
+}
+
+bool ZoneContent::Means(const std::string& labels, const Meaning& meaning,
+                        std::string_view datacenter) const {
+  const std::string wire = WireName(labels);
   const std::optional<Name> name = Name::FromWire(AsOctets(wire));
   if (!name || HasWildcard(AsOctets(labels))) return false;
   NameQuestion question;
   ParseNameQuestion(*name, RrType::kSrv, config_, question);
   return question.form == meaning.form && question.name == meaning.name &&
          question.tag == meaning.tag &&
-         (question.datacenter.empty() || question.datacenter == config_.datacenter);
+         (question.datacenter.empty() ? std::string_view(config_.datacenter)
+                                      : question.datacenter) == datacenter;
 }
 
-std::shared_ptr<const ZoneRecords> ZoneContent::Ask(const std::string& labels,
+std::shared_ptr<const ZoneRecords> ZoneContent::Ask(const registry::Snapshot& snapshot,
+                                                    const std::string& labels,
                                                     std::initializer_list<RrType> types) {
   auto records = std::make_shared<ZoneRecords>();
-  const std::string wire = WireName(labels, config_.zones.front());
+  const std::string wire = WireName(labels);
   const Name name = *Name::FromWire(AsOctets(wire));
-  for (const RrType type : types) AskOne(name, type, *records);
+  for (const RrType type : types) AskOne(snapshot, name, type, *records);
   std::ranges::sort(*records);
   records->erase(std::unique(records->begin(), records->end()), records->end());
   KeepCnameAlone(*records);
@@ -483,7 +451,8 @@ std::shared_ptr<const ZoneRecords> ZoneContent::Ask(const std::string& labels,
   return records;
 }
 
-void ZoneContent::AskOne(const Name& name, RrType type, ZoneRecords& records) {
+void ZoneContent::AskOne(const registry::Snapshot& snapshot, const Name& name, RrType type,
+                         ZoneRecords& records) {
   std::array<uint8_t, kNameOctetsMax + 4> question;
   ByteWriter out(question);
   out.Append(name.wire());
@@ -496,7 +465,7 @@ void ZoneContent::AskOne(const Name& name, RrType type, ZoneRecords& records) {
   // Where one of several is shown (a CNAME), it is the same one on every server.
   Random random(1);
   const AnswerContext context{.config = config_,
-                              .snapshot = *snapshot_,
+                              .snapshot = snapshot,
                               .transport = Transport::kTcp,
                               .random = random,
                               .scratch = scratch_,
@@ -525,7 +494,7 @@ void ZoneContent::AskOne(const Name& name, RrType type, ZoneRecords& records) {
     if (!reader.ok()) return;
     offset = reader.offset();
     if ((found != type && found != RrType::kCname) || !(owner == name)) continue;
-    records.push_back({found, std::min(ttl_s, kZoneTtlMaxS), std::string(AsText(rdata))});
+    records.push_back({found, options_.ttls.Clamp(ttl_s), std::string(AsText(rdata))});
   }
 }
 

@@ -21,6 +21,7 @@
 #include "dns/answer/name_question.h"
 #include "dns/answer/prepared_choice.h"
 #include "dns/transfer/large_rrsets.h"
+#include "dns/transfer/zone_options.h"
 #include "dns/transfer/zone_record.h"
 #include "dns/wire/types.h"
 #include "registry/snapshot.h"
@@ -50,17 +51,24 @@ struct ZoneChange {
   size_t octets() const;
 };
 
+// What a version of the zone is made from.
+struct ZoneSource {
+  std::shared_ptr<const registry::Snapshot> whole;
+  std::shared_ptr<const registry::Snapshot> published = whole;  // After ZoneOptions::Publishes.
+  std::set<std::string> datacenters = {};                       // The others, in lower case.
+};
+
 class ZoneContent {
  public:
   // `config` is that of answers; the zone is the first of it.
-  explicit ZoneContent(const AnswerConfig& config);
+  ZoneContent(const AnswerConfig& config, ZoneOptions options);
 
   ZoneContent(const ZoneContent&) = delete;
   ZoneContent& operator=(const ZoneContent&) = delete;
 
-  // Brings the zone to what the snapshot says, and keeps the snapshot until the next call. Costs
+  // Brings the zone to what the source says, and keeps its snapshot until the next call. Costs
   // what changed since the last call, and a look at each prepared query.
-  ZoneChange Update(std::shared_ptr<const registry::Snapshot> snapshot);
+  ZoneChange Update(const ZoneSource& source);
 
   // The zone's own SOA record is not among them.
   const ZonePages& pages() const { return pages_; }
@@ -74,6 +82,7 @@ class ZoneContent {
     kConnect = 'c',
     kIngress = 'i',
     kQuery = 'q',
+    kFailover = 'f',
     kAddress = 'a',
     kBucket = 'b'
   };
@@ -93,38 +102,60 @@ class ZoneContent {
   // What the records of a prepared query were made from.
   struct QueryState {
     uint64_t query_identity = 0, service_identity = 0;
-    Instances instances;
+    bool has_srv_form = false;
+    Instances instances = {};
   };
   // Names that have the same records.
   struct Owners {
-    std::vector<std::string> texts;
+    std::vector<std::string> texts;  // In presentation form, below the zone.
+    Meaning meaning;                 // Those that mean something else are left out.
     bool only_srv = false;
+    bool is_query_in_srv_form = false;
   };
+  using Selection = catalog::v1::PreparedQuery::Selection;
+
+  // zone_apex.cc
+  ZonePart MakeApex(const registry::Snapshot& whole);
+  ZoneRecords MakeNameServers();
+  // An NS record that leads to the servers of this datacenter.
+  ZoneRecords Referral(uint32_t ttl_s) const;
+  bool CanDelegate(const std::string& datacenter) const;
+
+  // zone_queries.cc
+  void UpdateQueries(const registry::Snapshot& before, bool datacenters_changed);
+  void UpdateQuery(const std::string& name);
+  // Null if the zone has no query of this name. Valid until the next use of the answerer.
+  const PreparedChoice* FindListedQuery(const std::string& name);
+  // False if `_NAME._tcp` is the name of another query.
+  bool HasSrvForm(const std::string& query) const;
+  // `selection` is that of a query without healthy instances here; null for any other.
+  void SetFailover(const Meaning& meaning, const Selection* selection);
+  ZoneRecords FailoverRecords(const Selection& selection) const;
+  // The name, in wire format, that selects the same in that datacenter; empty if there is none.
+  std::string AliasFor(const Selection& selection, const std::string& datacenter) const;
 
   // The records that clients get for a name, of all these types; those of the name alone.
-  std::shared_ptr<const ZoneRecords> Ask(const std::string& labels,
+  std::shared_ptr<const ZoneRecords> Ask(const registry::Snapshot& snapshot,
+                                         const std::string& labels,
                                          std::initializer_list<RrType> types);
-  void AskOne(const Name& name, RrType type, ZoneRecords& records);
-  // Adds the names, in presentation form below the zone, that mean what is given: they all have the
-  // records of the first.
-  void AddNames(const std::vector<std::string>& texts, const Meaning& meaning,
-                std::initializer_list<RrType> types, ZonePart& part);
-  bool Means(const std::string& labels, const Meaning& meaning) const;
-  ZonePart MakeZone();
+  void AskOne(const registry::Snapshot& snapshot, const Name& name, RrType type,
+              ZoneRecords& records);
+  // Adds the names: they all have the records of the first.
+  void AddNames(const Owners& owners, std::initializer_list<RrType> types, ZonePart& part);
+  bool Means(const std::string& labels, const Meaning& meaning, std::string_view datacenter) const;
+  std::string WireName(const std::string& labels) const;
+  bool HasNode(const registry::NodeEntry* entry) const;
   ZonePart MakeNode(const std::string& name);
   ZonePart MakeAddress(const std::string& digits);
   std::vector<Owners> OwnersOf(const Meaning& meaning) const;
   ZonePart MakeInstances(const Meaning& meaning);
   ZonePart MakeBucket(const Meaning& meaning, const ZoneRecords& records) const;
-  // The labels of a name in presentation form; empty if it does not mean what is given.
-  std::string LabelsOf(const std::string& text, const Meaning& meaning) const;
+  std::vector<std::string> LabelsOf(const Owners& owners) const;
   void NoteAddresses(const ZoneRecords& records, ZonePart& part) const;
 
   void UpdateService(NameForm form, const std::string& name, const registry::ServiceEntry* before,
                      const registry::ServiceEntry* after);
   void UpdateIngress(const registry::Snapshot& before);
-  void UpdateQueries();
-  void UpdateQuery(const std::string& name, QueryState& state);
   // Brings the records of one name for instances up to date. `before` is what they were made from.
   void UpdateInstances(const Meaning& meaning, const registry::RecordSet* before,
                        const Instances& after);
@@ -139,7 +170,9 @@ class ZoneContent {
   void Remove(const std::string& key);
   void Compare(const ZonePart& before, const ZonePart& after);
 
-  AnswerConfig config_;
+  const ZoneOptions options_;
+  const AnswerConfig config_;
+  std::set<std::string> datacenters_;
   std::shared_ptr<const registry::Snapshot> snapshot_;
   std::vector<uint8_t> reply_;
   Counter choice_bytes_;
@@ -151,6 +184,9 @@ class ZoneContent {
   std::set<size_t> changed_pages_;
   absl::node_hash_map<std::string, LargeRrsets> large_;  // By key; each bucket is a part.
   std::map<std::string, QueryState> queries_;            // By ID and by name, in lower case.
+  std::set<std::string> plain_queries_;                  // Those that no template serves.
+  std::map<std::string, uint64_t> templates_;            // Identities, by name in lower case.
+  std::set<std::string> referring_queries_;              // Keys of the parts that are referrals.
   std::vector<size_t> free_;
   size_t record_count_ = 0;
   // How many services point at an address, and those whose count changed.

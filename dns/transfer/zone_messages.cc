@@ -10,7 +10,6 @@ namespace {
 
 constexpr uint16_t kPointer = 0xc000;
 constexpr size_t kRecordFixed = 10;
-const std::string kApexLabels;
 
 }  // namespace
 
@@ -19,6 +18,8 @@ ZoneMessages::ZoneMessages(std::shared_ptr<const ZoneVersion> version,
                            std::optional<TsigContext> signer, std::shared_ptr<const void> keys,
                            const Clock& clock, std::shared_ptr<ZoneStore> store)
     : version_(std::move(version)),
+      subzone_(
+          AsText(query.qname.Lower().wire().first(query.qname.size() - version_->zone.size()))),
       signer_(std::move(signer)),
       keys_(std::move(keys)),
       clock_(clock),
@@ -54,7 +55,7 @@ ZoneMessages::~ZoneMessages() {
 
 bool ZoneMessages::Next(std::vector<uint8_t>& message) {
   message = head_;
-  last_owner_ = nullptr;
+  last_owner_.reset();
   size_t count = 0;
   for (; run_ < runs_.size(); ++run_) {
     const Run& run = runs_[run_];
@@ -63,7 +64,7 @@ bool ZoneMessages::Next(std::vector<uint8_t>& message) {
       continue;
     }
     const ZoneRecord soa{RrType::kSoa, version_->soa_ttl_s, version_->SoaRdataAt(run.soa_serial)};
-    if (!Append(kApexLabels, soa, message)) break;
+    if (!Append({}, soa, message)) break;
     ++count;
   }
   StoreU16(&message[6], static_cast<uint16_t>(count));
@@ -77,24 +78,30 @@ bool ZoneMessages::AppendNames(const std::vector<OwnedRecords>& names,
                                std::vector<uint8_t>& message, size_t& count) {
   for (; name_ < names.size(); ++name_, record_ = 0) {
     const OwnedRecords& name = names[name_];
+    std::string_view labels = name.labels;
+    // A subzone has the same name servers.
+    if (!subzone_.empty() && !labels.empty()) {
+      if (!EndsWithLabels(labels, subzone_)) continue;
+      labels.remove_suffix(subzone_.size());
+    }
     for (; record_ < name.records->size(); ++record_, ++count) {
-      if (!Append(name.labels, (*name.records)[record_], message)) return false;
+      if (!Append(labels, (*name.records)[record_], message)) return false;
     }
   }
   name_ = 0;
   return true;
 }
 
-bool ZoneMessages::Append(const std::string& labels, const ZoneRecord& record,
+bool ZoneMessages::Append(std::string_view labels, const ZoneRecord& record,
                           std::vector<uint8_t>& message) {
   const size_t octets = labels.size() + 2 + kRecordFixed + record.rdata.size();
   // A record too large for any message but its own gets one.
   const bool is_first = message.size() == head_.size();
   if (!is_first && message.size() + octets > kMessageOctets) return false;
-  if (last_owner_ != nullptr && *last_owner_ == labels) {
+  if (last_owner_ == labels) {
     PutU16(message, size_t{kPointer} | last_owner_offset_);
   } else {
-    last_owner_ = &labels;
+    last_owner_ = labels;
     last_owner_offset_ = static_cast<uint16_t>(labels.empty() ? kHeaderOctets : message.size());
     Put(message, AsOctets(labels));
     // The question, whose name is the zone's.

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/clock.h"
@@ -23,6 +24,7 @@ class ZoneMessages : public MessageSource {
   static constexpr size_t kMessageOctets = size_t{16} * 1024;
 
   // The whole zone, or with `changes_from` (ZoneVersion::ChangesSince) the changes from there on.
+  // If `query` asks for a name below the version's zone, only what is below that name is sent.
   // `query` is copied from; `signer` (nullopt: nothing is signed) has checked it. The keys of the
   // signer live as long as `keys`, which is only held.
   ZoneMessages(std::shared_ptr<const ZoneVersion> version, std::optional<size_t> changes_from,
@@ -44,9 +46,10 @@ class ZoneMessages : public MessageSource {
   bool AppendNames(const std::vector<OwnedRecords>& names, std::vector<uint8_t>& message,
                    size_t& count);
   // Appends the record to the message; false if there is no room.
-  bool Append(const std::string& labels, const ZoneRecord& record, std::vector<uint8_t>& message);
+  bool Append(std::string_view labels, const ZoneRecord& record, std::vector<uint8_t>& message);
 
   std::shared_ptr<const ZoneVersion> version_;
+  const std::string subzone_;  // Its labels below the version's zone; empty: all of that.
   std::vector<uint8_t> head_;  // Header and question.
   std::optional<TsigContext> signer_;
   std::shared_ptr<const void> keys_;
@@ -55,8 +58,8 @@ class ZoneMessages : public MessageSource {
   std::vector<Run> runs_;
   size_t run_ = 0, name_ = 0, record_ = 0;
   bool first_ = true;
-  // Where the owner of the last record stands in the message, and which it is; null: none yet.
-  const std::string* last_owner_ = nullptr;
+  // Where the owner of the last record stands in the message, and which it is.
+  std::optional<std::string_view> last_owner_;
   uint16_t last_owner_offset_ = 0;
 };
 

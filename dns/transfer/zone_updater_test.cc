@@ -9,12 +9,15 @@
 #include <tuple>
 
 #include "base/check.h"
+#include "dns/transfer/requests.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {
 
+using ::testing::Contains;
 using ::testing::ElementsAre;
+using ::testing::Not;
 
 class Primary {
  public:
@@ -38,10 +41,7 @@ class Primary {
     }
     uint16_t count = 0;
     const auto add = [&](const std::string& rdata) {
-      reply.insert(reply.end(),
-                   {0xc0, 12, 0, static_cast<uint8_t>(qtype), 0, 1, 0, 0, 0, 0,
-                    static_cast<uint8_t>(rdata.size() >> 8), static_cast<uint8_t>(rdata.size())});
-      reply.insert(reply.end(), rdata.begin(), rdata.end());
+      AppendRecord(reply, {}, RrClass::kIn, {qtype, ttls[{name.ToText(), qtype}], rdata});
       ++count;
     };
     if (qtype == RrType::kSoa) {
@@ -49,8 +49,10 @@ class Primary {
       StoreU32(reinterpret_cast<uint8_t*>(&soa[2]), serial);
       add(soa);
     }
-    for (const auto& [owner, type, rdata] : records) {
-      if (owner == name.ToText() && type == qtype) add(rdata);
+    for (auto at = records.lower_bound({name.ToText(), qtype, ""});
+         at != records.end() && std::get<0>(*at) == name.ToText() && std::get<1>(*at) == qtype;
+         ++at) {
+      add(std::get<2>(*at));
     }
     StoreU16(&reply[6], count);
     if (count == 0) reply[3] = 3;
@@ -67,7 +69,9 @@ class Primary {
   }
 
   std::set<Record> records;
+  std::map<std::pair<std::string, RrType>, uint32_t> ttls;
   uint32_t serial = 1;
+  int updates_received = 0;
   std::string refused;     // An owner it does not take.
   std::string unreadable;  // An owner that it answers with SERVFAIL.
   size_t largest = 0;
@@ -75,6 +79,7 @@ class Primary {
  private:
   uint8_t Update(Octets request, size_t offset) {
     largest = std::max(largest, request.size());
+    ++updates_received;
     std::set<Record> next = records;
     const int prerequisites = LoadU16(&request[6]);
     const int updates = LoadU16(&request[8]);
@@ -83,21 +88,22 @@ class Primary {
       ByteReader reader(request, *ReadName(request, offset, owner));
       const auto type = static_cast<RrType>(reader.U16());
       const auto rr_class = static_cast<RrClass>(reader.U16());
-      reader.U32();
+      const uint32_t ttl_s = reader.U32();
       const std::string rdata(AsText(reader.Take(reader.U16())));
       CHECK(reader.ok());
       offset = reader.offset();
       const Record record{owner.ToText(), type, rdata};
       if (i < prerequisites) {
-        const bool there = std::ranges::any_of(records, [&](const Record& each) {
-          return std::get<0>(each) == owner.ToText() && std::get<1>(each) == type;
-        });
+        const auto first = records.lower_bound({owner.ToText(), type, ""});
+        const bool there = first != records.end() && std::get<0>(*first) == owner.ToText() &&
+                           std::get<1>(*first) == type;
         if (there == (rr_class == RrClass::kNone)) return there ? 7 : 8;
       } else if (rr_class == RrClass::kNone) {
         next.erase(record);
       } else {
         if (owner.ToText() == refused) return 5;
         next.insert(record);
+        ttls[{owner.ToText(), type}] = ttl_s;
       }
     }
     if (next != records) ++serial;
@@ -127,18 +133,32 @@ class ZoneUpdaterTest : public testing::Test {
     return {Labels(name), std::make_shared<const ZoneRecords>(records)};
   }
 
-  // Sends and answers until the updater waits for the time to pass.
+  // One connection, answered in reverse order. False if there is nothing to send.
+  bool Exchange(ZoneUpdater& updater) {
+    const std::vector<std::vector<uint8_t>> messages = updater.TakeMessages(now_);
+    size_t left = cut_off_ ? 0 : std::min(messages.size(), responses_max_);
+    while (left > 0) updater.OnResponse(primary_.Answer(messages[--left]), now_);
+    updater.OnFailure("closed", now_);
+    return !messages.empty();
+  }
+  // Until the updater waits for the time to pass.
   void Run(ZoneUpdater& updater) {
     for (int i = 0; i < 5000; ++i) {
-      const std::optional<std::vector<uint8_t>> message = updater.TakeMessage(now_);
-      if (!message) return;
-      if (cut_off_) {
-        updater.OnFailure("cut off", now_);
-      } else {
-        updater.OnReply(primary_.Answer(*message), now_);
-      }
+      if (!Exchange(updater)) return;
     }
     FAIL() << "it never ends";
+  }
+  int CountExchangesUntilGone(ZoneUpdater& updater, const std::string& address) {
+    int count = 0;
+    while (std::ranges::count(primary_.Addresses(), address) > 0 && Exchange(updater)) ++count;
+    EXPECT_THAT(primary_.Addresses(), Not(Contains(address)));
+    return count;
+  }
+  static std::vector<OwnedRecords> ManyNames(int count) {
+    std::vector<std::pair<std::string, char>> many;
+    many.reserve(static_cast<size_t>(count));
+    for (int i = 0; i < count; ++i) many.emplace_back("n" + std::to_string(i), 1);
+    return Names(many);
   }
   void Pass(ZoneUpdater& updater, absl::Duration time) {
     const absl::Time end = now_ + time;
@@ -149,10 +169,13 @@ class ZoneUpdaterTest : public testing::Test {
   }
 
   const Name zone_ = *Name::FromText("example.com."), domain_ = *Name::FromText("svc.example.com.");
+  const Primary::Record owner_record_{"_pharos-owner.svc.example.com.", RrType::kTxt,
+                                      "\016datacenter=dc1"};
   Primary primary_;
   bool cut_off_ = false;
+  size_t responses_max_ = SIZE_MAX;  // On one connection.
   absl::Time now_ = absl::FromUnixSeconds(1'700'000'000);
-  ZoneUpdater updater_{zone_, domain_, std::nullopt, 1};
+  ZoneUpdater updater_{zone_, domain_, "dc1", std::nullopt, 1};
 };
 
 TEST_F(ZoneUpdaterTest, WritesWhatIsWantedAndLeavesTheRest) {
@@ -176,7 +199,7 @@ TEST_F(ZoneUpdaterTest, ARecordThatSomebodyElseWroteFirstOutlivesTheInstance) {
   const std::vector<OwnedRecords> web = Names({{"web", 1}, {"web", 2}});
   updater_.Change({.removed = {}, .added = web});
   Run(updater_);
-  ZoneUpdater next(zone_, domain_, std::nullopt, 2);
+  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, 2);
   next.Change({.removed = {}, .added = web});
   Run(next);
   EXPECT_EQ(primary_.Addresses().size(), 2U);
@@ -204,7 +227,7 @@ TEST_F(ZoneUpdaterTest, LeavesTheAliasOfSomebodyElse) {
   primary_.records.insert(theirs);
   updater_.Change({.removed = {}, .added = {Alias("db", "ours.test")}});
   Run(updater_);
-  EXPECT_THAT(primary_.records, ElementsAre(theirs));
+  EXPECT_THAT(primary_.records, ElementsAre(owner_record_, theirs));
 }
 
 TEST_F(ZoneUpdaterTest, PutsNoAliasBesideTheAddressOfSomebodyElse) {
@@ -212,14 +235,14 @@ TEST_F(ZoneUpdaterTest, PutsNoAliasBesideTheAddressOfSomebodyElse) {
   primary_.records.insert(theirs);
   updater_.Change({.removed = {}, .added = {Alias("db", "ours.test")}});
   Run(updater_);
-  EXPECT_THAT(primary_.records, ElementsAre(theirs));
+  EXPECT_THAT(primary_.records, ElementsAre(owner_record_, theirs));
 }
 
 TEST_F(ZoneUpdaterTest, AnotherServerGoesOnWhereOneStopped) {
   updater_.Change({.removed = {}, .added = Names({{"old", 1}, {"kept", 2}})});
   Run(updater_);
   primary_.records.insert({"mail.example.com.", RrType::kA, "...."});
-  ZoneUpdater next(zone_, domain_, std::nullopt, 2);
+  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, 2);
   next.Change({.removed = {}, .added = Names({{"kept", 2}, {"new", 3}})});
   Run(next);
   EXPECT_THAT(primary_.Addresses(), ElementsAre("kept.svc.example.com. 2", "mail.example.com. 46",
@@ -264,11 +287,8 @@ TEST_F(ZoneUpdaterTest, CatchesUpAfterItWasCutOff) {
 }
 
 TEST_F(ZoneUpdaterTest, OneNameThatIsRefusedKeepsNoOtherOut) {
-  std::vector<std::pair<std::string, char>> many;
-  many.reserve(300);
-  for (int i = 0; i < 300; ++i) many.emplace_back("n" + std::to_string(i), 1);
   primary_.refused = "n77.svc.example.com.";
-  updater_.Change({.removed = {}, .added = Names(many)});
+  updater_.Change({.removed = {}, .added = ManyNames(300)});
   Run(updater_);
   EXPECT_EQ(primary_.Addresses().size(), 299U);
   EXPECT_EQ(updater_.counts().refused_records, 1U);
@@ -289,6 +309,138 @@ TEST_F(ZoneUpdaterTest, WhatWasRefusedIsTriedAgainWhileOtherNamesChangeAllTheTim
     Pass(updater_, absl::Seconds(1));
   }
   EXPECT_THAT(primary_.Addresses(), ElementsAre("web.svc.example.com. 1"));
+}
+
+TEST_F(ZoneUpdaterTest, RetriesARefusedNameWithBackoff) {
+  std::vector<std::pair<std::string, char>> instances;
+  for (char i = 1; i <= 50; ++i) instances.emplace_back("my_api", i);
+  primary_.refused = "my_api.svc.example.com.";
+  updater_.Change({.removed = {}, .added = Names({{"web", 1}})});
+  Run(updater_);
+  updater_.Change({.removed = {}, .added = Names(instances)});
+  while (updater_.refused_now() == 0) ASSERT_TRUE(Exchange(updater_));
+  updater_.Change({.removed = Names({{"web", 1}}), .added = {}});
+  EXPECT_EQ(CountExchangesUntilGone(updater_, "web.svc.example.com. 1"), 1);
+  Run(updater_);
+  EXPECT_EQ(updater_.refused_now(), 50U);
+  primary_.updates_received = 0;
+  Pass(updater_, absl::Hours(1));
+  EXPECT_EQ(primary_.updates_received, 16) << "after 5, 10, ... 160 s, then every 5 minutes";
+  EXPECT_EQ(updater_.counts().refused_records, 50U);
+  primary_.refused.clear();
+  Pass(updater_, RefusedRecords::kBackoffMax);
+  EXPECT_EQ(primary_.Addresses().size(), 50U);
+  EXPECT_EQ(updater_.refused_now(), 0U);
+}
+
+TEST_F(ZoneUpdaterTest, AChangeGoesBeforeTheFirstFillAndBeforeAnAudit) {
+  updater_.Change({.removed = {}, .added = ManyNames(2000)});
+  while (primary_.Addresses().empty()) ASSERT_TRUE(Exchange(updater_));
+  updater_.Change({.removed = {}, .added = Names({{"zzzzzzzz", 1}})});
+  ASSERT_TRUE(Exchange(updater_));
+  EXPECT_THAT(primary_.Addresses(), Contains("zzzzzzzz.svc.example.com. 1"));
+  Run(updater_);
+  now_ += ZoneUpdater::kAuditInterval;
+  primary_.updates_received = 0;
+  for (int i = 0; i < 10; ++i) {
+    ASSERT_TRUE(Exchange(updater_));
+    const std::string name = "n" + std::to_string(i);
+    updater_.Change({.removed = Names({{name, 1}}), .added = {}});
+    EXPECT_EQ(CountExchangesUntilGone(updater_, name + ".svc.example.com. 1"), 1);
+  }
+  Run(updater_);
+  EXPECT_EQ(primary_.updates_received, 10) << "an audit only reads";
+}
+
+TEST_F(ZoneUpdaterTest, ARestartTakesFewRoundTrips) {
+  updater_.Change({.removed = {}, .added = ManyNames(2001)});
+  Run(updater_);
+  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, 2);
+  next.Change({.removed = {}, .added = ManyNames(2000)});
+  EXPECT_LE(CountExchangesUntilGone(next, "n2000.svc.example.com. 1"), 12);
+}
+
+TEST_F(ZoneUpdaterTest, WorksWithAPrimaryThatAnswersOneRequestPerConnection) {
+  responses_max_ = 1;
+  updater_.Change({.removed = {}, .added = ManyNames(40)});
+  Run(updater_);
+  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, 2);
+  next.Change({.removed = {}, .added = ManyNames(30)});
+  Run(next);
+  EXPECT_EQ(primary_.Addresses().size(), 30U);
+  EXPECT_EQ(next.counts().failures, 0U);
+}
+
+TEST_F(ZoneUpdaterTest, LeavesTheTtlOfOthersAndTheirNameServer) {
+  for (const char* owner : {"web.svc.example.com.", "ns.svc.example.com."}) {
+    primary_.records.insert({owner, RrType::kA, "...."});
+    primary_.ttls[{owner, RrType::kA}] = 300;
+  }
+  updater_.Change({.removed = {}, .added = Names({{"web", 1}, {"ns", 2}})});
+  Pass(updater_, 2 * ZoneUpdater::kAuditInterval);
+  EXPECT_THAT(primary_.Addresses(), ElementsAre("ns.svc.example.com. 46", "web.svc.example.com. 1",
+                                                "web.svc.example.com. 46"));
+  EXPECT_EQ((primary_.ttls[{"web.svc.example.com.", RrType::kA}]), 300U);
+}
+
+TEST_F(ZoneUpdaterTest, AnAuditAppliesANewTtl) {
+  updater_.Change({.removed = {}, .added = Names({{"web", 1}})});
+  Run(updater_);
+  primary_.ttls[{"web.svc.example.com.", RrType::kA}] = 300;
+  Pass(updater_, 2 * ZoneUpdater::kAuditInterval);
+  EXPECT_EQ((primary_.ttls[{"web.svc.example.com.", RrType::kA}]), 0U);
+}
+
+class TwoDatacentersTest : public ZoneUpdaterTest {
+ protected:
+  TwoDatacentersTest() {
+    updater_.Change(
+        {.removed = {}, .added = Names({{"consul.service", 1}, {"consul.service.dc1", 1}})});
+    second_.Change(
+        {.removed = {}, .added = Names({{"consul.service", 2}, {"consul.service.dc2", 2}})});
+    Run(updater_);
+  }
+  void ExpectBoth() {
+    for (int i = 0; i < 30; ++i) {
+      Pass(second_, absl::Seconds(1));
+      Pass(updater_, absl::Seconds(1));
+    }
+    EXPECT_THAT(primary_.Addresses(), ElementsAre("consul.service.dc1.svc.example.com. 1",
+                                                  "consul.service.dc2.svc.example.com. 2",
+                                                  "consul.service.svc.example.com. 1"));
+    EXPECT_THAT(primary_.records, Contains(owner_record_));
+  }
+
+  ZoneUpdater second_{zone_, domain_, "dc2", std::nullopt, 2};
+};
+
+TEST_F(TwoDatacentersTest, EachWritesItsOwnNamesAlsoAfterTheZoneWasEmptied) {
+  ExpectBoth();
+  EXPECT_EQ(second_.owner(), "dc1");
+  primary_.records.clear();
+  ++primary_.serial;
+  ExpectBoth();
+}
+
+TEST_F(TwoDatacentersTest, MarkersWithoutAnOwnerRecordStayWithTheirAuthor) {
+  primary_.records.erase(owner_record_);
+  ++primary_.serial;
+  ExpectBoth();
+}
+
+TEST_F(TwoDatacentersTest, AnOperatorCanHandTheDomainOver) {
+  ExpectBoth();
+  primary_.records.erase(owner_record_);
+  primary_.records.insert({"_pharos-owner.svc.example.com.", RrType::kTxt, "\016datacenter=dc2"});
+  ++primary_.serial;
+  Pass(second_, absl::Seconds(30));
+  EXPECT_THAT(primary_.Addresses(), ElementsAre("consul.service.dc2.svc.example.com. 2",
+                                                "consul.service.svc.example.com. 2"));
+  Pass(updater_, absl::Seconds(30));
+  second_.Change({.removed = Names({{"consul.service.dc2", 2}}), .added = {}});
+  Pass(second_, absl::Seconds(30));
+  EXPECT_THAT(primary_.Addresses(), ElementsAre("consul.service.dc1.svc.example.com. 1",
+                                                "consul.service.svc.example.com. 2"));
 }
 
 TEST(Marker, SaysWhatItMarks) {

@@ -9,14 +9,16 @@
 namespace pharos::dns {
 namespace {
 
-// Serial number, refresh, retry, expire and minimum, behind the two names.
-constexpr size_t kSoaNumbersOctets = 20;
-
-std::string MakeSoaRdata(const Zone& zone, const SoaTimes& times, uint32_t serial) {
-  std::string rdata(AsText(zone.mname.wire()));
-  rdata += AsText(zone.rname.wire());
+// With serial number 0.
+std::string MakeSoaRdata(const AnswerConfig& config, const SoaFields& fields) {
+  const Zone& zone = config.zones.front();
+  const SoaTimes& times = config.soa;
+  std::string rdata(AsText(fields.mname.value_or(zone.mname).wire()));
+  rdata += AsText(fields.rname.value_or(zone.rname).wire());
   for (const uint32_t number :
-       {serial, times.refresh_s, times.retry_s, times.expire_s, times.minimum_s}) {
+       {uint32_t{0}, fields.refresh_s.value_or(times.refresh_s),
+        fields.retry_s.value_or(times.retry_s), fields.expire_s.value_or(times.expire_s),
+        fields.minimum_s.value_or(times.minimum_s)}) {
     std::array<uint8_t, 4> octets;
     StoreU32(octets.data(), number);
     rdata += AsText(octets);
@@ -24,12 +26,15 @@ std::string MakeSoaRdata(const Zone& zone, const SoaTimes& times, uint32_t seria
   return rdata;
 }
 
+std::string WithSerial(std::string soa_rdata, uint32_t serial) {
+  StoreU32(reinterpret_cast<uint8_t*>(&soa_rdata[soa_rdata.size() - kSoaNumbersBytes]), serial);
+  return soa_rdata;
+}
+
 }  // namespace
 
 std::string ZoneVersion::SoaRdataAt(uint32_t at_serial) const {
-  std::string rdata = soa_rdata;
-  StoreU32(reinterpret_cast<uint8_t*>(rdata.data()) + rdata.size() - kSoaNumbersOctets, at_serial);
-  return rdata;
+  return WithSerial(soa_rdata, at_serial);
 }
 
 std::optional<size_t> ZoneVersion::ChangesSince(uint32_t from) const {
@@ -45,13 +50,18 @@ std::optional<size_t> ZoneVersion::ChangesSince(uint32_t from) const {
   return static_cast<size_t>(first - changes.begin());
 }
 
-ZoneHistory::ZoneHistory(const AnswerConfig& config) : config_(config), content_(config) {}
+ZoneHistory::ZoneHistory(const AnswerConfig& config, const ZoneOptions& options)
+    : zone_(config.zones.front().name),
+      soa_ttl_s_(options.soa.minimum_s.value_or(config.soa.minimum_s)),
+      soa_rdata_(MakeSoaRdata(config, options.soa)),
+      content_(config, options) {}
 
-std::shared_ptr<const ZoneVersion> ZoneHistory::Advance(
-    const std::shared_ptr<const registry::Snapshot>& snapshot) {
-  const auto serial = static_cast<uint32_t>(registry::SerialOf(*snapshot));
+std::shared_ptr<const ZoneVersion> ZoneHistory::Advance(const ZoneSource& source,
+                                                        int64_t changed_unix_s) {
+  const int64_t serial_unix_s = std::max(changed_unix_s, source.whole->changed_unix_s());
+  const auto serial = static_cast<uint32_t>(registry::SerialOf(*source.whole, serial_unix_s));
   if (serial_ == serial) return nullptr;
-  ZoneChange change = content_.Update(snapshot);
+  ZoneChange change = content_.Update(source);
   if (std::exchange(distrusted_, false)) {
     changes_.clear();
     changes_octets_ = 0;
@@ -67,36 +77,54 @@ std::shared_ptr<const ZoneVersion> ZoneHistory::Advance(
   }
   changes_.erase(changes_.begin(), changes_.begin() + static_cast<std::ptrdiff_t>(left_out));
   serial_ = serial;
-  const Zone& zone = config_.zones.front();
   return std::make_shared<const ZoneVersion>(
       ZoneVersion{.serial = serial,
-                  .catalog_index = snapshot->index(),
-                  .zone = zone.name,
-                  .soa_ttl_s = config_.soa.minimum_s,
-                  .soa_rdata = MakeSoaRdata(zone, config_.soa, serial),
+                  .serial_unix_s = serial_unix_s,
+                  .zone = zone_,
+                  .soa_ttl_s = soa_ttl_s_,
+                  .soa_rdata = WithSerial(soa_rdata_, serial),
                   .pages = content_.pages(),
                   .record_count = content_.record_count(),
                   .changes = changes_});
 }
 
-void ZoneStore::Publish(std::shared_ptr<const ZoneVersion> version) {
-  serial_.store(version->serial, std::memory_order_relaxed);
-  {
-    const std::lock_guard lock(mutex_);
-    std::swap(version_, version);
+void ZoneStore::Publish(Versions versions) {
+  const std::lock_guard lock(mutex_);
+  serial_.store(versions.empty() ? 0 : versions.front()->serial, std::memory_order_relaxed);
+  // The old ones are freed with the parameter, outside the lock.
+  std::swap(versions_, versions);
+}
+
+std::shared_ptr<const ZoneVersion> ZoneStore::Get(const Name& zone) const {
+  const std::lock_guard lock(mutex_);
+  for (const Name& name : {zone, zone.Parent()}) {
+    for (const auto& version : versions_) {
+      if (version->zone == name) return version;
+    }
   }
-  // What nobody reads any more is freed here, outside the lock.
+  return nullptr;
 }
 
-void ZoneStore::Withdraw() {
-  serial_.store(0, std::memory_order_relaxed);
+void ZoneStore::WatchClients(const std::vector<IpAddress>& clients) {
   const std::lock_guard lock(mutex_);
-  version_ = nullptr;
+  std::erase_if(requests_, [&clients](const auto& each) {
+    return std::ranges::count(clients, each.first) == 0;
+  });
+  for (const IpAddress& client : clients) requests_.try_emplace(client);
 }
 
-std::shared_ptr<const ZoneVersion> ZoneStore::Get() const {
+void ZoneStore::NoteRequest(const IpAddress& client, const Name& zone, LastRequest request) {
   const std::lock_guard lock(mutex_);
-  return version_;
+  const auto found = requests_.find(client);
+  if (found != requests_.end()) found->second[zone] = std::move(request);
+}
+
+ZoneStore::LastRequest ZoneStore::FindLastRequest(const IpAddress& client, const Name& zone) const {
+  const std::lock_guard lock(mutex_);
+  const auto of_client = requests_.find(client);
+  if (of_client == requests_.end()) return {};
+  const auto found = of_client->second.find(zone);
+  return found == of_client->second.end() ? LastRequest() : found->second;
 }
 
 }  // namespace pharos::dns

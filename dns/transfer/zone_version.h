@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -11,6 +12,8 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "base/ip_address.h"
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/zone_content.h"
 #include "dns/wire/name.h"
@@ -30,7 +33,7 @@ struct SerialChange {
 
 struct ZoneVersion {
   uint32_t serial = 0;
-  uint64_t catalog_index = 0;
+  int64_t serial_unix_s = 0;  // The time that the serial number includes.
   Name zone;
   uint32_t soa_ttl_s = 0;
   std::string soa_rdata;  // With this serial number.
@@ -45,23 +48,22 @@ struct ZoneVersion {
   std::optional<size_t> ChangesSince(uint32_t from) const;
 };
 
-// Whether a serial number is above another (RFC 1982 section 3.2).
-inline bool IsSerialAbove(uint32_t a, uint32_t b) { return static_cast<int32_t>(a - b) > 0; }
-
 // Makes one version after the other. Pure.
 class ZoneHistory {
  public:
-  explicit ZoneHistory(const AnswerConfig& config);
+  ZoneHistory(const AnswerConfig& config, const ZoneOptions& options);
 
-  // The zone that the snapshot says; null when its serial number is that of the last one.
-  std::shared_ptr<const ZoneVersion> Advance(
-      const std::shared_ptr<const registry::Snapshot>& snapshot);
+  // The zone that the source says; null when its serial number is that of the last one. The serial
+  // number is as if the catalog had last changed no earlier than `changed_unix_s`.
+  std::shared_ptr<const ZoneVersion> Advance(const ZoneSource& source, int64_t changed_unix_s = 0);
   // Secondaries may have other records under the last serial number: no changes lead on from it, so
   // they get the next version whole.
   void DistrustLast() { distrusted_ = true; }
 
  private:
-  AnswerConfig config_;
+  const Name zone_;
+  const uint32_t soa_ttl_s_;
+  const std::string soa_rdata_;
   ZoneContent content_;
   std::vector<std::shared_ptr<const SerialChange>> changes_;
   size_t changes_octets_ = 0;
@@ -69,16 +71,27 @@ class ZoneHistory {
   bool distrusted_ = false;
 };
 
-// The newest version, for whoever answers. Any thread.
+// The newest version under each domain, for whoever answers. Any thread.
 class ZoneStore {
  public:
-  void Publish(std::shared_ptr<const ZoneVersion> version);
-  // There is none any more.
-  void Withdraw();
-  // Null before the first.
-  std::shared_ptr<const ZoneVersion> Get() const;
+  using Versions = std::vector<std::shared_ptr<const ZoneVersion>>;
+
+  // All have the same serial number. None: there is no zone any more.
+  void Publish(Versions versions);
+  // The version that has this zone: its own, or one directly below. Null if there is none.
+  std::shared_ptr<const ZoneVersion> Get(const Name& zone) const;
   // Its serial number; 0 before the first.
   uint32_t serial() const { return serial_.load(std::memory_order_relaxed); }
+
+  // What became of a client's last transfer request.
+  struct LastRequest {
+    std::optional<uint32_t> serial;  // That it was sent, or already had.
+    std::string refusal;
+  };
+  // Requests are remembered only for these clients.
+  void WatchClients(const std::vector<IpAddress>& clients);
+  void NoteRequest(const IpAddress& client, const Name& zone, LastRequest request);
+  LastRequest FindLastRequest(const IpAddress& client, const Name& zone) const;
 
   struct Counters {
     // Whole zones and changes that were sent, those who were refused, and what was sent.
@@ -90,7 +103,8 @@ class ZoneStore {
 
  private:
   mutable std::mutex mutex_;
-  std::shared_ptr<const ZoneVersion> version_ ABSL_GUARDED_BY(mutex_);
+  Versions versions_ ABSL_GUARDED_BY(mutex_);
+  std::map<IpAddress, absl::flat_hash_map<Name, LastRequest>> requests_ ABSL_GUARDED_BY(mutex_);
   std::atomic<uint32_t> serial_{0};
   Counters counters_;
 };

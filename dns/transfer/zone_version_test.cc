@@ -13,12 +13,16 @@
 #include "dns/transfer/transfer.h"
 #include "dns/transfer/zone_messages.h"
 #include "dns/wire/type_names.h"
+#include "registry/filtered_catalog.h"
 #include "registry/testing/random_change.h"
 
 namespace pharos::dns {
 namespace {
 
 using ::testing::Contains;
+using ::testing::Each;
+using ::testing::HasSubstr;
+using ::testing::IsSupersetOf;
 using ::testing::Not;
 using ::testing::StartsWith;
 
@@ -28,25 +32,40 @@ class ZoneTest : public AnswerTest {
  protected:
   ZoneTest() {
     config_.transfer = transfer_;
+    config_.transferred_zones = {zone_};
     config_.transfer_serial = [store = store_] { return store->serial(); };
-    history_ = std::make_unique<ZoneHistory>(config_);
+    history_ = std::make_unique<ZoneHistory>(config_, options_);
   }
 
-  std::shared_ptr<const registry::Snapshot> Newest() const {
-    return {std::shared_ptr<void>(), snapshots_.back().get()};
+  ZoneSource Newest() const {
+    ZoneSource source{{std::shared_ptr<void>(), snapshots_.back().get()}};
+    source.datacenters = datacenters_;
+    if (!options_.has_filter()) return source;
+    registry::FilteredCatalog filtered(
+        "dc1", {.node = [](auto& /*node*/) { return true; },
+                .service = [this](auto& service) { return options_.Publishes(service); }});
+    EXPECT_TRUE(filtered.Update({}, *source.whole).ok());
+    source.published = filtered.MakeSnapshot();
+    return source;
+  }
+  // The zone as a new start makes it.
+  Lines Rebuild() {
+    history_ = std::make_unique<ZoneHistory>(config_, options_);
+    Advance();
+    return WithoutSoa(Transfer(RrType::kAxfr));
   }
   std::shared_ptr<const ZoneVersion> Advance() {
     std::shared_ptr<const ZoneVersion> version = history_->Advance(Newest());
-    if (version != nullptr) store_->Publish(version);
+    if (version != nullptr) store_->Publish({version});
     return version;
   }
 
   // All records of the answer, in the order they came.
   std::vector<std::string> Transfer(RrType type, std::optional<uint32_t> serial = std::nullopt) {
-    std::vector<uint8_t> request = MakeQuery("consul.", type);
+    std::vector<uint8_t> request = MakeQuery(zone_.ToText(), type);
     if (serial) {
       request[9] = 1;
-      const std::string soa = store_->Get()->SoaRdataAt(*serial);
+      const std::string soa = store_->Get(zone_)->SoaRdataAt(*serial);
       request.insert(request.end(),
                      {0xc0, 12, 0, 6, 0, 1, 0, 0, 0, 0, 0, static_cast<uint8_t>(soa.size())});
       request.insert(request.end(), soa.begin(), soa.end());
@@ -118,6 +137,9 @@ class ZoneTest : public AnswerTest {
     return lines;
   }
 
+  Name zone_ = *Name::FromText("consul.");
+  ZoneOptions options_;
+  std::set<std::string> datacenters_;
   std::shared_ptr<ZoneStore> store_ = std::make_shared<ZoneStore>();
   std::shared_ptr<TransferConfig> transfer_ = std::make_shared<TransferConfig>(
       TransferConfig{.allow = {*Cidr::Parse("192.0.2.0/24")}, .keys = {}, .store = store_});
@@ -175,7 +197,7 @@ TEST_F(ZoneTest, WritesNoWildcard) {
   Advance();
   const std::vector<std::string> records = Transfer(RrType::kAxfr);
   EXPECT_THAT(records, Contains("ok.all.service.consul. 0 IN A 10.0.0.99"));
-  EXPECT_THAT(records, Not(Contains(StartsWith("*"))));
+  EXPECT_THAT(records, Not(Contains(testing::ContainsRegex(R"(^\*.*\.service)"))));
 }
 
 TEST_F(ZoneTest, ChangesLeadToTheSameZone) {
@@ -209,13 +231,13 @@ TEST_F(ZoneTest, ChangesLeadToTheSameZone) {
     serial = store_->serial();
     const Lines whole = WithoutSoa(Transfer(RrType::kAxfr));
     ASSERT_EQ(secondary, whole) << "round " << round;
-    ASSERT_EQ(store_->Get()->record_count, whole.size());
+    ASSERT_EQ(store_->Get(zone_)->record_count, whole.size());
   }
   ASSERT_NE(serial, first);
   EXPECT_EQ(Transfer(RrType::kIxfr, serial).size(), 1U) << "nothing is newer";
   // A new start makes the same zone of the same catalog.
-  ZoneHistory anew(config_);
-  store_->Publish(anew.Advance(Newest()));
+  ZoneHistory anew(config_, options_);
+  store_->Publish({anew.Advance(Newest())});
   EXPECT_EQ(store_->serial(), serial);
   EXPECT_EQ(WithoutSoa(Transfer(RrType::kAxfr)), secondary);
   // It does not know what came before, so whoever has that gets the whole zone.
@@ -257,7 +279,7 @@ TEST_F(ZoneTest, OfAHugeServiceItHasWhatOneReplyHolds) {
 
 TEST_F(ZoneTest, FollowsALargeServiceChangeByChange) {
   config_.panic_percent = 60;
-  history_ = std::make_unique<ZoneHistory>(config_);
+  history_ = std::make_unique<ZoneHistory>(config_, options_);
   LoadText(R"(
       commands { set_prepared_query { create: true query { id: "1" name: "one"
           service { service: "big" tags: "t0" } } } }
@@ -276,7 +298,7 @@ TEST_F(ZoneTest, FollowsALargeServiceChangeByChange) {
     ASSERT_NE(Advance(), nullptr);
     const std::vector<std::string> changes = Transfer(RrType::kIxfr, serial);
     const Lines whole = WithoutSoa(Transfer(RrType::kAxfr));
-    if (store_->Get()->ChangesSince(serial)) {
+    if (store_->Get(zone_)->ChangesSince(serial)) {
       Patch(secondary, changes);
       ASSERT_EQ(secondary, whole) << "round " << round;
     }
@@ -303,9 +325,120 @@ TEST_F(ZoneTest, RecordsThatWereLeftOutMoveUpWhenOthersGo) {
   const std::shared_ptr<const ZoneVersion> version = Advance();
   const Lines followed = WithoutSoa(Transfer(RrType::kAxfr));
   EXPECT_LT(version->changes.back()->octets, 600'000U);
-  ZoneHistory anew(config_);
-  store_->Publish(anew.Advance(Newest()));
+  ZoneHistory anew(config_, options_);
+  store_->Publish({anew.Advance(Newest())});
   EXPECT_TRUE(WithoutSoa(Transfer(RrType::kAxfr)) == followed);
+}
+
+TEST_F(ZoneTest, RefersToTheServersForOtherDatacenters) {
+  datacenters_ = {"dc2", "node"};
+  const Lines zone = Rebuild();
+  EXPECT_THAT(
+      zone, IsSupersetOf({"dc2.consul. 5 IN NS ns.consul.", "dc2.dc.consul. 5 IN DNAME dc2.consul.",
+                          "addr.consul. 5 IN DNAME addr.dc1.consul."}));
+  EXPECT_THAT(zone, Not(Contains(StartsWith("node.consul."))));
+  options_.is_whole_zone = false;
+  EXPECT_THAT(Rebuild(), Each(Not(testing::ContainsRegex(R"(dc2|^addr|^\*)"))));
+}
+
+TEST_F(ZoneTest, AQueryWithoutInstancesLeadsToWhereItFailsOver) {
+  datacenters_ = {"dc2", "dc3"};
+  LoadText(R"(
+      commands { set_prepared_query { create: true query { id: "1" name: "one"
+          service { service: "db" tags: "Main" failover { datacenters: "DC2" datacenters: "x" } } } } }
+      commands { set_prepared_query { create: true query { id: "2" name: "any"
+          service { service: "db" failover { nearest_n: 1 } } } } }
+      commands { set_prepared_query { create: true query { id: "3" name: "strict"
+          service { service: "db" only_passing: true failover { datacenters: "dc2" } } } } }
+      commands { set_prepared_query { create: true query { id: "4" name: "local"
+          service { service: "db" } } } })");
+  Lines zone = Rebuild();
+  const Lines failed_over = zone;
+  EXPECT_THAT(zone,
+              IsSupersetOf({"one.query.consul. 0 IN CNAME main.db.service.dc2.consul.",
+                            "_one._tcp.query.dc1.consul. 0 IN CNAME main.db.service.dc2.consul.",
+                            "any.query.consul. 0 IN NS ns.consul.",
+                            "strict.query.consul. 0 IN NS ns.consul."}));
+  EXPECT_THAT(zone, Not(Contains(StartsWith("local."))));
+  uint32_t serial = store_->serial();
+  LoadText(R"(commands { register { node { name: "n" address: "10.7.0.1" }
+                                    services { name: "db" port: 5 tags: "main" } } })");
+  Advance();
+  Patch(zone, Transfer(RrType::kIxfr, std::exchange(serial, store_->serial())));
+  EXPECT_THAT(zone, IsSupersetOf({"one.query.consul. 0 IN A 10.7.0.1",
+                                  "_any._tcp.query.consul. 0 IN SRV 1 1 5 n.node.dc1.consul."}));
+  EXPECT_THAT(zone, Not(Contains(testing::ContainsRegex("query.* IN (NS|CNAME) (ns|main)"))));
+  LoadText(R"(commands { deregister { node: "n" } })");
+  Advance();
+  Patch(zone, Transfer(RrType::kIxfr, serial));
+  EXPECT_EQ(zone, failed_over);
+}
+
+TEST_F(ZoneTest, ListsATemplateForEachService) {
+  Lines zone = Rebuild();
+  const auto change = [&](const std::string& text) {
+    const uint32_t serial = store_->serial();
+    LoadText(text);
+    Advance();
+    Patch(zone, Transfer(RrType::kIxfr, serial));
+    EXPECT_EQ(zone, WithoutSoa(Transfer(RrType::kAxfr)));
+  };
+  change(R"(commands { set_prepared_query { create: true query { id: "1" name: "geo-"
+      template { type: "name_prefix_match" } service { service: "${name.suffix}" } } } })");
+  change(
+      R"(commands { register { node { name: "n" address: "10.7.0.1" } services { name: "db" } } })");
+  EXPECT_THAT(zone, IsSupersetOf({"geo-web.query.consul. 0 IN A 10.0.0.1",
+                                  "geo-db.query.consul. 0 IN A 10.7.0.1"}));
+  change(R"(commands { set_prepared_query { create: true query { id: "2" name: "geo-web"
+      service { service: "db" } } } })");
+  EXPECT_THAT(zone, Contains("geo-web.query.consul. 0 IN A 10.7.0.1"));
+  change(R"(commands { delete_prepared_query { id: "2" } })");
+  EXPECT_EQ(zone, Rebuild());
+  change(R"(commands { delete_prepared_query { id: "1" } })");
+  EXPECT_THAT(zone, Not(Contains(HasSubstr("geo-"))));
+}
+
+TEST_F(ZoneTest, PublishesOnlyWhatIsChosen) {
+  options_.services = {"sing*"};
+  options_.tags = {"v1"};
+  options_.node_meta = false;
+  Lines zone = Rebuild();
+  EXPECT_THAT(zone, IsSupersetOf({"consul. 0 IN NS ns.consul.", "ns.consul. 0 IN A 10.0.0.2",
+                                  "single.service.consul. 0 IN A 10.9.0.1",
+                                  "web.service.consul. 0 IN A 10.0.0.2",
+                                  "beta.node.consul. 0 IN A 10.0.0.2"}));
+  EXPECT_THAT(zone, Each(Not(testing::ContainsRegex(R"(hosted|dual|^consul\.service|rack=)"))));
+  options_.nodes = false;
+  options_.name_servers = {*Name::FromText("dns1.example.net")};
+  options_.ttls = {30, 60};
+  options_.services.emplace_back("big");
+  LoadBig("big", 200);
+  zone = Rebuild();
+  EXPECT_THAT(zone, IsSupersetOf({"consul. 3600 IN NS dns1.example.net.",
+                                  "web.service.consul. 30 IN SRV 1 1 8080 0a000002.addr.dc1.consul.",
+                                  "0a000002.addr.dc1.consul. 30 IN A 10.0.0.2"}));
+  EXPECT_THAT(zone, Each(Not(testing::ContainsRegex(R"(\.node\.|^ns\.| [0-9] IN )"))));
+}
+
+TEST_F(ZoneTest, TheDatacenterIsAZoneOfItsOwnIfOffered) {
+  const Lines whole = Rebuild();
+  zone_ = *Name::FromText("DC1.consul.");
+  EXPECT_TRUE(Ask("dc1.consul.", RrType::kSoa).answer.empty());
+  config_.transferred_zones.push_back(zone_);
+  zone_ = zone_.Lower();
+  EXPECT_THAT(Ask("dc1.consul.", RrType::kSoa).answer,
+              testing::ElementsAre(StartsWith("dc1.consul. 0 IN SOA ns.consul.")));
+  Lines expected = {"dc1.consul. 0 IN NS beta.node.dc1.consul."};
+  for (const std::string& line : whole) {
+    if (line.substr(0, line.find(' ')).ends_with(".dc1.consul.")) expected.insert(line);
+  }
+  Lines zone = WithoutSoa(Transfer(RrType::kAxfr));
+  EXPECT_EQ(zone, expected);
+  const uint32_t serial = store_->serial();
+  LoadBig("more", 3);
+  Advance();
+  Patch(zone, Transfer(RrType::kIxfr, serial));
+  EXPECT_EQ(zone, WithoutSoa(Transfer(RrType::kAxfr)));
 }
 
 TEST_F(ZoneTest, IsForThoseWhoMayHaveIt) {

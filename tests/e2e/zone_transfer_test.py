@@ -107,7 +107,7 @@ class WithoutKey(Secondaries):
         self.assertGreater(self.serial(), before)
         self.check_equal()
 
-    def test_other_settings_reach_them_with_the_next_change(self):
+    def test_other_settings_reach_them(self):
         def restart():
             self.server.kill()
             self.server.start()
@@ -126,8 +126,6 @@ class WithoutKey(Secondaries):
             take_on()
             until(lambda: ("first.service.consul.", str(ttl), "A", "10.0.0.1") in
                   secondaries.transfer(self.server.ports["dns"])[0], "the zone has the new TTL", SOON_SECONDS)
-            register(self.server, f"web{ttl}", "n1", "10.0.0.11")
-            self.wait_for(f"web{ttl}.service.consul", "10.0.0.11", START_SECONDS)
         self.check_equal()
 
     def test_names_and_addresses_as_people_have_them_hold_no_zone_up(self):

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "dns/transfer/notify.h"
+#include "dns/transfer/requests.h"
 #include "dns/transfer/transfer.h"
 #include "dns/wire/tsig.h"
 
@@ -16,6 +17,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   static const absl::Time now = absl::FromUnixSeconds(1'700'000'000);
   const Octets message(data, size);
   ReadIxfrSerial(message);
+  ReadSerial(message);
   const FoundTsig found = FindTsig(message);
   CHECK(!found.malformed || !found.record);
   if (found.record) {

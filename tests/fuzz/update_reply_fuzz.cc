@@ -19,24 +19,23 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   if (size < 13) return 0;
   absl::Time now = absl::FromUnixSeconds(1'700'000'000);
-  ZoneUpdater updater(*Name::FromText("example."), *Name::FromText("svc.example."), std::nullopt,
-                      1);
+  ZoneUpdater updater(*Name::FromText("example."), *Name::FromText("svc.example."), "dc1",
+                      std::nullopt, 1);
   updater.Change({.removed = {},
                   .added = {{std::string("\3web", 4), std::make_shared<const ZoneRecords>(
                                                           ZoneRecords{{RrType::kA, 0, "abcd"}})}}});
   std::vector<uint8_t> reply(data + 1, data + size);
-  for (int i = 0; i < 8; ++i) {
-    const std::optional<std::vector<uint8_t>> message = updater.TakeMessage(now);
-    if (!message) {
-      now = updater.next_due();
-      continue;
+  for (int i = 0; i < 12; ++i) {
+    const std::vector<std::vector<uint8_t>> messages = updater.TakeMessages(now);
+    if (messages.empty()) now = updater.next_due();
+    for (const std::vector<uint8_t>& message : messages) {
+      CHECK(message.size() <= 65535);
+      std::vector<uint8_t> answer = message;
+      answer[2] |= 0x80;
+      if (i >= (data[0] & 7)) answer = reply;
+      answer[0] = message[0], answer[1] = message[1];
+      updater.OnResponse(answer, now);
     }
-    CHECK(message->size() <= 65535);
-    std::vector<uint8_t> answer = *message;
-    answer[2] |= 0x80;
-    if (i >= (data[0] & 7)) answer = reply;
-    answer[0] = (*message)[0], answer[1] = (*message)[1];
-    updater.OnReply(answer, now);
   }
   return 0;
 }

@@ -1,0 +1,71 @@
+// The secondaries in `zone_transfer.notify`: sends them NOTIFY for each zone, asks for their serial
+// numbers, and says which have a problem. Pure: it is given the time and the responses.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "dns/transfer/notify.h"
+#include "dns/transfer/zone_problem.h"
+#include "dns/transfer/zone_version.h"
+
+namespace pharos::dns {
+
+class Secondaries {
+ public:
+  // A secondary lags once it has lacked a version for this long.
+  static constexpr absl::Duration kLagMax = absl::Seconds(10);
+  // How often it is asked for its serial number while it may be behind, and otherwise.
+  static constexpr absl::Duration kPollBehind = absl::Seconds(3);
+  static constexpr absl::Duration kPollCurrent = absl::Seconds(30);
+
+  // `store` is borrowed. A secondary need not have all of `zones`.
+  Secondaries(const std::vector<Name>& zones, const std::vector<NotifyTarget>& targets,
+              const ZoneStore& store, uint64_t seed);
+
+  // The store has a newer version. `is_first`: it had none (see Notifier::RepeatOnce).
+  void Announce(bool is_first, absl::Time now);
+  std::vector<Notifier::Outgoing> TakeDue(absl::Time now);
+  absl::Time next_due() const;
+  void OnMessage(const SocketAddress& from, Octets message, absl::Time now);
+
+  Notifier::Counts counts() const;
+  std::vector<ZoneProblem> Problems(absl::Time now) const;
+
+ private:
+  // One zone at one secondary.
+  struct Copy {
+    size_t zone = 0, target = 0;
+    absl::Time next_poll = absl::InfiniteFuture();
+    std::optional<uint16_t> poll_id = std::nullopt;  // Of the unanswered SOA query.
+    std::string poll_error = {};                     // Empty: the last one was answered.
+    absl::Time poll_error_since = absl::InfiniteFuture();
+    std::optional<uint32_t> serial = std::nullopt;  // nullopt: unknown.
+    absl::Time serial_time = absl::InfinitePast();
+    uint32_t missing_serial = 0;  // The oldest version that it may lack.
+    absl::Time missing_since = absl::InfiniteFuture();
+  };
+
+  std::vector<uint8_t> MakePoll(Copy& copy, absl::Time now);
+  void OnPollFailed(Copy& copy, std::string why, absl::Time now);
+  void OnSerial(Copy& copy, uint32_t serial, absl::Time now);
+  // Whether the secondary is configured for another of the zones, and not for this one.
+  bool IsUnused(const Copy& copy) const;
+  std::optional<ZoneProblem> JudgeSerial(const Copy& copy, absl::Time now) const;
+  std::string WhyBehind(const Copy& copy) const;
+  ZoneProblem Describe(const Copy& copy, std::string_view kind, const std::string& what) const;
+
+  const std::vector<Name> zones_;
+  const std::vector<NotifyTarget> targets_;
+  const ZoneStore& store_;
+  Random random_;
+  std::vector<Notifier> notifiers_;  // By zone.
+  std::vector<Copy> copies_;
+  uint32_t serial_ = 0;
+  int64_t serial_unix_s_ = 0;
+};
+
+}  // namespace pharos::dns

@@ -1,0 +1,160 @@
+#include "dns/transfer/secondaries.h"
+
+#include <gmock/gmock.h>
+
+#include <map>
+
+#include "dns/transfer/requests.h"
+
+namespace pharos::dns {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+// One secondary of an agent with two domains.
+class SecondariesTest : public testing::Test {
+ protected:
+  struct Copy {
+    uint32_t serial = 0;
+    Rcode notify = Rcode::kNoError;
+    bool follows = true, answers_queries = true;
+  };
+
+  SecondariesTest() { store_.WatchClients({target_.address.ip}); }
+
+  static std::string Soa(uint32_t serial) {
+    std::string rdata(2 + kSoaNumbersBytes, '\0');
+    StoreU32(reinterpret_cast<uint8_t*>(&rdata[2]), serial);
+    return rdata;
+  }
+
+  void Publish(uint32_t serial) {
+    ZoneStore::Versions versions;
+    for (const Name& zone : zones_) {
+      auto version = std::make_shared<ZoneVersion>();
+      version->serial = serial;
+      version->serial_unix_s = absl::ToUnixSeconds(now_);
+      version->zone = zone;
+      version->soa_rdata = Soa(serial);
+      versions.push_back(std::move(version));
+    }
+    store_.Publish(std::move(versions));
+    secondaries_.Announce(false, now_);
+  }
+
+  void Answer(const std::vector<uint8_t>& request) {
+    Name zone;
+    ReadName(request, kHeaderOctets, zone);
+    const uint16_t opcode = LoadU16(&request[2]) & kOpcodeBits;
+    std::vector<uint8_t> response =
+        MakeRequest(LoadU16(request.data()), opcode | kFlagQr | kFlagAa, {}, zone, RrType::kSoa);
+    const auto found = copies_.find(zone.ToText());
+    if (opcode != 0) ++notified_[zone.ToText()];
+    if (found == copies_.end()) {
+      response[3] = static_cast<uint8_t>(kRcodeNotAuth);
+    } else if (Copy& copy = found->second; opcode != 0) {
+      response[3] = static_cast<uint8_t>(copy.notify);
+      if (copy.notify == Rcode::kNoError && copy.follows) copy.serial = store_.serial();
+    } else {
+      if (!copy.answers_queries) return;
+      AppendRecord(response, {}, RrClass::kIn, {RrType::kSoa, 0, Soa(copy.serial)});
+      response[7] = 1;
+    }
+    secondaries_.OnMessage(target_.address, response, now_);
+  }
+
+  // Returns the problems at the end, each as `KIND: TEXT`.
+  std::vector<std::string> Pass(absl::Duration time) {
+    for (const absl::Time end = now_ + time; now_ < end; now_ += absl::Milliseconds(250)) {
+      for (const Notifier::Outgoing& outgoing : secondaries_.TakeDue(now_)) {
+        if (is_up_) Answer(outgoing.message);
+      }
+    }
+    std::vector<std::string> problems;
+    for (const ZoneProblem& problem : secondaries_.Problems(now_)) {
+      problems.push_back(std::string(problem.kind) + ": " + problem.text);
+    }
+    return problems;
+  }
+
+  const std::vector<Name> zones_ = {*Name::FromText("consul."), *Name::FromText("svc.example.")};
+  const NotifyTarget target_ = *NotifyTarget::Parse("192.0.2.1", {});
+  absl::Time now_ = absl::FromUnixSeconds(1'700'000'000);
+  ZoneStore store_;
+  Secondaries secondaries_{zones_, {target_}, store_, 1};
+  std::map<std::string, Copy> copies_ = {{"svc.example.", {}}};
+  Copy& copy_ = copies_["svc.example."];
+  std::map<std::string, int> notified_;
+  bool is_up_ = true;
+};
+
+TEST_F(SecondariesTest, OneThatFollowsOneOfTheZonesHasNoProblem) {
+  for (uint32_t serial = 1; serial <= 120; ++serial) {
+    Publish(serial);
+    ASSERT_THAT(Pass(absl::Seconds(1)), IsEmpty()) << serial;
+  }
+  EXPECT_EQ(notified_["svc.example."], 120);
+  EXPECT_LE(notified_["consul."], 3);
+}
+
+TEST_F(SecondariesTest, ReportsARejectionAndItsEnd) {
+  copies_["consul."];
+  copy_.notify = Rcode::kRefused;
+  copy_.serial = 1;
+  Publish(1);
+  EXPECT_THAT(Pass(absl::Seconds(5)),
+              ElementsAre("zone-notify: Secondary 192.0.2.1:53 (zone svc.example.) rejects NOTIFY: "
+                          "REFUSED"));
+  copy_.notify = Rcode::kNoError;
+  EXPECT_THAT(Pass(absl::Seconds(11)), IsEmpty());
+}
+
+TEST_F(SecondariesTest, ReportsLagWithItsCause) {
+  Publish(1);
+  EXPECT_THAT(Pass(absl::Minutes(1)), IsEmpty());
+  copy_.follows = false;
+  Publish(2);
+  EXPECT_THAT(Pass(absl::Seconds(9)), IsEmpty());
+  EXPECT_THAT(
+      Pass(absl::Seconds(5)),
+      ElementsAre("zone-lag: Secondary 192.0.2.1:53 (zone svc.example.) lags by 12 s, with "
+                  "serial 1 instead of 2: it has not requested a transfer from this agent"));
+  store_.NoteRequest(target_.address.ip, zones_[1], {std::nullopt, "no key"});
+  EXPECT_THAT(Pass(absl::Seconds(1)), ElementsAre(HasSubstr("its transfer was refused (no key)")));
+  store_.NoteRequest(target_.address.ip, zones_[1], {2, {}});
+  EXPECT_THAT(Pass(absl::Seconds(1)), ElementsAre(HasSubstr("has not loaded it")));
+  copy_.serial = 2;
+  EXPECT_THAT(Pass(absl::Seconds(4)), IsEmpty());
+}
+
+TEST_F(SecondariesTest, AHigherSerialMattersIfTheNextChangeWouldNotPassIt) {
+  copy_ = {.serial = 1300, .follows = false};
+  Publish(1000);
+  EXPECT_THAT(Pass(absl::Seconds(5)),
+              ElementsAre(HasSubstr("zone-serial: Secondary 192.0.2.1:53 (zone svc.example.) has "
+                                    "serial 1300, which is higher than this agent's 1000")));
+  EXPECT_THAT(Pass(absl::Minutes(5)), IsEmpty());
+}
+
+TEST_F(SecondariesTest, WithoutAnswersToQueriesOnlyATransferShowsThatItIsCurrent) {
+  copy_.answers_queries = false;
+  Publish(1);
+  EXPECT_THAT(Pass(absl::Seconds(20)), ElementsAre(HasSubstr("zone-unknown")));
+  store_.NoteRequest(target_.address.ip, zones_[1], {1, {}});
+  EXPECT_THAT(Pass(absl::Minutes(2)), IsEmpty());
+}
+
+TEST_F(SecondariesTest, ReportsOneThatStopsWhileNothingChanges) {
+  Publish(1);
+  EXPECT_THAT(Pass(absl::Seconds(10)), IsEmpty());
+  is_up_ = false;
+  EXPECT_THAT(Pass(absl::Minutes(1)), ElementsAre(HasSubstr("does not answer SOA queries")));
+  Publish(2);
+  EXPECT_THAT(Pass(absl::Seconds(11)),
+              ElementsAre(HasSubstr("does not answer NOTIFY"), HasSubstr("zone-unknown")));
+}
+
+}  // namespace
+}  // namespace pharos::dns

@@ -1,0 +1,116 @@
+#include "registry/filtered_catalog.h"
+
+#include <utility>
+
+#include "registry/acl/sees.h"
+#include "registry/image.h"
+
+namespace pharos::registry {
+namespace {
+
+catalog::v1::Command DeregisterOf(const std::string& node, const std::string& service_id,
+                                  const std::string& check_id) {
+  catalog::v1::Command command;
+  command.mutable_deregister()->set_node(node);
+  command.mutable_deregister()->set_service_id(service_id);
+  command.mutable_deregister()->set_check_id(check_id);
+  return command;
+}
+
+}  // namespace
+
+FilteredCatalog::FilteredCatalog(std::string datacenter, Filter filter)
+    : filter_(std::move(filter)), copy_(std::move(datacenter)) {
+  // Removes what is not there: so that the catalog has an index, and is not taken for none at all.
+  Apply(DeregisterOf("-", "", ""));
+}
+
+absl::Status FilteredCatalog::Update(const Snapshot& before, const Snapshot& after) {
+  after.ForEachChangedNode(
+      before, [this](const std::string& name, auto* was, auto* is) { UpdateNode(name, was, is); });
+  UpdateQueries(after);
+  UpdateGateways(after);
+  return std::exchange(status_, absl::OkStatus());
+}
+
+bool FilteredCatalog::Shows(const Service* service) const {
+  return service != nullptr && filter_.service(*service);
+}
+
+bool FilteredCatalog::Shows(const NodeEntry& node, const HealthCheck* check) const {
+  if (check == nullptr || check->service_id.empty()) return check != nullptr;
+  const Ref<const Service>* const service = node.FindService(check->service_id);
+  return service != nullptr && Shows(service->get());
+}
+
+void FilteredCatalog::UpdateNode(const std::string& lower_name, const NodeEntry* before,
+                                 const NodeEntry* after) {
+  const auto shows = [this](const NodeEntry* entry) {
+    return entry != nullptr && filter_.node(*entry->node);
+  };
+  if (!shows(after)) {
+    if (shows(before)) Apply(DeregisterOf(lower_name, "", ""));
+    return;
+  }
+  const NodeEntry none;
+  const NodeEntry& shown = shows(before) ? *before : none;
+  catalog::v1::Command command;
+  catalog::v1::Register& change = *command.mutable_register_();
+  CopyNode(*after->node, *change.mutable_node());
+  std::set<const HealthCheck*> checks;
+  ForEachChanged(shown.services, after->services, [&](auto* was, auto* is) {
+    if (!Shows(is)) {
+      if (Shows(was)) Apply(DeregisterOf(lower_name, was->id.str(), ""));
+      return;
+    }
+    CopyService(*is, *change.add_services());
+    if (Shows(was)) return;
+    for (const HealthCheck* check : after->ChecksOf(is->id)) checks.insert(check);
+  });
+  ForEachChanged(shown.checks, after->checks, [&](auto* was, auto* is) {
+    if (Shows(*after, is)) {
+      checks.insert(is);
+    } else if (Shows(shown, was)) {
+      Apply(DeregisterOf(lower_name, "", was->id));
+    }
+  });
+  for (const HealthCheck* check : checks) CopyCheck(*check, *change.add_checks());
+  Apply(command);
+}
+
+void FilteredCatalog::UpdateQueries(const Snapshot& from) {
+  if (from.queries_index() == queries_index_) return;
+  queries_index_ = from.queries_index();
+  for (const std::string& id : std::exchange(queries_, {})) {
+    catalog::v1::Command command;
+    command.mutable_delete_prepared_query()->set_id(id);
+    Apply(command);
+  }
+  from.ForEachQuery([this](const PreparedQuery& query) {
+    catalog::v1::Command command;
+    command.mutable_set_prepared_query()->set_create(true);
+    *command.mutable_set_prepared_query()->mutable_query() = query.definition;
+    queries_.insert(query.definition.id());
+    Apply(command);
+  });
+}
+
+void FilteredCatalog::UpdateGateways(const Snapshot& from) {
+  if (std::exchange(ingress_index_, from.ingress_index()) == from.ingress_index()) return;
+  catalog::v1::Command command;
+  for (const std::string& name : std::exchange(gateways_, {})) {
+    command.mutable_delete_ingress_gateway()->set_name(name);
+    Apply(command);
+  }
+  for (const auto& [name, gateway] : from.ingress().gateways) {
+    *command.mutable_set_ingress_gateway() = gateway.definition;
+    gateways_.insert(name);
+    Apply(command);
+  }
+}
+
+void FilteredCatalog::Apply(const catalog::v1::Command& command) {
+  status_.Update(copy_.Apply(++index_, command));
+}
+
+}  // namespace pharos::registry
