@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "registry/acl/sees.h"
 #include "registry/image.h"
 
 namespace pharos::registry {

@@ -414,9 +414,10 @@ TEST_F(ZoneTest, PublishesOnlyWhatIsChosen) {
   options_.services.emplace_back("big");
   LoadBig("big", 200);
   zone = Rebuild();
-  EXPECT_THAT(zone, IsSupersetOf({"consul. 3600 IN NS dns1.example.net.",
-                                  "web.service.consul. 30 IN SRV 1 1 8080 0a000002.addr.dc1.consul.",
-                                  "0a000002.addr.dc1.consul. 30 IN A 10.0.0.2"}));
+  EXPECT_THAT(zone,
+              IsSupersetOf({"consul. 3600 IN NS dns1.example.net.",
+                            "web.service.consul. 30 IN SRV 1 1 8080 0a000002.addr.dc1.consul.",
+                            "0a000002.addr.dc1.consul. 30 IN A 10.0.0.2"}));
   EXPECT_THAT(zone, Each(Not(testing::ContainsRegex(R"(\.node\.|^ns\.| [0-9] IN )"))));
 }
 
