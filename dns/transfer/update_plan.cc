@@ -274,7 +274,7 @@ std::optional<RrsetKey> UpdatePlan::NextToVerify(const RrsetKey& after) {
   auto at = wanted_.lower_bound(FirstOf(after));
   while (at != wanted_.end() && IsIn(at->first, after)) ++at;
   while (at != wanted_.end()) {
-    const RrsetKey rrset(at->first.labels, at->first.type);
+    RrsetKey rrset(at->first.labels, at->first.type);
     const bool is_in_scope = IsInScope(rrset.first);
     bool has_marker = false;
     for (; at != wanted_.end() && IsIn(at->first, rrset); ++at) {
