@@ -35,8 +35,8 @@ void ReplyFinisher::RefillNames(uint64_t now_ns) {
 
 size_t ReplyFinisher::Sign(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const {
   const Query& query = origin.query;
-  return SignReply(query.message, query, *sources_.config().transfer, sources_,
-                   ReplyOctetsMax(query, origin.path.transport), reply, octets);
+  return SignReply(query.message, query, *sources_.config().transfer, origin.path.client.ip,
+                   sources_, ReplyOctetsMax(query, origin.path.transport), reply, octets);
 }
 
 size_t ReplyFinisher::LimitAndObserve(const ReplyOrigin& origin, MutableOctets reply,

@@ -425,8 +425,13 @@ void JudgeZones(const Evidence& seen, Findings& findings) {
       finding.means = "It ignores all changes until it is made to transfer the whole zone.";
       finding.mend = absl::StrFormat(
           "rndc retransfer %s  # on the secondary; or nsd-control force_transfer, knotc "
-          "zone-retransfer, pdns_control retrieve",
+          "zone-retransfer, or with IXFR off, pdns_control retrieve",
           zone);
+    } else if (absl::StrContains(problem.error, "its transfer was refused") ||
+               absl::StrContains(problem.error, "zone_update.")) {
+      finding.mend = absl::StrFormat(
+          "grep -rnE -A8 'zone_(transfer|update)' %s  # and compare with that server's settings",
+          ShellWord(seen.config_path));
     } else if (kind == ZoneProblem::kRefused) {
       finding.means = "Those records are missing from the zone. Pharos keeps retrying.";
       finding.mend = "journalctl -u named -g 'update'  # on the primary, for the reason";

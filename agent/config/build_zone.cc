@@ -214,7 +214,7 @@ std::optional<dns::Name> ReadMailbox(const Settings& settings) {
           ? text
           : absl::StrCat(absl::StrReplaceAll(text.substr(0, at), {{".", "\\."}}), ".",
                          text.substr(at + 1)));
-  if (name && name->CountLabels() > 1) return name;
+  if (name && name->CountLabels() > 1 && std::ranges::count(text, '@') <= 1) return name;
   Problem(settings, kRname,
           absl::StrFormat("is \"%s\"; expected an email address such as dns@example.com", text));
   return std::nullopt;
@@ -254,6 +254,12 @@ void BuildApex(const Settings& settings, const std::vector<dns::Name>& zones,
     const std::string key = absl::StrCat("dns_config.zone_transfer.soa.", name);
     const int64_t least = field == &soa.minimum_s ? 0 : 1;
     if (settings.Has(key)) settings.ReadInt(key, least, kTtlMaxS, field->emplace());
+  }
+  if (soa.expire_s && soa.refresh_s && *soa.expire_s <= *soa.refresh_s) {
+    Problem(settings, "dns_config.zone_transfer.soa.expire",
+            absl::StrFormat("is %d; expected more than refresh, %d, or the zone expires between "
+                            "refreshes",
+                            *soa.expire_s, *soa.refresh_s));
   }
 }
 

@@ -113,9 +113,11 @@ std::vector<dns::ZoneProblem> UpdateSender::Problems() const {
          absl::StrFormat("Updates of zone %s at %s fail: %s", zone, server, updater_.failure())});
   }
   if (updater_.refused_now() > 0) {
-    problems.push_back({dns::ZoneProblem::kRefused, server, zone,
-                        absl::StrFormat("The primary %s refuses %d records, most recently %s",
-                                        server, updater_.refused_now(), updater_.last_refusal())});
+    problems.push_back(
+        {dns::ZoneProblem::kRefused, server, zone,
+         absl::StrFormat("The primary %s refuses %d record%s, most recently %s", server,
+                         updater_.refused_now(), updater_.refused_now() == 1 ? "" : "s",
+                         updater_.last_refusal())});
   }
   return problems;
 }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "dns/transfer/requests.h"
@@ -28,6 +29,11 @@ std::vector<uint8_t> MakeNotify(const Name& zone, uint16_t id, const std::string
 absl::StatusOr<NotifyTarget> NotifyTarget::Parse(std::string_view text,
                                                  const std::vector<TsigKey>& keys) {
   const std::vector<std::string> words = absl::StrSplit(std::string(text), ' ', absl::SkipEmpty());
+  // Not quoted, as it has a secret.
+  if (words.size() > 1 && absl::StrContains(words.back(), ':')) {
+    return absl::InvalidArgumentError(
+        "contains a whole key; expected an address and the name of one of zone_transfer.keys");
+  }
   const auto address = words.empty() || words.size() > 2
                            ? absl::InvalidArgumentError("")
                            : ParseSocketAddress(words.front(), kDnsPort);

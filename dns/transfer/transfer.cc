@@ -154,7 +154,8 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
 }
 
 size_t SignReply(Octets request, const Query& query, const TransferConfig& config,
-                 const Clock& clock, size_t octets_max, MutableOctets reply, size_t reply_octets) {
+                 const IpAddress& client, const Clock& clock, size_t octets_max,
+                 MutableOctets reply, size_t reply_octets) {
   // A signature would be one record more than OPT.
   const size_t others = query.edns ? 1 : 0;
   if (config.keys.empty() || reply_octets == 0 || LoadU16(&request[10]) <= others) {
@@ -164,6 +165,11 @@ size_t SignReply(Octets request, const Query& query, const TransferConfig& confi
   Verdict verdict = CheckSignature(request, config, now);
   if (!verdict.is_signed) return reply_octets;
   if (verdict.error != TsigError::kNone) {
+    // A secondary asks for the serial number first, and does not get as far as a transfer.
+    if (query.qtype == RrType::kSoa && config.store != nullptr &&
+        config.store->Get(query.qname) != nullptr) {
+      config.store->NoteRequest(client, query.qname, {std::nullopt, "invalid TSIG signature"});
+    }
     return Seal(verdict, now, reply, WriteError(query, kRcodeNotAuth, nullptr, 0, reply));
   }
   const size_t signature = TsigOctets(*config.FindKey(verdict.record->key_name));

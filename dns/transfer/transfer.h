@@ -53,6 +53,7 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
 // (RFC 8945 section 5.3); NOTAUTH where the signature is wrong; or TC where there is no room for
 // both. Returns the length of what is in `reply` then.
 size_t SignReply(Octets request, const Query& query, const TransferConfig& config,
-                 const Clock& clock, size_t octets_max, MutableOctets reply, size_t reply_octets);
+                 const IpAddress& client, const Clock& clock, size_t octets_max,
+                 MutableOctets reply, size_t reply_octets);
 
 }  // namespace pharos::dns

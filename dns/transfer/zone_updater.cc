@@ -19,6 +19,9 @@ constexpr size_t kUpdatesPerConnection = 32;
 constexpr int kRefusalsPerProbe = 64;
 // Audits take at most a tenth of the time, however often others write to the zone.
 constexpr int kPausePerAuditTime = 9;
+// A new owner deletes the previous one's records at its own pace. Until then they look foreign, and
+// the previous owner's updates may hide the deletion in the serial number, so it keeps auditing.
+constexpr absl::Duration kHandoverTime = absl::Minutes(2);
 constexpr uint16_t kUpdateFlags = static_cast<uint16_t>(kOpcodeUpdate) << 11;
 // RFC 2136 section 2.2: an RRset exists that ought not to, and the other way round.
 constexpr Rcode kYxRrset = Rcode{7}, kNxRrset = Rcode{8};
@@ -31,7 +34,9 @@ std::string WhyNoUpdates(Rcode rcode) {
   if (rcode == kRcodeNotAuth) {
     cause = "the server is not the primary for zone_update.zone, which must be a zone apex";
   } else if (rcode == Rcode::kRefused) {
-    cause = "the zone is frozen, or the key may not write TXT records below the domain";
+    cause =
+        "the zone is frozen, or zone_update.key is missing or may not write TXT records below the "
+        "domain";
   } else if (rcode == kYxRrset) {
     cause = "the TXT record _pharos-owner exists; expected \"datacenter=NAME\" in it";
   }
@@ -127,9 +132,9 @@ void ZoneUpdater::AddAudit(absl::Time now, Messages& messages) {
       }
       if (!messages.empty()) return;
       audit_ = Audit::kDone;
-      next_audit_ = now + kAuditInterval;
       earliest_repair_ =
           now + std::clamp(kPausePerAuditTime * audit_time_, kRepairInterval, kAuditInterval);
+      next_audit_ = now < handover_ends_ ? earliest_repair_ : now + kAuditInterval;
       return;
     case Audit::kDone:
       return;
@@ -142,14 +147,17 @@ void ZoneUpdater::StartAudit() {
   to_verify_.clear();
 }
 
-void ZoneUpdater::OnOwner(const ZoneRecords& texts) {
+void ZoneUpdater::OnOwner(const ZoneRecords& texts, absl::Time now) {
   std::set<std::string> named;
   for (const ZoneRecord& txt : texts) {
     const std::string text = TextOf(txt);
     if (text.starts_with(kOwnerPrefix)) named.insert(text.substr(kOwnerPrefix.size()));
   }
   // If the zone was emptied, the domain is left to the datacenter that had it.
-  if (!named.empty()) owner_ = *named.begin();
+  if (!named.empty()) {
+    if (owner_ == datacenter_ && *named.begin() != owner_) handover_ends_ = now + kHandoverTime;
+    owner_ = *named.begin();
+  }
   const bool owns = owner_.empty() || owner_ == datacenter_;
   needs_claim_ = owns && named.empty();
   if (owns != plan_.owns_domain()) plan_.Reset(owns);
@@ -171,9 +179,12 @@ void ZoneUpdater::AfterMarkers() {
 }
 
 void ZoneUpdater::StartVerifying() {
-  if (!plan_.is_writing()) plan_.StartWriting();
+  // Before the first record is written, there is nothing to verify.
   verified_to_.reset();
-  if (std::ranges::any_of(plan_.trees(), &MarkerTree::has_root)) verified_to_.emplace();
+  if (plan_.is_writing() || std::ranges::any_of(plan_.trees(), &MarkerTree::has_root)) {
+    verified_to_.emplace();
+  }
+  if (!plan_.is_writing()) plan_.StartWriting();
   audit_ = Audit::kRecords;
 }
 
@@ -266,7 +277,7 @@ void ZoneUpdater::OnResponse(Octets response, absl::Time now) {
 void ZoneUpdater::OnAnswer(const Request& request, Octets response, absl::Time now) {
   switch (request.kind) {
     case Kind::kOwner:
-      return OnOwner(ReadAnswers(response));
+      return OnOwner(ReadAnswers(response), now);
     case Kind::kMarkers:
       return plan_.OnMarkersRead(request.tree, request.digits, ReadAnswers(response));
     case Kind::kReadRrset:

@@ -116,7 +116,7 @@ class ZoneUpdater {
 
   void OnAnswer(const Request& request, Octets response, absl::Time now);
   void OnUpdateResult(const Request& request, Rcode rcode, absl::Time now);
-  void OnOwner(const ZoneRecords& texts);
+  void OnOwner(const ZoneRecords& texts, absl::Time now);
   void OnSerial(std::optional<uint32_t> serial, absl::Time now);
   void OnWritten(Rcode rcode, absl::Time now);
   void OnRefused(Rcode rcode, absl::Time now);
@@ -151,6 +151,7 @@ class ZoneUpdater {
   absl::Time last_event_;      // When the last request was sent or answered.
   absl::Time next_audit_ = absl::InfiniteFuture();
   absl::Time earliest_repair_ = absl::InfinitePast();
+  absl::Time handover_ends_ = absl::InfinitePast();
   absl::Time next_watch_ = absl::InfinitePast();
   std::optional<uint32_t> serial_;  // nullopt: not read since the last update.
 

@@ -443,6 +443,24 @@ TEST_F(TwoDatacentersTest, AnOperatorCanHandTheDomainOver) {
                                                 "consul.service.svc.example.com. 2"));
 }
 
+TEST_F(TwoDatacentersTest, ThePreviousOwnerRestoresItsNamesIfItNoticesTheHandoverFirst) {
+  // Long after the handover, only the serial number shows the deletion.
+  for (const absl::Duration head_start : {absl::Seconds(15), absl::Minutes(3)}) {
+    ExpectBoth();
+    primary_.records.erase(owner_record_);
+    primary_.records.insert({"_pharos-owner.svc.example.com.", RrType::kTxt, "\016datacenter=dc2"});
+    ++primary_.serial;
+    Pass(updater_, head_start);
+    Pass(second_, absl::Seconds(30));
+    Pass(updater_, absl::Seconds(15));
+    EXPECT_THAT(primary_.Addresses(), ElementsAre("consul.service.dc1.svc.example.com. 1",
+                                                  "consul.service.dc2.svc.example.com. 2",
+                                                  "consul.service.svc.example.com. 2"));
+    primary_.records = {owner_record_};
+    ++primary_.serial;
+  }
+}
+
 TEST(Marker, SaysWhatItMarks) {
   const MarkedRecord record{std::string("\3web\7service", 12), RrType::kSrv,
                             std::string("\0\1", 2)};

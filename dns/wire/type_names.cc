@@ -9,9 +9,10 @@ namespace pharos::dns {
 
 std::string TypeName(RrType type) {
   static constexpr std::pair<int, const char*> kNames[] = {
-      {1, "A"},     {2, "NS"},     {5, "CNAME"},  {6, "SOA"},    {12, "PTR"},  {15, "MX"},
-      {16, "TXT"},  {28, "AAAA"},  {33, "SRV"},   {35, "NAPTR"}, {43, "DS"},   {48, "DNSKEY"},
-      {64, "SVCB"}, {65, "HTTPS"}, {251, "IXFR"}, {252, "AXFR"}, {255, "ANY"}, {257, "CAA"}};
+      {1, "A"},      {2, "NS"},     {5, "CNAME"},   {6, "SOA"},   {12, "PTR"},
+      {15, "MX"},    {16, "TXT"},   {28, "AAAA"},   {33, "SRV"},  {35, "NAPTR"},
+      {39, "DNAME"}, {43, "DS"},    {48, "DNSKEY"}, {64, "SVCB"}, {65, "HTTPS"},
+      {251, "IXFR"}, {252, "AXFR"}, {255, "ANY"},   {257, "CAA"}};
   for (const auto& [number, name] : kNames) {
     if (static_cast<int>(type) == number) return name;
   }
