@@ -310,7 +310,8 @@ http::ApiContext Agent::MakeApiContext() {
             return remote.Http(std::move(request), std::move(done));
           },
       .remote = &remote,
-      .coordinates = [this] { return gossip_ == nullptr ? nullptr : gossip_->coordinates(); }};
+      .coordinates = [this] { return gossip_ == nullptr ? nullptr : gossip_->coordinates(); },
+      .keys = MakeKeyOptions(config)};
 }
 
 void Agent::AddCatalogRoutes(http::Api& api) const {
@@ -321,6 +322,9 @@ void Agent::AddCatalogRoutes(http::Api& api) const {
   http::AddConfigEntryRoutes(api);
   http::AddOperatorRoutes(api);
   http::AddSnapshotRoutes(api);
+  http::AddKvRoutes(api);
+  http::AddSessionRoutes(api);
+  http::AddTxnRoutes(api);
   AddAclRoutes(api, *api_);
   AddAuthorizeRoute(api);
   AddEventRoutes(api, *api_);

@@ -88,6 +88,21 @@ std::string NewEvents(const std::string& events, const std::string& before) {
   return fresh.dump();
 }
 
+std::string WatchedEntries(const std::string& body, WatchedKeys keys) {
+  using nlohmann::ordered_json;
+  const ordered_json found = ordered_json::parse(body, nullptr, false);
+  if (!found.is_array() || found.empty()) return "null";
+  ordered_json entries;
+  for (const ordered_json& each : found) {
+    ordered_json& entry = entries.emplace_back();
+    for (const char* field : {"Key", "CreateIndex", "ModifyIndex", "LockIndex", "Flags", "Value"}) {
+      entry[field] = each.value(field, ordered_json());
+    }
+    entry["Session"] = each.value("Session", "");
+  }
+  return (keys == WatchedKeys::kOne ? entries.front() : entries).dump();
+}
+
 // One of them, on the loop's thread: asks, calls, and asks again when what it called has ended.
 class Watches::Watch {
  public:
@@ -150,6 +165,10 @@ void Watches::Watch::Ask() {
 
 void Watches::Watch::Take(Answer answer) {
   asked_ = nullptr;
+  if (definition_.keys != WatchedKeys::kNone && (answer.status == 200 || answer.status == 404)) {
+    answer.body = WatchedEntries(answer.body, definition_.keys);
+    answer.status = 200;
+  }
   if (answer.status != 200) return Retry(absl::StrFormat("%d (%s)", answer.status, answer.body));
   retry_ = kRetryMin;
   const bool first = last_.status == 0;

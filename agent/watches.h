@@ -53,5 +53,7 @@ class Watches {
 
 // Of a JSON list of events, those that the list `before` (may be empty) lacks.
 std::string NewEvents(const std::string& events, const std::string& before);
+// What a watch of keys reports for the body of a response: an entry, a list of them, or `null`.
+std::string WatchedEntries(const std::string& body, WatchedKeys keys);
 
 }  // namespace pharos::agent

@@ -29,6 +29,7 @@
 
 namespace pharos::cluster {
 
+class KeyAccess;
 class ServerAdmin;
 
 // Counted since the start; any thread may read them.
@@ -41,7 +42,7 @@ struct ConsensusCounters {
   std::atomic<uint64_t> leader_changes{0}, forwarded{0}, unknown_outcomes{0}, confirm_rounds{0};
   std::atomic<uint64_t> snapshots_taken{0}, snapshots_installed{0}, snapshots_sent{0};
   std::atomic<uint64_t> messages_dropped{0}, disk_full{0}, snapshots_failed{0};
-  std::atomic<uint64_t> log_bytes{0}, proposal_bytes{0};
+  std::atomic<uint64_t> log_bytes{0}, proposal_bytes{0}, expired_sessions{0};
   // From a proposal until it is visible: of all, and of those that register or deregister.
   DurationHistogram commit, registration, deregistration;
 };
@@ -151,6 +152,7 @@ class CatalogAccess {
 
   // Null: this agent is no server.
   virtual ServerAdmin* admin() { return nullptr; }
+  virtual KeyAccess* keys() const { return nullptr; }
 
  protected:
   ConsensusCounters counters_;

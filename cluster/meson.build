@@ -64,13 +64,15 @@ cluster_lib = static_library('cluster',
   'own_changes.cc',
   'peer/handshake_queue.cc',
   'unused_cluster.cc',
+  'key_access.cc',
+  'raft/raft_node_keys.cc',
   override_options: library_options + on_the_way,
   include_directories: source_root,
   cpp_args: one_file ? ['-DPHAROS_STATIC=1'] : [],
-  dependencies: [base, gossip, proto, registry, grpc, raft, json, zlib])
+  dependencies: [base, gossip, proto, registry, kv, grpc, raft, json, zlib])
 cluster = declare_dependency(link_with: cluster_lib,
   link_args: one_file ? ['-Wl,--wrap=SSL_new'] : [],  # peer/grpc_tls.cc
-  dependencies: [base, gossip, proto, registry, grpc, raft, zlib])
+  dependencies: [base, gossip, proto, registry, kv, grpc, raft, zlib])
 
 cluster_test = executable('cluster_test',
   'server_catalog_test.cc',

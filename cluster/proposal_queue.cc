@@ -32,6 +32,16 @@ void ProposalQueue::Add(catalog::v1::Command command, CatalogAccess::Author auth
     }
   }
   const size_t bytes = command.ByteSizeLong();
+  Enqueue({std::move(command), std::move(author), std::move(done)}, bytes);
+}
+
+void ProposalQueue::Add(std::shared_ptr<KeyCall> keys, CatalogAccess::Done done) {
+  keys->request.set_time_unix_ms(absl::ToUnixMillis(clock_.Now()));
+  const size_t bytes = keys->request.ByteSizeLong();
+  Enqueue({{}, std::nullopt, std::move(done), std::move(keys)}, bytes);
+}
+
+void ProposalQueue::Enqueue(Proposal proposal, size_t bytes) {
   std::unique_lock lock(mutex_);
   const uint64_t waiting_bytes = counters_.proposal_bytes.load(std::memory_order_relaxed);
   absl::Status refused;
@@ -45,14 +55,14 @@ void ProposalQueue::Add(catalog::v1::Command command, CatalogAccess::Author auth
   }
   if (!refused.ok()) {
     lock.unlock();
-    return done(refused);
+    return proposal.done(refused);
   }
   ++counters_.proposals;
   outstanding_.fetch_add(1, std::memory_order_relaxed);
   counters_.proposal_bytes.fetch_add(bytes, std::memory_order_relaxed);
   const bool wake = waiting_.empty();
-  CatalogAccess::Done counted = Counted(command, bytes, std::move(done));
-  waiting_.push_back({std::move(command), std::move(author), std::move(counted)});
+  proposal.done = Counted(proposal.command, bytes, std::move(proposal.done));
+  waiting_.push_back(std::move(proposal));
   lock.unlock();
   // Whoever finds the queue empty wakes the thread; those who come before it runs join in. Without
   // the lock, which the thread that is woken takes at once.

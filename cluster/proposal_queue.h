@@ -4,6 +4,7 @@
 #include <atomic>
 #include <cstddef>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <vector>
 
@@ -25,6 +26,7 @@ class ProposalQueue {
     catalog::v1::Command command;
     CatalogAccess::Author author;
     CatalogAccess::Done done;  // To be called once, on the loop's thread; counts what was made.
+    std::shared_ptr<KeyCall> keys = nullptr;  // Instead of a command and its author.
   };
 
   // `drain` runs on the loop after something was added, and is to call TakeAll. The loop, the clock
@@ -35,12 +37,14 @@ class ProposalQueue {
 
   // Does what CatalogAccess::Propose says, up to the outcome. From any thread.
   void Add(catalog::v1::Command command, CatalogAccess::Author author, CatalogAccess::Done done);
+  void Add(std::shared_ptr<KeyCall> keys, CatalogAccess::Done done);
   // In the order in which they were added. On the loop's thread.
   std::vector<Proposal> TakeAll();
   // What is added after this is refused. From any thread.
   void Close();
 
  private:
+  void Enqueue(Proposal proposal, size_t bytes);
   CatalogAccess::Done Counted(const catalog::v1::Command& command, size_t bytes,
                               CatalogAccess::Done done);
 

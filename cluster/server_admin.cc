@@ -21,9 +21,11 @@ void ServerAdmin::TakeImage(registry::Secrets secrets,
                             std::function<void(absl::StatusOr<Backup>)> done) {
   loop_.Post([this, secrets, done = std::move(done)] {
     auto make = node_.MakeImage(absl::ToUnixMillis(clock_.Now()), secrets);
-    backup_loop_.Post([make = std::move(make), index = node_.state_machine().last_index(), done] {
-      done(Backup{.index = index, .parts = make()});
-    });
+    const StateMachine& state = node_.state_machine();
+    const uint64_t index =
+        secrets == registry::Secrets::kPlain ? state.applied_index() : state.last_index();
+    backup_loop_.Post(
+        [make = std::move(make), index, done] { done(Backup{.index = index, .parts = make()}); });
   });
 }
 

@@ -126,6 +126,7 @@ absl::Status ServerCatalog::StartNode() {
     // Also before there is a cluster: who asks for something then is not kept waiting for ever.
     ticker_ = std::make_unique<LoopTimer>(loop_->uv());
     ticker_->Every(absl::Milliseconds(options_.heartbeat_ms), [this] {
+      node_->RunKeyTimers(absl::ToUnixMillis(clock_.Now()));
       node_->Tick();
       Pulse();
       if (engine_started_) UpdateGauges();
@@ -175,6 +176,7 @@ absl::Status ServerCatalog::MakeNode() {
   RaftNodeHost& host = *this;
   node_ = std::make_unique<RaftNode>(options, *disk_, host);
   published_ = &node_->state_machine().published();
+  keys_ = std::make_unique<KeyAccess>(node_->state_machine().published_keys(), proposals_);
   if (!options_.listen.empty() && !options_.alone) RETURN_IF_ERROR(MakeClient());
   membership_ = MakeMembership();
   admin_ = std::make_unique<ServerAdmin>(*loop_, *node_, *membership_, clock_);
@@ -342,6 +344,7 @@ void ServerCatalog::Drain() {
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
     std::erase_if(proposals, [&](ProposalQueue::Proposal& proposal) {
+      if (proposal.keys != nullptr) return false;
       const auto check = [&](const catalog::v1::Command& command) {
         if (!proposal.author || options_.access == nullptr) return absl::OkStatus();
         return options_.access->CheckChange(*snapshot, *proposal.author, command, clock_.Now());
@@ -360,7 +363,8 @@ void ServerCatalog::Drain() {
   for (ProposalQueue::Proposal& proposal : proposals) {
     node_->Propose({.command = std::move(proposal.command),
                     .entry = std::nullopt,
-                    .done = std::move(proposal.done)});
+                    .done = std::move(proposal.done),
+                    .keys = std::move(proposal.keys)});
   }
   // Not left to the turn's end: a log in memory hands what it has written to the loop, which then
   // does it before it waits again.
@@ -538,6 +542,7 @@ void ServerCatalog::UpdateGauges() {
   if (autopilot.known) SetHealthGauges(autopilot);
   counters_.forwarded = node_->counters().forwarded;
   counters_.unknown_outcomes = node_->counters().unknown_outcomes;
+  counters_.expired_sessions = node_->counters().expired_sessions;
   counters_.confirm_rounds = node_->counters().confirm_rounds;
   counters_.snapshots_taken = engine.counters().snapshots_taken;
   counters_.snapshots_installed = engine.counters().snapshots_installed;

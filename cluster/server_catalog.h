@@ -21,6 +21,7 @@
 #include "base/loop.h"
 #include "cluster/agent_desk.h"
 #include "cluster/catalog_access.h"
+#include "cluster/key_access.h"
 #include "cluster/last_contact.h"
 #include "cluster/membership.h"
 #include "cluster/node_claims.h"
@@ -112,6 +113,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   void WithStatus(View view, std::function<void(ConsensusStatus)> done) override;
   ConsensusStatus status() override;
   ServerAdmin* admin() override { return admin_.get(); }
+  KeyAccess* keys() const override { return keys_.get(); }
   const CatalogStreamCounters* stream_counters() const override {
     return desk_ == nullptr ? nullptr : &desk_->counters();
   }
@@ -141,6 +143,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
                       std::shared_ptr<const RaftBuffer> data) override;
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override;
   void OnPublished(const registry::Changes& changes) override;
+  void OnKeysPublished(const kv::Changes& changes) override { keys_->OnPublished(changes); }
   void OnClusterId(const std::string& cluster_id) override;
   void OnApplied(uint64_t index, Octets entry) override;
   void OnRestored(uint64_t index) override;
@@ -234,6 +237,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   std::thread elsewhere_;
   std::unique_ptr<Membership> membership_;
   std::unique_ptr<ServerAdmin> admin_;
+  std::unique_ptr<KeyAccess> keys_;
   std::unique_ptr<AgentDesk> desk_;  // Null where no other agent is served.
   uint64_t pulsed_ms_ = 0;
   uint64_t health_asked_ms_ = 0;

@@ -55,6 +55,7 @@ bool IsUnused(const ServerCatalogOptions& options, const peer::v1::Server& self,
   if (!outcome.get().ok()) return false;
   const ConsensusStatus status = (*catalog)->status();
   if (status.autopilot_modify_index != status.autopilot_create_index) return false;
+  if (Published<kv::Store>::ReadGuard((*catalog)->keys()->published())->is_in_use()) return false;
   const Published<registry::Snapshot>::ReadGuard snapshot((*catalog)->published());
   return HasOnlyNode(*snapshot, options.node_id);
 }

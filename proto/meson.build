@@ -8,7 +8,7 @@ proto_build = whole ? '@BUILD_ROOT@' : meson.project_build_root()
 
 # Messages alone, and those with services, which gRPC's plugin makes classes for.
 protos = []
-foreach name : ['catalog', 'dnstap', 'image', 'log', 'rpc_status', 'acl']
+foreach name : ['catalog', 'dnstap', 'image', 'log', 'rpc_status', 'acl', 'kv']
   protos += custom_target(name + '_pb',
     input: name + '.proto',
     output: [name + '.pb.cc', name + '.pb.h'],
@@ -33,10 +33,10 @@ endforeach
 # Generated code is not ours to warn about.
 generated = ['warning_level=0', 'werror=false']
 # Apart, for clients that link no more than this.
-discovery_proto_lib = static_library('discovery_proto', protos[6], dependencies: [grpc, protobuf],
+discovery_proto_lib = static_library('discovery_proto', protos[7], dependencies: [grpc, protobuf],
   include_directories: source_root, override_options: generated)
 proto_lib = static_library('proto', protos[0], protos[1], protos[2], protos[3], protos[4],
-  protos[5], protos[7], protos[8], dependencies: [grpc, protobuf], include_directories: source_root,
+  protos[5], protos[6], protos[8], protos[9], dependencies: [grpc, protobuf], include_directories: source_root,
   override_options: generated, build_by_default: whole)
 # Order: who includes a generated header is compiled after it was made.
 proto = declare_dependency(link_with: [proto_lib, discovery_proto_lib], sources: proto_headers,

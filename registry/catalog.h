@@ -32,6 +32,8 @@ class Catalog {
   // structure is not copied. The caller publishes it and, once no reader can hold it, destroys it
   // on this thread.
   std::unique_ptr<const Snapshot> MakeSnapshot();
+  // Between snapshots: its nodes and prepared queries are up to date, its services by name are not.
+  const Snapshot& head() const { return head_; }
   // What changed between the last two calls of MakeSnapshot.
   const Changes& changes() const { return changes_; }
 

@@ -55,6 +55,8 @@ void WriteConfig(const AgentApi& agent, JsonWriter& json) {
   json.Field("Revision", "");
   json.BoolField("Server", config.server);
   json.Field("Version", kApiVersion);
+  // Patroni reads it when its TTL is refused.
+  json.IntField("SessionTTLMin", absl::ToInt64Nanoseconds(config.keys.session_ttl_min));
   json.EndObject();
 }
 

@@ -195,6 +195,9 @@ void WriteDebugConfig(const Config& config, const std::string& node_id, JsonWrit
   json.Field("PrimaryDatacenter", config.primary_datacenter);
   json.Field("Revision", "");
   json.BoolField("ServerMode", config.server);
+  json.Field("SessionTTLMin", FormatGoDuration(config.keys.session_ttl_min));
+  json.IntField("KVMaxValueSize", config.keys.value_bytes_max);
+  json.IntField("TxnMaxReqLen", config.keys.transaction_bytes_max);
   json.BoolField("TranslateWANAddrs", config.translate_wan_addrs);
   json.Field("Version", kApiVersion);
   json.Field("VersionPrerelease", "");

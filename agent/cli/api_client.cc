@@ -41,6 +41,21 @@ struct FreeCurl {
   void operator()(curl_slist* list) const { curl_slist_free_all(list); }
 };
 
+CURLcode PerformUntil(CURL* curl, const std::function<bool()>& is_cancelled) {
+  constexpr int kPollMs = 100;
+  CURLM* const multi = curl_multi_init();
+  curl_multi_add_handle(multi, curl);
+  int running = 1, left = 0;
+  while (curl_multi_perform(multi, &running) == CURLM_OK && running > 0 && !is_cancelled()) {
+    curl_multi_poll(multi, nullptr, 0, kPollMs, nullptr);
+  }
+  const CURLMsg* const done = curl_multi_info_read(multi, &left);
+  const CURLcode code = done == nullptr ? CURLE_ABORTED_BY_CALLBACK : done->data.result;
+  curl_multi_remove_handle(multi, curl);
+  curl_multi_cleanup(multi);
+  return code;
+}
+
 struct Transfer {
   ApiReply reply;
   const std::function<bool(std::string_view)>* take = nullptr;  // Null: kept in reply.body.
@@ -113,6 +128,12 @@ void SetAddress(const std::string& given, bool tls, ApiOptions& options) {
 }
 
 }  // namespace
+
+uint64_t ApiReply::index() const {
+  const auto found = headers.find("x-consul-index");
+  uint64_t number = 0;
+  return found != headers.end() && absl::SimpleAtoi(found->second, &number) ? number : 0;
+}
 
 std::vector<Flag> WithApiFlags(std::vector<Flag> own) {
   own.insert(own.end(), std::begin(kApiFlags), std::end(kApiFlags));
@@ -216,7 +237,10 @@ absl::StatusOr<ApiReply> ApiClient::Perform(
     curl_easy_setopt(c, CURLOPT_SSL_VERIFYPEER, 0L);
     curl_easy_setopt(c, CURLOPT_SSL_VERIFYHOST, 0L);
   }
-  const CURLcode code = curl_easy_perform(c);
+  curl_easy_setopt(c, CURLOPT_TIMEOUT_MS,
+                   static_cast<long>(absl::ToInt64Milliseconds(options_.timeout)));
+  const CURLcode code =
+      options_.is_cancelled ? PerformUntil(c, options_.is_cancelled) : curl_easy_perform(c);
   const bool ended_by_taker = code == CURLE_WRITE_ERROR && take != nullptr;
   if (code != CURLE_OK && !ended_by_taker) {
     return absl::UnavailableError(absl::StrFormat("%s \"%s\": %s", Capitalized(method), url,
@@ -230,16 +254,28 @@ absl::StatusOr<ApiReply> ApiClient::Ask(std::string_view method, const std::stri
   return Perform(method, path, query, body, nullptr);
 }
 
-absl::StatusOr<ApiReply> ApiClient::Get(const std::string& path, const QueryPairs& query) const {
-  ASSIGN_OR_RETURN(ApiReply reply, Ask("GET", path, query));
+absl::StatusOr<ApiReply> ApiClient::Send(std::string_view method, const std::string& path,
+                                         const QueryPairs& query, const std::string& body) const {
+  ASSIGN_OR_RETURN(ApiReply reply, Ask(method, path, query, body));
   if (reply.status != 200) return Unexpected(reply);
   return reply;
 }
 
+absl::StatusOr<ApiReply> ApiClient::Get(const std::string& path, const QueryPairs& query) const {
+  return Send("GET", path, query);
+}
+
+absl::StatusOr<ApiReply> ApiClient::GetOrMissing(const std::string& path,
+                                                 const QueryPairs& query) const {
+  ASSIGN_OR_RETURN(ApiReply reply, Ask("GET", path, query));
+  // Without an index, it comes from an agent that does not know the route, or from a proxy.
+  if (reply.status == 200 || (reply.status == 404 && reply.index() > 0)) return reply;
+  return Unexpected(reply);
+}
+
 absl::Status ApiClient::Put(const std::string& path, const QueryPairs& query,
                             const std::string& body) const {
-  ASSIGN_OR_RETURN(const ApiReply reply, Ask("PUT", path, query, body));
-  return reply.status == 200 ? absl::OkStatus() : Unexpected(reply);
+  return Send("PUT", path, query, body).status();
 }
 
 absl::Status ApiClient::Stream(const std::string& path, const QueryPairs& query,

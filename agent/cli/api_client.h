@@ -1,6 +1,7 @@
 // The HTTP API of an agent as commands use it. Blocks.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <string>
@@ -9,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "agent/cli/flags.h"
 
 namespace pharos::agent {
@@ -29,6 +31,8 @@ struct ApiOptions {
   bool verify_tls = true;
   std::string datacenter;
   bool stale = false;
+  absl::Duration timeout = absl::ZeroDuration();  // Of each request; 0: none.
+  std::function<bool()> is_cancelled;             // Asked during a request, if set.
 };
 
 // From the options, else from PHAROS_HTTP_ADDR and the like, else from CONSUL_HTTP_ADDR and the
@@ -39,6 +43,9 @@ struct ApiReply {
   int status = 0;
   std::map<std::string, std::string> headers;  // Names in lower case.
   std::string body;
+
+  uint64_t index() const;  // X-Consul-Index, or 0.
+  bool is_filtered() const { return headers.contains("x-consul-results-filtered-by-acls"); }
 };
 
 using QueryPairs = std::vector<std::pair<std::string, std::string>>;
@@ -54,6 +61,10 @@ class ApiClient {
                                const QueryPairs& query = {}, const std::string& body = "") const;
   // The same, and any status but 200 is an error: `Unexpected response code: 500 (TEXT)`.
   absl::StatusOr<ApiReply> Get(const std::string& path, const QueryPairs& query = {}) const;
+  absl::StatusOr<ApiReply> Send(std::string_view method, const std::string& path,
+                                const QueryPairs& query = {}, const std::string& body = "") const;
+  // Also accepts the 404 of a missing key.
+  absl::StatusOr<ApiReply> GetOrMissing(const std::string& path, const QueryPairs& query) const;
   absl::Status Put(const std::string& path, const QueryPairs& query = {},
                    const std::string& body = "") const;
   // Hands on what comes as it comes, until `take` returns false or the agent ends it.

@@ -26,14 +26,15 @@ int RunApiCommand(std::string_view usage, std::vector<Flag> flags, std::string_v
   if (const auto done = ReadCommandFlags(usage, all, arguments, streams, parsed, operands)) {
     return *done;
   }
+  const char* const colon = failed.empty() ? "" : failed.ends_with('!') ? " " : ": ";
   absl::StatusOr<ApiOptions> options = ReadApiOptions(parsed, ReadProcessEnvironment);
   if (!options.ok()) {
-    streams.err << failed << ": " << std::string(options.status().message()) << "\n";
+    streams.err << failed << colon << std::string(options.status().message()) << "\n";
     return kExitError;
   }
   const absl::StatusOr<int> status = body(ApiClient(*std::move(options)), parsed, streams.out);
   if (status.ok()) return *status;
-  streams.err << failed << ": " << std::string(status.status().message()) << "\n";
+  streams.err << failed << colon << std::string(status.status().message()) << "\n";
   return kExitError;
 }
 

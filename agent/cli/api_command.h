@@ -14,7 +14,7 @@
 namespace pharos::agent {
 
 // Reads the options (`flags` and those of every such command) and runs `body`; an error of it is
-// said as `FAILED: REASON`, exit status 1. `body` returns the exit status.
+// said as `FAILED: REASON` (or `FAILED! REASON`), exit status 1. `body` returns the exit status.
 using ApiBody = std::function<absl::StatusOr<int>(const ApiClient& client,
                                                   const ParsedFlags& parsed, std::ostream& out)>;
 int RunApiCommand(std::string_view usage, std::vector<Flag> flags, std::string_view failed,

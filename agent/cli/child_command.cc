@@ -67,18 +67,27 @@ absl::StatusOr<int> RunChildCommand(const std::vector<std::string>& args,
   signal(SIGCHLD,
          SIG_DFL);  // Ignored, as somebody may have left it, it would take the status away.
   pthread_sigmask(SIG_BLOCK, &awaited, &before);
-  pid_t child = -1;
-  const int error = Spawn(args, input_fd, before, child);
+  const absl::StatusOr<pid_t> child = StartChildCommand(args, input_fd, before);
   close(input_fd);
   int status = 0, ended_by = 0;
-  if (error == 0) status = WaitFor(child, awaited, ended_by);
+  if (child.ok()) status = WaitFor(*child, awaited, ended_by);
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
   if (ended_by != 0) raise(ended_by);
-  if (error != 0) {
-    return absl::UnavailableError(
-        absl::StrFormat("cannot run \"%s\": %s", args[0], std::strerror(error)));
-  }
-  return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+  if (!child.ok()) return child.status();
+  return ExitStatusOf(status);
+}
+
+absl::StatusOr<pid_t> StartChildCommand(const std::vector<std::string>& args, int input_fd,
+                                        const sigset_t& mask) {
+  pid_t child = -1;
+  const int error = Spawn(args, input_fd, mask, child);
+  if (error == 0) return child;
+  return absl::UnavailableError(
+      absl::StrFormat("cannot run \"%s\": %s", args[0], std::strerror(error)));
+}
+
+int ExitStatusOf(int wait_status) {
+  return WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : 128 + WTERMSIG(wait_status);
 }
 
 }  // namespace pharos::agent

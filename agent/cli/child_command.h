@@ -1,6 +1,9 @@
 // A command that a subcommand of ours runs for somebody, and that shares its fate.
 #pragma once
 
+#include <signal.h>
+#include <sys/types.h>
+
 #include <string>
 #include <vector>
 
@@ -15,5 +18,11 @@ namespace pharos::agent {
 // Signals that would end us meanwhile go to the command and what it started, and end us when the
 // command has ended. Only for a process with one thread.
 absl::StatusOr<int> RunChildCommand(const std::vector<std::string>& args, const std::string& input);
+
+// Only starts it, with the signal mask `mask`. Its process group has the ID that is returned.
+absl::StatusOr<pid_t> StartChildCommand(const std::vector<std::string>& args, int input_fd,
+                                        const sigset_t& mask);
+// From a status of waitpid(2).
+int ExitStatusOf(int wait_status);
 
 }  // namespace pharos::agent

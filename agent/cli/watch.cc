@@ -1,5 +1,6 @@
 // `pharos watch`: shows, or runs a command at, each change of what is registered.
 
+#include <algorithm>
 #include <chrono>
 #include <cstdlib>
 #include <nlohmann/json.hpp>
@@ -9,7 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -33,11 +33,14 @@ constexpr std::pair<std::string_view, std::string_view> kOptionsOfTypes[] = {
     {"passingonly", "service"},
     {"state", "checks"},
     {"name", "event"},
+    {"key", "key"},
+    {"prefix", "keyprefix"},
 };
 
 struct Watched {
   std::string path;
   QueryPairs query;
+  WatchedKeys keys = WatchedKeys::kNone;
 };
 
 absl::StatusOr<Watched> ReadWatched(const ParsedFlags& parsed) {
@@ -72,11 +75,29 @@ absl::StatusOr<Watched> ReadWatched(const ParsedFlags& parsed) {
   } else if (type == "event") {
     watched.path = "event/list";
     if (!parsed.Last("name").empty()) watched.query.emplace_back("name", parsed.Last("name"));
+  } else if (type == "key" || type == "keyprefix") {
+    const std::string_view option = type == "key" ? "key" : "prefix";
+    if (parsed.Last(option).empty()) {
+      return absl::InvalidArgumentError(
+          absl::StrFormat("Must specify a single %s to watch", option));
+    }
+    watched.path = KeyPath(parsed.Last(option));
+    watched.keys = type == "key" ? WatchedKeys::kOne : WatchedKeys::kPrefix;
+    if (type == "keyprefix") watched.query.emplace_back("recurse", "");
   } else {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "-type is \"%s\"; expected services, nodes, service, checks or event", type));
+        "-type is \"%s\"; expected services, nodes, service, checks, event, key or keyprefix",
+        type));
   }
   return watched;
+}
+
+absl::StatusOr<ApiReply> ReadState(const ApiClient& client, const Watched& watched,
+                                   const QueryPairs& query) {
+  if (watched.keys == WatchedKeys::kNone) return client.Get(watched.path, query);
+  ASSIGN_OR_RETURN(ApiReply reply, client.GetOrMissing(watched.path, query));
+  reply.body = WatchedEntries(reply.body, watched.keys);
+  return reply;
 }
 
 // What runs at each change: a line for a shell, or the command as it was given.
@@ -89,8 +110,11 @@ absl::StatusOr<int> Watch(const ApiClient& client, const ParsedFlags& parsed, st
                           std::ostream& err) {
   ASSIGN_OR_RETURN(const Watched watched, ReadWatched(parsed));
   if (parsed.arguments.empty()) {
-    ASSIGN_OR_RETURN(const ApiReply reply, client.Get(watched.path, watched.query));
-    out << json::parse(reply.body, nullptr, false).dump(4) << "\n";
+    ASSIGN_OR_RETURN(const ApiReply reply, ReadState(client, watched, watched.query));
+    out << (watched.keys == WatchedKeys::kNone
+                ? json::parse(reply.body, nullptr, false).dump(4)
+                : nlohmann::ordered_json::parse(reply.body, nullptr, false).dump(4))
+        << "\n";
     return kExitOk;
   }
   uint64_t index = 0;
@@ -98,15 +122,13 @@ absl::StatusOr<int> Watch(const ApiClient& client, const ParsedFlags& parsed, st
   while (true) {
     QueryPairs query = watched.query;
     if (index > 0) query.emplace_back("index", absl::StrCat(index));
-    const absl::StatusOr<ApiReply> reply = client.Get(watched.path, query);
+    const absl::StatusOr<ApiReply> reply = ReadState(client, watched, query);
     if (!reply.ok()) {
       err << "Error watching: " << std::string(reply.status().message()) << "\n";
       std::this_thread::sleep_for(kRetryDelay);
       continue;
     }
-    uint64_t now = 0;
-    const auto found = reply->headers.find("x-consul-index");
-    if (found == reply->headers.end() || !absl::SimpleAtoi(found->second, &now)) now = 1;
+    const uint64_t now = std::max<uint64_t>(reply->index(), 1);
     // An index that went back is of another history: begin anew.
     index = now < index ? 0 : now;
     if (reply->body == last) continue;
@@ -131,7 +153,10 @@ int RunWatch(Arguments arguments, const Streams& streams) {
       "  Runs COMMAND whenever the watched data changes, passing the new state as JSON\n"
       "  on standard input and its index in CONSUL_INDEX. Without COMMAND, prints the\n"
       "  current state once.",
-      {{"type", "type", "What to watch: services, nodes, service, checks or event."},
+      {{"type", "type",
+        "What to watch: services, nodes, service, checks, event, key or keyprefix."},
+       {"key", "key", "Key to watch."},
+       {"prefix", "prefix", "Watch the keys that begin with this."},
        {"service", "name", "Service to watch."},
        {"tag", "tag", "Watch only instances with this tag. Repeatable."},
        {"passingonly", "", "Watch only instances whose checks are all passing."},

@@ -15,6 +15,7 @@ namespace {
 constexpr int kHeadOctetsMin = 1024;
 constexpr int kThreadsMax = 256;
 constexpr int kOutputOctetsMax = 64 * 1024;
+constexpr int64_t kKeyBytesMax = 8 << 20;
 
 void CheckCidrs(const Settings& settings, const HttpConfig& http) {
   for (const std::string& block : http.allow_write_http_from) {
@@ -40,6 +41,26 @@ void ReadOrigins(const Settings& settings, HttpConfig& http) {
   }
 }
 
+// A size of 0 or less stands for the default. A 413 response names the limit in effect.
+void ReadKeySize(const Settings& settings, std::string_view key, int& bytes) {
+  int64_t given = 0;
+  settings.ReadInt(key, std::numeric_limits<int64_t>::min(), std::numeric_limits<int64_t>::max(),
+                   given);
+  if (given > 0) bytes = static_cast<int>(std::min(given, kKeyBytesMax));
+}
+
+void ReadKeys(const Settings& settings, Config& config) {
+  KeysConfig& keys = config.keys;
+  ReadKeySize(settings, "limits.kv_max_value_size", keys.value_bytes_max);
+  ReadKeySize(settings, "limits.txn_max_req_len", keys.transaction_bytes_max);
+  config.http.body_bytes_max =
+      std::max({config.http.body_bytes_max, keys.value_bytes_max, keys.transaction_bytes_max});
+  settings.Read("session_ttl_min", keys.session_ttl_min);
+  settings.Read("disable_kv_key_validation", keys.skips_name_checks);
+  settings.Read("acl_enable_key_list_policy", keys.lists_need_permission);
+  settings.Read("acl.enable_key_list_policy", keys.lists_need_permission);
+}
+
 }  // namespace
 
 void BuildHttp(const Settings& settings, Config& config) {
@@ -50,6 +71,7 @@ void BuildHttp(const Settings& settings, Config& config) {
   CheckCidrs(settings, http);
   ReadOrigins(settings, http);
   settings.ReadInt("limits.http_max_body_bytes", 1 << 20, 1 << 30, http.body_bytes_max);
+  ReadKeys(settings, config);
   int head_octets_max = 0;  // 0: ours.
   settings.ReadInt("http_config.max_header_bytes", 0, kIntMax, head_octets_max);
   if (head_octets_max > 0) http.head_octets_max = std::max(head_octets_max, kHeadOctetsMin);

@@ -141,6 +141,14 @@ struct HttpConfig {
   int threads = 2;
 };
 
+struct KeysConfig {
+  int value_bytes_max = 512 << 10;
+  int transaction_bytes_max = 512 << 10;
+  absl::Duration session_ttl_min = absl::Seconds(10);
+  bool skips_name_checks = false;
+  bool lists_need_permission = false;
+};
+
 struct GrpcConfig {
   TlsSettings tls;               // Of ports.grpc_tls.
   bool verify_incoming = false;  // Its clients need a certificate of ours.
@@ -277,6 +285,7 @@ struct Config {
 
   DnsConfig dns;
   HttpConfig http;
+  KeysConfig keys;
   GrpcConfig grpc;
   ChecksConfig checks_config;
   TlsSettings tls;

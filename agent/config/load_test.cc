@@ -580,8 +580,8 @@ TEST(LoadConfig, AsksWhichOfSeveralPrivateAddressesToUse) {
 }
 
 TEST(LoadConfig, LaysFilesOverTheDefaultsOfDev) {
-  const auto loaded =
-      LoadHcl({"log_level = \"INFO\" data_dir = \"/ignored\" session_ttl_min = \"1s\""}, true);
+  const auto loaded = LoadHcl(
+      {"log_level = \"INFO\" data_dir = \"/ignored\" server_rejoin_age_max = \"1s\""}, true);
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   const Config& config = loaded->config;
   EXPECT_TRUE(config.dev_mode && config.server && config.bootstrap);
@@ -589,7 +589,7 @@ TEST(LoadConfig, LaysFilesOverTheDefaultsOfDev) {
   EXPECT_EQ(config.ports.grpc, 8502);
   EXPECT_EQ(config.log.level, LogLevel::kInfo);
   EXPECT_EQ(config.data_dir, "");
-  EXPECT_THAT(loaded->no_effect_keys, ElementsAre("session_ttl_min"));
+  EXPECT_THAT(loaded->no_effect_keys, ElementsAre("server_rejoin_age_max"));
   EXPECT_EQ(config.gossip.lan.profile.probe_interval, absl::Milliseconds(100));
   const auto lan = LoadHcl({"gossip_lan { profile = \"lan\" }"}, true);
   ASSERT_TRUE(lan.ok()) << lan.status();

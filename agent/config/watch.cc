@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
 #include "agent/config/field_reader.h"
 #include "base/url.h"
 
@@ -16,13 +17,14 @@ constexpr std::string_view kTypes =
     "connect_leaf";
 
 bool IsOfNoEffect(std::string_view type) {
-  constexpr std::string_view kNoEffect[] = {"key", "keyprefix", "connect_roots", "connect_leaf"};
+  constexpr std::string_view kNoEffect[] = {"connect_roots", "connect_leaf"};
   return std::find(std::begin(kNoEffect), std::end(kNoEffect), type) != std::end(kNoEffect);
 }
 
 // What is watched, by the fields of each type.
 struct Subject {
-  std::string type, service, service_id, state, name;
+  std::string type, service, service_id, state, name, key;
+  std::optional<std::string> prefix;
   std::vector<std::string> tags;
   bool passing_only = false;
 };
@@ -53,7 +55,14 @@ std::string FillPath(const Subject& subject, WatchDefinition& watch) {
     watch.path = "/v1/event/list";
     if (!subject.name.empty()) watch.query.emplace_back("name", subject.name);
     watch.of_events = true;
-  } else if (!IsOfNoEffect(type)) {
+  } else if (type == "key" && !subject.key.empty()) {
+    watch.path = "/v1/" + KeyPath(subject.key);
+    watch.keys = WatchedKeys::kOne;
+  } else if (type == "keyprefix" && subject.prefix) {
+    watch.path = "/v1/" + KeyPath(*subject.prefix);
+    watch.query.emplace_back("recurse", "");
+    watch.keys = WatchedKeys::kPrefix;
+  } else if (!IsOfNoEffect(type) && type != "key" && type != "keyprefix") {
     return absl::StrFormat("type is \"%s\"; expected %s", type, kTypes);
   }
   return {};
@@ -128,7 +137,8 @@ std::optional<WatchDefinition> ReadWatch(const Value& value, const std::string& 
   if (stale) watch.query.emplace_back("stale", "");
   if (fields.Any("token_file") != nullptr)
     notes.no_effect_keys.push_back(fields.PathOf("token_file"));
-  for (const char* of_no_effect : {"key", "prefix"}) fields.Any(of_no_effect);
+  if (const Value* key = fields.Any("key")) subject.key = key->text;
+  if (const Value* prefix = fields.Any("prefix")) subject.prefix = prefix->text;
   std::string problem = FillPath(subject, watch);
   if (problem.empty()) problem = ReadHandler(fields, problems, watch);
   fields.ReportUnknown();
@@ -142,6 +152,11 @@ std::optional<WatchDefinition> ReadWatch(const Value& value, const std::string& 
 }
 
 }  // namespace
+
+std::string KeyPath(std::string_view key) {
+  if (key.starts_with('/')) key.remove_prefix(1);
+  return "kv/" + absl::StrReplaceAll(EncodePathPart(key), {{"%2F", "/"}});
+}
 
 std::vector<WatchDefinition> ReadWatches(const Value* watches, Problems& problems,
                                          DefinitionNotes& notes) {

@@ -2,7 +2,9 @@
 // plain values.
 #pragma once
 
+#include <cstdint>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -23,12 +25,18 @@ struct WatchHttpHandler {
   friend bool operator==(const WatchHttpHandler&, const WatchHttpHandler&) = default;
 };
 
+enum class WatchedKeys : uint8_t { kNone, kOne, kPrefix };
+
+// The API path of a key or prefix, below /v1/. One leading slash is not part of the key.
+std::string KeyPath(std::string_view key);
+
 struct WatchDefinition {
   // The API's path and query whose answer is watched.
   std::string path;
   TextPairs query;
   bool by_hash = false;    // Its changes are told by a hash rather than an index.
   bool of_events = false;  // Its handler gets each event once.
+  WatchedKeys keys = WatchedKeys::kNone;
   // A command with its arguments, which gets each new answer on its standard input.
   std::vector<std::string> args;
   WatchHttpHandler http;
@@ -37,7 +45,7 @@ struct WatchDefinition {
 
 // Reads the value of `watches` of a checked tree (null: none). What is wrong goes to `problems`:
 // unknown fields, a type that is none, no handler, or two. Types of what this version does not have
-// (key, keyprefix, connect_roots, connect_leaf) go to the notes, and nowhere else.
+// (connect_roots, connect_leaf), and key watches that name no key, go to the notes only.
 std::vector<WatchDefinition> ReadWatches(const Value* watches, Problems& problems,
                                          DefinitionNotes& notes);
 

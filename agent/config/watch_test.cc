@@ -101,10 +101,20 @@ TEST(ReadWatches, RefusesWhatCannotBeCalled) {
 }
 
 TEST(ReadWatches, LeavesOutWhatIsNotThereYet) {
-  const Read read = ReadText(R"(watches = [{ type = "keyprefix" prefix = "a/" args = ["a"] }])");
+  const Read read = ReadText(R"(watches = [{ type = "connect_roots" args = ["a"] }])");
   EXPECT_EQ(read.problems, "");
   EXPECT_THAT(read.watches, IsEmpty());
-  EXPECT_THAT(read.notes.no_effect_keys, ElementsAre("watches[0] (type keyprefix)"));
+  EXPECT_THAT(read.notes.no_effect_keys, ElementsAre("watches[0] (type connect_roots)"));
+}
+
+TEST(ReadWatches, ReadsKeysAndPrefixes) {
+  const Read read = ReadText(R"(watches = [{ type = "key" key = "/a b/c?" args = ["a"] },
+                                           { type = "keyprefix" prefix = "" args = ["a"] }])");
+  ASSERT_EQ(read.watches.size(), 2U) << read.problems;
+  EXPECT_EQ(read.watches[0].path, "/v1/kv/a%20b/c%3F");
+  EXPECT_EQ(read.watches[0].keys, WatchedKeys::kOne);
+  EXPECT_EQ(read.watches[1].path, "/v1/kv/");
+  EXPECT_EQ(read.watches[1].query, (TextPairs{{"recurse", ""}}));
 }
 
 }  // namespace

@@ -75,6 +75,15 @@ http::ReadDefaults MakeReadDefaults(const Config& config) {
           .translate = config.translate_wan_addrs};
 }
 
+http::KeyOptions MakeKeyOptions(const Config& config) {
+  return {.value_bytes_max = static_cast<size_t>(config.keys.value_bytes_max),
+          .transaction_bytes_max = static_cast<size_t>(config.keys.transaction_bytes_max),
+          .session_ttl_min = config.keys.session_ttl_min,
+          .checks_names = !config.keys.skips_name_checks,
+          .lists_need_permission = config.keys.lists_need_permission,
+          .hold = config.cluster.hold_timeout};
+}
+
 http::RouterOptions MakeRouterOptions(const Config& config) {
   http::RouterOptions options;
   options.block_endpoints = config.http.block_endpoints;

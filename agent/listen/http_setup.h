@@ -2,6 +2,7 @@
 #pragma once
 
 #include "agent/config/config.h"
+#include "http/api/key_options.h"
 #include "http/api/read_options.h"
 #include "http/server/router.h"
 #include "http/server/server.h"
@@ -14,6 +15,7 @@ http::ServerOptions MakeHttpOptions(const Config& config);
 std::function<const TextPairs&()> MakeResponseHeaders(const Config& config,
                                                       const acl::AccessControl& access);
 http::ReadDefaults MakeReadDefaults(const Config& config);
+http::KeyOptions MakeKeyOptions(const Config& config);
 http::RouterOptions MakeRouterOptions(const Config& config);
 
 }  // namespace pharos::agent

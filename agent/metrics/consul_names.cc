@@ -8,6 +8,7 @@
 #include <system_error>
 
 #include "absl/strings/str_replace.h"
+#include "cluster/key_access.h"
 #include "dns/worker.h"
 #include "http/api/api.h"
 
@@ -235,6 +236,21 @@ void AddServer(const TelemetryOptions& options, const cluster::ConsensusCounters
               static_cast<double>(catalog.instances), datacenter);
 }
 
+void AddKeys(const TelemetryOptions& options, const cluster::KeyAccess& keys, Adder& adder) {
+  const cluster::KeyCounters& counters = keys.counters();
+  adder.Summary("kvs.apply", "Duration of key writes, in milliseconds.", counters.writes);
+  adder.Summary("txn.apply", "Duration of transactions with several operations, in milliseconds.",
+                counters.transactions);
+  adder.Summary("session.apply", "Time to create or destroy a session, in milliseconds.",
+                counters.session_changes);
+  adder.Summary("session.renew", "Time to renew a session, in milliseconds.", counters.renewals);
+  const Published<kv::Store>::ReadGuard store(keys.published());
+  adder.Gauge("state.kv_entries", "Keys in the store.", static_cast<double>(store->keys.size()),
+              {{"datacenter", options.datacenter}});
+  adder.Gauge("session_ttl.active", "Sessions, with or without a TTL.",
+              static_cast<double>(store->sessions.size()));
+}
+
 }  // namespace
 
 bool IsShown(const TelemetryOptions& options, std::string_view dotted_name) {
@@ -249,7 +265,7 @@ bool IsShown(const TelemetryOptions& options, std::string_view dotted_name) {
 }
 
 void CollectConsulNames(const TelemetryOptions& options, dns::Server* dns, http::Server* http,
-                        const cluster::ConsensusCounters& consensus, const CatalogCounts& catalog,
+                        const cluster::CatalogAccess& access, const CatalogCounts& catalog,
                         const std::vector<PoolFigures>& pools, Families& families) {
   Adder adder(options, families);
   const uint64_t questions = AddDns(dns, options.node_name, adder);
@@ -261,7 +277,8 @@ void CollectConsulNames(const TelemetryOptions& options, dns::Server* dns, http:
               static_cast<double>(counts.waiting));
   AddGossip(pools, adder);
   AddRuntime(adder);
-  if (options.server) AddServer(options, consensus, catalog, adder);
+  if (options.server) AddServer(options, access.counters(), catalog, adder);
+  if (access.keys() != nullptr) AddKeys(options, *access.keys(), adder);
 }
 
 }  // namespace pharos::agent

@@ -32,7 +32,7 @@ bool IsShown(const TelemetryOptions& options, std::string_view dotted_name);
 
 // Servers may be null, for none. As the functions of collect.h.
 void CollectConsulNames(const TelemetryOptions& options, dns::Server* dns, http::Server* http,
-                        const cluster::ConsensusCounters& consensus, const CatalogCounts& catalog,
+                        const cluster::CatalogAccess& access, const CatalogCounts& catalog,
                         const std::vector<PoolFigures>& pools, Families& families);
 
 }  // namespace pharos::agent

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "agent/metrics/collect.h"
+#include "agent/metrics/key_metrics.h"
 #include "proto/discovery.pb.h"
 #include "rpc/server.h"
 
@@ -45,9 +46,9 @@ Families Metrics::Collect() {
     if (sources_.parts != nullptr) CollectParts(*sources_.parts, families);
     const std::vector<PoolFigures> pools = sources_.pools();
     CollectGossip(pools, families);
-    CollectConsulNames(options_, sources_.dns, sources_.http, catalog_.counters(), catalog, pools,
-                       families);
+    CollectConsulNames(options_, sources_.dns, sources_.http, catalog_, catalog, pools, families);
   }
+  CollectKeys(catalog_, families);
   CollectLocal(local_, now, families);
   CollectProcess(started_, families);
   return families;

@@ -21,13 +21,20 @@ constexpr int kAttemptsMax = 3;
 // So that one snapshot does not hold up ordinary registrations.
 constexpr uint64_t kSmallBodyBytes = uint64_t{16} << 10;
 
-// Whether a request cannot have arrived, so that it may be sent elsewhere whatever it changes.
-bool IsUnsent(const grpc::Status& status) {
-  return status.error_code() == grpc::StatusCode::UNAVAILABLE &&
-         absl::StrContains(status.error_message(), "failed to connect to all addresses");
+}  // namespace
+
+bool IsBlockingQuery(const peer::v1::HttpRequest& request) {
+  return request.method() == "GET" &&
+         std::ranges::count(request.parameters(), "index", &peer::v1::HttpPair::name) > 0;
 }
 
-}  // namespace
+bool MayBeSentAgain(std::string_view method, std::string_view path, const absl::Status& failure) {
+  if (!absl::IsUnavailable(failure)) return false;
+  const bool is_unsent =
+      absl::StrContains(failure.message(), "failed to connect to all addresses") ||
+      absl::StartsWith(failure.message(), "no server in datacenter");  // NoPathTo
+  return is_unsent || method == "GET" || path.starts_with("/v1/session/renew/");
+}
 
 // A request, and who has answered it or could not be reached.
 struct HttpRelay::Call {
@@ -55,8 +62,10 @@ std::function<void()> HttpRelay::Send(peer::v1::HttpRequest request, Done done, 
   const uint64_t bytes = request.body().size();
   const uint64_t others = bytes_.fetch_add(bytes);
   const bool is_full = bytes > kSmallBodyBytes && others > bytes_max_;
-  if (running_.fetch_add(1) >= kRequestsMax || is_full) {
-    running_.fetch_sub(1);
+  const bool waits = IsBlockingQuery(request);
+  auto& running = waits ? waiting_ : running_;
+  if (running.fetch_add(1) >= (waits ? kBlockingQueriesMax : kRequestsMax) || is_full) {
+    running.fetch_sub(1);
     bytes_.fetch_sub(bytes);
     done(absl::ResourceExhaustedError(
         "too many requests to other datacenters are in flight; try again"));
@@ -65,10 +74,10 @@ std::function<void()> HttpRelay::Send(peer::v1::HttpRequest request, Done done, 
   auto call = std::make_shared<Call>();
   call->only_direct = only_direct;
   call->request = std::move(request);
-  call->done = [this, bytes,
+  call->done = [this, bytes, &running,
                 done = std::move(done)](absl::StatusOr<peer::v1::HttpResponse> response) {
     bytes_.fetch_sub(bytes);
-    running_.fetch_sub(1);
+    running.fetch_sub(1);
     done(std::move(response));
   };
   Try(call, "");
@@ -106,7 +115,9 @@ void HttpRelay::Try(const std::shared_ptr<Call>& call, const std::string& except
         const std::string& address = attempt->path.address;
         const bool unavailable = status.error_code() == grpc::StatusCode::UNAVAILABLE;
         if (unavailable) paths_.OnFailed(datacenter, address);
-        const bool again = unavailable && (IsUnsent(status) || call->request.method() == "GET") &&
+        const bool again = unavailable &&
+                           MayBeSentAgain(call->request.method(), call->request.path(),
+                                          absl::UnavailableError(status.error_message())) &&
                            call->attempts < kAttemptsMax && paths_.PathTo(datacenter, address);
         if (again) {
           Try(call, address);

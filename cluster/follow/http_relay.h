@@ -16,6 +16,12 @@
 
 namespace pharos::cluster {
 
+// Blocking queries have a limit of their own, so that they cannot keep other requests out.
+inline constexpr size_t kBlockingQueriesMax = 65536;
+bool IsBlockingQuery(const peer::v1::HttpRequest& request);
+// Whether a request that failed so was not carried out, or may be carried out twice.
+bool MayBeSentAgain(std::string_view method, std::string_view path, const absl::Status& failure);
+
 class HttpRelay {
  public:
   static constexpr size_t kRequestsMax = 8192;  // Under way.
@@ -41,7 +47,7 @@ class HttpRelay {
   std::atomic<uint64_t>& bytes_;
   const uint64_t bytes_max_;
   PeerCalls calls_;
-  std::atomic<size_t> running_{0};
+  std::atomic<size_t> running_{0}, waiting_{0};
 };
 
 }  // namespace pharos::cluster

@@ -17,6 +17,7 @@ EarlierEntries EarlierEntries::From(std::span<const StoredEntry> stored) {
   for (const StoredEntry& each : stored.subspan(first)) {
     bool repaired = false;
     const absl::StatusOr<log::v1::Entry> entry = DecodeEntry(each.bytes, &repaired);
+    if (entry.ok() && !entry->requests().empty()) continue;  // See key_effect_index.
     // The first entry only provides the fingerprint that the second is checked by.
     if (earlier.floor == 0 || !entry.ok() || repaired || entry->has_restore()) {
       earlier.floor = each.index;

@@ -33,12 +33,13 @@ std::string Pair(uint32_t first, uint32_t second) {
 }  // namespace
 
 ImageFileWriter::ImageFileWriter() {
-  parts_.push_back(std::string(kMagic) + Pair(kImageVersion, 0));
+  parts_.push_back(std::string(kMagic) + Pair(1, 0));
   octets_ = kHeaderOctets;
 }
 
 void ImageFileWriter::Add(std::string block) {
   CHECK(block.size() <= kImageBlockOctetsMax);
+  if (block.starts_with(kKeysBlock)) parts_.front() = std::string(kMagic) + Pair(kImageVersion, 0);
   parts_.push_back(Pair(static_cast<uint32_t>(block.size()), Crc(block)));
   octets_ += kBlockHeaderOctets + block.size();
   parts_.push_back(std::move(block));
@@ -62,7 +63,7 @@ absl::Status ReadImageFile(Octets file, const std::function<absl::Status(std::st
     return absl::FailedPreconditionError("not a Pharos catalog snapshot");
   }
   const uint32_t version = LoadU32(&file[kMagic.size()]);
-  if (version != kImageVersion) {
+  if (version == 0 || version > kImageVersion) {
     return absl::FailedPreconditionError(
         absl::StrFormat("the catalog snapshot has format version %d; this version of Pharos reads "
                         "up to %d: upgrade Pharos",

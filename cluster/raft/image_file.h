@@ -14,8 +14,11 @@
 
 namespace pharos::cluster {
 
-// The version that is written; older ones are read, newer ones refused.
-inline constexpr uint32_t kImageVersion = 1;
+// The newest version; newer ones are refused. Version 2 has blocks of keys and sessions. An image
+// without any is written as version 1, which all versions of Pharos read.
+inline constexpr uint32_t kImageVersion = 2;
+// How such a block begins, and no serialized message does.
+inline constexpr std::string_view kKeysBlock("\0kv", 3);
 // A longer block is none of ours.
 inline constexpr uint32_t kImageBlockOctetsMax = uint32_t{256} << 20;
 

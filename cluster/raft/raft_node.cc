@@ -236,6 +236,7 @@ bool RaftNode::is_ready() const {
 }
 
 void RaftNode::PublishApplied() {
+  if (state_machine_.has_unpublished_keys()) host_.OnKeysPublished(state_machine_.PublishKeys());
   if (!state_machine_.has_unpublished()) return;
   const registry::Changes& changes = state_machine_.Publish();
   const bool changed = changes.nodes || changes.services || changes.checks || changes.queries ||
@@ -273,7 +274,8 @@ uint64_t RaftNode::HoldDeadline() const {
 void RaftNode::Propose(Proposal proposal, bool from_peer) {
   if (closing_) return proposal.done(Stopping());
   // A command that another server forwards has been parsed, but may be of a newer version.
-  if (!proposal.entry && !IsKnown(proposal.command)) {
+  if (proposal.keys != nullptr ? !kv::IsKnown(proposal.keys->request)
+                               : !proposal.entry && !IsKnown(proposal.command)) {
     return proposal.done(absl::FailedPreconditionError(
         absl::StrFormat("Server \"%s\" does not support this type of change. Upgrade all servers "
                         "first; nothing was changed",
@@ -319,11 +321,15 @@ void RaftNode::ReturnForwarded() {
 RaftNode::Batch RaftNode::TakeBatch() {
   Batch batch;
   size_t octets = 0;
+  kv::SharedIndex shared_index;
   while (!proposals_.empty() && batch.size() < size_t{kBatchCommandsMax}) {
     Proposal& next = proposals_.front().proposal;
     // An entry of its own travels alone.
     if (next.entry && !batch.empty()) break;
-    octets += next.command.ByteSizeLong();
+    const bool of_keys = next.keys != nullptr;
+    if (!batch.empty() && of_keys != (batch.front().proposal.keys != nullptr)) break;
+    if (of_keys && !shared_index.Add(next.keys->request)) break;
+    octets += of_keys ? next.keys->request.ByteSizeLong() : next.command.ByteSizeLong();
     if (!batch.empty() && octets > kBatchOctetsMax) break;
     const bool alone = next.entry.has_value();
     batch.push_back(std::move(proposals_.front()));
@@ -340,8 +346,15 @@ void RaftNode::Requeue(Batch batch) {
 }
 
 void RaftNode::Fail(Batch& batch, const absl::Status& status) {
-  if (absl::IsUnknown(status)) counters_.unknown_outcomes += batch.size();
-  for (Waiting& waiting : batch) waiting.proposal.done(status);
+  const bool is_unknown = absl::IsUnknown(status);
+  for (Waiting& waiting : batch) {
+    if (is_unknown && !closing_ && waiting.proposal.is_renewal()) {
+      proposals_.push_front(std::move(waiting));  // It may be repeated.
+      continue;
+    }
+    if (is_unknown) ++counters_.unknown_outcomes;
+    waiting.proposal.done(status);
+  }
 }
 
 absl::Status RaftNode::CheckAllRead(uint32_t log_version) const {
@@ -360,7 +373,11 @@ absl::Status RaftNode::CheckReadBy(uint64_t id, uint32_t log_version) const {
 void RaftNode::RefuseUnreadable(Batch& batch, std::optional<uint64_t> leader) {
   std::erase_if(batch, [&](Waiting& waiting) {
     const Proposal& proposal = waiting.proposal;
-    const uint32_t needed = std::max(proposal.log_version, LogVersionOf(proposal.command));
+    // All servers could read keys when the first was written. One that is down says nothing now.
+    if (proposal.keys != nullptr && state_machine_.keys().is_in_use()) return false;
+    const uint32_t needed = proposal.keys != nullptr
+                                ? kKeysLogVersion
+                                : std::max(proposal.log_version, LogVersionOf(proposal.command));
     const absl::Status read = leader ? CheckReadBy(*leader, needed) : CheckAllRead(needed);
     if (!read.ok()) waiting.proposal.done(read);
     return !read.ok();
@@ -368,11 +385,14 @@ void RaftNode::RefuseUnreadable(Batch& batch, std::optional<uint64_t> leader) {
 }
 
 void RaftNode::ProposeBatch(Batch batch) {
+  AnswerRenewals(batch);
   RefuseUnreadable(batch, std::nullopt);
   if (batch.empty()) return;
   log::v1::Entry entry;
   if (batch.front().proposal.entry) {
     entry = *batch.front().proposal.entry;
+  } else if (batch.front().proposal.keys != nullptr) {
+    for (Waiting& waiting : batch) entry.add_requests()->Swap(&waiting.proposal.keys->request);
   } else {
     for (Waiting& waiting : batch) entry.add_commands()->Swap(&waiting.proposal.command);
   }
@@ -400,6 +420,9 @@ void RaftNode::ProposeBatch(Batch batch) {
     for (int i = 0; i < entry.commands_size(); ++i) {
       refused[static_cast<size_t>(i)].proposal.command.Swap(entry.mutable_commands(i));
     }
+    for (int i = 0; i < entry.requests_size(); ++i) {
+      refused[static_cast<size_t>(i)].proposal.keys->request.Swap(entry.mutable_requests(i));
+    }
   }
   // Not leading any more: somebody else will, or nobody until the deadline.
   if (absl::IsFailedPrecondition(proposed)) return Requeue(std::move(refused));
@@ -416,6 +439,8 @@ bool RaftNode::ForwardBatch(uint64_t leader, Batch batch) {
   if (batch.front().proposal.entry) {
     *request.mutable_entry() = *batch.front().proposal.entry;
     request.set_log_version(batch.front().proposal.log_version);
+  } else if (batch.front().proposal.keys != nullptr) {
+    for (const Waiting& waiting : batch) *request.add_requests() = waiting.proposal.keys->request;
   } else {
     for (const Waiting& waiting : batch) *request.add_commands() = waiting.proposal.command;
   }
@@ -439,7 +464,8 @@ void RaftNode::OnWrite(uint64_t from, peer::v1::WriteRequest request) {
   };
   auto collected = std::make_shared<Collected>();
   collected->result.set_id(request.id());
-  const int count = request.has_entry() ? 1 : request.commands_size();
+  const int count =
+      request.has_entry() ? 1 : std::max(request.commands_size(), request.requests_size());
   collected->missing = count;
   for (int i = 0; i < count; ++i) collected->result.add_outcomes();
   for (int i = 0; i < count; ++i) {
@@ -447,11 +473,16 @@ void RaftNode::OnWrite(uint64_t from, peer::v1::WriteRequest request) {
     if (request.has_entry()) {
       proposal.entry = std::move(*request.mutable_entry());
       proposal.log_version = request.log_version();
+    } else if (i < request.requests_size()) {
+      proposal.keys = std::make_shared<KeyCall>();
+      proposal.keys->request = std::move(*request.mutable_requests(i));
     } else {
       proposal.command = std::move(*request.mutable_commands(i));
     }
-    proposal.done = [this, from, i, collected](const absl::StatusOr<uint64_t>& outcome) {
+    proposal.done = [this, from, i, collected,
+                     keys = proposal.keys](const absl::StatusOr<uint64_t>& outcome) {
       auto& to = *collected->result.mutable_outcomes(i);
+      if (keys != nullptr) *to.mutable_result() = std::move(keys->result);
       *to.mutable_status() = ToProto(outcome.status());
       if (outcome.ok()) to.set_index(*outcome);
       if (--collected->missing > 0) return;
@@ -481,6 +512,7 @@ void RaftNode::OnWriteResult(const peer::v1::WriteResult& result) {
     } else if (!status.ok()) {
       batch[i].proposal.done(status);
     } else {
+      if (batch[i].proposal.keys != nullptr) batch[i].proposal.keys->result = outcome.result();
       outcomes_.push_back({.index = outcome.index(),
                            .result = outcome.index(),
                            .done = std::move(batch[i].proposal.done),
@@ -527,13 +559,26 @@ void RaftNode::Apply(uint64_t index, Octets octets) {
   const absl::StatusOr<log::v1::Entry> entry = DecodeEntry(octets, &repaired);
   if (!entry.ok()) host_.OnFatal(std::string(entry.status().message()));
   const bool had_cluster_id = !state_machine_.cluster_id().empty();
-  const absl::StatusOr<std::vector<absl::Status>> outcomes = state_machine_.Apply(index, *entry);
+  KeyEffects effects;
+  effects.with_records = entry->proposer() == engine_.id() && inflight_.contains(entry->batch());
+  const auto outcomes = state_machine_.Apply(index, *entry, effects);
   if (!outcomes.ok()) host_.OnFatal(std::string(outcomes.status().message()));
-  std::optional<std::string> for_clients = WithoutSecrets(*entry);
-  // Client agents of earlier versions cannot parse the original.
-  if (repaired && !for_clients) for_clients = EncodeEntry(*entry);
-  host_.OnApplied(index, for_clients ? AsOctets(*for_clients) : octets);
-  if (entry->restore().last()) host_.OnRestored(index);
+  if (const kv::TimerEvents events = state_machine_.TakeTimerEvents(); key_timers_) {
+    key_timers_->Follow(events, Now());
+  }
+  if (!effects.catalog_changes.empty()) {
+    const log::v1::Entry changed = WithCatalogChanges(*entry, effects);
+    host_.OnApplied(index, AsOctets(WithoutSecrets(changed).value_or(EncodeEntry(changed))));
+  } else if (entry->requests().empty()) {
+    std::optional<std::string> for_clients = WithoutSecrets(*entry);
+    // Client agents of earlier versions cannot parse the original.
+    if (repaired && !for_clients) for_clients = EncodeEntry(*entry);
+    host_.OnApplied(index, for_clients ? AsOctets(*for_clients) : octets);
+  }
+  if (entry->restore().last()) {
+    key_timers_.reset();
+    host_.OnRestored(index);
+  }
   if (!had_cluster_id && !state_machine_.cluster_id().empty()) {
     host_.OnClusterId(state_machine_.cluster_id());
   }
@@ -545,6 +590,9 @@ void RaftNode::Apply(uint64_t index, Octets octets) {
   CHECK(batch.size() == outcomes->size());
   for (size_t i = 0; i < batch.size(); ++i) {
     const absl::Status& outcome = (*outcomes)[i];
+    if (batch[i].proposal.keys != nullptr) {
+      batch[i].proposal.keys->result = std::move(effects.results[i]);
+    }
     outcomes_.push_back({.index = index,
                          .result = outcome.ok() ? absl::StatusOr<uint64_t>(index) : outcome,
                          .done = std::move(batch[i].proposal.done),
@@ -902,7 +950,9 @@ absl::Status RaftNode::Restore(Octets image) {
   RETURN_IF_ERROR(state_machine_.Restore(image));
   host_.OnRestored(state_machine_.last_index());
   const EarlierEntries earlier = std::exchange(earlier_, {});
-  if (!earlier.entries.empty() && earlier.last_fingerprint == state_machine_.fingerprint()) {
+  // The log does not show what keys and sessions did to the catalog.
+  if (!earlier.entries.empty() && earlier.last_fingerprint == state_machine_.fingerprint() &&
+      state_machine_.key_effect_index() < earlier.floor) {
     host_.OnEarlierEntries(earlier);
   }
   if (!state_machine_.cluster_id().empty()) host_.OnClusterId(state_machine_.cluster_id());

@@ -24,6 +24,7 @@
 #include "cluster/raft/autopilot.h"
 #include "cluster/raft/raft_engine.h"
 #include "cluster/raft/state_machine.h"
+#include "kv/timers.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {
@@ -33,6 +34,12 @@ enum class ReadMode : uint8_t {
   kStale,       // As this server has it.
   kDefault,     // As the leader has it under its lease, which a partition may break for a moment.
   kConsistent,  // With every change in it that was acknowledged before the read began.
+};
+
+// A request about keys or sessions, and its result once it has succeeded.
+struct KeyCall {
+  kv::v1::Request request;
+  kv::v1::Result result;
 };
 
 struct RaftNodeOptions {
@@ -61,6 +68,7 @@ class RaftNodeHost {
   virtual void RunElsewhere(std::function<void()> work, std::function<void()> done) = 0;
   // A publication changed something. Those who proposed the changes are answered after it.
   virtual void OnPublished(const registry::Changes& changes) = 0;
+  virtual void OnKeysPublished(const kv::Changes& /*changes*/) {}
   // The cluster's id is known from now on; it is to be kept. False when it cannot be.
   virtual void OnClusterId(const std::string& cluster_id) = 0;
   virtual std::string NewClusterId() = 0;
@@ -91,12 +99,15 @@ class RaftNode : private RaftEngineHost {
   using Done = std::function<void(absl::StatusOr<uint64_t>)>;
   using ReadDone = std::function<void(absl::Status)>;
 
-  // What a proposal holds: a command, or an entry of its own for what is not the catalog's.
+  // What a proposal holds: a command, a call about keys, or an entry of its own for anything else.
   struct Proposal {
     catalog::v1::Command command;
     std::optional<log::v1::Entry> entry;
     Done done;
     uint32_t log_version = 1;  // That the entry needs; a command tells by itself.
+    std::shared_ptr<KeyCall> keys = nullptr;
+
+    bool is_renewal() const { return keys != nullptr && keys->request.has_renew_session(); }
   };
 
   RaftNode(const RaftNodeOptions& options, RaftDisk& disk, RaftNodeHost& host);
@@ -113,6 +124,8 @@ class RaftNode : private RaftEngineHost {
   void Settle();
   // Once in every heartbeat time.
   void Tick();
+  // As often, before Tick.
+  void RunKeyTimers(int64_t now_unix_ms);
   void Receive(uint64_t from, peer::v1::Message message);
   bool ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info, RaftBuffer data);
   void SnapshotSent(uint64_t to) { engine_.SnapshotSent(to); }
@@ -170,7 +183,7 @@ class RaftNode : private RaftEngineHost {
   // A point in the log from which a backup is made: index and term.
   struct Counters {
     uint64_t entries = 0, forwarded = 0, unknown_outcomes = 0, confirm_rounds = 0, hints = 0;
-    uint64_t refused = 0;
+    uint64_t refused = 0, expired_sessions = 0;
   };
   const Counters& counters() const { return counters_; }
 
@@ -245,6 +258,10 @@ class RaftNode : private RaftEngineHost {
   void NoticeLostEntries(uint64_t from, const peer::v1::AppendEntriesResult& result);
   void DoChange(const peer::v1::MembershipRequest& request, const ReadDone& done);
 
+  // raft_node_keys.cc
+  kv::Timers& KeyTimers();  // Only while is_ready().
+  void AnswerRenewals(Batch& batch);
+
   void OnWrite(uint64_t from, peer::v1::WriteRequest request);
   void OnWriteResult(const peer::v1::WriteResult& result);
   void OnReadIndex(uint64_t from, const peer::v1::ReadIndexRequest& request);
@@ -310,6 +327,9 @@ class RaftNode : private RaftEngineHost {
   // When the commit index had reached a value, by that value; one for each tick of the last minute.
   std::map<uint64_t, uint64_t> committed_ms_;
   uint64_t autopilot_ms_ = 0;
+  std::optional<kv::Timers> key_timers_;
+  uint64_t key_timers_term_ = 0, key_timers_used_ms_ = 0;
+  bool upkeep_pending_ = false;
 
   uint64_t heard_leader_ms_ = 0;
   uint64_t started_ms_ = 0;

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
+#include "kv/image.h"
 #include "registry/image.h"
 #include "registry/message_text.h"
 
@@ -17,6 +18,8 @@ namespace pharos::cluster {
 namespace {
 
 constexpr uint32_t kEntryMagic = 0x50480001;  // "PH", form 1.
+// Has requests, which a server that knows only form 1 would skip without noticing.
+constexpr uint32_t kKeysEntryMagic = 0x50480002;
 constexpr uint32_t kEntryFamily = 0x50480000;
 constexpr size_t kEntryHeaderOctets = 8;
 constexpr size_t kEntryAlignment = 8;
@@ -122,11 +125,18 @@ std::optional<std::string> WithoutSecrets(const log::v1::Entry& entry) {
   return EncodeEntry(hidden);
 }
 
+log::v1::Entry WithCatalogChanges(const log::v1::Entry& entry, const KeyEffects& effects) {
+  log::v1::Entry changed = entry;
+  changed.clear_requests();
+  changed.mutable_commands()->Add(effects.catalog_changes.begin(), effects.catalog_changes.end());
+  return changed;
+}
+
 std::string EncodeEntry(const log::v1::Entry& entry) {
   std::string octets(kEntryHeaderOctets, '\0');
   CHECK(entry.AppendToString(&octets));
   auto* const header = reinterpret_cast<uint8_t*>(octets.data());
-  StoreU32(header, kEntryMagic);
+  StoreU32(header, entry.requests().empty() ? kEntryMagic : kKeysEntryMagic);
   StoreU32(header + 4, static_cast<uint32_t>(octets.size() - kEntryHeaderOctets));
   octets.append((kEntryAlignment - octets.size() % kEntryAlignment) % kEntryAlignment, '\0');
   return octets;
@@ -135,12 +145,12 @@ std::string EncodeEntry(const log::v1::Entry& entry) {
 absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired) {
   if (octets.size() < kEntryHeaderOctets) return absl::DataLossError("a log entry is truncated");
   const uint32_t magic = LoadU32(octets.data());
-  if (magic != kEntryMagic) {
+  if (magic != kEntryMagic && magic != kKeysEntryMagic) {
     if ((magic & 0xffff0000) != kEntryFamily) {
       return absl::DataLossError("a log entry was not written by Pharos");
     }
     return absl::FailedPreconditionError(absl::StrFormat(
-        "a log entry has format %d; this version of Pharos supports format 1. Upgrade this server",
+        "a log entry has format %d; this version of Pharos supports up to 2. Upgrade this server",
         magic & 0xffff));
   }
   const uint32_t size = LoadU32(octets.data() + 4);
@@ -160,27 +170,46 @@ StateMachine::StateMachine(std::string datacenter)
     : catalog_(std::make_unique<registry::Catalog>(std::move(datacenter))),
       published_(catalog_->MakeSnapshot()) {}
 
+void StateMachine::CountEntry(uint64_t index, const log::v1::Entry& entry) {
+  unpublished_ = true;
+  if (index <= last_index_) return;
+  last_index_ = index;
+  previous_fingerprint_ = std::exchange(fingerprint_, FingerprintOf(index, entry));
+}
+
 absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
-                                                              const log::v1::Entry& entry) {
-  for (const catalog::v1::Command& command : entry.commands()) {
-    if (!IsKnown(command)) {
-      return absl::FailedPreconditionError(absl::StrFormat(kUpgrade, index));
-    }
+                                                              const log::v1::Entry& entry,
+                                                              KeyEffects& effects) {
+  if (!std::ranges::all_of(entry.commands(), IsKnown) ||
+      !std::ranges::all_of(entry.requests(), kv::IsKnown)) {
+    return absl::FailedPreconditionError(absl::StrFormat(kUpgrade, index));
   }
   DiscardLocalChanges();
-  if (index > last_index_) {
-    last_index_ = index;
-    previous_fingerprint_ = std::exchange(fingerprint_, FingerprintOf(index, entry));
+  applied_index_ = index;
+  const kv::Writer::Context context{index, *catalog_, effects.catalog_changes};
+  if (!entry.requests().empty()) {
+    for (const kv::v1::Request& request : entry.requests()) {
+      effects.results.push_back(keys_.Apply(request, context, effects.with_records));
+    }
+    keys_.DeleteQueriesOfEndedSessions(context);
+    if (!effects.catalog_changes.empty()) {
+      key_effect_index_ = index;
+      CountEntry(index, WithCatalogChanges(entry, effects));
+    }
+    return std::vector<absl::Status>(effects.results.size());
   }
+  CountEntry(index, entry);
   if (!entry.cluster_id().empty() && cluster_id_.empty()) cluster_id_ = entry.cluster_id();
   std::vector<absl::Status> outcomes;
   outcomes.reserve(static_cast<size_t>(entry.commands_size()));
   for (const catalog::v1::Command& command : entry.commands()) {
     outcomes.push_back(catalog_->Apply(index, command));
+    keys_.OnCatalogChanged(command, context);
   }
+  keys_.DeleteQueriesOfEndedSessions(context);
+  if (!effects.catalog_changes.empty()) key_effect_index_ = index;
   if (entry.has_restore()) outcomes.push_back(TakePart(index, entry.restore()));
   if (entry.has_set_autopilot()) outcomes.push_back(SetAutopilot(index, entry.set_autopilot()));
-  unpublished_ = true;
   return outcomes;
 }
 
@@ -216,6 +245,7 @@ absl::Status StateMachine::TakePart(uint64_t index, const log::v1::RestorePart& 
   ASSIGN_OR_RETURN(ReadImage read, Read(AsOctets(image), index));
   // The log goes on, and indexes with it: clients that wait must see them grow.
   read.catalog->MoveTo(index);
+  keys_.Restore(std::move(read.keys), index);
   Replace(std::move(read.catalog));
   return absl::OkStatus();
 }
@@ -234,6 +264,16 @@ const registry::Changes& StateMachine::Publish() {
   // Local changes have no index of their own, from which the catalog would derive this.
   if (!local_changes_.node_names.empty()) local_changes_.services = local_changes_.checks = true;
   return local_changes_;
+}
+
+kv::Changes StateMachine::PublishKeys() {
+  published_keys_.Publish(std::make_unique<const kv::Store>(keys_.store()));
+  return keys_.TakeChanges();
+}
+
+void StateMachine::FreeKeyGarbage() {
+  published_keys_.Reclaim();
+  keys_.FreeGarbage();
 }
 
 absl::Status StateMachine::ApplyLocally(const catalog::v1::Command& command) {
@@ -267,17 +307,24 @@ std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
   *info.mutable_autopilot() = autopilot_;
   // What is being restored has secrets, too; who may not have them takes an image of it once it is
   // done.
+  std::shared_ptr<const Published<kv::Store>::Pin> keys;
   if (secrets == registry::Secrets::kPlain) {
     for (const log::v1::RestorePart& part : restore_) *info.add_restore() = part;
+    CHECK(!keys_.has_changes());
+    keys = std::make_shared<const Published<kv::Store>::Pin>(
+        Published<kv::Store>::ReadGuard(published_keys_));
+    if (applied_index_ > last_index_) info.set_applied_index(applied_index_);
+    info.set_key_effect_index(key_effect_index_);
   }
   const Published<registry::Snapshot>::ReadGuard guard(published_);
   auto pin = local_ != nullptr ? local_->committed
                                : std::make_shared<const Published<registry::Snapshot>::Pin>(guard);
-  return [info = std::move(info), pin = std::move(pin), secrets] {
+  return [info = std::move(info), pin = std::move(pin), keys = std::move(keys), secrets] {
     ImageFileWriter writer;
     writer.Add(info.SerializeAsString());
-    registry::WriteImage(
-        **pin, [&writer](std::string chunk) { writer.Add(std::move(chunk)); }, secrets);
+    const auto add = [&writer](std::string chunk) { writer.Add(std::move(chunk)); };
+    registry::WriteImage(**pin, add, secrets);
+    if (keys != nullptr) kv::WriteImage(**keys, kKeysBlock, add);
     return writer.Finish();
   };
 }
@@ -285,8 +332,10 @@ std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
 absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(Octets image, uint64_t index_max) {
   ReadImage read;
   registry::ImageReader reader(index_max);
+  kv::ImageReader keys;
   bool first = true;
   RETURN_IF_ERROR(ReadImageFile(image, [&](std::string_view block) {
+    if (block.starts_with(kKeysBlock)) return keys.Add(block.substr(kKeysBlock.size()));
     if (!std::exchange(first, false)) return reader.Add(block);
     return read.info.ParseFromArray(block.data(), static_cast<int>(block.size()))
                ? absl::OkStatus()
@@ -294,7 +343,8 @@ absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(Octets image, uint64_
   }));
   ASSIGN_OR_RETURN(read.catalog, reader.Finish());
   read.header = reader.header();
-  read.log_version = reader.has_acl() ? 2 : 1;
+  ASSIGN_OR_RETURN(read.keys, keys.Finish());
+  read.log_version = read.keys.is_in_use() ? kKeysLogVersion : reader.has_acl() ? 2 : 1;
   return read;
 }
 
@@ -311,6 +361,9 @@ absl::Status StateMachine::Restore(Octets image, const std::string& datacenter) 
   last_index_ = std::max<uint64_t>(read.info.index(), 1);
   fingerprint_ = read.info.fingerprint();
   previous_fingerprint_ = 0;
+  applied_index_ = read.info.applied_index();
+  key_effect_index_ = read.info.key_effect_index();
+  if (read.keys.is_in_use() || keys().is_in_use()) keys_.Replace(std::move(read.keys));
   autopilot_ = read.info.autopilot();
   restore_.assign(read.info.restore().begin(), read.info.restore().end());
   Replace(std::move(read.catalog));
@@ -321,7 +374,8 @@ absl::StatusOr<StateMachine::Contents> StateMachine::Check(Octets image) {
   ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX));
   return Contents{.info = std::move(read.info),
                   .header = std::move(read.header),
-                  .log_version = read.log_version};
+                  .log_version = read.log_version,
+                  .keys = std::move(read.keys)};
 }
 
 void StateMachine::Replace(std::unique_ptr<registry::Catalog> catalog) {

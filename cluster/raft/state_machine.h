@@ -3,6 +3,7 @@
 // by who proposed it. Confined to the raft thread.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -14,6 +15,8 @@
 #include "absl/status/statusor.h"
 #include "base/octets.h"
 #include "base/published.h"
+#include "kv/store.h"
+#include "kv/writer.h"
 #include "proto/catalog.pb.h"
 #include "proto/log.pb.h"
 #include "proto/peer.pb.h"
@@ -40,7 +43,8 @@ bool IsKnown(const catalog::v1::Command& command);
 
 // The newest kind of change that this version reads in the log, and the kind of a command
 // (proto/peer.proto, log_version).
-inline constexpr uint32_t kLogVersion = 2;
+inline constexpr uint32_t kLogVersion = 3;
+inline constexpr uint32_t kKeysLogVersion = 3;
 uint32_t LogVersionOf(const catalog::v1::Command& command);
 // FailedPrecondition, with its name, where a server could not read that in the log.
 absl::Status CheckReads(const peer::v1::Server& server, uint32_t log_version);
@@ -49,6 +53,16 @@ absl::Status CheckReads(const peer::v1::Server& server, uint32_t log_version);
 // secrets, and a backup that is restored is left out, as they take the whole catalog anew. nullopt:
 // it holds nothing that is not for them.
 std::optional<std::string> WithoutSecrets(const log::v1::Entry& entry);
+
+// What an entry did because of keys and sessions.
+struct KeyEffects {
+  bool with_records = false;            // Set by the caller, if the results are wanted in full.
+  std::vector<kv::v1::Result> results;  // Of each request.
+  // Made by transactions, or because a session ended. Client agents cannot derive them.
+  std::vector<catalog::v1::Command> catalog_changes;
+};
+// The entry without its requests, and with those changes as its last commands.
+log::v1::Entry WithCatalogChanges(const log::v1::Entry& entry, const KeyEffects& effects);
 
 class StateMachine {
  public:
@@ -61,11 +75,27 @@ class StateMachine {
   // the outcome of each command: what Catalog::Apply says, which leaves the catalog as it was.
   // FailedPrecondition, and nothing applied, when this version does not know what to do with it:
   // then the server must stop, as it would no longer be like the others.
-  absl::StatusOr<std::vector<absl::Status>> Apply(uint64_t index, const log::v1::Entry& entry);
+  absl::StatusOr<std::vector<absl::Status>> Apply(uint64_t index, const log::v1::Entry& entry) {
+    KeyEffects effects;
+    return Apply(index, entry, effects);
+  }
+  // The same for a server. An entry of requests that leaves the catalog as it is does not count for
+  // last_index() and the fingerprints, so client agents need not hear of it.
+  absl::StatusOr<std::vector<absl::Status>> Apply(uint64_t index, const log::v1::Entry& entry,
+                                                  KeyEffects& effects);
   // Makes all that was applied visible at once, and frees what no reader can hold any more. Returns
   // what that changed, good until the next call.
   const registry::Changes& Publish();
   bool has_unpublished() const { return unpublished_; }
+
+  // The same for keys and sessions, which are published separately. keys() is not published yet.
+  const Published<kv::Store>& published_keys() const { return published_keys_; }
+  const kv::Store& keys() const { return keys_.store(); }
+  kv::Changes PublishKeys();
+  bool has_unpublished_keys() const { return keys_.has_changes(); }
+  kv::TimerEvents TakeTimerEvents() { return keys_.TakeTimerEvents(); }
+  // To be called regularly.
+  void FreeKeyGarbage();
 
   // For an agent that reaches no leader: applies a change of its own node to a copy of the catalog,
   // which is published in its place. The copy is never part of an image, and the next Apply or
@@ -76,7 +106,7 @@ class StateMachine {
   bool has_local_changes() const { return local_ != nullptr; }
 
   // The committed catalog, all of which must be published, as an image (cluster/raft/image_file.h):
-  // a function that may run on another thread, and once.
+  // a function that may run on another thread, and once. Keys go only with plain secrets.
   std::function<std::vector<std::string>()> TakeImage(
       uint64_t term, int64_t time_unix_ms, registry::Secrets secrets = registry::Secrets::kPlain);
   // Puts the state of an image in the place of this one. An error leaves it as it was.
@@ -87,11 +117,16 @@ class StateMachine {
     log::v1::ImageInfo info;
     catalog::v1::ImageHeader header;
     uint32_t log_version = 1;  // That restoring it needs.
+    kv::Store keys;
   };
   static absl::StatusOr<Contents> Check(Octets image);
 
   // The newest index that was applied; 1 before any.
   uint64_t last_index() const { return last_index_; }
+  // The same, counting entries that changed only keys and sessions.
+  uint64_t applied_index() const { return std::max(applied_index_, last_index_); }
+  // The last entry that had KeyEffects::catalog_changes.
+  uint64_t key_effect_index() const { return key_effect_index_; }
   // Of the newest entry and of the one before it; 0: not known. They tell two entries of one index
   // apart, which there are after servers were set back to older disks or recovered.
   uint64_t fingerprint() const { return fingerprint_; }
@@ -107,7 +142,9 @@ class StateMachine {
     catalog::v1::ImageHeader header;
     uint32_t log_version = 1;
     std::unique_ptr<registry::Catalog> catalog;
+    kv::Store keys;
   };
+  void CountEntry(uint64_t index, const log::v1::Entry& entry);
   static absl::StatusOr<ReadImage> Read(Octets image, uint64_t index_max);
   absl::Status TakePart(uint64_t index, const log::v1::RestorePart& part);
   absl::Status SetAutopilot(uint64_t index, const log::v1::SetAutopilot& change);
@@ -122,6 +159,9 @@ class StateMachine {
   std::vector<log::v1::RestorePart> restore_;  // Parts that came so far.
   bool unpublished_ = false;
   Published<registry::Snapshot> published_;
+  kv::Writer keys_;
+  Published<kv::Store> published_keys_{std::make_unique<const kv::Store>()};
+  uint64_t applied_index_ = 0, key_effect_index_ = 0;
 
   struct LocalCopy {
     registry::Catalog catalog;

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/follow/http_relay.h"
 #include "http/api/forward.h"
+#include "http/api/key_watchers.h"
 #include "http/server/errors.h"
 #include "registry/records.h"
 
@@ -20,7 +22,17 @@ Api::Api(Loop& loop, const ApiContext& context)
       mailbox_(std::make_shared<LoopMailbox>(loop)),
       random_(SecureRandomU64()),
       router_(context.router),
-      watchers_(loop, context.catalog, context.clock, context.cache_marks, SecureRandomU64()) {
+      watchers_(loop, context.catalog, context.clock, context.cache_marks, SecureRandomU64()),
+      delays_(loop, context.clock, SecureRandomU64(),
+              {.expired =
+                   [this](const std::vector<uint64_t>& ids) {
+                     for (const uint64_t id : ids) delayed_.extract(id).mapped()();
+                   },
+               .gone = [this](uint64_t id) { delayed_.erase(id); }}) {
+  if (context.catalog.keys() != nullptr) {
+    key_watchers_ =
+        std::make_unique<KeyWatchers>(loop, context.catalog, context.clock, context.keys.hold);
+  }
   router_.SetGate(
       [this](Exchange& exchange, const Right& right) { return Admit(exchange, right); });
   if (context_.access != nullptr && context_.access->may_be_enabled()) {
@@ -37,17 +49,37 @@ void Api::Route(const std::shared_ptr<Exchange>& exchange) {
   if (open_ != nullptr && reads && needs_token && !exchange->gone()) open_->Add(exchange);
 }
 
+void Api::After(const std::shared_ptr<Exchange>& exchange, absl::Duration delay,
+                std::function<void()> then) {
+  if (!exchange->gone()) delayed_.emplace(delays_.Add(*exchange, delay), std::move(then));
+}
+
 void Api::Handle(std::shared_ptr<Exchange> exchange) {
+  const Request& request = exchange->request();
+  if (!context_.forwarded && !request.body.empty() && IsKeyPath(request.path)) {
+    std::optional<Response> refusal = RefuseLargeBody(request, context_.keys);
+    if (refusal) return exchange->Respond(*std::move(refusal));
+  }
   if (context_.forward == nullptr) return Route(exchange);
-  std::optional<std::string> datacenter =
-      AnsweredElsewhere(exchange->request(), context_.defaults.datacenter, context_.answers);
-  if (!datacenter || IsKeptHere(exchange->request(), *datacenter)) return Route(exchange);
-  if (!router_.Admits(exchange)) return;
-  // This agent's `translate_wan_addrs` decides, not the answering agent's.
-  const bool translate = context_.defaults.translate && *datacenter != context_.defaults.datacenter;
-  peer::v1::HttpRequest message =
-      ToMessage(exchange->request(), *std::move(datacenter), context_.node_name);
-  if (context_.access != nullptr && TokenOf(exchange->request()).empty()) {
+  const std::optional<std::string> datacenter =
+      AnsweredElsewhere(request, context_.defaults.datacenter, context_.answers);
+  if (!datacenter || IsKeptHere(request, *datacenter)) return Route(exchange);
+  if (router_.Admits(exchange)) Forward(exchange, *datacenter, absl::InfiniteFuture());
+}
+
+peer::v1::HttpRequest Api::MakeForwarded(const Request& request,
+                                         const std::string& datacenter) const {
+  peer::v1::HttpRequest message = ToMessage(request, datacenter, context_.node_name);
+  if (request.path == "/v1/session/create") {
+    for (const auto& [name, value] :
+         {std::pair(kAskedNodeHeader, context_.node_name),
+          std::pair(kAskedDatacenterHeader, context_.defaults.datacenter)}) {
+      peer::v1::HttpPair& header = *message.add_headers();
+      header.set_name(name);
+      header.set_value(value);
+    }
+  }
+  if (context_.access != nullptr && TokenOf(request).empty()) {
     // Whoever answers knows nothing of the tokens that this agent has for such requests.
     peer::v1::HttpPair& header = *message.add_headers();
     header.set_name("x-consul-token");
@@ -59,20 +91,47 @@ void Api::Handle(std::shared_ptr<Exchange> exchange) {
       context_.access->own_policy() == acl::Policy::kDeny) {
     message.add_headers()->set_name(kDefaultDenyHeader);
   }
+  return message;
+}
+
+void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter,
+                  absl::Time retry_until) {
+  constexpr absl::Duration kRetryDelay = absl::Milliseconds(200);
+  const bool is_own = datacenter == context_.defaults.datacenter;
+  const bool of_keys = IsKeyPath(exchange->request().path);
+  // This agent's `translate_wan_addrs` decides, not the answering agent's.
+  const bool translate = context_.defaults.translate && !is_own && !of_keys;
+  const auto take = [=, this](absl::StatusOr<peer::v1::HttpResponse> response) {
+    const Request& request = exchange->request();
+    if (!response.ok()) {
+      const absl::Time now = context_.clock.Now();
+      const absl::Time until = std::min(retry_until, now + context_.keys.hold);
+      if (of_keys && is_own && now < until &&
+          cluster::MayBeSentAgain(request.method_name, request.path, response.status())) {
+        return After(exchange, kRetryDelay, [=, this] { Forward(exchange, datacenter, until); });
+      }
+      return exchange->Respond(ErrorResponse(absl::InternalError(response.status().message())));
+    }
+    // A client would take a server's 404 for an unknown route to mean that the key is missing.
+    if (of_keys && response->status() == 404 && response->headers().empty() &&
+        response->body().empty()) {
+      return exchange->Respond(TextResponse(
+          500,
+          "The server runs a version of Pharos without keys and sessions, or has no such "
+          "route. Upgrade all servers first; nothing was changed"));
+    }
+    if (translate) response->set_body(WithWanAddresses(response->body()));
+    Response answer = FromMessage(*std::move(response));
+    std::erase_if(answer.headers,
+                  [](const auto& header) { return header.first == kTranslateHeader; });
+    if (translate) answer.headers.emplace_back(kTranslateHeader, "true");
+    exchange->Respond(std::move(answer));
+  };
   std::function<void()> give_up = context_.forward(
-      std::move(message),
-      [mailbox = mailbox_, exchange, translate](absl::StatusOr<peer::v1::HttpResponse> response) {
-        LoopMailbox::Post(mailbox, [exchange, translate, response = std::move(response)]() mutable {
-          if (!response.ok()) {
-            return exchange->Respond(
-                ErrorResponse(absl::InternalError(response.status().message())));
-          }
-          if (translate) response->set_body(WithWanAddresses(response->body()));
-          Response answer = FromMessage(*std::move(response));
-          std::erase_if(answer.headers,
-                        [](const auto& header) { return header.first == kTranslateHeader; });
-          if (translate) answer.headers.emplace_back(kTranslateHeader, "true");
-          exchange->Respond(std::move(answer));
+      MakeForwarded(exchange->request(), datacenter),
+      [mailbox = mailbox_, take](absl::StatusOr<peer::v1::HttpResponse> response) {
+        LoopMailbox::Post(mailbox, [take, response = std::move(response)]() mutable {
+          take(std::move(response));
         });
       });
   if (give_up) exchange->OnGone(std::move(give_up));

@@ -15,6 +15,7 @@
 #include "cluster/catalog_access.h"
 #include "http/api/cache_marks.h"
 #include "http/api/failed_logins.h"
+#include "http/api/key_options.h"
 #include "http/api/near.h"
 #include "http/api/open_requests.h"
 #include "http/api/read_options.h"
@@ -30,6 +31,8 @@ class PartCache;
 }
 
 namespace pharos::http {
+
+class KeyWatchers;
 
 // What an agent can answer by itself.
 enum class Answers {
@@ -62,6 +65,7 @@ struct ApiContext {
   cluster::PartCache* remote = nullptr;
   // Any thread: where nodes are in the network; null: nobody knows.
   std::function<std::shared_ptr<const Coordinates>()> coordinates = [] { return nullptr; };
+  KeyOptions keys = {};
 
   // From the node that `near` names, `_agent` being this agent's.
   Distances DistancesFrom(const std::string& near) const;
@@ -80,6 +84,7 @@ class Api : public ThreadHandler {
   Loop& loop() { return loop_; }
   Router& router() { return router_; }
   Watchers& watchers() { return watchers_; }
+  KeyWatchers* key_watchers() { return key_watchers_.get(); }  // Null on a client agent.
   const ApiContext& context() const { return context_; }
   // Whether it may read what is about this agent itself.
   bool SeesThisAgent(const Access& access) const;
@@ -97,6 +102,9 @@ class Api : public ThreadHandler {
   // Which services reads asked for.
   ServiceQueryCounts& service_queries() { return service_queries_; }
 
+  // Calls `then` on this thread after `delay`, unless the client has left by then.
+  void After(const std::shared_ptr<Exchange>& exchange, absl::Duration delay,
+             std::function<void()> then);
   // Calls `then` on this thread with the state of the cluster.
   void WithStatus(std::function<void(cluster::ConsensusStatus)> then,
                   cluster::CatalogAccess::View view = cluster::CatalogAccess::View::kOwn);
@@ -119,6 +127,10 @@ class Api : public ThreadHandler {
   // The request's token, or this agent's default token. Only with ACLs on.
   std::string SecretOf(const Request& request) const;
   void Route(const std::shared_ptr<Exchange>& exchange);
+  // Until `retry_until`, a request about keys is sent again if that is safe.
+  void Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter,
+               absl::Time retry_until);
+  peer::v1::HttpRequest MakeForwarded(const Request& request, const std::string& datacenter) const;
   // As Router::Gate.
   absl::Status Admit(Exchange& exchange, const Right& right);
   // Whether an agent that has parts of the catalog answers from them: it keeps the services that it
@@ -136,7 +148,10 @@ class Api : public ThreadHandler {
   FailedLogins failed_logins_;
   Router router_;
   Watchers watchers_;
-  std::unique_ptr<OpenRequests> open_;  // Null where ACLs cannot be on.
+  std::unique_ptr<KeyWatchers> key_watchers_;
+  WaitList delays_;
+  absl::flat_hash_map<uint64_t, std::function<void()>> delayed_;  // By the ID in delays_.
+  std::unique_ptr<OpenRequests> open_;                            // Null where ACLs cannot be on.
 };
 
 inline constexpr const char* kSnapshotPath = "/v1/snapshot";

@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/utf8.h"
+#include "cluster/follow/http_relay.h"
 #include "http/server/errors.h"
 
 namespace pharos::http {
@@ -134,11 +135,10 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
   if (!datacenter.empty() && datacenter != own) return datacenter;
   const bool servers_only = path.starts_with("/v1/snapshot") ||
                             (path.starts_with("/v1/operator/") && path != "/v1/operator/keyring") ||
-                            path.starts_with("/v1/acl/");
+                            path.starts_with("/v1/acl/") || IsKeyPath(path);
   const bool of_catalog = servers_only || path.starts_with("/v1/catalog/") ||
                           path.starts_with("/v1/health/") || path.starts_with("/v1/query") ||
-                          path.starts_with("/v1/config") || path.starts_with("/v1/txn") ||
-                          path.starts_with("/v1/internal/") ||
+                          path.starts_with("/v1/config") || path.starts_with("/v1/internal/") ||
                           path.starts_with("/v1/prometheus/") || path.starts_with("/v1/ui/");
   if (answers == Answers::kCatalog && servers_only) return own;
   if (answers == Answers::kOwnState && of_catalog) return own;
@@ -268,12 +268,14 @@ ForwardedRequests::~ForwardedRequests() {
 }
 
 std::function<void()> ForwardedRequests::Handle(peer::v1::HttpRequest request, ForwardDone done) {
-  if (running_->fetch_add(1) >= kRequestsMax) {
-    running_->fetch_sub(1);
+  const bool waits = cluster::IsBlockingQuery(request);
+  const std::shared_ptr<std::atomic<size_t>>& running = waits ? waiting_ : running_;
+  if (running->fetch_add(1) >= (waits ? cluster::kBlockingQueriesMax : kRequestsMax)) {
+    running->fetch_sub(1);
     done(absl::ResourceExhaustedError("too many forwarded requests are pending"));
     return nullptr;
   }
-  const auto counted = [running = running_,
+  const auto counted = [running,
                         done = std::move(done)](absl::StatusOr<peer::v1::HttpResponse> response) {
     running->fetch_sub(1);
     done(std::move(response));

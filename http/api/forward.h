@@ -43,7 +43,7 @@ std::string WithWanAddresses(const std::string& body);
 // for those about the agent itself.
 class ForwardedRequests {
  public:
-  // At one time; one more is refused.
+  // At one time, not counting blocking queries; one more is refused.
   static constexpr size_t kRequestsMax = 8192;
 
   // `add_routes` adds further ones to it.
@@ -62,6 +62,7 @@ class ForwardedRequests {
   std::shared_ptr<LoopMailbox> mailbox_;
   // Shared with requests that may be answered when this has ended.
   std::shared_ptr<std::atomic<size_t>> running_ = std::make_shared<std::atomic<size_t>>(0);
+  std::shared_ptr<std::atomic<size_t>> waiting_ = std::make_shared<std::atomic<size_t>>(0);
 };
 
 }  // namespace pharos::http

@@ -6,42 +6,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "base/status_macros.h"
+#include "http/api/read_response.h"
 #include "http/server/errors.h"
 
 namespace pharos::http {
 namespace {
-
-// A wait is up to this part of itself longer, at random, so that clients that began together do not
-// come back together.
-constexpr int kJitterPart = 16;
-
-// How an answer of this kind was made, as clients are told.
-std::string EffectiveName(Consistency consistency) {
-  switch (consistency) {
-    case Consistency::kStale:
-      return "stale";
-    case Consistency::kConsistent:
-      return "consistent";
-    case Consistency::kDefault:
-      break;
-  }
-  return "leader";
-}
-
-TextPairs ReadHeaders(const ReadStyle& style, uint64_t index,
-                      const cluster::CatalogAccess& catalog) {
-  // What was read with the leader's word is as new as the leader has it.
-  const bool may_be_old = style.consistency == Consistency::kStale || style.cached;
-  const int64_t last_contact_ms =
-      may_be_old ? absl::ToInt64Milliseconds(catalog.last_contact()) : 0;
-  TextPairs headers = {{"X-Consul-Effective-Consistency", EffectiveName(style.consistency)},
-                       {"X-Consul-Index", absl::StrCat(std::max<uint64_t>(index, 1))},
-                       {"X-Consul-Knownleader", catalog.has_leader() ? "true" : "false"},
-                       {"X-Consul-Lastcontact", absl::StrCat(last_contact_ms)},
-                       {"X-Consul-Query-Backend", "blocking-query"}};
-  if (style.translate) headers.emplace_back(kTranslateHeader, "true");
-  return headers;
-}
 
 // Whether an answer names nothing at all, however it is indented.
 bool IsNothing(std::string_view json) {
@@ -54,27 +23,16 @@ bool IsNothing(std::string_view json) {
   return std::find(kNothing.begin(), kNothing.end(), compact) != kNothing.end();
 }
 
-// What was asked, without what only says how long to wait for it, or who asks.
-std::string KeyOf(const Request& request, bool pretty) {
-  std::string key = absl::StrCat(request.path.size(), pretty ? "!" : "?", request.path);
-  for (const auto& [name, value] : request.query) {
-    if (name == "index" || name == "wait" || name == "stale" || name == "consistent") continue;
-    if (name == "token") continue;
-    absl::StrAppend(&key, name.size(), ",", value.size(), ":", name, value);
-  }
-  return key;
-}
-
 }  // namespace
 
 Watchers::Watchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock,
                    CacheMarks& cache_marks, uint64_t seed)
     : catalog_(catalog),
-      clock_(clock),
       cache_marks_(cache_marks),
-      random_(seed),
       feed_(loop, catalog, [this](const std::set<Topic>& topics) { WakeChanged(topics); }),
-      timer_(loop.uv()) {}
+      wait_list_(loop, clock, seed,
+                 {.expired = [this](const std::vector<uint64_t>& ids) { WakeExpired(ids); },
+                  .gone = [this](uint64_t id) { Remove(id); }}) {}
 
 void Watchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
                       Reading reading) {
@@ -93,26 +51,15 @@ void Watchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptio
       return Respond(*exchange, reading, options, *snapshot, encoded);
     }
   }
-  const auto jitter_ms = static_cast<uint32_t>(
-      std::max<int64_t>(absl::ToInt64Milliseconds(options.wait) / kJitterPart, 1));
-  Add({.exchange = exchange,
-       .reading = std::move(reading),
-       .style = options,
-       .index = options.index,
-       .read_index = read_index,
-       .deadline = clock_.Now() + options.wait + absl::Milliseconds(random_.Below(jitter_ms)),
-       .id = next_id_++});
-}
-
-void Watchers::Add(Waiter waiter) {
-  const uint64_t id = waiter.id;
-  waiter.exchange->ForgetTheRest();
-  waiter.exchange->OnGone([this, id] { Remove(id); });
-  for (const Topic& topic : waiter.reading.topics) by_topic_[topic].insert(id);
-  by_deadline_.emplace(waiter.deadline, id);
-  waiters_.emplace(id, std::make_unique<Waiter>(std::move(waiter)));
+  exchange->ForgetTheRest();
+  const uint64_t id = wait_list_.Add(*exchange, options.wait);
+  for (const Topic& topic : reading.topics) by_topic_[topic].insert(id);
+  waiters_.emplace(id, std::make_unique<Waiter>(Waiter{.exchange = exchange,
+                                                       .reading = std::move(reading),
+                                                       .style = options,
+                                                       .index = options.index,
+                                                       .read_index = read_index}));
   ++counters_.waiting;
-  if (by_deadline_.begin()->second == id) SetTimer();
 }
 
 void Watchers::Remove(uint64_t id) {
@@ -123,18 +70,10 @@ void Watchers::Remove(uint64_t id) {
     ids->second.erase(id);
     if (ids->second.empty()) by_topic_.erase(ids);
   }
-  by_deadline_.erase({found->second->deadline, id});
+  wait_list_.Remove(id);
   waiters_.erase(found);
   --counters_.waiting;
-  if (!waiters_.empty()) return;
-  timer_.Cancel();
-  feed_.Want(false);
-}
-
-void Watchers::SetTimer() {
-  if (by_deadline_.empty()) return;
-  const absl::Duration left = by_deadline_.begin()->first - clock_.Now();
-  timer_.Once(std::max(left, absl::ZeroDuration()), [this] { WakeExpired(); });
+  if (waiters_.empty()) feed_.Want(false);
 }
 
 void Watchers::WakeChanged(const std::set<Topic>& topics) {
@@ -158,18 +97,15 @@ void Watchers::WakeChanged(const std::set<Topic>& topics) {
   }
 }
 
-void Watchers::WakeExpired() {
-  const absl::Time now = clock_.Now();
+void Watchers::WakeExpired(const std::vector<uint64_t>& ids) {
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   Encoded encoded;
-  while (!by_deadline_.empty() && by_deadline_.begin()->first <= now) {
-    const uint64_t id = by_deadline_.begin()->second;
-    const Waiter waiter = *waiters_.find(id)->second;
+  for (const uint64_t id : ids) {
+    const Waiter waiter = *waiters_.at(id);
     ++counters_.timed_out;
     Remove(id);
     Respond(*waiter.exchange, waiter.reading, waiter.style, *snapshot, encoded);
   }
-  SetTimer();
 }
 
 absl::StatusOr<EncodedBody> Watchers::Encode(const Request& request, const Reading& reading,
@@ -182,7 +118,7 @@ absl::StatusOr<EncodedBody> Watchers::Encode(const Request& request, const Readi
   const std::string viewer = sharing == Sharing::kNone ? "token " + access.secret()
                              : access.secret().empty() ? "- " + access.authorizer().fingerprint()
                                                        : "+ " + access.authorizer().fingerprint();
-  const std::string key = absl::StrCat(KeyOf(request, style.pretty), " ", viewer);
+  const std::string key = absl::StrCat(RequestKey(request, style.pretty), " ", viewer);
   if (const auto found = encoded.find(key); found != encoded.end()) return found->second;
   const ResponseCache::Version version =
       sharing == Sharing::kWhileSameIndex
@@ -220,7 +156,7 @@ void Watchers::Respond(Exchange& exchange, const Reading& reading, const ReadSty
   if (has_cut) response.headers.emplace_back(kCutHeader, "true");
   if (style.cached) {
     const bool cut_off = !catalog_.has_leader();
-    const std::string key = KeyOf(exchange.request(), style.pretty);
+    const std::string key = RequestKey(exchange.request(), style.pretty);
     const bool hit = (cache_marks_.WasAsked(key) || cut_off) && !style.must_revalidate;
     response.headers.emplace_back("X-Cache", hit ? "HIT" : "MISS");
     const int64_t age_s = cut_off ? absl::ToInt64Seconds(catalog_.last_contact()) : 0;

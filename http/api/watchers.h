@@ -17,12 +17,12 @@
 #include "base/clock.h"
 #include "base/json_writer.h"
 #include "base/loop.h"
-#include "base/random.h"
 #include "cluster/catalog_access.h"
 #include "cluster/change_feed.h"
 #include "http/api/cache_marks.h"
 #include "http/api/read_options.h"
 #include "http/api/response_cache.h"
+#include "http/api/wait_list.h"
 #include "http/server/exchange.h"
 #include "registry/snapshot.h"
 #include "registry/topic.h"
@@ -81,17 +81,13 @@ class Watchers {
     ReadStyle style;
     uint64_t index;       // What the client has.
     uint64_t read_index;  // The reading's when the wait began.
-    absl::Time deadline;
-    uint64_t id;
   };
   // Bodies made in one round, by what was asked.
   using Encoded = absl::flat_hash_map<std::string, EncodedBody>;
 
   void WakeChanged(const std::set<Topic>& topics);
-  void WakeExpired();
-  void Add(Waiter waiter);
+  void WakeExpired(const std::vector<uint64_t>& ids);
   void Remove(uint64_t id);
-  void SetTimer();
   // From `encoded` or the cache if it is there.
   absl::StatusOr<EncodedBody> Encode(const Request& request, const Reading& reading,
                                      const ReadStyle& style, const registry::Snapshot& snapshot,
@@ -100,15 +96,11 @@ class Watchers {
                const registry::Snapshot& snapshot, Encoded& encoded);
 
   cluster::CatalogAccess& catalog_;
-  const Clock& clock_;
   CacheMarks& cache_marks_;
-  Random random_;
   cluster::ChangeFeed feed_;
-  LoopTimer timer_;
-  uint64_t next_id_ = 0;
+  WaitList wait_list_;
   absl::flat_hash_map<uint64_t, std::unique_ptr<Waiter>> waiters_;
   absl::flat_hash_map<Topic, absl::flat_hash_set<uint64_t>> by_topic_;
-  std::set<std::pair<absl::Time, uint64_t>> by_deadline_;
   ResponseCache cache_;
   WatcherCounters counters_;
 };

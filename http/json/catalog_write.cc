@@ -60,6 +60,43 @@ absl::Status ReadWeights(const json& value, catalog::v1::Service& service) {
   return absl::OkStatus();
 }
 
+// Any word may be a status; one that is neither passing nor critical counts as a warning.
+catalog::v1::HealthStatus ParseStatus(std::string_view status) {
+  if (status == "passing") return catalog::v1::HEALTH_STATUS_PASSING;
+  if (status == "critical" || status.empty()) return catalog::v1::HEALTH_STATUS_CRITICAL;
+  return catalog::v1::HEALTH_STATUS_WARNING;
+}
+
+bool IsOther(std::string_view status) {
+  return !status.empty() && status != "passing" && status != "warning" && status != "critical";
+}
+
+// Puts the word of another state where registry/other_state.h finds it.
+std::string WithOtherState(std::string definition, const std::string& status) {
+  JsonWriter writer;
+  writer.BeginObject();
+  writer.Field("Status", status);
+  writer.EndObject();
+  std::string written = writer.Take();
+  if (definition.empty()) return written;
+  definition.back() = ',';
+  return definition + written.substr(1);
+}
+
+absl::Status CheckNode(const catalog::v1::Register& change) {
+  const catalog::v1::Node& node = change.node();
+  if (node.name().empty()) return absl::InternalError("Must provide node");
+  if (node.address().empty() && !change.skip_node_update()) {
+    return absl::InternalError("Must provide address if SkipNodeUpdate is not set");
+  }
+  if (!node.id().empty() && node.id().size() != kWrittenIdOctets) {
+    return absl::InternalError("Bad node ID: uuid string is wrong length");
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
 absl::Status ReadServiceBody(const json& value, catalog::v1::Service& service) {
   std::vector<std::string> tags;
   TextPairs meta;
@@ -105,29 +142,6 @@ absl::Status ReadServiceBody(const json& value, catalog::v1::Service& service) {
   return absl::OkStatus();
 }
 
-// Any word may be a status; one that is neither passing nor critical counts as a warning.
-catalog::v1::HealthStatus ParseStatus(std::string_view status) {
-  if (status == "passing") return catalog::v1::HEALTH_STATUS_PASSING;
-  if (status == "critical" || status.empty()) return catalog::v1::HEALTH_STATUS_CRITICAL;
-  return catalog::v1::HEALTH_STATUS_WARNING;
-}
-
-bool IsOther(std::string_view status) {
-  return !status.empty() && status != "passing" && status != "warning" && status != "critical";
-}
-
-// Puts the word of another state where registry/other_state.h finds it.
-std::string WithOtherState(std::string definition, const std::string& status) {
-  JsonWriter writer;
-  writer.BeginObject();
-  writer.Field("Status", status);
-  writer.EndObject();
-  std::string written = writer.Take();
-  if (definition.empty()) return written;
-  definition.back() = ',';
-  return definition + written.substr(1);
-}
-
 absl::Status ReadCheck(const json& value, const std::string& node,
                        catalog::v1::HealthCheck& check) {
   std::string status, check_node;
@@ -163,20 +177,6 @@ absl::Status ReadCheck(const json& value, const std::string& node,
   if (check.id().empty()) check.set_id(check.name());
   return absl::OkStatus();
 }
-
-absl::Status CheckNode(const catalog::v1::Register& change) {
-  const catalog::v1::Node& node = change.node();
-  if (node.name().empty()) return absl::InternalError("Must provide node");
-  if (node.address().empty() && !change.skip_node_update()) {
-    return absl::InternalError("Must provide address if SkipNodeUpdate is not set");
-  }
-  if (!node.id().empty() && node.id().size() != kWrittenIdOctets) {
-    return absl::InternalError("Bad node ID: uuid string is wrong length");
-  }
-  return absl::OkStatus();
-}
-
-}  // namespace
 
 absl::StatusOr<Command> ParseCatalogRegister(const std::string& body,
                                              const std::string& datacenter) {

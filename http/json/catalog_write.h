@@ -1,6 +1,7 @@
 // Bodies of writes to the catalog as commands.
 #pragma once
 
+#include <nlohmann/json_fwd.hpp>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -15,5 +16,10 @@ absl::StatusOr<catalog::v1::Command> ParseCatalogRegister(const std::string& bod
                                                           const std::string& datacenter);
 absl::StatusOr<catalog::v1::Command> ParseCatalogDeregister(const std::string& body,
                                                             const std::string& datacenter);
+
+// One service or check of such a body, with the same errors. The check must be for `node`.
+absl::Status ReadServiceBody(const nlohmann::json& value, catalog::v1::Service& service);
+absl::Status ReadCheck(const nlohmann::json& value, const std::string& node,
+                       catalog::v1::HealthCheck& check);
 
 }  // namespace pharos::http

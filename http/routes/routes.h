@@ -12,5 +12,8 @@ void AddQueryRoutes(Api& api);
 void AddConfigEntryRoutes(Api& api);
 void AddOperatorRoutes(Api& api);
 void AddSnapshotRoutes(Api& api);
+void AddKvRoutes(Api& api);
+void AddSessionRoutes(Api& api);
+void AddTxnRoutes(Api& api);
 
 }  // namespace pharos::http

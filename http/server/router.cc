@@ -21,6 +21,8 @@ constexpr char kForeignPage[] =
     "Cross-origin write requests are not allowed. To allow this site, add the value of its Origin "
     "header to http_config.allowed_origins";
 
+constexpr std::string_view kKeysPath = "/v1/kv/";
+
 // They remove what may have got such a name when that was possible.
 constexpr std::string_view kTakeControls[] = {"/v1/agent/service/deregister/",
                                               "/v1/agent/check/deregister/"};
@@ -141,6 +143,11 @@ void Router::Route(const std::shared_ptr<Exchange>& exchange) const {
     if (clean == request.path || Find(clean, argument_at) == nullptr) {
       return exchange->Respond(EmptyResponse(404));
     }
+    // In the name of a key, every slash counts.
+    if (clean.starts_with(kKeysPath) &&
+        !request.path.ends_with("/kv/" + clean.substr(kKeysPath.size()))) {
+      return exchange->Respond(TextResponse(400, "Invalid path: expected /v1/kv/KEY"));
+    }
     return exchange->Respond(LeadOn(request, std::move(clean)));
   }
   std::string allowed = "OPTIONS";
@@ -170,6 +177,7 @@ void Router::Route(const std::shared_ptr<Exchange>& exchange) const {
   }
   const std::string_view route = std::string_view(request.path).substr(0, argument_at);
   const bool takes_any = options_.allow_unprintable ||
+                         (request.method == Method::kDelete && route == kKeysPath) ||
                          std::find(std::begin(kTakeControls), std::end(kTakeControls), route) !=
                              std::end(kTakeControls);
   if (!takes_any && HasControls(*argument)) {

@@ -108,6 +108,18 @@ bool Authorizer::MayAll(Resource resource, Level level) const {
          std::all_of(of.prefixes.begin(), of.prefixes.end(), allows);
 }
 
+bool Authorizer::MayAllWithPrefix(Resource resource, Level level, std::string_view prefix) const {
+  if (everything_) return true;
+  const Rules& of = rules_[static_cast<size_t>(resource)];
+  const auto above = std::ranges::find_if(
+      of.prefixes, [prefix](const auto& rule) { return prefix.starts_with(rule.first); });
+  const auto allows = [&](const auto& rule) {
+    return rule.second >= level || !std::string_view(rule.first).starts_with(prefix);
+  };
+  return (above == of.prefixes.end() ? otherwise_ == Otherwise::kAllow : above->second >= level) &&
+         std::ranges::all_of(of.exact, allows) && std::ranges::all_of(of.prefixes, allows);
+}
+
 bool Authorizer::IsLike(const Authorizer& other) const {
   return accessor_id_ == other.accessor_id_ && fingerprint_ == other.fingerprint_;
 }

@@ -35,6 +35,8 @@ class Authorizer {
   }
   // The same of whatever name there is or will be.
   bool MayAll(Resource resource, Level level) const;
+  // The same of whatever name begins with `prefix`.
+  bool MayAllWithPrefix(Resource resource, Level level, std::string_view prefix) const;
   bool MayWriteAnything() const;
   // PermissionDenied, in words that name the token and what it lacks.
   absl::Status Check(Resource resource, Level level, std::string_view name = {}) const;

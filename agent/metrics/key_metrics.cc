@@ -1,0 +1,43 @@
+#include "agent/metrics/key_metrics.h"
+
+#include <utility>
+
+#include "cluster/key_access.h"
+
+namespace pharos::agent {
+
+void CollectKeys(const cluster::CatalogAccess& catalog, Families& families) {
+  constexpr size_t kPrefixesShown = 5;
+  const cluster::KeyAccess* const keys = catalog.keys();
+  if (keys == nullptr) return;
+  const Published<kv::Store>::ReadGuard store(keys->published());
+  const struct {
+    const char* kind;
+    size_t count, bytes;
+  } sizes[] = {{"key", store->keys.size(), store->keys.bytes()},
+               {"tombstone", store->tombstones.size() + store->tree_tombstones.size(),
+                store->tombstones.bytes() + store->tree_tombstones.bytes()},
+               {"session", store->sessions.size(), store->session_bytes},
+               {"lock", store->locks.size(), store->locks.bytes()}};
+  for (const auto& [kind, count, bytes] : sizes) {
+    families.Gauge("pharos_kv_objects", "Keys, tombstones, sessions and locks, by kind.",
+                   static_cast<double>(count), {{"kind", kind}});
+    families.Gauge("pharos_kv_bytes", "Bytes in their names and values, by kind.",
+                   static_cast<double>(bytes), {{"kind", kind}});
+  }
+  constexpr char kPrefixKeys[] = "pharos_kv_prefix_keys";
+  constexpr char kPrefixHelp[] = "Keys in the largest top-level folders.";
+  families.Declare(kPrefixKeys, "pharos.kv.prefix.keys", kPrefixHelp,
+                   prometheus::MetricType::Gauge);
+  for (const kv::PrefixSize& largest : kv::LargestPrefixes(*store, kPrefixesShown, false)) {
+    // A key outside any folder is not named.
+    if (!largest.prefix.ends_with('/')) continue;
+    families.Gauge(kPrefixKeys, kPrefixHelp, static_cast<double>(largest.keys),
+                   {{"prefix", largest.prefix}});
+  }
+  families.Counter("pharos_kv_expired_sessions_total",
+                   "Sessions that this server ended because their TTL ran out.",
+                   static_cast<double>(catalog.counters().expired_sessions));
+}
+
+}  // namespace pharos::agent

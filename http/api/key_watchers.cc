@@ -1,0 +1,221 @@
+#include "http/api/key_watchers.h"
+
+#include "absl/strings/str_cat.h"
+#include "base/random.h"
+#include "cluster/key_access.h"
+#include "http/api/read_response.h"
+#include "http/server/errors.h"
+
+namespace pharos::http {
+namespace {
+
+constexpr absl::Duration kLeaderPoll = absl::Milliseconds(500);
+
+}  // namespace
+
+class KeyWatchers::Round {
+ public:
+  // A pin, because a long list takes too long for a guard.
+  explicit Round(cluster::CatalogAccess& catalog)
+      : catalog_(catalog), store_(Published<kv::Store>::ReadGuard(catalog.keys()->published())) {}
+
+  const kv::Store& store() const { return *store_; }
+
+  State StateOf(const KeyReading& reading) {
+    if (reading.kind == KeyReading::Kind::kSessions) return {store_->sessions_index, false};
+    if (reading.kind == KeyReading::Kind::kKey) {
+      const kv::Entry* const entry = store_->keys.Find(reading.name);
+      return {entry == nullptr ? store_->keys_index : entry->modify_index(), entry == nullptr};
+    }
+    const auto [known, is_new] = prefixes_.try_emplace(reading.name);
+    if (is_new) {
+      known->second = {store_->PrefixIndex(reading.name),
+                       store_->keys.WithPrefix(reading.name).size() == 0};
+    }
+    return known->second;
+  }
+
+  void Respond(Exchange& exchange, const KeyReading& reading, const ReadStyle& style) {
+    exchange.Respond(MakeResponse(*exchange.access(), reading, style));
+  }
+
+  // For a request that has waited, during which its token may have changed.
+  void RespondShared(const Waiter& waiter) {
+    Exchange& exchange = *waiter.exchange;
+    Access& access = *exchange.access();
+    const absl::Status known =
+        access.Refresh(*Published<registry::Snapshot>::ReadGuard(catalog_.published()));
+    if (!known.ok()) return exchange.Respond(ErrorResponse(known));
+    // A refusal names the token, so it is not shared.
+    const std::string key =
+        absl::StrCat(RequestKey(exchange.request(), waiter.style.pretty), " ",
+                     static_cast<int>(waiter.style.consistency),
+                     access.secret().empty() ? "-" : "+", access.authorizer().fingerprint());
+    const auto found = responses_.find(key);
+    if (found != responses_.end()) return exchange.Respond(found->second);
+    Response response = MakeResponse(access, waiter.reading, waiter.style);
+    if (response.status != 403) responses_.emplace(key, response);
+    exchange.Respond(std::move(response));
+  }
+
+ private:
+  Response MakeResponse(const Access& access, const KeyReading& reading, const ReadStyle& style) {
+    Response response = reading.respond(*store_, access);
+    if (response.status == 403) return response;
+    for (auto& header : ReadHeaders(style, StateOf(reading).index, catalog_)) {
+      response.headers.push_back(std::move(header));
+    }
+    if (access.TakeHasCut()) response.headers.emplace_back(kCutHeader, "true");
+    return response;
+  }
+
+  cluster::CatalogAccess& catalog_;
+  const Published<kv::Store>::Pin store_;
+  absl::flat_hash_map<std::string, State> prefixes_;
+  absl::flat_hash_map<std::string, Response> responses_;
+};
+
+KeyWatchers::KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock,
+                         absl::Duration hold)
+    : catalog_(catalog),
+      hold_(hold),
+      wait_list_(loop, clock, SecureRandomU64(),
+                 {.expired = [this](const std::vector<uint64_t>& ids) { WakeExpired(ids); },
+                  .gone = [this](uint64_t id) { Take(id); }}),
+      leader_timer_(loop.uv()),
+      mailbox_(std::make_shared<LoopMailbox>(loop)),
+      subscription_(
+          catalog.keys()->Subscribe([this](const kv::Changes& changes) { OnChanges(changes); })) {}
+
+KeyWatchers::~KeyWatchers() {
+  subscription_.End();
+  mailbox_->Close();
+}
+
+void KeyWatchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
+                         KeyReading reading) {
+  if (exchange->gone()) return;
+  if (options.index == 0) return Round(catalog_).Respond(*exchange, reading, options);
+  SetWanted(true);  // Before the store is read, so that no change is missed.
+  Round round(catalog_);
+  const State state = round.StateOf(reading);
+  // A restore can take an index back.
+  const bool is_from_before_restore =
+      options.index < round.store().restore_index && options.index != state.index;
+  if (state.index > options.index || is_from_before_restore) {
+    SetWanted(!waiters_.empty());
+    return round.Respond(*exchange, reading, options);
+  }
+  if (waiters_.empty()) leader_timer_.Every(kLeaderPoll, [this] { EndWithoutLeader(); });
+  exchange->ForgetTheRest();
+  const uint64_t id = wait_list_.Add(*exchange, options.wait);
+  IndexOf(reading.kind)[reading.name].insert(id);
+  waiters_.emplace(id, Waiter{exchange, std::move(reading), options, options.index,
+                              state.is_missing, round.store().restore_index});
+}
+
+KeyWatchers::ByName& KeyWatchers::IndexOf(KeyReading::Kind kind) {
+  if (kind == KeyReading::Kind::kSessions) return of_sessions_;
+  return kind == KeyReading::Kind::kKey ? by_key_ : by_prefix_;
+}
+
+KeyWatchers::Waiter KeyWatchers::Take(uint64_t id) {
+  wait_list_.Remove(id);
+  Waiter waiter = std::move(waiters_.extract(id).mapped());
+  ByName& index = IndexOf(waiter.reading.kind);
+  const auto named = index.find(waiter.reading.name);
+  named->second.erase(id);
+  if (named->second.empty()) index.erase(named);
+  if (waiters_.empty()) {
+    leader_timer_.Cancel();
+    SetWanted(false);
+  }
+  return waiter;
+}
+
+void KeyWatchers::SetWanted(bool wanted) {
+  const std::lock_guard lock(mutex_);
+  wanted_ = wanted;
+}
+
+void KeyWatchers::OnChanges(const kv::Changes& changes) {
+  const std::lock_guard lock(mutex_);
+  if (!wanted_ || changes.empty()) return;
+  if (changes_.empty()) LoopMailbox::Post(mailbox_, [this] { WakeChanged(); });
+  changes_.Append(changes);
+}
+
+std::set<uint64_t> KeyWatchers::Concerned(const kv::Changes& changes) const {
+  std::set<uint64_t> ids;
+  const auto add_below = [&ids](const ByName& index, std::string_view prefix) {
+    for (auto at = index.lower_bound(prefix); at != index.end() && at->first.starts_with(prefix);
+         ++at) {
+      ids.insert(at->second.begin(), at->second.end());
+    }
+  };
+  // From the longest prefix of the name to the shortest, skipping those that cannot be watched.
+  const auto add_above = [&](std::string_view name) {
+    for (auto at = by_prefix_.upper_bound(name); at != by_prefix_.begin();) {
+      const std::string& candidate = (--at)->first;
+      if (name.starts_with(candidate)) {
+        ids.insert(at->second.begin(), at->second.end());
+        continue;
+      }
+      name = {name.begin(), std::ranges::mismatch(name, candidate).in1};
+      at = by_prefix_.upper_bound(name);
+    }
+  };
+  for (const std::string& key : changes.keys) {
+    const auto found = by_key_.find(key);
+    if (found != by_key_.end()) ids.insert(found->second.begin(), found->second.end());
+    add_above(key);
+  }
+  for (const std::string& tree : changes.many ? std::vector<std::string>(1) : changes.trees) {
+    add_below(by_key_, tree);
+    add_below(by_prefix_, tree);
+    add_above(tree);
+  }
+  if (changes.sessions || changes.many) add_below(of_sessions_, "");
+  return ids;
+}
+
+void KeyWatchers::WakeChanged() {
+  kv::Changes changes;
+  {
+    const std::lock_guard lock(mutex_);
+    std::swap(changes, changes_);
+  }
+  Round round(catalog_);
+  for (const uint64_t id : Concerned(changes)) {
+    const auto found = waiters_.find(id);
+    if (found == waiters_.end()) continue;
+    const Waiter& waiter = found->second;
+    const State state = round.StateOf(waiter.reading);
+    const bool has_changed =
+        state.index > waiter.index && !(waiter.was_missing && state.is_missing);
+    if (has_changed || waiter.restore_index != round.store().restore_index) {
+      round.RespondShared(Take(id));
+    }
+  }
+}
+
+void KeyWatchers::WakeExpired(const std::vector<uint64_t>& ids) {
+  std::vector<Waiter> expired;
+  expired.reserve(ids.size());
+  for (const uint64_t id : ids) expired.push_back(Take(id));
+  Round round(catalog_);
+  for (const Waiter& waiter : expired) round.RespondShared(waiter);
+}
+
+void KeyWatchers::EndWithoutLeader() {
+  if (catalog_.last_contact() <= hold_) return;
+  std::vector<uint64_t> ids;
+  for (const auto& [id, waiter] : waiters_) {
+    if (waiter.style.consistency != Consistency::kStale) ids.push_back(id);
+  }
+  for (const uint64_t id : ids) {
+    if (waiters_.contains(id)) Take(id).exchange->Respond(TextResponse(500, "No cluster leader"));
+  }
+}
+
+}  // namespace pharos::http

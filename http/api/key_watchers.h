@@ -1,0 +1,89 @@
+// Reads of keys and sessions on one HTTP thread of a server, including those that block.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "base/clock.h"
+#include "base/loop.h"
+#include "base/loop_mailbox.h"
+#include "base/subscription.h"
+#include "cluster/catalog_access.h"
+#include "http/api/read_options.h"
+#include "http/api/wait_list.h"
+#include "kv/store.h"
+
+namespace pharos::http {
+
+struct KeyReading {
+  enum class Kind : uint8_t { kKey, kPrefix, kSessions };
+  Kind kind = Kind::kKey;
+  std::string name;  // The key or the prefix.
+  // The response, without the headers that all reads have. It may depend only on its arguments and
+  // on the request's path and query.
+  std::function<Response(const kv::Store&, const Access&)> respond;
+};
+
+class KeyWatchers {
+ public:
+  // On the loop's thread. What is borrowed outlives this; `catalog` has keys(). Reads that are not
+  // stale end once there has been no leader for `hold`.
+  KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock, absl::Duration hold);
+  ~KeyWatchers();
+  KeyWatchers(const KeyWatchers&) = delete;
+  KeyWatchers& operator=(const KeyWatchers&) = delete;
+
+  // Answers at once, or when the reading has changed since options.index, or when the wait is over.
+  void Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
+              KeyReading reading);
+  size_t waiting() const { return waiters_.size(); }
+
+ private:
+  struct State {
+    uint64_t index = 0;
+    bool is_missing = false;
+  };
+  struct Waiter {
+    std::shared_ptr<Exchange> exchange;
+    KeyReading reading;
+    ReadStyle style;
+    uint64_t index = 0;  // The client's.
+    bool was_missing = false;
+    uint64_t restore_index = 0;
+  };
+  using ByName = std::map<std::string, std::set<uint64_t>, std::less<>>;
+  // One version of the store, with what has been worked out from it for several requests.
+  class Round;
+
+  void OnChanges(const kv::Changes& changes);  // On the raft thread.
+  void WakeChanged();
+  std::set<uint64_t> Concerned(const kv::Changes& changes) const;
+  void WakeExpired(const std::vector<uint64_t>& ids);
+  void EndWithoutLeader();
+  Waiter Take(uint64_t id);
+  ByName& IndexOf(KeyReading::Kind kind);
+  void SetWanted(bool wanted);
+
+  cluster::CatalogAccess& catalog_;
+  const absl::Duration hold_;
+  WaitList wait_list_;
+  LoopTimer leader_timer_;
+  std::map<uint64_t, Waiter> waiters_;
+  ByName by_key_, by_prefix_, of_sessions_;
+  std::shared_ptr<LoopMailbox> mailbox_;
+  std::mutex mutex_;
+  bool wanted_ ABSL_GUARDED_BY(mutex_) = false;
+  kv::Changes changes_ ABSL_GUARDED_BY(mutex_);  // Not empty: WakeChanged is on its way.
+  Subscription subscription_;
+};
+
+}  // namespace pharos::http

@@ -1,0 +1,211 @@
+// /v1/kv: reading, writing, locking and deleting keys.
+
+#include <algorithm>
+#include <charconv>
+#include <string>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "base/status_macros.h"
+#include "base/url.h"
+#include "base/utf8.h"
+#include "http/api/key_requests.h"
+#include "http/json/key_shapes.h"
+#include "http/routes/routes.h"
+#include "http/server/errors.h"
+#include "kv/operations.h"
+
+namespace pharos::http {
+namespace {
+
+using kv::v1::Operation;
+
+absl::Status MissingKey() { return absl::InvalidArgumentError("Missing key name"); }
+
+Response ReadKey(const kv::Store& store, const Access& access, const std::string& key, bool raw,
+                 JsonWriter json) {
+  const absl::Status may = access.Check(acl::Resource::kKey, acl::Level::kRead, key);
+  if (!may.ok()) return ErrorResponse(may);
+  const kv::Entry* const entry = store.keys.Find(key);
+  if (entry == nullptr) return EmptyResponse(404);
+  if (raw) {
+    // A browser must not run what a user has stored.
+    return {
+        .status = 200,
+        .content_type = "text/plain",
+        .headers = {{"X-Content-Type-Options", "nosniff"}, {"Content-Security-Policy", "sandbox"}},
+        .body = std::make_shared<const Body>(std::string(entry->value()))};
+  }
+  json.BeginArray();
+  WriteEntry(entry->fields(), json);
+  json.EndArray();
+  return JsonResponse(json.Take());
+}
+
+Response ReadTree(const kv::Store& store, const Access& access, const std::string& prefix,
+                  JsonWriter json) {
+  bool any = false;
+  json.BeginArray();
+  for (const kv::EntryRef& entry : store.keys.In(store.keys.WithPrefix(prefix))) {
+    if (!access.Sees(acl::Resource::kKey, entry->key())) continue;
+    WriteEntry(entry->fields(), json);
+    any = true;
+  }
+  json.EndArray();
+  return any ? JsonResponse(json.Take()) : EmptyResponse(404);
+}
+
+Response ReadNames(const kv::Store& store, const Access& access, const std::string& prefix,
+                   const std::string& separator, JsonWriter json) {
+  const kv::EntryList::Span span = store.keys.WithPrefix(prefix);
+  if (span.size() == 0 && !prefix.empty()) return EmptyResponse(404);
+  std::string_view last;
+  json.BeginArray();
+  for (const kv::EntryRef& entry : store.keys.In(span)) {
+    std::string_view name = entry->key();
+    if (!access.Sees(acl::Resource::kKey, name)) continue;
+    const size_t cut =
+        separator.empty() ? std::string_view::npos : name.find(separator, prefix.size());
+    if (cut != std::string_view::npos) name = name.substr(0, cut + separator.size());
+    if (std::exchange(last, name) != name) json.String(name);
+  }
+  json.EndArray();
+  return JsonResponse(json.Take());
+}
+
+void GetKeys(Api& api, const std::shared_ptr<Exchange>& exchange, const std::string& key) {
+  const Request& request = exchange->request();
+  const bool names = request.HasParameter("keys");
+  const JsonWriter json = api.MakeJson(request);
+  if (!names && !request.HasParameter("recurse")) {
+    if (key.empty()) return exchange->Respond(ErrorResponse(MissingKey()));
+    // Now, so that a request without permission does not wait.
+    const absl::Status may = exchange->access()->Check(acl::Resource::kKey, acl::Level::kRead, key);
+    if (!may.ok()) return exchange->Respond(ErrorResponse(may));
+    const auto respond = [key, json, raw = request.HasParameter("raw")](const kv::Store& store,
+                                                                        const Access& access) {
+      return ReadKey(store, access, key, raw, json);
+    };
+    return AnswerKeyRead(api, exchange, {KeyReading::Kind::kKey, key, respond});
+  }
+  const std::string separator(
+      request.Parameter("separator").value_or(request.Parameter("seperator").value_or("")));
+  const auto respond = [=, needs_list = api.context().keys.lists_need_permission](
+                           const kv::Store& store, const Access& access) {
+    const absl::Status may =
+        needs_list ? access.Check(acl::Resource::kKey, acl::Level::kList, key) : absl::OkStatus();
+    if (!may.ok()) return ErrorResponse(may);
+    return names ? ReadNames(store, access, key, separator, json)
+                 : ReadTree(store, access, key, json);
+  };
+  AnswerKeyRead(api, exchange, {KeyReading::Kind::kPrefix, key, respond});
+}
+
+absl::Status CheckAtMostOne(const Request& request, std::initializer_list<std::string_view> names) {
+  if (std::ranges::count_if(names, [&](auto name) { return request.HasParameter(name); }) <= 1) {
+    return absl::OkStatus();
+  }
+  std::vector<std::string> pairs;
+  for (const auto& [name, value] : request.query) {
+    if (name != "token") pairs.push_back(EncodePathPart(name) + "=" + EncodePathPart(value));
+  }
+  std::ranges::sort(pairs);
+  return absl::InvalidArgumentError("Conflicting flags: " + absl::StrJoin(pairs, "&") + "\n");
+}
+
+absl::StatusOr<uint64_t> ReadNumber(const Request& request, std::string_view name) {
+  const std::string_view text = request.Parameter(name).value_or("0");
+  uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error == std::errc() && end == text.data() + text.size()) return number;
+  return absl::InvalidArgumentError(absl::StrFormat(
+      "%s is %s; expected an integer from 0 to 2^64-1", name, kv::Quote(ToUtf8(text))));
+}
+
+// Proxies and client libraries clean such paths, and would then read or delete another key.
+absl::Status CheckNewKey(const std::string& key, bool checks_names) {
+  if (!IsUtf8(key)) return absl::InvalidArgumentError("the key is invalid; expected UTF-8");
+  const std::vector<absl::string_view> parts = absl::StrSplit(key, '/');
+  const bool is_unclean = key.starts_with('/') || key.find("//") != std::string::npos ||
+                          std::ranges::count(parts, ".") + std::ranges::count(parts, "..") > 0;
+  if (!checks_names || !(is_unclean || key.starts_with(' ') || key.ends_with(' '))) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(absl::StrFormat(
+      "invalid key name %s; expected no leading or doubled slash, no \".\" or \"..\" between "
+      "slashes, and no space at either end (see disable_kv_key_validation)",
+      kv::Quote(key)));
+}
+
+absl::StatusOr<Operation> ReadPut(const Request& request, const std::string& key,
+                                  bool checks_names) {
+  if (key.empty()) return MissingKey();
+  RETURN_IF_ERROR(CheckAtMostOne(request, {"cas", "acquire", "release"}));
+  RETURN_IF_ERROR(CheckNewKey(key, checks_names));
+  Operation operation;
+  operation.set_verb(request.HasParameter("cas") ? Operation::VERB_CAS : Operation::VERB_SET);
+  for (const auto& [name, verb] :
+       {std::pair("acquire", Operation::VERB_LOCK), std::pair("release", Operation::VERB_UNLOCK)}) {
+    const std::optional<std::string_view> session = request.Parameter(name);
+    if (!session) continue;
+    operation.set_verb(verb);
+    operation.set_session(absl::AsciiStrToLower(ToUtf8(*session)));
+  }
+  ASSIGN_OR_RETURN(const uint64_t flags, ReadNumber(request, "flags"));
+  operation.set_flags(flags);
+  operation.set_value(request.body);
+  return operation;
+}
+
+absl::StatusOr<Operation> ReadDelete(const Request& request, const std::string& key) {
+  RETURN_IF_ERROR(CheckAtMostOne(request, {"recurse", "cas"}));
+  Operation operation;
+  if (request.HasParameter("recurse")) {
+    operation.set_verb(Operation::VERB_DELETE_TREE);
+    return operation;
+  }
+  if (key.empty()) return MissingKey();
+  operation.set_verb(request.HasParameter("cas") ? Operation::VERB_DELETE_CAS
+                                                 : Operation::VERB_DELETE);
+  return operation;
+}
+
+absl::StatusOr<kv::v1::Request> ReadWrite(const Api& api, const Exchange& exchange,
+                                          const std::string& key) {
+  const Request& request = exchange.request();
+  ASSIGN_OR_RETURN(Operation operation, request.method == Method::kPut
+                                            ? ReadPut(request, key, api.context().keys.checks_names)
+                                            : ReadDelete(request, key));
+  ASSIGN_OR_RETURN(const uint64_t index, ReadNumber(request, "cas"));
+  operation.set_index(index);
+  operation.set_key(key);
+  RETURN_IF_ERROR(CheckKeyPermission(*exchange.access(), operation));
+  kv::v1::Request write;
+  *write.mutable_transaction()->add_operations() = std::move(operation);
+  return write;
+}
+
+void WriteKeys(Api& api, const std::shared_ptr<Exchange>& exchange, const std::string& key) {
+  absl::StatusOr<kv::v1::Request> write = ReadWrite(api, *exchange, key);
+  if (!write.ok()) return exchange->Respond(ErrorResponse(write.status()));
+  SubmitKeyRequest(api, exchange, *std::move(write),
+                   [&api, exchange](const kv::v1::Result& result) {
+                     if (result.errors().empty() || result.errors(0).is_conflict()) {
+                       return BoolResponse(api, exchange->request(), result.errors().empty());
+                     }
+                     return TextResponse(500, result.errors(0).what());
+                   });
+}
+
+}  // namespace
+
+void AddKvRoutes(Api& api) {
+  AddKeyRoute(api, Method::kGet, "/v1/kv/", GetKeys);
+  AddKeyRoute(api, Method::kPut, "/v1/kv/", WriteKeys);
+  AddKeyRoute(api, Method::kDelete, "/v1/kv/", WriteKeys);
+}
+
+}  // namespace pharos::http

@@ -1,0 +1,53 @@
+// Entries sorted by key, in a list whose copies share structure (registry/persistent_list.h).
+#pragma once
+
+#include <cstddef>
+#include <string_view>
+#include <vector>
+
+#include "kv/entry.h"
+#include "registry/persistent_list.h"
+
+namespace pharos::kv {
+
+using EntryRef = registry::Ref<const Entry>;
+using Entries = registry::PersistentList<EntryRef>;
+
+class EntryList {
+ public:
+  // Positions from `begin` up to `end`.
+  struct Span {
+    size_t begin = 0, end = 0;
+    size_t size() const { return end - begin; }
+  };
+
+  EntryList() = default;
+  // `sorted` has no key twice.
+  explicit EntryList(std::vector<EntryRef> sorted);
+
+  size_t size() const { return entries_.size(); }
+  size_t bytes() const { return bytes_; }
+  const Entry& operator[](size_t position) const { return *entries_[position]; }
+  // Null if there is none.
+  const Entry* Find(std::string_view key) const;
+  Span WithPrefix(std::string_view prefix) const;
+  Entries::Range In(Span span) const {
+    return {entries_.From(span.begin), entries_.From(span.end)};
+  }
+  Entries::Range all() const { return In({0, size()}); }
+
+  // Adds the entry, or replaces the one with its key.
+  void Set(EntryRef entry);
+  void Erase(std::string_view key);
+  // If many entries go, they are left in `garbage`, so that the caller can free them gradually.
+  void Erase(Span span, std::vector<Entries>& garbage);
+  void EraseUpToIndex(uint64_t modify_index, std::vector<Entries>& garbage);
+
+ private:
+  Entries::Point LowerBound(std::string_view key) const;
+
+  Entries entries_;
+  size_t bytes_ = 0;
+};
+
+}  // namespace pharos::kv

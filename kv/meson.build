@@ -1,0 +1,18 @@
+kv_lib = static_library('kv',
+  'entry.cc',
+  'entry_list.cc',
+  'image.cc',
+  'operations.cc',
+  'store.cc',
+  'timers.cc',
+  'writer.cc',
+  override_options: library_options,
+  include_directories: source_root,
+  dependencies: [base, proto, registry])
+kv = declare_dependency(link_with: kv_lib, dependencies: [base, proto, registry])
+
+kv_test = executable('kv_test',
+  'timers_test.cc',
+  'writer_test.cc',
+  dependencies: [kv, gtest, gmock])
+test('kv', kv_test, protocol: 'gtest')

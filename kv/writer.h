@@ -1,0 +1,86 @@
+// The single writer's side of the store. Deterministic: the same requests and catalog changes at
+// the same indexes give the same store on every server. Whatever depends on a clock is decided by
+// the leader (kv/timers.h) and arrives as a request.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "kv/operations.h"
+#include "kv/store.h"
+#include "proto/catalog.pb.h"
+#include "proto/kv.pb.h"
+#include "registry/catalog.h"
+
+namespace pharos::kv {
+
+// What has happened that the leader's timers follow.
+struct TimerEvents {
+  std::vector<std::pair<std::string, int64_t>> sessions;     // New ones, with their TTL in ms.
+  std::vector<std::string> ended_sessions;                   // Their IDs.
+  std::vector<std::pair<std::string, int64_t>> lock_delays;  // By session, in ms.
+};
+
+class Writer {
+ public:
+  // One entry of the log while it is applied.
+  struct Context {
+    uint64_t log_index;
+    registry::Catalog& catalog;
+    // Gets the commands that were applied to `catalog`, for agents that have no store.
+    std::vector<catalog::v1::Command>& catalog_changes;
+  };
+
+  explicit Writer(Store store = {});
+
+  const Store& store() const { return store_; }
+
+  // `request` IsKnown. Records are added to the result only `with_records`.
+  v1::Result Apply(const v1::Request& request, const Context& context, bool with_records);
+  // Ends the sessions whose node or checks the command has removed or made critical.
+  void OnCatalogChanged(const catalog::v1::Command& command, const Context& context);
+  // Call it at the end of each entry, which is where client agents apply these changes.
+  void DeleteQueriesOfEndedSessions(const Context& context);
+
+  // Takes another store in this one's place: that of a Raft snapshot as it is, or that of a backup
+  // that is restored at `log_index`.
+  void Replace(Store store);
+  void Restore(Store backup, uint64_t log_index);
+
+  bool has_changes() const { return is_changed_; }
+  Changes TakeChanges();
+  TimerEvents TakeTimerEvents() { return std::exchange(events_, {}); }
+  // Frees some of what large deletes have left, in a few milliseconds. False if there was nothing.
+  bool FreeGarbage();
+
+ private:
+  uint64_t IndexAt(const Context& context) const { return context.log_index + store_.index_offset; }
+  void ApplyTransaction(const v1::Request& request, const Context& context, bool with_records,
+                        v1::Result& result);
+  Outcome WriteKey(const v1::Operation& operation, uint64_t index);
+  Outcome Lock(const Entry* before, const v1::Operation& operation, Entry::Fields& fields) const;
+  void Set(const Entry* before, Entry::Fields fields, uint64_t index);
+  void Delete(const Entry& entry, uint64_t index);
+  void DeleteTree(const std::string& prefix, uint64_t index);
+
+  Outcome CreateSession(const v1::Session& given, const Context& context);
+  void EndSession(const std::string& id, int64_t time_unix_ms, const Context& context);
+  void ApplyUpkeep(const v1::Request& request, const Context& context);
+  void CheckSessionsOf(const std::string& node, int64_t time_unix_ms, const Context& context);
+
+  Store store_;
+  std::map<std::string, std::set<std::string>> sessions_by_node_;  // In lower case.
+  std::map<std::string, std::vector<std::string>> delayed_keys_;   // By session.
+  std::map<std::string, int64_t> just_ended_;                      // IDs, with the time.
+  bool is_changed_ = false;
+  Changes changes_;
+  TimerEvents events_;
+  std::vector<Entries> garbage_;
+};
+
+}  // namespace pharos::kv

@@ -1,0 +1,225 @@
+#include "kv/writer.h"
+
+#include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
+
+#include <map>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "base/random.h"
+#include "kv/image.h"
+
+namespace pharos::kv {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+const std::string kFirst(36, 'a'), kSecond(36, 'b');
+
+// $1 and $2 stand for the IDs of two sessions.
+template <typename Message>
+Message Parse(const std::string& text) {
+  Message message;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(
+      absl::StrReplaceAll(text, {{"$1", '"' + kFirst + '"'}, {"$2", '"' + kSecond + '"'}}),
+      &message))
+      << text;
+  return message;
+}
+
+class WriterTest : public testing::Test {
+ protected:
+  WriterTest() {
+    Change(R"(register { node { name: "N" address: "10.0.0.1" }
+                         checks { id: "c" status: HEALTH_STATUS_PASSING } })");
+    Apply(R"(create_session { id: $1 node: "n" node_checks: "c" lock_delay_ns: 2000000000 })");
+    Apply(R"(create_session { id: $2 node: "n" deletes_keys: true })");
+  }
+
+  void Change(const std::string& text) {
+    const auto command = Parse<catalog::v1::Command>(text);
+    ASSERT_TRUE(catalog_.Apply(++index_, command).ok());
+    writer_.OnCatalogChanged(command, {index_, catalog_, catalog_changes_});
+  }
+  // Returns the errors.
+  std::vector<std::string> Apply(const std::string& text) {
+    const auto request = Parse<v1::Request>(text);
+    EXPECT_TRUE(IsKnown(request));
+    result_ = writer_.Apply(request, {++index_, catalog_, catalog_changes_}, true);
+    writer_.DeleteQueriesOfEndedSessions({index_, catalog_, catalog_changes_});
+    std::vector<std::string> errors;
+    for (const auto& error : result_.errors()) errors.push_back(error.what());
+    return errors;
+  }
+  std::vector<std::string> Txn(std::initializer_list<std::string> operations) {
+    std::string text = "transaction { returns_records: true ";
+    for (const std::string& each : operations)
+      absl::StrAppend(&text, "operations { verb: VERB_", each, "}");
+    return Apply(text + "}");
+  }
+  void Put(const std::string& key, const std::string& value = "v") {
+    EXPECT_THAT(Txn({absl::StrCat("SET key: '", key, "' value: '", value, "'")}), IsEmpty());
+  }
+  Entry::Fields Get(const std::string& key) const {
+    const Entry* const entry = store().keys.Find(key);
+    return entry == nullptr ? Entry::Fields{} : entry->fields();
+  }
+  static std::string ImageOf(const Store& store) {
+    std::string all;
+    WriteImage(store, "", [&all](const std::string& chunk) { all += chunk; });
+    return all;
+  }
+  Store ThroughImage() const {
+    ImageReader reader;
+    WriteImage(store(), "",
+               [&reader](const std::string& chunk) { ASSERT_TRUE(reader.Add(chunk).ok()); });
+    return *reader.Finish();
+  }
+  const Store& store() const { return writer_.store(); }
+
+  registry::Catalog catalog_{"dc1"};
+  std::vector<catalog::v1::Command> catalog_changes_;
+  uint64_t index_ = 0;
+  Writer writer_;
+  v1::Result result_;
+};
+
+TEST_F(WriterTest, AWriteThatChangesNothingKeepsTheIndex) {
+  Put("a");
+  const uint64_t written = index_;
+  writer_.TakeChanges();
+  Put("a");
+  EXPECT_EQ(Get("a").modify_index, written);
+  EXPECT_FALSE(writer_.has_changes());
+  EXPECT_THAT(Txn({"CAS key: 'a'"}), ElementsAre("failed to set key \"a\", index is stale"));
+  EXPECT_THAT(Txn({absl::StrCat("CAS key: 'a' flags: 3 index: ", written)}), IsEmpty());
+  EXPECT_EQ(std::pair(Get("a").create_index, Get("a").modify_index), std::pair(written, index_));
+}
+
+TEST_F(WriterTest, ALockHasOneHolderAndADelayAfterItsSessionEnds) {
+  EXPECT_THAT(Txn({"LOCK key: 'l' session: $1"}), IsEmpty());
+  EXPECT_THAT(Txn({"LOCK key: 'l' session: $2"}),
+              ElementsAre("failed to lock key \"l\", lock is already held"));
+  Change(R"(register { node { name: "n" } skip_node_update: true
+                       checks { id: "c" status: HEALTH_STATUS_WARNING } })");
+  EXPECT_EQ(Get("l").session, kFirst);
+  Change(R"(register { node { name: "n" } skip_node_update: true checks { id: "c" } })");
+  EXPECT_EQ(store().FindSession(kFirst), nullptr);
+  EXPECT_EQ(std::pair(Get("l").session.size(), Get("l").modify_index), std::pair(0UL, index_));
+  EXPECT_THAT(writer_.TakeTimerEvents().lock_delays, ElementsAre(testing::Pair(kFirst, 2000)));
+  writer_.Replace(ThroughImage());
+  EXPECT_THAT(Txn({"LOCK key: 'l' session: $2"}),
+              ElementsAre("failed to lock key \"l\" due to lock delay"));
+  Apply("upkeep { ended_lock_delays: $1 }");
+  EXPECT_THAT(Txn({"LOCK key: 'l' session: $2"}), IsEmpty());
+  EXPECT_EQ(Get("l").lock_index, 2U);
+  Change(R"(deregister { node: "n" })");
+  EXPECT_EQ(store().keys.size() + store().locks.size() + store().session_bytes, 0U);
+}
+
+TEST_F(WriterTest, ATransactionThatFailsChangesNothing) {
+  Txn({"LOCK key: 'a/l' session: $1"});
+  const std::string before = ImageOf(store());
+  const std::string node = "target: TARGET_NODE record { node { name: 'm' address: '10.0.0.2' } }";
+  EXPECT_THAT(Txn({"DELETE_TREE key: 'a'", "SET " + node, "GET " + node, "GET key: 'a/l'",
+                   "CHECK_NOT_EXISTS key: 'a/l'"}),
+              ElementsAre("key \"a/l\" doesn't exist"));
+  EXPECT_EQ(ImageOf(store()), before);
+  EXPECT_EQ(catalog_.head().FindNode("m"), nullptr);
+  EXPECT_THAT(catalog_changes_, IsEmpty());
+  EXPECT_THAT(Txn({"SET " + node,
+                   "DELETE target: TARGET_CHECK record { node { name: 'n' } "
+                   "checks { id: 'c' } }"}),
+              IsEmpty());
+  EXPECT_EQ(catalog_changes_.size(), 2U);
+  EXPECT_EQ(Get("a/l").session, "") << "its session depended on the check";
+}
+
+TEST_F(WriterTest, ADeleteWithoutAnIdLeavesTheNode) {
+  EXPECT_EQ(Txn({"DELETE target: TARGET_SERVICE record { node { name: 'n' } services {} }"}).size(),
+            1U);
+  EXPECT_NE(catalog_.head().FindNode("n"), nullptr);
+}
+
+TEST_F(WriterTest, AnEndedSessionTakesItsQueries) {
+  Change(
+      R"(set_prepared_query { create: true query { id: "1" session: $2 service { service: "s" } } })");
+  Apply("end_sessions { ids: $1 }");
+  EXPECT_EQ(catalog_.head().query_count(), 1U);
+  Apply("end_sessions { ids: $2 ids: $2 }");
+  EXPECT_EQ(catalog_.head().query_count(), 0U);
+  EXPECT_EQ(catalog_changes_.size(), 1U);
+}
+
+TEST_F(WriterTest, TheIndexOfAPrefixGrowsWithEveryChangeBelowIt) {
+  Random random(3);
+  const auto name = [&random](size_t length) {
+    std::string text;
+    while (text.size() < length) text += "ab/"[random.Below(3)];
+    return text;
+  };
+  std::map<std::string, std::string> model;
+  const auto below = [&model](const std::string& prefix) {
+    return std::map(model.lower_bound(prefix), model.lower_bound(prefix + "~"));
+  };
+  for (int i = 0; i < 3000; ++i) {
+    const std::string prefix = name(random.Below(4)), key = name(1 + random.Below(5));
+    const auto before = below(prefix);
+    const uint64_t index = store().PrefixIndex(prefix);
+    if (const uint32_t choice = random.Below(40); choice == 0) {
+      Txn({"DELETE_TREE key: '" + key + "'"});
+      std::erase_if(model, [&key](const auto& each) { return each.first.starts_with(key); });
+    } else if (choice < 10) {
+      Txn({"DELETE key: '" + key + "'"});
+      model.erase(key);
+    } else {
+      Put(key, model[key] = std::to_string(i));
+    }
+    ASSERT_GE(store().PrefixIndex(prefix), index + (below(prefix) == before ? 0 : 1)) << i;
+    ASSERT_EQ(store().keys.WithPrefix(prefix).size(), below(prefix).size());
+  }
+  size_t bytes = 0;
+  for (const auto& [key, value] : model) bytes += key.size() + value.size();
+  EXPECT_EQ(store().keys.bytes(), bytes);
+  EXPECT_EQ(ImageOf(ThroughImage()), ImageOf(store()));
+  EXPECT_EQ(LargestPrefixes(store(), 1, true).at(0).keys,
+            std::max({below("/").size(), below("a/").size(), below("b/").size()}));
+  Apply(absl::StrCat("upkeep { reap_index: ", index_, "}"));
+  EXPECT_EQ(store().tombstones.size() + store().tree_tombstones.size(), 0U);
+  EXPECT_TRUE(writer_.FreeGarbage());
+  EXPECT_FALSE(writer_.FreeGarbage());
+}
+
+TEST_F(WriterTest, IndexesGrowAfterARestoreFromALongerLog) {
+  index_ = 1000;
+  Put("a");
+  Store backup = ThroughImage();
+  writer_ = Writer();
+  writer_.Restore(std::move(backup), index_ = 5);
+  EXPECT_EQ(Get("a").modify_index, 1001U);
+  EXPECT_EQ(store().KeyIndex("missing"), 1001U);
+  Put("a", "new");
+  EXPECT_EQ(Get("a").modify_index, 1003U);
+  writer_.Restore({}, ++index_);
+  EXPECT_EQ(store().restore_index, 1004U);
+  Put("a");
+  EXPECT_EQ(store().KeyIndex("a"), 1005U);
+}
+
+TEST(SharedIndex, AKeyWhoseIndexWasReturnedIsNotWrittenAgain) {
+  const auto set = [](const std::string& key, const std::string& more = "") {
+    return Parse<v1::Request>("transaction { operations { verb: VERB_SET key: '" + key + "' } " +
+                              more + "}");
+  };
+  SharedIndex entry;
+  EXPECT_TRUE(entry.Add(set("a")));
+  EXPECT_TRUE(entry.Add(set("a", "returns_records: true")));
+  EXPECT_TRUE(entry.Add(set("b", "returns_records: true")));
+  EXPECT_FALSE(entry.Add(set("a")));
+  EXPECT_FALSE(entry.Add(Parse<v1::Request>("end_sessions { ids: $1 }")));
+}
+
+}  // namespace
+}  // namespace pharos::kv
