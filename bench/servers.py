@@ -13,18 +13,14 @@ Measures the cluster of servers, on this machine, with data on its disk. Parts:
 """
 import argparse
 import contextlib
-import json
 import os
 import pathlib
 import re
 import shutil
 import socket
 import statistics
-import subprocess
 import sys
-import tempfile
 import time
-import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests"))
@@ -38,8 +34,9 @@ parser.add_argument("-only", default="writes,failover,visible,large")
 parser.add_argument("-build", default="build-release")
 options = parser.parse_args()
 os.environ["PHAROS_BUILD"] = str(ROOT / options.build)
-import lib  # noqa: E402
 import servers  # noqa: E402
+from etcd_cluster import Etcd  # noqa: E402
+from http_load import wrk  # noqa: E402
 
 CLIENTS = (1, 16, 256)
 CONFIG = {"limits": {"http_max_conns_per_client": 0}, "log_level": "warn"}
@@ -63,65 +60,6 @@ request = function()
   return wrk.format("POST", "/v3/kv/put", {["Content-Type"]="application/json"}, body)
 end
 """
-DONE = """
-done = function(summary, latency, requests)
-  io.write(string.format("RESULT %d %d %d %d %d\\n", summary.requests, summary.duration,
-    latency:percentile(50), latency:percentile(99), summary.errors.status + summary.errors.read +
-    summary.errors.write + summary.errors.timeout))
-end
-"""
-
-
-def wrk(url: str, script: str, clients: int, seconds: float) -> tuple[float, int, int]:
-    """Requests a second, and the microseconds of half and of 99 % of them."""
-    seconds = max(1, round(seconds))  # wrk takes whole ones.
-    with tempfile.NamedTemporaryFile("w", suffix=".lua") as file:
-        file.write("math.randomseed(os.time())\n" + script + DONE)
-        file.flush()
-        out = subprocess.run(["wrk", "-t1", f"-c{clients}", f"-d{seconds}s", "-s", file.name, url],
-                             stdout=subprocess.PIPE, text=True, check=True).stdout
-    found = re.search(r"RESULT (\d+) (\d+) (\d+) (\d+) (\d+)", out)
-    assert found, out
-    count, duration_us, p50, p99, errors = map(int, found.groups())
-    if errors:
-        print(f"  {errors} errors at {url}")
-    return count * 1e6 / duration_us, p50, p99
-
-
-class Etcd:
-    """Three members, for use in `with`."""
-
-    def __enter__(self) -> "Etcd":
-        self._folder = tempfile.TemporaryDirectory(prefix="etcd-")
-        ports = lib.free_ports(6)
-        self.clients, peers = ports[:3], ports[3:]
-        cluster = ",".join(f"m{i}=http://127.0.0.1:{peers[i]}" for i in range(3))
-        self.processes = [subprocess.Popen(
-            ["etcd", "--name", f"m{i}", "--data-dir", f"{self._folder.name}/m{i}",
-             "--listen-client-urls", f"http://127.0.0.1:{self.clients[i]}",
-             "--advertise-client-urls", f"http://127.0.0.1:{self.clients[i]}",
-             "--listen-peer-urls", f"http://127.0.0.1:{peers[i]}",
-             "--initial-advertise-peer-urls", f"http://127.0.0.1:{peers[i]}",
-             "--initial-cluster", cluster, "--log-level", "error"],
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for i in range(3)]
-        deadline = time.monotonic() + 20
-        while time.monotonic() < deadline:
-            for port in self.clients:
-                with contextlib.suppress(OSError, ValueError):
-                    request = urllib.request.Request(
-                        f"http://127.0.0.1:{port}/v3/maintenance/status", b"{}", method="POST")
-                    status = json.load(urllib.request.urlopen(request, timeout=1))
-                    if status.get("leader") == status["header"]["member_id"]:
-                        self.url = f"http://127.0.0.1:{port}/v3/kv/put"
-                        return self
-            time.sleep(0.1)
-        raise SystemExit("etcd has no leader")
-
-    def __exit__(self, *unused: object) -> None:
-        for process in self.processes:
-            process.kill()
-            process.wait()
-        self._folder.cleanup()
 
 
 def measure_writes() -> None:

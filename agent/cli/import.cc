@@ -246,7 +246,7 @@ absl::StatusOr<int> Import(ApiOptions to, const ParsedFlags& parsed, const Strea
   from.timeout = to.timeout = kImportRequestTimeout;
   to.stale = false;
   const ApiClient source(std::move(from)), target(std::move(to));
-  const ImportRun run{.source = {source, parsed.Has("agent-nodes")},
+  const ImportRun run{.source = {source, true, parsed.Has("agent-nodes")},
                       .target = {target},
                       .is_dry = parsed.Has("dry-run"),
                       .prunes = parsed.Has("prune"),

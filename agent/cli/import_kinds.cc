@@ -237,6 +237,11 @@ absl::StatusOr<ImportItems> ReadNodeItems(const ImportSide& side) {
     // Without its ID, which would keep an agent from taking the name over.
     json node = Pick(listed, {"Node", "Address", "TaggedAddresses"});
     if (!FieldOf(listed, "Meta").empty()) node["NodeMeta"] = listed["Meta"];
+    // Imports may run in both directions at once.
+    if (side.is_source && own_checks.contains(kCopiedAgentCheck)) {
+      items[name].keep = "it is itself a copy";
+      continue;
+    }
     if (own_checks.contains(kAgentCheck)) {
       if (!side.takes_agent_nodes) {
         items[name].keep = "it runs an agent";

@@ -31,7 +31,7 @@ using ImportReport = std::function<bool(const ImportChange&, const absl::Status&
 
 struct ImportSide {
   const ApiClient& client;
-  bool takes_agent_nodes = false;
+  bool is_source = false, takes_agent_nodes = false;
 };
 
 struct ImportKind {

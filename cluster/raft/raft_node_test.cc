@@ -206,6 +206,32 @@ TEST(RaftNode, NothingIsPutIntoTheLogThatAServerCannotRead) {
   EXPECT_TRUE(propose().ok());
 }
 
+TEST(RaftNode, KeysAreRefusedUntilEveryServerCanReadThem) {
+  Trio trio;
+  const auto write_when = [&trio](uint32_t version_of_third) {
+    for (uint64_t id = 1; id <= 3; ++id) {
+      peer::v1::Server server = trio.node(id).self();
+      server.set_log_version(id == 3 ? version_of_third : kLogVersion);
+      trio.node(trio.leader()).Learn(server, true);
+    }
+    std::optional<absl::StatusOr<uint64_t>> outcome;
+    RaftNode::Proposal proposal = Change(outcome);
+    proposal.command.Clear();
+    proposal.keys = std::make_shared<KeyCall>();
+    kv::v1::Operation& set = *proposal.keys->request.mutable_transaction()->add_operations();
+    set.set_verb(kv::v1::Operation::VERB_SET);
+    set.set_key("a");
+    trio.node(trio.leader()).Propose(std::move(proposal));
+    for (int i = 0; i < 100 && !outcome; ++i) trio.Beat();
+    CHECK(outcome.has_value());
+    return outcome->status();
+  };
+  const absl::Status refused = write_when(kKeysLogVersion - 1);
+  EXPECT_TRUE(absl::IsFailedPrecondition(refused)) << refused;
+  EXPECT_NE(refused.message().find("server-3"), absl::string_view::npos) << refused;
+  EXPECT_TRUE(write_when(kLogVersion).ok());
+}
+
 TEST(RaftNode, AForwardedCommandOfAnUnknownKindStaysOutOfTheLog) {
   Trio trio;
   RaftNode& leader = trio.node(trio.leader());

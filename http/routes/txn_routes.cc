@@ -127,7 +127,10 @@ void RunTransaction(Api& api, const std::shared_ptr<Exchange>& exchange, const s
     }
     const absl::Status may =
         is_valid ? CheckOperation(api, *exchange->access(), operations[i]) : absl::OkStatus();
-    if (!may.ok()) kv::AddError(i, {std::string(may.message())}, body->refused);
+    if (may.ok()) continue;
+    // Exactly Consul's text; OpIndex says which operation it is.
+    const std::string what(absl::IsPermissionDenied(may) ? "Permission denied" : may.message());
+    kv::AddError(i, {what}, body->refused);
   }
   const auto respond = [&api, exchange, only_reads](const Result& result) {
     return ResultResponse(api, *exchange, result, only_reads);

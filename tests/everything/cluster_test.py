@@ -24,8 +24,8 @@ import namespace
 namespace.enter()
 STUBS = grpc_client.make_stubs()
 import lib
-from everything import asker, faults, healed, workload
-from everything.fleet import Fleet, say
+from everything import asker, faults, healed, keys, workload
+from everything.fleet import MIXED, Fleet, say
 
 SECONDS = float(os.environ.get("PHAROS_FAULT_SECONDS", "120"))
 SEED = int(os.environ.get("PHAROS_FAULT_SEED", time.time()))
@@ -38,7 +38,7 @@ class EverythingOn(unittest.TestCase):
         if len(self.problems) <= 20:
             say(f"PROBLEM {problem}")
 
-    def play(self, fleet, users, questions):
+    def play(self, fleet, users, key_users, questions):
         checks = healed.Healed(fleet, users)
         for agent in fleet.agents:
             agent.start()
@@ -50,6 +50,9 @@ class EverythingOn(unittest.TestCase):
         with questions:
             while time.monotonic() < end and not self.problems:
                 users.start()
+                # Once a key is written, no server can go back to an earlier version.
+                if not MIXED:
+                    key_users.start()
                 try:
                     time.sleep(CALM_SECONDS)
                     for _ in range(chance.randrange(3, 9)):
@@ -58,9 +61,14 @@ class EverythingOn(unittest.TestCase):
                     trouble.heal()
                 finally:
                     users.stop()
+                    key_users.stop()
                 if any(agent.process.poll() is not None for agent in fleet.agents):
                     return self.report("an agent is gone, so the cluster cannot heal")
                 checks.check()
+                if not MIXED:
+                    healed.eventually(key_users.read_all)
+                    healed.eventually(key_users.servers_agree)
+                    key_users.check()
                 say(f"all is healed; {sum(questions.counts.values())} answers so far, "
                     f"the largest agent has {checks.last_memory >> 20} MiB")
         for agent in fleet.agents:
@@ -72,9 +80,10 @@ class EverythingOn(unittest.TestCase):
         with contextlib.ExitStack() as stack:
             fleet = Fleet(stack)
             users = workload.Workload(fleet, SEED, self.report)
+            key_users = keys.Keys(fleet, SEED, self.report)
             questions = asker.Asker(fleet, users.instances, SEED, self.report)
             try:
-                self.play(fleet, users, questions)
+                self.play(fleet, users, key_users, questions)
             except AssertionError as error:
                 self.report(str(error))
             for agent in fleet.agents:
@@ -82,7 +91,7 @@ class EverythingOn(unittest.TestCase):
                     self.report(f"{agent.name}: {found}")
             if self.problems:
                 self.keep_logs(fleet)
-            for counts in users.counts, questions.counts:
+            for counts in users.counts, key_users.counts, questions.counts:
                 print(*(f"{key}: {count}" for key, count in sorted(counts.items(), key=str)), sep="; ")
             self.assertFalse(self.problems[:3], f"seed {SEED}")
             # A run in which nothing succeeds would show nothing.
@@ -91,6 +100,8 @@ class EverythingOn(unittest.TestCase):
                 self.assertTrue(questions.counts[way, 0, None], way)
             self.assertTrue(users.counts["large", "acknowledged"])
             self.assertTrue(users.counts["narrow read", "sees something"])
+            for outcome in ("key write", "acknowledged"), ("key read", "answered"), ("lock", "granted"):
+                self.assertTrue(MIXED or key_users.counts[outcome], outcome)
             for agent in fleet.agents:
                 self.assertTrue((agent.folder / "queries").stat().st_size, f"the query log of {agent.name}")
 

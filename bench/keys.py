@@ -1,0 +1,151 @@
+#!/usr/bin/env python3
+"""Usage: bench/keys.py [-seconds S] [-rounds R] [-keys N] [-only PART,...] [-build FOLDER]
+
+Measures the key/value store on this machine, with data on its disk. Parts:
+
+  speed    writes and consistent reads a second at the leader of three servers by 1, 16 and 256 clients
+           (wrk), in turns with three etcd members (JSON gateway); medians of R rounds of S seconds
+  waiting  CPU time and memory of 10,000 blocking reads while no key changes
+  large    memory for N keys of 100 bytes; DNS latency when idle, during writes and during a tree delete
+"""
+import argparse
+import base64
+import contextlib
+import json
+import os
+import pathlib
+import resource
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+
+ROOT = pathlib.Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(ROOT / "tests"))
+parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+parser.add_argument("-seconds", type=float, default=3)
+parser.add_argument("-rounds", type=int, default=3)
+parser.add_argument("-keys", type=int, default=1_000_000)
+parser.add_argument("-only", default="speed,waiting,large")
+parser.add_argument("-build", default="build-release")
+options = parser.parse_args()
+os.environ["PHAROS_BUILD"] = str(ROOT / options.build)
+import lib  # noqa: E402
+import measure  # noqa: E402
+import servers  # noqa: E402
+import wire  # noqa: E402
+from etcd_cluster import Etcd  # noqa: E402
+from http_load import wrk  # noqa: E402
+
+CONFIG = {"limits": {"http_max_conns_per_client": 0}, "log_level": "warn"}
+WAITING = 10_000
+# Each writes a new value of 100 bytes to one of 1,000 keys, or reads one.
+SCRIPTS = {
+    "writes": (
+        'return wrk.format("PUT", "/v1/kv/key-" .. key, nil, string.format("%0100d", n))',
+        'return wrk.format("POST", "/v3/kv/put", nil, string.format(\'{"key":"a2V5%04d","value":"%0132d"}\', key, n))'),
+    "reads": (
+        'return wrk.format("GET", "/v1/kv/key-" .. key .. "?consistent")',
+        'return wrk.format("POST", "/v3/kv/range", nil, string.format(\'{"key":"a2V5%04d"}\', key))'),
+}
+
+
+def script(request: str) -> str:
+    return f"local n = os.time() * 1000\nrequest = function()\n  n = n + 1\n  local key = n % 1000\n  {request}\nend\n"
+
+
+def url_of(server: servers.Server) -> str:
+    return f"http://127.0.0.1:{server.ports['http']}"
+
+
+def measure_speed() -> None:
+    print("speed: clients; per second, ms p50, ms p99 for Pharos and for etcd; ratio")
+    with servers.Servers(3, config=CONFIG) as cluster, Etcd() as etcd:
+        urls = url_of(cluster.wait_leader()), etcd.url
+        for name, requests in SCRIPTS.items():
+            for clients in 1, 16, 256:
+                rounds = [[wrk(url, script(request), clients, options.seconds) for url, request in zip(urls, requests)]
+                          for _ in range(options.rounds)]
+                line = f"  {name:6} {clients:4}"
+                for side in zip(*rounds):
+                    rate, p50, p99 = (statistics.median(each[i] for each in side) for i in range(3))
+                    line += f" {rate:9.0f} {p50 / 1000:6.2f} {p99 / 1000:6.2f}"
+                print(line, f"{statistics.median(ours[0] / theirs[0] for ours, theirs in rounds):7.2f}", flush=True)
+
+
+def cpu_share(server: servers.Server) -> float:
+    before = measure.cpu_seconds(server.process.pid)
+    time.sleep(10)
+    return (measure.cpu_seconds(server.process.pid) - before) / 10
+
+
+def measure_waiting() -> None:
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with servers.Servers(1, config=CONFIG) as cluster, contextlib.ExitStack() as stack:
+        server = cluster[0]
+        assert server.ask("PUT", "/v1/kv/first", "1")[0] == 200
+        index = server.ask("GET", "/v1/kv/first")[1]["x-consul-index"]
+        idle, megabytes = cpu_share(server), measure.resident_megabytes(server.process.pid)
+        for i in range(WAITING):
+            reader = stack.enter_context(socket.create_connection(("127.0.0.1", server.ports["http"])))
+            reader.sendall(f"GET /v1/kv/missing-{i}?index={index} HTTP/1.1\r\nHost: a\r\n\r\n".encode())
+        cluster.wait(lambda: server.metric("pharos_kv_blocking_queries") == WAITING, "all reads wait")
+        share = cpu_share(server)
+        grown = (measure.resident_megabytes(server.process.pid) - megabytes) * 2**20 / WAITING
+        print(f"waiting: {share:.3%} of a core with {WAITING} blocking reads, {idle:.3%} without; {grown:.0f} bytes each")
+
+
+def dns_latency(server: servers.Server, goes_on: Callable[[], bool]) -> str:
+    """Of one query every millisecond."""
+    times = []
+    with wire.udp(server.ports["dns"]) as asker:
+        query = wire.query("consul.service.consul")
+        while goes_on():
+            began = time.perf_counter()
+            asker.send(query)
+            asker.recv(4096)
+            times.append(1000 * (time.perf_counter() - began))
+            time.sleep(0.001)
+    times.sort()
+    return f"median {statistics.median(times):.3f} ms, p99 {times[len(times) * 99 // 100]:.3f} ms, longest {times[-1]:.1f} ms"
+
+
+def for_seconds(seconds: float) -> Callable[[], bool]:
+    end = time.monotonic() + seconds
+    return lambda: time.monotonic() < end
+
+
+def measure_large() -> None:
+    with servers.Servers(1, config=CONFIG) as cluster, tempfile.NamedTemporaryFile("w") as export:
+        server = cluster[0]
+        value = base64.b64encode(b"x" * 100).decode()
+        json.dump([{"key": f"large/{i % 1000}/{i}", "value": value} for i in range(options.keys)], export)
+        export.flush()
+        began = time.monotonic()
+        assert server.cli("kv", "import", f"@{export.name}")[0] == 0
+        print(f"large: {options.keys} keys imported in {time.monotonic() - began:.0f} s; "
+              f"{measure.resident_megabytes(server.process.pid):.0f} MB resident")
+        server.stop()
+        began = time.monotonic()
+        server.start()
+        cluster.wait(lambda: server.ask("PUT", "/v1/kv/again", "1")[0] == 200, "it accepts a write", 120)
+        print(f"  restart: {time.monotonic() - began:.1f} s; {measure.resident_megabytes(server.process.pid):.0f} MB resident")
+        print("  DNS, idle:", dns_latency(server, for_seconds(options.seconds)))
+        with tempfile.NamedTemporaryFile("w", suffix=".lua") as file:
+            file.write(script(SCRIPTS["writes"][0]))
+            file.flush()
+            with subprocess.Popen(["wrk", "-t1", "-c16", f"-d{options.seconds:.0f}s", "-s", file.name, url_of(server)],
+                                  stdout=subprocess.DEVNULL) as load:
+                print("  DNS, 16 writers:", dns_latency(server, lambda: load.poll() is None))
+        with subprocess.Popen([lib.PHAROS, "kv", "delete", f"-http-addr={url_of(server)}", "-recurse", "large/"],
+                              stdout=subprocess.DEVNULL) as delete:
+            print("  DNS, in the second of a tree delete:", dns_latency(server, for_seconds(1)))
+        assert delete.returncode == 0
+
+
+PARTS = {"speed": measure_speed, "waiting": measure_waiting, "large": measure_large}
+for part in options.only.split(","):
+    PARTS[part]()

@@ -1,0 +1,174 @@
+"""Keys, sessions and their commands, through a client agent with ACLs on."""
+import base64
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import clusters
+import lib
+import namespace
+import secured
+from clusters import PORTS, SERVER, wait
+from secured import CLIENT_IP, MANAGER, SERVER_IP, call, must
+
+LIMIT = 512 << 10
+
+
+def environment(agent, token=MANAGER):
+    return {**os.environ, "PHAROS_HTTP_ADDR": f"{agent.address}:{PORTS['http']}", "PHAROS_HTTP_TOKEN": token}
+
+
+def run(agent, *words, given=b"", token=MANAGER):
+    done = subprocess.run([lib.PHAROS, *words], input=given, capture_output=True, timeout=30,
+                          env=environment(agent, token), check=False)
+    return done.returncode, done.stdout, done.stderr.decode()
+
+
+def is_running(pid):
+    try:
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except OSError:
+        return False
+
+
+class Keys(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cluster = cls.enterClassContext(clusters.Clusters())
+        cls.folder = pathlib.Path(cluster.path)
+        cls.server = cluster.start("server", SERVER_IP, **SERVER, session_ttl_min="1s",
+                                   acl=secured.deny(initial_management=MANAGER, agent=MANAGER))
+        watch = {"type": "key", "key": "watched", "token": MANAGER,
+                 "args": ["sh", "-c", f"cat >> {cls.folder}/watched; echo >> {cls.folder}/watched"]}
+        cls.client = cluster.start("client", CLIENT_IP, retry_join=[SERVER_IP], acl=secured.deny(agent=MANAGER),
+                                   watches=[watch])
+        wait(lambda: must(cls.client, "GET", "health/node/client"), "the client is registered")
+
+    def session(self, **fields):
+        return must(self.client, "PUT", "session/create", {"LockDelay": "0s", **fields})["ID"]
+
+    def start_lock(self, *words):
+        process = self.enterContext(subprocess.Popen([lib.PHAROS, "lock", *words], env=environment(self.client),
+                                                     stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
+        self.addCleanup(process.kill)
+        return process
+
+    def test_odd_names_and_binary_values_survive_export_and_import(self):
+        key, value, flags = "odd/a b%2F?#+é", bytes(range(256)), 2**64 - 1
+        self.assertEqual(run(self.client, "kv", "put", f"-flags={flags}", key, "-", given=value)[0], 0)
+        exported = run(self.client, "kv", "export", "odd/")[1]
+        self.assertEqual(json.loads(exported), [{"key": key, "flags": flags, "value": base64.b64encode(value).decode()}])
+        self.assertEqual(run(self.client, "kv", "import", "-prefix=copy", "-", given=exported)[1].decode(),
+                         f"Imported: copy/{key}\n")
+        self.assertEqual(run(self.server, "kv", "get", f"copy/{key}")[1], value + b"\n")
+        self.assertEqual(run(self.client, "kv", "get", "-keys", "copy/")[1], b"copy/odd/\n")
+        self.assertEqual(run(self.client, "kv", "delete", "-recurse", "copy/")[0], 0)
+        self.assertEqual(run(self.client, "kv", "get", f"copy/{key}"), (1, b"", f"Error! No key exists at: copy/{key}\n"))
+
+    def test_cas_writes_once(self):
+        put = "kv", "put", "-cas", "-modify-index=0", "once"
+        self.assertEqual(run(self.client, *put, "-1")[0], 0)
+        self.assertEqual(run(self.client, *put, "2"), (1, b"", "Error! Did not write to once: CAS failed\n"))
+        self.assertEqual(run(self.client, "kv", "get", "once")[1], b"-1\n")
+
+    def test_the_largest_value_is_forwarded_and_a_larger_one_is_refused(self):
+        self.assertEqual(run(self.client, "kv", "put", "large", "-", given=b"x" * LIMIT)[0], 0)
+        self.assertEqual(len(run(self.client, "kv", "get", "large")[1]), LIMIT + 1)
+        for size in LIMIT + 1, 40 << 20:
+            status, _, error = run(self.client, "kv", "put", "large", "-", given=b"y" * size)
+            self.assertEqual(status, 1)
+            self.assertRegex(error, "413.*too large")
+
+    def test_a_token_sees_and_deletes_only_its_keys(self):
+        token = secured.make_token(self.server, 'key_prefix "app/" { policy = "write" } key "app/secret" { policy = "deny" }',
+                                   self.client)
+        for key in "app/open", "app/secret":
+            must(self.client, "PUT", f"kv/{key}", 1)
+        status, names, headers = call(self.client, "GET", "kv/app/?keys", token=token)
+        self.assertEqual((status, names, headers["X-Consul-Results-Filtered-By-ACLs"]), (200, ["app/open"], "true"))
+        self.assertIn("left out", run(self.client, "kv", "export", "app/", token=token)[2])
+        self.assertEqual(call(self.client, "DELETE", "kv/app/?recurse", token=token)[0], 403)
+        self.assertEqual(call(self.client, "PUT", "txn", [{"KV": {"Verb": "delete-tree", "Key": "app/"}}], token)[0], 409)
+        self.assertEqual(len(must(self.client, "GET", "kv/app/?keys")), 2)
+
+    def test_values_do_not_reach_the_client_agent(self):
+        must(self.client, "PUT", "kv/private", "only-on-servers")
+        must(self.client, "PUT", "catalog/register", {"Node": "later", "Address": "10.0.0.7"})
+        wait(lambda: secured.stores(self.client, "10.0.0.7"), "the client has stored a later change", 40)
+        self.assertTrue(secured.stores(self.server, "only-on-servers"))
+        self.assertFalse(secured.stores(self.client, "only-on-servers"))
+
+    def test_a_session_ends_with_its_ttl_and_wakes_a_reader(self):
+        session = self.session(TTL="1s", Behavior="delete")
+        self.assertIs(must(self.client, "PUT", f"kv/ephemeral?acquire={session}"), True)
+        index = must(self.client, "GET", "kv/ephemeral")[0]["ModifyIndex"]
+        self.assertEqual(call(self.client, "GET", f"kv/ephemeral?index={index}&wait=12s", token=MANAGER)[0], 404)
+        self.assertEqual(call(self.client, "PUT", f"session/renew/{session}", token=MANAGER)[0], 404)
+
+    def test_a_session_ends_with_its_check_and_fences_off_its_writes(self):
+        must(self.client, "PUT", "agent/check/register", {"Name": "own", "TTL": "1h", "Status": "passing"})
+        session = wait(lambda: self.session(NodeChecks=["own"]), "the check is in the catalog")
+        must(self.client, "PUT", f"kv/leader?acquire={session}")
+        fenced = [{"KV": {"Verb": "check-session", "Key": "leader", "Session": session}},
+                  {"KV": {"Verb": "set", "Key": "state", "Value": "MQ=="}}]
+        must(self.client, "PUT", "txn", fenced)
+        must(self.client, "PUT", "agent/reload")
+        self.assertTrue(must(self.client, "GET", f"session/info/{session}"))
+        must(self.client, "PUT", "agent/check/fail/own")
+        wait(lambda: call(self.client, "PUT", "txn", fenced, MANAGER)[0] == 409, "the write is refused")
+
+    def test_watches_get_null_for_a_missing_key(self):
+        seen = self.folder / "watched"
+        wait(lambda: seen.read_text() == "null\n", "the handler has run")
+        self.assertEqual(run(self.client, "watch", "-type=keyprefix", "-prefix=watched")[1], b"null\n")
+        must(self.client, "PUT", "kv/watched", 1)
+        entry = wait(lambda: json.loads(seen.read_text().splitlines()[1]), "the handler has the entry")
+        self.assertEqual((entry["Key"], entry["Value"], entry["Session"]), ("watched", "MQ==", ""))
+        self.assertEqual(json.loads(run(self.client, "watch", "-type=key", "-key=watched")[1]), entry)
+
+    def test_lock_excludes_and_cleans_up(self):
+        holder = self.start_lock("job", "echo $CONSUL_LOCK_HELD; sleep 60 & echo $!; wait")
+        self.assertEqual(holder.stdout.readline(), "true\n")
+        grandchild = int(holder.stdout.readline())
+        self.assertEqual(run(self.client, "lock", "-timeout=100ms", "job", "echo", "second")[:2], (1, b""))
+        self.assertIn("does not match semaphore use", run(self.client, "lock", "-n=2", "job", "true")[2])
+        holder.send_signal(signal.SIGHUP)
+        self.assertEqual(holder.wait(15), 0)
+        self.assertFalse(is_running(grandchild))
+        self.assertEqual(run(self.client, "lock", "-child-exit-code", "job", "exit 7"),
+                         (2, b"", "Error running handler: exit status 7\n"))
+        self.assertEqual(call(self.client, "GET", "kv/job/?keys", token=MANAGER)[0], 404)
+
+    def test_a_lost_lock_stops_its_command(self):
+        holder = self.start_lock("lost", "echo $CONSUL_LOCK_SESSION; exec sleep 60")
+        must(self.client, "PUT", f"session/destroy/{holder.stdout.readline().strip()}")
+        holder.wait(15)
+        self.assertIn("Lock lost", holder.stderr.read())
+
+    def test_a_semaphore_admits_its_limit(self):
+        holders = [self.start_lock("-n=2", "pool", "echo in; exec sleep 60") for _ in range(2)]
+        self.assertEqual([each.stdout.readline() for each in holders], ["in\n"] * 2)
+        third = "lock", "-n=2", "-timeout=100ms", "pool", "echo", "in"
+        self.assertEqual(run(self.client, *third)[:2], (1, b""))
+        for holder in holders:
+            holder.terminate()
+            holder.wait(15)
+            self.assertEqual(run(self.client, *third)[:2], (0, b"in\n"))
+
+    def test_snapshots_and_metrics_show_sizes(self):
+        for i in range(9):
+            must(self.client, "PUT", f"kv/many/{i}", 1)
+        run(self.client, "snapshot", "save", self.folder / "backup")
+        sizes = json.loads(run(self.client, "snapshot", "inspect", "-format=json", self.folder / "backup")[1])
+        self.assertIn({"Name": "many/", "Count": 9, "Sum": 63}, sizes["StatsKV"])
+        self.assertIn('pharos_kv_prefix_keys{prefix="many/"} 9', must(self.server, "GET", "agent/metrics?format=prometheus"))
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    lib.main()
