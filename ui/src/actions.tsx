@@ -7,7 +7,7 @@ import { count, num } from './format';
 import { Command, Dialog, Mark } from './parts';
 import type { Health, InstanceRow, NodeRow } from './shapes';
 
-const quote = (text: string) => (/^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
+export const quote = (text: string) => (/^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
 
 interface Act {
   title: string;
@@ -15,20 +15,21 @@ interface Act {
   danger?: boolean;
   command?: string;
   typed?: string; // The name that has to be typed first.
-  run: () => Promise<string>;
+  unsaved?: boolean; // A stray click or Escape does not close it.
+  run: () => Promise<string | void>;
   done?: (answer: string) => ComponentChildren; // What to say afterwards; else the dialog closes.
   onClose: () => void;
   children?: ComponentChildren;
 }
 
-export function Action({ title, verb, danger, command, typed, run, done, onClose, children }: Act) {
+export function Action({ title, verb, danger, command, typed, unsaved, run, done, onClose, children }: Act) {
   const [busy, setBusy] = useState(false), [error, setError] = useState(''), [said, setSaid] = useState<ComponentChildren>(null), [name, setName] = useState('');
   const go = async () => {
     setBusy(true);
     setError('');
     try {
       const answer = await run();
-      if (done) setSaid(done(answer));
+      if (done) setSaid(done(answer ?? ''));
       else onClose();
     } catch (problem) {
       setError(problem instanceof Error ? problem.message : String(problem));
@@ -37,7 +38,7 @@ export function Action({ title, verb, danger, command, typed, run, done, onClose
     }
   };
   return (
-    <Dialog title={title} onClose={onClose}>
+    <Dialog title={title} unsaved={unsaved} onClose={onClose}>
       {said ? <div role="status">{said}</div> : (
         <form onSubmit={(event) => { event.preventDefault(); void go(); }}>
           {children}
@@ -158,15 +159,20 @@ export function RemoveServer({ id, name, tolerance, onClose }: { id: string; nam
   );
 }
 
-/** The whole catalog, as a file of the browser's. */
-export async function saveSnapshot(dc: string): Promise<void> {
+export function download(content: Blob, name: string): void {
   const link = document.createElement('a');
-  try {
-    link.href = URL.createObjectURL((await request(url('v1/snapshot', { dc: dcOf(dc) }), { seconds: 600 })).content);
-  } catch (failure) {
-    return alert(failure instanceof Error ? failure.message : failure);
-  }
-  link.download = `${dc}-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.snap`;
+  link.href = URL.createObjectURL(content);
+  link.download = name;
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+}
+
+/** The whole catalog, as a file of the browser's. */
+export async function saveSnapshot(dc: string): Promise<void> {
+  try {
+    const { content } = await request(url('v1/snapshot', { dc: dcOf(dc) }), { seconds: 600 });
+    download(content, `${dc}-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.snap`);
+  } catch (failure) {
+    alert(failure instanceof Error ? failure.message : failure);
+  }
 }

@@ -41,7 +41,7 @@ function failureOf(response: Response, text: string): Failure {
 
 export interface Options {
   method?: string;
-  body?: object;
+  body?: object; // A Blob is sent as it is, anything else as JSON.
   seconds?: number; // The deadline.
   accepts?: number[]; // Error statuses whose body is an answer.
   signal?: AbortSignal;
@@ -54,13 +54,15 @@ export async function request(address: URL, { method, body, seconds = 20, accept
   let response: Response, content: Blob;
   try {
     response = await fetch(address, {
-      method, body: body && JSON.stringify(body), cache: 'no-store', headers: secret ? { 'X-Consul-Token': secret } : {}, signal: signal ? AbortSignal.any([signal, deadline]) : deadline,
+      method, body: body instanceof Blob ? body : body && JSON.stringify(body), cache: 'no-store', headers: secret ? { 'X-Consul-Token': secret } : {}, signal: signal ? AbortSignal.any([signal, deadline]) : deadline,
     });
     content = await response.blob();
   } catch {
     throw deadline.aborted ? new Failure('timeout', `No response within ${seconds} s.`) : new Failure('unreachable', 'The connection failed.');
   }
-  const isAnswer = (response.ok || accepts?.includes(response.status)) && !content.type.includes('html');
+  // A 404 without an index is about the endpoint, not the data.
+  const accepted = accepts?.includes(response.status) && (response.status !== 404 || response.headers.has('X-Consul-Index'));
+  const isAnswer = (response.ok || accepted) && !content.type.includes('html');
   if (!isAnswer) throw failureOf(response, await content.text());
   return { headers: response.headers, content };
 }

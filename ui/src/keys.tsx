@@ -4,9 +4,9 @@ import { copyText, Dialog } from './parts';
 import { go, to } from './route';
 
 const offKey = 'pharos-keys-off';
-const pages: Record<string, string> = { o: 'overview', s: 'services', n: 'nodes', d: 'dns', c: 'cluster' };
+const pages: Record<string, string> = { o: 'overview', s: 'services', n: 'nodes', k: 'kv', d: 'dns', c: 'cluster' };
 const list: [string, string][] = [
-  ['/', 'search, or look up a DNS name'], ['g o', 'overview; s services, n nodes, d DNS, c cluster'], ['j k', 'next and previous row'], ['Enter', 'open the row'], ['f', 'filter this list'],
+  ['/', 'search, or look up a DNS name'], ['g o', 'overview; s services, n nodes, k keys, d DNS, c cluster'], ['j k', 'next and previous row'], ['Enter', 'open the row'], ['f', 'filter this list'],
   ['[ ]', 'previous and next page'], ['y', 'copy the name in the selected row'], ['Esc', 'close, or leave the field'], ['?', 'show this help'],
 ];
 
@@ -30,8 +30,9 @@ export function Keys({ dc }: { dc: string }) {
       }
       if (off && event.key !== '?') return;
       const page = pages[event.key];
-      if (page && Date.now() - led < 1500) return go(to(dc, [page]));
+      const follows = Date.now() - led < 1500;
       led = event.key === 'g' ? Date.now() : 0;
+      if (page && follows) return go(to(dc, [page]));
       if (event.key === '?') setShown(true);
       else if (event.key === 'j') move(1);
       else if (event.key === 'k') move(-1);

@@ -25,6 +25,7 @@ interface How {
   every?: number; // Else it is asked again after so many seconds.
   after?: string; // It is also asked again when this changes.
   accepts?: number[];
+  parse?: (text: string) => unknown; // In place of JSON.parse.
   aside?: boolean; // If it fails, the rest of the page is still true.
   pulse?: 'agent' | 'datacenter'; // It asks for the leader, to learn that this is alive.
 }
@@ -44,7 +45,7 @@ async function fetchResult<T>(address: string, how: How, last: Result<T>, signal
   }
   try {
     const { headers, content } = await request(next, { signal, accepts: how.accepts, seconds: answerSeconds + (holds ? heldSeconds : 0) });
-    const data = JSON.parse(await content.text()) as T;
+    const data = (how.parse ?? JSON.parse)(await content.text()) as T;
     const silentMs = Number(headers.get('X-Consul-Lastcontact') ?? 0);
     const anonymous = agent.Acl && !token.get() && headers.get('X-Consul-Default-Acl-Policy') === 'deny';
     const result = { data, index: headers.get('X-Consul-Index') ?? undefined, partial: anonymous || headers.has('X-Consul-Results-Filtered-By-ACLs') };

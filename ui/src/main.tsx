@@ -11,6 +11,7 @@ import { Ask } from './pages/ask';
 import { Changes } from './pages/changes';
 import { Cluster } from './pages/cluster';
 import { Dns } from './pages/dns';
+import { Store } from './pages/kv';
 import { Node, Nodes } from './pages/nodes';
 import { Overview } from './pages/overview';
 import { Service } from './pages/service';
@@ -20,14 +21,14 @@ import { Liveness, Notice } from './shown';
 import { useTitle } from './title';
 import './style.css';
 
-const pages = [['overview', 'Overview'], ['services', 'Services'], ['nodes', 'Nodes'], ['dns', 'DNS'], ['cluster', 'Cluster']] as const;
+const pages = [['overview', 'Overview'], ['services', 'Services'], ['nodes', 'Nodes'], ['kv', 'Keys'], ['dns', 'DNS'], ['cluster', 'Cluster']] as const;
 
-const absent: Record<string, string> = { kv: 'no key-value store', intentions: 'no intentions', acls: 'ACLs disabled', peers: 'no peerings', 'auth-methods': 'no auth methods' };
+const absent: Record<string, string> = { intentions: 'no intentions', acls: 'ACLs disabled', peers: 'no peerings', 'auth-methods': 'no auth methods' };
 
 function Absent({ route }: { route: Route }) {
   const what = absent[route.page];
   useTitle(what ? 'Not available' : 'Page not found');
-  return <Top title={what ? `Pharos has ${what}` : `Page not found: ${route.page}`}>{what ? 'It provides service discovery and DNS. ' : ''}<a href={to(route.dc, ['overview'])}>Overview</a></Top>;
+  return <Top title={what ? `Pharos has ${what}` : `Page not found: ${route.page}`}>{what ? 'It provides service discovery, DNS and a key/value store. ' : ''}<a href={to(route.dc, ['overview'])}>Overview</a></Top>;
 }
 
 function Page({ route }: { route: Route }) {
@@ -35,6 +36,7 @@ function Page({ route }: { route: Route }) {
     case 'overview': return <Overview route={route} />;
     case 'services': return route.parts.length ? <Service key={route.parts[0]} route={route} /> : <Services route={route} />;
     case 'nodes': return route.parts.length ? <Node key={route.parts[0]} route={route} /> : <Nodes route={route} />;
+    case 'kv': return <Store route={route} />;
     case 'ask': return <Ask route={route} />;
     case 'dns': return <Dns route={route} />;
     case 'cluster': return <Cluster route={route} />;

@@ -187,7 +187,7 @@ export async function copyText(text: string): Promise<boolean> {
 }
 
 /** A dialog that is open as long as it is there; the focus begins on its first button, which is the safe one. */
-export function Dialog({ title, onClose, children }: { title: ComponentChildren; onClose: () => void; children: ComponentChildren }) {
+export function Dialog({ title, unsaved, onClose, children }: { title: ComponentChildren; unsaved?: boolean; onClose: () => void; children: ComponentChildren }) {
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const before = document.activeElement as HTMLElement | null;
@@ -196,7 +196,7 @@ export function Dialog({ title, onClose, children }: { title: ComponentChildren;
     return () => before?.focus();
   }, []);
   return (
-    <dialog ref={dialog} aria-labelledby="dialog-title" onClose={onClose} onClick={(event) => event.target === dialog.current && onClose()}>
+    <dialog ref={dialog} aria-labelledby="dialog-title" onClose={onClose} onCancel={(event) => unsaved && event.preventDefault()} onClick={(event) => event.target === dialog.current && !unsaved && onClose()}>
       <div class="within">
         <h2 id="dialog-title">{title}</h2>
         {children}

@@ -4,7 +4,7 @@ import { agent } from './agent';
 import { send } from './api';
 
 export interface Right {
-  Resource: 'acl' | 'agent' | 'node' | 'operator' | 'service';
+  Resource: 'acl' | 'agent' | 'key' | 'node' | 'operator' | 'service' | 'session';
   Access: 'read' | 'write';
   Segment?: string; // The name that it is about; the others have none.
 }

@@ -58,7 +58,17 @@ function decode(part: string): string {
   }
 }
 
+// Consul has a key in the path: `kv/FOLDER/`, `kv/FOLDER/create`, `kv/KEY/edit`. Here it is in the query, where
+// neither browsers nor proxies change it.
+function fromConsulKey(): void {
+  const [, dc, path] = /^([^/]+)\/kv\/(.+)/.exec(location.pathname.slice(base.length)) ?? [];
+  if (!dc || !path) return;
+  const name = decode(path);
+  history.replaceState(null, '', to(decode(dc), ['kv'], name.endsWith('/edit') ? { key: name.slice(0, -'/edit'.length) } : { prefix: name.replace(/(^|\/)create$/, '$1') }));
+}
+
 export function read(): Route {
+  fromConsulKey();
   const all = location.pathname.slice(base.length).split('/').filter(Boolean).map(decode);
   const [dc = agent.Datacenter, asked = 'overview', ...rest] = all;
   const [page, parts] = fromConsul(asked, rest);
@@ -91,12 +101,12 @@ addEventListener('popstate', () => {
   restoreScroll();
 });
 
-// An open instance is a row of its service's page.
-const pageOf = (path: string) => path.slice(base.length).split('/').slice(0, 3).join('/');
+// An open instance is a row of its service's page. Each folder and key is a page.
+const pageOf = ({ pathname, searchParams }: URL) => [...pathname.slice(base.length).split('/').slice(0, 3), searchParams.get('prefix'), searchParams.get('key')].join('/');
 
 /** Leads there; `replace` leaves no entry for the back button. */
 export function go(url: string, replace = false): void {
-  const moved = pageOf(new URL(url, location.href).pathname) !== pageOf(location.pathname);
+  const moved = pageOf(new URL(url, location.href)) !== pageOf(new URL(location.href));
   cancelAnimationFrame(restoring);
   history.replaceState({ ...(history.state as object | null), top: scrollY }, '');
   history[replace ? 'replaceState' : 'pushState'](null, '', url);

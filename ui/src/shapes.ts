@@ -187,3 +187,23 @@ export interface Member {
   Tags: Record<string, string>;
   Status: number; // 1 alive, 2 leaving, 3 left, 4 failed
 }
+export interface KeyEntry {
+  Key: string;
+  Value: string | null; // Base64.
+  Flags: string; // In decimal.
+  Session?: string;
+  LockIndex: number;
+  CreateIndex: number;
+  ModifyIndex: number;
+}
+export interface Session {
+  ID: string;
+  Name: string;
+  Node: string;
+  TTL: string;
+  LockDelay: number; // Nanoseconds.
+  Behavior: 'release' | 'delete';
+  NodeChecks: string[] | null;
+  ServiceChecks: { ID: string }[] | null;
+  Checks?: string[];
+}

@@ -13,10 +13,11 @@ interface Props<T> {
   what: string; // Such as `the services`.
   page?: boolean; // It is the whole page, not one part.
   empty?: (data: T) => boolean; // If ACLs filter, that does not mean that there is nothing.
+  needs?: string; // What would show it then.
   children: (data: T) => ComponentChildren;
 }
 
-export function Shown<T>({ read, what, page, empty, children }: Props<T>) {
+export function Shown<T>({ read, what, page, empty, needs = 'the permissions service:read and node:read', children }: Props<T>) {
   const hidden = read.data !== undefined && read.partial && empty?.(read.data);
   if (read.data !== undefined && !hidden) {
     return page || read.state !== 'stale' ? <>{children(read.data)}</> : <div class="old">{children(read.data)}</div>;
@@ -24,7 +25,7 @@ export function Shown<T>({ read, what, page, empty, children }: Props<T>) {
   if (read.state === 'loading') return page ? <Top title={'\u00a0'}>Loading {what}…</Top> : <p class="nothing">Loading…</p>;
   const forbidden = hidden || read.state === 'forbidden';
   if (page && forbidden && agent.Acl && (!token.get() || read.fault?.kind === 'expired')) return <LogIn why={read.fault?.kind === 'expired' ? read.fault.message : undefined} />;
-  const why = hidden ? 'An ACL token with the permissions service:read and node:read is required.' : read.fault?.message;
+  const why = hidden ? `An ACL token with ${needs} is required.` : read.fault?.message;
   const title = `${forbidden ? 'No permission to read' : 'Cannot read'} ${what}`;
   return page ? <Top title={title}>{why}</Top> : <p class={`nothing${forbidden ? '' : ' bad'}`}>{title}. {why}</p>;
 }

@@ -141,6 +141,24 @@ await test('what a token may not do is not offered', async () => {
   await other.context().close();
 });
 
+await test('keys that a token may not read are not said to be absent', async () => {
+  const SecretID = '5ec5ec5e-0000-4000-8000-000000000002';
+  for (const key of ['open/a', 'closed/a']) await ask('PUT', `kv/${key}`, 1);
+  await ask('PUT', 'acl/policy', { Name: 'reads-open', Rules: 'key_prefix "open/" { policy = "read" }' });
+  await ask('PUT', 'acl/token', { SecretID, Policies: [{ Name: 'reads-open' }] });
+  const other = await newTab();
+  await logIn(other, SecretID);
+  await button(other, 'Log out').waitFor();
+  await open(other, 'dc1/kv?prefix=closed/');
+  await other.getByText('ACLs hide the keys in this folder').waitFor();
+  await open(other, 'dc1/kv?key=closed/a');
+  await other.getByRole('heading', { name: 'No permission to read the key closed/a' }).waitFor();
+  await open(other, 'dc1/kv?key=open/a');
+  await other.getByText('the permission key:write').waitFor();
+  assert.equal(await button(other, 'Edit…').count(), 0);
+  await other.context().close();
+});
+
 await test('what is changed or deleted counts at once', async () => {
   await button(tab, 'writes-web').click();
   const rules = field(tab, 'Rules');

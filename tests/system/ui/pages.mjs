@@ -104,7 +104,7 @@ await test("links to Consul's pages lead to the same thing", async () => {
   for (const [from, to, title] of [
     ['dc1/services/web/topology', 'dc1/services/web', /^web/], ['dc1/nodes/db-07/health-checks', 'dc1/nodes/db-07', /^db-07/],
     ['dc1/services/web/instances/app-1/web-1/metadata', 'dc1/services/web/instances/app-1/web-1', /^web/], ['dc1/overview/server-status', 'dc1/cluster', /server/],
-    ['dc1/kv', 'dc1/kv', /Pharos has no key-value store/],
+    ['dc1/kv/app/web/', 'dc1/kv', 'app/web/'], ['dc1/intentions', 'dc1/intentions', /Pharos has no intentions/],
   ]) {
     await open(from);
     await heading(title);

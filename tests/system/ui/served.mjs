@@ -68,6 +68,22 @@ await test('another datacenter is chosen in the bar', async () => {
   }
 });
 
+await test('a key is written to the chosen datacenter, through a proxy and a client agent', async () => {
+  const key = 'a b/%2F?#+é', stored = (dc) => page.request.get(`${places.client}/v1/kv/${encodeURIComponent(key)}?raw&dc=${dc}`);
+  await page.goto(`${places.proxy}/ui/dc2/kv`);
+  await page.getByRole('button', { name: 'New key…' }).click();
+  await page.getByRole('dialog').getByLabel('Name').fill(key);
+  await page.getByRole('dialog').locator('textarea').fill('far away');
+  await page.getByRole('button', { name: 'Create key' }).click();
+  await page.getByText('far away').waitFor();
+  assert.equal(await (await stored('dc2')).text(), 'far away');
+  assert.equal((await stored('dc1')).status(), 404);
+  await page.getByRole('button', { name: 'Delete…' }).click();
+  await page.getByRole('button', { name: 'Delete key' }).click();
+  await page.getByText('No keys.').waitFor();
+  assert.equal((await stored('dc2')).status(), 404);
+});
+
 // Last, as nobody leads afterwards.
 await test('without a leader a page goes grey, and says from when it is', async () => {
   await page.goto(`${places.client}/ui/dc1/services`);

@@ -14,6 +14,7 @@ import { useTitle } from '../title';
 import { checkText } from '../words';
 import { Checks, InstanceTable, instanceStates } from './instances';
 import { isEmpty, listQuery, NoneFits } from './services';
+import { Sessions } from './sessions';
 
 // A node is critical if it is so itself, and not just one of its services.
 function stateOf(row: NodeRow): State {
@@ -106,6 +107,7 @@ function NodeDetails({ route, node, read }: { route: Route; node: NodeRow; read:
           </dl>
         </Section>
       </div>
+      <Sessions dc={route.dc} node={name} />
       {doing === 'leave' && <ForceLeave node={name} instances={node.Instances} lost={lost} onClose={() => setDoing('')} />}
       {doing === 'drain' && <NodeMaintenance drained={!!node.Maintenance} instances={node.Instances} onClose={() => setDoing('')} />}
     </>
