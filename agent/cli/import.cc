@@ -23,6 +23,7 @@ constexpr absl::Duration kFollowInterval = absl::Milliseconds(500);
 constexpr absl::Duration kFollowRetryInterval = absl::Seconds(5);
 constexpr absl::Duration kImportRequestTimeout = absl::Minutes(5);
 constexpr size_t kProgressStep = 10000;
+constexpr size_t kNotesMax = 20;  // Of each kind, except in a dry run.
 constexpr std::string_view kFromPrefix = "from-";
 
 struct ImportRun {
@@ -44,7 +45,10 @@ class KindCopier {
  private:
   absl::StatusOr<std::vector<uint64_t>> ReadIndexes() const;
   void Plan(const std::string& name, const ImportItem* wanted, const ImportItems& target);
+  void PlanDeletion(const std::string& name, const ImportItems& target);
   absl::Status Apply();
+  void Note(const std::string& line);
+  bool has_nodes() const { return kind_.group == "services"; }
   std::string Describe(const std::string& name) const {
     return absl::StrFormat("%s \"%s\"", kind_.noun, absl::Utf8SafeCEscape(name));
   }
@@ -58,7 +62,7 @@ class KindCopier {
   absl::Time next_retry_ = absl::InfiniteFuture();
   // Of this round.
   std::vector<ImportChange> changes_;
-  size_t skipped_ = 0;
+  size_t skipped_ = 0, notes_ = 0;
 };
 
 absl::StatusOr<std::vector<uint64_t>> KindCopier::ReadIndexes() const {
@@ -66,6 +70,10 @@ absl::StatusOr<std::vector<uint64_t>> KindCopier::ReadIndexes() const {
   for (const std::string& path : kind_.index_paths) {
     ASSIGN_OR_RETURN(const ApiReply reply, run_.source.client.GetOrMissing(path, {}));
     indexes.push_back(reply.index());
+    if (!has_nodes()) continue;
+    // A leader removes a copy while it still remembers that the node's agent has left.
+    const absl::StatusOr<ApiReply> of_target = run_.target.client.Get(path);
+    indexes.push_back(of_target.ok() ? of_target->index() : 0);
   }
   return indexes;
 }
@@ -80,12 +88,30 @@ void KindCopier::Plan(const std::string& name, const ImportItem* wanted,
   }
   if (!keep.empty()) {
     ++skipped_;
-    if (is_first_ && wanted != nullptr) {
-      run_.streams.out << "Skipped " << Describe(name) << ": " << keep << "\n";
-    }
+    if (is_first_ && wanted != nullptr) Note("Skipped " + Describe(name) + ": " + keep);
   } else if (wanted == nullptr ? existing != nullptr
                                : existing == nullptr || existing->content != wanted->content) {
     changes_.push_back({&name, wanted, existing});
+  }
+}
+
+// For an item that only the target has.
+void KindCopier::PlanDeletion(const std::string& name, const ImportItems& target) {
+  const auto before = last_.find(name);
+  const bool was_copied = before != last_.end() && (before->second.keep.empty() || !has_nodes());
+  if (is_first_ && kind_.group == "acl") {
+    // The target needs its own tokens and policies, but this may be one that was revoked.
+    Note("Only in the target, and kept: " + Describe(name));
+  } else if (is_first_ ? run_.prunes : was_copied || failed_.contains(name)) {
+    Plan(name, nullptr, target);
+  }
+}
+
+void KindCopier::Note(const std::string& line) {
+  if (run_.is_dry || ++notes_ <= kNotesMax) {
+    run_.streams.out << line << "\n";
+  } else if (notes_ == kNotesMax + 1) {
+    run_.streams.out << "... and more " << kind_.plural << "; -dry-run lists them all\n";
   }
 }
 
@@ -147,17 +173,13 @@ absl::Status KindCopier::Copy() {
   skipped_ = 0;
   for (const auto& [name, item] : *source) {
     const auto before = last_.find(name);
-    if (before == last_.end() || before->second.content != item.content ||
+    if (item.is_mirrored || before == last_.end() || before->second.content != item.content ||
         before->second.keep != item.keep || failed_.contains(name)) {
       Plan(name, &item, *target);
     }
   }
-  // The target needs its own tokens and policies.
-  const bool prunes = is_first_ && run_.prunes && kind_.group != "acl";
   for (const auto& [name, item] : *target) {
-    if (!source->contains(name) && (prunes || last_.contains(name) || failed_.contains(name))) {
-      Plan(name, nullptr, *target);
-    }
+    if (!source->contains(name)) PlanDeletion(name, *target);
   }
   RETURN_IF_ERROR(Apply());
   last_ = *std::move(source);
@@ -190,16 +212,20 @@ absl::StatusOr<AclAccess> FindAclAccess(const ApiClient& client) {
   return manages ? AclAccess::kManagement : AclAccess::kLimited;
 }
 
-absl::StatusOr<std::set<std::string>> ReadImportGroups(const ParsedFlags& parsed,
-                                                       const ImportRun& run) {
-  const std::set<std::string> all = {"acl", "keys", "queries", "services"};
+// Also tells the sides which nodes to take.
+absl::StatusOr<std::set<std::string>> ReadImportGroups(const ParsedFlags& parsed, ImportRun& run) {
+  const std::set<std::string> all = {"acl", "agents", "keys", "queries", "services"};
   const std::string only(parsed.Last("only"));
   std::set<std::string> groups = absl::StrSplit(only, ',', absl::SkipEmpty());
   if (!std::ranges::includes(all, groups)) {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "-only is \"%s\"; expected some of acl, keys, queries and services, with commas", only));
+        "-only is \"%s\"; expected some of acl, agents, keys, queries and services, with commas",
+        only));
   }
-  if (groups.empty()) groups = all;
+  if (groups.empty()) groups = {"acl", "keys", "queries", "services"};
+  run.source.takes_agent_nodes = parsed.Has("agent-nodes") || groups.contains("agents");
+  run.source.takes_external_nodes = run.target.takes_external_nodes = groups.contains("services");
+  if (run.source.takes_agent_nodes) groups.insert("services");
   ASSIGN_OR_RETURN(const AclAccess source, FindAclAccess(run.source.client));
   ASSIGN_OR_RETURN(const AclAccess target, FindAclAccess(run.target.client));
   // Consul leaves out what a token may not read, and may not say so.
@@ -246,11 +272,12 @@ absl::StatusOr<int> Import(ApiOptions to, const ParsedFlags& parsed, const Strea
   from.timeout = to.timeout = kImportRequestTimeout;
   to.stale = false;
   const ApiClient source(std::move(from)), target(std::move(to));
-  const ImportRun run{.source = {source, true, parsed.Has("agent-nodes")},
-                      .target = {target},
-                      .is_dry = parsed.Has("dry-run"),
-                      .prunes = parsed.Has("prune"),
-                      .streams = streams};
+  const std::string prefix(parsed.Last("prefix"));
+  ImportRun run{.source = {source, prefix, true},
+                .target = {target, prefix},
+                .is_dry = parsed.Has("dry-run"),
+                .prunes = parsed.Has("prune"),
+                .streams = streams};
   ASSIGN_OR_RETURN(const std::set<std::string> groups, ReadImportGroups(parsed, run));
   std::vector<KindCopier> copiers;
   for (ImportKind& kind : ImportKinds()) {
@@ -282,7 +309,8 @@ int RunImport(Arguments arguments, const Streams& streams) {
        {"agent-nodes", "", "Also copy nodes that run an agent, with their services and health."},
        {"dry-run", "", "Write nothing; list what would change and what cannot be copied."},
        {"follow", "", "Keep copying changes, including deletions, until interrupted."},
-       {"only", "kinds", "Copy only some of acl, services, queries and keys, with commas."},
+       {"only", "kinds", "Copy only some of acl, agents, services, queries and keys."},
+       {"prefix", "prefix", "Of the keys, take only those that begin with this."},
        {"prune", "", "Delete keys, queries and external nodes that the source lacks."}},
       "Error importing", arguments, streams,
       [&streams](const ApiClient& client, const ParsedFlags& parsed, std::ostream&) {

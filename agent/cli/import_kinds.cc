@@ -3,9 +3,9 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
 #include "agent/cli/key_client.h"
 #include "base/status_macros.h"
 #include "base/url.h"
@@ -18,6 +18,7 @@ using nlohmann::json;
 constexpr char kAgentCheck[] = "serfHealth";
 // Under its own ID, the leader would remove the node, as gossip does not know it.
 constexpr char kCopiedAgentCheck[] = "imported-serfHealth";
+constexpr absl::Duration kTokenLifeMin = absl::Seconds(70);  // The target requires a minute.
 constexpr std::string_view kBuiltInIds = "00000000-0000-0000-0000-";
 
 absl::StatusOr<json> ReadConsistent(const ApiClient& client, const std::string& path) {
@@ -66,7 +67,8 @@ void WriteEach(const ApiClient& client, std::span<const ImportChange> changes,
 // Keys. The content is the flags, a space and the value.
 
 absl::StatusOr<ImportItems> ReadKeyItems(const ImportSide& side) {
-  ASSIGN_OR_RETURN(KeyList list, ReadKeys(side.client, "", {{"recurse", ""}, {"consistent", ""}}));
+  ASSIGN_OR_RETURN(KeyList list,
+                   ReadKeys(side.client, side.key_prefix, {{"recurse", ""}, {"consistent", ""}}));
   ImportItems items;
   for (KeyEntry& entry : list.entries) {
     items.emplace_hint(
@@ -194,6 +196,7 @@ absl::StatusOr<ImportItems> ReadTokenItems(const ImportSide& side) {
     if (absl::ParseTime(absl::RFC3339_full, TextField(token, "ExpirationTime"), &expires,
                         nullptr)) {
       content["ExpirationTime"] = absl::FormatTime(absl::RFC3339_sec, expires, absl::UTCTimeZone());
+      if (expires < absl::Now() + kTokenLifeMin) keep = "it is about to expire";
     }
     items[id] = {content.dump(), id, keep};
   }
@@ -237,23 +240,24 @@ absl::StatusOr<ImportItems> ReadNodeItems(const ImportSide& side) {
     // Without its ID, which would keep an agent from taking the name over.
     json node = Pick(listed, {"Node", "Address", "TaggedAddresses"});
     if (!FieldOf(listed, "Meta").empty()) node["NodeMeta"] = listed["Meta"];
-    // Imports may run in both directions at once.
-    if (side.is_source && own_checks.contains(kCopiedAgentCheck)) {
-      items[name].keep = "it is itself a copy";
-      continue;
+    ImportItem& item = items[name];
+    item.is_mirrored = own_checks.contains(kAgentCheck);
+    if (item.is_mirrored) {
+      if (!side.takes_agent_nodes) item.keep = "it runs an agent";
+    } else if (own_checks.contains(kCopiedAgentCheck)) {
+      if (side.is_source) item.keep = "it is itself a copy";  // Imports may run both ways at once.
+    } else if (!side.takes_external_nodes) {
+      item.keep = "it is an external node";
     }
-    if (own_checks.contains(kAgentCheck)) {
-      if (!side.takes_agent_nodes) {
-        items[name].keep = "it runs an agent";
-        continue;
-      }
+    if (!item.keep.empty()) continue;
+    if (item.is_mirrored) {
       own_checks[kCopiedAgentCheck] = own_checks[kAgentCheck];
       own_checks[kCopiedAgentCheck]["CheckID"] = kCopiedAgentCheck;
       own_checks.erase(kAgentCheck);
     }
     node["Checks"] = own_checks;
     RETURN_IF_ERROR(AddServices(side.client, name, node));
-    items[name].content = node.dump();
+    item.content = node.dump();
   }
   return items;
 }

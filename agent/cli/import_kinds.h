@@ -18,6 +18,8 @@ struct ImportItem {
   std::string content;    // Without what differs between clusters, such as indexes.
   std::string id = {};    // What its own cluster calls it, if that is not its name.
   std::string keep = {};  // Why it is neither copied nor changed; empty if it may be.
+  // Only the source may change it, so it is restored if the target loses it.
+  bool is_mirrored = false;
 };
 using ImportItems = std::map<std::string, ImportItem>;  // By name.
 
@@ -31,7 +33,8 @@ using ImportReport = std::function<bool(const ImportChange&, const absl::Status&
 
 struct ImportSide {
   const ApiClient& client;
-  bool is_source = false, takes_agent_nodes = false;
+  std::string key_prefix;
+  bool is_source = false, takes_agent_nodes = false, takes_external_nodes = true;
 };
 
 struct ImportKind {

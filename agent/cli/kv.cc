@@ -186,7 +186,7 @@ absl::StatusOr<std::vector<KeyEntry>> ParseExport(const std::string& data, std::
   const nlohmann::json list = nlohmann::json::parse(data, nullptr, false);
   if (!list.is_array()) {
     return absl::InvalidArgumentError(
-        "Cannot unmarshal data: expected a JSON list, as `pharos kv export` writes it");
+        "Cannot unmarshal data: expected a JSON list from `pharos kv export`, or @FILE");
   }
   if (!prefix.empty() && !prefix.ends_with('/')) prefix += '/';
   std::vector<KeyEntry> entries;

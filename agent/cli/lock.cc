@@ -59,6 +59,10 @@ absl::StatusOr<LockOptions> ReadLockOptions(const ParsedFlags& parsed) {
   if (parsed.arguments.size() < 2) {
     return absl::InvalidArgumentError("Key prefix and child command must be specified");
   }
+  if (parsed.arguments[1].starts_with('-')) {
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "the command is \"%s\"; options must precede the prefix", parsed.arguments[1]));
+  }
   const std::string limit(parsed.Last("n", "1"));
   if (!absl::SimpleAtoi(limit, &options.holders_max) || options.holders_max < 1) {
     return absl::InvalidArgumentError("Lock holder limit must be positive");
@@ -262,9 +266,9 @@ absl::StatusOr<int> RunLocked(const LockOptions& options, const ParsedFlags& par
   const absl::StatusOr<pid_t> child = StartChildCommand(options.command, input, signals.before());
   close(input);
   RETURN_IF_ERROR(child.status());
-  const int status = Supervise(*child, holder, signals, err).value_or(kExitOk);
-  if (status == kExitOk) return kExitOk;
-  err << "Error running handler: exit status " << status << "\n";
+  const std::optional<int> status = Supervise(*child, holder, signals, err);
+  if (status ? status == kExitOk : holder.status().ok()) return kExitOk;
+  if (status) err << "Error running handler: exit status " << *status << "\n";
   return parsed.Has("child-exit-code") ? kExitChildFailed : kExitOk;
 }
 
@@ -320,7 +324,7 @@ int RunLock(Arguments arguments, const Streams& streams) {
       "  Waits for the lock PREFIX/.lock, runs COMMAND, and releases the lock. If the\n"
       "  lock is lost, or its session cannot be renewed for 15 seconds, COMMAND and its\n"
       "  child processes get SIGTERM, and SIGKILL 5 seconds later.",
-      {{"child-exit-code", "", "Exit with status 2 if COMMAND fails."},
+      {{"child-exit-code", "", "Exit with status 2 if COMMAND fails or the lock is lost."},
        {"monitor-retry", "count", "Ignored: errors are retried while the session is renewed."},
        {"n", "count", "Number of holders at a time. Default: 1."},
        {"name", "text", "Name of the session."},

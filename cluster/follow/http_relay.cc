@@ -9,6 +9,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/match.h"
+#include "base/go_duration.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/server_connection.h"
 #include "cluster/peer/grpc_status.h"
@@ -28,6 +29,16 @@ bool IsBlockingQuery(const peer::v1::HttpRequest& request) {
          std::ranges::count(request.parameters(), "index", &peer::v1::HttpPair::name) > 0;
 }
 
+void ShortenWait(peer::v1::HttpRequest& request, absl::Duration waited) {
+  for (peer::v1::HttpPair& parameter : *request.mutable_parameters()) {
+    if (parameter.name() != "wait") continue;
+    const absl::Duration wait = ParseGoDuration(parameter.value()).value_or(absl::ZeroDuration());
+    // 0 stands for the default.
+    if (wait <= absl::ZeroDuration()) continue;
+    parameter.set_value(FormatGoDuration(std::max(wait - waited, absl::Milliseconds(1))));
+  }
+}
+
 bool MayBeSentAgain(std::string_view method, std::string_view path, const absl::Status& failure) {
   if (!absl::IsUnavailable(failure)) return false;
   const bool is_unsent =
@@ -41,6 +52,7 @@ struct HttpRelay::Call {
   struct Attempt {
     std::shared_ptr<ServerConnection> server;
     Path path;
+    std::chrono::steady_clock::time_point sent = std::chrono::steady_clock::now();
     grpc::ClientContext context;
     peer::v1::HttpResponse response;
   };
@@ -120,6 +132,8 @@ void HttpRelay::Try(const std::shared_ptr<Call>& call, const std::string& except
                                           absl::UnavailableError(status.error_message())) &&
                            call->attempts < kAttemptsMax && paths_.PathTo(datacenter, address);
         if (again) {
+          ShortenWait(call->request,
+                      absl::FromChrono(std::chrono::steady_clock::now() - attempt->sent));
           Try(call, address);
         } else if (status.ok()) {
           call->done(std::move(attempt->response));

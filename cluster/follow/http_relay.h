@@ -19,6 +19,8 @@ namespace pharos::cluster {
 // Blocking queries have a limit of their own, so that they cannot keep other requests out.
 inline constexpr size_t kBlockingQueriesMax = 65536;
 bool IsBlockingQuery(const peer::v1::HttpRequest& request);
+// For one that is sent again: its client allows for only one `wait`.
+void ShortenWait(peer::v1::HttpRequest& request, absl::Duration waited);
 // Whether a request that failed so was not carried out, or may be carried out twice.
 bool MayBeSentAgain(std::string_view method, std::string_view path, const absl::Status& failure);
 

@@ -388,6 +388,11 @@ void RaftNode::ProposeBatch(Batch batch) {
   AnswerRenewals(batch);
   RefuseUnreadable(batch, std::nullopt);
   if (batch.empty()) return;
+  // A lock-delay that has passed must not last until the next tick: Patroni's is 1 ms.
+  if (const KeyCall* call = batch.front().proposal.keys.get();
+      call != nullptr && state_machine_.keys().lock_delays.size() > 0) {
+    ProposeUpkeep(call->request.time_unix_ms());
+  }
   log::v1::Entry entry;
   if (batch.front().proposal.entry) {
     entry = *batch.front().proposal.entry;

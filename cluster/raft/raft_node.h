@@ -260,6 +260,7 @@ class RaftNode : private RaftEngineHost {
 
   // raft_node_keys.cc
   kv::Timers& KeyTimers();  // Only while is_ready().
+  void ProposeUpkeep(int64_t now_unix_ms);
   void AnswerRenewals(Batch& batch);
 
   void OnWrite(uint64_t from, peer::v1::WriteRequest request);

@@ -23,9 +23,13 @@ kv::Timers& RaftNode::KeyTimers() {
   return *key_timers_;
 }
 
-// An expiry is proposed in the term that started its timer, and is never forwarded or repeated.
 void RaftNode::RunKeyTimers(int64_t now_unix_ms) {
   state_machine_.FreeKeyGarbage();
+  ProposeUpkeep(now_unix_ms);
+}
+
+// An expiry is proposed in the term that started its timer, and is never forwarded or repeated.
+void RaftNode::ProposeUpkeep(int64_t now_unix_ms) {
   if (closing_ || !is_ready()) return key_timers_.reset();
   kv::Timers& timers = KeyTimers();
   if (upkeep_pending_ || engine_.transferring()) return;

@@ -64,7 +64,7 @@ void Api::Handle(std::shared_ptr<Exchange> exchange) {
   const std::optional<std::string> datacenter =
       AnsweredElsewhere(request, context_.defaults.datacenter, context_.answers);
   if (!datacenter || IsKeptHere(request, *datacenter)) return Route(exchange);
-  if (router_.Admits(exchange)) Forward(exchange, *datacenter, absl::InfiniteFuture());
+  if (router_.Admits(exchange)) Forward(exchange, *datacenter, std::nullopt);
 }
 
 peer::v1::HttpRequest Api::MakeForwarded(const Request& request,
@@ -95,7 +95,8 @@ peer::v1::HttpRequest Api::MakeForwarded(const Request& request,
 }
 
 void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter,
-                  absl::Time retry_until) {
+                  std::optional<Retry> retry) {
+  const absl::Time sent = context_.clock.Now();
   constexpr absl::Duration kRetryDelay = absl::Milliseconds(200);
   const bool is_own = datacenter == context_.defaults.datacenter;
   const bool of_keys = IsKeyPath(exchange->request().path);
@@ -105,10 +106,10 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
     const Request& request = exchange->request();
     if (!response.ok()) {
       const absl::Time now = context_.clock.Now();
-      const absl::Time until = std::min(retry_until, now + context_.keys.hold);
-      if (of_keys && is_own && now < until &&
+      const Retry next = retry.value_or(Retry{sent, now + context_.keys.hold});
+      if (of_keys && is_own && now < next.until &&
           cluster::MayBeSentAgain(request.method_name, request.path, response.status())) {
-        return After(exchange, kRetryDelay, [=, this] { Forward(exchange, datacenter, until); });
+        return After(exchange, kRetryDelay, [=, this] { Forward(exchange, datacenter, next); });
       }
       return exchange->Respond(ErrorResponse(absl::InternalError(response.status().message())));
     }
@@ -127,8 +128,10 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
     if (translate) answer.headers.emplace_back(kTranslateHeader, "true");
     exchange->Respond(std::move(answer));
   };
+  peer::v1::HttpRequest message = MakeForwarded(exchange->request(), datacenter);
+  if (retry) cluster::ShortenWait(message, sent - retry->first_sent);
   std::function<void()> give_up = context_.forward(
-      MakeForwarded(exchange->request(), datacenter),
+      std::move(message),
       [mailbox = mailbox_, take](absl::StatusOr<peer::v1::HttpResponse> response) {
         LoopMailbox::Post(mailbox, [take, response = std::move(response)]() mutable {
           take(std::move(response));

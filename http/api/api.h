@@ -127,9 +127,12 @@ class Api : public ThreadHandler {
   // The request's token, or this agent's default token. Only with ACLs on.
   std::string SecretOf(const Request& request) const;
   void Route(const std::shared_ptr<Exchange>& exchange);
-  // Until `retry_until`, a request about keys is sent again if that is safe.
+  // For a request about keys, which is sent again while no server can be reached.
+  struct Retry {
+    absl::Time first_sent, until;
+  };
   void Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter,
-               absl::Time retry_until);
+               std::optional<Retry> retry);
   peer::v1::HttpRequest MakeForwarded(const Request& request, const std::string& datacenter) const;
   // As Router::Gate.
   absl::Status Admit(Exchange& exchange, const Right& right);

@@ -69,9 +69,16 @@ class Import(unittest.TestCase):
         self.assertEqual(self.target.addresses("sql.query.consul"), ["10.0.0.5"])
         must(self.target, "PUT", "kv/own", 1)
         self.assertEqual(self.copy().count(": 0 new, 0 changed, 0 deleted"), 6)
-        self.assertIn("keys: 0 new, 0 changed, 1 deleted", self.copy("-prune"))
+        self.assertIn("keys: 0 new, 0 changed, 0 deleted", self.copy("-prune", "-prefix=app/"))
+        must(self.source, "DELETE", f"acl/token/{must(self.source, 'GET', 'acl/token/self', token=self.secret)['AccessorID']}")
+        self.assertRegex(self.copy("-prune"), r"(?s)(Only in the target, and kept: token.*){2}keys: 0 new, 0 changed, 1 deleted")
         self.token_file.write_text(self.secret)
         self.assertIn("global-management", self.copy("-prune", status=1))
+
+    def test_only_agents_leaves_external_nodes_alone(self):
+        must(self.target, "PUT", "catalog/register", {"Node": "own", "Address": "10.0.0.6"})
+        self.copy("-only=agents", "-prune")
+        self.assertEqual([each["Node"] for each in must(self.target, "GET", "catalog/nodes")], ["new", "old", "own"])
 
     def test_it_follows_changes_and_keeps_those_of_the_target(self):
         must(self.source, "PUT", "agent/service/register", {"Name": "web", "Address": "10.0.0.8"})
@@ -79,6 +86,8 @@ class Import(unittest.TestCase):
         self.addCleanup(follower.kill)
         wait(lambda: self.value("app/large") and self.target.addresses("web.service.consul"), "the first copy is done")
         self.assertEqual(self.target.addresses("consul.service.consul"), ["127.0.0.3"])
+        must(self.target, "PUT", "catalog/deregister", {"Node": "old"})
+        wait(lambda: self.target.addresses("web.service.consul"), "the copy of an agent's node is restored")
         must(self.target, "PUT", "kv/app/a", "newer")
         must(self.source, "DELETE", "kv/app/large")
         must(self.source, "PUT", "catalog/register", {**EXTERNAL, "Check": {**EXTERNAL["Check"], "Status": "critical"}})

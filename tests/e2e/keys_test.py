@@ -6,6 +6,7 @@ import pathlib
 import signal
 import subprocess
 import sys
+import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
@@ -122,6 +123,15 @@ class Keys(unittest.TestCase):
         must(self.client, "PUT", "agent/check/fail/own")
         wait(lambda: call(self.client, "PUT", "txn", fenced, MANAGER)[0] == 409, "the write is refused")
 
+    def test_a_lock_delay_lasts_as_long_as_it_says(self):
+        successor = self.session()
+        for i, (delay, is_free) in enumerate([("1ms", True)] * 5 + [("1m", False)]):
+            first = self.session(LockDelay=delay)
+            must(self.client, "PUT", f"kv/delayed-{i}?acquire={first}")
+            must(self.client, "PUT", f"session/destroy/{first}")
+            time.sleep(0.002)
+            self.assertIs(must(self.client, "PUT", f"kv/delayed-{i}?acquire={successor}"), is_free)
+
     def test_watches_get_null_for_a_missing_key(self):
         seen = self.folder / "watched"
         wait(lambda: seen.read_text() == "null\n", "the handler has run")
@@ -145,9 +155,9 @@ class Keys(unittest.TestCase):
         self.assertEqual(call(self.client, "GET", "kv/job/?keys", token=MANAGER)[0], 404)
 
     def test_a_lost_lock_stops_its_command(self):
-        holder = self.start_lock("lost", "echo $CONSUL_LOCK_SESSION; exec sleep 60")
+        holder = self.start_lock("-child-exit-code", "lost", "echo $CONSUL_LOCK_SESSION; exec sleep 60")
         must(self.client, "PUT", f"session/destroy/{holder.stdout.readline().strip()}")
-        holder.wait(15)
+        self.assertEqual(holder.wait(15), 2)
         self.assertIn("Lock lost", holder.stderr.read())
 
     def test_a_semaphore_admits_its_limit(self):
