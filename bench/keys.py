@@ -3,7 +3,7 @@
 
 Measures the key/value store on this machine, with data on its disk. Parts:
 
-  speed    writes and consistent reads a second at the leader of three servers by 1, 16 and 256 clients
+  speed    writes, reads and consistent reads a second at the leader of three servers by 1, 16 and 256 clients
            (wrk), in turns with three etcd members (JSON gateway); medians of R rounds of S seconds
   waiting  CPU time and memory of 10,000 blocking reads while no key changes
   large    memory for N keys of 100 bytes; DNS latency when idle, during writes and during a tree delete
@@ -45,9 +45,12 @@ WAITING = 10_000
 # Each writes a new value of 100 bytes to one of 1,000 keys, or reads one.
 SCRIPTS = {
     "writes": (
-        'return wrk.format("PUT", "/v1/kv/key-" .. key, nil, string.format("%0100d", n))',
-        'return wrk.format("POST", "/v3/kv/put", nil, string.format(\'{"key":"a2V5%04d","value":"%0132d"}\', key, n))'),
+        'return wrk.format("PUT", "/v1/kv/key-" .. key, nil, string.format("%050d%050d", 0, n))',
+        'return wrk.format("POST", "/v3/kv/put", nil, string.format(\'{"key":"a2V5%04d","value":"%066d%066d"}\', key, 0, n))'),
     "reads": (
+        'return wrk.format("GET", "/v1/kv/key-" .. key)',
+        'return wrk.format("POST", "/v3/kv/range", nil, string.format(\'{"key":"a2V5%04d"}\', key))'),
+    "consistent reads": (
         'return wrk.format("GET", "/v1/kv/key-" .. key .. "?consistent")',
         'return wrk.format("POST", "/v3/kv/range", nil, string.format(\'{"key":"a2V5%04d"}\', key))'),
 }
@@ -69,33 +72,36 @@ def measure_speed() -> None:
             for clients in 1, 16, 256:
                 rounds = [[wrk(url, script(request), clients, options.seconds) for url, request in zip(urls, requests)]
                           for _ in range(options.rounds)]
-                line = f"  {name:6} {clients:4}"
+                line = f"  {name:16} {clients:4}"
                 for side in zip(*rounds):
                     rate, p50, p99 = (statistics.median(each[i] for each in side) for i in range(3))
                     line += f" {rate:9.0f} {p50 / 1000:6.2f} {p99 / 1000:6.2f}"
                 print(line, f"{statistics.median(ours[0] / theirs[0] for ours, theirs in rounds):7.2f}", flush=True)
 
 
-def cpu_share(server: servers.Server) -> float:
-    before = measure.cpu_seconds(server.process.pid)
+def cpu_share(cluster: servers.Servers) -> float:
+    before = sum(measure.cpu_seconds(server.process.pid) for server in cluster)
     time.sleep(10)
-    return (measure.cpu_seconds(server.process.pid) - before) / 10
+    return (sum(measure.cpu_seconds(server.process.pid) for server in cluster) - before) / 10
 
 
 def measure_waiting() -> None:
+    """On three servers, as each gives only a quarter of its file descriptors to HTTP."""
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    with servers.Servers(1, config=CONFIG) as cluster, contextlib.ExitStack() as stack:
-        server = cluster[0]
-        assert server.ask("PUT", "/v1/kv/first", "1")[0] == 200
-        index = server.ask("GET", "/v1/kv/first")[1]["x-consul-index"]
-        idle, megabytes = cpu_share(server), measure.resident_megabytes(server.process.pid)
+    with servers.Servers(3, config=CONFIG) as cluster, contextlib.ExitStack() as stack:
+        def megabytes() -> float:
+            return sum(measure.resident_megabytes(server.process.pid) for server in cluster)
+
+        assert cluster[0].ask("PUT", "/v1/kv/first", "1")[0] == 200
+        index = cluster[0].ask("GET", "/v1/kv/first")[1]["x-consul-index"]
+        idle, before = cpu_share(cluster), megabytes()
         for i in range(WAITING):
-            reader = stack.enter_context(socket.create_connection(("127.0.0.1", server.ports["http"])))
+            reader = stack.enter_context(socket.create_connection(("127.0.0.1", cluster[i % 3].ports["http"])))
             reader.sendall(f"GET /v1/kv/missing-{i}?index={index} HTTP/1.1\r\nHost: a\r\n\r\n".encode())
-        cluster.wait(lambda: server.metric("pharos_kv_blocking_queries") == WAITING, "all reads wait")
-        share = cpu_share(server)
-        grown = (measure.resident_megabytes(server.process.pid) - megabytes) * 2**20 / WAITING
-        print(f"waiting: {share:.3%} of a core with {WAITING} blocking reads, {idle:.3%} without; {grown:.0f} bytes each")
+        cluster.wait(lambda: sum(server.metric("pharos_kv_blocking_queries") for server in cluster) == WAITING,
+                     "all reads wait")
+        print(f"waiting: {cpu_share(cluster):.2%} of a core with {WAITING} blocking reads, {idle:.2%} without; "
+              f"{(megabytes() - before) * 2**20 / WAITING:.0f} bytes each")
 
 
 def dns_latency(server: servers.Server, goes_on: Callable[[], bool]) -> str:

@@ -42,7 +42,32 @@ Api::Api(Loop& loop, const ApiContext& context)
 
 Api::~Api() { mailbox_->Close(); }
 
+// A client that is refused gives up its lock, so a server that lags must not refuse a token.
+bool Api::MustCatchUpFor(const Request& request) const {
+  const cluster::CatalogAccess& catalog = context_.catalog;
+  if (key_watchers_ == nullptr || context_.access == nullptr || !context_.access->enabled() ||
+      !IsKeyPath(request.path) || catalog.IsReadable(cluster::ReadMode::kDefault)) {
+    return false;
+  }
+  if (catalog.knowledge() != cluster::Knowledge::kAll) return true;
+  const std::string secret = SecretOf(request);
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
+  return !secret.empty() && snapshot->acl().FindTokenByDigest(acl::DigestOf(secret)) == nullptr;
+}
+
 void Api::Route(const std::shared_ptr<Exchange>& exchange) {
+  if (!MustCatchUpFor(exchange->request())) return RouteNow(exchange);
+  context_.catalog.WhenReadable(cluster::ReadMode::kDefault,
+                                [this, mailbox = mailbox_, exchange](const absl::Status& status) {
+                                  LoopMailbox::Post(mailbox, [this, exchange, status] {
+                                    if (!status.ok())
+                                      return exchange->Respond(ErrorResponse(status));
+                                    if (!exchange->gone()) RouteNow(exchange);
+                                  });
+                                });
+}
+
+void Api::RouteNow(const std::shared_ptr<Exchange>& exchange) {
   const bool reads = exchange->request().method == Method::kGet;
   router_.Route(exchange);
   const bool needs_token = exchange->right().kind() != Right::Kind::kNone;

@@ -126,7 +126,9 @@ class Api : public ThreadHandler {
  private:
   // The request's token, or this agent's default token. Only with ACLs on.
   std::string SecretOf(const Request& request) const;
+  bool MustCatchUpFor(const Request& request) const;
   void Route(const std::shared_ptr<Exchange>& exchange);
+  void RouteNow(const std::shared_ptr<Exchange>& exchange);
   // For a request about keys, which is sent again while no server can be reached.
   struct Retry {
     absl::Time first_sent, until;

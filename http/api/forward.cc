@@ -1,5 +1,6 @@
 #include "http/api/forward.h"
 
+#include <algorithm>
 #include <array>
 #include <nlohmann/json.hpp>
 #include <utility>
@@ -156,6 +157,12 @@ peer::v1::HttpRequest ToMessage(const Request& request, std::string datacenter,
     if (pair.name() == "near" && pair.value() == "_agent") pair.set_value(node_name);
   }
   CopyPairs(request.headers, *message.mutable_headers());
+  // An empty token would hide the agent's default token, which is added behind it.
+  auto& headers = *message.mutable_headers();
+  const auto is_empty_token = [](const peer::v1::HttpPair& header) {
+    return header.name() == "x-consul-token" && header.value().empty();
+  };
+  headers.erase(std::remove_if(headers.begin(), headers.end(), is_empty_token), headers.end());
   message.set_body(request.body);
   return message;
 }

@@ -179,6 +179,25 @@ class Keys(unittest.TestCase):
         self.assertIn('pharos_kv_prefix_keys{prefix="many/"} 9', must(self.server, "GET", "agent/metrics?format=prometheus"))
 
 
+class WhileServersStart(unittest.TestCase):
+    def test_a_valid_token_is_never_refused(self):
+        cluster = self.enterContext(clusters.Clusters())
+        addresses = [SERVER_IP, "127.0.0.3"]
+        config = {"acl": secured.deny(initial_management=MANAGER, agent=MANAGER), "retry_join": addresses}
+        servers = [cluster.add(f"server-{i}", address, server=True, bootstrap_expect=2, **config,
+                               performance={"raft_multiplier": 1, "rpc_hold_timeout": "500ms"})
+                   for i, address in enumerate(addresses)]
+        servers[0].start()
+        self.assertEqual(wait(lambda: call(servers[0], "GET", "kv/a?stale", token=MANAGER)[0], "it answers"), 500)
+        servers[1].start()
+        client = cluster.start("client", CLIENT_IP, retry_join=addresses, acl=secured.deny(default=MANAGER))
+        # These requests have an empty token header, so the agent's default token counts.
+        wait(lambda: call(client, "PUT", "kv/a", 1)[0] == 200, "the write is accepted")
+        for _ in range(20):
+            token = must(client, "PUT", "acl/token", {"Policies": [{"Name": "global-management"}]})["SecretID"]
+            self.assertEqual([call(each, "GET", "kv/a?stale", token=token)[0] for each in servers], [200, 200])
+
+
 if __name__ == "__main__":
     namespace.enter()
     lib.main()
