@@ -79,6 +79,7 @@ Agent::~Agent() {
   if (http_ != nullptr) http_->Stop();
   answering_.End();
   ticking_.End();
+  pushing_.End();
   dns_.Stop();
   listen_addresses_.End();
   network_.Stop();
@@ -156,6 +157,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
                               .parts = &role_->remote().counters()};
   if (gossip_ != nullptr) sources.pools = [this] { return gossip_->figures(); };
   counted_ = metrics_->ReadFrom(std::move(sources));
+  pushing_ = metrics_->PushTo(config.telemetry.statsd);
   ticking_ = local_->Every(Metrics::kInterval, [this] {
     metrics_->Tick();
     web_->Tick();

@@ -156,7 +156,7 @@ class Agent {
   NetworkWatch network_;
   Subscription listen_addresses_;
   DnsListener dns_;
-  Subscription ticking_;
+  Subscription ticking_, pushing_;
   Subscription answering_;  // Other agents.
   std::unique_ptr<http::Server> http_;
   std::unique_ptr<GrpcRegistrar> registrar_;

@@ -90,6 +90,7 @@ http_lib = static_library('http',
   'routes/kv_routes.cc',
   'routes/session_routes.cc',
   'routes/txn_routes.cc',
+  'server/unsupported.cc',
   override_options: library_options,
   include_directories: source_root,
   dependencies: [base, registry, dns, cluster, llhttp, openssl, zlib, json, re2])

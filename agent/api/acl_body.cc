@@ -22,7 +22,7 @@ using http::ObjectReader;
 using nlohmann::json;
 
 constexpr absl::Duration kExpiryLeast = absl::Minutes(1);
-constexpr absl::Duration kExpiryMost = absl::Hours(24);
+constexpr int64_t kExpiryYearMax = 9999;  // RFC 3339 has four digits.
 constexpr size_t kUuidOctets = 36;
 
 absl::Status Undecodable(const char* what, const absl::Status& why) {
@@ -95,21 +95,7 @@ absl::Status ReadTemplatedPolicy(const json& value, acl::v1::TemplatedPolicy& po
                       .Strings("Datacenters", datacenters)
                       .Finish());
   policy.mutable_datacenters()->Assign(datacenters.begin(), datacenters.end());
-  const std::string& word = policy.template_();
-  const bool named = word == "builtin/service" || word == "builtin/node";
-  const bool known = named || word == "builtin/dns" || word == "builtin/nomad-server" ||
-                     word == "builtin/nomad-client";
-  if (!known) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("no such ACL templated policy with Name \"%s\"", word));
-  }
-  if (named && !IsIdentityName(policy.name())) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("templated policy \"%s\" requires a Name of lowercase letters, digits, '-' "
-                        "and '_'; got \"%s\"",
-                        word, policy.name()));
-  }
-  return absl::OkStatus();
+  return CheckTemplatedPolicy(policy);
 }
 
 ObjectReader::ReadMember LinkReader(google::protobuf::RepeatedPtrField<std::string>& links) {
@@ -181,10 +167,9 @@ absl::StatusOr<int64_t> ReadExpiry(const Expiry& expiry, absl::Time now) {
         absl::StrFormat("ExpirationTime cannot be less than %s in the future (was %s)",
                         FormatGoDuration(kExpiryLeast), was));
   }
-  if (time - now > kExpiryMost) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("ExpirationTime cannot be more than %s in the future (was %s)",
-                        FormatGoDuration(kExpiryMost), was));
+  if (absl::ToCivilYear(time, absl::UTCTimeZone()).year() > kExpiryYearMax) {
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "ExpirationTime is \"%s\"; expected a year up to %d", expiry.time, kExpiryYearMax));
   }
   return absl::ToUnixMillis(time);
 }
@@ -314,6 +299,22 @@ absl::Status CheckId(const std::string& id) {
   if (IsAccessorId(id)) return absl::OkStatus();
   return absl::InvalidArgumentError(
       absl::StrFormat("\"%s\" is not a valid ID; expected a UUID", id));
+}
+
+absl::Status CheckTemplatedPolicy(const acl::v1::TemplatedPolicy& policy) {
+  const std::string& word = policy.template_();
+  const bool named = word == "builtin/service" || word == "builtin/node";
+  if (std::ranges::count(kPolicyTemplates, word) == 0) {
+    return absl::FailedPreconditionError(
+        absl::StrFormat("no such ACL templated policy with Name \"%s\"", word));
+  }
+  if (named && !IsIdentityName(policy.name())) {
+    return absl::FailedPreconditionError(
+        absl::StrFormat("templated policy \"%s\" requires a Name of lowercase letters, digits, '-' "
+                        "and '_'; got \"%s\"",
+                        word, policy.name()));
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body) {

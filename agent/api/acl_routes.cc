@@ -13,12 +13,15 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "agent/api/acl_body.h"
+#include "agent/api/acl_templates.h"
 #include "agent/api/agent_api.h"
 #include "base/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "http/api/forward.h"
+#include "http/api/read_response.h"
 #include "http/server/errors.h"
+#include "http/server/unsupported.h"
 #include "registry/acl/replication.h"
 
 namespace pharos::agent {
@@ -142,7 +145,12 @@ class Routes {
     }
     if (!written.ok()) return exchange->Respond(http::ErrorResponse(written));
     Response response = JsonResponse(json.Take());
-    response.headers.emplace_back("X-Consul-Index", absl::StrCat(index));
+    http::ReadStyle style;
+    if (exchange->request().HasParameter("stale")) style.consistency = http::Consistency::kStale;
+    if (exchange->request().HasParameter("consistent")) {
+      style.consistency = http::Consistency::kConsistent;
+    }
+    response.headers = http::ReadHeaders(style, index, api.context().catalog);
     exchange->Respond(std::move(response));
   }
 
@@ -345,11 +353,13 @@ absl::Status WriteTokens(const acl::State& state, const Exchange& exchange, cons
   const std::string role(request.Parameter("role").value_or(""));
   const std::string service(request.Parameter("servicename").value_or(""));
   const Secret secret = SecretFor(*exchange.access());
+  const bool only_logins =
+      !request.Parameter("authmethod").value_or("").empty();  // There are none.
   json.BeginArray();
   for (const acl::TokenRecord* token : state.Tokens()) {
     const acl::v1::Grants& grants = token->definition.grants();
     const auto& services = grants.service_identities();
-    const bool fits = Has(grants.policies(), policy) && Has(grants.roles(), role) &&
+    const bool fits = !only_logins && Has(grants.policies(), policy) && Has(grants.roles(), role) &&
                       (service.empty() ||
                        std::any_of(services.begin(), services.end(), [&service](const auto& each) {
                          return each.service() == service;
@@ -534,6 +544,25 @@ absl::Status WriteNone(const acl::State&, const Exchange&, const std::string&, J
   return absl::OkStatus();
 }
 
+void AddTemplateRoutes(http::Api& api, Routes& routes) {
+  routes.Read("/v1/acl/templated-policies", http::kReadAcl,
+              [](const acl::State&, const Exchange&, const std::string&, JsonWriter& json) {
+                WriteTemplates(json);
+                return absl::OkStatus();
+              });
+  routes.Read("/v1/acl/templated-policy/name/", http::kReadAcl,
+              [](const acl::State&, const Exchange&, const std::string& name, JsonWriter& json) {
+                return WriteTemplate(name, json);
+              });
+  routes.Add(
+      Method::kPost, "/v1/acl/templated-policy/preview/", http::kReadAcl,
+      [&api](const Shared& exchange, const std::string& name) {
+        JsonWriter json = api.MakeJson(exchange->request());
+        const absl::Status written = WriteTemplatePreview(name, exchange->request().body, json);
+        exchange->Respond(written.ok() ? JsonResponse(json.Take()) : http::ErrorResponse(written));
+      });
+}
+
 }  // namespace
 
 void AddAclRoutes(http::Api& api, const AgentApi& agent) {
@@ -554,10 +583,11 @@ void AddAclRoutes(http::Api& api, const AgentApi& agent) {
   routes->Read("/v1/acl/binding-rules", http::kReadAcl, WriteNone);
   AddPolicyRoutes(routes);
   AddRoleRoutes(routes);
+  AddTemplateRoutes(api, *routes);
   AddTokenObjects(api, routes);
   for (const Method method : {Method::kGet, Method::kPut, Method::kPost, Method::kDelete}) {
     routes->Add(method, "/v1/acl/", Right::None(), [](const Shared& exchange, const std::string&) {
-      exchange->Respond(http::EmptyResponse(404));
+      exchange->Respond(http::AnswerWithoutRoute(exchange->request()));
     });
   }
 }

@@ -450,7 +450,7 @@ int RunTokens(Arguments arguments, const Streams& streams) {
              kToken,
              TokenFlags({{"accessor", "uuid", "Accessor ID of the token. Default: generated."},
                          {"secret", "uuid", "Secret ID of the token. Default: generated."},
-                         {"expires-ttl", "duration", "Token lifetime, from 1m to 24h."},
+                         {"expires-ttl", "duration", "Token lifetime, at least 1m."},
                          {"local", "", "Mark the token as local to this datacenter."}}),
              a, s);
        }},
@@ -554,6 +554,7 @@ int RunAcl(Arguments arguments, const Streams& streams) {
       {"policy", "Manages ACL policies", RunPolicies},
       {"role", "Manages ACL roles (named sets of policies)", RunRoles},
       {"set-agent-token", "Sets a token that the agent uses for its own requests", SetAgentToken},
+      {"templated-policy", "Shows the built-in policy templates", RunAclTemplates},
       {"token", "Manages ACL tokens", RunTokens},
   };
   return RunSubcommand("acl", kCommands, arguments, streams);

@@ -50,6 +50,7 @@ std::optional<int> ReadCommandFlags(std::string_view usage, std::span<const Flag
 
 // Each in the file of its name, or of its neighbour.
 int RunAcl(Arguments arguments, const Streams& streams);
+int RunAclTemplates(Arguments arguments, const Streams& streams);
 int RunAgent(Arguments arguments, const Streams& streams);
 int RunCache(Arguments arguments, const Streams& streams);
 int RunCatalog(Arguments arguments, const Streams& streams);

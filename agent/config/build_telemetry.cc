@@ -3,6 +3,7 @@
 #include <limits>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "agent/syntax/template_hint.h"
 
@@ -35,6 +36,33 @@ void BuildSyslog(const Settings& settings, LogOptions& log) {
   }
 }
 
+// An address that cannot be used is only a warning: such files have always loaded.
+void AddStatsd(const Settings& settings, const char* key, StatsdTarget target, Config& config,
+               BuildNotes& notes) {
+  std::string address;
+  settings.Read(key, address);
+  if (address.empty()) return;
+  const std::string_view rest =
+      std::string_view(address).substr(address.starts_with("udp://") ? 6 : 0);
+  const size_t colon = rest.rfind(':');
+  target.host = rest.substr(0, colon);
+  if (target.host.starts_with('[') && target.host.ends_with(']')) {
+    target.host = target.host.substr(1, target.host.size() - 2);
+  }
+  if (target.host.empty()) target.host = "127.0.0.1";
+  int port = target.port;
+  if ((colon != std::string_view::npos &&
+       !absl::SimpleAtoi(std::string(rest.substr(colon + 1)), &port)) ||
+      port < 1 || port > std::numeric_limits<uint16_t>::max()) {
+    notes.warnings.push_back(settings.Located(
+        key, absl::StrFormat("%s is \"%s\"; expected HOST:PORT. No metrics are sent there", key,
+                             address)));
+    return;
+  }
+  target.port = static_cast<uint16_t>(port);
+  config.telemetry.statsd.push_back(std::move(target));
+}
+
 }  // namespace
 
 void BuildLog(const Settings& settings, Config& config) {
@@ -58,6 +86,10 @@ void BuildTelemetry(const Settings& settings, Config& config, BuildNotes& notes)
   settings.Read("telemetry.metrics_prefix", telemetry.metrics_prefix);
   settings.Read("telemetry.disable_hostname", telemetry.disable_hostname);
   settings.Read("telemetry.filter_default", telemetry.filter_default);
+  AddStatsd(settings, "telemetry.statsd_address", {}, config, notes);
+  StatsdTarget datadog{.has_tags = true};
+  settings.Read("telemetry.dogstatsd_tags", datadog.tags);
+  AddStatsd(settings, "telemetry.dogstatsd_addr", std::move(datadog), config, notes);
   std::vector<std::string> rules;
   settings.Read("telemetry.prefix_filter", rules);
   for (std::string& rule : rules) {

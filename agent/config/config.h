@@ -165,7 +165,15 @@ struct ChecksConfig {
   absl::Duration update_interval = absl::Minutes(5);
 };
 
+struct StatsdTarget {
+  std::string host = {};
+  uint16_t port = 8125;
+  bool has_tags = false;  // DogStatsD.
+  std::vector<std::string> tags = {};
+};
+
 struct TelemetryConfig {
+  std::vector<StatsdTarget> statsd;
   std::string metrics_prefix = "consul";
   bool disable_hostname = true;  // Of the names of gauges.
   bool filter_default = true;

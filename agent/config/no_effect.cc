@@ -18,8 +18,7 @@ struct Consequence {
 
 constexpr std::string_view kNoRateLimit = "the rate limit is not enforced";
 constexpr std::string_view kNotSent =
-    "metrics are not pushed; read them from /v1/agent/metrics, which also supports the Prometheus "
-    "format";
+    "metrics are not pushed there; use statsd_address or dogstatsd_addr, or read /v1/agent/metrics";
 constexpr std::string_view kVotes = "this server is a voter and counts toward the quorum";
 
 constexpr Consequence kConsequences[] = {
@@ -36,8 +35,6 @@ constexpr Consequence kConsequences[] = {
     {"segments", "network segments are not supported; all agents share one pool"},
     {"telemetry.circonus_api_token", kNotSent},
     {"telemetry.circonus_submission_url", kNotSent},
-    {"telemetry.dogstatsd_addr", kNotSent},
-    {"telemetry.statsd_address", kNotSent},
     {"telemetry.statsite_address", kNotSent},
 };
 

@@ -158,9 +158,9 @@ TEST(PublishedConfigurations, Load) {
        {}},
       {"metrics to a collector",
        "metrics.hcl",
-       R"(data_dir = "d" telemetry { statsd_address = "127.0.0.1:8125" disable_hostname = true
+       R"(data_dir = "d" telemetry { statsite_address = "127.0.0.1:8125" disable_hostname = true
           prometheus_retention_time = "60s" })",
-       {"telemetry.statsd_address has no effect: metrics are not pushed",
+       {"telemetry.statsite_address has no effect: metrics are not pushed",
         "telemetry.prometheus_retention_time"}},
       {"a server that is only to be read from",
        "replica.hcl",

@@ -78,6 +78,14 @@ absl::Status ReadWeights(const json& value, ServiceDefinition& service) {
   return absl::OkStatus();
 }
 
+// Some libraries write every field of a check that was never set.
+bool IsUnsetCheck(const json& value) {
+  absl::StatusOr<CheckDefinition> check = http::ReadCheckDefinition(value);
+  if (!check.ok()) return false;
+  check->h2ping_use_tls = CheckDefinition().h2ping_use_tls;
+  return *check == CheckDefinition();
+}
+
 // Gives the checks of a service the ids and names that Consul gives them.
 absl::Status FinishServiceChecks(bool scripts_enabled, ServiceDefinition& service) {
   for (size_t i = 0; i < service.checks.size(); ++i) {
@@ -151,8 +159,7 @@ absl::StatusOr<ServiceDefinition> ParseServiceBody(std::string_view body, bool s
             })
       .With("Check",
             [&read_check](const json& given) {
-              const bool none = given.is_object() && given.empty();
-              return none ? absl::OkStatus() : read_check(given);
+              return IsUnsetCheck(given) ? absl::OkStatus() : read_check(given);
             })
       .Each("Checks", [&](const std::string&, const json& given) { return read_check(given); });
   // What reads return may be sent back.

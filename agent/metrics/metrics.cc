@@ -19,6 +19,13 @@ Metrics::Metrics(const cluster::CatalogAccess& catalog, LocalAgent& local, const
       options_(std::move(options)),
       interval_end_(started_) {}
 
+Subscription Metrics::PushTo(const std::vector<StatsdTarget>& targets) {
+  local_.loop().PostAndWait([&] {
+    for (const StatsdTarget& target : targets) statsd_.emplace_back(local_.loop().uv(), target);
+  });
+  return Subscription([this] { local_.loop().PostAndWait([this] { statsd_.clear(); }); });
+}
+
 Subscription Metrics::ReadFrom(Sources sources) {
   const std::lock_guard lock(mutex_);
   sources_ = std::move(sources);
@@ -49,6 +56,10 @@ Families Metrics::Collect() {
     CollectConsulNames(options_, sources_.dns, sources_.http, catalog_, catalog, pools, families);
   }
   CollectKeys(catalog_, families);
+  uint64_t failures = 0;
+  for (const StatsdSender& sender : statsd_) failures += sender.failures();
+  families.Counter("pharos_statsd_failures_total", "Intervals whose metrics could not be pushed.",
+                   static_cast<double>(failures));
   CollectLocal(local_, now, families);
   CollectProcess(started_, families);
   return families;
@@ -59,6 +70,7 @@ void Metrics::Tick() {
   DurationHistogram::BeginInterval();
   interval_end_ = clock_.Now();
   history_.Add(before_, last_, absl::ToDoubleSeconds(kInterval));
+  for (StatsdSender& sender : statsd_) sender.Push(before_, last_);
   if (listeners_.empty()) return;
   const std::string line = Json(JsonWriter()) + "\n";
   std::erase_if(listeners_, [&line](const Listener& listener) { return !listener(line); });

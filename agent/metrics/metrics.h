@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <list>
 #include <mutex>
 #include <string>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "agent/metrics/families.h"
 #include "agent/metrics/gossip_metrics.h"
 #include "agent/metrics/history.h"
+#include "agent/metrics/statsd.h"
 #include "base/clock.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
@@ -54,6 +56,9 @@ class Metrics {
   // Reads them, too, while the token lives, which ends before any of them. From any thread.
   Subscription ReadFrom(Sources sources);
 
+  // Pushes each interval to these collectors while the token lives. From any thread but `checks`.
+  Subscription PushTo(const std::vector<StatsdTarget>& targets);
+
   // From any thread but `checks`: what is shown from now on.
   void SetFilter(std::vector<std::string> prefix_filter);
 
@@ -88,6 +93,7 @@ class Metrics {
   absl::Time interval_end_;
   std::vector<Listener> listeners_;
   MetricsHistory history_;
+  std::list<StatsdSender> statsd_;
 };
 
 }  // namespace pharos::agent

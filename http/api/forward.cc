@@ -140,7 +140,8 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
   const bool of_catalog = servers_only || path.starts_with("/v1/catalog/") ||
                           path.starts_with("/v1/health/") || path.starts_with("/v1/query") ||
                           path.starts_with("/v1/config") || path.starts_with("/v1/internal/") ||
-                          path.starts_with("/v1/prometheus/") || path.starts_with("/v1/ui/");
+                          path == "/v1/peerings" || path.starts_with("/v1/prometheus/") ||
+                          path.starts_with("/v1/ui/");
   if (answers == Answers::kCatalog && servers_only) return own;
   if (answers == Answers::kOwnState && of_catalog) return own;
   return std::nullopt;

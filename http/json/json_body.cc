@@ -150,22 +150,22 @@ ObjectReader& ObjectReader::Duration(std::string_view name, absl::Duration& targ
 
 ObjectReader& ObjectReader::Strings(std::string_view name, std::vector<std::string>& target) {
   return Each(name, [&](const std::string& member, const json& element) {
-    if (!element.is_string() || !member.empty()) {
+    if (!(element.is_string() || element.is_null()) || !member.empty()) {
       WrongType(name, element, "[]string");
       return error_;
     }
-    target.push_back(element.get<std::string>());
+    target.push_back(element.is_null() ? "" : element.get<std::string>());
     return absl::OkStatus();
   });
 }
 
 ObjectReader& ObjectReader::Pairs(std::string_view name, TextPairs& target) {
   return Each(name, [&](const std::string& member, const json& value) {
-    if (!value.is_string()) {
+    if (!value.is_string() && !value.is_null()) {
       WrongType(name, value, "string");
       return error_;
     }
-    target.emplace_back(member, value.get<std::string>());
+    target.emplace_back(member, value.is_null() ? "" : value.get<std::string>());
     return absl::OkStatus();
   });
 }

@@ -36,6 +36,18 @@ void AddStatusRoutes(Api& api) {
   };
   add("/v1/status/leader", WriteLeader);
   add("/v1/status/peers", WritePeers);
+  // There are none, but tools that only discover services list them first.
+  api.AddRead("/v1/peerings", Right::Known(),
+              [](const Request&, const ReadOptions&, const std::string&) {
+                return absl::StatusOr<Reading>(
+                    Reading{.topics = {registry::Topic::Queries()},
+                            .index = [](const registry::Snapshot&) { return uint64_t{1}; },
+                            .write =
+                                [](const registry::Snapshot&, JsonWriter& json) {
+                                  json.Raw("[]");
+                                  return absl::OkStatus();
+                                }});
+              });
 }
 
 }  // namespace pharos::http

@@ -3,8 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/log.h"
+#include "base/url.h"
 #include "http/server/errors.h"
 #include "http/server/json_size.h"
 #include "http/server/server.h"
@@ -32,6 +36,23 @@ constexpr std::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
 
 uint64_t ToMs(absl::Duration duration) {
   return static_cast<uint64_t>(std::max<int64_t>(absl::ToInt64Milliseconds(duration), 0));
+}
+
+std::string UrlForLog(const Request& request) {
+  constexpr size_t kBytesMax = 1024;
+  // Clients of Consul's first ACL API put a secret into the path.
+  for (const char* legacy : {"/v1/acl/info/", "/v1/acl/clone/", "/v1/acl/destroy/"}) {
+    if (request.path.starts_with(legacy)) return absl::StrCat(legacy, "<hidden>");
+  }
+  std::string url = request.path.substr(0, kBytesMax);
+  const char* before = "?";
+  for (const auto& [name, value] : request.query) {
+    absl::StrAppend(&url, std::exchange(before, "&"), EncodePathPart(name),
+                    value.empty() ? "" : "=",
+                    absl::EqualsIgnoreCase(name, "token") ? "<hidden>" : EncodePathPart(value));
+    if (url.size() > kBytesMax) return url.substr(0, kBytesMax);
+  }
+  return url;
 }
 
 }  // namespace
@@ -322,6 +343,10 @@ void Connection::Count(int status) {
   const Request& request = exchange_->request();
   EndpointCounters& endpoint = thread_.counters().endpoints[EndpointGroupOf(request.path)];
   endpoint.responses[std::clamp(status / 100, 0, 5)].Add();
+  PHAROS_LOG(kDebug, "agent.http",
+             "Request finished: method=%s url=%s status=%d from=%s latency=%s", request.method_name,
+             UrlForLog(request), status, request.peer,
+             absl::FormatDuration(absl::Nanoseconds(uv_hrtime() - dispatched_ns_)));
   if (!request.HasParameter("index") && !request.HasParameter("hash")) {
     endpoint.duration.Add(uv_hrtime() - dispatched_ns_);
   }

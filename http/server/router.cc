@@ -12,6 +12,7 @@
 #include "absl/strings/str_split.h"
 #include "http/server/errors.h"
 #include "http/server/tenancy.h"
+#include "http/server/unsupported.h"
 
 namespace pharos::http {
 namespace {
@@ -141,7 +142,7 @@ void Router::Route(const std::shared_ptr<Exchange>& exchange) const {
   if (methods == nullptr) {
     std::string clean = CleanPath(request.path);
     if (clean == request.path || Find(clean, argument_at) == nullptr) {
-      return exchange->Respond(EmptyResponse(404));
+      return exchange->Respond(AnswerWithoutRoute(request));
     }
     // In the name of a key, every slash counts.
     if (clean.starts_with(kKeysPath) &&

@@ -1,0 +1,39 @@
+#include "http/server/unsupported.h"
+
+#include <string_view>
+
+#include "absl/strings/str_format.h"
+
+namespace pharos::http {
+
+Response AnswerWithoutRoute(const Request& request) {
+  // Consul without a license answers 404 too, and clients such as Nomad probe for that.
+  constexpr int kEnterprise = 404, kNotImplemented = 501;
+  constexpr struct {
+    std::string_view prefix;
+    int status;
+    std::string_view feature;
+  } kFeatures[] = {
+      {"/v1/connect/", kNotImplemented, "the service mesh"},
+      {"/v1/agent/connect/", kNotImplemented, "the service mesh"},
+      {"/v1/discovery-chain/", kNotImplemented, "the service mesh"},
+      {"/v1/peering", kNotImplemented, "cluster peering"},
+      {"/v1/exported-services", kNotImplemented, "cluster peering"},
+      {"/v1/namespace", kEnterprise, "namespaces"},
+      {"/v1/partition", kEnterprise, "admin partitions"},
+      {"/v1/operator/area", kEnterprise, "network areas"},
+      {"/v1/operator/segment", kEnterprise, "network segments"},
+      {"/v1/operator/license", kEnterprise, "licenses"},
+      {"/v1/acl/login", kNotImplemented, "auth methods"},
+      {"/v1/acl/logout", kNotImplemented, "auth methods"},
+      {"/v1/acl/auth-method", kNotImplemented, "auth methods"},
+      {"/v1/acl/binding-rule", kNotImplemented, "auth methods"},
+  };
+  for (const auto& [prefix, status, feature] : kFeatures) {
+    if (!request.path.starts_with(prefix)) continue;
+    return TextResponse(status, absl::StrFormat("Pharos does not support %s", feature));
+  }
+  return EmptyResponse(404);
+}
+
+}  // namespace pharos::http

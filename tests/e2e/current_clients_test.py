@@ -1,0 +1,84 @@
+"""What tools that were written for current versions of Consul send and expect."""
+import datetime
+import pathlib
+import socket
+import sys
+import time
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import clusters
+import lib
+import namespace
+import secured
+from clusters import SERVER, wait
+from secured import MANAGER, SERVER_IP, call, must
+
+
+class CurrentClients(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.collectors = {port: cls.enterClassContext(socket.socket(type=socket.SOCK_DGRAM)) for port in (8125, 8126)}
+        for port, collector in cls.collectors.items():
+            collector.bind(("127.0.0.1", port))
+            collector.settimeout(30)
+        cls.agent = cls.enterClassContext(clusters.Clusters()).start(
+            "server", SERVER_IP, **SERVER, acl=secured.deny(initial_management=MANAGER, agent=MANAGER), log_level="debug",
+            telemetry={"statsd_address": "localhost:8125", "dogstatsd_addr": "127.0.0.1:8126", "dogstatsd_tags": ["env:test"]},
+            http_config={"read_timeout": "15m", "idle_timeout": "2m"}, raft_prevote_disabled=False)
+        wait(lambda: must(cls.agent, "GET", "health/node/server"), "the server is registered")
+
+    def test_members_that_a_library_leaves_unset_are_accepted(self):
+        for check in {"TTL": None, "HTTP": None}, {"TLSSkipVerify": False, "H2PingUseTLS": False, "Args": [], "Notes": ""}:
+            must(self.agent, "PUT", "agent/service/register",
+                 {"Name": "web", "Check": check, "Meta": {"version": None}, "Tags": ["blue", None]})
+        service = must(self.agent, "GET", "agent/service/web")
+        self.assertEqual((service["Tags"], service["Meta"]), (["blue", ""], {"version": ""}))
+        self.assertEqual(must(self.agent, "GET", "agent/checks"), {})
+        self.assertEqual(call(self.agent, "PUT", "agent/service/register", {"Name": "web", "Check": {"Name": "a"}}, MANAGER)[0], 400)
+
+    def test_a_token_may_last_for_years(self):
+        token = must(self.agent, "PUT", "acl/token", {"ExpirationTTL": "17520h"})
+        self.assertAlmostEqual(datetime.datetime.fromisoformat(token["ExpirationTime"]).timestamp(),
+                               time.time() + 17520 * 3600, delta=60)
+        self.assertEqual(call(self.agent, "PUT", "acl/token", {"ExpirationTime": "infinite-future"}, MANAGER)[0], 400)
+
+    def test_a_list_of_login_tokens_has_no_others(self):
+        self.assertEqual(must(self.agent, "GET", "acl/tokens?authmethod=jobs"), [])
+
+    def test_acl_reads_say_how_fresh_they_are(self):
+        for path in "acl/tokens", "acl/token/self?stale", "acl/policies", "acl/roles", "acl/templated-policies", "peerings":
+            headers = call(self.agent, "GET", path, token=MANAGER)[2]
+            self.assertEqual((headers["X-Consul-KnownLeader"], headers["X-Consul-LastContact"]), ("true", "0"), path)
+            self.assertGreater(int(headers["X-Consul-Index"]), 0, path)
+
+    def test_the_preview_of_each_template_is_a_valid_policy(self):
+        templates = must(self.agent, "GET", "acl/templated-policies")
+        self.assertEqual(len(templates), 5)
+        for name, template in templates.items():
+            self.assertEqual(must(self.agent, "GET", f"acl/templated-policy/name/{name}"), template)
+            preview = must(self.agent, "POST", f"acl/templated-policy/preview/{name}", {"Name": "api"})
+            self.assertEqual(preview["Rules"], template["Template"].replace("{{.Name}}", "api"))
+            must(self.agent, "PUT", "acl/policy", {"Name": preview["Name"], "Rules": preview["Rules"]})
+        preview = "acl", "templated-policy", "preview", f"-token={MANAGER}", "-name=builtin/node"
+        self.assertIn('node "a" { policy = "write" }', self.agent.command(*preview, "-var=name:a")[1])
+        self.assertEqual(self.agent.command(*preview, '-var=name:a" {}')[0], 1)
+
+    def test_missing_features_are_named(self):
+        self.assertEqual(must(self.agent, "GET", "peerings"), [])
+        for path, status, feature in ("connect/intentions", 501, "the service mesh"), ("operator/license", 404, "licenses"):
+            self.assertEqual(call(self.agent, "GET", path, token=MANAGER)[:2], (status, f"Pharos does not support {feature}"))
+
+    def test_requests_are_logged_without_their_token(self):
+        call(self.agent, "GET", f"catalog/service/logged?stale&token={MANAGER}")
+        wait(lambda: "method=GET url=/v1/catalog/service/logged?stale&token=<hidden> status=200" in self.agent.log(), "the line")
+        self.assertNotIn(MANAGER, self.agent.log())
+
+    def test_metrics_are_pushed(self):
+        for port, line in (8125, "consul.state.nodes.dc1:1|g"), (8126, "consul.state.nodes:1|g|#env:test,datacenter:dc1"):
+            wait(lambda: line in self.collectors[port].recv(2000).decode().splitlines(), line, 60)
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    lib.main()
