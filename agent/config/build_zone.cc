@@ -142,7 +142,8 @@ void BuildOfferedZones(const Settings& settings, const Config& agent,
   const bool is_default = !settings.Has(kZones);
   if (!is_default) given.clear();
   settings.Read(kZones, given);
-  if (given.empty()) Problem(settings, kZones, "is empty; expected at least one zone");
+  if (given.empty() && !is_default)
+    Problem(settings, kZones, "is empty; expected at least one zone");
   for (const std::string& text : given) {
     const std::optional<dns::Name> name = dns::Name::FromText(text);
     const auto is_it = [&name](const std::string& each) {

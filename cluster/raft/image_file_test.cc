@@ -54,12 +54,12 @@ TEST(ImageFile, EveryDamageIsNoticed) {
 
 TEST(ImageFile, ANewerVersionIsToldApartFromDamage) {
   std::string file = Make({"block"});
-  file[11] = 2;
+  file[11] = 3;
   std::vector<std::string> read;
   const absl::Status status = Read(file, read);
   EXPECT_TRUE(absl::IsFailedPrecondition(status));
   EXPECT_EQ(std::string(status.message()),
-            "the catalog snapshot has format version 2; this version of Pharos reads up to 1: "
+            "the catalog snapshot has format version 3; this version of Pharos reads up to 2: "
             "upgrade Pharos");
 }
 

@@ -55,16 +55,18 @@ BODIES = {
     "/v1/query": {"Name": HIDDEN, "Service": {"Service": HIDDEN}},
     "/v1/query/": {"Name": HIDDEN, "Service": {"Service": HIDDEN}},
     "/v1/internal/acl/authorize": [{"Resource": "service", "Segment": HIDDEN, "Access": "read"}],
+    "/v1/txn": [{"KV": {"Verb": "delete", "Key": HIDDEN}}, {"Node": {"Verb": "delete", "Node": {"Node": HIDDEN}}}],
 }
 ARGUMENTS = {"/v1/agent/token/": ["default"], "/v1/config/": [f"ingress-gateway/{HIDDEN}"],
              "/v1/health/state/": ["any", "critical"],
-             "/v1/query/": ["{query}"]}
+             "/v1/query/": ["{query}"],
+             **{f"/v1/session/{verb}/": ["{session}"] for verb in ("destroy", "info", "renew")}}
 READS = {"/v1/query/": ["{query}", f"{HIDDEN}/execute", f"{HIDDEN}/explain"]}
 PARAMETERS = {
     "/v1/agent/maintenance": "enable=true", "/v1/agent/service/maintenance/": "enable=true",
     "/v1/dns/explain": f"name={HIDDEN}.service.consul", "/v1/ui/find": f"q={HIDDEN}",
     "/v1/ui/instances": f"service={HIDDEN}", "/v1/operator/raft/peer": "id=x",
-    "/v1/event/list": f"name={HIDDEN}"}
+    "/v1/kv/": "raw", "/v1/event/list": f"name={HIDDEN}"}
 # Who asks what it may do is told that it may not.
 HARMLESS = {"/v1/internal/acl/authorize"}
 
@@ -87,6 +89,8 @@ class EveryWayIn(unittest.TestCase):
             "Name": HIDDEN, "Address": SECRETS[0], "Tags": [SECRETS[2]],
             "Check": {"CheckID": HIDDEN, "TTL": "1h", "Notes": SECRETS[1]}})
         cls.query = cls.manage("POST", "/v1/query", {"Name": HIDDEN, "Service": {"Service": HIDDEN}})["ID"]
+        cls.session = cls.manage("PUT", "/v1/session/create", {"Node": HIDDEN, "NodeChecks": [], "Name": SECRETS[1]})["ID"]
+        cls.manage("PUT", f"/v1/kv/{HIDDEN}", SECRETS[1])
         cls.manage("PUT", f"/v1/event/fire/{HIDDEN}")
         cls.manage("PUT", "/v1/acl/policy", {"Name": "narrow", "Rules": NARROW})
         narrow = cls.manage("PUT", "/v1/acl/token", {"Policies": [{"Name": "narrow"}]})["SecretID"]
@@ -115,7 +119,7 @@ class EveryWayIn(unittest.TestCase):
         """All that a request might have changed."""
         return [self.manage("GET", path) for path in (
             f"/v1/catalog/node-services/{HIDDEN}", "/v1/agent/services", "/v1/query", "/v1/acl/tokens",
-            "/v1/acl/policies", "/v1/acl/roles", "/v1/event/list",
+            "/v1/acl/policies", "/v1/acl/roles", "/v1/event/list", "/v1/kv/?recurse", "/v1/session/list",
             "/v1/operator/autopilot/configuration")]
 
     def requests(self):
@@ -128,7 +132,7 @@ class EveryWayIn(unittest.TestCase):
                 if route["Method"] == "GET":
                     arguments = READS.get(path, arguments)
             for argument in arguments:
-                whole = path + argument.replace("{query}", self.query)
+                whole = path + argument.replace("{query}", self.query).replace("{session}", self.session)
                 if path in PARAMETERS:
                     whole += "?" + PARAMETERS[path]
                 body = BODIES.get(path, {}) if route["Method"] in ("PUT", "POST") else None
@@ -153,6 +157,8 @@ class EveryWayIn(unittest.TestCase):
                     self.assertIn(status, (403, 429), text)
                 elif path in HARMLESS:
                     self.assertNotIn("true", text)
+                elif path == "/v1/txn":
+                    self.assertEqual((status, text.count("Permission denied")), (409, 2), text)
                 elif route["Method"] != "GET":
                     self.assertEqual(status, 403, text)
                 elif status != 403:

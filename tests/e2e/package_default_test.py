@@ -51,13 +51,14 @@ class PackageDefault(unittest.TestCase):
     def test_one_with_data_keeps_it(self):
         for number, (method, path, body, listing) in enumerate((
                 ("PUT", "catalog/register", {"Node": "kept", "Address": "10.0.0.9"}, "catalog/nodes"),
+                ("PUT", "kv/kept", 1, "kv/?keys"),
                 ("POST", "query", {"Name": "kept", "Service": {"Service": "web"}}, "query")), 1):
             with self.subTest(path):
                 agent = self.install(number)
                 self.assertEqual(agent.ask(method, path, body)[0], 200)
-                self.reconfigure(agent, ADDRESSES[number], bootstrap_expect=3)
+                self.reconfigure(agent, ADDRESSES[number - 1], bootstrap_expect=3)
                 wait(lambda: "kept" in agent.ask("GET", listing)[1], "the data is there")
-                self.assertIn("Keeping the single-server cluster", agent.log())
+                wait(lambda: "Keeping the single-server cluster" in agent.log(), "the log says so")
                 agent.kill()
 
 

@@ -135,8 +135,8 @@ class WatchesTest(unittest.TestCase):
         self.assertEqual(agent.stop(), 1)
 
     def test_what_is_not_there_yet_is_said(self):
-        agent = self.start(watches=[{"type": "key", "key": "k", "args": ["true"]}])
-        wire.until("it is", lambda: "watches[0] (type key)" in agent.log(200))
+        agent = self.start(watches=[{"type": "connect_roots", "args": ["true"]}])
+        wire.until("it is", lambda: "watches[0] (type connect_roots)" in agent.log(200))
 
 
 if __name__ == "__main__":

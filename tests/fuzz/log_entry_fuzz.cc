@@ -16,11 +16,14 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   StateMachine machine("dc1");
   if (!machine.Apply(2, *entry).ok()) return 0;
   machine.Publish();
+  machine.PublishKeys();
   std::string image;
   for (const std::string& part : machine.TakeImage(1, 0)()) image += part;
   StateMachine other("dc1");
   CHECK(other.Restore(pharos::AsOctets(image)).ok());
   other.Publish();
   CHECK(other.last_index() == machine.last_index());
+  CHECK(other.keys().keys.bytes() == machine.keys().keys.bytes());
+  CHECK(other.keys().locks.size() == machine.keys().locks.size());
   return 0;
 }
