@@ -43,12 +43,15 @@ class KeyAccess {
   void OnPublished(const kv::Changes& changes) { changes_.Emit(changes); }
 
   const KeyCounters& counters() const { return counters_; }
+  // Blocking reads in progress on all threads, including those that other agents forward.
+  std::atomic<size_t>& waiting() { return waiting_; }
 
  private:
   const Published<kv::Store>& published_;
   ProposalQueue& proposals_;
   Signal<const kv::Changes&> changes_;
   KeyCounters counters_;
+  std::atomic<size_t> waiting_ = 0;
 };
 
 }  // namespace pharos::cluster

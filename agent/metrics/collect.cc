@@ -17,7 +17,6 @@
 #include "dns/forward/uv_resolver.h"
 #include "dns/worker.h"
 #include "http/api/api.h"
-#include "http/api/key_watchers.h"
 #include "http/json/shapes.h"
 #include "http/server/server_thread.h"
 #include "registry/check_definition.h"
@@ -439,11 +438,6 @@ void CollectHttp(http::Server& http, Families& families) {
     families.Gauge("pharos_http_response_cache_bytes",
                    "Size of cached catalog responses in bytes, up to 16 MiB per HTTP thread.",
                    static_cast<double>(watchers.cached_bytes));
-    if (const http::KeyWatchers* keys = static_cast<http::Api&>(handler).key_watchers()) {
-      families.Gauge("pharos_kv_blocking_queries",
-                     "Blocking reads of keys and sessions in progress.",
-                     static_cast<double>(keys->waiting()));
-    }
   });
 }
 

@@ -8,7 +8,7 @@ namespace pharos::agent {
 
 void CollectKeys(const cluster::CatalogAccess& catalog, Families& families) {
   constexpr size_t kPrefixesShown = 5;
-  const cluster::KeyAccess* const keys = catalog.keys();
+  cluster::KeyAccess* const keys = catalog.keys();
   if (keys == nullptr) return;
   const Published<kv::Store>::ReadGuard store(keys->published());
   const struct {
@@ -35,6 +35,8 @@ void CollectKeys(const cluster::CatalogAccess& catalog, Families& families) {
     families.Gauge(kPrefixKeys, kPrefixHelp, static_cast<double>(largest.keys),
                    {{"prefix", largest.prefix}});
   }
+  families.Gauge("pharos_kv_blocking_queries", "Blocking reads of keys and sessions in progress.",
+                 static_cast<double>(keys->waiting()));
   families.Counter("pharos_kv_expired_sessions_total",
                    "Sessions that this server ended because their TTL ran out.",
                    static_cast<double>(catalog.counters().expired_sessions));

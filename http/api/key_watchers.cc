@@ -88,6 +88,7 @@ KeyWatchers::KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, const Cloc
           catalog.keys()->Subscribe([this](const kv::Changes& changes) { OnChanges(changes); })) {}
 
 KeyWatchers::~KeyWatchers() {
+  catalog_.keys()->waiting() -= waiters_.size();
   subscription_.End();
   mailbox_->Close();
 }
@@ -108,6 +109,7 @@ void KeyWatchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOp
   }
   if (waiters_.empty()) leader_timer_.Every(kLeaderPoll, [this] { EndWithoutLeader(); });
   exchange->ForgetTheRest();
+  ++catalog_.keys()->waiting();
   const uint64_t id = wait_list_.Add(*exchange, options.wait);
   IndexOf(reading.kind)[reading.name].insert(id);
   waiters_.emplace(id, Waiter{exchange, std::move(reading), options, options.index,
@@ -121,6 +123,7 @@ KeyWatchers::ByName& KeyWatchers::IndexOf(KeyReading::Kind kind) {
 
 KeyWatchers::Waiter KeyWatchers::Take(uint64_t id) {
   wait_list_.Remove(id);
+  --catalog_.keys()->waiting();
   Waiter waiter = std::move(waiters_.extract(id).mapped());
   ByName& index = IndexOf(waiter.reading.kind);
   const auto named = index.find(waiter.reading.name);

@@ -45,7 +45,6 @@ class KeyWatchers {
   // Answers at once, or when the reading has changed since options.index, or when the wait is over.
   void Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
               KeyReading reading);
-  size_t waiting() const { return waiters_.size(); }
 
  private:
   struct State {

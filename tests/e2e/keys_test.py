@@ -3,6 +3,7 @@ import base64
 import json
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import sys
@@ -110,6 +111,18 @@ class Keys(unittest.TestCase):
         index = must(self.client, "GET", "kv/ephemeral")[0]["ModifyIndex"]
         self.assertEqual(call(self.client, "GET", f"kv/ephemeral?index={index}&wait=12s", token=MANAGER)[0], 404)
         self.assertEqual(call(self.client, "PUT", f"session/renew/{session}", token=MANAGER)[0], 404)
+
+    def test_a_closed_connection_ends_its_wait_on_the_server(self):
+        def waiting():
+            return int(re.search(r"^pharos_kv_blocking_queries (\d+)", must(self.server, "GET", "agent/metrics?format=prometheus"), re.M)[1])
+
+        must(self.client, "PUT", "kv/awaited", 1)
+        index = must(self.client, "GET", "kv/awaited")[0]["ModifyIndex"]
+        readers = [secured.begin(self.client, "GET", f"kv/awaited?index={index}", token=MANAGER) for _ in range(150)]
+        wait(lambda: waiting() >= 150, "all wait")
+        for reader in readers:
+            reader.close()
+        wait(lambda: waiting() <= 1, "only the agent's own watch waits")
 
     def test_a_session_ends_with_its_check_and_fences_off_its_writes(self):
         must(self.client, "PUT", "agent/check/register", {"Name": "own", "TTL": "1h", "Status": "passing"})
