@@ -57,7 +57,8 @@ void WriteImage(const Store& store, std::string_view prefix,
   const auto write = [&](const EntryList& list, auto& field) {
     for (const EntryRef& entry : list.all()) {
       entry->CopyTo(*field.Add(), true);
-      if ((bytes += sizeof(Entry) + entry->bytes()) >= kChunkBytes) flush();
+      bytes += sizeof(Entry) + entry->bytes();
+      if (bytes >= kChunkBytes) flush();
     }
   };
   write(store.keys, *chunk.mutable_keys());
@@ -66,7 +67,8 @@ void WriteImage(const Store& store, std::string_view prefix,
   write(store.lock_delays, *chunk.mutable_lock_delays());
   for (const auto& session : store.sessions) {
     *chunk.add_sessions() = session->definition;
-    if ((bytes += chunk.sessions().rbegin()->ByteSizeLong()) >= kChunkBytes) flush();
+    bytes += chunk.sessions().rbegin()->ByteSizeLong();
+    if (bytes >= kChunkBytes) flush();
   }
   flush();
 }

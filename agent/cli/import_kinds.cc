@@ -43,8 +43,9 @@ json WithoutUnset(const json& value) {
   json rest = json::object();
   for (const auto& [name, given] : value.items()) {
     json field = name.ends_with("Meta") ? given : WithoutUnset(given);
-    const bool is_unset = field.empty() || field == "" || field == false || field == "0s" ||
-                          (field == 0 && name != "Warning");
+    const bool is_unset = field.empty() ||
+                          (field.is_string() && field.get<std::string>().empty()) ||
+                          field == false || field == "0s" || (field == 0 && name != "Warning");
     if (!is_unset && name != "CreateIndex" && name != "ModifyIndex") rest[name] = std::move(field);
   }
   return rest;
@@ -204,7 +205,7 @@ absl::StatusOr<ImportItems> ReadTokenItems(const ImportSide& side) {
 }
 
 absl::Status WriteTokenItem(const ApiClient& client, const ImportChange& change) {
-  const absl::Status written = WriteObject(client, change, "acl/token", "PUT");
+  absl::Status written = WriteObject(client, change, "acl/token", "PUT");
   if (written.ok() || change.existing != nullptr) return written;
   // Both clusters may have been configured with one secret, such as the management token's.
   ApiOptions as_token = client.options();

@@ -82,8 +82,8 @@ absl::StatusOr<KeyList> ReadKeys(const ApiClient& client, std::string_view key,
   const auto take = [&](int depth, json::parse_event_t event, const json& object) {
     if (depth != 1 || event != json::parse_event_t::object_end) return true;
     std::optional<KeyEntry> entry = ParseKeyEntry(object);
-    if (entry) list.entries.push_back(*std::move(entry));
     is_valid = is_valid && entry.has_value();
+    if (entry) list.entries.push_back(*std::move(entry));
     return false;
   };
   if (json::parse(reply.body, take, false).is_array() && is_valid) return list;

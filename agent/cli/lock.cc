@@ -228,7 +228,7 @@ absl::Status AwaitLock(const LockHolder& holder, const LockSignals& signals,
       return absl::CancelledError("Shutdown triggered or timeout during lock acquisition");
     }
   }
-  const absl::Status status = holder.status();
+  absl::Status status = holder.status();
   if (status.ok()) return status;
   return absl::AbortedError("Lock acquisition failed: " + std::string(status.message()));
 }

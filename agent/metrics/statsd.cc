@@ -67,6 +67,7 @@ std::vector<std::string> StatsdDatagrams(const Families& before, const Families&
       if (value.empty()) continue;
       std::string line = StatsdWord(family.dotted, ":");
       std::vector<std::string> tags;
+      tags.reserve(target.tags.size() + labels.size());
       for (const std::string& tag : target.tags) tags.push_back(StatsdWord(tag));
       for (const auto& [name, text] : labels) {
         if (target.has_tags) tags.push_back(name + ":" + StatsdWord(text));

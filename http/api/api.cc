@@ -76,7 +76,7 @@ void Api::RouteNow(const std::shared_ptr<Exchange>& exchange) {
 
 void Api::After(const std::shared_ptr<Exchange>& exchange, absl::Duration delay,
                 std::function<void()> then) {
-  if (!exchange->gone()) delayed_.emplace(delays_.Add(*exchange, delay), std::move(then));
+  if (!exchange->gone()) delayed_[delays_.Add(*exchange, delay)] = std::move(then);
 }
 
 void Api::Handle(std::shared_ptr<Exchange> exchange) {
