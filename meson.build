@@ -87,6 +87,7 @@ absl = [outside]
 foreach module : absl_modules
   absl += dependency('absl_' + module, version: '>= 20220623', include_type: 'system')
 endforeach
+cjose = dependency('cjose', version: '>= 0.6.2', include_type: 'system')
 curl = dependency('libcurl', version: '>= 7.88', include_type: 'system')
 fstrm = dependency('libfstrm', version: '>= 0.6', include_type: 'system')
 fmt = dependency('fmt', version: '>= 9.1', include_type: 'system')

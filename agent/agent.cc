@@ -78,6 +78,7 @@ Agent::~Agent() {
   if (grpc_ != nullptr) grpc_->Stop();
   if (http_ != nullptr) http_->Stop();
   answering_.End();
+  verifiers_.Stop();
   ticking_.End();
   pushing_.End();
   dns_.Stop();
@@ -148,13 +149,15 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   if (opened) opened(*this);
   if (goes_on && config.server) WaitForDatacenters(role_->remote());
   RETURN_IF_ERROR(dns_.Serve(config));
-  Metrics::Sources sources = {.dns = dns_.server(),
-                              .resolver = dns_.resolver(),
-                              .http = http_.get(),
-                              .grpc = grpc_.get(),
-                              .taps = dns_.taps(),
-                              .zones = dns_.zones(),
-                              .parts = &role_->remote().counters()};
+  Metrics::Sources sources = {
+      .dns = dns_.server(),
+      .resolver = dns_.resolver(),
+      .http = http_.get(),
+      .grpc = grpc_.get(),
+      .taps = dns_.taps(),
+      .zones = dns_.zones(),
+      .parts = &role_->remote().counters(),
+      .logins = role_->replica() == nullptr ? &verifiers_.counters() : nullptr};
   if (gossip_ != nullptr) sources.pools = [this] { return gossip_->figures(); };
   counted_ = metrics_->ReadFrom(std::move(sources));
   pushing_ = metrics_->PushTo(config.telemetry.statsd);
@@ -369,6 +372,7 @@ absl::Status Agent::StartHttp() {
       .visible = visible_.get(),
       .replica = role_->replica(),
       .acl_replication = acl_replication_.get(),
+      .verifiers = verifiers_,
       .follow_metrics =
           [this](auto listener) {
             LoopMailbox::Post(

@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "agent/acl/acl_replication.h"
+#include "agent/acl/verifiers.h"
 #include "agent/api/agent_api.h"
 #include "agent/config/load.h"
 #include "agent/listen/certificates.h"
@@ -137,6 +138,7 @@ class Agent {
   std::unique_ptr<acl::AccessControl> access_;
   http::CacheMarks cache_marks_;
   UserEvents events_;
+  Verifiers verifiers_{clock_};
   // Of the thread `checks`: how often it was found wanting, one time after the other.
   int out_of_standing_ = 0;
   std::unique_ptr<Metrics> metrics_;

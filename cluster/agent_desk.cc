@@ -46,12 +46,13 @@ void AgentDesk::Wake() {
   loop_.Post([this] {
     wake_posted_ = false;
     WakeFollowers();
-    parts_.Wake();
   });
 }
 
 void AgentDesk::WakeFollowers() {
-  const std::optional<uint64_t> again_ms = stream_.Wake();
+  std::optional<uint64_t> again_ms = stream_.Wake();
+  if (const auto held_ms = parts_.Wake())
+    again_ms = std::min(*held_ms, again_ms.value_or(*held_ms));
   if (!again_ms || timer_ == nullptr) return;
   timer_->Once(absl::Milliseconds(*again_ms), [this] { WakeFollowers(); });
 }

@@ -478,6 +478,7 @@ void ReplicaCatalog::ApplyLocally(Queued& queued) {
 // An older server would take a change that it cannot read, and put it into the log.
 absl::Status ReplicaCatalog::CheckServersRead(const catalog::v1::Command& command) const {
   const uint32_t needed = LogVersionOf(command);
+  if (follower_->pulse().log_version() >= needed) return absl::OkStatus();  // It checks by itself.
   for (const peer::v1::Server& server : follower_->pulse().servers()) {
     RETURN_IF_ERROR(CheckReads(server, needed));
   }
@@ -498,6 +499,8 @@ void ReplicaCatalog::PumpWrites() {
     size_t octets = 0;
     uint64_t deadline_ms = 0;
     while (!waiting_.empty() && call->batch.size() < kWriteCommandsMax) {
+      if (!CheckServersRead(waiting_.front().command).ok())
+        DropNewDetails(waiting_.front().command);
       if (const absl::Status read = CheckServersRead(waiting_.front().command); !read.ok()) {
         waiting_.front().done(read);
         waiting_.pop_front();

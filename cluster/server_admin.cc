@@ -24,8 +24,9 @@ void ServerAdmin::TakeImage(registry::Secrets secrets,
     const StateMachine& state = node_.state_machine();
     const uint64_t index =
         secrets == registry::Secrets::kPlain ? state.applied_index() : state.last_index();
-    backup_loop_.Post(
-        [make = std::move(make), index, done] { done(Backup{.index = index, .parts = make()}); });
+    backup_loop_.Post([make = std::move(make), index, version = state.log_version(), done] {
+      done(Backup{.index = index, .parts = make(), .log_version = version});
+    });
   });
 }
 

@@ -26,6 +26,7 @@ class ServerAdmin {
   struct Backup {
     uint64_t index = 0;
     std::vector<std::string> parts;
+    uint32_t log_version = 0;  // As in its ImageInfo.
   };
 
   // Borrows all four; `loop` is the raft thread's. Starts the thread `backup`.

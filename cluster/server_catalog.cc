@@ -225,7 +225,8 @@ std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
                               [done = std::move(done)](absl::StatusOr<ServerAdmin::Backup> backup) {
                                 if (!backup.ok()) return done(backup.status());
                                 done(CatalogStream::Image{.index = backup->index,
-                                                          .parts = std::move(backup->parts)});
+                                                          .parts = std::move(backup->parts),
+                                                          .log_version = backup->log_version});
                               });
           },
       .read_index =

@@ -91,6 +91,8 @@ http_lib = static_library('http',
   'routes/session_routes.cc',
   'routes/txn_routes.cc',
   'server/unsupported.cc',
+  'server/narrowing.cc',
+  'json/ports_body.cc',
   override_options: library_options,
   include_directories: source_root,
   dependencies: [base, registry, dns, cluster, llhttp, openssl, zlib, json, re2])

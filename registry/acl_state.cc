@@ -9,6 +9,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
 #include "base/status_macros.h"
 
 namespace pharos::acl {
@@ -70,6 +71,21 @@ Ref<const T> MakeRecord(Definition definition, uint64_t create_index, uint64_t m
   return Ref<const T>(record.release());
 }
 
+// Not stored, so that a server's state is the same as that of an older server with the same log.
+const PolicyRecord* ReadOnlyPolicy() {
+  static const auto& record = *new Ref<const PolicyRecord>([] {
+    v1::Policy policy = ManagementPolicy();
+    policy.set_id(kReadOnlyPolicyId);
+    policy.set_name(kReadOnlyPolicyName);
+    policy.set_description(
+        "Builtin Policy that grants unlimited read-only access to all components");
+    policy.set_text(absl::StrReplaceAll(policy.text(), {{"write", "read"}}));
+    for (v1::Rule& rule : *policy.mutable_rules()) rule.set_level("read");
+    return MakeRecord<PolicyRecord>(std::move(policy), 1, 1);
+  }());
+  return record.get();
+}
+
 template <typename T>
 const T* FindIn(const registry::PersistentMap<std::string, Ref<const T>>& map,
                 std::string_view key) {
@@ -100,6 +116,15 @@ absl::Status InUse(const char* what) {
 
 }  // namespace
 
+bool IsPolicyName(std::string_view name) {
+  if (name.empty() || name.size() > kPolicyNameMax) return false;
+  const size_t slash = name.find('/');
+  if (slash == std::string_view::npos) return IsName(name, kPolicyNameMax);
+  return IsRoleName(name.substr(0, slash)) && IsRoleName(name.substr(slash + 1));
+}
+
+bool IsRoleName(std::string_view name) { return !name.empty() && IsName(name, kRoleNameMax); }
+
 std::string DigestOf(std::string_view secret) {
   std::string digest(SHA256_DIGEST_LENGTH, '\0');
   SHA256(reinterpret_cast<const unsigned char*>(secret.data()), secret.size(),
@@ -113,9 +138,17 @@ const TokenRecord* State::FindToken(std::string_view accessor_id) const {
 const TokenRecord* State::FindTokenByDigest(std::string_view digest) const {
   return FindIn(tokens_by_digest_, digest);
 }
-const PolicyRecord* State::FindPolicy(std::string_view id) const { return FindIn(policies_, id); }
+const PolicyRecord* State::FindPolicy(std::string_view id) const {
+  return id == kReadOnlyPolicyId ? ReadOnlyPolicy() : FindIn(policies_, id);
+}
 const PolicyRecord* State::FindPolicyByName(std::string_view name) const {
-  return FindIn(policies_by_name_, name);
+  return name == kReadOnlyPolicyName ? ReadOnlyPolicy() : FindIn(policies_by_name_, name);
+}
+const AuthMethodRecord* State::FindAuthMethod(std::string_view name) const {
+  return FindIn(auth_methods_, name);
+}
+const BindingRuleRecord* State::FindBindingRule(std::string_view id) const {
+  return FindIn(binding_rules_, id);
 }
 const RoleRecord* State::FindRole(std::string_view id) const { return FindIn(roles_, id); }
 const RoleRecord* State::FindRoleByName(std::string_view name) const {
@@ -127,9 +160,34 @@ std::vector<const TokenRecord*> State::Tokens() const {
   });
 }
 std::vector<const PolicyRecord*> State::Policies() const {
-  return Sorted(policies_, [](const PolicyRecord& policy) -> const std::string& {
+  const auto name_of = [](const PolicyRecord& policy) -> const std::string& {
     return policy.definition.name();
+  };
+  std::vector<const PolicyRecord*> all = Sorted(policies_, name_of);
+  const auto later = [&](const PolicyRecord* each) { return name_of(*each) > kReadOnlyPolicyName; };
+  all.insert(std::ranges::find_if(all, later), ReadOnlyPolicy());
+  return all;
+}
+std::vector<const AuthMethodRecord*> State::AuthMethods() const {
+  return Sorted(auth_methods_, [](const AuthMethodRecord& method) -> const std::string& {
+    return method.definition.name();
   });
+}
+std::vector<const BindingRuleRecord*> State::BindingRules() const {
+  return Sorted(binding_rules_, [](const BindingRuleRecord& rule) -> const std::string& {
+    return rule.definition.id();
+  });
+}
+std::vector<std::string> State::TokensOfLogins(std::string_view auth_method) const {
+  std::vector<std::string> ids;
+  if (FindAuthMethod(auth_method) == nullptr) return ids;
+  ForEachToken([&](const v1::Token& token) {
+    // In a secondary datacenter, a global token is from a method of the primary one.
+    const bool is_copy = !token.local() && token.secret().empty();
+    if (token.auth_method() == auth_method && !is_copy) ids.push_back(token.accessor_id());
+  });
+  std::ranges::sort(ids);
+  return ids;
 }
 std::vector<const RoleRecord*> State::Roles() const {
   return Sorted(
@@ -176,8 +234,21 @@ void State::AddBuiltins(uint64_t index) {
   }
 }
 
+bool State::IsReplicated(const v1::Change& change) const {
+  const auto is_global = [this](const std::string& id) {
+    const TokenRecord* const token = FindToken(id);
+    return token != nullptr && !token->definition.local();
+  };
+  if (change.has_delete_token()) return is_global(change.delete_token().id());
+  if (!change.has_set_token()) return true;
+  const v1::Token& token = change.set_token().token();
+  return change.set_token().create() ? !token.local() : is_global(token.accessor_id());
+}
+
 absl::Status State::Apply(uint64_t index, const v1::Change& change) {
   AddBuiltins(index);
+  if (index_ == 0 || IsReplicated(change)) replicated_index_ = index;
+  if (index_ == 0 || !(change.has_set_token() || change.has_delete_token())) rules_index_ = index;
   absl::Status applied;
   switch (change.change_case()) {
     case v1::Change::kSetPolicy:
@@ -204,6 +275,18 @@ absl::Status State::Apply(uint64_t index, const v1::Change& change) {
     case v1::Change::kBootstrap:
       applied = Bootstrap(index, change.bootstrap());
       break;
+    case v1::Change::kSetAuthMethod:
+      applied = SetAuthMethod(index, change.set_auth_method());
+      break;
+    case v1::Change::kDeleteAuthMethod:
+      applied = DeleteAuthMethod(change.delete_auth_method().id());
+      break;
+    case v1::Change::kSetBindingRule:
+      applied = SetBindingRule(index, change.set_binding_rule());
+      break;
+    case v1::Change::kDeleteBindingRule:
+      binding_rules_.Erase(change.delete_binding_rule().id());
+      break;
     case v1::Change::CHANGE_NOT_SET:
       applied = absl::InvalidArgumentError("the ACL change is empty");
       break;
@@ -215,9 +298,14 @@ absl::Status State::Apply(uint64_t index, const v1::Change& change) {
 absl::Status State::SetPolicy(uint64_t index, const v1::SetPolicy& change) {
   const v1::Policy& policy = change.policy();
   if (policy.name().empty()) return absl::InvalidArgumentError("Invalid Policy: no Name is set");
-  if (!IsName(policy.name(), kPolicyNameMax)) {
+  if (!IsPolicyName(policy.name())) {
     return absl::InvalidArgumentError(
         "Invalid Policy: invalid Name. Only alphanumeric characters, '-' and '_' are allowed");
+  }
+  if (policy.id() == kReadOnlyPolicyId || policy.name().starts_with("builtin/")) {
+    return absl::InvalidArgumentError(
+        "Invalid Policy: names that start with \"builtin/\" are reserved, and such policies cannot "
+        "be changed");
   }
   const PolicyRecord* const before = FindPolicy(policy.id());
   const PolicyRecord* const namesake = FindPolicyByName(policy.name());
@@ -251,6 +339,10 @@ absl::Status State::DeletePolicy(const std::string& id) {
   if (id == kManagementPolicyId) {
     return absl::InvalidArgumentError(
         "Delete operation not permitted on the builtin global-management policy");
+  }
+  if (id == kReadOnlyPolicyId) {
+    return absl::InvalidArgumentError(
+        "Delete operation not permitted on the builtin global-read-only policy");
   }
   if (const PolicyRecord* policy = FindPolicy(id)) {
     policies_by_name_.Erase(std::string(policy->definition.name()));
@@ -316,6 +408,9 @@ absl::Status State::SetToken(uint64_t index, const v1::SetToken& change) {
   v1::Token token = change.token();
   const std::string& id = token.accessor_id();
   const TokenRecord* const before = FindToken(id);
+  if (change.login() && FindAuthMethod(token.auth_method()) == nullptr) {
+    return absl::PermissionDeniedError("ACL not found");
+  }
   if (change.create()) {
     if (id.starts_with(kReservedIds) || token.secret().starts_with(kReservedIds)) {
       return absl::InvalidArgumentError(absl::StrFormat(
@@ -343,6 +438,8 @@ absl::Status State::SetToken(uint64_t index, const v1::SetToken& change) {
     token.set_local(old.local());
     token.set_created_unix_ms(old.created_unix_ms());
     token.set_expires_unix_ms(old.expires_unix_ms());
+    token.set_expires_utc_offset_s(old.expires_utc_offset_s());
+    token.set_auth_method(old.auth_method());
   }
   RETURN_IF_ERROR(ResolveLinks(*token.mutable_grants()));
   PutToken(MakeRecord<TokenRecord>(std::move(token),
@@ -369,6 +466,51 @@ absl::Status State::DeleteToken(const std::string& id) {
   return absl::OkStatus();
 }
 
+absl::Status State::SetAuthMethod(uint64_t index, const v1::AuthMethod& method) {
+  if (method.name().empty() || !IsName(method.name(), kPolicyNameMax)) {
+    return absl::InvalidArgumentError(
+        absl::StrFormat("Invalid Auth Method: Name is \"%s\"; expected 1 to %d letters, digits, "
+                        "'-' or '_'",
+                        method.name(), kPolicyNameMax));
+  }
+  const AuthMethodRecord* const before = FindAuthMethod(method.name());
+  if (before != nullptr && before->definition.type() != method.type()) {
+    return absl::InvalidArgumentError("the Type field of an Auth Method is immutable");
+  }
+  const uint64_t created = before == nullptr ? index : before->create_index;
+  auth_methods_.Set(method.name(), MakeRecord<AuthMethodRecord>(method, created, index));
+  return absl::OkStatus();
+}
+
+absl::Status State::DeleteAuthMethod(const std::string& name) {
+  for (const std::string& id : TokensOfLogins(name)) RETURN_IF_ERROR(DeleteToken(id));
+  std::vector<std::string> rules;
+  for (const BindingRuleRecord* rule : BindingRules()) {
+    if (rule->definition.auth_method() == name) rules.push_back(rule->definition.id());
+  }
+  for (const std::string& id : rules) binding_rules_.Erase(id);
+  auth_methods_.Erase(name);
+  return absl::OkStatus();
+}
+
+absl::Status State::SetBindingRule(uint64_t index, const v1::SetBindingRule& change) {
+  const v1::BindingRule& rule = change.rule();
+  const BindingRuleRecord* const before = FindBindingRule(rule.id());
+  if (!change.create() && before == nullptr) {
+    return absl::InvalidArgumentError(absl::StrFormat("cannot find binding rule %s", rule.id()));
+  }
+  if (before != nullptr && before->definition.auth_method() != rule.auth_method()) {
+    return absl::InvalidArgumentError("the AuthMethod field of a Binding Rule is immutable");
+  }
+  if (FindAuthMethod(rule.auth_method()) == nullptr) {
+    return absl::InvalidArgumentError(
+        absl::StrFormat("cannot find auth method with name \"%s\"", rule.auth_method()));
+  }
+  const uint64_t created = before == nullptr ? index : before->create_index;
+  binding_rules_.Set(rule.id(), MakeRecord<BindingRuleRecord>(rule, created, index));
+  return absl::OkStatus();
+}
+
 absl::Status State::Bootstrap(uint64_t index, const v1::Bootstrap& change) {
   v1::Token token = change.token();
   if (token.secret_digest().empty()) token.set_secret_digest(DigestOf(token.secret()));
@@ -391,9 +533,18 @@ absl::Status State::AddFromImage(const v1::ImageAcl& record) {
         absl::StrFormat("the snapshot contains ACL record \"%s\" twice", id));
   };
   const uint64_t created = record.create_index(), modified = record.modify_index();
-  index_ = std::max(index_, modified);
+  index_ = rules_index_ = replicated_index_ = std::max(index_, modified);
   switch (record.record_case()) {
+    case v1::ImageAcl::kAuthMethod:
+      auth_methods_.Set(record.auth_method().name(),
+                        MakeRecord<AuthMethodRecord>(record.auth_method(), created, modified));
+      return absl::OkStatus();
+    case v1::ImageAcl::kBindingRule:
+      binding_rules_.Set(record.binding_rule().id(),
+                         MakeRecord<BindingRuleRecord>(record.binding_rule(), created, modified));
+      return absl::OkStatus();
     case v1::ImageAcl::kPolicy:
+      if (record.policy().id() == kReadOnlyPolicyId) return absl::OkStatus();  // For older readers.
       if (FindPolicy(record.policy().id()) != nullptr) return twice(record.policy().id());
       PutPolicy(MakeRecord<PolicyRecord>(record.policy(), created, modified));
       return absl::OkStatus();
@@ -420,7 +571,7 @@ absl::Status State::AddFromImage(const v1::ImageAcl& record) {
 }
 
 void State::MoveTo(uint64_t index) {
-  if (index_ != 0) index_ = index;
+  if (index_ != 0) index_ = rules_index_ = replicated_index_ = index;
 }
 
 namespace {

@@ -18,6 +18,8 @@ namespace pharos::acl {
 
 // What is there without anybody having made it.
 inline constexpr char kManagementPolicyId[] = "00000000-0000-0000-0000-000000000001";
+inline constexpr char kReadOnlyPolicyId[] = "00000000-0000-0000-0000-000000000002";
+inline constexpr char kReadOnlyPolicyName[] = "builtin/global-read-only";
 inline constexpr char kAnonymousTokenId[] = "00000000-0000-0000-0000-000000000002";
 inline constexpr char kAnonymousSecret[] = "anonymous";
 // Nobody else may have an id that begins so.
@@ -34,6 +36,12 @@ struct Record : registry::RefCounted {
 using TokenRecord = Record<v1::Token>;
 using PolicyRecord = Record<v1::Policy>;
 using RoleRecord = Record<v1::Role>;
+using AuthMethodRecord = Record<v1::AuthMethod>;
+using BindingRuleRecord = Record<v1::BindingRule>;
+
+// Letters, digits, `-` and `_`; a policy's name may also have one `/` inside.
+bool IsPolicyName(std::string_view name);
+bool IsRoleName(std::string_view name);
 
 // What a secret is looked up by, so that how long that takes tells nothing of it.
 std::string DigestOf(std::string_view secret);
@@ -42,6 +50,10 @@ class State {
  public:
   // The catalog's index of the last change, 0 before any.
   uint64_t index() const { return index_; }
+  // The same for changes to policies and roles, and for changes that other datacenters copy. Both
+  // may be higher than that after an image was read.
+  uint64_t rules_index() const { return rules_index_; }
+  uint64_t replicated_index() const { return replicated_index_; }
   // Of the last bootstrap; 0 before any.
   uint64_t bootstrap_index() const { return bootstrap_index_; }
 
@@ -52,10 +64,22 @@ class State {
   const PolicyRecord* FindPolicyByName(std::string_view name) const;
   const RoleRecord* FindRole(std::string_view id) const;
   const RoleRecord* FindRoleByName(std::string_view name) const;
-  // All there are, by name (tokens: by accessor id).
+  const AuthMethodRecord* FindAuthMethod(std::string_view name) const;
+  const BindingRuleRecord* FindBindingRule(std::string_view id) const;
+  // All there are, by name (tokens and binding rules: by id).
   std::vector<const TokenRecord*> Tokens() const;
   std::vector<const PolicyRecord*> Policies() const;
   std::vector<const RoleRecord*> Roles() const;
+  std::vector<const AuthMethodRecord*> AuthMethods() const;
+  std::vector<const BindingRuleRecord*> BindingRules() const;
+  size_t token_count() const { return tokens_.size(); }
+  // In no order.
+  template <typename Visit>
+  void ForEachToken(Visit visit) const {
+    tokens_.ForEach([&visit](const std::string&, const auto& token) { visit(token->definition); });
+  }
+  // The accessor ids of the tokens that go with an auth method, sorted.
+  std::vector<std::string> TokensOfLogins(std::string_view auth_method) const;
 
   // The digests of the management tokens that were deleted last, so that a configuration which
   // still names one does not bring it back.
@@ -80,18 +104,24 @@ class State {
   absl::Status Bootstrap(uint64_t index, const v1::Bootstrap& change);
   absl::Status DeletePolicy(const std::string& id);
   absl::Status DeleteToken(const std::string& id);
+  absl::Status SetAuthMethod(uint64_t index, const v1::AuthMethod& method);
+  absl::Status DeleteAuthMethod(const std::string& name);
+  absl::Status SetBindingRule(uint64_t index, const v1::SetBindingRule& change);
+  bool IsReplicated(const v1::Change& change) const;
   // Links become ids.
   absl::Status ResolveLinks(v1::Grants& grants) const;
   void PutPolicy(registry::Ref<const PolicyRecord> policy);
   void PutRole(registry::Ref<const RoleRecord> role);
   void PutToken(registry::Ref<const TokenRecord> token);
 
-  uint64_t index_ = 0;
+  uint64_t index_ = 0, rules_index_ = 0, replicated_index_ = 0;
   uint64_t bootstrap_index_ = 0;
   std::shared_ptr<const std::vector<std::string>> deleted_digests_;  // Oldest first; null: none.
   Map<PolicyRecord> policies_, policies_by_name_;
   Map<RoleRecord> roles_, roles_by_name_;
   Map<TokenRecord> tokens_, tokens_by_digest_;
+  Map<AuthMethodRecord> auth_methods_;
+  Map<BindingRuleRecord> binding_rules_;
 };
 
 // What the grants amount to in a datacenter at this moment: the rules of policies and roles that

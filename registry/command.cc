@@ -7,6 +7,7 @@
 #include "base/status_macros.h"
 #include "base/utf8.h"
 #include "registry/message_text.h"
+#include "registry/named_ports.h"
 #include "registry/prepared_query.h"
 
 namespace pharos::registry {
@@ -17,6 +18,7 @@ using catalog::v1::Command;
 constexpr int kMetaPairsMax = 64;
 constexpr size_t kMetaKeyOctetsMax = 128;
 constexpr size_t kMetaValueOctetsMax = 512;
+constexpr size_t kProxyBytesMax = size_t{1} << 20;
 constexpr int kTaggedAddressesMax = 64;
 constexpr uint32_t kPortMax = 65535;
 constexpr int kRecordsMax = 1 << 17;  // Services, or checks, of one registration.
@@ -93,6 +95,8 @@ absl::Status CheckService(const catalog::v1::Service& service) {
   RETURN_IF_ERROR(CheckText("service.socket_path", service.socket_path(), kNameBytesMax));
   RETURN_IF_ERROR(
       CheckText("service.proxy_destination", service.proxy_destination(), kNameBytesMax));
+  RETURN_IF_ERROR(CheckText("service.proxy", service.proxy(), kProxyBytesMax));
+  RETURN_IF_ERROR(DefaultPort(PortsOf(service), static_cast<int>(service.port())).status());
   RETURN_IF_ERROR(CheckLocality("service.locality", service.locality()));
   RETURN_IF_ERROR(CheckCount("service.tags", service.tags_size(), kTagsMax, "tags"));
   for (const std::string& tag : service.tags()) {
@@ -132,7 +136,7 @@ absl::Status CheckHealthCheck(const catalog::v1::HealthCheck& check) {
 template <typename List>
 absl::Status CheckTexts(std::string_view field, const List& list, std::string_view of) {
   RETURN_IF_ERROR(CheckCount(field, list.size(), kTagsMax, of));
-  for (const std::string& text : list) RETURN_IF_ERROR(CheckText(field, text, kTagBytesMax));
+  for (const std::string& text : list) RETURN_IF_ERROR(CheckText(field, text, kNameBytesMax));
   return absl::OkStatus();
 }
 

@@ -12,7 +12,7 @@ namespace pharos::registry {
 
 // The limit for names, IDs and addresses; for a tag; and for the number of tags.
 inline constexpr size_t kNameBytesMax = 512;
-inline constexpr size_t kTagBytesMax = 512;
+inline constexpr size_t kTagBytesMax = size_t{64} * 1024;
 inline constexpr int kTagsMax = 1024;
 // The limit for a check's output, notes and definition.
 inline constexpr size_t kTextOctetsMax = size_t{64} * 1024;

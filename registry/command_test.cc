@@ -122,7 +122,7 @@ TEST(ValidateCommand, SaysWhatWasGivenAndWhatWasExpected) {
        "service.port is \"65536\"; expected a port from 0 to 65535"},
       {WithService("name: 's' " + Repeat(1025, [](int) { return "tags: 't' "; })),
        "service.tags is \"1025 tags\"; expected at most 1024 tags"},
-      {WithService("name: 's' tags: " + Quoted(513)), "service.tags" + too_long + "512 bytes"},
+      {WithService("name: 's' tags: " + Quoted(65537)), "service.tags" + too_long + "65536 bytes"},
       {WithService("name: 's' " + Repeat(65,
                                          [](int i) {
                                            return "tagged_addresses { key: '" + std::to_string(i) +

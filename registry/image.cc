@@ -8,6 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/status_macros.h"
+#include "registry/named_ports.h"
 #include "registry/records.h"
 
 namespace pharos::registry {
@@ -71,6 +72,8 @@ void CopyService(const Service& service, catalog::v1::Service& to) {
     CopyLocality(service.details->locality, *to.mutable_locality());
   to.set_proxy_destination(service.details->proxy_destination);
   to.set_connect_native(service.connect_native);
+  if (!service.details->proxy.empty()) to.set_proxy(service.details->proxy);
+  SetPorts(service.details->ports, to);
 }
 
 void CopyCheck(const HealthCheck& check, catalog::v1::HealthCheck& to) {
@@ -173,10 +176,23 @@ acl::v1::ImageAcl& AddAcl(const Record& record, ChunkWriter& writer) {
   return added;
 }
 
+void WriteLogins(const acl::State& state, ChunkWriter& writer) {
+  for (const acl::AuthMethodRecord* method : state.AuthMethods()) {
+    *AddAcl(*method, writer).mutable_auth_method() = method->definition;
+    writer.Added();
+  }
+  for (const acl::BindingRuleRecord* rule : state.BindingRules()) {
+    *AddAcl(*rule, writer).mutable_binding_rule() = rule->definition;
+    writer.Added();
+  }
+}
+
 void WriteAcl(const acl::State& state, Secrets secrets, ChunkWriter& writer) {
   // A cluster without access control has images that every version reads.
   if (state.index() == 0) return;
   for (const acl::PolicyRecord* policy : state.Policies()) {
+    // Older client agents do not have it built in, and servers do not store it.
+    if (secrets == Secrets::kPlain && policy->definition.id() == acl::kReadOnlyPolicyId) continue;
     *AddAcl(*policy, writer).mutable_policy() = policy->definition;
     writer.Added();
   }
@@ -187,9 +203,14 @@ void WriteAcl(const acl::State& state, Secrets secrets, ChunkWriter& writer) {
   for (const acl::TokenRecord* token : state.Tokens()) {
     acl::v1::Token& added = *AddAcl(*token, writer).mutable_token();
     added = token->definition;
-    if (secrets == Secrets::kDigests) added.clear_secret();
+    if (secrets == Secrets::kDigests) {
+      added.clear_secret();
+      added.clear_auth_method();
+      added.clear_expires_utc_offset_s();
+    }
     writer.Added();
   }
+  if (secrets == Secrets::kPlain) WriteLogins(state, writer);
   acl::v1::ImageAcl& last = *writer.Add().mutable_acl();
   last.set_bootstrap_index(state.bootstrap_index());
   last.set_modify_index(state.index());

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "registry/named_ports.h"
 #include "registry/records.h"
 
 namespace pharos::registry {
@@ -79,7 +80,9 @@ std::unique_ptr<Service> MakeService(const catalog::v1::Service& given) {
                          .kind = given.kind(),
                          .socket_path = given.socket_path(),
                          .proxy_destination = given.proxy_destination(),
-                         .locality = {given.locality().region(), given.locality().zone()}};
+                         .locality = {given.locality().region(), given.locality().zone()},
+                         .proxy = given.proxy(),
+                         .ports = PortsOf(given)};
   for (const auto& [name, tagged] : given.tagged_addresses()) {
     details.tagged_addresses.push_back(
         {name, tagged.address(), static_cast<uint16_t>(tagged.port())});

@@ -27,6 +27,7 @@ registry_lib = static_library('registry',
   'service_entry.cc',
   'service_update.cc',
   'filtered_catalog.cc',
+  'named_ports.cc',
   override_options: library_options + on_the_way,
   include_directories: source_root,
   dependencies: [base, proto, openssl, re2])

@@ -74,6 +74,13 @@ struct Node : RefCounted {
   CompactString name_labels;
 };
 
+struct NamedPort {
+  std::string name;
+  int port = 0;
+  bool is_default = false;
+  friend bool operator==(const NamedPort&, const NamedPort&) = default;
+};
+
 // What few services say of themselves.
 struct ServiceDetails {
   std::vector<TaggedAddress> tagged_addresses;  // Sorted by name.
@@ -81,6 +88,8 @@ struct ServiceDetails {
   std::string socket_path;
   std::string proxy_destination;  // Of kind connect-proxy: the service it stands for.
   Locality locality;              // Empty: the node's.
+  std::string proxy;              // `Proxy` as a JSON object, if it has more than a destination.
+  std::vector<NamedPort> ports;   // Service::port is the default one.
   bool empty() const { return *this == ServiceDetails(); }
   friend bool operator==(const ServiceDetails&, const ServiceDetails&) = default;
 };

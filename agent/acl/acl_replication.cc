@@ -14,6 +14,9 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
+#include "cluster/raft/log_version.h"
+#include "http/api/forward.h"
+#include "http/server/access.h"
 #include "registry/acl/replication.h"
 
 namespace pharos::agent {
@@ -42,6 +45,16 @@ bool IsForPrimary(const peer::v1::HttpRequest& request, const acl::State& state)
   constexpr std::string_view kPath = "/v1/acl/", kToken = "/v1/acl/token";
   const std::string& path = request.path();
   if (request.method() == "GET" || !path.starts_with(kPath)) return false;
+  // Each datacenter has its own auth methods.
+  if (path == "/v1/acl/login" || path.starts_with("/v1/acl/auth-method") ||
+      path.starts_with("/v1/acl/binding-rule")) {
+    return false;
+  }
+  if (path == "/v1/acl/logout") {
+    const acl::TokenRecord* const own =
+        state.FindTokenByDigest(acl::DigestOf(http::TokenOf(http::FromMessage(request))));
+    return own != nullptr && !own->definition.local();
+  }
   if (!path.starts_with(kToken)) return true;
   // Tokens that are marked as local belong to the datacenter that they were made in.
   if (path.size() <= kToken.size() + 1) return !SaysLocal(request.body());
@@ -101,6 +114,7 @@ void AclReplication::Look() {
     pair.set_value(value);
   };
   add(*request.mutable_parameters(), "index", absl::StrCat(index_));
+  add(*request.mutable_parameters(), kAclCopyVersion, absl::StrCat(cluster::kLogVersion));
   add(*request.mutable_headers(), "x-consul-token", token);
   asking_ = true;
   remote_.Http(std::move(request), [this, mailbox = mailbox_](
@@ -155,7 +169,7 @@ void AclReplication::MakeChanges() {
   uint64_t own_index = 0;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-    own_index = snapshot->acl().index();
+    own_index = snapshot->acl().replicated_index();
     if (equal_ == std::pair(index_, own_index)) return;
     changes = acl::ChangesTo(snapshot->acl(), copy_);
   }

@@ -24,6 +24,7 @@ namespace pharos::agent {
 
 // Where the primary datacenter tells all that counts elsewhere, and what says since when it is so.
 inline constexpr char kAclCopyPath[] = "/v1/acl/replication/copy";
+inline constexpr char kAclCopyVersion[] = "log-version";  // A parameter, since version 4.
 inline constexpr char kAclIndexHeader[] = "X-Consul-Index";
 
 // Whether a request changes what is written in the primary datacenter. `state` is what was copied

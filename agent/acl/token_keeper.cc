@@ -10,10 +10,11 @@ namespace pharos::agent {
 namespace {
 
 constexpr absl::Duration kInterval = absl::Seconds(1);
+// New tokens live for at least a minute, so they need not be looked for after every change.
+constexpr absl::Duration kSearchInterval = absl::Seconds(20);
+constexpr int kDeletionsMax = 4096;
 
-void Propose(cluster::CatalogAccess& catalog, acl::v1::Change change, const char* what) {
-  catalog::v1::Command command;
-  *command.mutable_acl() = std::move(change);
+void Propose(cluster::CatalogAccess& catalog, catalog::v1::Command command, const char* what) {
   catalog.Propose(std::move(command), [what](const absl::StatusOr<uint64_t>& outcome) {
     // Tried again at the next look.
     if (outcome.ok() || absl::IsUnavailable(outcome.status())) return;
@@ -64,32 +65,35 @@ void TokenKeeper::MakeFirst(const acl::State& state) {
                "remove the key or set a new secret");
     return;
   }
-  acl::v1::Change change;
+  catalog::v1::Command command;
+  acl::v1::Change& change = *command.mutable_acl();
   change.mutable_bootstrap()->set_configured(true);
   acl::v1::Token& token = *change.mutable_bootstrap()->mutable_token();
   token.set_accessor_id(NewUuid());
   token.set_secret(initial_management_);
   token.set_description("Initial Management Token");
   token.set_created_unix_ms(absl::ToUnixMillis(clock_.Now()));
-  Propose(catalog_, std::move(change), "Cannot create the initial management token yet");
+  Propose(catalog_, std::move(command), "Cannot create the initial management token yet");
 }
 
 void TokenKeeper::RemoveExpired(const acl::State& state) {
   const absl::Time now = clock_.Now();
-  if (std::exchange(seen_index_, state.index()) == seen_index_ && now < next_expiry_) return;
+  const bool may_have_new = state.index() != seen_index_ && now - seen_at_ >= kSearchInterval;
+  if (!may_have_new && now < next_expiry_) return;
+  seen_index_ = state.index();
+  seen_at_ = now;
   next_expiry_ = absl::InfiniteFuture();
-  for (const acl::TokenRecord* token : state.Tokens()) {
-    if (token->definition.expires_unix_ms() == 0) continue;
-    const absl::Time expires = absl::FromUnixMillis(token->definition.expires_unix_ms());
-    if (expires > now) {
-      next_expiry_ = std::min(next_expiry_, expires);
-      continue;
-    }
-    next_expiry_ = now;  // Until it is gone.
-    acl::v1::Change change;
-    change.mutable_delete_token()->set_id(token->definition.accessor_id());
-    Propose(catalog_, std::move(change), "Cannot remove an expired token yet");
-  }
+  catalog::v1::Command command;
+  state.ForEachToken([&](const acl::v1::Token& token) {
+    if (token.expires_unix_ms() == 0) return;
+    const absl::Time expires = absl::FromUnixMillis(token.expires_unix_ms());
+    next_expiry_ = std::min(next_expiry_, expires);  // An expired one counts until it is gone.
+    if (expires > now || command.batch().commands_size() >= kDeletionsMax) return;
+    command.mutable_batch()->add_commands()->mutable_acl()->mutable_delete_token()->set_id(
+        token.accessor_id());
+  });
+  if (command.has_batch())
+    Propose(catalog_, std::move(command), "Cannot remove expired tokens yet");
 }
 
 }  // namespace pharos::agent

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "agent/acl/acl_rules.h"
+#include "agent/acl/binding_rules.h"
 #include "base/go_duration.h"
 #include "base/status_macros.h"
 #include "http/json/json_body.h"
@@ -28,14 +29,6 @@ constexpr size_t kUuidOctets = 36;
 absl::Status Undecodable(const char* what, const absl::Status& why) {
   return absl::InvalidArgumentError(
       absl::StrFormat("Bad request: %s decoding failed: %s", what, std::string(why.message())));
-}
-
-// Lower-case letters, digits, `-` and `_`, the first and the last a letter or digit.
-bool IsIdentityName(const std::string& name) {
-  const auto is_alnum = [](char c) { return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9'); };
-  return !name.empty() && is_alnum(name.front()) && is_alnum(name.back()) &&
-         std::all_of(name.begin(), name.end(),
-                     [&](char c) { return is_alnum(c) || c == '-' || c == '_'; });
 }
 
 // `what` the identities are of: `token` or `role`.
@@ -174,6 +167,23 @@ absl::StatusOr<int64_t> ReadExpiry(const Expiry& expiry, absl::Time now) {
   return absl::ToUnixMillis(time);
 }
 
+// Of a valid RFC 3339 time, in seconds; 0 for an empty one.
+int32_t UtcOffsetOf(const std::string& time) {
+  const size_t sign = time.find_last_of("+-:", time.size() - 4);
+  if (sign == std::string::npos || time[sign] == ':') return 0;
+  absl::Time epoch;
+  const std::string there = "1970-01-01T00:00:00" + time.substr(sign);
+  if (!absl::ParseTime(absl::RFC3339_full, there, &epoch, nullptr)) return 0;
+  return static_cast<int32_t>(-absl::ToUnixSeconds(epoch));
+}
+
+std::string ExpiryText(const acl::v1::Token& token) {
+  const int offset_s = token.expires_utc_offset_s();
+  return absl::FormatTime(offset_s == 0 ? "%Y-%m-%dT%H:%M:%E*SZ" : absl::RFC3339_full,
+                          absl::FromUnixMillis(token.expires_unix_ms()),
+                          absl::FixedTimeZone(offset_s));
+}
+
 bool IsAccessorId(const std::string& text) {
   if (text.size() != kUuidOctets) return false;
   for (size_t i = 0; i < text.size(); ++i) {
@@ -286,8 +296,9 @@ void WriteTokenMembers(const acl::State& state, const acl::TokenRecord& token, S
   json.Field("Description", definition.description());
   WriteGrants(state, definition.grants(), json);
   json.BoolField("Local", definition.local());
+  if (!definition.auth_method().empty()) json.Field("AuthMethod", definition.auth_method());
   if (definition.expires_unix_ms() != 0) {
-    json.Field("ExpirationTime", time(definition.expires_unix_ms()));
+    json.Field("ExpirationTime", ExpiryText(definition));
   }
   json.Field("CreateTime", time(definition.created_unix_ms()));
   WriteEnd(token, definition.description() + definition.grants().SerializeAsString(), json);
@@ -299,22 +310,6 @@ absl::Status CheckId(const std::string& id) {
   if (IsAccessorId(id)) return absl::OkStatus();
   return absl::InvalidArgumentError(
       absl::StrFormat("\"%s\" is not a valid ID; expected a UUID", id));
-}
-
-absl::Status CheckTemplatedPolicy(const acl::v1::TemplatedPolicy& policy) {
-  const std::string& word = policy.template_();
-  const bool named = word == "builtin/service" || word == "builtin/node";
-  if (std::ranges::count(kPolicyTemplates, word) == 0) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("no such ACL templated policy with Name \"%s\"", word));
-  }
-  if (named && !IsIdentityName(policy.name())) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("templated policy \"%s\" requires a Name of lowercase letters, digits, '-' "
-                        "and '_'; got \"%s\"",
-                        word, policy.name()));
-  }
-  return absl::OkStatus();
 }
 
 absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body) {
@@ -382,6 +377,7 @@ absl::StatusOr<acl::v1::Token> ParseTokenBody(const std::string& body, absl::Tim
   if (!anonymous) RETURN_IF_ERROR(CheckUuid("SecretID", token.secret()));
   ASSIGN_OR_RETURN(const int64_t expires, ReadExpiry(expiry, now));
   token.set_expires_unix_ms(expires);
+  token.set_expires_utc_offset_s(UtcOffsetOf(expiry.time));
   return token;
 }
 

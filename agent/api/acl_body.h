@@ -20,12 +20,6 @@ absl::StatusOr<acl::v1::Token> ParseTokenBody(const std::string& body, absl::Tim
 // Of a bootstrap: nothing, or the secret that the token is to have (`BootstrapSecret`).
 absl::StatusOr<acl::v1::Token> ParseBootstrapBody(const std::string& body);
 
-inline constexpr const char* kPolicyTemplates[] = {"builtin/dns", "builtin/node",
-                                                   "builtin/nomad-client", "builtin/nomad-server",
-                                                   "builtin/service"};
-// FailedPrecondition for an unknown template, or an invalid variable.
-absl::Status CheckTemplatedPolicy(const acl::v1::TemplatedPolicy& policy);
-
 // InvalidArgument for an id in a path that cannot be one.
 absl::Status CheckId(const std::string& id);
 

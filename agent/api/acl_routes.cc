@@ -13,13 +13,14 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "agent/api/acl_body.h"
+#include "agent/api/acl_router.h"
 #include "agent/api/acl_templates.h"
 #include "agent/api/agent_api.h"
 #include "base/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "cluster/raft/log_version.h"
 #include "http/api/forward.h"
-#include "http/api/read_response.h"
 #include "http/server/errors.h"
 #include "http/server/unsupported.h"
 #include "registry/acl/replication.h"
@@ -32,155 +33,16 @@ using http::JsonResponse;
 using http::Method;
 using http::Response;
 using http::Right;
+using Routes = AclRouter;
 using Shared = std::shared_ptr<Exchange>;
 
 constexpr size_t kResetOctetsMax = 64;
 constexpr std::string_view kClone = "/clone";
 
 absl::Status NotFound() { return absl::PermissionDeniedError("ACL not found"); }
-Response Disabled() { return http::TextResponse(401, "ACL support disabled"); }
 
 Secret SecretFor(const http::Access& access) {
   return access.May(acl::Resource::kAcl, acl::Level::kWrite) ? Secret::kShown : Secret::kHidden;
-}
-
-// Adds routes that there are only with access control.
-class Routes {
- public:
-  using Handler = std::function<void(const Shared&, const std::string& argument)>;
-  using Write = std::function<absl::Status(const acl::State&, const Exchange&,
-                                           const std::string& argument, JsonWriter&)>;
-
-  Routes(http::Api& api, const AgentApi& agent) : api_(api), agent_(agent) {}
-
-  void Add(Method method, const char* path, Right right, Handler handle) {
-    api_.router().Add(method, path, right,
-                      [&agent = agent_, handle = std::move(handle)](const Shared& exchange,
-                                                                    const std::string& argument) {
-                        if (!agent.access.enabled()) return exchange->Respond(Disabled());
-                        handle(exchange, argument);
-                      });
-  }
-
-  // A change, which the primary datacenter makes if there is another one.
-  void Change(Method method, const char* path, Right right, Handler handle) {
-    Add(method, path, right,
-        [this, handle = std::move(handle)](const Shared& exchange, const std::string& argument) {
-          if (!SendToPrimary(exchange)) handle(exchange, argument);
-        });
-  }
-
-  // A read of the state, as new as the leader has it.
-  void Read(const char* path, Right right, Write write) {
-    Add(Method::kGet, path, right,
-        [&api = api_, write = std::move(write)](const Shared& exchange,
-                                                const std::string& argument) {
-          const auto options = http::ParseReadOptions(exchange->request(), api.context().defaults);
-          if (!options.ok()) return exchange->Respond(http::ErrorResponse(options.status()));
-          api.WhenReadable(
-              exchange, *options, {registry::Topic::Nodes()},
-              [&api, write, exchange, argument] { Answer(api, exchange, write, argument); });
-        });
-  }
-
-  // Proposes the change, and answers with what `write` makes of the state that has it.
-  void Propose(const Shared& exchange, acl::v1::Change change, std::string argument, Write write) {
-    catalog::v1::Command command;
-    *command.mutable_acl() = std::move(change);
-    api_.context().catalog.Propose(
-        std::move(command), exchange->access()->author(),
-        [&api = api_, mailbox = api_.mailbox(), exchange, argument = std::move(argument),
-         write = std::move(write)](const absl::StatusOr<uint64_t>& outcome) {
-          LoopMailbox::Post(mailbox, [&api, exchange, argument, write, status = outcome.status()] {
-            if (!status.ok()) return exchange->Respond(ProposalError(status));
-            Answer(api, exchange, write, argument);
-          });
-        });
-  }
-
- private:
-  // False: it is to be made here.
-  bool SendToPrimary(const Shared& exchange) {
-    const http::ApiContext& context = api_.context();
-    // What comes from another agent has been sent to whom it belongs.
-    if (agent_.acl_replication == nullptr || context.forward == nullptr) return false;
-    peer::v1::HttpRequest request = http::ToMessage(
-        exchange->request(), agent_.acl_replication->options().primary, context.node_name);
-    {
-      const Published<registry::Snapshot>::ReadGuard snapshot(context.catalog.published());
-      if (!IsForPrimary(request, snapshot->acl())) return false;
-    }
-    if (http::TokenOf(exchange->request()).empty()) {
-      peer::v1::HttpPair& lent = *request.add_headers();
-      lent.set_name("x-consul-token");
-      lent.set_value(agent_.access.own_token(acl::OwnToken::kDefault));
-    }
-    context.forward(std::move(request), [mailbox = api_.mailbox(), exchange](
-                                            absl::StatusOr<peer::v1::HttpResponse> response) {
-      LoopMailbox::Post(mailbox, [exchange, response = std::move(response)]() mutable {
-        exchange->Respond(response.ok() ? http::FromMessage(*std::move(response))
-                                        : http::ErrorResponse(absl::InternalError(
-                                              std::string(response.status().message()))));
-      });
-    });
-    return true;
-  }
-
-  // A server that could not read the change is the operator's matter, not the client's.
-  static Response ProposalError(const absl::Status& status) {
-    return absl::IsFailedPrecondition(status)
-               ? http::TextResponse(500, std::string(status.message()))
-               : http::ErrorResponse(status);
-  }
-
-  static void Answer(http::Api& api, const Shared& exchange, const Write& write,
-                     const std::string& argument) {
-    JsonWriter json = api.MakeJson(exchange->request());
-    absl::Status written;
-    uint64_t index = 0;
-    {
-      const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
-      index = std::max<uint64_t>(snapshot->acl().index(), 1);
-      written = write(snapshot->acl(), *exchange, argument, json);
-    }
-    if (!written.ok()) return exchange->Respond(http::ErrorResponse(written));
-    Response response = JsonResponse(json.Take());
-    http::ReadStyle style;
-    if (exchange->request().HasParameter("stale")) style.consistency = http::Consistency::kStale;
-    if (exchange->request().HasParameter("consistent")) {
-      style.consistency = http::Consistency::kConsistent;
-    }
-    response.headers = http::ReadHeaders(style, index, api.context().catalog);
-    exchange->Respond(std::move(response));
-  }
-
-  http::Api& api_;
-  const AgentApi& agent_;
-};
-
-absl::Status WriteTrue(const acl::State&, const Exchange&, const std::string&, JsonWriter& json) {
-  json.Raw("true");
-  return absl::OkStatus();
-}
-
-// Answers `true` once a change was made.
-void ProposeDeletion(Routes& routes, const Shared& exchange, const std::string& id,
-                     acl::v1::Change change) {
-  if (const absl::Status is_id = CheckId(id); !is_id.ok()) {
-    return exchange->Respond(http::ErrorResponse(is_id));
-  }
-  routes.Propose(exchange, std::move(change), "", WriteTrue);
-}
-
-// The id in a path and the one in a body have to agree.
-absl::Status TakePathId(const char* what, const std::string& path_id, std::string& id) {
-  const std::string lower = absl::AsciiStrToLower(path_id);
-  if (!id.empty() && absl::AsciiStrToLower(id) != lower) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("Bad request: %s ID in URL and payload do not match", what));
-  }
-  id = lower;
-  return absl::OkStatus();
 }
 
 // Policies -------------------------------------------------------------------------------------
@@ -225,9 +87,13 @@ void AddPolicyRoutes(const std::shared_ptr<Routes>& routes) {
                  return absl::OkStatus();
                });
   routes->Read("/v1/acl/policy/", http::kReadAcl, WritePolicyById);
-  routes->Read("/v1/acl/policy/name/", http::kReadAcl,
-               [](const acl::State& state, const Exchange&, const std::string& name,
-                  JsonWriter& json) { return WriteOnePolicy(state.FindPolicyByName(name), json); });
+  routes->Read(
+      "/v1/acl/policy/name/", http::kReadAcl,
+      [](const acl::State& state, const Exchange&, const std::string& name, JsonWriter& json) {
+        // Consul's Go client escapes a slash in the name twice.
+        const std::string plain = http::PercentDecode(name, false).value_or(name);
+        return WriteOnePolicy(state.FindPolicyByName(plain), json);
+      });
   routes->Change(Method::kPut, "/v1/acl/policy", http::kWriteAcl,
                  [routes](const Shared& exchange, const std::string&) {
                    SetPolicy(*routes, exchange, std::nullopt);
@@ -353,13 +219,13 @@ absl::Status WriteTokens(const acl::State& state, const Exchange& exchange, cons
   const std::string role(request.Parameter("role").value_or(""));
   const std::string service(request.Parameter("servicename").value_or(""));
   const Secret secret = SecretFor(*exchange.access());
-  const bool only_logins =
-      !request.Parameter("authmethod").value_or("").empty();  // There are none.
+  const std::string_view method = request.Parameter("authmethod").value_or("");
   json.BeginArray();
   for (const acl::TokenRecord* token : state.Tokens()) {
     const acl::v1::Grants& grants = token->definition.grants();
     const auto& services = grants.service_identities();
-    const bool fits = !only_logins && Has(grants.policies(), policy) && Has(grants.roles(), role) &&
+    const bool fits = (method.empty() || token->definition.auth_method() == method) &&
+                      Has(grants.policies(), policy) && Has(grants.roles(), role) &&
                       (service.empty() ||
                        std::any_of(services.begin(), services.end(), [&service](const auto& each) {
                          return each.service() == service;
@@ -390,7 +256,12 @@ void CloneToken(http::Api& api, Routes& routes, const Shared& exchange, const st
     const acl::TokenRecord* const from = snapshot->acl().FindToken(absl::AsciiStrToLower(id));
     if (from == nullptr || IsExpired(*from, absl::Now()))
       return exchange->Respond(http::ErrorResponse(NotFound()));
+    if (!from->definition.auth_method().empty()) {
+      return exchange->Respond(
+          http::TextResponse(400, "Cannot clone a token created from an auth method"));
+    }
     *token.mutable_grants() = from->definition.grants();
+    token.set_expires_utc_offset_s(from->definition.expires_utc_offset_s());
     token.set_expires_unix_ms(from->definition.expires_unix_ms());
     token.set_local(from->definition.local());
     token.set_description(from->definition.description());
@@ -526,9 +397,14 @@ void AnswerCopy(http::Api& api, const Shared& exchange) {
   std::string copy;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
-    index = std::max<uint64_t>(snapshot->acl().index(), 1);
+    index = std::max<uint64_t>(snapshot->acl().replicated_index(), 1);
     if (exchange->request().Parameter("index") != absl::StrCat(index)) {
-      copy = acl::CopyOf(snapshot->acl()).SerializeAsString();
+      catalog::v1::ImageChunk records = acl::CopyOf(snapshot->acl());
+      if (!exchange->request().HasParameter(kAclCopyVersion)) {
+        cluster::RewriteForOlder(records);
+        acl::DropReadOnlyLinks(records);
+      }
+      copy = records.SerializeAsString();
     }
   }
   Response response = http::EmptyResponse(200);
@@ -536,12 +412,6 @@ void AnswerCopy(http::Api& api, const Shared& exchange) {
   response.headers.emplace_back(kAclIndexHeader, absl::StrCat(index));
   response.body = std::make_shared<const http::Body>(std::move(copy));
   exchange->Respond(std::move(response));
-}
-
-absl::Status WriteNone(const acl::State&, const Exchange&, const std::string&, JsonWriter& json) {
-  json.BeginArray();
-  json.EndArray();
-  return absl::OkStatus();
 }
 
 void AddTemplateRoutes(http::Api& api, Routes& routes) {
@@ -578,9 +448,7 @@ void AddAclRoutes(http::Api& api, const AgentApi& agent) {
                });
   routes->Add(Method::kGet, kAclCopyPath, http::kReadAcl,
               [&api](const Shared& exchange, const std::string&) { AnswerCopy(api, exchange); });
-  // Logins by others' tokens: there are none, which whoever lists them may know.
-  routes->Read("/v1/acl/auth-methods", http::kReadAcl, WriteNone);
-  routes->Read("/v1/acl/binding-rules", http::kReadAcl, WriteNone);
+  AddLoginRoutes(api, agent, routes);
   AddPolicyRoutes(routes);
   AddRoleRoutes(routes);
   AddTemplateRoutes(api, *routes);

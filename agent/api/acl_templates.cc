@@ -6,7 +6,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
-#include "agent/api/acl_body.h"
+#include "agent/acl/binding_rules.h"
 #include "base/status_macros.h"
 #include "http/json/json_body.h"
 #include "registry/acl_state.h"

@@ -25,7 +25,9 @@ class ReplicaCatalog;
 
 namespace pharos::agent {
 
+class AclRouter;
 class UnresolvedHosts;
+class Verifiers;
 class VisibleCatalog;
 
 // What the routes are about; outlives the HTTP server.
@@ -50,6 +52,7 @@ struct AgentApi {
   const cluster::ReplicaCatalog* replica;  // Null: this agent is a server.
   // Of a server whose access control is another datacenter's; else null.
   const AclReplication* acl_replication;
+  Verifiers& verifiers;
   // Any thread: calls `listener` with that of each interval as one line, on the thread `checks`,
   // until it returns false.
   std::function<void(std::function<bool(const std::string&)> listener)> follow_metrics;
@@ -70,6 +73,8 @@ struct AgentApi {
 
 // Tokens, policies and roles, as servers have them; and the agent's own tokens.
 void AddAclRoutes(http::Api& api, const AgentApi& agent);
+void AddLoginRoutes(http::Api& api, const AgentApi& agent,
+                    const std::shared_ptr<AclRouter>& routes);
 void AddTokenRoutes(http::Api& api, const AgentApi& agent);
 // What whoever asks may do.
 void AddAuthorizeRoute(http::Api& api);

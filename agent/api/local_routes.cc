@@ -14,6 +14,7 @@
 #include "base/status_macros.h"
 #include "http/filter/read_filter.h"
 #include "http/filter/record_schemas.h"
+#include "http/json/ports_body.h"
 #include "http/json/shapes.h"
 #include "http/server/errors.h"
 #include "registry/make_records.h"
@@ -58,6 +59,7 @@ void WriteService(const registry::Service& service, const std::string& proxy,
   json.Key("Meta");
   http::WritePairs(service.meta, http::Nothing::kEmpty, json);
   json.IntField("Port", service.port);
+  http::WriteNamedPorts("Ports", service.details->ports, json);
   json.Field("Address", service.address);
   if (!service.details->tagged_addresses.empty()) {
     json.Key("TaggedAddresses");

@@ -67,6 +67,9 @@ std::string ServiceContentHash(const registry::Service& service, const std::stri
                                              .Field("Port", HashNumber(tagged.port))
                                              .hash());
   }
+  for (const registry::NamedPort& port : service.details->ports) {
+    addresses ^= Pair(Hash(port.name), HashNumber(static_cast<uint16_t>(port.port)));
+  }
   const uint64_t weights = Structure("AgentWeights")
                                .Field("Passing", HashNumber(service.weight_passing))
                                .Field("Warning", HashNumber(service.weight_warning))

@@ -125,6 +125,9 @@ void PrintToken(const json& token, std::ostream& out) {
   out << "Description:      " << token.value("Description", "") << "\n"
       << "Local:            " << (token.value("Local", false) ? "true" : "false") << "\n"
       << "Create Time:      " << token.value("CreateTime", "") << "\n";
+  if (token.contains("AuthMethod")) {
+    out << "Auth Method:      " << token.value("AuthMethod", "") << "\n";
+  }
   if (token.contains("ExpirationTime")) {
     out << "Expiration Time:  " << token.value("ExpirationTime", "") << "\n";
   }
@@ -550,6 +553,8 @@ int SetAgentToken(Arguments arguments, const Streams& streams) {
 
 int RunAcl(Arguments arguments, const Streams& streams) {
   constexpr Command kCommands[] = {
+      {"auth-method", "Manages auth methods, with which workloads log in", RunAuthMethods},
+      {"binding-rule", "Manages the rules that say what a login gets", RunBindingRules},
       {"bootstrap", "Creates the initial management token", Bootstrap},
       {"policy", "Manages ACL policies", RunPolicies},
       {"role", "Manages ACL roles (named sets of policies)", RunRoles},

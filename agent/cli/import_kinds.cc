@@ -214,6 +214,43 @@ absl::Status WriteTokenItem(const ApiClient& client, const ImportChange& change)
   return exists ? absl::AlreadyExistsError("the target has a token with its secret") : written;
 }
 
+absl::StatusOr<ImportItems> ReadAuthMethodItems(const ImportSide& side) {
+  ASSIGN_OR_RETURN(const json list, ReadConsistent(side.client, "acl/auth-methods"));
+  ImportItems items;
+  for (const json& listed : list) {
+    const std::string name = TextField(listed, "Name"), type = TextField(listed, "Type");
+    ASSIGN_OR_RETURN(const json method,
+                     ReadConsistent(side.client, "acl/auth-method/" + EncodePathPart(name)));
+    json content = Pick(
+        method, {"Name", "Type", "DisplayName", "Description", "MaxTokenTTL", "TokenLocality"});
+    content["Config"] = FieldOf(method, "Config");
+    const bool is_supported = type == "jwt" || type == "kubernetes";
+    items[name] = {content.dump(), name, is_supported ? "" : "its type is not supported"};
+  }
+  return items;
+}
+
+absl::Status WriteAuthMethodItem(const ApiClient& client, const ImportChange& change) {
+  return WriteObject(client, change, "acl/auth-method", "PUT");
+}
+
+// Rules get new IDs and have no names, so they are known by what they do.
+absl::StatusOr<ImportItems> ReadBindingRuleItems(const ImportSide& side) {
+  ASSIGN_OR_RETURN(const json list, ReadConsistent(side.client, "acl/binding-rules"));
+  ImportItems items;
+  for (const json& rule : list) {
+    json content = Pick(rule, {"AuthMethod", "Selector", "BindType", "BindName", "BindVars"});
+    const std::string name = content.dump();
+    content.update(Pick(rule, {"Description"}));
+    items[name] = {content.dump(), TextField(rule, "ID")};
+  }
+  return items;
+}
+
+absl::Status WriteBindingRuleItem(const ApiClient& client, const ImportChange& change) {
+  return WriteObject(client, change, "acl/binding-rule", "PUT");
+}
+
 // Nodes. The content has the node's fields, and its Services and Checks by ID.
 
 absl::Status AddServices(const ApiClient& client, const std::string& name, json& node) {
@@ -304,6 +341,18 @@ std::vector<ImportKind> ImportKinds() {
       {"acl", "policy", "policies", {"acl/policies"}, ReadPolicyItems, WriteEach<WritePolicyItem>},
       {"acl", "role", "roles", {"acl/roles"}, ReadRoleItems, WriteEach<WriteRoleItem>},
       {"acl", "token", "tokens", {"acl/tokens"}, ReadTokenItems, WriteEach<WriteTokenItem>},
+      {"acl",
+       "auth method",
+       "auth methods",
+       {"acl/auth-methods"},
+       ReadAuthMethodItems,
+       WriteEach<WriteAuthMethodItem>},
+      {"acl",
+       "binding rule",
+       "binding rules",
+       {"acl/binding-rules"},
+       ReadBindingRuleItems,
+       WriteEach<WriteBindingRuleItem>},
       {"services",
        "node",
        "nodes",
@@ -316,11 +365,8 @@ std::vector<ImportKind> ImportKinds() {
 }
 
 std::vector<std::string> ListNotImported(const ApiClient& source) {
-  std::vector<std::pair<std::string, std::string>> lists = {{"session/list", "sessions"},
-                                                            {"connect/intentions", "intentions"},
-                                                            {"acl/auth-methods", "auth methods"},
-                                                            {"acl/binding-rules", "binding rules"},
-                                                            {"peerings", "peerings"}};
+  std::vector<std::pair<std::string, std::string>> lists = {
+      {"session/list", "sessions"}, {"connect/intentions", "intentions"}, {"peerings", "peerings"}};
   for (const std::string kind :
        {"ingress-gateway", "proxy-defaults", "service-defaults", "service-resolver",
         "service-router", "service-splitter", "terminating-gateway"}) {

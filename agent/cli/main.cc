@@ -35,6 +35,8 @@ constexpr Command kCommands[] = {
     {"kv", "Reads and writes keys", RunKv},
     {"leave", "Leaves the cluster gracefully and stops the agent", RunLeave},
     {"lock", "Runs a command while holding a lock", RunLock},
+    {"login", "Exchanges a workload's identity for an ACL token", RunLogin},
+    {"logout", "Deletes a token that came from a login", RunLogout},
     {"lookup", "Queries a DNS server, like dig", RunLookup},
     {"maint", "Controls maintenance mode for a node or service", RunMaint},
     {"members", "Lists the members of the cluster", RunMembers},

@@ -87,6 +87,7 @@ absl::StatusOr<int> ListMembers(const ApiClient& client, const ParsedFlags& pars
   }
   QueryPairs query = {{"segment", "_all"}};
   if (parsed.Has("wan")) query = {{"wan", "1"}};
+  if (!parsed.Last("filter").empty()) query.emplace_back("filter", parsed.Last("filter"));
   ASSIGN_OR_RETURN(const ApiReply reply, client.Get("agent/members", query));
   const bool detailed = parsed.Has("detailed");
   std::vector<std::vector<std::string>> rows;
@@ -121,6 +122,7 @@ int RunMembers(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
       "Usage: pharos members [options]\n\n  Lists the members of the cluster.",
       {{"detailed", "", "Show all tags."},
+       {"filter", "expression", "List only members that match this filter expression."},
        {"status", "regex", "List only members whose status matches. Default: all members."},
        {"wan", "", "List the WAN pool: the servers of all datacenters."},
        {"segment", "name", "Accepted for compatibility; has no effect."}},

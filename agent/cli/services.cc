@@ -13,6 +13,7 @@
 #include "base/status_macros.h"
 #include "base/url.h"
 #include "http/json/check_body.h"
+#include "http/json/ports_body.h"
 
 namespace pharos::agent {
 namespace {
@@ -38,6 +39,7 @@ std::string BodyOf(const ServiceDefinition& service) {
   WriteStrings("Tags", service.tags, json);
   WriteText("Address", service.address, json);
   json.IntField("Port", service.port);
+  http::WriteNamedPorts("Ports", service.ports, json);
   json.Key("Meta");
   json.BeginObject();
   for (const auto& [key, value] : service.meta) json.Field(key, value);
@@ -121,6 +123,7 @@ void SetPair(const std::string& key, const std::string& value, TextPairs& pairs)
 absl::Status ApplyFlags(const ParsedFlags& parsed, ServiceDefinition& service) {
   service.address = std::string(parsed.Last("address", service.address));
   service.kind = std::string(parsed.Last("kind", service.kind));
+  service.socket_path = std::string(parsed.Last("socket", service.socket_path));
   const std::string port(parsed.Last("port", absl::StrFormat("%d", service.port)));
   if (!absl::SimpleAtoi(port, &service.port)) {
     return absl::InvalidArgumentError(absl::StrFormat("-port is \"%s\"; expected a number", port));
@@ -194,6 +197,7 @@ int RunRegister(Arguments arguments, const Streams& streams) {
        {"name", "name", "Service name."},
        {"address", "address", "Service address. Default: the node's address."},
        {"port", "port", "Service port."},
+       {"socket", "path", "Unix socket of the service."},
        {"tag", "tag", "Service tag. Repeatable."},
        {"meta", "key=value", "Service metadata entry. Repeatable."},
        {"kind", "kind", "Service kind, such as connect-proxy."},

@@ -16,6 +16,8 @@
 #include "agent/syntax/value_json.h"
 #include "base/overloaded.h"
 #include "http/json/mesh_body.h"
+#include "http/json/ports_body.h"
+#include "registry/named_ports.h"
 
 namespace pharos::agent {
 namespace {
@@ -175,6 +177,24 @@ void ReadProxy(FieldReader& fields, Problems& problems, ServiceDefinition& servi
   }
 }
 
+// Earlier versions ignored `ports`, so a list that is not valid is only a warning.
+void ReadNamedPorts(FieldReader& fields, DefinitionNotes& notes, ServiceDefinition& service) {
+  const Value* given = fields.Any("ports");
+  if (given == nullptr) return;
+  nlohmann::json list = ToJson(*given);
+  if (!list.is_array()) list = nlohmann::json::array({list});
+  std::vector<registry::NamedPort> ports;
+  absl::Status read;
+  for (const nlohmann::json& each : list) read.Update(http::ReadNamedPort(each, ports));
+  const absl::StatusOr<int> port = read.ok() ? registry::DefaultPort(ports, service.port) : read;
+  if (!port.ok()) {
+    return notes.warnings.push_back(absl::StrFormat("%s is ignored: %s", fields.PathOf("ports"),
+                                                    std::string(port.status().message())));
+  }
+  service.port = *port;
+  service.ports = std::move(ports);
+}
+
 void ReadLocality(FieldReader& fields, Problems& problems, ServiceDefinition& service) {
   const Value* locality = fields.Any("locality");
   if (locality == nullptr) return;
@@ -196,6 +216,7 @@ ServiceDefinition ReadService(FieldReader& fields, const ServiceDefinition* besi
   fields.TextList("tags", service.tags);
   fields.Text("address", service.address);
   fields.Port("port", service.port);
+  ReadNamedPorts(fields, notes, service);
   fields.TextMap("meta", service.meta);
   ReadTaggedAddresses(fields, problems, service);
   fields.Bool("enable_tag_override", service.enable_tag_override);
@@ -215,7 +236,7 @@ ServiceDefinition ReadService(FieldReader& fields, const ServiceDefinition* besi
   if (service.id.empty()) service.id = service.name;
   ReadServiceChecks(fields, scripts_enabled, problems, notes, service);
   ReadConnect(fields, scripts_enabled, problems, notes, service);
-  PassUnusedParts(fields, "service", {"namespace", "partition", "ports"}, notes);
+  PassUnusedParts(fields, "service", {"namespace", "partition"}, notes);
   fields.ReportUnknown();
   return service;
 }

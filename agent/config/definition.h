@@ -30,7 +30,8 @@ struct ServiceDefinition {
   std::string name;
   std::vector<std::string> tags;
   std::string address;
-  int port = 0;  // 0 to 65535
+  int port = 0;  // 0 to 65535; with named ports, the default one.
+  std::vector<registry::NamedPort> ports;
   TextPairs meta;
   std::vector<TaggedAddressDefinition> tagged_addresses;
   bool enable_tag_override = false;

@@ -15,6 +15,8 @@
 #include "http/json/check_body.h"
 #include "http/json/json_body.h"
 #include "http/json/mesh_body.h"
+#include "http/json/ports_body.h"
+#include "registry/named_ports.h"
 
 namespace pharos::agent {
 namespace {
@@ -133,6 +135,8 @@ absl::StatusOr<ServiceDefinition> ParseServiceBody(std::string_view body, bool s
       .Strings("Tags", service.tags)
       .String("Address", service.address)
       .Int("Port", port)
+      .Each("Ports", [&](const std::string&,
+                         const json& given) { return http::ReadNamedPort(given, service.ports); })
       .Pairs("Meta", service.meta)
       .Bool("EnableTagOverride", service.enable_tag_override)
       .String("Kind", service.kind)
@@ -171,7 +175,7 @@ absl::StatusOr<ServiceDefinition> ParseServiceBody(std::string_view body, bool s
   if (service.id.empty()) service.id = service.name;
   if (service.kind.empty()) service.proxy.clear();
   RETURN_IF_ERROR(CheckService(service, port));
-  service.port = static_cast<int>(port);
+  ASSIGN_OR_RETURN(service.port, registry::DefaultPort(service.ports, static_cast<int>(port)));
   RETURN_IF_ERROR(FinishServiceChecks(scripts_enabled, service));
   RETURN_IF_ERROR(ReadSidecar(value, scripts_enabled, service));
   return service;

@@ -7,6 +7,7 @@
 #include "agent/local/registration.h"
 #include "base/log.h"
 #include "cluster/node_claims.h"
+#include "cluster/raft/log_version.h"
 #include "registry/records.h"
 #include "registry/remote_catalogs.h"
 
@@ -82,6 +83,7 @@ void CatalogSync::Propose(catalog::v1::Command command, Done done, std::string s
   SayWhoAsks(parts_.node.node(), command);
   const uint64_t number = ++proposed_;
   parts_.tokens.LeaveOutRefused(node_name(), command);
+  if (parts_.clock.Now() < older_servers_until_) cluster::RewriteForOlder(command);
   parts_.catalog.Propose(
       std::move(command), parts_.tokens.MakeAuthor(),
       [this, mailbox = mailbox_, dns = dns_mailbox_, number, done = std::move(done),
@@ -100,6 +102,7 @@ void CatalogSync::OnProposed(uint64_t number, const absl::Status& status, const 
   if (status.ok()) {
     if (!synced.empty()) WriteLog(LogLevel::kInfo, "agent", synced);
   } else {
+    if (absl::IsFailedPrecondition(status)) older_servers_until_ = parts_.clock.Now() + kInterval;
     if (IsRefusal(status)) {
       PHAROS_LOG(kError, "agent", "The catalog rejected a change, retrying: %s",
                  std::string(status.message()));
@@ -287,6 +290,7 @@ void CatalogSync::Compare(Done done) {
     command = MakeSync(entry, wanted);
   }
   if (command) parts_.tokens.LeaveOutRefused(node_name(), *command);
+  if (command && parts_.clock.Now() < older_servers_until_) cluster::RewriteForOlder(*command);
   std::vector<std::string> synced = command ? SyncedLines(*command) : std::vector<std::string>();
   const auto finish = [this, synced = std::move(synced),
                        done = std::move(done)](const absl::Status& status) {
@@ -305,6 +309,7 @@ void CatalogSync::Compare(Done done) {
 void CatalogSync::OnCompared(const absl::Status& status, const std::vector<std::string>& synced) {
   --syncs_;
   if (!status.ok()) {
+    if (absl::IsFailedPrecondition(status)) older_servers_until_ = parts_.clock.Now() + kInterval;
     if (IsRefusal(status)) {
       PHAROS_LOG(kError, "agent", "The catalog rejected this agent's services and checks: %s",
                  std::string(status.message()));

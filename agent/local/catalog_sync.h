@@ -123,6 +123,8 @@ class CatalogSync {
   int syncs_ = 0;           // Comparisons whose outcome is awaited.
   bool repairing_ = false;  // One is about to begin, for what the catalog lacks.
   bool leaving_ = false;
+  // An older server refused a change. Until then, services go without long tags and named ports.
+  absl::Time older_servers_until_ = absl::InfinitePast();
   bool replaced_ = false;         // The catalog, since it was last compared.
   bool look_due_ = false;         // `look_timer_` runs.
   uint64_t held_seen_index_ = 0;  // Of the catalog when RepairOverwritten last looked.

@@ -468,7 +468,7 @@ TEST_F(LocalAgentTest, DoesNothingThatItCannotKeep) {
 }
 
 TEST_F(LocalAgentTest, RefusesWhatTheCatalogWouldNotTakeBeforeAnythingIsKept) {
-  const std::string tag(600, 'x');
+  const std::string tag(70'000, 'x');
   EXPECT_TRUE(
       absl::IsInvalidArgument(RegisterService(R"({"Name":"web","Tags":[")" + tag + R"("]})")));
   EXPECT_THAT(Services(), IsEmpty());

@@ -11,8 +11,10 @@
 #include "base/go_duration.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
+#include "http/json/mesh_body.h"
 #include "registry/command.h"
 #include "registry/make_records.h"
+#include "registry/named_ports.h"
 #include "registry/records.h"
 
 namespace pharos::agent {
@@ -22,7 +24,7 @@ constexpr const char* kServerService = "consul";
 // Of the gossip and Raft protocols that other servers and tools ask for.
 constexpr std::pair<std::string_view, std::string_view> kServerMeta[] = {
     {"non_voter", "false"},     {"raft_version", "3"},      {"serf_protocol_current", "2"},
-    {"serf_protocol_max", "5"}, {"serf_protocol_min", "1"}, {"version", kVersion},
+    {"serf_protocol_max", "5"}, {"serf_protocol_min", "1"}, {"version", kApiVersion},
 };
 
 catalog::v1::HealthStatus ToMessage(registry::Health health) {
@@ -138,6 +140,8 @@ catalog::v1::Service MakeServiceRecord(const ServiceDefinition& definition) {
   service.set_kind(definition.kind);
   service.set_socket_path(definition.socket_path);
   service.set_proxy_destination(definition.proxy_destination);
+  service.set_proxy(http::ProxyForCatalog(definition.proxy));
+  registry::SetPorts(definition.ports, service);
   service.set_connect_native(definition.connect_native);
   SetLocality(definition.locality, *service.mutable_locality());
   return service;

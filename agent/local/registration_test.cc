@@ -53,7 +53,7 @@ TEST(ValidateRegistration, NamesWhatTheCatalogDoesNotTake) {
   Config config = Alpha();
   config.services = {Web("good"), Web("bad")};
   EXPECT_TRUE(ValidateRegistration(config).ok());
-  config.services[1].tags.emplace_back(600, 'x');
+  config.services[1].tags.emplace_back(70'000, 'x');
   const absl::Status refused = ValidateRegistration(config);
   EXPECT_TRUE(absl::IsInvalidArgument(refused));
   EXPECT_THAT(std::string(refused.message()), testing::StartsWith("service \"bad\": "));

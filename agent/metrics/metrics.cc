@@ -5,6 +5,7 @@
 
 #include "agent/metrics/collect.h"
 #include "agent/metrics/key_metrics.h"
+#include "agent/metrics/login_metrics.h"
 #include "proto/discovery.pb.h"
 #include "rpc/server.h"
 
@@ -56,6 +57,7 @@ Families Metrics::Collect() {
     CollectConsulNames(options_, sources_.dns, sources_.http, catalog_, catalog, pools, families);
   }
   CollectKeys(catalog_, families);
+  if (sources_.logins != nullptr) CollectLogins(*sources_.logins, catalog_, families);
   uint64_t failures = 0;
   for (const StatsdSender& sender : statsd_) failures += sender.failures();
   families.Counter("pharos_statsd_failures_total", "Intervals whose metrics could not be pushed.",

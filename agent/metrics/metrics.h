@@ -32,6 +32,8 @@ class Server;
 
 namespace pharos::agent {
 
+struct LoginCounters;
+
 class Metrics {
  public:
   // How long the intervals are that the JSON form tells of.
@@ -50,6 +52,7 @@ class Metrics {
     const QueryTaps* taps = nullptr;
     const ZonePublisher* zones = nullptr;
     const cluster::PartCacheCounters* parts = nullptr;
+    const LoginCounters* logins = nullptr;  // On servers.
     // What the pools counted last.
     std::function<std::vector<PoolFigures>()> pools = [] { return std::vector<PoolFigures>(); };
   };

@@ -136,7 +136,7 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
   options.datacenter = config.datacenter;
   options.node_name = config.node_name;
   options.node_id = node_id;
-  options.version = kVersion;
+  options.version = kApiVersion;
   options.hold = config.cluster.hold_timeout;
   options.max_stale = config.dns.max_stale;
   options.election_timeout_ms = std::max(

@@ -7,9 +7,11 @@
 #include <utility>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/strings/numbers.h"
 #include "base/status_macros.h"
 #include "cluster/follow/older_follower.h"
 #include "cluster/peer/peer_grpc.h"
+#include "cluster/raft/log_version.h"
 
 namespace pharos::cluster {
 namespace {
@@ -50,6 +52,14 @@ std::vector<SharedOctets> NextOf(PartWatcher& watcher) {
 
 grpc::Status ToGrpc(const absl::Status& status) {
   return {static_cast<grpc::StatusCode>(status.code()), std::string(status.message())};
+}
+
+uint32_t LogVersionOfCaller(const grpc::CallbackServerContext& context) {
+  const auto found = context.client_metadata().find(kReadsLogVersion);
+  uint32_t version = 0;
+  const bool said = found != context.client_metadata().end() &&
+                    absl::SimpleAtoi({found->second.data(), found->second.size()}, &version);
+  return said ? version : 1;
 }
 
 bool WantsOnlyDirect(const grpc::CallbackServerContext& context) {
@@ -211,29 +221,36 @@ class CatalogService : public Methods {
 
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Follow(grpc::CallbackServerContext* context,
                                                      const grpc::ByteBuffer* request) override {
-    if (!context->client_metadata().contains(kReadsLogVersion))
-      return FollowOlder(*context, *request);
-    context->AddInitialMetadata(kAclPolicyKey, std::string(acl::PolicyWord(policy_)));
+    const uint32_t version = LogVersionOfCaller(*context);
+    if (version > 1) {
+      context->AddInitialMetadata(kAclPolicyKey, std::string(acl::PolicyWord(policy_)));
+    }
+    if (version < kLogVersion) return FollowOlder(*context, *request, version);
     return StreamCall<peer::v1::FollowRequest, CatalogStream::Follower>::Make(
         *request, [&](const peer::v1::FollowRequest& asked, std::function<void()> ready) {
           return stream_.Follow(asked, std::move(ready), context->peer());
         });
   }
   grpc::ServerWriteReactor<grpc::ByteBuffer>* FollowOlder(
-      const grpc::CallbackServerContext& context, const grpc::ByteBuffer& request) {
+      const grpc::CallbackServerContext& context, const grpc::ByteBuffer& request,
+      uint32_t version) {
     return StreamCall<peer::v1::FollowRequest, OlderFollower>::Make(
         request,
         [&](const peer::v1::FollowRequest& asked,
             std::function<void()> ready) -> absl::StatusOr<std::unique_ptr<OlderFollower>> {
           ASSIGN_OR_RETURN(auto follower, stream_.Follow(asked, std::move(ready), context.peer()));
-          return std::make_unique<OlderFollower>(std::move(follower));
+          return std::make_unique<OlderFollower>(std::move(follower), version);
         });
   }
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Watch(grpc::CallbackServerContext* context,
                                                     const grpc::ByteBuffer* request) override {
     return StreamCall<peer::v1::WatchRequest, PartWatcher>::Make(
         *request, [&](const peer::v1::WatchRequest& asked, std::function<void()> ready) {
-          return events_.OnWatch(asked, WantsOnlyDirect(*context), std::move(ready));
+          auto watcher = events_.OnWatch(asked, WantsOnlyDirect(*context), std::move(ready));
+          if (watcher.ok() && asked.log_version() < kLogVersion) {
+            watcher = WatchForOlder(*std::move(watcher));
+          }
+          return watcher;
         });
   }
   grpc::ServerUnaryReactor* Http(grpc::CallbackServerContext* context,

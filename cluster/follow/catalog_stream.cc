@@ -6,6 +6,7 @@
 #include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "cluster/follow/image_messages.h"
+#include "cluster/raft/log_version.h"
 
 namespace pharos::cluster {
 namespace {
@@ -62,6 +63,7 @@ void CatalogStream::OnEarlierEntries(const EarlierEntries& earlier) {
 void CatalogStream::SetPulse(const peer::v1::Pulse& pulse) {
   peer::v1::FollowResponse response;
   *response.mutable_pulse() = pulse;
+  response.mutable_pulse()->set_log_version(kLogVersion);
   auto octets = std::make_shared<const std::string>(response.SerializeAsString());
   const std::lock_guard lock(mutex_);
   pulse_ = std::move(octets);
@@ -244,7 +246,7 @@ void CatalogStream::RequestImage() {
 void CatalogStream::TakeImage(absl::StatusOr<Image> image) {
   auto parts = std::make_shared<std::vector<SharedOctets>>();
   if (image.ok()) {
-    *parts = ImageMessages(std::move(image->parts));
+    *parts = ImageMessages(std::move(image->parts), image->log_version);
   } else {
     PHAROS_LOG(kWarn, "agent.server", "Cannot serialize the catalog for followers: %s",
                std::string(image.status().message()));

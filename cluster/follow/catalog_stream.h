@@ -52,6 +52,7 @@ class CatalogStream {
   struct Image {
     uint64_t index = 0;
     std::vector<std::string> parts;
+    uint32_t log_version = 0;  // As in its ImageInfo.
   };
   using ImageDone = std::function<void(absl::StatusOr<Image>)>;
 

@@ -9,6 +9,6 @@
 namespace pharos::cluster {
 
 // A serialized FollowResponse for each part, in order.
-std::vector<SharedOctets> ImageMessages(std::vector<std::string> parts);
+std::vector<SharedOctets> ImageMessages(std::vector<std::string> parts, uint32_t log_version = 0);
 
 }  // namespace pharos::cluster

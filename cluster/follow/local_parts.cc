@@ -1,5 +1,6 @@
 #include "cluster/follow/local_parts.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -90,17 +91,24 @@ bool LocalParts::SetStaleSince(uint64_t since_ms) {
   return !changed_.empty();
 }
 
-void LocalParts::Wake() {
+std::optional<uint64_t> LocalParts::Wake() {
+  std::optional<uint64_t> again_ms;
   std::vector<std::function<void()>> ready;
   {
     const std::lock_guard lock(mutex_);
     for (const registry::Topic& name : std::exchange(changed_, {})) {
       const auto found = parts_.find(name);
       if (found == parts_.end()) continue;
+      if (const uint64_t now_ms = NowMs(); now_ms < found->second.due_ms) {
+        again_ms = found->second.due_ms - now_ms;
+        changed_.insert(name);
+        continue;
+      }
       for (Watcher* const watcher : found->second.watchers) ready.push_back(watcher->ready);
     }
   }
   for (const auto& each : ready) each();
+  return again_ms;
 }
 
 absl::StatusOr<std::unique_ptr<PartWatcher>> LocalParts::Watch(const registry::Topic& part,
@@ -128,15 +136,18 @@ absl::StatusOr<std::unique_ptr<PartWatcher>> LocalParts::Watch(const registry::T
 SharedOctets LocalParts::Next(Watcher& watcher) {
   const std::lock_guard lock(mutex_);
   Part& part = parts_[watcher.part];
-  if (part.version == watcher.seen) return nullptr;
-  watcher.seen = part.version;
-  if (part.encoded != part.version) {
+  if (part.encoded != part.version && (watcher.seen == 0 || NowMs() >= part.due_ms)) {
     const Published<registry::Snapshot>::ReadGuard snapshot(published_);
     const uint64_t stale_ms = stale_since_ms_ == 0 ? 0 : NowMs() - stale_since_ms_;
     part.octets = *MakePart(*snapshot, watcher.part, stale_ms);
     part.encoded = part.version;
+    // Every login changes it, and it is sent whole. So it is paced to about a megabyte a second.
+    constexpr uint64_t kPacedFromBytes = 32'000, kBytesPerMs = 1000, kPauseMaxMs = 2000;
+    if (watcher.part == registry::Topic::Acl() && part.octets->size() > kPacedFromBytes) {
+      part.due_ms = NowMs() + std::min(part.octets->size() / kBytesPerMs, kPauseMaxMs);
+    }
   }
-  return part.octets;
+  return std::exchange(watcher.seen, part.encoded) == part.encoded ? nullptr : part.octets;
 }
 
 }  // namespace pharos::cluster

@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -39,8 +40,8 @@ class LocalParts {
   // The server last heard from a leader at this time (NowMs), and its catalog is stale; 0: it is
   // fresh again. True if anybody is to be told, by Wake. On the catalog's thread.
   bool SetStaleSince(uint64_t since_ms);
-  // Any thread.
-  void Wake();
+  // Any thread. Returns in how many milliseconds to call it again, if a part is held back.
+  std::optional<uint64_t> Wake();
   // Any thread. `ready` is called on the thread of Wake, also after the watcher has ended.
   // InvalidArgument for a text that is no part, ResourceExhausted at the bound.
   absl::StatusOr<std::unique_ptr<PartWatcher>> Watch(const registry::Topic& part,
@@ -52,6 +53,7 @@ class LocalParts {
     uint64_t version = 1;
     uint64_t encoded = 0;  // The version that `octets` is of.
     SharedOctets octets;
+    uint64_t due_ms = 0;  // It is not encoded again before.
     std::set<Watcher*> watchers;
   };
   SharedOctets Next(Watcher& watcher);

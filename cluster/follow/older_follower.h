@@ -1,5 +1,5 @@
-// The catalog for an agent of the first release, which knows nothing of access control and takes no
-// catalog that has any: it gets all the rest.
+// The catalog for agents of older versions, without what they cannot read
+// (cluster/raft/log_version.h). The first release knows no ACLs.
 #pragma once
 
 #include <deque>
@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "cluster/follow/catalog_stream.h"
+#include "cluster/follow/part_watcher.h"
 
 namespace pharos::cluster {
 
@@ -18,9 +19,9 @@ inline constexpr const char* kReadsLogVersion = "pharos-log-version";
 
 class OlderFollower {
  public:
-  explicit OlderFollower(std::unique_ptr<CatalogStream::Follower> follower);
+  OlderFollower(std::unique_ptr<CatalogStream::Follower> follower, uint32_t log_version);
 
-  // As Follower::Next. An image is sent once all of it is here.
+  // As Follower::Next. An image that must be rewritten is sent once all of it is here.
   std::vector<SharedOctets> Next();
 
  private:
@@ -28,8 +29,13 @@ class OlderFollower {
   absl::Status QueueImage();
 
   std::unique_ptr<CatalogStream::Follower> follower_;
+  const bool reads_acls_;
+  bool rewrites_image_ = false;
   std::string image_;
   std::deque<SharedOctets> queue_;  // At most an image, and what came with its end.
 };
+
+// The same for a part of the catalog.
+std::unique_ptr<PartWatcher> WatchForOlder(std::unique_ptr<PartWatcher> watcher);
 
 }  // namespace pharos::cluster

@@ -32,7 +32,7 @@ class OlderFollowerTest : public testing::Test {
     catalog::v1::ImageChunk chunk;
     chunk.add_records()->mutable_node()->mutable_node()->set_name("alpha");
     ImageFileWriter writer;
-    writer.Add("\xa2\x01");  // Which entry it is of, for all that this knows.
+    writer.Add(log::v1::ImageInfo().SerializeAsString());
     writer.Add(chunk.SerializeAsString());
     chunk.add_records()->mutable_acl();
     writer.Add(chunk.SerializeAsString());
@@ -60,7 +60,7 @@ TEST_F(OlderFollowerTest, HearsNothingOfAccessControl) {
   request.set_datacenter("dc1");
   auto followed = stream_.Follow(request, [] {});
   ASSERT_TRUE(followed.ok());
-  OlderFollower follower(*std::move(followed));
+  OlderFollower follower(*std::move(followed), 1);
   EXPECT_TRUE(follower.Next().empty());
   ASSERT_TRUE(image_wanted_);
   MakeImage();

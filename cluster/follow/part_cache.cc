@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include "cluster/raft/log_version.h"
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
@@ -281,6 +282,7 @@ void PartCache::OpenBy(const Path& path, const std::string& datacenter,
   stream->request.set_datacenter(datacenter);
   // A DNS query may name any bytes. Catalogs have no such names, so the lookup finds nothing.
   stream->request.set_topic(ToUtf8(topic.text()));
+  stream->request.set_log_version(kLogVersion);
   if (path.by_neighbour) stream->context->AddMetadata(kOnlyDirect, "1");
   const std::shared_ptr<grpc::ClientContext> call = stream->context;
   const bool begun = stream->Begin([&server](auto* context, auto* request, auto* reactor) {

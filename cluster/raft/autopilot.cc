@@ -22,6 +22,9 @@ log::v1::Autopilot ToProto(const AutopilotOptions& options) {
   proto.set_max_trailing_logs(options.max_trailing_logs);
   proto.set_min_quorum(options.min_quorum);
   proto.set_server_stabilization_ms(absl::ToInt64Milliseconds(options.server_stabilization_time));
+  proto.set_redundancy_zone_tag(options.redundancy_zone_tag);
+  proto.set_upgrade_version_tag(options.upgrade_version_tag);
+  proto.set_disable_upgrade_migration(options.disable_upgrade_migration);
   return proto;
 }
 
@@ -32,6 +35,9 @@ AutopilotOptions FromProto(const log::v1::Autopilot& proto) {
   options.max_trailing_logs = proto.max_trailing_logs();
   options.min_quorum = proto.min_quorum();
   options.server_stabilization_time = absl::Milliseconds(proto.server_stabilization_ms());
+  options.redundancy_zone_tag = proto.redundancy_zone_tag();
+  options.upgrade_version_tag = proto.upgrade_version_tag();
+  options.disable_upgrade_migration = proto.disable_upgrade_migration();
   return options;
 }
 

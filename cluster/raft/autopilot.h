@@ -24,6 +24,9 @@ struct AutopilotOptions {
   absl::Duration server_stabilization_time = absl::Seconds(10);
   // How long a server has to be silent to count as dead.
   absl::Duration dead_after = absl::Seconds(30);
+  // Settings of Consul Enterprise, which are only read back.
+  std::string redundancy_zone_tag, upgrade_version_tag;
+  bool disable_upgrade_migration = false;
   friend bool operator==(const AutopilotOptions&, const AutopilotOptions&) = default;
 };
 

@@ -372,13 +372,22 @@ absl::Status RaftNode::CheckReadBy(uint64_t id, uint32_t log_version) const {
 // see that it cannot, so it is not handed such a change.
 void RaftNode::RefuseUnreadable(Batch& batch, std::optional<uint64_t> leader) {
   std::erase_if(batch, [&](Waiting& waiting) {
-    const Proposal& proposal = waiting.proposal;
-    // All servers could read keys when the first was written. One that is down says nothing now.
-    if (proposal.keys != nullptr && state_machine_.keys().is_in_use()) return false;
-    const uint32_t needed = proposal.keys != nullptr
-                                ? kKeysLogVersion
-                                : std::max(proposal.log_version, LogVersionOf(proposal.command));
-    const absl::Status read = leader ? CheckReadBy(*leader, needed) : CheckAllRead(needed);
+    Proposal& proposal = waiting.proposal;
+    const auto check = [&] {
+      uint32_t needed = std::max(proposal.log_version, LogVersionOf(proposal.command));
+      if (proposal.keys != nullptr) needed = LogVersionOf(proposal.keys->request);
+      if (proposal.entry) needed = std::max(needed, LogVersionOf(*proposal.entry));
+      // All servers could read a version when it was first used. One that is down says nothing now.
+      const uint32_t used = state_machine_.keys().is_in_use() ? kKeysLogVersion : 0;
+      if (needed <= std::max(used, state_machine_.log_version())) return absl::OkStatus();
+      return leader ? CheckReadBy(*leader, needed) : CheckAllRead(needed);
+    };
+    if (check().ok()) return false;
+    DropNewDetails(proposal.command);
+    if (proposal.entry && proposal.entry->has_set_autopilot()) {
+      DropNewDetails(*proposal.entry->mutable_set_autopilot()->mutable_autopilot());
+    }
+    const absl::Status read = check();
     if (!read.ok()) waiting.proposal.done(read);
     return !read.ok();
   });

@@ -20,6 +20,8 @@ namespace {
 constexpr uint32_t kEntryMagic = 0x50480001;  // "PH", form 1.
 // Has requests, which a server that knows only form 1 would skip without noticing.
 constexpr uint32_t kKeysEntryMagic = 0x50480002;
+// Has something of log version 4, which an older server would apply in part.
+constexpr uint32_t kNewEntryMagic = 0x50480003;
 constexpr uint32_t kEntryFamily = 0x50480000;
 constexpr size_t kEntryHeaderOctets = 8;
 constexpr size_t kEntryAlignment = 8;
@@ -42,7 +44,15 @@ void HideSecret(acl::v1::Token& token) {
 void HideSecrets(catalog::v1::Command& command) {
   if (command.has_acl()) {
     acl::v1::Change& change = *command.mutable_acl();
-    if (change.has_set_token()) HideSecret(*change.mutable_set_token()->mutable_token());
+    if (change.change_case() >= acl::v1::Change::kSetAuthMethod) {
+      // Deleting no token changes nothing, and keeps the command's time and the ACL index.
+      change.mutable_delete_token();
+    }
+    if (change.has_set_token()) {
+      change.mutable_set_token()->clear_login();
+      DropNewDetails(command);
+      HideSecret(*change.mutable_set_token()->mutable_token());
+    }
     if (change.has_bootstrap()) HideSecret(*change.mutable_bootstrap()->mutable_token());
     return;
   }
@@ -105,14 +115,8 @@ bool IsKnown(const catalog::v1::Command& command) {
   return std::all_of(command.batch().commands().begin(), command.batch().commands().end(), IsKnown);
 }
 
-uint32_t LogVersionOf(const catalog::v1::Command& command) { return HasSecrets(command) ? 2 : 1; }
-
-absl::Status CheckReads(const peer::v1::Server& server, uint32_t log_version) {
-  if (log_version <= 1 || server.log_version() >= log_version) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrFormat(
-      "Server \"%s\" runs a version of Pharos that cannot read this change, or has not reported "
-      "its version yet. Upgrade all servers first; nothing was changed",
-      server.name()));
+bool IsNewEntry(Octets octets) {
+  return octets.size() >= kEntryHeaderOctets && LoadU32(octets.data()) == kNewEntryMagic;
 }
 
 std::optional<std::string> WithoutSecrets(const log::v1::Entry& entry) {
@@ -136,21 +140,29 @@ std::string EncodeEntry(const log::v1::Entry& entry) {
   std::string octets(kEntryHeaderOctets, '\0');
   CHECK(entry.AppendToString(&octets));
   auto* const header = reinterpret_cast<uint8_t*>(octets.data());
-  StoreU32(header, entry.requests().empty() ? kEntryMagic : kKeysEntryMagic);
+  const uint32_t older_magic = entry.requests().empty() ? kEntryMagic : kKeysEntryMagic;
+  StoreU32(header, LogVersionOf(entry) == kLogVersion ? kNewEntryMagic : older_magic);
   StoreU32(header + 4, static_cast<uint32_t>(octets.size() - kEntryHeaderOctets));
   octets.append((kEntryAlignment - octets.size() % kEntryAlignment) % kEntryAlignment, '\0');
+  return octets;
+}
+
+std::string EncodeForOlder(log::v1::Entry entry) {
+  RewriteForOlder(entry);
+  std::string octets = EncodeEntry(entry);
+  StoreU32(reinterpret_cast<uint8_t*>(octets.data()), kEntryMagic);
   return octets;
 }
 
 absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired) {
   if (octets.size() < kEntryHeaderOctets) return absl::DataLossError("a log entry is truncated");
   const uint32_t magic = LoadU32(octets.data());
-  if (magic != kEntryMagic && magic != kKeysEntryMagic) {
+  if (magic != kEntryMagic && magic != kKeysEntryMagic && magic != kNewEntryMagic) {
     if ((magic & 0xffff0000) != kEntryFamily) {
       return absl::DataLossError("a log entry was not written by Pharos");
     }
     return absl::FailedPreconditionError(absl::StrFormat(
-        "a log entry has format %d; this version of Pharos supports up to 2. Upgrade this server",
+        "a log entry has format %d; this version of Pharos supports up to 3. Upgrade this server",
         magic & 0xffff));
   }
   const uint32_t size = LoadU32(octets.data() + 4);
@@ -186,6 +198,7 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
   }
   DiscardLocalChanges();
   applied_index_ = index;
+  if (log_version_ == 0 && LogVersionOf(entry) == kLogVersion) log_version_ = kLogVersion;
   const kv::Writer::Context context{index, *catalog_, effects.catalog_changes};
   if (!entry.requests().empty()) {
     for (const kv::v1::Request& request : entry.requests()) {
@@ -203,7 +216,7 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
   std::vector<absl::Status> outcomes;
   outcomes.reserve(static_cast<size_t>(entry.commands_size()));
   for (const catalog::v1::Command& command : entry.commands()) {
-    outcomes.push_back(catalog_->Apply(index, command));
+    outcomes.push_back(ApplyCommand(index, command, effects));
     keys_.OnCatalogChanged(command, context);
   }
   keys_.DeleteQueriesOfEndedSessions(context);
@@ -211,6 +224,24 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
   if (entry.has_restore()) outcomes.push_back(TakePart(index, entry.restore()));
   if (entry.has_set_autopilot()) outcomes.push_back(SetAutopilot(index, entry.set_autopilot()));
   return outcomes;
+}
+
+// Client agents know no auth methods, so they are told which tokens to delete because of one.
+absl::Status StateMachine::ApplyCommand(uint64_t index, const catalog::v1::Command& command,
+                                        KeyEffects& effects) {
+  if (!command.has_acl()) return catalog_->Apply(index, command);
+  const acl::v1::Change& change = command.acl();
+  std::vector<std::string> gone =
+      catalog_->head().acl().TokensOfLogins(change.delete_auth_method().id());
+  absl::Status applied = catalog_->Apply(index, command);
+  if (change.set_token().login() && absl::IsPermissionDenied(applied)) {
+    gone.push_back(change.set_token().token().accessor_id());
+  }
+  for (std::string& id : gone) {
+    effects.catalog_changes.emplace_back().mutable_acl()->mutable_delete_token()->set_id(
+        std::move(id));
+  }
+  return applied;
 }
 
 absl::Status StateMachine::SetAutopilot(uint64_t index, const log::v1::SetAutopilot& change) {
@@ -245,6 +276,7 @@ absl::Status StateMachine::TakePart(uint64_t index, const log::v1::RestorePart& 
   ASSIGN_OR_RETURN(ReadImage read, Read(AsOctets(image), index));
   // The log goes on, and indexes with it: clients that wait must see them grow.
   read.catalog->MoveTo(index);
+  log_version_ = std::max(log_version_, read.info.log_version());
   keys_.Restore(std::move(read.keys), index);
   Replace(std::move(read.catalog));
   return absl::OkStatus();
@@ -303,6 +335,7 @@ std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
   info.set_index(last_index_);
   info.set_fingerprint(fingerprint_);
   info.set_term(term);
+  info.set_log_version(log_version_);
   info.set_time_unix_ms(time_unix_ms);
   *info.mutable_autopilot() = autopilot_;
   // What is being restored has secrets, too; who may not have them takes an image of it once it is
@@ -345,6 +378,7 @@ absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(Octets image, uint64_
   read.header = reader.header();
   ASSIGN_OR_RETURN(read.keys, keys.Finish());
   read.log_version = read.keys.is_in_use() ? kKeysLogVersion : reader.has_acl() ? 2 : 1;
+  read.log_version = std::max(read.log_version, read.info.log_version());
   return read;
 }
 
@@ -362,6 +396,7 @@ absl::Status StateMachine::Restore(Octets image, const std::string& datacenter) 
   fingerprint_ = read.info.fingerprint();
   previous_fingerprint_ = 0;
   applied_index_ = read.info.applied_index();
+  log_version_ = read.info.log_version();
   key_effect_index_ = read.info.key_effect_index();
   if (read.keys.is_in_use() || keys().is_in_use()) keys_.Replace(std::move(read.keys));
   autopilot_ = read.info.autopilot();

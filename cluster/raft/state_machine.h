@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "base/octets.h"
 #include "base/published.h"
+#include "cluster/raft/log_version.h"
 #include "kv/store.h"
 #include "kv/writer.h"
 #include "proto/catalog.pb.h"
@@ -30,10 +31,15 @@ namespace pharos::cluster {
 // of 8. At most kEntryOctetsMax.
 inline constexpr size_t kEntryOctetsMax = size_t{64} << 20;
 std::string EncodeEntry(const log::v1::Entry& entry);
+// For an older client agent: after RewriteForOlder, and always in the oldest form.
+std::string EncodeForOlder(log::v1::Entry entry);
 // FailedPrecondition for an entry of a newer version of Pharos, DataLoss for what is none. Strings
 // that are not UTF-8, which earlier versions wrote, are repaired or their command is emptied;
 // `repaired` says whether that was needed.
 absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired = nullptr);
+
+// Whether an encoded entry has anything of log version 4.
+bool IsNewEntry(Octets octets);
 
 // The same in every version, and with and without secrets.
 uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry);
@@ -41,24 +47,17 @@ uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry);
 // False for a kind of command that a newer version has added.
 bool IsKnown(const catalog::v1::Command& command);
 
-// The newest kind of change that this version reads in the log, and the kind of a command
-// (proto/peer.proto, log_version).
-inline constexpr uint32_t kLogVersion = 3;
-inline constexpr uint32_t kKeysLogVersion = 3;
-uint32_t LogVersionOf(const catalog::v1::Command& command);
-// FailedPrecondition, with its name, where a server could not read that in the log.
-absl::Status CheckReads(const peer::v1::Server& server, uint32_t log_version);
-
 // The octets of an entry as agents get it that are no servers: tokens have the digests of their
-// secrets, and a backup that is restored is left out, as they take the whole catalog anew. nullopt:
-// it holds nothing that is not for them.
+// secrets, auth methods and binding rules are left out, and so is a backup that is restored, as
+// they take the whole catalog anew. nullopt: it holds nothing that is not for them.
 std::optional<std::string> WithoutSecrets(const log::v1::Entry& entry);
 
 // What an entry did because of keys and sessions.
 struct KeyEffects {
   bool with_records = false;            // Set by the caller, if the results are wanted in full.
   std::vector<kv::v1::Result> results;  // Of each request.
-  // Made by transactions, or because a session ended. Client agents cannot derive them.
+  // Made by transactions, or because a session or an auth method ended. Client agents cannot derive
+  // them.
   std::vector<catalog::v1::Command> catalog_changes;
 };
 // The entry without its requests, and with those changes as its last commands.
@@ -127,6 +126,8 @@ class StateMachine {
   uint64_t applied_index() const { return std::max(applied_index_, last_index_); }
   // The last entry that had KeyEffects::catalog_changes.
   uint64_t key_effect_index() const { return key_effect_index_; }
+  // 4 once an entry of that version was applied, which all servers could read then; otherwise 0.
+  uint32_t log_version() const { return log_version_; }
   // Of the newest entry and of the one before it; 0: not known. They tell two entries of one index
   // apart, which there are after servers were set back to older disks or recovered.
   uint64_t fingerprint() const { return fingerprint_; }
@@ -145,6 +146,8 @@ class StateMachine {
     kv::Store keys;
   };
   void CountEntry(uint64_t index, const log::v1::Entry& entry);
+  absl::Status ApplyCommand(uint64_t index, const catalog::v1::Command& command,
+                            KeyEffects& effects);
   static absl::StatusOr<ReadImage> Read(Octets image, uint64_t index_max);
   absl::Status TakePart(uint64_t index, const log::v1::RestorePart& part);
   absl::Status SetAutopilot(uint64_t index, const log::v1::SetAutopilot& change);
@@ -162,6 +165,7 @@ class StateMachine {
   kv::Writer keys_;
   Published<kv::Store> published_keys_{std::make_unique<const kv::Store>()};
   uint64_t applied_index_ = 0, key_effect_index_ = 0;
+  uint32_t log_version_ = 0;
 
   struct LocalCopy {
     registry::Catalog catalog;

@@ -111,7 +111,7 @@ class Answerer {
   // candidates.cc: which instances a name stands for, and in which order they are shown.
   // For the forms that name instances: kService, kConnect, kIngress and kPreparedQuery.
   Found FindCandidates(const NameQuestion& name);
-  // Takes out the instances that the viewer does not see.
+  // Takes out the instances that the viewer does not see, or that lack the question's port.
   void KeepSeen(Found& found);
   Found FindIngress(const NameQuestion& name);
   Found FindPreparedQuery(const NameQuestion& name);
@@ -124,7 +124,7 @@ class Answerer {
   std::shared_ptr<const ChosenInstances> SeenInLargeService(const registry::ServiceEntry& service);
   // The included instances that the viewer sees; nullopt if there are none.
   std::optional<Candidates> OnlySeen(const Candidates& all);
-  // Whether the viewer, if there is one, sees the instance.
+  // Whether the viewer, if there is one, sees the instance, and it has the question's port.
   bool IsSeen(const registry::Instance& instance) const;
   // All of them, by the records made here.
   Candidates Choose(std::vector<const registry::Instance*> instances, uint32_t ttl_s);

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "dns/answer/answerer.h"
 #include "registry/acl/sees.h"
+#include "registry/named_ports.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
 #include "registry/remote_catalogs.h"
@@ -118,6 +119,8 @@ std::optional<Handled> Answerer::FailOver() {
 }
 
 bool Answerer::IsSeen(const Instance& instance) const {
+  const std::string_view port = question_.port;
+  if (!port.empty() && registry::FindPort(*instance.service, port) == nullptr) return false;
   return context_.viewer == nullptr || acl::Sees(*context_.viewer, instance);
 }
 
@@ -125,7 +128,7 @@ void Answerer::KeepSeen(Found& found) {
   if (!found.candidates) {
     // NODATA would tell of a hidden service's tags.
     const bool hidden =
-        !question_.tag.empty() &&
+        !question_.tag.empty() && context_.viewer != nullptr &&
         !context_.viewer->May(acl::Resource::kService, acl::Level::kRead, question_.name);
     if (hidden) found = {};
     return;
@@ -138,7 +141,7 @@ void Answerer::KeepSeen(Found& found) {
                                              : nullptr;
   std::shared_ptr<const ChosenInstances> chosen;
   if (service != nullptr && service->is_large()) {
-    if (acl::SeesAll(*context_.viewer)) return;
+    if (question_.port.empty() && acl::SeesAll(*context_.viewer)) return;
     chosen = SeenInLargeService(*service);
   } else {
     std::vector<const Instance*> seen;
@@ -164,9 +167,12 @@ std::shared_ptr<const ChosenInstances> Answerer::SeenInLargeService(
   };
   PreparedChoiceCache* const cache = context_.scratch.prepared_choices;
   if (cache == nullptr) return FilterLargeService(service, filter);
-  const std::string key = absl::StrCat(is_connect ? "connect " : "service ", snapshot_.datacenter(),
-                                       " ", context_.viewer->fingerprint(), service.name.size(),
-                                       " ", service.name, std::string(tag));
+  std::string key = absl::StrCat(is_connect ? "connect " : "service ", snapshot_.datacenter(), " ");
+  if (!question_.port.empty()) {
+    absl::StrAppend(&key, "port ", question_.port.size(), " ", std::string(question_.port));
+  }
+  if (context_.viewer != nullptr) absl::StrAppend(&key, context_.viewer->fingerprint());
+  absl::StrAppend(&key, service.name.size(), " ", service.name, std::string(tag));
   return cache->subsets().Find(key, service, filter);
 }
 

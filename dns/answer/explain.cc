@@ -9,6 +9,7 @@
 #include "dns/answer/answerer.h"
 #include "dns/answer/explanation.h"
 #include "registry/check_output.h"
+#include "registry/named_ports.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
 
@@ -72,10 +73,12 @@ std::string_view HealthText(registry::Health health) {
   return health == registry::Health::kWarning ? "warning" : "critical";
 }
 
-std::string Describe(const Instance& instance) {
+std::string Describe(const Instance& instance, std::string_view port_name) {
+  const registry::NamedPort* const named = registry::FindPort(*instance.service, port_name);
   const registry::CompactString& own = instance.service->address;
   return absl::StrFormat("%s on %s (%s port %d), %s", instance.service->id, instance.node->name,
-                         own.empty() ? instance.node->address : own, instance.service->port,
+                         own.empty() ? instance.node->address : own,
+                         named == nullptr ? instance.service->port : named->port,
                          HealthText(instance.health));
 }
 
@@ -109,6 +112,7 @@ void Answerer::ExplainForm() const {
   std::string text = absl::StrFormat("%s is %s", query_.qname.ToText(), FormText(question_.form));
   if (!question_.name.empty()) absl::StrAppendFormat(&text, ": \"%s\"", question_.name);
   if (!question_.tag.empty()) absl::StrAppendFormat(&text, ", with tag \"%s\"", question_.tag);
+  if (!question_.port.empty()) absl::StrAppendFormat(&text, ", with port \"%s\"", question_.port);
   if (!question_.datacenter.empty()) {
     absl::StrAppendFormat(&text, ", in datacenter \"%s\"", question_.datacenter);
   }
@@ -167,7 +171,7 @@ void Answerer::ExplainCandidates(const Candidates& candidates) const {
   for (size_t i = 0; i < explained; ++i) {
     const Instance& instance =
         is_large ? everyone.Nth(candidates.instances, listed - 1 - i) : candidates.instances[i];
-    std::string text = Describe(instance);
+    std::string text = Describe(instance, question_.port);
     if (!is_large && std::ranges::count(everyone.positions(), i) == 0) {
       absl::StrAppendFormat(&text, ": excluded, does not have the tag \"%s\"", question_.tag);
     } else if (!registry::IsIncluded(instance.health, candidates.include)) {

@@ -84,6 +84,11 @@ void Answerer::ExplainMissing() const {
                                                  ? "behind an ingress gateway"
                                                  : "with a mesh proxy or native mesh support"));
   }
+  if (!question_.port.empty() &&
+      (question_.tag.empty() || entry->FindTag(question_.tag) != nullptr)) {
+    return Tell("instances", absl::StrFormat("%s, no matching one with a port named \"%s\"",
+                                             registered, question_.port));
+  }
   std::vector<std::string> tags;
   tags.reserve(entry->by_tag.size());
   for (const auto& [tag, records] : entry->by_tag) tags.push_back(tag);
@@ -131,8 +136,8 @@ void Answerer::ExplainZone() const {
   if (keyword != labels.end()) {
     return Tell("form",
                 absl::StrFormat(
-                    "\"%s\" must be preceded by a name and can be followed only by a datacenter",
-                    *keyword));
+                    "\"%s\" must be preceded by a name and can be followed only by %sa datacenter",
+                    *keyword, *keyword == "service" ? "NAME.port and " : ""));
   }
   for (const std::string& label : labels) {
     const std::string_view near = NearestWord(label, kKeywords);

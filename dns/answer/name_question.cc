@@ -72,6 +72,20 @@ bool ReadDatacenter(const Labels& labels, size_t from, size_t to, NameQuestion& 
   return true;
 }
 
+// Reads labels [from, to) as `<port>.port` and a datacenter.
+[[gnu::noinline]] bool ReadPort(const Labels& labels, size_t from, size_t to,
+                                NameQuestion& question) {
+  if (to - from < 2 || labels.Get(from + 1) != "port") return false;
+  question.port = labels.Get(from);
+  return ReadDatacenter(labels, from + 2, to, question);
+}
+
+// Whether labels [0, count) are above the names of ports (RFC 8020).
+[[gnu::noinline]] bool IsAbovePorts(const Labels& labels, size_t count, NameQuestion& question) {
+  if (labels.Get(0) == "port") return ReadDatacenter(labels, 1, count, question);
+  return ReadPort(labels, 0, count, question);
+}
+
 // [<tag>.]<service>, or _<service>._<tag> (RFC 2782). What is before the last label is one tag,
 // dots and all.
 void ReadServiceParts(const Labels& labels, size_t count, NameQuestion& question) {
@@ -123,6 +137,7 @@ NameForm ReadTag(std::string_view label, NameQuestion& question) {
 NameForm FormWithoutKeyword(const Labels& labels, size_t count, const AnswerConfig& config,
                             NameQuestion& question) {
   if (count == 0) return NameForm::kApex;
+  if (IsAbovePorts(labels, count, question)) return NameForm::kEmptyNonTerminal;
   const std::string_view first = labels.Get(0);
   if (count == 1) {
     if (first == "ns") return NameForm::kNameServer;
@@ -168,7 +183,14 @@ NameForm FormWithoutKeyword(const Labels& labels, size_t count, const AnswerConf
     }
     if (!form) continue;
     // An address is spelled in its name and needs no datacenter, so any suffix will do.
-    if (form != NameForm::kAddress && !ReadDatacenter(labels, i + 1, count, question)) return;
+    if (i + 1 < count && labels.Get(i + 1) == "port" && config.datacenter != "port") {
+      // A port may be named like a keyword.
+      if (i == 0 || labels.Get(i - 1) == "service") continue;
+    }
+    if (form != NameForm::kAddress && !ReadDatacenter(labels, i + 1, count, question) &&
+        !(form == NameForm::kService && ReadPort(labels, i + 1, count, question))) {
+      return;
+    }
     if (parts == 0) {
       question.form = NameForm::kEmptyNonTerminal;
     } else {

@@ -19,7 +19,7 @@ enum class NameForm : uint8_t {
   kEmptyNonTerminal,  // Nothing of its own, but names below it (RFC 8020 section 2).
   kNode,              // <node>.node[.<dc>]
   kTag,               // _<tag>[.<dc>], above _<service>._<tag>[.<dc>]
-  kService,           // [<tag>.]<service>.service[.<dc>], _<service>._<tag>[.service][.<dc>]
+  kService,           // [<tag>.]<service>.service[.<port>.port][.<dc>], or RFC 2782's form
   kConnect,           // <service>.connect[.<dc>]
   kIngress,           // <service>.ingress[.<dc>]
   kPreparedQuery,     // <name or id>.query[.<dc>], _<name>._<anything>.query[.<dc>]
@@ -43,6 +43,7 @@ struct NameQuestion {
   // The name of the node, service, query or address, and the tag (empty: any), in lower case.
   std::string_view name;
   std::string_view tag;
+  std::string_view port;  // The name of a service's port; empty: the default one.
   // As asked, in lower case; empty: the agent's own.
   std::string_view datacenter;
   bool datacenter_explicit = false;  // Written `<dc>.dc`.

@@ -15,7 +15,8 @@ size_t AddressOctetsMin(RrType type) { return type == RrType::kAaaa ? 16 : 4; }
 
 Handled Answerer::AnswerInstances() {
   Found found = FindCandidates(question_);
-  if (context_.viewer != nullptr && question_.form != NameForm::kPreparedQuery) KeepSeen(found);
+  const bool filters = context_.viewer != nullptr || !question_.port.empty();
+  if (filters && question_.form != NameForm::kPreparedQuery) KeepSeen(found);
   if (needed_part_ != nullptr) {
     if (!IsUnavailable(needed_part_->datacenter, needed_part_->part)) return NeedsPart();
     return Refuse(Rcode::kServFail,
@@ -49,6 +50,7 @@ Handled Answerer::DenyFailing(const Candidates& candidates) {
 Handled Answerer::AnswerServiceSrv(const Candidates& candidates) {
   SrvRecords records(context_, limits_, *question_.zone, candidates, writer_);
   if (!records.Choose()) return Negative(Rcode::kNoError);
+  if (!question_.port.empty()) records.UsePort(question_.port);
   cut_ = records.cut();
   if (explains()) ExplainCut(records.size(), records.available(), records.count_limit());
   records.Write([&](Octets host_name, uint16_t offset) {

@@ -7,6 +7,7 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/string_view.h"
+#include "registry/named_ports.h"
 
 namespace pharos::dns {
 namespace {
@@ -124,6 +125,13 @@ bool SrvRecords::Choose(const registry::ReadyRecords* ready) {
   cut_ = fitting < records_.size() || count < available_;
   records_ = records_.first(fitting);
   return true;
+}
+
+void SrvRecords::UsePort(std::string_view name) {
+  for (SrvRecord& record : records_) {
+    const registry::Instance& instance = candidates_.At(candidates_.records->srv, record.position);
+    record.port = static_cast<uint16_t>(registry::FindPort(*instance.service, name)->port);
+  }
 }
 
 [[gnu::noinline]] bool SrvRecords::ReadInstance(SrvRecord& record) const {

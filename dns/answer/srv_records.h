@@ -27,7 +27,8 @@ class SrvRecords {
   // node metadata.
   bool Choose(const registry::ReadyRecords* ready = nullptr);
 
-  // After Choose.
+  // After Choose. All candidates must have the port.
+  void UsePort(std::string_view name);
   size_t size() const { return records_.size(); }
   size_t available() const { return available_; }
   size_t count_limit() const { return limit_.count; }

@@ -1,6 +1,7 @@
 #include "http/api/api.h"
 
 #include <algorithm>
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "cluster/follow/http_relay.h"
@@ -151,6 +152,9 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
     std::erase_if(answer.headers,
                   [](const auto& header) { return header.first == kTranslateHeader; });
     if (translate) answer.headers.emplace_back(kTranslateHeader, "true");
+    if (is_own && request.path == "/v1/acl/login" && answer.status == 200) {
+      return RespondOnceTokenIsKnown(exchange, answer, absl::Milliseconds(2));
+    }
     exchange->Respond(std::move(answer));
   };
   peer::v1::HttpRequest message = MakeForwarded(exchange->request(), datacenter);
@@ -163,6 +167,20 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
         });
       });
   if (give_up) exchange->OnGone(std::move(give_up));
+}
+
+// A workload uses its new token at once, and at this agent.
+void Api::RespondOnceTokenIsKnown(const std::shared_ptr<Exchange>& exchange, const Response& login,
+                                  absl::Duration delay) {
+  constexpr absl::Duration kDelayMax = absl::Seconds(2);
+  const std::string text = login.body == nullptr ? "" : login.body->plain();
+  const nlohmann::json token = nlohmann::json::parse(text, nullptr, false);
+  const std::string id = token.is_object() ? token.value("AccessorID", "") : "";
+  const bool is_known =
+      Published<registry::Snapshot>::ReadGuard(context_.catalog.published())->acl().FindToken(id) !=
+      nullptr;
+  if (is_known || delay > kDelayMax) return exchange->Respond(login);
+  After(exchange, delay, [=, this] { RespondOnceTokenIsKnown(exchange, login, delay * 2); });
 }
 
 std::string Api::SecretOf(const Request& request) const {
@@ -247,14 +265,18 @@ JsonWriter Api::MakeJson(const Request& request) const {
 
 void Api::Propose(const std::shared_ptr<Exchange>& exchange, catalog::v1::Command command,
                   Response done) {
-  context_.catalog.Propose(std::move(command), exchange->access()->author(),
-                           [mailbox = mailbox_, exchange,
-                            done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
-                             LoopMailbox::Post(
-                                 mailbox, [exchange, done, status = outcome.status()] {
-                                   exchange->Respond(status.ok() ? done : ErrorResponse(status));
-                                 });
-                           });
+  context_.catalog.Propose(
+      std::move(command), exchange->access()->author(),
+      [mailbox = mailbox_, exchange,
+       done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
+        LoopMailbox::Post(mailbox, [exchange, done, status = outcome.status()] {
+          // An older server is the operator's matter, not the client's.
+          if (absl::IsFailedPrecondition(status)) {
+            return exchange->Respond(TextResponse(500, std::string(status.message())));
+          }
+          exchange->Respond(status.ok() ? done : ErrorResponse(status));
+        });
+      });
 }
 
 void Api::WithStatus(std::function<void(cluster::ConsensusStatus)> then,

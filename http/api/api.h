@@ -126,6 +126,8 @@ class Api : public ThreadHandler {
  private:
   // The request's token, or this agent's default token. Only with ACLs on.
   std::string SecretOf(const Request& request) const;
+  void RespondOnceTokenIsKnown(const std::shared_ptr<Exchange>& exchange, const Response& login,
+                               absl::Duration delay);
   bool MustCatchUpFor(const Request& request) const;
   void Route(const std::shared_ptr<Exchange>& exchange);
   void RouteNow(const std::shared_ptr<Exchange>& exchange);

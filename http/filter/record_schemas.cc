@@ -31,10 +31,24 @@ constexpr auto kWeightsFields =
                           FilterField<&Service::weight_warning>("Warning"));
 constexpr RecordSchema<Service> kWeightsSchema(kWeightsFields);
 
+// Cluster peering is not supported.
+template <typename Record>
+std::string_view NoPeer(const Record&) {
+  return {};
+}
+
+constexpr auto kProxyFields = FilterFields<Service>(
+    FilterField<&Service::details, &ServiceDetails::proxy_destination>("DestinationServiceName"));
+constexpr RecordSchema<Service> kProxySchema(kProxyFields);
+constexpr auto kConnectFields =
+    FilterFields<Service>(FilterField<&Service::connect_native>("Native"));
+constexpr RecordSchema<Service> kConnectSchema(kConnectFields);
+
 constexpr auto kNodeFields = FilterFields<Node>(
     FilterField<&Node::id>("ID"), FilterField<&Node::name>("Node"),
     FilterField<&Node::address>("Address"), FilterField<&Node::datacenter>("Datacenter"),
-    FilterField<&Node::tagged_addresses>("TaggedAddresses"), FilterField<&Node::meta>("Meta"));
+    FilterField<&Node::tagged_addresses>("TaggedAddresses"), FilterField<&Node::meta>("Meta"),
+    FilterField<&NoPeer<Node>>("PeerName"));
 
 constexpr auto kServiceFields = FilterFields<Service>(
     FilterField<&Service::id>("ID"), FilterField<&Service::name>("Service"),
@@ -45,7 +59,10 @@ constexpr auto kServiceFields = FilterFields<Service>(
     FilterField<&Service::enable_tag_override>("EnableTagOverride"),
     FilterRecordMap<&TaggedAddress::name, &Service::details, &ServiceDetails::tagged_addresses>(
         "TaggedAddresses", kTaggedAddressSchema),
-    FilterRecord<&Itself<Service>>("Weights", kWeightsSchema));
+    FilterRecord<&Itself<Service>>("Weights", kWeightsSchema),
+    FilterRecord<&Itself<Service>>("Proxy", kProxySchema),
+    FilterRecord<&Itself<Service>>("Connect", kConnectSchema),
+    FilterField<&NoPeer<Service>>("PeerName"));
 
 constexpr auto kCheckFields = FilterFields<CheckView>(
     FilterField<&CheckView::node>("Node"),
@@ -57,7 +74,10 @@ constexpr auto kCheckFields = FilterFields<CheckView>(
     FilterField<&CheckView::check, &HealthCheck::service_id>("ServiceID"),
     FilterField<&CheckView::check, &HealthCheck::service_name>("ServiceName"),
     FilterField<&CheckView::service_tags>("ServiceTags"),
-    FilterField<&CheckView::check, &HealthCheck::type>("Type"));
+    FilterField<&CheckView::check, &HealthCheck::type>("Type"),
+    FilterField<&CheckView::check, &HealthCheck::interval>("Interval"),
+    FilterField<&CheckView::check, &HealthCheck::timeout>("Timeout"),
+    FilterField<&NoPeer<CheckView>>("PeerName"));
 
 using Entry = CatalogServiceView;
 constexpr auto kCatalogServiceFields = FilterFields<Entry>(
@@ -79,7 +99,10 @@ constexpr auto kCatalogServiceFields = FilterFields<Entry>(
     FilterField<&Entry::service, &Service::port>("ServicePort"),
     FilterField<&Entry::service, &Service::details, &ServiceDetails::socket_path>(
         "ServiceSocketPath"),
-    FilterField<&Entry::service, &Service::enable_tag_override>("ServiceEnableTagOverride"));
+    FilterField<&Entry::service, &Service::enable_tag_override>("ServiceEnableTagOverride"),
+    FilterRecord<&Entry::service>("ServiceProxy", kProxySchema),
+    FilterRecord<&Entry::service>("ServiceConnect", kConnectSchema),
+    FilterField<&NoPeer<Entry>>("PeerName"));
 
 constexpr auto kHealthServiceFields = FilterFields<HealthServiceView>(
     FilterRecord<&HealthServiceView::node>("Node", kNodeSchema),

@@ -12,7 +12,9 @@
 #include "http/json/check_body.h"
 #include "http/json/json_body.h"
 #include "http/json/mesh_body.h"
+#include "http/json/ports_body.h"
 #include "http/json/read_shape.h"
+#include "registry/named_ports.h"
 
 namespace pharos::http {
 namespace {
@@ -101,6 +103,7 @@ absl::Status ReadServiceBody(const json& value, catalog::v1::Service& service) {
   std::vector<std::string> tags;
   TextPairs meta;
   int64_t port = 0;
+  std::vector<registry::NamedPort> ports;
   bool enable_tag_override = false, connect_native = false;
   ObjectReader reader(value, "NodeService");
   reader.String("ID", *service.mutable_id())
@@ -117,9 +120,13 @@ absl::Status ReadServiceBody(const json& value, catalog::v1::Service& service) {
               return ReadTaggedAddress(name, tagged, service);
             })
       .With("Weights", [&](const json& weights) { return ReadWeights(weights, service); })
-      .With(
-          "Proxy",
-          [&](const json& proxy) { return ReadProxy(proxy, *service.mutable_proxy_destination()); })
+      .With("Proxy",
+            [&](const json& proxy) {
+              service.set_proxy(ProxyForCatalog(ProxyJson(proxy)));
+              return ReadProxy(proxy, *service.mutable_proxy_destination());
+            })
+      .Each("Ports",
+            [&](const std::string&, const json& each) { return ReadNamedPort(each, ports); })
       .With("Connect", [&](const json& connect) { return ReadConnect(connect, connect_native); })
       .With("Locality", [&](const json& locality) {
         return ReadLocality(locality, *service.mutable_locality()->mutable_region(),
@@ -132,6 +139,8 @@ absl::Status ReadServiceBody(const json& value, catalog::v1::Service& service) {
   RETURN_IF_ERROR(reader.Finish());
   service.set_connect_native(connect_native);
   RETURN_IF_ERROR(CheckPort("Service.Port", port));
+  ASSIGN_OR_RETURN(port, registry::DefaultPort(ports, static_cast<int>(port)));
+  registry::SetPorts(ports, service);
   service.set_port(static_cast<uint32_t>(port));
   service.set_enable_tag_override(enable_tag_override);
   for (std::string& tag : tags) service.add_tags(std::move(tag));

@@ -11,8 +11,11 @@ namespace pharos::http {
 // `Proxy`: which service a proxy stands for. The rest of it is a proxy's own and is not looked at.
 absl::Status ReadProxy(const nlohmann::json& value, std::string& destination);
 // The same with all that clients read back: the members that Consul knows, by its names and with
-// its defaults, as a JSON object. What is the proxy's own (`Config`) stays as it is.
+// its defaults, as a JSON object. What is the proxy's own (`Config`) stays as it is. A member
+// of the wrong type is left out, as clients could not decode any list that contained it.
 std::string ProxyJson(const nlohmann::json& value);
+// What the catalog stores of such JSON (may be empty): nothing if it has only the destination.
+std::string ProxyForCatalog(const std::string& proxy_json);
 // `Connect`: whether a service takes a mesh's connections itself.
 absl::Status ReadConnect(const nlohmann::json& value, bool& native);
 // `Locality`.

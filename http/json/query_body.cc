@@ -73,6 +73,7 @@ absl::Status ReadFailover(const QueryJson& value, PreparedQuery::Failover& failo
   if (!targets.empty() && (nearest != 0 || !datacenters.empty())) {
     return InvalidQuery("Targets cannot be populated with NearestN or Datacenters");
   }
+  failover.set_as_targets(!targets.empty());
   if (datacenters.empty()) datacenters = std::move(targets);
   if (nearest < 0 || nearest > std::numeric_limits<int32_t>::max()) {
     return InvalidQuery(absl::StrFormat("Bad NearestN '%d', must be >= 0", nearest));
@@ -159,14 +160,31 @@ void WriteMap(std::string_view key, const google::protobuf::Map<std::string, std
   json.EndObject();
 }
 
+void WriteFailover(const PreparedQuery::Failover& failover, JsonWriter& json) {
+  json.Key("Failover");
+  json.BeginObject();
+  json.IntField("NearestN", failover.nearest_n());
+  if (failover.as_targets()) {
+    json.RawField("Datacenters", "null");
+    json.Key("Targets");
+    json.BeginArray();
+    for (const std::string& datacenter : failover.datacenters()) {
+      json.BeginObject();
+      json.Field("Peer", "");
+      json.Field("Datacenter", datacenter);
+      json.EndObject();
+    }
+    json.EndArray();
+  } else {
+    WriteList("Datacenters", failover.datacenters(), json);
+  }
+  json.EndObject();
+}
+
 void WriteSelection(const PreparedQuery::Selection& selection, JsonWriter& json) {
   json.BeginObject();
   json.Field("Service", selection.service());
-  json.Key("Failover");
-  json.BeginObject();
-  json.IntField("NearestN", selection.failover().nearest_n());
-  WriteList("Datacenters", selection.failover().datacenters(), json);
-  json.EndObject();
+  WriteFailover(selection.failover(), json);
   json.BoolField("OnlyPassing", selection.only_passing());
   WriteList("IgnoreCheckIDs", selection.ignore_check_ids(), json);
   json.Field("Near", selection.near());
@@ -285,6 +303,15 @@ absl::StatusOr<IngressGateway> ParseConfigEntryBody(const std::string& body) {
         "Kind is \"%s\"; expected \"%s\", the only supported kind of configuration entry",
         kind.substr(0, 64), kIngressGatewayKind));
   }
+  // Only read back, so a value of the wrong type is left out instead of refused.
+  bool tls = false;
+  TextPairs meta;
+  ObjectReader(value, "ConfigEntry").Pairs("Meta", meta);
+  ObjectReader(value, "ConfigEntry").With("TLS", [&tls](const QueryJson& given) {
+    return ObjectReader(given, "GatewayTLSConfig").Bool("Enabled", tls).IgnoreOthers().Finish();
+  });
+  gateway.set_tls_enabled(tls);
+  AddPairs(meta, *gateway.mutable_meta());
   RETURN_IF_ERROR(ObjectReader(value, "IngressGatewayConfigEntry")
                       .String("Name", *gateway.mutable_name())
                       .Each("Listeners",
@@ -302,8 +329,9 @@ void WriteConfigEntry(const registry::IngressTable::Gateway& gateway, JsonWriter
   json.Field("Name", gateway.definition.name());
   json.Key("TLS");
   json.BeginObject();
-  json.BoolField("Enabled", false);
+  json.BoolField("Enabled", gateway.definition.tls_enabled());
   json.EndObject();
+  if (gateway.definition.meta_size() > 0) WriteMap("Meta", gateway.definition.meta(), json);
   json.Key("Listeners");
   json.BeginArray();
   for (const auto& listener : gateway.definition.listeners()) WriteListener(listener, json);

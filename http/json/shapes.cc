@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "http/json/ports_body.h"
 #include "registry/other_state.h"
 #include "registry/records.h"
 
@@ -22,20 +23,25 @@ void WriteWeights(std::string_view key, const Service& service, JsonWriter& json
   json.EndObject();
 }
 
-// The members of a service mesh that clients expect, and of which we know little.
-void WriteMesh(std::string_view proxy_key, std::string_view connect_key, const Service& service,
-               JsonWriter& json) {
-  json.Key(proxy_key);
+void WriteProxy(std::string_view key, const registry::ServiceDetails& details, JsonWriter& json) {
+  if (!details.proxy.empty()) return json.RawField(key, details.proxy);
+  json.Key(key);
   json.BeginObject();
-  if (!service.details->proxy_destination.empty()) {
-    json.Field("DestinationServiceName", service.details->proxy_destination);
+  if (!details.proxy_destination.empty()) {
+    json.Field("DestinationServiceName", details.proxy_destination);
   }
-  for (const char* key : {"MeshGateway", "Expose"}) {
-    json.Key(key);
+  for (const char* empty : {"MeshGateway", "Expose"}) {
+    json.Key(empty);
     json.BeginObject();
     json.EndObject();
   }
   json.EndObject();
+}
+
+// The members of a service mesh that clients expect, and of which we know little.
+void WriteMesh(std::string_view proxy_key, std::string_view connect_key, const Service& service,
+               JsonWriter& json) {
+  WriteProxy(proxy_key, service.details.get(), json);
   json.Key(connect_key);
   json.BeginObject();
   if (service.connect_native) json.BoolField("Native", true);
@@ -143,6 +149,7 @@ void WriteService(const Service& service, JsonWriter& json) {
   json.Key("Meta");
   WritePairs(service.meta, Nothing::kNull, json);
   json.IntField("Port", service.port);
+  WriteNamedPorts("Ports", service.details->ports, json);
   if (!service.details->socket_path.empty()) json.Field("SocketPath", service.details->socket_path);
   WriteWeights("Weights", service, json);
   json.BoolField("EnableTagOverride", service.enable_tag_override);
@@ -176,6 +183,7 @@ void WriteCatalogService(const Node& node, const Service& service, JsonWriter& j
   json.Key("ServiceMeta");
   WritePairs(service.meta, Nothing::kEmpty, json);
   json.IntField("ServicePort", service.port);
+  WriteNamedPorts("ServicePorts", service.details->ports, json);
   if (!service.details->socket_path.empty())
     json.Field("ServiceSocketPath", service.details->socket_path);
   json.BoolField("ServiceEnableTagOverride", service.enable_tag_override);

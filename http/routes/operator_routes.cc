@@ -160,9 +160,9 @@ void WriteAutopilot(const ConsensusStatus& status, JsonWriter& json) {
   json.UintField("MaxTrailingLogs", options.max_trailing_logs);
   json.UintField("MinQuorum", options.min_quorum);
   json.Field("ServerStabilizationTime", FormatGoDuration(options.server_stabilization_time));
-  json.Field("RedundancyZoneTag", "");
-  json.BoolField("DisableUpgradeMigration", false);
-  json.Field("UpgradeVersionTag", "");
+  json.Field("RedundancyZoneTag", options.redundancy_zone_tag);
+  json.BoolField("DisableUpgradeMigration", options.disable_upgrade_migration);
+  json.Field("UpgradeVersionTag", options.upgrade_version_tag);
   json.UintField("CreateIndex", status.autopilot_create_index);
   json.UintField("ModifyIndex", status.autopilot_modify_index);
   json.EndObject();
@@ -178,10 +178,11 @@ absl::StatusOr<cluster::AutopilotOptions> ParseAutopilot(const std::string& body
       .Int("MaxTrailingLogs", trailing)
       .Int("MinQuorum", quorum)
       .Duration("ServerStabilizationTime", options.server_stabilization_time);
-  for (const char* unused : {"RedundancyZoneTag", "DisableUpgradeMigration", "UpgradeVersionTag",
-                             "CreateIndex", "ModifyIndex"}) {
-    reader.Ignore(unused);
-  }
+  reader.String("RedundancyZoneTag", options.redundancy_zone_tag)
+      .Bool("DisableUpgradeMigration", options.disable_upgrade_migration)
+      .String("UpgradeVersionTag", options.upgrade_version_tag)
+      .Ignore("CreateIndex")
+      .Ignore("ModifyIndex");
   RETURN_IF_ERROR(reader.Finish());
   if (trailing < 0 || quorum < 0) {
     return absl::InvalidArgumentError(

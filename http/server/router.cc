@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "http/server/errors.h"
+#include "http/server/narrowing.h"
 #include "http/server/tenancy.h"
 #include "http/server/unsupported.h"
 
@@ -189,6 +190,9 @@ void Router::Route(const std::shared_ptr<Exchange>& exchange) const {
     exchange->SetAccess(Access::Everything());
   } else if (const absl::Status may = gate_(*exchange, route_of_method.right); !may.ok()) {
     return exchange->Respond(ErrorResponse(may));
+  }
+  if (const absl::Status narrows = CheckNarrowing(request); !narrows.ok()) {
+    return exchange->Respond(ErrorResponse(narrows));
   }
   route_of_method.handler(exchange, *argument);
 }

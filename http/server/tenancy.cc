@@ -5,7 +5,7 @@
 namespace pharos::http {
 
 absl::Status CheckTenancy(const Request& request) {
-  for (const char* name : {"ns", "partition", "peer", "sg"}) {
+  for (const char* name : {"ns", "partition", "peer", "sg", "sameness-group", "authmethod-ns"}) {
     const std::string_view value = request.Parameter(name).value_or("");
     if (!value.empty() && value != "default") {
       return absl::InvalidArgumentError(absl::StrFormat(

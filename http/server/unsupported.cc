@@ -24,10 +24,7 @@ Response AnswerWithoutRoute(const Request& request) {
       {"/v1/operator/area", kEnterprise, "network areas"},
       {"/v1/operator/segment", kEnterprise, "network segments"},
       {"/v1/operator/license", kEnterprise, "licenses"},
-      {"/v1/acl/login", kNotImplemented, "auth methods"},
-      {"/v1/acl/logout", kNotImplemented, "auth methods"},
-      {"/v1/acl/auth-method", kNotImplemented, "auth methods"},
-      {"/v1/acl/binding-rule", kNotImplemented, "auth methods"},
+      {"/v1/acl/oidc/", kEnterprise, "OIDC logins"},
   };
   for (const auto& [prefix, status, feature] : kFeatures) {
     if (!request.path.starts_with(prefix)) continue;

@@ -75,17 +75,20 @@ AccessControl::Result AccessControl::ResolveDigest(const State& state, const std
   const std::pair key(digest, policy);
   const auto otherwise =
       policy == Policy::kDeny ? Authorizer::Otherwise::kDeny : Authorizer::Otherwise::kAllow;
+  const TokenRecord* const token = state.FindTokenByDigest(digest);
+  const uint64_t token_index = token == nullptr ? 0 : token->modify_index;
   {
     const std::lock_guard lock(mutex_);
     const auto found = known_.find(key);
-    if (found != known_.end() && found->second.state_index == state.index() &&
-        now < found->second.expires) {
+    if (found != known_.end() && found->second.rules_index == state.rules_index() &&
+        found->second.token_index == token_index && now < found->second.expires) {
       return found->second.authorizer;
     }
   }
-  const TokenRecord* const token = state.FindTokenByDigest(digest);
-  Known known{
-      .state_index = state.index(), .expires = absl::InfiniteFuture(), .authorizer = nullptr};
+  Known known{.rules_index = state.rules_index(),
+              .token_index = token_index,
+              .expires = absl::InfiniteFuture(),
+              .authorizer = nullptr};
   if (token != nullptr) {
     const v1::Token& definition = token->definition;
     if (definition.expires_unix_ms() != 0) {

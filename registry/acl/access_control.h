@@ -106,9 +106,9 @@ class AccessControl {
   uint64_t unknown_tokens() const { return unknown_tokens_; }
 
  private:
-  // Of a token as it was when the state of the catalog was that of `state_index`.
+  // Valid until the token, a policy or a role changes; other tokens do not matter.
   struct Known {
-    uint64_t state_index;
+    uint64_t rules_index, token_index;
     absl::Time expires;
     std::shared_ptr<const Authorizer> authorizer;
   };

@@ -22,6 +22,13 @@ v1::Token WithoutSecret(v1::Token token) {
   return token;
 }
 
+// Without what never changes, and what a datacenter with older servers does not store.
+v1::Token Comparable(v1::Token token) {
+  token.clear_auth_method();
+  token.clear_expires_utc_offset_s();
+  return WithoutSecret(std::move(token));
+}
+
 // Links to what is gone give nothing, and nobody may make them anew.
 void DropDeadLinks(const State& state, v1::Grants& grants) {
   const auto drop = [](auto& links, auto is_there) {
@@ -46,6 +53,7 @@ auto* DefinitionOf(const Records* record) {
 catalog::v1::ImageChunk CopyOf(const State& primary) {
   catalog::v1::ImageChunk copy;
   for (const PolicyRecord* policy : primary.Policies()) {
+    if (policy->definition.id() == kReadOnlyPolicyId) continue;
     *copy.add_records()->mutable_acl()->mutable_policy() = policy->definition;
   }
   for (const RoleRecord* role : primary.Roles()) {
@@ -60,6 +68,17 @@ catalog::v1::ImageChunk CopyOf(const State& primary) {
     DropDeadLinks(primary, *added.mutable_grants());
   }
   return copy;
+}
+
+void DropReadOnlyLinks(catalog::v1::ImageChunk& copy) {
+  for (catalog::v1::ImageRecord& record : *copy.mutable_records()) {
+    v1::ImageAcl& acl = *record.mutable_acl();
+    if (!acl.has_role() && !acl.has_token()) continue;
+    auto& links = *(acl.has_role() ? acl.mutable_role()->mutable_grants()
+                                   : acl.mutable_token()->mutable_grants())
+                       ->mutable_policies();
+    links.erase(std::remove(links.begin(), links.end(), kReadOnlyPolicyId), links.end());
+  }
 }
 
 std::vector<v1::Change> ChangesTo(const State& own, const catalog::v1::ImageChunk& copy) {
@@ -86,8 +105,8 @@ std::vector<v1::Change> ChangesTo(const State& own, const catalog::v1::ImageChun
       wanted.insert(token.accessor_id());
       const TokenRecord* const before = own.FindToken(token.accessor_id());
       if (before != nullptr) {
-        const v1::Token known = WithoutSecret(before->definition);
-        if (!Differs(&known, token)) continue;
+        const v1::Token known = Comparable(before->definition);
+        if (!Differs(&known, Comparable(token))) continue;
       }
       change.mutable_set_token()->set_create(before == nullptr && !IsBuiltin(token.accessor_id()));
       *change.mutable_set_token()->mutable_token() = token;
@@ -99,7 +118,7 @@ std::vector<v1::Change> ChangesTo(const State& own, const catalog::v1::ImageChun
   // First, as a name may have gone over to another.
   for (const PolicyRecord* policy : own.Policies()) {
     const std::string& id = policy->definition.id();
-    if (wanted.contains(id) || id == kManagementPolicyId) continue;
+    if (wanted.contains(id) || IsBuiltin(id)) continue;
     gone.emplace_back().mutable_delete_policy()->set_id(id);
   }
   for (const RoleRecord* role : own.Roles()) {

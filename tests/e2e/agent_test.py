@@ -287,7 +287,7 @@ class StartThatFails(unittest.TestCase):
         port, = lib.free_ports(1)
         for text in (f'recursors = ["127.0.0.1:{port}"]',
                      'cert_file = "/dev/null" key_file = "/dev/null"',
-                     f'service {{ name = "web" tags = ["{"x" * 600}"] }}',
+                     f'service {{ name = "web" tags = ["{"x" * 70_000}"] }}',
                      'verify_outgoing = true ca_path = "/dev/null"'):
             with self.subTest(text[:40]), tempfile.TemporaryDirectory() as folder:
                 path = pathlib.Path(folder) / "a.hcl"
@@ -400,7 +400,7 @@ class Reload(unittest.TestCase):
             "a script before the restart that allows it":
                 {"enable_local_script_checks": True, "services": [
                     {"name": "new", "check": {"args": ["true"], "interval": "1s"}}]},
-            "a tag that the catalog does not take": {"service": {"name": "new", "tags": ["x" * 600]}},
+            "a tag that the catalog does not take": {"service": {"name": "new", "tags": ["x" * 70_000]}},
         }
         with lib.Agent(definitions=definitions) as agent:
             for why, files in refused.items():

@@ -37,6 +37,48 @@ class CurrentClients(unittest.TestCase):
         self.assertEqual(must(self.agent, "GET", "agent/checks"), {})
         self.assertEqual(call(self.agent, "PUT", "agent/service/register", {"Name": "web", "Check": {"Name": "a"}}, MANAGER)[0], 400)
 
+    def test_a_parameter_that_does_not_narrow_a_list_is_not_ignored_silently(self):
+        for path in "acl/tokens?filter=Local==true", "acl/policies?name=a", "session/list?node=a", "config/ingress-gateway?filter=a":
+            self.assertEqual(call(self.agent, "GET", path, token=MANAGER)[0], 400, path)
+        self.assertTrue(must(self.agent, "GET", "acl/tokens?filter=&role="))
+        self.assertTrue(must(self.agent, "GET", "catalog/service/consul?passing"))
+        wait(lambda: '"passing" does not narrow' in self.agent.log(), "a warning")
+
+    def test_the_read_only_policy_reads_everything_and_cannot_be_changed(self):
+        token = must(self.agent, "PUT", "acl/token", {"Policies": [{"Name": "builtin/global-read-only"}]})
+        for path in "agent/self", "operator/raft/configuration", "acl/policy/name/builtin%252Fglobal-read-only":
+            self.assertTrue(must(self.agent, "GET", path, token=token["SecretID"]), path)
+        self.assertEqual(call(self.agent, "PUT", "kv/a", 1, token["SecretID"])[0], 403)
+        for method in "PUT", "DELETE":
+            self.assertEqual(call(self.agent, method, "acl/policy/" + token["Policies"][0]["ID"], {"Name": "a"}, MANAGER)[0], 400)
+
+    def test_newer_options_of_commands(self):
+        for name, status in ("server", 0), ("other", 2):
+            self.assertEqual(self.agent.command("members", "-token", MANAGER, f"-filter=Name == {name}")[0], status)
+        self.agent.command("services", "register", "-token", MANAGER, "-name=unix", "-socket=/run/a.sock")
+        self.assertEqual(must(self.agent, "GET", "agent/service/unix")["SocketPath"], "/run/a.sock")
+
+    def test_named_ports_in_dns(self):
+        must(self.agent, "PUT", "acl/token/00000000-0000-0000-0000-000000000002", {"TemplatedPolicies": [{"TemplateName": "builtin/dns"}]})
+        self.addCleanup(must, self.agent, "PUT", "acl/token/00000000-0000-0000-0000-000000000002", {})
+        main = {"Name": "http", "Port": 80, "Default": True}
+        for count in 2, 300:  # Large services are stored differently.
+            name = f"of{count}"
+            for i in range(count):
+                ports = [{"Name": "Query", "Port": 9000 + i}] * (i == 1) + [main]
+                must(self.agent, "PUT", "catalog/register", {"Node": "server2", "Address": "192.0.2.1", "Service": {
+                    "ID": f"{name}-{i}", "Service": name, "Tags": ["v1"], "Ports": ports}})
+            wait(lambda: self.agent.dig(f"{name}.service.query.port.consul", "SRV").rdata(), "the service is there")
+            for asked in f"{name}.service.query.port", f"v1.{name}.service.query.port.dc1", f"_{name}._tcp.service.query.port.dc1.dc":
+                self.assertEqual(self.agent.dig(asked + ".consul", "SRV").rdata(), ["1 1 9001 server2.node.dc1.consul."], asked)
+            self.assertEqual({each.split()[2] for each in self.agent.dig(f"{name}.service.consul", "SRV").rdata()}, {"80"})
+            self.assertEqual(self.agent.dig(f"{name}.service.other.port.consul", "SRV").status, "NXDOMAIN")
+        must(self.agent, "PUT", "catalog/deregister", {"Node": "server2"})
+        for above in "port", "http.port", "query.port", "port.dc1", "service.http.port.dc1":
+            self.assertEqual(self.agent.dig(above + ".consul").status, "NOERROR", above)
+        for wrong in {"Ports": [main, main]}, {"Ports": [{**main, "Default": False}]}, {"Ports": [main], "Port": 81}:
+            self.assertEqual(call(self.agent, "PUT", "agent/service/register", {"Name": "a", **wrong}, MANAGER)[0], 400, wrong)
+
     def test_a_token_may_last_for_years(self):
         token = must(self.agent, "PUT", "acl/token", {"ExpirationTTL": "17520h"})
         self.assertAlmostEqual(datetime.datetime.fromisoformat(token["ExpirationTime"]).timestamp(),

@@ -11,6 +11,7 @@ import unittest.mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import clusters
+import issuers
 import lib
 import namespace
 import secured
@@ -33,11 +34,15 @@ class Import(unittest.TestCase):
         self.target = cluster.start("new", "127.0.0.3", **SERVER, acl=acl)
         for agent in self.source, self.target:
             wait(lambda: must(agent, "GET", f"health/node/{agent.name}"), "the server is registered")
+        self.key = issuers.Key(cluster.path, "key")
         self.token_file = pathlib.Path(cluster.path) / "token"
         self.token_file.write_text(MANAGER)
         must(self.source, "PUT", "acl/policy", {"Name": "app", "Rules": 'key_prefix "app/" { policy = "read" }'})
         must(self.source, "PUT", "acl/role", {"Name": "apps", "Policies": [{"Name": "app"}]})
         self.secret = must(self.source, "PUT", "acl/token", {"Roles": [{"Name": "apps"}]})["SecretID"]
+        must(self.source, "PUT", "acl/auth-method", {"Name": "ci", "Type": "jwt", "MaxTokenTTL": "5m", "Config": {
+            "JWTValidationPubKeys": [self.key.pem]}})
+        must(self.source, "PUT", "acl/binding-rule", {"AuthMethod": "ci", "BindType": "role", "BindName": "apps"})
         must(self.source, "PUT", "catalog/register", EXTERNAL)
         must(self.source, "POST", "query", {"Name": "sql", "Service": {"Service": "sql"}})
         must(self.source, "PUT", f"kv/app/a?flags={2**64 - 1}", "first")
@@ -67,8 +72,11 @@ class Import(unittest.TestCase):
         self.assertEqual(must(self.target, "GET", "kv/app/a", token=self.secret)[0]["Flags"], 2**64 - 1)
         self.assertEqual(len(self.value("app/large")), 500_002)
         self.assertEqual(self.target.addresses("sql.query.consul"), ["10.0.0.5"])
+        login = must(self.target, "POST", "acl/login", {"AuthMethod": "ci", "BearerToken": self.key.sign()})
+        self.assertEqual(login["Roles"][0]["Name"], "apps")
+        must(self.target, "POST", "acl/logout", token=login["SecretID"])
         must(self.target, "PUT", "kv/own", 1)
-        self.assertEqual(self.copy().count(": 0 new, 0 changed, 0 deleted"), 6)
+        self.assertEqual(self.copy().count(": 0 new, 0 changed, 0 deleted"), 8)
         self.assertIn("keys: 0 new, 0 changed, 0 deleted", self.copy("-prune", "-prefix=app/"))
         must(self.source, "DELETE", f"acl/token/{must(self.source, 'GET', 'acl/token/self', token=self.secret)['AccessorID']}")
         self.assertRegex(self.copy("-prune"), r"(?s)(Only in the target, and kept: token.*){2}keys: 0 new, 0 changed, 1 deleted")

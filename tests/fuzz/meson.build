@@ -17,6 +17,7 @@ fuzz_targets = {
   'json_body': 'agent',
   'log_entry': 'cluster',
   'log_segment': 'cluster',
+  'login': 'agent',
   'message': 'dns',
   'name': 'dns',
   'peer_stream': 'cluster',

@@ -1,0 +1,153 @@
+#include "agent/api/acl_router.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_format.h"
+#include "agent/api/acl_body.h"
+#include "http/api/forward.h"
+#include "http/api/read_response.h"
+#include "http/server/errors.h"
+
+namespace pharos::agent {
+namespace {
+
+// A server that could not read the change is the operator's matter, not the client's.
+http::Response AclProposalError(const absl::Status& status) {
+  return absl::IsFailedPrecondition(status) ? http::TextResponse(500, std::string(status.message()))
+                                            : http::ErrorResponse(status);
+}
+
+void AnswerFromAclState(http::Api& api, const AclRouter::Shared& exchange,
+                        const AclRouter::Write& write, const std::string& argument) {
+  JsonWriter json = api.MakeJson(exchange->request());
+  absl::Status written;
+  uint64_t index = 0;
+  {
+    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
+    index = std::max<uint64_t>(snapshot->acl().index(), 1);
+    written = write(snapshot->acl(), *exchange, argument, json);
+  }
+  // Clients read the headers of a 404 too.
+  if (!written.ok() && !absl::IsNotFound(written))
+    return exchange->Respond(http::ErrorResponse(written));
+  http::Response response =
+      written.ok() ? http::JsonResponse(json.Take()) : http::ErrorResponse(written);
+  http::ReadStyle style;
+  if (exchange->request().HasParameter("stale")) style.consistency = http::Consistency::kStale;
+  if (exchange->request().HasParameter("consistent")) {
+    style.consistency = http::Consistency::kConsistent;
+  }
+  response.headers = http::ReadHeaders(style, index, api.context().catalog);
+  exchange->Respond(std::move(response));
+}
+
+}  // namespace
+
+void AclRouter::Add(http::Method method, const char* path, http::Right right, Handler handle) {
+  api_.router().Add(method, path, right,
+                    [&agent = agent_, handle = std::move(handle)](const Shared& exchange,
+                                                                  const std::string& argument) {
+                      if (agent.access.enabled()) return handle(exchange, argument);
+                      exchange->Respond(http::TextResponse(401, "ACL support disabled"));
+                    });
+}
+
+void AclRouter::Change(http::Method method, const char* path, http::Right right, Handler handle) {
+  Add(method, path, right,
+      [this, handle = std::move(handle)](const Shared& exchange, const std::string& argument) {
+        if (!SendToPrimary(exchange)) handle(exchange, argument);
+      });
+}
+
+void AclRouter::Read(const char* path, http::Right right, Write write) {
+  Add(http::Method::kGet, path, right,
+      [&api = api_, write = std::move(write)](const Shared& exchange, const std::string& argument) {
+        const auto options = http::ParseReadOptions(exchange->request(), api.context().defaults);
+        if (!options.ok()) return exchange->Respond(http::ErrorResponse(options.status()));
+        api.WhenReadable(exchange, *options, {registry::Topic::Nodes()},
+                         [&api, write, exchange, argument] {
+                           AnswerFromAclState(api, exchange, write, argument);
+                         });
+      });
+}
+
+void AclRouter::Propose(const Shared& exchange, acl::v1::Change change, std::string argument,
+                        Write write) {
+  ProposeBy(exchange->access()->author(), exchange, std::move(change), std::move(argument),
+            std::move(write));
+}
+
+void AclRouter::ProposeUnchecked(const Shared& exchange, acl::v1::Change change,
+                                 std::string argument, Write write) {
+  ProposeBy(std::nullopt, exchange, std::move(change), std::move(argument), std::move(write));
+}
+
+void AclRouter::ProposeBy(cluster::CatalogAccess::Author author, const Shared& exchange,
+                          acl::v1::Change change, std::string argument, Write write) {
+  catalog::v1::Command command;
+  *command.mutable_acl() = std::move(change);
+  api_.context().catalog.Propose(
+      std::move(command), std::move(author),
+      [&api = api_, mailbox = api_.mailbox(), exchange, argument = std::move(argument),
+       write = std::move(write)](const absl::StatusOr<uint64_t>& outcome) {
+        LoopMailbox::Post(mailbox, [&api, exchange, argument, write, status = outcome.status()] {
+          if (!status.ok()) return exchange->Respond(AclProposalError(status));
+          AnswerFromAclState(api, exchange, write, argument);
+        });
+      });
+}
+
+bool AclRouter::SendToPrimary(const Shared& exchange) {
+  const http::ApiContext& context = api_.context();
+  // What comes from another agent has been sent to whom it belongs.
+  if (agent_.acl_replication == nullptr || context.forward == nullptr) return false;
+  peer::v1::HttpRequest request = http::ToMessage(
+      exchange->request(), agent_.acl_replication->options().primary, context.node_name);
+  {
+    const Published<registry::Snapshot>::ReadGuard snapshot(context.catalog.published());
+    if (!IsForPrimary(request, snapshot->acl())) return false;
+  }
+  if (http::TokenOf(exchange->request()).empty()) {
+    peer::v1::HttpPair& lent = *request.add_headers();
+    lent.set_name("x-consul-token");
+    lent.set_value(agent_.access.own_token(acl::OwnToken::kDefault));
+  }
+  context.forward(std::move(request), [mailbox = api_.mailbox(),
+                                       exchange](absl::StatusOr<peer::v1::HttpResponse> response) {
+    LoopMailbox::Post(mailbox, [exchange, response = std::move(response)]() mutable {
+      exchange->Respond(response.ok() ? http::FromMessage(*std::move(response))
+                                      : http::ErrorResponse(absl::InternalError(
+                                            std::string(response.status().message()))));
+    });
+  });
+  return true;
+}
+
+absl::Status WriteTrue(const acl::State&, const http::Exchange&, const std::string&,
+                       JsonWriter& json) {
+  json.Raw("true");
+  return absl::OkStatus();
+}
+
+void ProposeDeletion(AclRouter& routes, const AclRouter::Shared& exchange, const std::string& id,
+                     acl::v1::Change change) {
+  if (const absl::Status is_id = CheckId(id); !is_id.ok()) {
+    return exchange->Respond(http::ErrorResponse(is_id));
+  }
+  routes.Propose(exchange, std::move(change), "", WriteTrue);
+}
+
+absl::Status TakePathId(const char* what, const std::string& path_id, std::string& id) {
+  const std::string lower = absl::AsciiStrToLower(path_id);
+  if (!id.empty() && absl::AsciiStrToLower(id) != lower) {
+    return absl::InvalidArgumentError(
+        absl::StrFormat("Bad request: %s ID in URL and payload do not match", what));
+  }
+  id = lower;
+  return absl::OkStatus();
+}
+
+}  // namespace pharos::agent

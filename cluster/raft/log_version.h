@@ -1,0 +1,41 @@
+// Which version of Pharos can read a change, and what older versions get in its place.
+//
+// Version 2 added ACLs, and version 3 keys and sessions. Version 4 added:
+//   - features that older versions refuse: logins, long tags, named ports, policy names with a
+//     slash, and links to the built-in read-only policy;
+//   - details that older versions accept and forget: a service's Proxy block, the time zone of an
+//     expiry, the form of failover targets, and unused settings of gateways and Autopilot.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "absl/status/status.h"
+#include "proto/image.pb.h"
+#include "proto/log.pb.h"
+#include "proto/peer.pb.h"
+
+namespace pharos::cluster {
+
+// The newest version that this program reads (proto/peer.proto, log_version).
+inline constexpr uint32_t kLogVersion = 4;
+inline constexpr uint32_t kKeysLogVersion = 3;
+inline constexpr size_t kOlderTagBytesMax = 512;
+
+uint32_t LogVersionOf(const catalog::v1::Command& command);
+uint32_t LogVersionOf(const kv::v1::Request& request);
+uint32_t LogVersionOf(const log::v1::Entry& entry);
+// FailedPrecondition, with its name, where a server could not read that in the log.
+absl::Status CheckReads(const peer::v1::Server& server, uint32_t log_version);
+
+// Removes the details of version 4, so that a request which older servers accept still works.
+void DropNewDetails(catalog::v1::Command& command);
+void DropNewDetails(log::v1::Autopilot& autopilot);
+
+// For readers of version 2 or 3: also removes long tags and named ports, and gives policies names
+// that they accept. Changes to auth methods must have been removed before.
+void RewriteForOlder(catalog::v1::Command& command);
+void RewriteForOlder(log::v1::Entry& entry);
+void RewriteForOlder(catalog::v1::ImageChunk& chunk);
+
+}  // namespace pharos::cluster
