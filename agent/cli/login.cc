@@ -275,7 +275,7 @@ absl::StatusOr<int> LogIn(const ApiClient& client, const ParsedFlags& parsed, st
   ASSIGN_OR_RETURN(const nlohmann::json token, SendLoginRequest(client, "POST", "login", body));
   ApiOptions as_token = client.options();
   as_token.token = token.value("SecretID", "");
-  const absl::Status written = ReplaceFile(sink, as_token.token);
+  absl::Status written = ReplaceFile(sink, as_token.token);
   if (written.ok()) return kExitOk;
   // Nobody has the token, and it may never expire.
   SendLoginRequest(ApiClient(as_token), "POST", "logout").IgnoreError();
