@@ -161,6 +161,8 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
       .max_trailing_logs = static_cast<uint64_t>(autopilot.max_trailing_logs),
       .min_quorum = static_cast<uint32_t>(autopilot.min_quorum),
       .server_stabilization_time = autopilot.server_stabilization_time,
+      .redundancy_zone_tag = "",
+      .upgrade_version_tag = "",
   };
   if (!config.server) return options;
   if (config.data_dir.empty() && config.ports.server > 0) {
