@@ -225,7 +225,7 @@ class CatalogService : public Methods {
     if (version > 1) {
       context->AddInitialMetadata(kAclPolicyKey, std::string(acl::PolicyWord(policy_)));
     }
-    if (version < kLogVersion) return FollowOlder(*context, *request, version);
+    if (version < kLoginsLogVersion) return FollowOlder(*context, *request, version);
     return StreamCall<peer::v1::FollowRequest, CatalogStream::Follower>::Make(
         *request, [&](const peer::v1::FollowRequest& asked, std::function<void()> ready) {
           return stream_.Follow(asked, std::move(ready), context->peer());
@@ -247,7 +247,7 @@ class CatalogService : public Methods {
     return StreamCall<peer::v1::WatchRequest, PartWatcher>::Make(
         *request, [&](const peer::v1::WatchRequest& asked, std::function<void()> ready) {
           auto watcher = events_.OnWatch(asked, WantsOnlyDirect(*context), std::move(ready));
-          if (watcher.ok() && asked.log_version() < kLogVersion) {
+          if (watcher.ok() && asked.log_version() < kLoginsLogVersion) {
             watcher = WatchForOlder(*std::move(watcher));
           }
           return watcher;

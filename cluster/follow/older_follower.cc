@@ -91,7 +91,7 @@ void OlderFollower::Take(const SharedOctets& message) {
   for (const peer::v1::ImagePart& part : response.image()) {
     if (part.first()) {
       image_.clear();
-      rewrites_image_ = !reads_acls_ || part.log_version() >= kLogVersion;
+      rewrites_image_ = !reads_acls_ || part.log_version() >= kLoginsLogVersion;
     }
     if (!rewrites_image_) return queue_.push_back(message);
     image_ += part.data();

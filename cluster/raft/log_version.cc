@@ -106,7 +106,7 @@ Command CreateReadOnlyPolicy(int64_t time_unix_ms) {
 }  // namespace
 
 uint32_t LogVersionOf(const Command& command) {
-  const auto new_if = [](bool is_new) { return is_new ? kLogVersion : 1; };
+  const auto new_if = [](bool is_new) { return is_new ? kLoginsLogVersion : 1; };
   switch (command.change_case()) {
     case Command::kRegister:
       return new_if(std::ranges::any_of(command.register_().services(),
@@ -117,7 +117,7 @@ uint32_t LogVersionOf(const Command& command) {
       return new_if(command.set_ingress_gateway().tls_enabled() ||
                     command.set_ingress_gateway().meta_size() > 0);
     case Command::kAcl:
-      return IsNew(command.acl()) ? kLogVersion : 2;
+      return IsNew(command.acl()) ? kLoginsLogVersion : 2;
     default:
       break;
   }
@@ -132,7 +132,7 @@ uint32_t LogVersionOf(const log::v1::Entry& entry) {
   const log::v1::Autopilot& autopilot = entry.set_autopilot().autopilot();
   if (!autopilot.redundancy_zone_tag().empty() || autopilot.disable_upgrade_migration() ||
       !autopilot.upgrade_version_tag().empty()) {
-    return kLogVersion;
+    return kLoginsLogVersion;
   }
   uint32_t version = 1;
   for (const Command& command : entry.commands()) {
@@ -149,7 +149,7 @@ uint32_t LogVersionOf(const kv::v1::Request& request) {
     return std::ranges::any_of(each.record().services(),
                                [](const auto& one) { return IsNew(one); });
   });
-  return is_new ? kLogVersion : kKeysLogVersion;
+  return is_new ? kLoginsLogVersion : kKeysLogVersion;
 }
 
 absl::Status CheckReads(const peer::v1::Server& server, uint32_t log_version) {

@@ -17,9 +17,10 @@
 
 namespace pharos::cluster {
 
-// The newest version that this program reads (proto/peer.proto, log_version).
-inline constexpr uint32_t kLogVersion = 4;
 inline constexpr uint32_t kKeysLogVersion = 3;
+inline constexpr uint32_t kLoginsLogVersion = 4;
+// The newest version that this program reads (proto/peer.proto, log_version).
+inline constexpr uint32_t kLogVersion = kLoginsLogVersion;
 inline constexpr size_t kOlderTagBytesMax = 512;
 
 uint32_t LogVersionOf(const catalog::v1::Command& command);

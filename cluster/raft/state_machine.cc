@@ -141,7 +141,7 @@ std::string EncodeEntry(const log::v1::Entry& entry) {
   CHECK(entry.AppendToString(&octets));
   auto* const header = reinterpret_cast<uint8_t*>(octets.data());
   const uint32_t older_magic = entry.requests().empty() ? kEntryMagic : kKeysEntryMagic;
-  StoreU32(header, LogVersionOf(entry) == kLogVersion ? kNewEntryMagic : older_magic);
+  StoreU32(header, LogVersionOf(entry) >= kLoginsLogVersion ? kNewEntryMagic : older_magic);
   StoreU32(header + 4, static_cast<uint32_t>(octets.size() - kEntryHeaderOctets));
   octets.append((kEntryAlignment - octets.size() % kEntryAlignment) % kEntryAlignment, '\0');
   return octets;
@@ -198,7 +198,9 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
   }
   DiscardLocalChanges();
   applied_index_ = index;
-  if (log_version_ == 0 && LogVersionOf(entry) == kLogVersion) log_version_ = kLogVersion;
+  if (log_version_ == 0 && LogVersionOf(entry) >= kLoginsLogVersion) {
+    log_version_ = kLoginsLogVersion;
+  }
   const kv::Writer::Context context{index, *catalog_, effects.catalog_changes};
   if (!entry.requests().empty()) {
     for (const kv::v1::Request& request : entry.requests()) {
