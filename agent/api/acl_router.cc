@@ -15,11 +15,6 @@ namespace pharos::agent {
 namespace {
 
 // A server that could not read the change is the operator's matter, not the client's.
-http::Response AclProposalError(const absl::Status& status) {
-  return absl::IsFailedPrecondition(status) ? http::TextResponse(500, std::string(status.message()))
-                                            : http::ErrorResponse(status);
-}
-
 void AnswerFromAclState(http::Api& api, const AclRouter::Shared& exchange,
                         const AclRouter::Write& write, const std::string& argument) {
   JsonWriter json = api.MakeJson(exchange->request());
@@ -94,7 +89,7 @@ void AclRouter::ProposeBy(cluster::CatalogAccess::Author author, const Shared& e
       [&api = api_, mailbox = api_.mailbox(), exchange, argument = std::move(argument),
        write = std::move(write)](const absl::StatusOr<uint64_t>& outcome) {
         LoopMailbox::Post(mailbox, [&api, exchange, argument, write, status = outcome.status()] {
-          if (!status.ok()) return exchange->Respond(AclProposalError(status));
+          if (!status.ok()) return exchange->Respond(http::ProposalErrorResponse(status));
           AnswerFromAclState(api, exchange, write, argument);
         });
       });

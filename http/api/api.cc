@@ -270,11 +270,7 @@ void Api::Propose(const std::shared_ptr<Exchange>& exchange, catalog::v1::Comman
       [mailbox = mailbox_, exchange,
        done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
         LoopMailbox::Post(mailbox, [exchange, done, status = outcome.status()] {
-          // An older server is the operator's matter, not the client's.
-          if (absl::IsFailedPrecondition(status)) {
-            return exchange->Respond(TextResponse(500, std::string(status.message())));
-          }
-          exchange->Respond(status.ok() ? done : ErrorResponse(status));
+          exchange->Respond(status.ok() ? done : ProposalErrorResponse(status));
         });
       });
 }

@@ -30,4 +30,9 @@ Response ErrorResponse(const absl::Status& error) {
   return TextResponse(HttpStatus(error.code()), std::string(error.message()));
 }
 
+Response ProposalErrorResponse(const absl::Status& error) {
+  return absl::IsFailedPrecondition(error) ? TextResponse(500, std::string(error.message()))
+                                           : ErrorResponse(error);
+}
+
 }  // namespace pharos::http
