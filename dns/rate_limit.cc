@@ -102,7 +102,7 @@ RateLimiter::Bucket& RateLimiter::Find(uint64_t key, int64_t now_ms, uint32_t ra
 }
 
 RateLimitDecision RateLimiter::Judge(const IpAddress& client, const ResponseClass& response,
-                                     absl::Time now) {
+                                     absl::Time now, bool may_slip) {
   const uint32_t rate = RateOf(response.kind);
   if (rate == 0 || IsExempt(client)) return {};
   const int64_t now_ms = absl::ToUnixMillis(now);
@@ -121,7 +121,7 @@ RateLimitDecision RateLimiter::Judge(const IpAddress& client, const ResponseClas
   }
   const bool began = !std::exchange(bucket.limiting, true);
   ++bucket.limited;
-  if (options_.slip > 0 && bucket.limited % options_.slip == 0) {
+  if (may_slip && options_.slip > 0 && bucket.limited % options_.slip == 0) {
     counters_.slipped.Add();
     return {RateLimitDecision::kSlip, began};
   }

@@ -77,8 +77,9 @@ class RateLimiter {
   RateLimiter(const RateLimitOptions& options, uint64_t secret);
 
   // Takes a response into account, and says what becomes of it. A clock that is set back costs
-  // nobody anything.
-  RateLimitDecision Judge(const IpAddress& client, const ResponseClass& response, absl::Time now);
+  // nobody anything. Without `may_slip`, every limited response is dropped.
+  RateLimitDecision Judge(const IpAddress& client, const ResponseClass& response, absl::Time now,
+                          bool may_slip = true);
 
   const RateLimitOptions& options() const { return options_; }
   const RateLimitCounters& counters() const { return counters_; }

@@ -45,6 +45,18 @@ struct Limited {
   RateLimiter limiter;
 };
 
+TEST(RateLimiter, DropsInsteadOfTruncatingWhenItMayNotSlip) {
+  Limited limited({.responses_per_second = 1, .slip = 1});
+  const auto judge = [&](bool may_slip) {
+    return limited.limiter
+        .Judge(Ip("192.0.2.1"), {ResponseKind::kAnswer, 1}, limited.clock.Now(), may_slip)
+        .verdict;
+  };
+  EXPECT_EQ(judge(false), RateLimitDecision::kSend);
+  EXPECT_EQ(judge(false), RateLimitDecision::kDrop);
+  EXPECT_EQ(judge(true), RateLimitDecision::kSlip);
+}
+
 RateLimitOptions Ten() {
   return {.responses_per_second = 10, .nxdomains_per_second = 5, .errors_per_second = 2};
 }

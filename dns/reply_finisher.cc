@@ -17,7 +17,7 @@ constexpr absl::Duration kLimitLogInterval = absl::Seconds(1);
 
 // Whether the client has shown that it is where it says, so that a reply cannot hit anybody else.
 bool HasProvenItsAddress(const Query& query, const ReplyPath& path) {
-  return path.transport == Transport::kTcp || query.HasValidCookie();
+  return VerifiesClientAddress(path.transport) || query.HasValidCookie();
 }
 
 }  // namespace
@@ -59,8 +59,9 @@ size_t ReplyFinisher::LimitAndObserve(const ReplyOrigin& origin, MutableOctets r
 size_t ReplyFinisher::LimitRate(const ReplyOrigin& origin, MutableOctets reply, size_t octets) {
   const IpAddress& client = origin.path.client.ip;
   const absl::Time now = sources_.Now();
-  const RateLimitDecision decision =
-      limiter_->Judge(client, ClassifyResponse(origin.query, reply.first(octets)), now);
+  // Sending is most of a query's cost. Under overload, that time is needed for other clients.
+  const RateLimitDecision decision = limiter_->Judge(
+      client, ClassifyResponse(origin.query, reply.first(octets)), now, !origin.path.overloaded);
   if (decision.began) LogLimiting(client, now);
   switch (decision.verdict) {
     case RateLimitDecision::kSend:

@@ -21,7 +21,7 @@ namespace pharos::dns {
 
 // The size limit of a reply to the query.
 inline size_t ReplyOctetsMax(const Query& query, Transport transport) {
-  if (transport == Transport::kTcp) return kMessageOctetsMax;
+  if (CarriesAnySize(transport)) return kMessageOctetsMax;
   const size_t asked = query.edns ? query.edns->udp_octets : kPlainUdpOctetsMax;
   return std::clamp(asked, kPlainUdpOctetsMax, kUdpPayloadOctetsMax);
 }

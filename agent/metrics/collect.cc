@@ -106,8 +106,7 @@ void CollectRateLimit(const dns::RateLimiter* limiter, Families& families) {
                    limiter == nullptr ? 0 : limiter->counters().evictions.value());
 }
 
-void CollectListeners(const dns::UdpCounters& udp, const dns::TcpCounters& tcp,
-                      Families& families) {
+void CollectUdp(const dns::UdpCounters& udp, Families& families) {
   families.Counter("pharos_dns_udp_too_short_total", "UDP datagrams too short for a DNS header.",
                    udp.too_short.value());
   families.Counter("pharos_dns_udp_send_failed_total", "UDP responses that could not be sent.",
@@ -121,6 +120,9 @@ void CollectListeners(const dns::UdpCounters& udp, const dns::TcpCounters& tcp,
                    udp.kernel_dropped.value());
   families.Counter("pharos_dns_udp_batches_total", "Batches of UDP datagrams.",
                    udp.batches.value());
+}
+
+void CollectTcp(const dns::TcpCounters& tcp, Families& families) {
   families.Gauge("pharos_dns_tcp_connections", "Open DNS TCP connections.",
                  static_cast<double>(tcp.open.value()));
   families.Counter("pharos_dns_tcp_accepted_total", "DNS TCP connections accepted.",
@@ -313,9 +315,9 @@ void CollectDns(dns::Server& dns, dns::SharedResolver& resolver, Families& famil
       CollectUpstream(*upstream, families);
     }
   });
-  dns.ForEachListener([&families](const dns::UdpCounters& udp, const dns::TcpCounters& tcp) {
-    CollectListeners(udp, tcp, families);
-  });
+  dns.ReadCounters(
+      {.udp = [&families](const dns::UdpCounters& udp) { CollectUdp(udp, families); },
+       .tcp = [&families](const dns::TcpCounters& tcp) { CollectTcp(tcp, families); }});
 }
 
 void CollectZones(const ZonePublisher& zones, Families& families) {

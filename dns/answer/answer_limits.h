@@ -35,7 +35,7 @@ struct ReplyLimits {
   }
   // The same of a query that has room for so many octets over UDP.
   static ReplyLimits For(size_t udp_octets, Transport transport) {
-    if (transport == Transport::kTcp) return {kMessageOctetsMax, false, true};
+    if (CarriesAnySize(transport)) return {kMessageOctetsMax, false, true};
     const size_t octets_max = std::clamp(udp_octets, kPlainUdpOctetsMax, kUdpReplyOctetsMax);
     return {octets_max, octets_max == kPlainUdpOctetsMax, false};
   }

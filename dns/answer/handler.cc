@@ -13,7 +13,7 @@ void SettleOptions(const AnswerContext& context, Edns& edns) {
   if (edns.version > 0) return;
   edns.reply.explain_failure = edns.has_options || context.config.standard;
   if (edns.wants_nsid) edns.reply.nsid = AsOctets(context.config.nsid);
-  if (edns.wants_keepalive && context.transport == Transport::kTcp) {
+  if (edns.wants_keepalive && IsStream(context.transport)) {
     const int64_t ticks = context.idle_timeout / absl::Milliseconds(100);
     edns.reply.has_keepalive = true;
     edns.reply.keepalive_100ms = static_cast<uint16_t>(std::min<int64_t>(ticks, 0xffff));
@@ -27,7 +27,7 @@ void SettleOptions(const AnswerContext& context, Edns& edns) {
 
 // Over TCP the handshake has shown already what a cookie would (RFC 7873 section 5.2.3).
 bool LacksCookie(const Edns& edns, const AnswerContext& context) {
-  if (context.transport == Transport::kTcp) return false;
+  if (VerifiesClientAddress(context.transport)) return false;
   const CookieState state = edns.cookie_state;
   return (state == CookieState::kClientOnly || state == CookieState::kInvalid) &&
          context.cookies->required();

@@ -37,7 +37,8 @@ bool EndsWith(Octets name, Octets suffix) {
 // Reads up to two labels before a suffix as ParseNameQuestion does. False if `labels` has more, or
 // does not end where a label ends.
 bool ReadNameAndTag(std::string_view labels, ServiceLookup& lookup) {
-  lookup.name = lookup.tag = {};
+  lookup.name = {};
+  lookup.tag = {};
   if (labels.empty()) return true;
   const size_t first_end = static_cast<size_t>(labels[0]) + 1;
   if (first_end > labels.size()) return false;

@@ -131,8 +131,7 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
   const std::optional<uint32_t> has = incremental ? ReadIxfrSerial(request) : std::nullopt;
   // RFC 1995 section 2: one SOA record says that there is nothing newer, or over UDP, to come by
   // TCP.
-  if (incremental &&
-      (transport == Transport::kUdp || (has && !IsSerialAbove(version->serial, *has)))) {
+  if (incremental && (!IsStream(transport) || (has && !IsSerialAbove(version->serial, *has)))) {
     counters.unchanged.fetch_add(1, std::memory_order_relaxed);
     config->store->NoteRequest(client, query.qname, {has, {}});
     ReplyWriter writer(query, reply, kPlainUdpOctetsMax, true);
@@ -141,7 +140,7 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
     return {.messages = nullptr,
             .reply_octets = Seal(verdict, now, reply, writer.Finish(Rcode::kNoError, kFlagAa))};
   }
-  if (transport == Transport::kUdp) return refuse(Rcode::kRefused, "AXFR requires TCP");
+  if (!IsStream(transport)) return refuse(Rcode::kRefused, "AXFR requires TCP");
   if (counters.under_way.load(std::memory_order_relaxed) >= kTransfersMax) {
     return refuse(Rcode::kRefused, "too many concurrent transfers");
   }

@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -18,6 +19,8 @@
 namespace pharos::dns {
 
 class Listener;
+struct TcpCounters;
+struct UdpCounters;
 
 // Where an answer goes. A plain value: it may outlive the TCP connection it came from (the answer
 // then goes nowhere) but not its listener. Used on its listener's thread only.
@@ -28,6 +31,8 @@ struct ReplyPath {
   // UDP on a wildcard address: the address that was asked, which the answer must leave from.
   IpAddress local_ip;
   bool local_ip_known = false;
+  // Queries arrive faster than they are handled, so the kernel is about to drop some.
+  bool overloaded = false;
   uint32_t local_interface = 0;  // The index, if that address is link-local.
   // TCP: which connection, whose number is never used again for another, and how long it is kept
   // open without a query.
@@ -56,6 +61,21 @@ class Listener {
   virtual void Send(const ReplyPath& path, Octets message) = 0;
   // Where it listens, with the port the kernel picked; the IP may be a wildcard.
   virtual SocketAddress LocalAddress() const { return {}; }
+};
+
+// Receives the counters of each kind of listener.
+struct CounterReader {
+  std::function<void(const UdpCounters&)> udp = [](const UdpCounters&) {};
+  std::function<void(const TcpCounters&)> tcp = [](const TcpCounters&) {};
+};
+
+// A listener that owns a listening socket.
+class SocketListener : public Listener {
+ public:
+  virtual Transport transport() const = 0;
+  virtual int descriptor() const = 0;
+  // From any one thread.
+  virtual void ReportCounters(const CounterReader& reader) = 0;
 };
 
 // Answers messages for one thread. All calls come on that thread's loop.

@@ -120,11 +120,12 @@ absl::Status Server::Listen(Thread& thread, const ServerOptions& options,
                             const SocketAddress& address) {
   ASSIGN_OR_RETURN(Socket udp, TakeOrOpen(options, Transport::kUdp, address));
   ASSIGN_OR_RETURN(Socket tcp, TakeOrOpen(options, Transport::kTcp, address));
-  thread.udp.push_back(
+  thread.listeners.push_back(
       std::make_unique<UdpListener>(thread.loop->uv(), std::move(udp), *thread.handler));
-  thread.tcp.push_back(
-      std::make_unique<TcpListener>(thread.loop->uv(), *thread.handler, options.tcp));
-  return thread.tcp.back()->Listen(std::move(tcp));
+  auto listener = std::make_unique<TcpListener>(thread.loop->uv(), *thread.handler, options.tcp);
+  RETURN_IF_ERROR(listener->Listen(std::move(tcp)));
+  thread.listeners.push_back(std::move(listener));
+  return absl::OkStatus();
 }
 
 std::vector<SocketAddress> Server::addresses() const {
@@ -158,8 +159,7 @@ Server::~Server() {
     });
     closed.wait();
     thread->loop->PostAndWait([&] {
-      thread->udp.clear();
-      thread->tcp.clear();
+      thread->listeners.clear();
       thread->handler.reset();
     });
     thread->loop->Stop();
@@ -169,8 +169,7 @@ Server::~Server() {
 void Server::HandOver(HandedSockets& sockets) {
   const std::lock_guard lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {
-    for (const auto& udp : thread->udp) sockets.Add(udp->descriptor());
-    for (const auto& tcp : thread->tcp) sockets.Add(tcp->descriptor());
+    for (const auto& listener : thread->listeners) sockets.Add(listener->descriptor());
   }
 }
 
@@ -181,14 +180,15 @@ void Server::ForEachThread(const std::function<void(ThreadHandler&, int thread)>
   }
 }
 
-void Server::ForEachListener(
-    const std::function<void(const UdpCounters&, const TcpCounters&)>& visit) {
+void Server::RunOnThread(size_t index, const std::function<void(const Thread&)>& work) {
+  const Thread& thread = *threads_[index % threads_.size()];
+  thread.loop->PostAndWait([&] { work(thread); });
+}
+
+void Server::ReadCounters(const CounterReader& reader) {
   const std::lock_guard lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {
-    for (size_t i = 0; i < thread->udp.size(); ++i) {
-      thread->udp[i]->ReadKernelDrops();
-      visit(thread->udp[i]->counters(), thread->tcp[i]->counters());
-    }
+    for (const auto& listener : thread->listeners) listener->ReportCounters(reader);
   }
 }
 

@@ -62,17 +62,20 @@ class Server {
   // Runs `work` on each thread with its handler, one after the other, and waits.
   void ForEachThread(const std::function<void(ThreadHandler&, int thread)>& work);
 
-  // From any one thread; each thread's counters, in the order of the threads and addresses.
-  void ForEachListener(const std::function<void(const UdpCounters&, const TcpCounters&)>& visit);
-
- private:
+  // What a thread serves with. `listeners` grows, on that thread, with each new address.
   struct Thread {
     std::unique_ptr<Loop> loop;
     std::unique_ptr<ThreadHandler> handler;
-    std::vector<std::unique_ptr<UdpListener>> udp;
-    std::vector<std::unique_ptr<TcpListener>> tcp;
+    std::vector<std::unique_ptr<SocketListener>> listeners;
   };
+  // Runs `work` on the thread `index` modulo their number, and waits. For front ends that feed the
+  // thread's handler from elsewhere; they close their handles before the server is destroyed.
+  void RunOnThread(size_t index, const std::function<void(const Thread&)>& work);
 
+  // From any one thread; each listener's counters, in the order of the threads and addresses.
+  void ReadCounters(const CounterReader& reader);
+
+ private:
   Server() = default;
   absl::Status StartThread(int index, const ServerOptions& options,
                            const HandlerFactory& make_handler);

@@ -130,10 +130,10 @@ TEST(Server, AnswersEveryDatagramOfABurstAndIgnoresTooShortOnes) {
   for (int i = 0; i < 150; ++i) udp.Send("datagram number " + std::to_string(i));
   for (int i = 0; i < 150; ++i) EXPECT_EQ(udp.Receive(), "datagram number " + std::to_string(i));
   test.server->ForEachThread([](ThreadHandler&, int) {});  // What was sent is counted by then.
-  test.server->ForEachListener([](const UdpCounters& u, const TcpCounters&) {
+  test.server->ReadCounters({.udp = [](const UdpCounters& u) {
     EXPECT_EQ(u.too_short.value(), 1u);
     EXPECT_EQ(u.replies.sent.value(), 150u);
-  });
+  }});
 }
 
 // The thread is kept from its socket until the socket's queue is full.
@@ -148,10 +148,10 @@ TEST(Server, CountsWhatTheKernelDropped) {
   uint64_t received = 0, dropped = 0;
   while (received + dropped < kMany) {
     test.server->ForEachThread([](ThreadHandler&, int) {});  // A turn of its loop has passed.
-    test.server->ForEachListener([&](const UdpCounters& u, const TcpCounters&) {
+    test.server->ReadCounters({.udp = [&](const UdpCounters& u) {
       received = u.received.value();
       dropped = u.kernel_dropped.value();
-    });
+    }});
   }
   EXPECT_GT(dropped, 0u);
   EXPECT_EQ(received + dropped, kMany);
@@ -174,10 +174,10 @@ TEST(Server, ShedsWhatHasWaitedTooLongUnderOverload) {
   // The kernel begins to stamp in its own time, so that once may not be enough.
   for (int i = 0; i < 50 && shed == 0; ++i) {
     flood(Backlog::kPatience + absl::Milliseconds(1));
-    test.server->ForEachListener([&](const UdpCounters& u, const TcpCounters&) {
+    test.server->ReadCounters({.udp = [&](const UdpCounters& u) {
       shed = u.shed.value();
       kernel_dropped = u.kernel_dropped.value();
-    });
+    }});
   }
   // Where net.core.rmem_max is small, a queue never holds a turn's worth of datagrams.
   if (shed == 0 && kernel_dropped > 0) GTEST_SKIP() << "the socket's queue is too short";
@@ -316,8 +316,8 @@ TEST(Server, AtTheConnectionCapTheLongestIdleOneGoes) {
   Client second(test.address(), SOCK_STREAM), third(test.address(), SOCK_STREAM);
   third.SendFramed("third is here");
   EXPECT_EQ(third.ReceiveFramed(), "third is here");
-  test.server->ForEachListener(
-      [](const UdpCounters&, const TcpCounters& t) { EXPECT_EQ(t.closed_at_cap.value(), 1u); });
+  test.server->ReadCounters(
+      {.tcp = [](const TcpCounters& t) { EXPECT_EQ(t.closed_at_cap.value(), 1u); }});
 }
 
 // RFC 7766 section 6.2.3: a new connection is worth more than one that is idle.
@@ -333,10 +333,10 @@ TEST(Server, AtAClientsCapItsOwnLongestIdleConnectionGoes) {
   EXPECT_EQ(first->Receive(), "") << "closed, as it was idle longest";
   second->SendFramed("still here, isn't it");
   EXPECT_EQ(second->ReceiveFramed(), "still here, isn't it");
-  test.server->ForEachListener([](const UdpCounters&, const TcpCounters& t) {
+  test.server->ReadCounters({.tcp = [](const TcpCounters& t) {
     EXPECT_EQ(t.closed_at_client_cap.value(), 1u);
     EXPECT_EQ(t.closed_at_cap.value(), 0u);
-  });
+  }});
 }
 
 TEST(Server, AClientWhoseConnectionsAreAllAtWorkGetsNoFurtherOne) {
@@ -350,9 +350,8 @@ TEST(Server, AClientWhoseConnectionsAreAllAtWorkGetsNoFurtherOne) {
   working.SendFramed("send what is late");
   EXPECT_EQ(working.ReceiveFramed(), "late answer 0");
   EXPECT_EQ(working.ReceiveFramed(), "send what is late");
-  test.server->ForEachListener([](const UdpCounters&, const TcpCounters& t) {
-    EXPECT_EQ(t.refused_at_client_cap.value(), 1u);
-  });
+  test.server->ReadCounters(
+      {.tcp = [](const TcpCounters& t) { EXPECT_EQ(t.refused_at_client_cap.value(), 1u); }});
 }
 
 TEST(Server, IdleConnectionsGoSoonerWhenManyAreOpen) {
@@ -368,10 +367,10 @@ TEST(Server, IdleConnectionsGoSoonerWhenManyAreOpen) {
   working->SendFramed("late answer 0");
   const auto second = connect(), third = connect();
   EXPECT_EQ(second->Receive(), "") << "long before the time-out has passed";
-  test.server->ForEachListener([](const UdpCounters&, const TcpCounters& t) {
+  test.server->ReadCounters({.tcp = [](const TcpCounters& t) {
     EXPECT_GE(t.closed_under_pressure.value(), 1u);
     EXPECT_EQ(t.closed_idle.value(), 0u);
-  });
+  }});
 }
 
 // A client that does not read is not read from either, and what it is owed stays bounded.

@@ -33,7 +33,7 @@ struct TcpCounters {
   Counter sent;
 };
 
-class TcpListener : public Listener {
+class TcpListener : public SocketListener {
  public:
   // On the loop's thread, as everything else here; `handler` is borrowed. Listen must follow.
   TcpListener(uv_loop_t* loop, QueryHandler& handler, const TcpLimits& limits);
@@ -45,9 +45,10 @@ class TcpListener : public Listener {
   void Send(const ReplyPath& path, Octets message) override;
   void Stream(const ReplyPath& path, std::unique_ptr<MessageSource> source) override;
   SocketAddress LocalAddress() const override { return bound_; }
-  const TcpCounters& counters() const { return counters_; }
+  Transport transport() const override { return Transport::kTcp; }
   // Of the socket that connections come to.
-  int descriptor() const;
+  int descriptor() const override;
+  void ReportCounters(const CounterReader& reader) override { reader.tcp(counters_); }
 
  private:
   struct Connection;

@@ -116,6 +116,7 @@ UdpListener::UdpListener(uv_loop_t* loop, Socket socket, QueryHandler& handler)
   // As much as the host allows; net.core.rmem_max bounds it without an error.
   setsockopt(socket_.fd(), SOL_SOCKET, SO_RCVBUF, &kReceiveBufferOctets,
              sizeof kReceiveBufferOctets);
+  queue_bytes_max_ = ReadMemory(SK_MEMINFO_RCVBUF);
   // The first needs CAP_NET_ADMIN; net.core.wmem_max bounds the second.
   for (const int option : {SO_SNDBUFFORCE, SO_SNDBUF}) {
     if (setsockopt(socket_.fd(), SOL_SOCKET, option, &kSendBufferBytes, sizeof(int)) == 0) break;
@@ -159,6 +160,7 @@ void UdpListener::OnReadable() {
   if (!emptied) {
     const Backlog::Turn turn{since_last, kBatch * kBatchesPerTurn,
                              ReadMemory(SK_MEMINFO_RMEM_ALLOC)};
+    overload_.OnQueue(turn.queued_octets, queue_bytes_max_, began_ms);
     StampArrivals(backlog_.OnFullTurn(turn, absl::Now()));
   } else if (stamping_) {
     StampArrivals(backlog_.OnEmptied(absl::Now()));
@@ -182,7 +184,10 @@ uint32_t UdpListener::ReadMemory(int index) const {
   return info[static_cast<size_t>(index)];
 }
 
-void UdpListener::ReadKernelDrops() { counters_.kernel_dropped.Set(ReadMemory(SK_MEMINFO_DROPS)); }
+void UdpListener::ReportCounters(const CounterReader& reader) {
+  counters_.kernel_dropped.Set(ReadMemory(SK_MEMINFO_DROPS));
+  reader.udp(counters_);
+}
 
 void UdpListener::PrepareToReceive(size_t i) {
   msghdr& header = received_[i].msg_hdr;
@@ -209,6 +214,7 @@ void UdpListener::HandleBatch(int count) {
   }
   ReplyPath path;
   path.listener = this;
+  path.overloaded = overload_.IsActive(turn_began_ms_);
   handling_ = true;
   handler_.BeginBatch();
   handler_.LookAhead(std::span(messages_).first(static_cast<size_t>(count)));

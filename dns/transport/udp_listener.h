@@ -16,6 +16,7 @@
 #include "base/socket.h"
 #include "dns/transport/backlog.h"
 #include "dns/transport/listener.h"
+#include "dns/transport/overload.h"
 #include "dns/transport/reply_batch.h"
 
 namespace pharos::dns {
@@ -31,7 +32,7 @@ struct UdpCounters {
   Counter kernel_dropped;
 };
 
-class UdpListener : public Listener {
+class UdpListener : public SocketListener {
  public:
   static constexpr size_t kBatch = ReplyBatch::kMax;
   // Batches in one turn of the loop, so that TCP and timers get theirs under full load.
@@ -49,10 +50,9 @@ class UdpListener : public Listener {
 
   void Send(const ReplyPath& path, Octets message) override;
   SocketAddress LocalAddress() const override { return bound_; }
-  const UdpCounters& counters() const { return counters_; }
-  int descriptor() const { return socket_.fd(); }
-  // From any one thread: brings kernel_dropped up to date.
-  void ReadKernelDrops();
+  Transport transport() const override { return Transport::kUdp; }
+  int descriptor() const override { return socket_.fd(); }
+  void ReportCounters(const CounterReader& reader) override;
 
  private:
   struct Request {
@@ -85,7 +85,9 @@ class UdpListener : public Listener {
   QueryHandler& handler_;
   const SocketAddress bound_;
   const bool wildcard_;
+  size_t queue_bytes_max_ = 0;
   Backlog backlog_;
+  Overload overload_;
   bool stamping_ = false;
   uint64_t turn_began_ms_ = 0;  // By the loop's clock.
   std::vector<Request> requests_;

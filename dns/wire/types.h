@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "base/socket.h"
+#include "dns/wire/transport.h"
 
 namespace pharos::dns {
 
