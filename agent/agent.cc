@@ -156,6 +156,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
       .grpc = grpc_.get(),
       .taps = dns_.taps(),
       .zones = dns_.zones(),
+      .xdp = dns_.xdp(),
       .parts = &role_->remote().counters(),
       .logins = role_->replica() == nullptr ? &verifiers_.counters() : nullptr};
   if (gossip_ != nullptr) sources.pools = [this] { return gossip_->figures(); };
@@ -368,6 +369,7 @@ absl::Status Agent::StartHttp() {
       .answer_config = [this] { return dns_.answer_config(); },
       .unresolved_hosts = dns_.unresolved_hosts(),
       .zone_problems = [this] { return dns_.ZoneProblems(); },
+      .xdp = dns_.xdp(),
       .freshness = &role_->freshness(),
       .visible = visible_.get(),
       .replica = role_->replica(),

@@ -211,9 +211,12 @@ agent_lib = static_library('agent',
   'api/login_routes.cc',
   'cli/login.cc',
   'metrics/login_metrics.cc',
+  'config/build_xdp.cc',
+  'listen/xdp_texts.cc',
+  'metrics/xdp_metrics.cc',
   override_options: library_options,
   include_directories: source_root,
-  dependencies: [base, proto, dns, cluster, http, rpc, cjose, curl, grpc, json, ldns, nghttp2,
+  dependencies: [base, proto, dns, xdp, cluster, http, rpc, cjose, curl, grpc, json, ldns, nghttp2,
                  openssl, prometheus, re2])
 agent = declare_dependency(link_with: [agent_lib, discover_lib], dependencies: [base, dns, cluster, http, rpc])
 

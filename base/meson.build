@@ -37,6 +37,7 @@ base_lib = static_library('base',
   'program_output.cc',
   'name_service.cc',
   'system_authorities.cc',
+  'capabilities.cc',
   override_options: library_options + on_the_way,
   include_directories: source_root,
   dependencies: absl + [fmt, openssl, spdlog, libuv, urcu, threads])

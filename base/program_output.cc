@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
+#include "base/capabilities.h"
 
 namespace pharos {
 namespace {
@@ -62,6 +63,7 @@ int Start(Program program, int output, pid_t& child) {
     if (std::ranges::none_of(program.variables, replaces)) variables.push_back(*inherited);
   }
   variables.push_back(nullptr);
+  const DropCapabilitiesForChild dropped;
   return posix_spawnp(&child, arguments[0], &files, &attributes, arguments.data(),
                       variables.data());
 }

@@ -3,7 +3,7 @@ Name: pharos
 Version: %{pharos_version}
 Release: 1
 Summary: DNS-first service discovery
-License: Apache-2.0 AND LGPL-2.1-or-later AND LGPL-3.0-only AND BSD-3-Clause AND MIT AND curl AND Zlib
+License: Apache-2.0 AND LGPL-2.1-or-later AND LGPL-3.0-only AND BSD-2-Clause AND BSD-3-Clause AND MIT AND curl AND Zlib
 Requires(pre): /usr/sbin/useradd
 AutoReqProv: no
 
@@ -55,6 +55,7 @@ fi
 /usr/share/fish/vendor_completions.d/pharos.fish
 /usr/share/zsh/site-functions/_pharos
 /usr/share/doc/pharos
+/usr/share/pharos
 /usr/share/man/man*/pharos*
 %dir %attr(2750, root, pharos) /etc/pharos.d
 %config(noreplace) %attr(640, root, pharos) /etc/pharos.d/pharos.hcl

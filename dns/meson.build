@@ -87,6 +87,39 @@ dns_lib = static_library('dns',
   dependencies: [base, fstrm, openssl, proto, registry])
 dns = declare_dependency(link_with: dns_lib, dependencies: [base, registry])
 
+if get_option('xdp')
+  libbpf = dependency('libbpf', version: '>= 1.1', include_type: 'system')
+  libxdp = dependency('libxdp', version: '>= 1.3', include_type: 'system')
+  libnl = dependency('libnl-3.0', version: '>= 3.7', include_type: 'system')
+  compile_bpf = [find_program('../scripts/compile-bpf'), find_program('clang-14', 'clang-19', 'clang')]
+  xdp_program = custom_target('xdp_program',
+    input: 'xdp/program.bpf.c', output: 'xdp_program_object.h', depend_files: 'xdp/program_types.h',
+    command: [compile_bpf, '@INPUT@', 'kXdpProgramObject', '@OUTPUT@'])
+  xdp_libraries = [libxdp, libbpf, libnl]
+  xdp_sources = [
+    # The first three are the path of a query, and must share a unit.
+    'xdp/queue.cc',
+    'xdp/frame.cc',
+    'xdp/rings.cc',
+    'xdp/endpoints.cc',
+    'xdp/front_end.cc',
+    'xdp/interface.cc',
+    'xdp/next_hops.cc',
+    'xdp/problems.cc',
+    'xdp/netlink.cc',
+    'xdp/program.cc',
+    xdp_program]
+else
+  xdp_libraries = []
+  xdp_sources = ['xdp/left_out.cc', 'xdp/frame.cc', 'xdp/endpoints.cc', 'xdp/problems.cc']
+endif
+xdp_lib = static_library('xdp_front_end', xdp_sources,
+  cpp_args: cpp.get_supported_arguments('-mprfchw'),  # To prefetch frames for writing.
+  override_options: library_options + on_the_way,
+  include_directories: source_root,
+  dependencies: [dns, xdp_libraries])
+xdp = declare_dependency(link_with: xdp_lib, dependencies: dns)
+
 dns_test = executable('dns_test',
   'answer/alias_test.cc',
   'answer/answer_test.cc',
@@ -129,7 +162,11 @@ dns_test = executable('dns_test',
   'wire/suffix_map_test.cc',
   'wire/tsig_test.cc',
   'worker_test.cc',
-  dependencies: [dns, ldns, gtest, gmock])
+  'transport/overload_test.cc',
+  'xdp/endpoints_test.cc',
+  'xdp/frame_test.cc',
+  'xdp/problems_test.cc',
+  dependencies: [dns, xdp, ldns, gtest, gmock])
 test('dns', dns_test, protocol: 'gtest')
 
 dns_transfer_test = executable('dns_transfer_test',

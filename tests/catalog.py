@@ -7,6 +7,7 @@ import tempfile
 import unittest
 
 import lib
+import over_xdp
 
 CATALOG = lib.ROOT / "tests" / "conformance" / "catalog.txtpb"
 
@@ -31,10 +32,12 @@ class CatalogServer:
     def __enter__(self):
         self._folder = tempfile.TemporaryDirectory(prefix="pharos-test-")
         folder = pathlib.Path(self._folder.name)
-        self.dns_port, = lib.free_ports(1)
-        (folder / "config.json").write_text(
-            json.dumps({**self.config, "ports": {"dns": self.dns_port, **dict.fromkeys(
-                ("http", "grpc", "serf_lan", "serf_wan", "server"), -1)}}))
+        dns_port, http_port = lib.free_ports(2)
+        config = {**self.config, "ports": {"dns": dns_port, "http": http_port if over_xdp.ON else -1,
+                                           **dict.fromkeys(("grpc", "serf_lan", "serf_wan", "server"), -1)}}
+        self._xdp = over_xdp.Attachment(config) if over_xdp.ON else None
+        self.dns_port = config["ports"]["dns"]
+        (folder / "config.json").write_text(json.dumps(config))
         (folder / "commands.txtpb").write_text(CATALOG.read_text() + self.commands)
         self.process = subprocess.Popen(
             [lib.CATALOG_SERVER, folder / "config.json", folder / "commands.txtpb"],
@@ -48,12 +51,21 @@ class CatalogServer:
                 said += line
                 if not line or line.startswith("refused"):
                     raise AssertionError(f"the catalog server did not start: {said}")
+            if self._xdp:
+                self._xdp.begin()
         except BaseException:
-            self.__exit__()
+            self._stop()
             raise
         return self
 
     def __exit__(self, *unused):
+        try:
+            if self._xdp:
+                self._xdp.end()
+        finally:
+            self._stop()
+
+    def _stop(self):
         self.process.stdin.close()
         try:
             self.process.wait(lib.STOP_SECONDS)

@@ -4,6 +4,7 @@ A test file is a unittest file that ends with `lib.main()`. Nothing but Python's
 needed, and dig.
 """
 import collections
+import contextlib
 import errno
 import itertools
 import json
@@ -20,10 +21,13 @@ import time
 import unittest
 import urllib.request
 
+import over_xdp
+
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 BUILD = pathlib.Path(os.environ.get("PHAROS_BUILD", ROOT / "build"))
 PHAROS = pathlib.Path(os.environ.get("PHAROS", BUILD / "agent" / "pharos"))
 CATALOG_SERVER = BUILD / "tests" / "conformance" / "catalog_server"
+DNS_HOST = over_xdp.HOST
 READY_SECONDS = 10
 STOP_SECONDS = 10
 
@@ -86,7 +90,7 @@ class NoReply(AssertionError):
     """Nobody answered in time."""
 
 
-def dig(port, name, type="A", *options, server="127.0.0.1", seconds=3):
+def dig(port, name, type="A", *options, server=DNS_HOST, seconds=3):
     """Asks once. Raises NoReply when no reply comes.
 
     dig shares its port with others (SO_REUSEPORT), so that the kernel may give it the server's own;
@@ -187,6 +191,7 @@ class Agent:
             if isinstance(value, dict):
                 value = {**base.get(key, {}), **value}
             base[key] = value
+        self._xdp = over_xdp.Attachment(base) if over_xdp.ON else None
         self.dns_port = base["ports"]["dns"]
         self.write("config.json", base)
         (self.folder / "conf.d").mkdir()
@@ -215,16 +220,20 @@ class Agent:
                 if time.monotonic() > deadline:
                     raise AssertionError(f"no DNS answer in {READY_SECONDS} s:\n{self.log()}")
                 time.sleep(0.01)
+            if self._xdp:
+                self._xdp.begin()
         except BaseException:
+            self._xdp = None
             self.__exit__()
             raise
         return self
 
     def __exit__(self, *unused):
-        try:
-            self.stop()
-        finally:
-            self._folder.cleanup()
+        with contextlib.ExitStack() as stack:
+            stack.callback(self._folder.cleanup)
+            stack.callback(self.stop)
+            if self._xdp:
+                self._xdp.end()
 
     def stop(self, how=signal.SIGINT):
         """Ends it and returns its exit status; AssertionError if it has to be killed."""
@@ -291,5 +300,7 @@ def main():
                      for test, _ in result.failures + result.errors}))
     for test, reason in result.skipped:
         print(f"skipped: {test.id()}: {reason}")
+    if over_xdp.ON:
+        print(over_xdp.summary())
     print(f"{passed} passed, {failed} failed")
     sys.exit(0 if failed == 0 and passed + len(result.skipped) > 0 else 1)

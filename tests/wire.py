@@ -4,6 +4,8 @@ import socket
 import struct
 import time
 
+import over_xdp
+
 TYPES = {"A": 1, "NS": 2, "CNAME": 5, "SOA": 6, "PTR": 12, "MX": 15, "TXT": 16, "AAAA": 28,
          "SRV": 33, "OPT": 41, "ANY": 255}
 QR, AA, TC, RD, RA, AD, CD = 0x8000, 0x0400, 0x0200, 0x0100, 0x0080, 0x0020, 0x0010
@@ -116,7 +118,7 @@ class Head:
 
 
 @contextlib.contextmanager
-def udp(port, host="127.0.0.1"):
+def udp(port, host=over_xdp.HOST):
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asker:
         asker.settimeout(SECONDS)
         asker.connect((host, port))
@@ -142,7 +144,7 @@ def is_ignored(port, message):
 class Tcp:
     """A connection whose messages have the two octets of length (RFC 1035 section 4.2.2)."""
 
-    def __init__(self, port, host="127.0.0.1"):
+    def __init__(self, port, host=over_xdp.HOST):
         self.socket = socket.create_connection((host, port), SECONDS)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 

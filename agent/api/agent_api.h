@@ -19,6 +19,10 @@
 #include "registry/acl/access_control.h"
 #include "registry/freshness.h"
 
+namespace pharos::dns {
+class XdpFrontEnd;
+}
+
 namespace pharos::cluster {
 class ReplicaCatalog;
 }
@@ -46,6 +50,7 @@ struct AgentApi {
   std::function<std::shared_ptr<const dns::AnswerConfig>()> answer_config;
   const UnresolvedHosts* unresolved_hosts;                       // Null where DNS is not served.
   std::function<std::vector<dns::ZoneProblem>()> zone_problems;  // Any thread.
+  dns::XdpFrontEnd* xdp;                                         // Null unless it is configured.
   // Of the catalog; null: it is always as new as it gets.
   const registry::SharedFreshness* freshness;
   const VisibleCatalog* visible;           // What questions see; null: all of the catalog.

@@ -21,10 +21,12 @@
 #include "agent/api/debug_config.h"
 #include "agent/listen/unresolved_hosts.h"
 #include "agent/listen/visible_catalog.h"
+#include "agent/listen/xdp_texts.h"
 #include "agent/local/standing.h"
 #include "agent/version.h"
 #include "base/go_duration.h"
 #include "base/trouble.h"
+#include "dns/xdp/front_end.h"
 #include "http/server/errors.h"
 #include "http/ui/pages.h"
 
@@ -108,6 +110,11 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
   }
   for (const dns::ZoneProblem& problem : agent.zone_problems()) {
     all["zone_problems"][problem.Key()] = problem.text;
+  }
+  if (agent.xdp != nullptr) {
+    for (const dns::XdpStatus& status : agent.xdp->Status()) {
+      all[kXdpSectionPrefix + status.interface] = XdpTextsOf(status);
+    }
   }
   all["build"] = {{"prerelease", ""}, {"revision", ""}, {"version", std::string(kApiVersion)}};
   all["catalog"] = {{"state", catalog.word}};

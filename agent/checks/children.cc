@@ -15,6 +15,7 @@
 #include <cstring>
 
 #include "absl/strings/str_format.h"
+#include "base/capabilities.h"
 #include "base/check.h"
 #include "base/log.h"
 
@@ -63,6 +64,7 @@ class SpawnSettings {
     std::vector<char*> argv = Pointers(args), envp = Pointers(environment);
     // The first of two of one name counts.
     for (char** ours = environ; *ours != nullptr; ++ours) envp.insert(envp.end() - 1, *ours);
+    const DropCapabilitiesForChild dropped;
     return posix_spawnp(&pid, argv[0], &actions_, &attributes_, argv.data(), envp.data());
   }
 

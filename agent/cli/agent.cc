@@ -25,6 +25,7 @@
 #include "agent/config/file_watch.h"
 #include "agent/config/load.h"
 #include "agent/start_check.h"
+#include "base/capabilities.h"
 #include "base/descriptors.h"
 #include "base/disk_room.h"
 #include "base/file.h"
@@ -406,6 +407,7 @@ absl::Status Run(const ParsedFlags& parsed, bool& left) {
   ASSIGN_OR_RETURN(const ConfigRequest request, MakeConfigRequest(parsed));
   ConfigFileWatch files(request.paths);
   ASSIGN_OR_RETURN(LoadedConfig loaded, LoadConfig(request, ReadMachine()));
+  if (!loaded.config.dns.xdp.interfaces.empty()) KeepCapabilitiesFromChildren();
   // Started by hand, as root, it leaves nothing that the service could not read.
   const absl::Cleanup give_files = [data_dir = loaded.config.data_dir] {
     if (data_dir.empty()) return;

@@ -9,9 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "base/ip_address.h"
+#include "base/shell_word.h"
 #include "cluster/raft/disk_traces.h"
 #include "dns/transfer/zone_problem.h"
 
@@ -22,14 +22,6 @@ constexpr int64_t kRoomOctets = int64_t{256} << 20;
 constexpr double kFilesNearLimit = 0.9;
 
 using Findings = std::vector<Finding>;
-
-// Quoted for a shell, if it needs that.
-std::string ShellWord(const std::string& text) {
-  const bool is_plain = std::ranges::all_of(text, [](char c) {
-    return absl::ascii_isalnum(static_cast<unsigned char>(c)) || absl::StrContains("/._-", c);
-  });
-  return is_plain ? text : absl::StrCat("'", absl::StrReplaceAll(text, {{"'", "'\\''"}}), "'");
-}
 
 std::string FixForStartError(const Evidence& seen) {
   const std::string path = PathInError(seen.start_error);
@@ -393,7 +385,7 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
                         "The affected services are excluded from DNS answers.", "pharos status"});
   }
   for (const Evidence::File& trouble : seen.troubles) {
-    if (StopsServer(trouble.path)) continue;
+    if (StopsServer(trouble.path) || trouble.path.starts_with(dns::kXdpTroublePrefix)) continue;
     findings.push_back({false, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
                         "The agent keeps running despite this fault.",
                         "journalctl -u pharos -n 20"});
@@ -437,6 +429,41 @@ void JudgeZones(const Evidence& seen, Findings& findings) {
       finding.mend = "journalctl -u named -g 'update'  # on the primary, for the reason";
     }
     findings.push_back(std::move(finding));
+  }
+}
+
+std::string DescribePassed(const dns::XdpStatus& status) {
+  std::vector<std::string> parts;
+  for (size_t i = 0; i < status.passed.size(); ++i) {
+    if (status.passed[i] == 0) continue;
+    const dns::XdpReasonText& text = dns::kXdpReasonTexts[i];
+    parts.push_back(absl::StrFormat("%d %s (%s)", status.passed[i], text.name, text.meaning));
+  }
+  return parts.empty() ? "none" : absl::StrJoin(parts, ", ");
+}
+
+void JudgeXdp(const Evidence& seen, Findings& findings) {
+  for (const dns::XdpStatus& status : seen.xdp) {
+    const bool in_use = status.mode != dns::kXdpFallback;
+    if (!status.problem.reason.empty()) {
+      findings.push_back(
+          {false, "xdp-fallback",
+           absl::StrFormat("AF_XDP is %s on %s: %s", in_use ? "only partly in use" : "not in use",
+                           status.interface, status.problem.reason),
+           "Queries that reach a DNS address are answered by sockets, with less throughput.",
+           status.problem.fix});
+    }
+    if (!in_use) continue;
+    findings.push_back(
+        {.name = "xdp",
+         .what = absl::StrFormat("AF_XDP has taken %d queries on %s (%s mode, %d of %d queues)",
+                                 status.queries, status.interface, status.mode, status.bound_queues,
+                                 status.queues),
+         .means = absl::StrCat("Warning: these queries bypass the firewall, NAT and tcpdump. "
+                               "Packets passed to the kernel: ",
+                               DescribePassed(status), "."),
+         .mend = "curl -s 'localhost:8500/v1/agent/metrics?format=prometheus' | grep xdp",
+         .is_note = true});
   }
 }
 
@@ -489,6 +516,7 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
     JudgeCluster(seen, findings);
     JudgeAgent(seen, findings);
     JudgeZones(seen, findings);
+    JudgeXdp(seen, findings);
   }
   JudgeSecurity(seen, findings);
   std::stable_partition(findings.begin(), findings.end(),

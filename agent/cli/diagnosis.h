@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "agent/cli/service_unit.h"
+#include "dns/xdp/status.h"
 
 namespace pharos::agent {
 
@@ -17,6 +18,7 @@ struct Finding {
   std::string what;       // A sentence.
   std::string means;      // What follows from it.
   std::string mend;       // A command for a shell.
+  bool is_note = false;   // Information that is no problem, and does not change the exit status.
 };
 
 struct Evidence {
@@ -90,6 +92,7 @@ struct Evidence {
   std::vector<File> script_outputs;  // The ID and the output of each script check that fails.
   // Each with its key (dns/transfer/zone_problem.h) and its text.
   std::vector<File> zone_problems;
+  std::vector<dns::XdpStatus> xdp;
   // What the agent itself says that it cannot do, each with the reason.
   std::vector<File> troubles;
 };

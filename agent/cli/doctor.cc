@@ -34,6 +34,7 @@
 #include "agent/listen/absent_addresses.h"
 #include "agent/listen/certificates.h"
 #include "agent/listen/dns_setup.h"
+#include "agent/listen/xdp_texts.h"
 #include "agent/start_check.h"
 #include "base/file.h"
 #include "base/json_writer.h"
@@ -397,6 +398,10 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   for (const auto& [key, text] : zone_problems.items()) {
     seen.zone_problems.push_back({.path = key, .error = text.get<std::string>()});
   }
+  for (const auto& [section, texts] : statistics.items()) {
+    if (!section.starts_with(kXdpSectionPrefix)) continue;
+    seen.xdp.push_back(XdpStatusOf(texts.get<XdpTexts>()));
+  }
   LookAtMembers(client, seen);
   LookAtVoters(client, seen);
   LookAtChecks(client, seen);
@@ -466,13 +471,18 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
   return seen;
 }
 
+std::string LevelOf(const Finding& finding) {
+  if (finding.is_note) return "note";
+  return finding.critical ? "critical" : "warning";
+}
+
 void PrintJson(const std::vector<Finding>& findings, std::ostream& out) {
   JsonWriter writer;
   writer.BeginArray();
   for (const Finding& finding : findings) {
     writer.BeginObject();
     writer.Field("Name", finding.name);
-    writer.Field("Status", finding.critical ? "critical" : "warning");
+    writer.Field("Status", LevelOf(finding));
     writer.Field("What", finding.what);
     writer.Field("Means", finding.means);
     writer.Field("Mend", finding.mend);
@@ -487,19 +497,17 @@ absl::StatusOr<int> Examine(const ApiClient& client, const ParsedFlags& parsed, 
   if (!as_json.ok()) return as_json.status();
   const std::vector<Finding> findings = Diagnose(Look(FindAgent(client, parsed), parsed));
   const bool critical = !findings.empty() && findings[0].critical;
-  if (*as_json) {
-    PrintJson(findings, out);
-  } else if (findings.empty()) {
-    out << "No problems found on this node.\n";
-  }
+  const bool is_fine = std::ranges::all_of(findings, &Finding::is_note);
+  if (*as_json) PrintJson(findings, out);
   for (const Finding& finding : *as_json ? std::vector<Finding>() : findings) {
-    out << FormatProse(
-        {{finding.critical ? "CRITICAL" : "warning ", finding.name + ": " + finding.what},
-         {"        ", finding.means}});
+    const std::string level =
+        finding.critical ? "CRITICAL" : absl::StrFormat("%-8s", LevelOf(finding));
+    out << FormatProse({{level, finding.name + ": " + finding.what}, {"        ", finding.means}});
     // In one line, to be copied.
     out << "          $ " << finding.mend << "\n\n";
   }
-  if (findings.empty()) return kExitOk;
+  if (is_fine && !*as_json) out << "No problems found on this node.\n";
+  if (is_fine) return kExitOk;
   return critical ? kExitCritical : kExitWarning;
 }
 

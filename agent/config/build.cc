@@ -16,6 +16,7 @@
 #include "agent/config/build_recursion.h"
 #include "agent/config/build_telemetry.h"
 #include "agent/config/build_tls.h"
+#include "agent/config/build_xdp.h"
 #include "agent/config/build_zone.h"
 #include "agent/config/home_path.h"
 #include "agent/config/int_max.h"
@@ -193,6 +194,7 @@ void BuildDns(const Settings& settings, const Machine& machine, Config& config) 
   DnsConfig& dns = config.dns;
   BuildProfile(settings, dns);
   BuildEdns(settings, config);
+  BuildXdp(settings, config);
   BuildDomains(settings, config);
   BuildZone(settings, config);  // Read again by who needs it.
   BuildRecursion(settings, machine, config);

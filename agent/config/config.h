@@ -20,6 +20,7 @@
 #include "dns/rate_limit.h"
 #include "dns/wire/cookie.h"
 #include "dns/wire/name.h"
+#include "dns/xdp/options.h"
 #include "registry/types.h"
 
 namespace pharos::agent {
@@ -118,6 +119,7 @@ struct DnsConfig {
   int tcp_connections_per_client_max = 256;       // 0: no limit but the one above.
   int forwards_per_client_max = 256;              // Of each thread.
   dns::RateLimitOptions rate_limit;
+  dns::XdpOptions xdp;
   dns::DnstapOptions dnstap;
   dns::QueryLogOptions query_log;
 };

@@ -486,6 +486,13 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"updates to nobody", "dns_config { zone_update { zone = \"a.example\" } }",
        "-hcl:2:35: dns_config.zone_update.zone is set without zone_update.server; expected both or "
        "neither"},
+      {"an address for an interface", "dns_config { xdp = [\"10.0.0.1\"] }",
+       "-hcl:2:20: dns_config.xdp has \"10.0.0.1\"; expected the name of a network interface, such "
+       "as \"eth0\""},
+      {"AF_XDP without DNS", "dns_config { xdp = [\"eth0\"] } ports { dns = -1 }",
+       "-hcl:2:20: dns_config.xdp is set, but ports.dns is off"},
+      {"xdp_mode", "dns_config { xdp_mode = \"fast\" }",
+       "-hcl:2:25: dns_config.xdp_mode is \"fast\"; expected auto, copy or generic"},
       {"udp_answer_limit", "dns_config { udp_answer_limit = -1 }",
        "-hcl:2:33: dns_config.udp_answer_limit cannot be -1. Must be greater than or equal to "
        "zero"},

@@ -155,6 +155,8 @@ constexpr Key kKeys[] = {
     {"dns_config.threads", kInt, kYes, kRestart},
     {"dns_config.udp_answer_limit", kInt, kYes, kReload},
     {"dns_config.use_cache", kBool, kNone, kReload},
+    {"dns_config.xdp", kTextList, kYes, kRestart},
+    {"dns_config.xdp_mode", kText, kYes, kRestart},
     {"dns_config.zone_publish.max_ttl", kDuration, kYes, kReload},
     {"dns_config.zone_publish.min_ttl", kDuration, kYes, kReload},
     {"dns_config.zone_publish.node_meta", kBool, kYes, kReload},

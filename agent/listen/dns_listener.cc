@@ -69,6 +69,7 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   for (int i = 0; i < options.threads; ++i) names_.push_back(sources_->add_names());
   unresolved_hosts_ = std::make_unique<UnresolvedHosts>(sources_->network.loop(), sources_->catalog,
                                                         [this] { return answer_config(); });
+  if (!config.dns.xdp.interfaces.empty()) xdp_ = dns::XdpFrontEnd::Create(config.dns.xdp);
   return absl::OkStatus();
 }
 
@@ -96,6 +97,7 @@ absl::Status DnsListener::Serve(const Config& config) {
                    }));
   shown_cache_ = cache_.Serve(*server_, *resolver_);
   FollowNetwork();
+  if (xdp_ != nullptr) xdp_->Start(*server_);
   return absl::OkStatus();
 }
 
@@ -131,6 +133,7 @@ void DnsListener::Stop() {
   source_.End();
   unresolved_hosts_.reset();
   network_.reset();
+  xdp_.reset();
   server_.reset();
   zones_.reset();
   resolver_.reset();

@@ -30,6 +30,7 @@
 #include "dns/forward/shared_resolver.h"
 #include "dns/transport/server.h"
 #include "dns/worker.h"
+#include "dns/xdp/front_end.h"
 
 namespace pharos::agent {
 
@@ -92,6 +93,7 @@ class DnsListener {
   dns::SharedResolver* resolver() const { return resolver_.get(); }
   const QueryTaps* taps() const { return taps_.get(); }
   const ZonePublisher* zones() const { return zones_.get(); }
+  dns::XdpFrontEnd* xdp() const { return xdp_.get(); }  // Null unless it is configured.
 
  private:
   struct Prepared;
@@ -124,6 +126,7 @@ class DnsListener {
   std::unique_ptr<dns::SharedResolver> resolver_;
   std::unique_ptr<ZonePublisher> zones_;
   std::unique_ptr<dns::Server> server_;
+  std::unique_ptr<dns::XdpFrontEnd> xdp_;
   std::unique_ptr<DnsNetwork> network_;
   std::unique_ptr<UnresolvedHosts> unresolved_hosts_;
   Subscription source_, shown_cache_;

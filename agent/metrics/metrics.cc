@@ -6,6 +6,7 @@
 #include "agent/metrics/collect.h"
 #include "agent/metrics/key_metrics.h"
 #include "agent/metrics/login_metrics.h"
+#include "agent/metrics/xdp_metrics.h"
 #include "proto/discovery.pb.h"
 #include "rpc/server.h"
 
@@ -49,6 +50,7 @@ Families Metrics::Collect() {
     if (sources_.dns != nullptr) CollectDns(*sources_.dns, *sources_.resolver, families);
     CollectTaps(sources_.taps == nullptr ? TapCounts() : sources_.taps->counts(), families);
     if (sources_.zones != nullptr) CollectZones(*sources_.zones, families);
+    if (sources_.xdp != nullptr) CollectXdp(sources_.xdp->Status(), families);
     if (sources_.http != nullptr) CollectHttp(*sources_.http, families);
     if (sources_.grpc != nullptr) CollectGrpc(*sources_.grpc, families);
     if (sources_.parts != nullptr) CollectParts(*sources_.parts, families);

@@ -21,6 +21,7 @@
 #include "cluster/catalog_access.h"
 #include "dns/forward/shared_resolver.h"
 #include "dns/transport/server.h"
+#include "dns/xdp/front_end.h"
 #include "http/server/server.h"
 
 namespace pharos::discovery::v1 {
@@ -51,6 +52,7 @@ class Metrics {
     const rpc::Server* grpc = nullptr;
     const QueryTaps* taps = nullptr;
     const ZonePublisher* zones = nullptr;
+    dns::XdpFrontEnd* xdp = nullptr;
     const cluster::PartCacheCounters* parts = nullptr;
     const LoginCounters* logins = nullptr;  // On servers.
     // What the pools counted last.

@@ -129,9 +129,9 @@ class Messages(catalog.CatalogTest):
                 self.assertLessEqual(len(ask(self.port, query(qname, qtype))), 512)
 
     def test_tools_find_nothing_to_complain_about(self):
-        for command in (["dig", "-r", "@127.0.0.1", "-p", str(self.port), MANY, "SRV"],
-                        ["kdig", "@127.0.0.1", "-p", str(self.port), MANY, "SRV"],
-                        ["drill", "-p", str(self.port), MANY, "@127.0.0.1", "SRV"]):
+        for command in (["dig", "-r", f"@{lib.DNS_HOST}", "-p", str(self.port), MANY, "SRV"],
+                        ["kdig", f"@{lib.DNS_HOST}", "-p", str(self.port), MANY, "SRV"],
+                        ["drill", "-p", str(self.port), MANY, f"@{lib.DNS_HOST}", "SRV"]):
             run = subprocess.run(command, capture_output=True, text=True, check=True)
             self.assertNotRegex(run.stdout + run.stderr, r"(?i)malformed|extra bytes|mismatch")
             self.assertIn("NOERROR", run.stdout)

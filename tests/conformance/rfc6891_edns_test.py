@@ -112,8 +112,8 @@ class Edns(catalog.CatalogTest):
         self.assertEqual((wire.rcode(reply), options(reply)), (wire.FORMERR, {}))
 
     def test_kdig_and_drill_read_it(self):
-        for command in (["kdig", "@127.0.0.1", "-p", str(self.port), "+edns=0", "+dnssec", MANY],
-                        ["drill", "-D", "-p", str(self.port), MANY, "@127.0.0.1"]):
+        for command in (["kdig", f"@{lib.DNS_HOST}", "-p", str(self.port), "+edns=0", "+dnssec", MANY],
+                        ["drill", "-D", "-p", str(self.port), MANY, f"@{lib.DNS_HOST}"]):
             run = subprocess.run(command, capture_output=True, text=True, check=True)
             self.assertRegex(run.stdout, r"(?i)flags: do", command)
 

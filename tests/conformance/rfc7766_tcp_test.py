@@ -103,16 +103,16 @@ class TcpTest(catalog.CatalogTest):
             self.assertTrue(tcp.is_closed())
 
     def test_dig_and_kdig_keep_a_connection_open(self):
-        for command in (["dig", "-r", "@127.0.0.1", "-p", str(self.port), "+tcp", "+keepopen",
+        for command in (["dig", "-r", f"@{lib.DNS_HOST}", "-p", str(self.port), "+tcp", "+keepopen",
                          "+short", "alpha.node.consul", "A", "single.service.consul", "A"],
-                        ["kdig", "@127.0.0.1", "-p", str(self.port), "+tcp", "+keepopen", "+short",
+                        ["kdig", f"@{lib.DNS_HOST}", "-p", str(self.port), "+tcp", "+keepopen", "+short",
                          "alpha.node.consul", "A", "single.service.consul", "A"]):
             run = subprocess.run(command, capture_output=True, text=True, check=True)
             self.assertEqual(run.stdout.split(), ["10.0.0.1", "10.9.0.1"], command)
 
     def test_drill_asks_over_tcp(self):
         run = subprocess.run(["drill", "-t", "-p", str(self.port), "alpha.node.consul",
-                              "@127.0.0.1"], capture_output=True, text=True, check=True)
+                              f"@{lib.DNS_HOST}"], capture_output=True, text=True, check=True)
         self.assertIn("10.0.0.1", run.stdout)
 
 

@@ -53,7 +53,7 @@ class OwnAnswers(catalog.CatalogTest):
 
     def test_dig_and_kdig_show_it(self):
         self.assertIn("EDE: 20 (Not Authoritative)", str(self.dig("example.com")))
-        run = subprocess.run(["kdig", "@127.0.0.1", "-p", str(self.port), "+edns", "example.com"],
+        run = subprocess.run(["kdig", f"@{lib.DNS_HOST}", "-p", str(self.port), "+edns", "example.com"],
                              capture_output=True, text=True, check=True)
         self.assertIn("Not Authoritative", run.stdout)
 

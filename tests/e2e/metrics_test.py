@@ -45,7 +45,8 @@ METRICS = "/v1/agent/metrics?format=prometheus"
 
 def answers(client):
     try:
-        return client.ask("GET", METRICS)[0] == 200
+        # The listeners' metrics appear a moment after the API.
+        return b"pharos_dns_queries_total" in client.ask("GET", METRICS)[2]
     except OSError:
         return False
 
@@ -79,7 +80,7 @@ class Metrics(lib.AgentTest):
         """The metrics of an agent in client mode, which knows of no server."""
         ports = dict(zip(("dns", "http", "server"), lib.free_ports(3)))
         with tempfile.TemporaryDirectory(prefix="pharos-metrics-") as folder:
-            client = servers.Server(folder, 0, ports, [], 0, {"server": False}).start()
+            client = servers.Server(folder, 0, ports, [], 0, {"server": False, "dns_config": {"xdp": ["none0"]}}).start()
             try:
                 wire.until("the API", lambda: answers(client))
                 return parse(client.ask("GET", METRICS)[2].decode())

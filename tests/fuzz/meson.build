@@ -25,6 +25,7 @@ fuzz_targets = {
   'transfer_request': 'dns',
   'update_reply': 'dns',
   'upstream_reply': 'dns',
+  'xdp_frame': 'xdp',
   'xds_request': 'rpc',
 }
 

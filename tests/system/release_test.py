@@ -51,7 +51,7 @@ class Release(unittest.TestCase):
         shell('dpkg-deb --fsys-tarfile pharos_*.deb | tar -xO ./usr/bin/pharos | cmp - "$1"\n'
               'rpm2archive -n - <pharos-*.rpm | tar -xO ./usr/bin/pharos | cmp - "$1"', self.program, cwd=self.packages)
         notices = (self.folder / "THIRD-PARTY-NOTICES").read_text()
-        for name in "glibc", "liburcu", "raft", "openssl", "curl", "grpc", "preact", "LGPL-2.1", "LGPL-3", "GPL-3":
+        for name in "glibc", "liburcu", "libbpf", "xdp-tools", "libnl3", "elfutils", "raft", "openssl", "curl", "grpc", "preact", "LGPL-2.1", "LGPL-3", "GPL-3":
             self.assertIn(f"======== {name} ", notices)
 
     def test_it_is_static_and_hardened(self):

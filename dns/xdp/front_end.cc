@@ -1,0 +1,134 @@
+#include "dns/xdp/front_end.h"
+
+#include <uv.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/str_cat.h"
+#include "base/check.h"
+#include "base/loop.h"
+#include "base/status_macros.h"
+#include "base/trouble.h"
+#include "dns/xdp/interface.h"
+#include "dns/xdp/netlink.h"
+
+namespace pharos::dns {
+namespace {
+
+// Notifications come in bursts.
+constexpr absl::Duration kSettleTime = absl::Milliseconds(20);
+constexpr absl::Duration kBusyQueueInterval = absl::Milliseconds(50);
+// Nothing announces a new number of queues, or a new address of the server.
+constexpr absl::Duration kUpdateInterval = absl::Seconds(1);
+
+absl::StatusOr<std::vector<OwnedAddress>> ReadOwnedAddresses(Netlink& netlink) {
+  ASSIGN_OR_RETURN(const std::vector<LinkAddress> addresses, netlink.ListAddresses());
+  absl::flat_hash_map<int, Link> links;
+  std::vector<OwnedAddress> owned;
+  for (const LinkAddress& address : addresses) {
+    const auto [link, is_new] = links.try_emplace(address.link_index);
+    // One that has just been deleted stays an empty Link, which no interface takes addresses of.
+    if (is_new) link->second = netlink.GetLink(address.link_index).value_or(Link());
+    owned.push_back({.ip = address.ip, .owner = link->second});
+  }
+  return owned;
+}
+
+// Owns the thread `xdp`, which has all members below `loop_`.
+class RunningXdp : public XdpFrontEnd {
+ public:
+  explicit RunningXdp(XdpOptions options) : options_(std::move(options)) {}
+
+  ~RunningXdp() override {
+    loop_.PostAndWait([this] {
+      interfaces_.clear();
+      timer_.reset();
+      if (poll_ == nullptr) return;
+      uv_close(reinterpret_cast<uv_handle_t*>(poll_),
+               [](uv_handle_t* poll) { delete reinterpret_cast<uv_poll_t*>(poll); });
+    });
+    loop_.Stop();
+  }
+
+  void Start(Server& server) override {
+    loop_.Post([this, &server] {
+      absl::StatusOr<std::unique_ptr<Netlink>> netlink = Netlink::Open();
+      if (!netlink.ok()) {
+        not_started_.reason = std::string(netlink.status().message());
+        ReportTrouble("dns.xdp", absl::StrCat(kXdpTroublePrefix, "has fallen back to sockets"),
+                      netlink.status(), LogLevel::kWarn);
+        return;
+      }
+      netlink_ = *std::move(netlink);
+      for (const std::string& name : options_.interfaces) {
+        interfaces_.push_back(std::make_unique<XdpInterface>(
+            name, options_.mode, interfaces_.size(), loop_, *netlink_, server));
+      }
+      timer_ = std::make_unique<LoopTimer>(loop_.uv());
+      poll_ = new uv_poll_t;
+      CHECK(uv_poll_init(loop_.uv(), poll_, netlink_->changes_descriptor()) == 0);
+      poll_->data = this;
+      WaitForChanges();
+      Update();
+    });
+  }
+
+  std::vector<XdpStatus> Status() override {
+    std::vector<XdpStatus> all;
+    loop_.PostAndWait([&] {
+      if (interfaces_.empty()) all = AllWith(options_, not_started_);
+      for (const auto& interface : interfaces_) all.push_back(interface->Status());
+    });
+    return all;
+  }
+
+ private:
+  void WaitForChanges() {
+    CHECK(uv_poll_start(poll_, UV_READABLE, [](uv_poll_t* poll, int error, int) {
+            auto& self = *static_cast<RunningXdp*>(poll->data);
+            self.OnChanges();
+            // An overflow of the socket is an error, after which libuv has stopped polling.
+            if (error != 0) self.WaitForChanges();
+          }) == 0);
+  }
+
+  void OnChanges() {
+    const NetworkChanges changes = netlink_->TakeChanges();
+    for (const auto& interface : interfaces_) interface->OnChanges(changes);
+    if (changes.links && !std::exchange(addresses_changed_, true)) {
+      timer_->Once(kSettleTime, [this] { Update(); });
+    }
+  }
+
+  void Update() {
+    if (addresses_changed_) {
+      // After a failure no address is taken, as any of them may have moved to another machine.
+      absl::StatusOr<std::vector<OwnedAddress>> addresses = ReadOwnedAddresses(*netlink_);
+      addresses_changed_ = !addresses.ok();
+      addresses_ = std::move(addresses).value_or(std::vector<OwnedAddress>());
+    }
+    for (const auto& interface : interfaces_) interface->Update(addresses_);
+    const bool waits = std::ranges::any_of(interfaces_, &XdpInterface::is_waiting_for_queue);
+    timer_->Once(waits ? kBusyQueueInterval : kUpdateInterval, [this] { Update(); });
+  }
+
+  const XdpOptions options_;
+  Loop loop_{"xdp"};
+  XdpProblem not_started_ = {"the agent is still starting", "pharos status"};
+  std::unique_ptr<Netlink> netlink_;
+  std::vector<std::unique_ptr<XdpInterface>> interfaces_;
+  std::unique_ptr<LoopTimer> timer_;
+  uv_poll_t* poll_ = nullptr;
+  std::vector<OwnedAddress> addresses_;
+  bool addresses_changed_ = true;
+};
+
+}  // namespace
+
+std::unique_ptr<XdpFrontEnd> XdpFrontEnd::Create(const XdpOptions& options) {
+  return std::make_unique<RunningXdp>(options);
+}
+
+}  // namespace pharos::dns

@@ -1,0 +1,60 @@
+// Asks the kernel about links, addresses, routes and neighbors, and hears of their changes. One
+// thread.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "base/ip_address.h"
+#include "dns/xdp/link.h"
+
+struct nl_msg;
+struct nl_sock;
+struct nlmsghdr;
+
+namespace pharos::dns {
+
+struct NetworkChanges {
+  bool links = false;               // Or their addresses.
+  bool routes = false;              // Or anything else that may change the result of a lookup.
+  std::vector<Neighbor> neighbors;  // Those that were reported with a usable MAC address.
+};
+
+class Netlink {
+ public:
+  static absl::StatusOr<std::unique_ptr<Netlink>> Open();
+
+  // NotFound if there is no such interface. Only the first counts the queues.
+  absl::StatusOr<Link> GetLink(const std::string& name);
+  absl::StatusOr<Link> GetLink(int index);
+  // Without loopback, link-local and tentative ones.
+  absl::StatusOr<std::vector<LinkAddress>> ListAddresses();
+  // The route of a UDP datagram, with the routing rules applied. Null unless it is a Route.
+  std::optional<Route> FindRoute(const SocketAddress& from, const IpAddress& to);
+  // Null while its MAC address is not known.
+  std::optional<Neighbor> FindNeighbor(int link_index, const IpAddress& ip);
+  // Makes the kernel verify a stale neighbor, as it does when it sends a packet there itself.
+  absl::Status UseNeighbor(const Neighbor& neighbor);
+
+  // Readable when TakeChanges has something to return.
+  int changes_descriptor() const;
+  NetworkChanges TakeChanges();
+
+ private:
+  using NetlinkSocket = std::unique_ptr<nl_sock, void (*)(nl_sock*)>;
+  using Reader = std::function<void(nlmsghdr*)>;
+
+  Netlink(NetlinkSocket requests, NetlinkSocket changes)
+      : requests_(std::move(requests)), changes_(std::move(changes)) {}
+  absl::StatusOr<Link> AskForLink(int index, const std::string& name);
+  absl::Status Ask(nl_msg* request, const Reader& read);
+
+  NetlinkSocket requests_, changes_;
+};
+
+}  // namespace pharos::dns

@@ -1,0 +1,118 @@
+#include "dns/xdp/next_hops.h"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <utility>
+
+#include "base/check.h"
+
+namespace pharos::dns {
+namespace {
+
+// At most 16,000 lookups a second, however many clients a flood claims to have.
+constexpr size_t kLookupsPerTurn = 32;
+constexpr absl::Duration kLookupPause = absl::Milliseconds(2);
+// No notification tells of a smaller path MTU or of a redirect, so entries are also refreshed.
+constexpr uint64_t kRefreshNs = 5'000'000'000;
+// The response that the socket sends meanwhile makes the kernel resolve the neighbor.
+constexpr uint64_t kUnresolvedRetryNs = 50'000'000;
+
+IpAddress AddressInKey(const __u8 (&bytes)[16], uint16_t ip_version) {
+  return ip_version == 4 ? IpAddress::V4({bytes[0], bytes[1], bytes[2], bytes[3]})
+                         : IpAddress::V6(std::to_array(bytes));
+}
+
+// A response to such a client needs the interface, which only a socket reports.
+bool IsLinkLocalV6(const IpAddress& ip) {
+  return ip.is_v6() && ip.octets()[0] == 0xfe && (ip.octets()[1] & 0xc0) == 0x80;
+}
+
+}  // namespace
+
+NextHops::NextHops(uv_loop_t* loop, Netlink& netlink, XdpProgram& program)
+    : netlink_(netlink), program_(program), poll_(new uv_poll_t), pause_(loop) {
+  CHECK(uv_poll_init(loop, poll_, program.lookups_descriptor()) == 0);
+  poll_->data = this;
+  WaitForRequests();
+}
+
+NextHops::~NextHops() {
+  uv_close(reinterpret_cast<uv_handle_t*>(poll_),
+           [](uv_handle_t* poll) { delete reinterpret_cast<uv_poll_t*>(poll); });
+}
+
+void NextHops::SetLink(const Link& link) {
+  const Link old = std::exchange(link_, link);
+  // IPv4 routes that go down with a link are not announced.
+  if (link.index != old.index || link.mtu != old.mtu || link.mac != old.mac ||
+      link.is_up != old.is_up) {
+    Invalidate();
+  }
+}
+
+void NextHops::OnChanges(const NetworkChanges& changes) {
+  const auto has_moved = [this](const Neighbor& neighbor) {
+    const auto known = neighbors_.find(neighbor.ip);
+    return neighbor.link_index == link_.index && known != neighbors_.end() &&
+           known->second != neighbor.mac;
+  };
+  if (changes.routes || std::ranges::any_of(changes.neighbors, has_moved)) Invalidate();
+}
+
+void NextHops::Invalidate() {
+  neighbors_.clear();
+  CHECK(program_.SetSettings(++generation_, link_.mac).ok());  // An array, which is never full.
+}
+
+void NextHops::WaitForRequests() {
+  CHECK(uv_poll_start(poll_, UV_READABLE, [](uv_poll_t* poll, int, int) {
+          static_cast<NextHops*>(poll->data)->OnRequests();
+        }) == 0);
+}
+
+void NextHops::OnRequests() {
+  for (const XdpLookup& request : program_.TakeLookups(kLookupsPerTurn)) {
+    if (neighbors_.size() >= kXdpClientsMax) Invalidate();
+    ++lookups_;
+    // After a failure, the client's queries stay with the kernel and the program asks again.
+    program_.SetNextHop(request.client, LookUp(request)).IgnoreError();
+  }
+  uv_poll_stop(poll_);
+  pause_.Once(kLookupPause, [this] { WaitForRequests(); });
+}
+
+XdpNextHop NextHops::LookUp(const XdpLookup& request) {
+  const XdpClient& client = request.client;
+  const XdpEndpoint& endpoint = client.endpoint;
+  const SocketAddress from{.ip = AddressInKey(endpoint.address, endpoint.ip_version),
+                           .port = ntohs(endpoint.port)};
+  const IpAddress to = AddressInKey(client.address, endpoint.ip_version);
+  const uint64_t now_ns = uv_hrtime();
+  XdpNextHop hop{};
+  hop.generation = generation_;
+  hop.look_up_at_ns = now_ns + kRefreshNs;
+  const std::optional<Route> route =
+      to.IsUnspecified() || IsLinkLocalV6(to) ? std::nullopt : netlink_.FindRoute(from, to);
+  if (!route || route->link_index != link_.index) {
+    hop.pass_reason = kXdpPassRoute;
+    return hop;
+  }
+  const std::optional<Neighbor> neighbor = netlink_.FindNeighbor(link_.index, route->next_hop);
+  if (!neighbor) {
+    hop.pass_reason = kXdpPassNextHop;
+    hop.look_up_at_ns = now_ns + kUnresolvedRetryNs;
+    return hop;
+  }
+  // The kernel does not see our responses, and would never notice that the neighbor is gone.
+  if (neighbor->is_stale) netlink_.UseNeighbor(*neighbor).IgnoreError();
+  // An older address stays, so that the notification of its change still invalidates its users.
+  neighbors_.emplace(neighbor->ip, neighbor->mac);
+  std::ranges::copy(neighbor->mac, hop.mac);
+  hop.was_sender = std::ranges::equal(hop.mac, request.sender) ? 1 : 0;
+  const uint32_t mtu = route->mtu == 0 ? link_.mtu : std::min(route->mtu, link_.mtu);
+  hop.mtu = static_cast<uint16_t>(std::min<uint32_t>(mtu, UINT16_MAX));
+  return hop;
+}
+
+}  // namespace pharos::dns

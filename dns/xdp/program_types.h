@@ -1,0 +1,62 @@
+// What the BPF program (program.bpf.c) and the agent share. Valid as C and as C++.
+#pragma once
+
+#include <linux/types.h>
+
+enum {
+  kXdpQueryBytesMax = 512,  // A longer DNS message is passed to the kernel.
+  kXdpQueuesMax = 1024,
+  kXdpEndpointsMax = 4096,
+  kXdpClientsMax = 65536,  // The least recently used is forgotten.
+  kXdpLookupQueueBytes = 65536,
+};
+
+// Why a packet was passed to the kernel. status.h has the names and the meanings.
+enum XdpPassReason {
+  kXdpPassOther,
+  kXdpPassVlan,
+  kXdpPassFragment,
+  kXdpPassIpOptions,
+  kXdpPassLength,
+  kXdpPassChecksum,
+  kXdpPassQueue,
+  kXdpPassNextHop,
+  kXdpPassRoute,
+  kXdpPassReasons,
+};
+
+// An address and a port that DNS listens on. With port 0 it marks the address as ours.
+struct XdpEndpoint {
+  __u8 address[16];  // IPv4 in the first four bytes; the rest is zero.
+  __be16 port;
+  __u16 ip_version;  // 4 or 6.
+};
+
+// A client and the endpoint that it queries, which together select the route of the response.
+struct XdpClient {
+  __u8 address[16];
+  struct XdpEndpoint endpoint;
+};
+
+// A request to look up the next hop of a client.
+struct XdpLookup {
+  struct XdpClient client;
+  __u8 sender[6];  // The source MAC address of its query.
+};
+
+// How responses reach one client. It has no padding, which the verifier would find uninitialized.
+struct XdpNextHop {
+  __u64 look_up_at_ns;  // CLOCK_MONOTONIC. The first query after this asks for a new lookup.
+  __u32 generation;     // The entry is outdated unless this equals that of XdpSettings.
+  __u16 pass_reason;    // Why the client's queries are passed, if `mtu` is 0.
+  __u16 mtu;
+  __u8 mac[6];
+  // The query that caused the lookup came from `mac`. If one comes from elsewhere, the next hop may
+  // just have changed its address.
+  __u16 was_sender;
+};
+
+struct XdpSettings {
+  __u32 generation;
+  __u8 mac[6];  // Of the interface.
+};

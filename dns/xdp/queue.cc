@@ -1,0 +1,155 @@
+#include "dns/xdp/queue.h"
+
+#include <algorithm>
+
+#include "base/check.h"
+#include "dns/xdp/endpoints.h"
+
+namespace pharos::dns {
+namespace {
+
+constexpr size_t kRecentSocketsMax = 32;
+// Then the sockets and timers have their turn. It takes about as long as a turn of UdpListener.
+constexpr int kFlushesPerTurn = 2;
+// While nothing is sent, the delay doubles up to this. The timer never stops: a driver that ran out
+// of frames may ask for a wake-up just after a Flush, and then receives nothing until the next.
+constexpr uint64_t kFlushDelayMaxMs = 512;
+
+}  // namespace
+
+XdpQueue::XdpQueue(const Server::Thread& thread, XdpRings& rings, XdpQueueCounters& counters)
+    : thread_(thread),
+      rings_(rings),
+      counters_(counters),
+      poll_(new uv_poll_t),
+      idle_(new uv_idle_t),
+      flush_timer_(thread.loop->uv()),
+      response_(kUdpPayloadOctetsMax) {
+  CHECK(uv_poll_init(thread.loop->uv(), poll_, rings.descriptor()) == 0);
+  CHECK(uv_idle_init(thread.loop->uv(), idle_) == 0);
+  poll_->data = idle_->data = this;
+  SetBusy(false);
+  FlushLater(1);
+}
+
+XdpQueue::~XdpQueue() {
+  uv_close(reinterpret_cast<uv_handle_t*>(poll_),
+           [](uv_handle_t* poll) { delete reinterpret_cast<uv_poll_t*>(poll); });
+  uv_close(reinterpret_cast<uv_handle_t*>(idle_),
+           [](uv_handle_t* idle) { delete reinterpret_cast<uv_idle_t*>(idle); });
+}
+
+// While the socket is in the epoll set, each frame that is sent or received takes its wait queue's
+// lock, from different cores.
+void XdpQueue::SetBusy(bool busy) {
+  if (std::exchange(is_busy_, busy) == busy) return;
+  if (busy) {
+    uv_poll_stop(poll_);
+    uv_idle_start(idle_, [](uv_idle_t* idle) { static_cast<XdpQueue*>(idle->data)->Serve(); });
+    return;
+  }
+  uv_idle_stop(idle_);
+  // After an error libuv stops polling, and XdpInterface replaces this queue.
+  CHECK(uv_poll_start(poll_, UV_READABLE, [](uv_poll_t* poll, int, int) {
+          static_cast<XdpQueue*>(poll->data)->Serve();
+        }) == 0);
+}
+
+void XdpQueue::Serve() {
+  overload_.OnQueue(rings_.CountWaiting(), XdpRings::kFrames, uv_now(poll_->loop));
+  ServeSome();
+  for (int i = 1; i < kFlushesPerTurn && rings_.CountWaiting() >= kBatch; ++i) ServeSome();
+  SetBusy(rings_.CountWaiting() >= (is_busy_ ? 1 : kBatch));
+  if (rings_.in_flight() > 0 && flush_delay_ms_ > 1) FlushLater(1);
+}
+
+void XdpQueue::ServeSome() {
+  std::array<xdp_desc, XdpRings::kFramesPerFlush> room;
+  std::span<xdp_desc> rest = rings_.Receive(room);
+  for (const xdp_desc& frame : rest.first(std::min(rest.size(), kBatch))) rings_.Prefetch(frame);
+  while (!rest.empty()) {
+    const std::span<xdp_desc> batch = rest.first(std::min(rest.size(), kBatch));
+    rest = rest.subspan(batch.size());
+    HandleBatch(batch, rest);
+  }
+  counters_.send_failed.Add(rings_.Flush());
+}
+
+void XdpQueue::FlushLater(uint64_t delay_ms) {
+  flush_delay_ms_ = delay_ms;
+  flush_timer_.Once(absl::Milliseconds(static_cast<int64_t>(delay_ms)), [this, delay_ms] {
+    const uint32_t before = rings_.in_flight();
+    counters_.send_failed.Add(rings_.Flush());
+    FlushLater(rings_.in_flight() < before ? 1 : std::min(2 * delay_ms, kFlushDelayMaxMs));
+  });
+}
+
+[[gnu::flatten]] void XdpQueue::HandleBatch(std::span<xdp_desc> received,
+                                            std::span<const xdp_desc> next) {
+  size_t count = 0;
+  for (const xdp_desc frame : received) {
+    if (frames_[count].Read(rings_.BufferOf(frame), frame.len)) {
+      messages_[count] = frames_[count].message();
+      const QueryFrame& read = frames_[count];
+      differs_[count] = {.client_ip = count == 0 || !read.HasClientIpOf(frames_[count - 1]),
+                         .local = count == 0 || !read.HasLocalOf(frames_[count - 1])};
+      received[count++] = frame;
+    } else {
+      rings_.Recycle(frame.addr);
+    }
+  }
+  counters_.queries.Add(count);
+  ReplyPath path;
+  path.overloaded = overload_.IsActive(uv_now(poll_->loop));
+  path.local_ip_known = true;
+  QueryHandler& handler = *thread_.handler;
+  handler.BeginBatch();
+  handler.LookAhead(std::span(messages_).first(count));
+  for (size_t i = 0; i < count; ++i) {
+    if (i < next.size()) rings_.Prefetch(next[i]);
+    const size_t length = Answer(i, path);
+    if (length == 0) {
+      rings_.Recycle(received[i].addr);
+    } else {
+      rings_.Send({.addr = received[i].addr, .len = static_cast<uint32_t>(length), .options = 0});
+    }
+  }
+  handler.EndBatch();
+}
+
+size_t XdpQueue::Answer(size_t index, ReplyPath& path) {
+  QueryFrame& frame = frames_[index];
+  if (differs_[index].client_ip) path.client = frame.client();
+  path.client.port = frame.client_port();
+  if (differs_[index].local) {
+    const SocketAddress local = frame.local();
+    path.local_ip = local.ip;
+    path.listener = FindSocket(local);
+  }
+  if (path.listener == nullptr) return 0;
+  const size_t length =
+      thread_.handler->HandleAhead(index, messages_[index], path, response_).value_or(0);
+  if (length == 0) return 0;
+  const Octets response = Octets(response_).first(length);
+  if (length > frame.capacity()) {
+    counters_.large_responses.Add();
+    path.listener->Send(path, response);
+    return 0;
+  }
+  counters_.responses.Add();
+  return frame.WriteResponse(response);
+}
+
+[[gnu::noinline]] Listener* XdpQueue::FindSocket(const SocketAddress& local) {
+  for (const auto& [address, listener] : recent_sockets_) {
+    if (address == local) return listener;
+  }
+  for (const auto& listener : thread_.listeners) {
+    if (IsStream(listener->transport()) || !Receives(listener->LocalAddress(), local)) continue;
+    if (recent_sockets_.size() == kRecentSocketsMax) recent_sockets_.clear();
+    return recent_sockets_.emplace_back(local, listener.get()).second;
+  }
+  return nullptr;
+}
+
+}  // namespace pharos::dns

@@ -1,0 +1,75 @@
+// Feeds the queries of one receive queue to a DNS thread's handler, in batches, as UdpListener does
+// those of a socket. A response that is not ready at once, or does not fit, leaves through the
+// thread's UDP socket for the same address. All calls on that thread.
+#pragma once
+
+#include <uv.h>
+
+#include <array>
+#include <cstdint>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "base/counter.h"
+#include "base/loop.h"
+#include "dns/transport/overload.h"
+#include "dns/transport/server.h"
+#include "dns/xdp/frame.h"
+#include "dns/xdp/rings.h"
+
+namespace pharos::dns {
+
+// One thread writes, any thread reads.
+struct XdpQueueCounters {
+  Counter queries;
+  Counter responses;
+  Counter large_responses;
+  Counter send_failed;
+};
+
+class XdpQueue {
+ public:
+  // Borrows all three. The rings are bound.
+  XdpQueue(const Server::Thread& thread, XdpRings& rings, XdpQueueCounters& counters);
+  ~XdpQueue();
+  XdpQueue(const XdpQueue&) = delete;
+  XdpQueue& operator=(const XdpQueue&) = delete;
+
+ private:
+  static constexpr size_t kBatch = UdpListener::kBatch;
+
+  void Serve();
+  // Answers and sends what one Flush takes.
+  void ServeSome();
+  void SetBusy(bool busy);
+  // Meanwhile prefetches the frames of the next batch, which are the first of `next`.
+  void HandleBatch(std::span<xdp_desc> received, std::span<const xdp_desc> next);
+  // Returns the length of the response that is now in the frame; 0 if there is none.
+  size_t Answer(size_t index, ReplyPath& path);
+  // The socket that would have received a query for `local`; null if there is none.
+  Listener* FindSocket(const SocketAddress& local);
+  void FlushLater(uint64_t delay_ms);
+
+  const Server::Thread& thread_;
+  XdpRings& rings_;
+  XdpQueueCounters& counters_;
+  uv_poll_t* poll_;
+  uv_idle_t* idle_;  // Takes the place of poll_ while queries are waiting.
+  bool is_busy_ = true;
+  LoopTimer flush_timer_;
+  uint64_t flush_delay_ms_ = 0;  // That the timer was last set to.
+  Overload overload_;
+  std::vector<std::pair<SocketAddress, Listener*>> recent_sockets_;
+  std::array<QueryFrame, kBatch> frames_;
+  std::array<Octets, kBatch> messages_;
+  // From the frame before, which will have been overwritten when this one is answered.
+  struct Differences {
+    bool client_ip, local;
+  };
+  std::array<Differences, kBatch> differs_{};
+  // The handler needs space for the largest response, and the query intact while it writes.
+  std::vector<uint8_t> response_;
+};
+
+}  // namespace pharos::dns
