@@ -7,3 +7,6 @@ subdir('load')
 subdir('micro')
 subdir('registrations')
 subdir('gossip_sim')
+if get_option('xdp')
+  subdir('xdp')
+endif

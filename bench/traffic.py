@@ -129,12 +129,12 @@ def every_group(mix: Mix) -> list[Group]:
     return list(dict.fromkeys(group for _, lookup in mix for n in range(NAMES) for group in lookup(n)))
 
 
-def fetch_cookie(port: int) -> bytes:
-    """The client and server cookie that the server on this port accepts from 127.0.0.1."""
+def fetch_cookie(port: int, host: str = "127.0.0.1") -> bytes:
+    """The client and server cookie that the server on this port accepts from this machine."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asker:
         asker.settimeout(30)
         asker.sendto(Query("consul", "SOA", wire.NOERROR, 1, edns=True, cookie=True).message(CLIENT_COOKIE),
-                     ("127.0.0.1", port))
+                     (host, port))
         cookie = (wire.options(asker.recv(4096)) or {}).get(wire.COOKIE, b"")
     if len(cookie) != 24:
         raise SystemExit(f"the server on port {port} returned a cookie of {len(cookie)} bytes; expected 24")

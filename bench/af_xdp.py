@@ -1,0 +1,289 @@
+#!/usr/bin/env python3
+"""Usage: bench/af_xdp.py [-seconds S] [-rounds R] [-build FOLDER]
+
+Measures answers a second over veth, with the `forwarder` mix from 2,000 source ports: a bare AF_XDP echo,
+and the agent and Knot DNS, each with AF_XDP and with sockets. Then overload, a flood under the rate limit,
+and TCP beside AF_XDP. Needs root and two cores. bench/README.md has the method.
+"""
+import argparse
+import contextlib
+import dataclasses
+import json
+import os
+import pathlib
+import statistics
+import subprocess
+import sys
+import time
+import urllib.request
+from collections.abc import Iterator, Sequence
+
+ROOT = pathlib.Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(ROOT / "tests"))
+import lib  # noqa: E402
+import measure  # noqa: E402
+import namespace  # noqa: E402
+import rivals  # noqa: E402
+import traffic  # noqa: E402
+import veth  # noqa: E402
+import wire  # noqa: E402
+
+# As in bench/xdp/shared.h.
+FIRST_PORT, RECORD_BYTES = 10000, 256
+CATALOG = (traffic.NAMES, traffic.INSTANCES)
+SERVER_PIN, GENERATOR_PIN = measure.pin(0), measure.pin(1)
+# Offered load, as a multiple of the capacity.
+SATURATED, OVERLOADED = 1.15, 2.15
+UNLIMITED = 1e8
+# Threads of this class do not preempt each other, so a whole burst is sent before it is received.
+BATCH = ["chrt", "--batch"]
+RATE_LIMIT = {"responses_per_second": 100}
+FLOOD_PER_QUIET = 99
+ECHO, XDP, SOCKETS, KNOT, KNOT_XDP = "echo, AF_XDP", "Pharos, AF_XDP", "Pharos, sockets", "Knot, sockets", "Knot, AF_XDP"
+GOALS = {ECHO: 0.85, SOCKETS: 1.5, KNOT: 2.0}
+
+
+@dataclasses.dataclass
+class Target:
+    """A server at the end of its own veth pair."""
+    number: int
+    port: int = 53
+    http_port: int = 0
+    has_cookies: bool = True
+
+    @property
+    def link(self) -> str:
+        return f"x{os.getpid() % 100000}n{self.number}"  # It also names a thread of the kernel.
+
+    @property
+    def address(self) -> str:
+        return str(veth.server_address(self.number))
+
+
+@dataclasses.dataclass
+class Counts:
+    """Of one group of clients, per second."""
+    sent: float
+    by_outcome: list[float]
+
+    @property
+    def answers(self) -> float:
+        return self.by_outcome[wire.NOERROR] + self.by_outcome[wire.NXDOMAIN]
+
+
+class Bench:
+    def __init__(self, stack: contextlib.ExitStack, build: pathlib.Path, seconds: float) -> None:
+        self.stack, self.build, self.seconds = stack, build, seconds
+        self.clients = stack.enter_context(veth.Network())
+        self.links = 0
+
+    def connect(self) -> tuple[Target, pathlib.Path]:
+        target = Target(self.links)
+        self.links += 1
+        self.clients.connect(target.link, target.number)
+        veth.sh(f"ip route add {quiet_address(target)} via {veth.client_address(target.number)}")
+        return target, self.stack.enter_context(rivals.folder())
+
+    @staticmethod
+    def receive_in_batches(target: Target) -> Target:
+        """A veth receives each packet as it is sent. A thread on the generator's core takes them in batches, as
+        a card's driver does. Without it, the generator is no faster than the echo."""
+        veth.sh(f"""ethtool -K {target.link} gro on
+                    echo 1 >/sys/class/net/{target.link}/threaded
+                    thread=$(pgrep '^napi/{target.link}-')
+                    taskset -p -c 1 $thread
+                    {' '.join(BATCH)} -p 0 $thread""")
+        return target
+
+    def start_echo(self) -> Target:
+        target, _ = self.connect()
+        process = subprocess.Popen([*SERVER_PIN, self.build / "bench/xdp/echo", target.link], stdout=subprocess.PIPE)
+        self.stack.callback(process.kill)
+        if process.stdout is None or not process.stdout.readline():
+            sys.exit("the echo did not start")
+        target.has_cookies = False
+        return self.receive_in_batches(target)
+
+    def start_agent(self, xdp: bool, limited: bool = False) -> Target:
+        target, place = self.connect()
+        config, ports = rivals.write_agent_config(
+            place, addresses={"dns": f"127.0.0.1 {target.address}"},
+            dns_config={"threads": 1, "xdp": [target.link] if xdp else [], "rate_limit": RATE_LIMIT if limited else {}})
+        target.port, target.http_port = ports["dns"], ports["http"]
+        command: rivals.Command = [*SERVER_PIN, self.build / "bench/catalog_agent/catalog_agent", config,
+                                   *map(str, CATALOG)]
+        log = place / "log"
+        self.stack.enter_context(rivals.run(command, target.port, log, ready=lambda: "ready" in log.read_text()))
+        return self.receive_in_batches(target)
+
+    def start_knot(self, xdp: bool) -> Target | None:
+        """None if its XDP mode does not start."""
+        target, place = self.connect()
+        [target.port] = lib.free_ports(1)
+        rivals.write_zone(place / "consul.zone", CATALOG)
+        rivals.write_knot_config(place, target.port, {"consul.": "consul.zone"}, cookies=True)
+        with (place / "knot.conf").open("a") as config:
+            config.write(f"server:\n  listen: {target.address}@{target.port}\n")
+            config.write(f"xdp:\n  listen: {target.link}@{target.port}\n" if xdp else "")
+        try:
+            server = self.stack.enter_context(rivals.run(
+                [*SERVER_PIN, rivals.PROGRAMS["knot"], "-c", place / "knot.conf"], target.port, place / "log",
+                ready=lambda: rivals.loaded(target.port)))
+        except SystemExit as error:
+            if not xdp:
+                raise
+            print(f"{KNOT_XDP} is left out: " + str(error).strip().splitlines()[-2])
+            return None
+        # Its XDP threads choose their own cores.
+        subprocess.run(["taskset", "-a", "-p", "-c", "0", str(server.pid)], check=True, stdout=subprocess.DEVNULL)
+        return self.receive_in_batches(target)
+
+    def write_records(self, target: Target, queries: Sequence[tuple[int, traffic.Query]]) -> pathlib.Path:
+        """`queries` have the group of their client: 0, or 1 for the quiet one."""
+        with self.clients.inside():
+            cookie = traffic.fetch_cookie(target.port, target.address) if target.has_cookies else bytes(24)
+        head = veth.ethernet(veth.server_mac(target.number), veth.client_mac(target.number), veth.IPV4)
+        sources = [veth.client_address(target.number), quiet_address(target)]
+        path = self.stack.enter_context(rivals.folder()) / "records"
+        with path.open("wb") as file:
+            for i, (group, query) in enumerate(queries):
+                frame = head + veth.packet((sources[group], FIRST_PORT + i % traffic.SOURCE_PORTS),
+                                           (target.address, target.port), query.message(cookie, i % 65536))
+                file.write((bytes([len(frame), group]) + frame).ljust(RECORD_BYTES, b"\0"))
+        return path
+
+    def send(self, target: Target, records: pathlib.Path, rate: float) -> list[Counts]:
+        with self.clients.inside():
+            output = subprocess.run(
+                [*GENERATOR_PIN, *BATCH, "0", self.build / "bench/xdp/generator", target.link, records, str(rate),
+                 str(self.seconds)], check=True, text=True, stdout=subprocess.PIPE).stdout
+        rows = [[int(word) / self.seconds for word in line.split()] for line in output.splitlines()]
+        return [Counts(row[0], row[1:]) for row in rows]
+
+
+def quiet_address(target: Target) -> str:
+    return f"10.1.{target.number}.1"
+
+
+def forwarder_mix() -> list[tuple[int, traffic.Query]]:
+    return [(0, query) for group in traffic.draw(traffic.MIXES["forwarder"], blocks=100, seed=1) for query in group]
+
+
+def flood_with_quiet_client() -> Iterator[tuple[int, traffic.Query]]:
+    [[flood]] = traffic.by_unbound(traffic.srv(0))
+    for number in range(500):
+        yield from [(0, flood)] * FLOOD_PER_QUIET
+        yield 1, traffic.by_unbound(*traffic.found(traffic.service(number), traffic.INSTANCES))[0][0]
+
+
+def check_outcomes(name: str, counts: Counts, mix: Sequence[tuple[int, traffic.Query]]) -> None:
+    """Ends the run unless the responses have the RCODEs that the mix must get."""
+    expected = 0 if name == ECHO else sum(query.rcode == wire.NXDOMAIN for _, query in mix) / len(mix)
+    if not counts.answers or counts.answers < sum(counts.by_outcome) or \
+            abs(counts.by_outcome[wire.NXDOMAIN] / counts.answers - expected) > 0.01:
+        sys.exit(f"{name}: responses by RCODE are {counts.by_outcome}; expected {expected:.1%} NXDOMAIN and no errors")
+
+
+def check_xdp_answered(target: Target) -> None:
+    with urllib.request.urlopen(f"http://127.0.0.1:{target.http_port}/v1/agent/self") as reply:
+        state = json.load(reply)["Stats"][f"xdp_{target.link}"]
+    passed = sum(int(count) for key, count in state.items() if key.startswith("passed_"))
+    if int(state["queries"]) < 100 * passed or state["mode"] == "sockets":
+        sys.exit(f"AF_XDP took less than 99 % of the packets: {state}")
+
+
+def spread(values: Sequence[float], form: str) -> str:
+    low, median, high = statistics.quantiles(values, method="inclusive")
+    return f"{median:{form}} ({low:{form}} to {high:{form}})"
+
+
+def measure_throughput(bench: Bench, targets: dict[str, Target], rounds: int) -> None:
+    mix = forwarder_mix()
+    records = {name: bench.write_records(target, mix) for name, target in targets.items()}
+    runs: dict[str, list[Counts]] = {name: [] for name in targets}
+    for _ in range(rounds):
+        for name, target in targets.items():
+            runs[name].append(bench.send(target, records[name], UNLIMITED)[0])
+            check_outcomes(name, runs[name][-1], mix)
+    check_xdp_answered(targets[XDP])
+    print(f"Median and quartiles of {rounds} rounds. A server is saturated if it is sent more than it answers.")
+    print(f"  {'':16} {'answers a second':30} {'sent / answers':22} {XDP} / this")
+    for name, own in runs.items():
+        ratio = spread([ours.answers / theirs.answers for ours, theirs in zip(runs[XDP], own)], ".2f")
+        print(f"  {name:16} {spread([run.answers for run in own], ',.0f'):30} "
+              f"{spread([run.sent / run.answers for run in own], '.2f'):22} "
+              f"{'' if name == XDP else ratio}{f', goal {GOALS[name]}' if name in GOALS else ''}")
+
+
+@contextlib.contextmanager
+def third_of_the_core() -> Iterator[None]:
+    """Two busy loops take the rest, so that the generator can send twice what the server answers."""
+    with contextlib.ExitStack() as stack:
+        for _ in range(2):
+            stack.callback(stack.enter_context(subprocess.Popen([*SERVER_PIN, "sh", "-c", "while :; do :; done"])).kill)
+        yield
+
+
+def measure_overload(bench: Bench, target: Target, limited: Target, rounds: int) -> None:
+    """`limited` is the same server with the rate limit on."""
+    records = bench.write_records(target, forwarder_mix())
+    flood = bench.write_records(limited, list(flood_with_quiet_client()))
+    estimate = statistics.median(bench.send(target, records, UNLIMITED)[0].answers for _ in range(5))
+    sent, kept, flooded, quiet_share = [], [], [], []
+    for _ in range(rounds):
+        capacity = bench.send(target, records, SATURATED * estimate)[0].answers
+        overloaded = bench.send(target, records, OVERLOADED * capacity)[0]
+        sent.append(overloaded.sent / capacity)
+        kept.append(overloaded.answers / capacity)
+        loud, quiet = bench.send(limited, flood, 2 * capacity)
+        flooded.append((loud.sent + quiet.sent) / capacity)
+        quiet_share.append(quiet.answers / quiet.sent)
+    print(f"  sent {spread(sent, '.2f')} times the capacity, it answers {spread(kept, '.2f')} times it; goal 0.95")
+    print(f"  with a flood of {spread(flooded, '.2f')} times it, a quiet client gets {spread(quiet_share, '.1%')} answered")
+
+
+def measure_tcp(bench: Bench, targets: dict[str, Target]) -> None:
+    print("One TCP stream into the server's interface, Gbit/s.")
+    for name in XDP, SOCKETS:
+        target = targets[name]
+        # As a veth is by default.
+        veth.sh(f"echo 0 >/sys/class/net/{target.link}/threaded\nethtool -K {target.link} gro off")
+        bench.clients.sh(f"ethtool -K {target.link} tx on")
+        with subprocess.Popen([*SERVER_PIN, "iperf3", "-s", "-1", "-B", target.address], stdout=subprocess.DEVNULL):
+            while not veth.sh("ss -Hltn sport 5201"):
+                time.sleep(0.01)
+            report = json.loads(bench.clients.sh(" ".join(GENERATOR_PIN) + f" iperf3 -J -t 2 -c {target.address}"))
+        print(f"  {name:16} {report['end']['sum_received']['bits_per_second'] / 1e9:.1f}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(usage=(__doc__ or "").removeprefix("Usage: "))
+    parser.add_argument("-seconds", type=float, default=0.3)
+    parser.add_argument("-rounds", type=int, default=41)
+    parser.add_argument("-build", default="build-release")
+    options = parser.parse_args()
+    if os.geteuid() != 0 or not GENERATOR_PIN:
+        sys.exit("this benchmark needs root and two cores")
+    if options.rounds < 2:
+        sys.exit(f"-rounds is {options.rounds}; expected at least 2")
+    namespace.enter()
+    namespace.put_empty_over("/run")
+    veth.sh("mount -t sysfs sysfs /sys")
+    with contextlib.ExitStack() as stack:
+        bench = Bench(stack, ROOT / options.build, options.seconds)
+        started = {ECHO: bench.start_echo(), XDP: bench.start_agent(xdp=True), SOCKETS: bench.start_agent(xdp=False),
+                   KNOT: bench.start_knot(xdp=False), KNOT_XDP: bench.start_knot(xdp=True)}
+        targets = {name: target for name, target in started.items() if target is not None}
+        measure_throughput(bench, targets, options.rounds)
+        print(f"Overload of {SOCKETS}:")
+        measure_overload(bench, targets[SOCKETS], bench.start_agent(xdp=False, limited=True), options.rounds)
+        print(f"Overload of {XDP}, on a third of a core:")
+        limited = bench.start_agent(xdp=True, limited=True)
+        with third_of_the_core():
+            measure_overload(bench, targets[XDP], limited, options.rounds)
+        check_xdp_answered(limited)
+        measure_tcp(bench, targets)
+
+
+if __name__ == "__main__":
+    main()
