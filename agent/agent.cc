@@ -549,10 +549,12 @@ absl::Status Agent::Reload(const LoadedConfig& fresh) {
     watches_->Set(next.watches);
   }
   certificates_->Set(CertificatesOf(next));
-  if (const auto need_restart = KeysThatNeedRestart(loaded_, fresh); !need_restart.empty()) {
-    PHAROS_LOG(kWarn, "agent", "Changes to these keys require a restart: %s",
-               absl::StrJoin(need_restart, ", "));
-  }
+  const std::string pending = absl::StrJoin(KeysThatNeedRestart(loaded_, fresh), ", ");
+  // A fault is logged only once, and this warning belongs to every reload.
+  if (!pending.empty()) PHAROS_LOG(kWarn, "agent", "%s: %s", kRestartNeeded, pending);
+  ReportTrouble("agent", kRestartNeeded,
+                pending.empty() ? absl::OkStatus() : absl::FailedPreconditionError(pending),
+                LogLevel::kDebug);
   loaded_ = std::move(reloaded);
   return absl::OkStatus();
 }

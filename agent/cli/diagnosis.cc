@@ -10,6 +10,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "agent/config/load.h"
 #include "base/ip_address.h"
 #include "base/shell_word.h"
 #include "cluster/raft/disk_traces.h"
@@ -386,9 +387,13 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
   }
   for (const Evidence::File& trouble : seen.troubles) {
     if (StopsServer(trouble.path) || trouble.path.starts_with(dns::kXdpTroublePrefix)) continue;
-    findings.push_back({false, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
-                        "The agent keeps running despite this fault.",
-                        "journalctl -u pharos -n 20"});
+    const std::string what = absl::StrCat(trouble.path, ": ", trouble.error);
+    findings.push_back(
+        trouble.path == kRestartNeeded
+            ? Finding{false, "restart-needed", what, "The agent still uses their old values.",
+                      "pharos reload -restart"}
+            : Finding{false, "trouble", what, "The agent keeps running despite this fault.",
+                      "journalctl -u pharos -n 20"});
   }
 }
 

@@ -133,6 +133,11 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
          seen.troubles = {{"The log goes to standard output", "disk full"}};
        },
        "journalctl"},
+      {"restart-needed", false,
+       [](Evidence& seen) {
+         seen.troubles = {{"Changes to these keys require a restart", "dns_config.xdp"}};
+       },
+       "pharos reload -restart"},
   };
   std::set<std::string_view> names;
   for (const auto& row : kRows) {

@@ -57,6 +57,12 @@ def reload(agent, outcome="Configuration reloaded"):
     return log_of(agent)[before:]
 
 
+def doctor(agent):
+    done = subprocess.run([lib.PHAROS, "doctor", f"-http-addr=127.0.0.1:{agent.ports['http']}"],
+                          stdout=subprocess.PIPE, text=True, check=False)
+    return lib.unwrapped(done.stdout)
+
+
 def make_certificate(folder, name):
     """One for 127.0.0.1 that has signed itself: {name}.pem, and its key {name}.key."""
     subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", f"/CN={name}",
@@ -501,8 +507,10 @@ class Reload(unittest.TestCase):
                 self.assertRegex(reload(agent), r"restart: .*\bdomain\b")
             self.assertEqual(agent.dig("agent-1.node.consul").status, "NOERROR")
             self.assertEqual(agent.dig("agent-1.node.other").status, "REFUSED")
+            self.assertRegex(doctor(agent), r"restart: domain\b")
             agent.write("conf.d/more.json", {})
             self.assertNotIn("restart:", reload(agent))
+            self.assertNotIn("require a restart", doctor(agent))
 
 
 class Stop(unittest.TestCase):
