@@ -116,7 +116,7 @@ http::UiPage WebInterface::MakePage() const {
           .dns_port = config_.ports.dns,
           .dashboard_url = settings_.dashboard_url,
           .counts_names = settings_.count_names,
-          .on_demand = !config_.server && config_.cluster.replica == CatalogReplica::kOnDemand};
+          .on_demand = IsOnDemand(config_)};
 }
 
 void WebInterface::AddAgentRoutes(http::Api& api, const AgentApi& agent) {

@@ -17,7 +17,7 @@ std::string WhyDnsIsNotReady(const cluster::CatalogAccess& catalog, const AgentA
   if (agent.answer_config() == nullptr) return "DNS is disabled (ports.dns)";
   const registry::Freshness freshness =
       agent.freshness == nullptr ? registry::Freshness::kFresh : agent.freshness->load();
-  if (agent.config.cluster.replica == CatalogReplica::kOnDemand) {
+  if (IsOnDemand(agent.config)) {
     if (!catalog.has_leader()) return "the agent reaches no server that has a leader";
   } else if (freshness == registry::Freshness::kAbsent ||
              catalog.knowledge() == cluster::Knowledge::kNothing) {

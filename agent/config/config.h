@@ -311,4 +311,11 @@ struct Config {
   bool enable_local_script_checks = false;  // Also true where enable_script_checks is.
 };
 
+// Whether the agent is not a server and follows the catalog of those that are.
+inline bool IsClient(const Config& config) { return !config.server && !config.dev_mode; }
+// Whether it is a client that keeps only the parts of the catalog that it is asked for.
+inline bool IsOnDemand(const Config& config) {
+  return IsClient(config) && config.cluster.replica == CatalogReplica::kOnDemand;
+}
+
 }  // namespace pharos::agent

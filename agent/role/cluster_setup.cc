@@ -72,12 +72,6 @@ std::string JoinAddress(const std::string& given, const Ports& ports) {
   return absl::StrCat(host, ":", port);
 }
 
-bool IsOnDemand(const Config& config) {
-  return IsClient(config) && config.cluster.replica == CatalogReplica::kOnDemand;
-}
-
-bool IsClient(const Config& config) { return !config.server && !config.dev_mode; }
-
 std::optional<std::string> ServerAddressOf(const gossip::Member& member) {
   int port = 0;
   if (member.Tag(cluster::kRoleTag) != cluster::kRole || member.Tag(cluster::kServerTag) != "1" ||

@@ -11,6 +11,15 @@
 #include "registry/records.h"
 
 namespace pharos::http {
+namespace {
+
+std::string AccessorOf(const Response& login) {
+  if (login.body == nullptr) return "";
+  const nlohmann::json token = nlohmann::json::parse(login.body->plain(), nullptr, false);
+  return token.is_object() ? token.value("AccessorID", "") : "";
+}
+
+}  // namespace
 
 Distances ApiContext::DistancesFrom(const std::string& near) const {
   return Distances(near == "_agent" ? node_name : registry::LowerCase(near),
@@ -153,7 +162,7 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
                   [](const auto& header) { return header.first == kTranslateHeader; });
     if (translate) answer.headers.emplace_back(kTranslateHeader, "true");
     if (is_own && request.path == "/v1/acl/login" && answer.status == 200) {
-      return RespondOnceTokenIsKnown(exchange, answer, absl::Milliseconds(2));
+      return RespondOnceTokenIsKnown(exchange, answer, AccessorOf(answer), absl::Milliseconds(2));
     }
     exchange->Respond(std::move(answer));
   };
@@ -171,16 +180,13 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
 
 // A workload uses its new token at once, and at this agent.
 void Api::RespondOnceTokenIsKnown(const std::shared_ptr<Exchange>& exchange, const Response& login,
-                                  absl::Duration delay) {
+                                  const std::string& id, absl::Duration delay) {
   constexpr absl::Duration kDelayMax = absl::Seconds(2);
-  const std::string text = login.body == nullptr ? "" : login.body->plain();
-  const nlohmann::json token = nlohmann::json::parse(text, nullptr, false);
-  const std::string id = token.is_object() ? token.value("AccessorID", "") : "";
   const bool is_known =
       Published<registry::Snapshot>::ReadGuard(context_.catalog.published())->acl().FindToken(id) !=
       nullptr;
   if (is_known || delay > kDelayMax) return exchange->Respond(login);
-  After(exchange, delay, [=, this] { RespondOnceTokenIsKnown(exchange, login, delay * 2); });
+  After(exchange, delay, [=, this] { RespondOnceTokenIsKnown(exchange, login, id, delay * 2); });
 }
 
 std::string Api::SecretOf(const Request& request) const {

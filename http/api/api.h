@@ -127,7 +127,7 @@ class Api : public ThreadHandler {
   // The request's token, or this agent's default token. Only with ACLs on.
   std::string SecretOf(const Request& request) const;
   void RespondOnceTokenIsKnown(const std::shared_ptr<Exchange>& exchange, const Response& login,
-                               absl::Duration delay);
+                               const std::string& id, absl::Duration delay);
   bool MustCatchUpFor(const Request& request) const;
   void Route(const std::shared_ptr<Exchange>& exchange);
   void RouteNow(const std::shared_ptr<Exchange>& exchange);
