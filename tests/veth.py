@@ -2,6 +2,7 @@
 Needs root."""
 import contextlib
 import ctypes
+import json
 import os
 import socket
 import struct
@@ -67,13 +68,23 @@ class Network:
         counts = f"numrxqueues {queues} numtxqueues {queues}"
         sh(f"ip link add {name} address {server_mac(number)} {counts} type veth peer name {name} "
            f"address {client_mac(number)} {counts} netns /proc/{os.getpid()}/fd/{self._own}")
+        self._set_up(name, number)
+
+    def connect_cards(self, name, number):
+        """The same with two cards on one cable, which have those MAC addresses."""
+        names = {link.get("address"): link["ifname"] for link in json.loads(sh("ip -json link"))}
+        sh(f"ip link set {names[client_mac(number)]} netns /proc/{os.getpid()}/fd/{self._own} name {name}\n"
+           f"ip link set {names[server_mac(number)]} name {name}")
+        self._set_up(name, number)
+
+    def _set_up(self, name, number):
         for run, address in (sh, server_address), (self.sh, client_address):
             # A link-local address would change the routes a second later.
             run(f"ip link set {name} addrgenmode none\nip address add {address(number)}/24 dev {name}\n"
                 f"ip address add {address(number, 6)}/64 dev {name} nodad\nip link set {name} up")
         self.sh(f"ethtool -K {name} tx off")
         for run in sh, self.sh:
-            run(f"timeout 10 sh -c 'until ip link show {name} | grep -q \"state UP\"; do sleep 0.01; done'")
+            run(f"timeout 10 sh -c 'until ip link show {name} | grep -Eq \"LOWER_UP.*state (UP|UNKNOWN)\"; do sleep 0.01; done'")
 
 
 def server_address(number=0, version=4):

@@ -1,11 +1,16 @@
-// Runs in the kernel for each packet that an interface receives. It redirects a packet to AF_XDP only
-// if the agent can answer it there, and passes every other packet to the kernel unchanged. It drops
-// nothing.
+// Runs in the kernel for each packet that an interface receives. It redirects a packet to AF_XDP
+// only if the agent can answer it there, and passes every other packet to the kernel unchanged. It
+// drops nothing.
 //
-// A redirected frame has the MAC address of the next hop in place of its source address, and the MTU
-// of the route in place of its EtherType.
+// A redirected frame has the MAC address of the next hop in place of its source address, and the
+// MTU of the route in place of its EtherType.
 //
-// Without CAP_PERFMON the verifier allows only constant offsets into a packet.
+// Without CAP_PERFMON the verifier is strict, and most so in older kernels, which
+// tests/system/xdp_drivers_test.py runs:
+//   - Offsets into a packet must be constant.
+//   - It also follows branches that cannot be taken. So loops must be unrolled, and a pointer that
+//     is known to be null must not be tested.
+//   - Part of a stack word cannot be overwritten, so structures are kept in the map `scratch`.
 #include <linux/bpf.h>
 #include <linux/if_ether.h>
 #include <linux/in.h>
@@ -21,9 +26,17 @@
 
 enum {
   kDnsHeaderBytes = 12,
+  kChunkBytes = 16,
+  kChunksMax = (sizeof(struct udphdr) + kXdpQueryBytesMax) / kChunkBytes,
   kFragmentBits = 0x3fff,  // "More fragments" and the offset.
   kLookupTimeoutNs = 1000000000,
   kTaken = kXdpPassReasons,  // In place of a reason: the checks so far have passed.
+};
+
+struct Scratch {
+  struct XdpClient client;
+  __u32 reason;
+  struct XdpNextHop pending;
 };
 
 #define MAP(name, map_type, key_type, value_type, entries) \
@@ -39,6 +52,7 @@ MAP(endpoints, BPF_MAP_TYPE_HASH, struct XdpEndpoint, __u32, kXdpEndpointsMax);
 MAP(next_hops, BPF_MAP_TYPE_LRU_HASH, struct XdpClient, struct XdpNextHop, kXdpClientsMax);
 MAP(sockets, BPF_MAP_TYPE_XSKMAP, __u32, __u32, kXdpQueuesMax);
 MAP(passed, BPF_MAP_TYPE_PERCPU_ARRAY, __u32, __u64, kXdpPassReasons);
+MAP(scratch, BPF_MAP_TYPE_PERCPU_ARRAY, __u32, struct Scratch, 1);
 
 // Clients whose next hop the agent is asked to look up.
 struct {
@@ -56,6 +70,31 @@ static __always_inline __u64 SumWords(const void* bytes, int count) {
   __u64 sum = 0;
   for (int i = 0; i < count; ++i) sum += ((const __u32*)bytes)[i];
   return sum;
+}
+
+// Adds `length` bytes, up to those of the longest datagram. Returns 0 if the packet ends earlier.
+static __always_inline int AddBytes(const __u8* at, __u64 length, const void* end, __u64* sum) {
+#pragma clang loop unroll_count(kChunksMax)
+  for (int i = 0; i < kChunksMax; ++i) {
+    if (length < kChunkBytes) break;
+    if ((const void*)(at + kChunkBytes) > end) return 0;
+    *sum += SumWords(at, kChunkBytes / 4);
+    at += kChunkBytes;
+    length -= kChunkBytes;
+    barrier_var(at);
+    barrier_var(length);
+  }
+#pragma clang loop unroll(full)
+  for (int bytes = kChunkBytes / 2; bytes > 0; bytes /= 2) {
+    if (!(length & bytes)) continue;
+    if ((const void*)(at + bytes) > end) return 0;
+    *sum += bytes > 2    ? SumWords(at, bytes / 4)
+            : bytes == 2 ? *(const __u16*)at
+                         : bpf_htons(*at << 8);
+    at += bytes;
+    barrier_var(at);
+  }
+  return 1;
 }
 
 static __always_inline int IsSameMac(const void* a, const void* b) {
@@ -81,24 +120,7 @@ static __always_inline int CheckUdp(const struct udphdr* udp, const void* end, _
   const int has_checksum = udp->check != 0;
   __u64 sum = SumWords(client->address, 4) + SumWords(client->endpoint.address, 4) + udp->len +
               bpf_htons(IPPROTO_UDP);
-  const __u8* at = (const __u8*)udp;
-#pragma clang loop unroll(disable)
-  for (; length >= 4; length -= 4) {
-    if ((const void*)(at + 4) > end) return kXdpPassLength;
-    sum += *(const __u32*)at;
-    at += 4;
-    barrier_var(at);
-  }
-  if (length & 2) {
-    if ((const void*)(at + 2) > end) return kXdpPassLength;
-    sum += *(const __u16*)at;
-    at += 2;
-    barrier_var(at);
-  }
-  if (length & 1) {
-    if ((const void*)(at + 1) > end) return kXdpPassLength;
-    sum += bpf_htons(*at << 8);
-  }
+  if (!AddBytes((const __u8*)udp, length, end, &sum)) return kXdpPassLength;
   // A virtual interface may deliver an unfinished checksum, which only the kernel can recognize.
   if (has_checksum ? !IsValidSum(sum) : client->endpoint.ip_version == 6) return kXdpPassChecksum;
   return kTaken;
@@ -140,45 +162,33 @@ static __always_inline int CheckIpv6(const struct ipv6hdr* ip, const void* end,
   }
 }
 
-// Asks the agent for a lookup when one is due. Returns null if there is no current entry. The map
-// grows only as fast as the agent takes requests, however many source addresses a flood has.
-static __always_inline const struct XdpNextHop* FindNextHop(struct XdpClient* client,
-                                                            const __u8* sender, __u32 generation) {
-  const __u64 now = bpf_ktime_get_coarse_ns();
-  struct XdpNextHop* hop = bpf_map_lookup_elem(&next_hops, client);
-  if (hop && (hop->generation != generation || (hop->was_sender && !IsSameMac(hop->mac, sender)))) {
-    hop = 0;
-  }
-  if (hop && now < hop->look_up_at_ns) return hop;
-  if (hop) hop->look_up_at_ns = now + kLookupTimeoutNs;
+// Asks the agent for the next hop of `work->client`. The map grows only as fast as the agent takes
+// requests, however many source addresses a flood has.
+static __always_inline void RequestLookup(struct Scratch* work, const __u8* sender, int is_new) {
   struct XdpLookup* request = bpf_ringbuf_reserve(&lookups, sizeof *request, 0);
-  if (!request) return hop;
-  request->client = *client;
+  if (!request) return;
+  request->client = work->client;
   __builtin_memcpy(request->sender, sender, ETH_ALEN);
-  const struct XdpNextHop pending = {.look_up_at_ns = now + kLookupTimeoutNs,
-                                     .generation = generation,
-                                     .pass_reason = kXdpPassNextHop};
   // Before the agent sees the request, so that this cannot overwrite its result.
-  if (!hop) bpf_map_update_elem(&next_hops, client, &pending, BPF_ANY);
+  if (is_new) bpf_map_update_elem(&next_hops, &work->client, &work->pending, BPF_ANY);
   bpf_ringbuf_submit(request, 0);
-  return hop;
 }
 
-static __always_inline int Take(struct xdp_md* context) {
+static __always_inline int Take(struct xdp_md* context, const struct XdpSettings* own,
+                                struct Scratch* work) {
   struct ethhdr* ethernet = (void*)(long)context->data;
   const void* end = (void*)(long)context->data_end;
-  const __u32 first = 0, queue = context->rx_queue_index;
-  const struct XdpSettings* own = bpf_map_lookup_elem(&settings, &first);
-  if (!own || (const void*)(ethernet + 1) > end) return kXdpPassOther;
+  const __u32 queue = context->rx_queue_index;
+  if ((const void*)(ethernet + 1) > end) return kXdpPassOther;
   if (!IsSameMac(ethernet->h_dest, own->mac)) return kXdpPassOther;
-  struct XdpClient client __attribute__((aligned(8))) = {};
+  __builtin_memset(&work->client, 0, sizeof work->client);
   int reason;
   switch (bpf_ntohs(ethernet->h_proto)) {
     case ETH_P_IP:
-      reason = CheckIpv4((const void*)(ethernet + 1), end, &client);
+      reason = CheckIpv4((const void*)(ethernet + 1), end, &work->client);
       break;
     case ETH_P_IPV6:
-      reason = CheckIpv6((const void*)(ethernet + 1), end, &client);
+      reason = CheckIpv6((const void*)(ethernet + 1), end, &work->client);
       break;
     case ETH_P_8021Q:
     case ETH_P_8021AD:
@@ -187,8 +197,20 @@ static __always_inline int Take(struct xdp_md* context) {
       return kXdpPassOther;
   }
   if (reason != kTaken) return reason;
-  const struct XdpNextHop* hop = FindNextHop(&client, ethernet->h_source, own->generation);
-  if (!hop) return kXdpPassNextHop;
+  const __u64 now = bpf_ktime_get_coarse_ns();
+  struct XdpNextHop* hop = bpf_map_lookup_elem(&next_hops, &work->client);
+  if (!hop || hop->generation != own->generation ||
+      (hop->was_sender && !IsSameMac(hop->mac, ethernet->h_source))) {
+    work->pending.look_up_at_ns = now + kLookupTimeoutNs;
+    work->pending.generation = own->generation;
+    work->pending.pass_reason = kXdpPassNextHop;
+    RequestLookup(work, ethernet->h_source, 1);
+    return kXdpPassNextHop;
+  }
+  if (now >= hop->look_up_at_ns) {
+    hop->look_up_at_ns = now + kLookupTimeoutNs;
+    RequestLookup(work, ethernet->h_source, 0);
+  }
   if (hop->mtu == 0) return hop->pass_reason == kXdpPassRoute ? kXdpPassRoute : kXdpPassNextHop;
   if (bpf_redirect_map(&sockets, queue, XDP_PASS) != XDP_REDIRECT) return kXdpPassQueue;
   __builtin_memcpy(ethernet->h_source, hop->mac, ETH_ALEN);
@@ -197,9 +219,14 @@ static __always_inline int Take(struct xdp_md* context) {
 }
 
 SEC("xdp") int pharos_dns(struct xdp_md* context) {
-  const __u32 reason = Take(context);
-  if (reason == kTaken) return XDP_REDIRECT;
-  __u64* count = bpf_map_lookup_elem(&passed, &reason);
+  const __u32 first = 0;
+  const struct XdpSettings* own = bpf_map_lookup_elem(&settings, &first);
+  if (!own) return XDP_PASS;
+  struct Scratch* work = bpf_map_lookup_elem(&scratch, &first);
+  if (!work) return XDP_PASS;
+  work->reason = Take(context, own, work);
+  if (work->reason == kTaken) return XDP_REDIRECT;
+  __u64* count = bpf_map_lookup_elem(&passed, &work->reason);
   if (count) ++*count;
   return XDP_PASS;
 }

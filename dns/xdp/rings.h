@@ -21,7 +21,9 @@ namespace pharos::dns {
 class XdpRings {
  public:
   static constexpr uint32_t kFrames = 4096;
-  static constexpr uint32_t kFrameBytes = 2048;
+  // With zero copy, all packets of the interface arrive in these frames. Intel's drivers round the
+  // space after the kernel's 256 bytes down to whole KiB, so with 2048 they drop full-sized ones.
+  static constexpr uint32_t kFrameBytes = 4096;
   // How many frames to handle before a Flush, whose system call leaves the caches cold.
   static constexpr size_t kFramesPerFlush = 512;
   static constexpr uint64_t kLockedBytes = uint64_t{kFrames} * kFrameBytes;

@@ -184,7 +184,7 @@ class Privileges(XdpTest):
 
     def test_the_locked_memory_needed_is_stated(self):
         self.start(prefix=["prlimit", "--memlock=65536", *as_nobody(*NEEDED)])
-        self.wait_for_fallback("it needs 16384 KiB of locked memory")
+        self.wait_for_fallback("it needs 32768 KiB of locked memory")
         self.assertRegex(self.state()["problem"], "LimitMEMLOCK.*CAP_IPC_LOCK")
         self.assertFalse(self.is_attached())
 

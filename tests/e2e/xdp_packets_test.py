@@ -214,8 +214,9 @@ class Packets(XdpTest):
 
     def test_responses_at_the_limit_of_the_mtu_and_of_the_frame_arrive(self):
         recursor = self.enterContext(upstream.Upstream())
-        self.start(recursors=[recursor.address])
-        for mtu, version, limit in (1500, 4, 1472), (1500, 6, 1452), (3000, 4, 1750), (3000, 6, 1730):
+        # Only this mode allows an MTU that is larger than a frame.
+        self.start({"xdp_mode": "generic"}, recursors=[recursor.address])
+        for mtu, version, limit in (1500, 4, 1472), (1500, 6, 1452), (9000, 4, 3798), (9000, 6, 3778):
             for run in self.clients.sh, veth.sh:
                 run(f"ip link set {self.link} mtu {mtu}")
             server = veth.server_address(self.number, version)
