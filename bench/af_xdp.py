@@ -37,6 +37,8 @@ SATURATED, OVERLOADED = 1.15, 2.15
 UNLIMITED = 1e8
 # Threads of this class do not preempt each other, so a whole burst is sent before it is received.
 BATCH = ["chrt", "--batch"]
+# The capabilities of debian/xdp.conf. Without CAP_PERFMON the kernel adds barriers to the BPF program.
+DROP_IN = ["setpriv", "--bounding-set=-all,+bpf,+net_admin,+net_raw,+ipc_lock"]
 RATE_LIMIT = {"responses_per_second": 100}
 FLOOD_PER_QUIET = 99
 ECHO, XDP, SOCKETS, KNOT, KNOT_XDP = "echo, AF_XDP", "Pharos, AF_XDP", "Pharos, sockets", "Knot, sockets", "Knot, AF_XDP"
@@ -110,7 +112,7 @@ class Bench:
             place, addresses={"dns": f"127.0.0.1 {target.address}"},
             dns_config={"threads": 1, "xdp": [target.link] if xdp else [], "rate_limit": RATE_LIMIT if limited else {}})
         target.port, target.http_port = ports["dns"], ports["http"]
-        command: rivals.Command = [*SERVER_PIN, self.build / "bench/catalog_agent/catalog_agent", config,
+        command: rivals.Command = [*SERVER_PIN, *DROP_IN, self.build / "bench/catalog_agent/catalog_agent", config,
                                    *map(str, CATALOG)]
         log = place / "log"
         self.stack.enter_context(rivals.run(command, target.port, log, ready=lambda: "ready" in log.read_text()))
