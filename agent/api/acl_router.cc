@@ -14,7 +14,6 @@
 namespace pharos::agent {
 namespace {
 
-// A server that could not read the change is the operator's matter, not the client's.
 void AnswerFromAclState(http::Api& api, const AclRouter::Shared& exchange,
                         const AclRouter::Write& write, const std::string& argument) {
   JsonWriter json = api.MakeJson(exchange->request());

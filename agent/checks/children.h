@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "agent/checks/uv_handle.h"
 #include "base/loop.h"
+#include "base/uv_handle.h"
 
 namespace pharos::agent {
 

@@ -10,7 +10,7 @@
 #include "absl/status/status.h"
 #include "agent/checks/children.h"
 #include "agent/checks/output.h"
-#include "agent/checks/uv_handle.h"
+#include "base/uv_handle.h"
 
 namespace pharos::agent {
 

@@ -3,8 +3,8 @@
 #include <memory>
 #include <utility>
 
-#include "agent/checks/uv_handle.h"
 #include "base/check.h"
+#include "base/uv_handle.h"
 
 namespace pharos::agent {
 namespace {

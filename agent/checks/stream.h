@@ -13,8 +13,8 @@
 
 #include "agent/checks/resolver.h"
 #include "agent/checks/tls.h"
-#include "agent/checks/uv_handle.h"
 #include "base/loop.h"
+#include "base/uv_handle.h"
 
 namespace pharos::agent {
 

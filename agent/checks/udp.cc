@@ -6,7 +6,7 @@
 #include "agent/checks/endpoint.h"
 #include "agent/checks/probe.h"
 #include "agent/checks/resolver.h"
-#include "agent/checks/uv_handle.h"
+#include "base/uv_handle.h"
 
 namespace pharos::agent {
 namespace {

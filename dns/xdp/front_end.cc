@@ -11,6 +11,7 @@
 #include "base/loop.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
+#include "base/uv_handle.h"
 #include "dns/xdp/interface.h"
 #include "dns/xdp/netlink.h"
 
@@ -45,9 +46,7 @@ class RunningXdp : public XdpFrontEnd {
     loop_.PostAndWait([this] {
       interfaces_.clear();
       timer_.reset();
-      if (poll_ == nullptr) return;
-      uv_close(reinterpret_cast<uv_handle_t*>(poll_),
-               [](uv_handle_t* poll) { delete reinterpret_cast<uv_poll_t*>(poll); });
+      poll_.Close();
     });
     loop_.Stop();
   }
@@ -67,9 +66,10 @@ class RunningXdp : public XdpFrontEnd {
             name, options_.mode, interfaces_.size(), loop_, *netlink_, server));
       }
       timer_ = std::make_unique<LoopTimer>(loop_.uv());
-      poll_ = new uv_poll_t;
-      CHECK(uv_poll_init(loop_.uv(), poll_, netlink_->changes_descriptor()) == 0);
-      poll_->data = this;
+      const auto init = [this](uv_poll_t* poll) {
+        return uv_poll_init(loop_.uv(), poll, netlink_->changes_descriptor());
+      };
+      CHECK(poll_.Open(this, init) == 0);
       WaitForChanges();
       Update();
     });
@@ -86,7 +86,7 @@ class RunningXdp : public XdpFrontEnd {
 
  private:
   void WaitForChanges() {
-    CHECK(uv_poll_start(poll_, UV_READABLE, [](uv_poll_t* poll, int error, int) {
+    CHECK(uv_poll_start(poll_.get(), UV_READABLE, [](uv_poll_t* poll, int error, int) {
             auto& self = *static_cast<RunningXdp*>(poll->data);
             self.OnChanges();
             // An overflow of the socket is an error, after which libuv has stopped polling.
@@ -120,7 +120,7 @@ class RunningXdp : public XdpFrontEnd {
   std::unique_ptr<Netlink> netlink_;
   std::vector<std::unique_ptr<XdpInterface>> interfaces_;
   std::unique_ptr<LoopTimer> timer_;
-  uv_poll_t* poll_ = nullptr;
+  UvHandle<uv_poll_t> poll_;
   std::vector<OwnedAddress> addresses_;
   bool addresses_changed_ = true;
 };

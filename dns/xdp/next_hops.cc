@@ -31,15 +31,10 @@ bool IsLinkLocalV6(const IpAddress& ip) {
 }  // namespace
 
 NextHops::NextHops(uv_loop_t* loop, Netlink& netlink, XdpProgram& program)
-    : netlink_(netlink), program_(program), poll_(new uv_poll_t), pause_(loop) {
-  CHECK(uv_poll_init(loop, poll_, program.lookups_descriptor()) == 0);
-  poll_->data = this;
+    : netlink_(netlink), program_(program), pause_(loop) {
+  const int requests = program.lookups_descriptor();
+  CHECK(poll_.Open(this, [&](uv_poll_t* poll) { return uv_poll_init(loop, poll, requests); }) == 0);
   WaitForRequests();
-}
-
-NextHops::~NextHops() {
-  uv_close(reinterpret_cast<uv_handle_t*>(poll_),
-           [](uv_handle_t* poll) { delete reinterpret_cast<uv_poll_t*>(poll); });
 }
 
 void NextHops::SetLink(const Link& link) {
@@ -66,7 +61,7 @@ void NextHops::Invalidate() {
 }
 
 void NextHops::WaitForRequests() {
-  CHECK(uv_poll_start(poll_, UV_READABLE, [](uv_poll_t* poll, int, int) {
+  CHECK(uv_poll_start(poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
           static_cast<NextHops*>(poll->data)->OnRequests();
         }) == 0);
 }
@@ -78,7 +73,7 @@ void NextHops::OnRequests() {
     // After a failure, the client's queries stay with the kernel and the program asks again.
     program_.SetNextHop(request.client, LookUp(request)).IgnoreError();
   }
-  uv_poll_stop(poll_);
+  uv_poll_stop(poll_.get());
   pause_.Once(kLookupPause, [this] { WaitForRequests(); });
 }
 

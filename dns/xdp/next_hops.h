@@ -10,6 +10,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
+#include "base/uv_handle.h"
 #include "dns/xdp/link.h"
 #include "dns/xdp/netlink.h"
 #include "dns/xdp/program.h"
@@ -20,7 +21,6 @@ class NextHops {
  public:
   // Borrows all three.
   NextHops(uv_loop_t* loop, Netlink& netlink, XdpProgram& program);
-  ~NextHops();
   NextHops(const NextHops&) = delete;
   NextHops& operator=(const NextHops&) = delete;
 
@@ -38,7 +38,7 @@ class NextHops {
 
   Netlink& netlink_;
   XdpProgram& program_;
-  uv_poll_t* poll_;
+  UvHandle<uv_poll_t> poll_;
   LoopTimer pause_;
   Link link_;
   uint32_t generation_ = 0;

@@ -21,22 +21,16 @@ XdpQueue::XdpQueue(const Server::Thread& thread, XdpRings& rings, XdpQueueCounte
     : thread_(thread),
       rings_(rings),
       counters_(counters),
-      poll_(new uv_poll_t),
-      idle_(new uv_idle_t),
       flush_timer_(thread.loop->uv()),
       response_(kUdpPayloadOctetsMax) {
-  CHECK(uv_poll_init(thread.loop->uv(), poll_, rings.descriptor()) == 0);
-  CHECK(uv_idle_init(thread.loop->uv(), idle_) == 0);
-  poll_->data = idle_->data = this;
+  uv_loop_t* const loop = thread.loop->uv();
+  const auto init_poll = [&](uv_poll_t* poll) {
+    return uv_poll_init(loop, poll, rings.descriptor());
+  };
+  CHECK(poll_.Open(this, init_poll) == 0);
+  CHECK(idle_.Open(this, [&](uv_idle_t* idle) { return uv_idle_init(loop, idle); }) == 0);
   SetBusy(false);
   FlushLater(1);
-}
-
-XdpQueue::~XdpQueue() {
-  uv_close(reinterpret_cast<uv_handle_t*>(poll_),
-           [](uv_handle_t* poll) { delete reinterpret_cast<uv_poll_t*>(poll); });
-  uv_close(reinterpret_cast<uv_handle_t*>(idle_),
-           [](uv_handle_t* idle) { delete reinterpret_cast<uv_idle_t*>(idle); });
 }
 
 // While the socket is in the epoll set, each frame that is sent or received takes its wait queue's
@@ -44,19 +38,20 @@ XdpQueue::~XdpQueue() {
 void XdpQueue::SetBusy(bool busy) {
   if (std::exchange(is_busy_, busy) == busy) return;
   if (busy) {
-    uv_poll_stop(poll_);
-    uv_idle_start(idle_, [](uv_idle_t* idle) { static_cast<XdpQueue*>(idle->data)->Serve(); });
+    uv_poll_stop(poll_.get());
+    uv_idle_start(idle_.get(),
+                  [](uv_idle_t* idle) { static_cast<XdpQueue*>(idle->data)->Serve(); });
     return;
   }
-  uv_idle_stop(idle_);
+  uv_idle_stop(idle_.get());
   // After an error libuv stops polling, and XdpInterface replaces this queue.
-  CHECK(uv_poll_start(poll_, UV_READABLE, [](uv_poll_t* poll, int, int) {
+  CHECK(uv_poll_start(poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
           static_cast<XdpQueue*>(poll->data)->Serve();
         }) == 0);
 }
 
 void XdpQueue::Serve() {
-  overload_.OnQueue(rings_.CountWaiting(), XdpRings::kFrames, uv_now(poll_->loop));
+  overload_.OnQueue(rings_.CountWaiting(), XdpRings::kFrames, uv_now(poll_.get()->loop));
   ServeSome();
   for (int i = 1; i < kFlushesPerTurn && rings_.CountWaiting() >= kBatch; ++i) ServeSome();
   SetBusy(rings_.CountWaiting() >= (is_busy_ ? 1 : kBatch));
@@ -100,7 +95,7 @@ void XdpQueue::FlushLater(uint64_t delay_ms) {
   }
   counters_.queries.Add(count);
   ReplyPath path;
-  path.overloaded = overload_.IsActive(uv_now(poll_->loop));
+  path.overloaded = overload_.IsActive(uv_now(poll_.get()->loop));
   path.local_ip_known = true;
   QueryHandler& handler = *thread_.handler;
   handler.BeginBatch();

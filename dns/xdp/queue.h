@@ -13,6 +13,7 @@
 
 #include "base/counter.h"
 #include "base/loop.h"
+#include "base/uv_handle.h"
 #include "dns/transport/overload.h"
 #include "dns/transport/server.h"
 #include "dns/xdp/frame.h"
@@ -32,7 +33,6 @@ class XdpQueue {
  public:
   // Borrows all three. The rings are bound.
   XdpQueue(const Server::Thread& thread, XdpRings& rings, XdpQueueCounters& counters);
-  ~XdpQueue();
   XdpQueue(const XdpQueue&) = delete;
   XdpQueue& operator=(const XdpQueue&) = delete;
 
@@ -54,8 +54,8 @@ class XdpQueue {
   const Server::Thread& thread_;
   XdpRings& rings_;
   XdpQueueCounters& counters_;
-  uv_poll_t* poll_;
-  uv_idle_t* idle_;  // Takes the place of poll_ while queries are waiting.
+  UvHandle<uv_poll_t> poll_;
+  UvHandle<uv_idle_t> idle_;  // Takes the place of poll_ while queries are waiting.
   bool is_busy_ = true;
   LoopTimer flush_timer_;
   uint64_t flush_delay_ms_ = 0;  // That the timer was last set to.

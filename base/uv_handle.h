@@ -3,7 +3,7 @@
 
 #include <uv.h>
 
-namespace pharos::agent {
+namespace pharos {
 
 // libuv needs a handle's memory until a turn of the loop after it was closed, so the handle lives
 // apart from its owner. Callbacks find the owner in `data`, which is null once it has let go. All
@@ -47,4 +47,4 @@ class UvHandle {
   Handle* handle_ = nullptr;
 };
 
-}  // namespace pharos::agent
+}  // namespace pharos
