@@ -8,17 +8,14 @@ project('pharos', 'c', 'cpp',
 cpp = meson.get_compiler('cpp')
 add_project_arguments(cpp.get_supported_arguments([
     '-Wshadow', '-Wnon-virtual-dtor', '-Wold-style-cast', '-Woverloaded-virtual',
-    '-Wimplicit-fallthrough', '-fno-omit-frame-pointer']), language: 'cpp')
+    '-Wimplicit-fallthrough', '-Wthread-safety', '-fno-omit-frame-pointer']), language: 'cpp')
 # Clang 14 captures a structured binding only as `[name = name]`, which later versions take for shadowing.
 if cpp.get_id() == 'clang' and cpp.version().version_compare('>= 15')
   add_project_arguments('-Wno-shadow', language: 'cpp')
 endif
 if get_option('b_sanitize').contains('thread')
-  # TSan does not model atomic_thread_fence, which headers we use contain; GCC warns for each of
-  # them. And the headers of Debian's protobuf and abseil lay out their types otherwise when they
-  # see TSan than the libraries, which were built without it: so they must not see it.
-  add_project_arguments(cpp.get_supported_arguments('-Wno-tsan'), '-U__SANITIZE_THREAD__',
-    '-DPHAROS_TSAN=1', language: 'cpp')
+  # Protobuf's headers change the layout of a map if they see this macro, and Debian's library was built without it.
+  add_project_arguments('-U__SANITIZE_THREAD__', '-DPHAROS_TSAN=1', language: 'cpp')
 endif
 # The code under a fuzz target reports its coverage to libFuzzer.
 if get_option('fuzz')
@@ -43,16 +40,15 @@ if get_option('buildtype') in ['release', 'minsize'] and not meson.is_subproject
   add_project_link_arguments('-Wl,-z,relro,-z,now', language: ['c', 'cpp'])
 endif
 
-# The way of a query is optimised in each build that people use, as it is what they try; so is what
-# thousands of simulated clusters run.
-on_the_way = []
-if get_option('optimization') == '0' and get_option('b_sanitize') == 'none'
-  on_the_way = ['optimization=2']
-endif
+# A library or test program is compiled as one unit, because most of the time goes into headers and into templates
+# that its files share. A name in an anonymous namespace must therefore be unique within it.
+one_unit = ['unity=on', 'unity_size=1000']
 
-# The libraries are compiled several files at a time, as most of a unit's time goes into headers. So a name in
-# an anonymous namespace is there once in a folder.
-library_options = ['unity=on', 'unity_size=8']
+# The unoptimized build still optimizes the path of most queries, as its speed is what people try first.
+query_path = []
+if get_option('optimization') == '0' and get_option('b_sanitize') == 'none'
+  query_path = ['optimization=2']
+endif
 
 # Half of a unit's time is reading other projects' headers. Clang does it once for all units; GCC gains
 # nothing by that. Whether a unit includes what it uses is seen where GCC builds, as for a release.

@@ -220,7 +220,7 @@ absl::Status Agent::StartGossip() {
   role_->Hear(events);
   events.user_event = [this](const gossip::UserEvent& event) { OnUserEvent(event); };
   events.failed = [this](const absl::Status& why) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     failure_ = why;
     kill(getpid(), SIGTERM);
   };
@@ -248,14 +248,14 @@ void Agent::Leave() {
   left_ = true;
   std::vector<std::function<void()>> leaves;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     leaves.swap(leaves_);
   }
   for (const auto& done : leaves) done();
 }
 
 absl::Status Agent::failure() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return failure_;
 }
 
@@ -428,33 +428,33 @@ absl::Status Agent::StartGrpc() {
 
 void Agent::RequestReload(std::function<void(absl::Status)> done) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     reloads_.push_back(std::move(done));
   }
   kill(getpid(), SIGHUP);
 }
 
 std::vector<std::function<void(absl::Status)>> Agent::TakeReloads() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return std::exchange(reloads_, {});
 }
 
 void Agent::RequestRestart(std::function<void(absl::Status)> done) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     restarts_.push_back(std::move(done));
   }
   kill(getpid(), SIGHUP);
 }
 
 std::vector<std::function<void(absl::Status)>> Agent::TakeRestarts() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return std::exchange(restarts_, {});
 }
 
 void Agent::RequestLeave(std::function<void()> done) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     leaves_.push_back(std::move(done));
   }
   leave_wanted_ = true;

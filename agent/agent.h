@@ -4,11 +4,9 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "agent/acl/acl_replication.h"
@@ -30,6 +28,7 @@
 #include "base/clock.h"
 #include "base/handed_sockets.h"
 #include "base/ip_address.h"
+#include "base/mutex.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "http/api/api.h"
@@ -130,7 +129,7 @@ class Agent {
   std::string node_id_;
   RealClock clock_;
   std::atomic<bool> leave_wanted_ = false, left_ = false;
-  std::mutex mutex_;
+  Mutex mutex_;
   std::vector<std::function<void(absl::Status)>> reloads_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::function<void(absl::Status)>> restarts_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::function<void()>> leaves_ ABSL_GUARDED_BY(mutex_);

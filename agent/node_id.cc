@@ -17,7 +17,7 @@
 namespace pharos::agent {
 namespace {
 
-constexpr size_t kFileOctetsMax = 256;
+constexpr size_t kNodeIdFileBytesMax = 256;
 constexpr size_t kServerFileOctetsMax = 64 << 10;
 constexpr char kNotKept[] = "Cannot save the node ID";
 
@@ -35,7 +35,7 @@ bool IsUuid(std::string_view text) {
 // The same at every start on this machine, for a disk that keeps none. UUIDs of version 8 are made
 // as one likes (RFC 9562).
 std::string IdOfMachine(const std::string& node_name) {
-  const std::string machine = ReadFile("/etc/machine-id", kFileOctetsMax).value_or("");
+  const std::string machine = ReadFile("/etc/machine-id", kNodeIdFileBytesMax).value_or("");
   const std::string text = absl::StrCat("pharos node ", machine, " ", node_name);
   std::array<unsigned char, SHA256_DIGEST_LENGTH> digest;
   SHA256(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest.data());
@@ -84,7 +84,7 @@ absl::StatusOr<std::string> LoadNodeId(const std::string& given, const std::stri
   if (data_dir.empty()) return given.empty() ? NewUuid() : given;
   const std::string path = data_dir + "/node-id";
   std::string id = given;
-  absl::StatusOr<std::string> kept = ReadFile(path, kFileOctetsMax);
+  absl::StatusOr<std::string> kept = ReadFile(path, kNodeIdFileBytesMax);
   if (kept.ok()) {
     std::string text(absl::StripAsciiWhitespace(*kept));
     if (id.empty() && IsDamaged(*kept)) {

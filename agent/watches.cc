@@ -17,19 +17,19 @@
 namespace pharos::agent {
 namespace {
 
-constexpr absl::Duration kRetryMin = absl::Seconds(5);
-constexpr absl::Duration kRetryMax = absl::Minutes(3);
+constexpr absl::Duration kWatchRetryMin = absl::Seconds(5);
+constexpr absl::Duration kWatchRetryMax = absl::Minutes(3);
 constexpr size_t kOutputOctetsMax = 4096;
 
-struct Answer {
+struct WatchResponse {
   int status = 0;
   uint64_t index = 0;
   std::string hash;
   std::string body;
 };
 
-Answer AnswerOf(const http::Response& response) {
-  Answer answer;
+WatchResponse AnswerOf(const http::Response& response) {
+  WatchResponse answer;
   answer.status = response.status;
   for (const auto& [name, value] : response.headers) {
     if (name == "X-Consul-Index" && !absl::SimpleAtoi(value, &answer.index)) answer.index = 0;
@@ -49,7 +49,7 @@ std::string ProblemOf(const HttpReply& reply) {
 // whoever asked, who only forgets it.
 class OwnExchange : public http::Exchange {
  public:
-  OwnExchange(http::Request request, Loop& loop, std::function<void(Answer)> done)
+  OwnExchange(http::Request request, Loop& loop, std::function<void(WatchResponse)> done)
       : request_(std::move(request)), loop_(loop), done_(std::move(done)) {}
 
   const http::Request& request() const override { return request_; }
@@ -73,7 +73,7 @@ class OwnExchange : public http::Exchange {
  private:
   http::Request request_;
   Loop& loop_;
-  std::function<void(Answer)> done_;
+  std::function<void(WatchResponse)> done_;
   std::function<void()> on_gone_;
 };
 
@@ -127,7 +127,7 @@ class Watches::Watch {
 
  private:
   void Ask();
-  void Take(Answer answer);
+  void Take(WatchResponse answer);
   void Retry(const std::string& why);
   void Call();
   void CallCommand();
@@ -139,10 +139,10 @@ class Watches::Watch {
   std::shared_ptr<LoopMailbox> mailbox_;
   LoopTimer timer_;
   std::shared_ptr<OwnExchange> asked_;
-  Answer last_;
+  WatchResponse last_;
   std::string input_;  // For the handler.
-  absl::Duration retry_ = kRetryMin;
-  std::unique_ptr<Command> command_;
+  absl::Duration retry_ = kWatchRetryMin;
+  std::unique_ptr<CheckCommand> command_;
   std::unique_ptr<HttpTransfer> transfer_;
 };
 
@@ -156,21 +156,21 @@ void Watches::Watch::Ask() {
     request.query.emplace_back("index", absl::StrCat(last_.index));
   }
   asked_ = std::make_shared<OwnExchange>(
-      std::move(request), state_.api.loop(), [this, mailbox = mailbox_](Answer answer) {
+      std::move(request), state_.api.loop(), [this, mailbox = mailbox_](WatchResponse answer) {
         LoopMailbox::Post(
             mailbox, [this, answer = std::move(answer)]() mutable { Take(std::move(answer)); });
       });
   LoopMailbox::Post(state_.asked, [&api = state_.api, exchange = asked_] { api.Handle(exchange); });
 }
 
-void Watches::Watch::Take(Answer answer) {
+void Watches::Watch::Take(WatchResponse answer) {
   asked_ = nullptr;
   if (definition_.keys != WatchedKeys::kNone && (answer.status == 200 || answer.status == 404)) {
     answer.body = WatchedEntries(answer.body, definition_.keys);
     answer.status = 200;
   }
   if (answer.status != 200) return Retry(absl::StrFormat("%d (%s)", answer.status, answer.body));
-  retry_ = kRetryMin;
+  retry_ = kWatchRetryMin;
   const bool first = last_.status == 0;
   const bool moved = definition_.by_hash ? answer.hash != last_.hash : answer.index != last_.index;
   // Alone, other text is no news: instances are in any order.
@@ -187,13 +187,13 @@ void Watches::Watch::Retry(const std::string& why) {
   PHAROS_LOG(kWarn, "agent.watch", "Watch errored: path=%s error=%s retry=%s", definition_.path,
              why, absl::FormatDuration(retry_));
   timer_.Once(retry_, [this] { Ask(); });
-  retry_ = std::min(retry_ * 2, kRetryMax);
+  retry_ = std::min(retry_ * 2, kWatchRetryMax);
 }
 
 void Watches::Watch::Call() { definition_.args.empty() ? CallEndpoint() : CallCommand(); }
 
 void Watches::Watch::CallCommand() {
-  command_ = std::make_unique<Command>(state_.loop.uv(), state_.children, kOutputOctetsMax);
+  command_ = std::make_unique<CheckCommand>(state_.loop.uv(), state_.children, kOutputOctetsMax);
   ChildInput input;
   input.text = input_;
   input.environment = {definition_.by_hash ? "CONSUL_HASH=" + last_.hash

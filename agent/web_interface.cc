@@ -25,7 +25,7 @@ WebInterface::WebInterface(const Config& config, UiSettings settings, Parts part
                .answer_config = parts_.answer_config,
                .bad_recursors =
                    [this] {
-                     const std::lock_guard lock(mutex_);
+                     const MutexLock lock(mutex_);
                      std::vector<http::BadRecursor> bad;
                      bad.reserve(bad_recursors_.size());
                      for (const auto& [address, recursor] : bad_recursors_) bad.push_back(recursor);
@@ -50,7 +50,7 @@ void WebInterface::NoteRecursors() {
       nlohmann::json::parse(parts_.dns_cache.Stats(JsonWriter()), nullptr, false);
   std::map<std::string, http::BadRecursor> bad;
   const absl::Time now = parts_.clock.Now();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const nlohmann::json& upstream : stats.value("Upstreams", nlohmann::json::array())) {
     const std::string state = upstream.value("State", "up");
     if (state == "up") continue;

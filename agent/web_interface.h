@@ -6,11 +6,9 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "agent/api/agent_api.h"
 #include "agent/config/config.h"
 #include "agent/config/ui_settings.h"
@@ -18,6 +16,7 @@
 #include "agent/metrics/asked_names.h"
 #include "agent/metrics/metrics.h"
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "cluster/catalog_access.h"
 #include "http/ui/pages.h"
 #include "http/ui/routes.h"
@@ -64,7 +63,7 @@ class WebInterface {
   http::HistoryKeeper history_;
   const http::UiSources sources_;
   AskedNames names_;  // Of the thread `checks`, once the DNS threads run.
-  std::mutex mutex_;
+  Mutex mutex_;
   // By address: those that do not answer now.
   std::map<std::string, http::BadRecursor> bad_recursors_ ABSL_GUARDED_BY(mutex_);
 };

@@ -5,12 +5,12 @@
 
 #include <cstring>
 #include <map>
-#include <mutex>
 #include <set>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "base/check.h"
+#include "base/mutex.h"
 
 namespace pharos {
 namespace {
@@ -69,8 +69,9 @@ HostAddresses LookUpHostNow(const std::string& name) {
 }
 
 struct HostLookup::Table {
-  std::mutex mutex;
-  std::map<std::string, std::set<HostLookup*>> waiting;  // By each name that has a thread.
+  Mutex mutex;
+  std::map<std::string, std::set<HostLookup*>> waiting
+      ABSL_GUARDED_BY(mutex);  // By each name that has a thread.
 };
 
 HostLookup::Table& HostLookup::TheTable() {
@@ -83,13 +84,13 @@ HostLookup::HostLookup(uv_loop_t* loop, const std::string& name, Done done)
   wake_->data = this;
   CHECK(uv_async_init(loop, wake_, [](uv_async_t* wake) {
           auto& self = *static_cast<HostLookup*>(wake->data);
-          std::unique_lock lock(TheTable().mutex);
+          MutexLock lock(TheTable().mutex);
           HostAddresses found = std::move(self.found_);
-          lock.unlock();
+          lock.Unlock();
           std::exchange(self.done_, nullptr)(std::move(found));
         }) == 0);
   Table& table = TheTable();
-  const std::lock_guard lock(table.mutex);
+  const MutexLock lock(table.mutex);
   if (table.waiting.contains(name) || (table.waiting.size() < kNamesMax && RunDetached([name] {
                                          Deliver(name, LookUpHostNow(name));
                                        }))) {
@@ -102,7 +103,7 @@ HostLookup::HostLookup(uv_loop_t* loop, const std::string& name, Done done)
 
 HostLookup::~HostLookup() {
   Table& table = TheTable();
-  const std::lock_guard lock(table.mutex);
+  const MutexLock lock(table.mutex);
   if (const auto entry = table.waiting.find(name_); entry != table.waiting.end()) {
     entry->second.erase(this);
   }
@@ -112,7 +113,7 @@ HostLookup::~HostLookup() {
 
 void HostLookup::Deliver(const std::string& name, const HostAddresses& found) {
   Table& table = TheTable();
-  const std::lock_guard lock(table.mutex);
+  const MutexLock lock(table.mutex);
   const auto entry = table.waiting.extract(name);
   for (HostLookup* const lookup : entry.mapped()) {
     lookup->found_ = found;

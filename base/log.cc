@@ -13,10 +13,10 @@
 #include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/strings/ascii.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "base/mutex.h"
 #include "base/queued_syslog.h"
 #include "base/repeated_lines.h"
 #include "base/standard_output.h"
@@ -135,7 +135,7 @@ struct Listening {
 
 constexpr int kNoListener = 1000;
 
-std::mutex listeners_mutex;
+Mutex listeners_mutex;
 std::vector<Listening> listeners ABSL_GUARDED_BY(listeners_mutex);
 int last_listener ABSL_GUARDED_BY(listeners_mutex) = 0;
 // The lowest level that a listener wants, for those who log: nothing is ordered by it.
@@ -151,13 +151,13 @@ void TellListeners(LogLevel level, std::string_view component, std::string_view 
   const std::string line = absl::StrFormat(
       "%s %s%s: %s", absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ", absl::Now(), absl::UTCTimeZone()),
       LevelWord(level), component, EscapeControls(message));
-  const std::lock_guard lock(listeners_mutex);
+  const MutexLock lock(listeners_mutex);
   for (const Listening& one : listeners) {
     if (level >= one.level) one.listener(line);
   }
 }
 
-std::mutex repeated_mutex;
+Mutex repeated_mutex;
 RepeatedLines repeated ABSL_GUARDED_BY(repeated_mutex);
 
 void WriteLine(LogLevel level, std::string_view component, std::string_view message) {
@@ -231,14 +231,14 @@ bool LogEnabled(LogLevel level) {
 }
 
 int AddLogListener(LogLevel level, LogListener listener) {
-  const std::lock_guard lock(listeners_mutex);
+  const MutexLock lock(listeners_mutex);
   listeners.push_back({++last_listener, level, std::move(listener)});
   SetListenersLevel();
   return last_listener;
 }
 
 void RemoveLogListener(int id) {
-  const std::lock_guard lock(listeners_mutex);
+  const MutexLock lock(listeners_mutex);
   std::erase_if(listeners, [id](const Listening& one) { return one.id == id; });
   SetListenersLevel();
 }
@@ -246,7 +246,7 @@ void RemoveLogListener(int id) {
 void WriteLog(LogLevel level, std::string_view component, std::string_view message) {
   std::vector<RepeatedLines::Line> lines;
   {
-    const std::lock_guard lock(repeated_mutex);
+    const MutexLock lock(repeated_mutex);
     lines = repeated.Take({static_cast<int>(level), std::string(component), std::string(message)},
                           level >= LogLevel::kWarn, absl::Now());
   }

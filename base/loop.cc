@@ -46,7 +46,7 @@ void Loop::Run(const std::string& name) {
 
 bool Loop::Post(std::function<void()> work) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (ended_) return false;
     posted_.push_back(std::move(work));
     if (std::exchange(woken_, true)) return true;
@@ -72,7 +72,7 @@ void Loop::RunPosted() {
   for (int i = 0; i < kBatchesPerTurn; ++i) {
     std::vector<std::function<void()>> batch;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       batch.swap(posted_);
       if (batch.empty()) {
         woken_ = false;
@@ -94,7 +94,7 @@ void Loop::Stop() {
   CHECK(!IsCurrentThread());
   bool wake = false;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stopping_ = true;
     wake = !std::exchange(woken_, true);
   }

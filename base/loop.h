@@ -6,13 +6,12 @@
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <thread>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/time/time.h"
+#include "base/mutex.h"
 
 namespace pharos {
 
@@ -52,7 +51,7 @@ class Loop {
   // for.
   int wake_fd_;
   uv_poll_t wake_;
-  std::mutex mutex_;
+  Mutex mutex_;
   std::vector<std::function<void()>> posted_ ABSL_GUARDED_BY(mutex_);
   // From when somebody is about to write to the eventfd until the loop has found nothing more to
   // run.

@@ -5,11 +5,10 @@
 #include <functional>
 #include <memory>
 #include <mutex>
-#include <shared_mutex>
 #include <utility>
 
-#include "absl/base/thread_annotations.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 
 namespace pharos {
 
@@ -22,7 +21,7 @@ class LoopMailbox {
   // when it is closed already.
   static bool Post(const std::shared_ptr<LoopMailbox>& mailbox, std::function<void()> work) {
     // Shared, as the thread that is woken asks whether the mailbox is open before this one is done.
-    const std::shared_lock lock(mailbox->mutex_);
+    const ReaderLock lock(mailbox->mutex_);
     if (mailbox->loop_ == nullptr) return false;
     return mailbox->loop_->Post([mailbox, work = std::move(work)] {
       const std::lock_guard running(mailbox->running_);
@@ -33,21 +32,20 @@ class LoopMailbox {
   // From any thread, also from posted work. Waits for work that is running on another thread;
   // afterwards nothing posted runs any more.
   void Close() {
-    {
-      const std::lock_guard lock(mutex_);
-      loop_ = nullptr;
-    }
+    mutex_.lock();
+    loop_ = nullptr;
+    mutex_.unlock();
     const std::lock_guard wait(running_);
   }
 
  private:
   bool IsOpen() {
-    const std::shared_lock lock(mutex_);
+    const ReaderLock lock(mutex_);
     return loop_ != nullptr;
   }
 
   std::recursive_mutex running_;  // Held while work runs.
-  std::shared_mutex mutex_;
+  SharedMutex mutex_;
   Loop* loop_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -38,7 +38,7 @@ base_lib = static_library('base',
   'name_service.cc',
   'system_authorities.cc',
   'capabilities.cc',
-  override_options: library_options + on_the_way,
+  override_options: one_unit,
   include_directories: source_root,
   dependencies: absl + [fmt, openssl, spdlog, libuv, urcu, threads])
 base = declare_dependency(link_with: base_lib, include_directories: source_root,
@@ -68,5 +68,6 @@ base_test = executable('base_test',
   'standard_output_test.cc',
   'cores_test.cc',
   'name_service_test.cc',
+  override_options: one_unit,
   dependencies: [base, gtest, gmock])
 test('base', base_test, protocol: 'gtest')

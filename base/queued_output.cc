@@ -29,7 +29,7 @@ QueuedOutput::QueuedOutput(int descriptor, size_t bytes_max)
 
 QueuedOutput::~QueuedOutput() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stopping_ = true;
   }
   changed_.notify_all();
@@ -50,7 +50,7 @@ size_t QueuedOutput::WriteWhatFits(std::string_view text) const {
 }
 
 void QueuedOutput::Write(std::string_view lines) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (queue_.empty()) {
     lines.remove_prefix(WriteWhatFits(lines));
   } else if (queue_.size() + lines.size() > bytes_max_) {
@@ -65,13 +65,15 @@ void QueuedOutput::Write(std::string_view lines) {
 
 void QueuedOutput::Drain() {
   pthread_setname_np(pthread_self(), "log-output");
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (true) {
-    changed_.wait(lock, [this] { return stopping_ || !queue_.empty(); });
+    changed_.wait(mutex_, [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return stopping_ || !queue_.empty();
+    });
     if (stopping_) return;
-    lock.unlock();
+    lock.Unlock();
     WaitUntilWritable(descriptor_, kDrainPollMs);
-    lock.lock();
+    lock.Lock();
     queue_.erase(0, WriteWhatFits(queue_));
     if (!queue_.empty()) continue;
     queue_.shrink_to_fit();
@@ -84,13 +86,14 @@ void QueuedOutput::Drain() {
 }
 
 bool QueuedOutput::Flush(absl::Duration limit) {
-  std::unique_lock lock(mutex_);
-  return changed_.wait_for(lock, absl::ToChronoMilliseconds(limit),
-                           [this] { return queue_.empty(); });
+  const MutexLock lock(mutex_);
+  return changed_.wait_for(mutex_, absl::ToChronoMilliseconds(limit),
+                           [this]()
+                               ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return queue_.empty(); });
 }
 
 uint64_t QueuedOutput::dropped_lines() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return dropped_;
 }
 

@@ -4,12 +4,12 @@
 #include <condition_variable>
 #include <cstddef>
 #include <cstdint>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <thread>
 
 #include "absl/time/time.h"
+#include "base/mutex.h"
 
 namespace pharos {
 
@@ -34,11 +34,11 @@ class QueuedOutput {
 
   const int descriptor_;
   const size_t bytes_max_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::string queue_;
-  uint64_t dropped_ = 0, reported_ = 0;
-  bool stopping_ = false;
+  Mutex mutex_;
+  std::condition_variable_any changed_;
+  std::string queue_ ABSL_GUARDED_BY(mutex_);
+  uint64_t dropped_ ABSL_GUARDED_BY(mutex_) = 0, reported_ ABSL_GUARDED_BY(mutex_) = 0;
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::thread drainer_;  // Started when something is first queued.
 };
 

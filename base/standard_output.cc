@@ -3,11 +3,10 @@
 #include <pthread.h>
 #include <unistd.h>
 
-#include <mutex>
 #include <string>
 #include <utility>
 
-#include "absl/base/thread_annotations.h"
+#include "base/mutex.h"
 #include "base/queued_output.h"
 
 namespace pharos {
@@ -15,7 +14,7 @@ namespace {
 
 struct OutputGate {
   QueuedOutput output{STDOUT_FILENO, size_t{4} << 20};
-  std::mutex mutex;
+  Mutex mutex;
   bool holding ABSL_GUARDED_BY(mutex) = false;
   std::string lines ABSL_GUARDED_BY(mutex);
 
@@ -38,19 +37,19 @@ uint64_t DroppedOutputLines() { return TheOutputGate().output.dropped_lines(); }
 
 void WriteLogLineToStandardOutput(std::string_view line) {
   OutputGate& gate = TheOutputGate();
-  const std::lock_guard lock(gate.mutex);
+  const MutexLock lock(gate.mutex);
   gate.lines += line;
   if (!gate.holding || gate.lines.size() >= HeldLogLines::kBytesMax) gate.Release();
 }
 
 HeldLogLines::HeldLogLines(absl::Duration limit) {
   OutputGate& gate = TheOutputGate();
-  const std::lock_guard lock(gate.mutex);
+  const MutexLock lock(gate.mutex);
   gate.holding = true;
   timer_ = std::thread([ended = ended_.get_future(), limit, &gate] {
     pthread_setname_np(pthread_self(), "log-hold");
     ended.wait_for(absl::ToChronoMilliseconds(limit));
-    const std::lock_guard releasing(gate.mutex);
+    const MutexLock releasing(gate.mutex);
     gate.Release();
   });
 }

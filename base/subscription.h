@@ -7,10 +7,9 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <utility>
 
-#include "absl/base/thread_annotations.h"
+#include "base/mutex.h"
 
 namespace pharos {
 
@@ -46,12 +45,12 @@ class Signal {
   // Calls `listener` for whatever is emitted while the token lives. The end of the token waits for
   // a call that is under way. The token may outlive the signal.
   Subscription Add(Listener listener) {
-    const std::lock_guard lock(state_->mutex);
+    const MutexLock lock(state_->mutex);
     const uint64_t number = ++state_->last_number;
     state_->listeners.emplace(number, std::move(listener));
     state_->count = state_->listeners.size();
     return Subscription([state = state_, number] {
-      const std::lock_guard ending(state->mutex);
+      const MutexLock ending(state->mutex);
       state->listeners.erase(number);
       state->count = state->listeners.size();
     });
@@ -60,7 +59,7 @@ class Signal {
   // Calls the listeners one after the other, in the order in which they came.
   void Emit(Args... args) const {
     if (!has_listeners()) return;
-    const std::lock_guard lock(state_->mutex);
+    const MutexLock lock(state_->mutex);
     for (const auto& [number, listener] : state_->listeners) listener(args...);
   }
 
@@ -68,7 +67,7 @@ class Signal {
 
  private:
   struct State {
-    std::mutex mutex;
+    Mutex mutex;
     std::map<uint64_t, Listener> listeners ABSL_GUARDED_BY(mutex);
     uint64_t last_number ABSL_GUARDED_BY(mutex) = 0;
     std::atomic<size_t> count{0};

@@ -14,7 +14,7 @@ constexpr uint64_t kCheckFilesMs = 1000;
 }  // namespace
 
 absl::StatusOr<TlsContext> TlsSource::ContextFor(const TlsRole& role) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   auto made = std::ranges::find(made_, role, &Made::role);
   if (made == made_.end()) made = made_.insert(made, {.role = role});
   if (NowMs() < made->check_at_ms) return made->context;
@@ -32,26 +32,26 @@ absl::StatusOr<TlsContext> TlsSource::ContextFor(const TlsRole& role) {
 }
 
 TlsSettings TlsSource::settings() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return settings_;
 }
 
 absl::Status TlsSource::Check(const TlsSettings& settings) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const Made& made : made_) RETURN_IF_ERROR(MakeTlsContext(settings, made.role).status());
   return absl::OkStatus();
 }
 
 void TlsSource::Set(TlsSettings settings) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     settings_ = std::move(settings);
   }
   ReadAgain();
 }
 
 void TlsSource::ReadAgain() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (Made& made : made_) {
     made.stamp.clear();
     made.check_at_ms = 0;

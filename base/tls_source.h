@@ -3,14 +3,13 @@
 #pragma once
 
 #include <cstdint>
-#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "base/mutex.h"
 #include "base/tls_context.h"
 
 namespace pharos {
@@ -41,7 +40,7 @@ class TlsSource {
   };
 
   const std::string use_;
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   TlsSettings settings_ ABSL_GUARDED_BY(mutex_);
   std::vector<Made> made_ ABSL_GUARDED_BY(mutex_);
 };

@@ -1,15 +1,14 @@
 #include "base/trouble.h"
 
-#include <mutex>
-
 #include "base/log.h"
+#include "base/mutex.h"
 
 namespace pharos {
 namespace {
 
 struct Reported {
-  std::mutex mutex;
-  std::map<std::string, std::string> troubles;
+  Mutex mutex;
+  std::map<std::string, std::string> troubles ABSL_GUARDED_BY(mutex);
 };
 
 Reported& All() {
@@ -24,7 +23,7 @@ void ReportTrouble(std::string_view component, const std::string& what, const ab
   Reported& all = All();
   const std::string why(status.message());
   {
-    const std::lock_guard lock(all.mutex);
+    const MutexLock lock(all.mutex);
     const auto found = all.troubles.find(what);
     if (status.ok() == (found == all.troubles.end())) {
       // As before, but the reason may be another.
@@ -46,7 +45,7 @@ void ReportTrouble(std::string_view component, const std::string& what, const ab
 
 std::map<std::string, std::string> Troubles() {
   Reported& all = All();
-  const std::lock_guard lock(all.mutex);
+  const MutexLock lock(all.mutex);
   return all.troubles;
 }
 

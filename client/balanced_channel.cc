@@ -7,12 +7,12 @@
 #include <algorithm>
 #include <array>
 #include <condition_variable>
-#include <mutex>
 #include <set>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "base/mutex.h"
 #include "connection.h"
 
 namespace pharos {
@@ -64,12 +64,14 @@ class BalancedChannel::Impl {
   bool is_here() const { return origin_.is_here(); }
 
   bool Wait(std::chrono::milliseconds timeout) {
-    std::unique_lock lock(mutex_);
-    return changed_.wait_for(lock, timeout, [this] { return !target_.empty(); });
+    const MutexLock lock(mutex_);
+    return changed_.wait_for(mutex_, timeout, [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return !target_.empty();
+    });
   }
 
   std::shared_ptr<grpc::Channel> Get() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return channel_;
   }
 
@@ -94,7 +96,7 @@ class BalancedChannel::Impl {
 
   void Take(const std::vector<Instance>& instances) {
     const std::string target = MakeTarget(instances);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (target == target_) return;
     target_ = target;
     channel_ = MakeChannel(target.empty() ? "ipv4:127.0.0.1:0" : target);
@@ -104,10 +106,10 @@ class BalancedChannel::Impl {
 
   const client::Origin origin_;
   const std::shared_ptr<grpc::ChannelCredentials> credentials_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::string target_;
-  std::shared_ptr<grpc::Channel> channel_;
+  Mutex mutex_;
+  std::condition_variable_any changed_;
+  std::string target_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<grpc::Channel> channel_ ABSL_GUARDED_BY(mutex_);
   Watcher watcher_;  // Last: it calls Take.
 };
 

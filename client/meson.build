@@ -7,7 +7,7 @@ client_lib = static_library('pharos-client',
   'watcher.cc',
   proto_headers,
   link_whole: discovery_proto_lib,
-  override_options: library_options,
+  override_options: one_unit,
   include_directories: source_root,
   # As in rpc: gRPC's generated classes hide methods by design.
   cpp_args: '-Wno-overloaded-virtual',

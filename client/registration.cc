@@ -7,11 +7,11 @@
 #include <condition_variable>
 #include <deque>
 #include <map>
-#include <mutex>
 #include <thread>
 #include <tuple>
 #include <utility>
 
+#include "base/mutex.h"
 #include "connection.h"
 #include "proto/discovery.grpc.pb.h"
 
@@ -93,7 +93,7 @@ class Registration::Impl {
 
   ~Impl() {
     {
-      std::unique_lock lock(mutex_);
+      const MutexLock lock(mutex_);
       stopping_ = true;
       changed_.notify_all();
       if (open_) {
@@ -101,17 +101,20 @@ class Registration::Impl {
       } else if (context_ != nullptr) {
         context_->TryCancel();
       }
-      changed_.wait_for(lock, options_.release_timeout, [this] { return ended_; });
+      changed_.wait_for(mutex_, options_.release_timeout,
+                        [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return ended_; });
       if (context_ != nullptr) context_->TryCancel();
     }
     thread_.join();
   }
 
   grpc::Status Wait(std::chrono::milliseconds timeout) {
-    std::unique_lock lock(mutex_);
+    const MutexLock lock(mutex_);
     const uint64_t asked = asked_;
     const bool done =
-        changed_.wait_for(lock, timeout, [&] { return done_ >= asked || !final_.ok() || ended_; });
+        changed_.wait_for(mutex_, timeout, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+          return done_ >= asked || !final_.ok() || ended_;
+        });
     if (!final_.ok()) return final_;
     if (done) return std::exchange(refused_, grpc::Status::OK);
     return grpc::Status(grpc::StatusCode::DEADLINE_EXCEEDED,
@@ -121,7 +124,7 @@ class Registration::Impl {
   bool is_here() const { return origin_.is_here(); }
 
   void Set(const InstanceSpec& instance) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     v1::InstanceSpec message = ToMessage(instance);
     const std::string id = message.id();
     wanted_[id] = std::move(message);
@@ -130,14 +133,14 @@ class Registration::Impl {
   }
 
   void Remove(const std::string& id) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (wanted_.erase(id) == 0) return;
     outputs_.erase(id);
     Ask(id, Change::kRemove);
   }
 
   void SetHealth(const std::string& id, Health health, const std::string& output) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const auto found = wanted_.find(id);
     if (found == wanted_.end()) return;
     found->second.set_health(ToMessage(health));
@@ -146,11 +149,11 @@ class Registration::Impl {
   }
 
   bool held() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return open_;
   }
   uint64_t index() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return index_;
   }
 
@@ -163,19 +166,19 @@ class Registration::Impl {
    public:
     explicit Stream(Impl& impl) : impl_(impl) {}
     void OnReadDone(bool ok) override {
-      const std::lock_guard lock(impl_.mutex_);
+      const MutexLock lock(impl_.mutex_);
       if (!ok) return;
       impl_.Take(response_);
       StartRead(&response_);
     }
     void OnWriteDone(bool ok) override {
-      const std::lock_guard lock(impl_.mutex_);
+      const MutexLock lock(impl_.mutex_);
       impl_.writing_ = false;
       if (!ok) impl_.writable_ = false;
       impl_.SendNext();
     }
     void OnDone(const grpc::Status& status) override {
-      const std::lock_guard lock(impl_.mutex_);
+      const MutexLock lock(impl_.mutex_);
       impl_.last_ = status;
       impl_.open_ = impl_.writable_ = false;
       impl_.stream_ = nullptr;
@@ -189,8 +192,7 @@ class Registration::Impl {
     Impl& impl_;
   };
 
-  // All that follows holds mutex_, but for Run.
-  void Ask(const std::string& id, Change what) {
+  void Ask(const std::string& id, Change what) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     ++asked_;
     const auto [found, is_new] = pending_.try_emplace(id, what);
     if (is_new) {
@@ -202,7 +204,7 @@ class Registration::Impl {
   }
 
   // Sends what the agent is to know next, once it has answered what was sent before.
-  void SendNext() {
+  void SendNext() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (stream_ == nullptr || !open_ || !writable_ || writing_) return;
     v1::HoldRequest& request = stream_->request_;
     request.Clear();
@@ -236,7 +238,7 @@ class Registration::Impl {
     stream_->StartWrite(&request);
   }
 
-  void Take(const v1::HoldResponse& response) {
+  void Take(const v1::HoldResponse& response) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const v1::HoldRequest& request = stream_->request_;
     if (response.has_opened()) {
       lease_ids_[connection_.at()] = response.opened().lease_id();
@@ -263,7 +265,7 @@ class Registration::Impl {
 
   // The next `open` names all that is wanted and is taken as a whole: what was refused would take
   // the rest with it.
-  void ForgetRefused(const std::string& id) {
+  void ForgetRefused(const std::string& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const auto pending = pending_.find(id);
     if (pending != pending_.end()) {
       if (pending->second != Change::kHealth) return;  // Something newer is asked for.
@@ -279,7 +281,8 @@ class Registration::Impl {
   }
 
   // To an agent, no address means its own machine. Another machine's has to be told ours.
-  v1::InstanceSpec WithAddress(v1::InstanceSpec instance) const {
+  v1::InstanceSpec WithAddress(v1::InstanceSpec instance) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (instance.address().empty() && connection_.at() != 0) instance.set_address(own_address_);
     return instance;
   }
@@ -287,7 +290,7 @@ class Registration::Impl {
   void Begin(Stream& stream, grpc::ClientContext& context) {
     // As the agent of this machine has it, else as the way to the other one shows it.
     const std::string seen = connection_.at() == 0 ? "" : connection_.OwnAddress();
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     own_address_ = home_address_.empty() ? seen : home_address_;
     stream_ = &stream;
     context_ = &context;
@@ -314,22 +317,23 @@ class Registration::Impl {
 
   // Until the stream has ended. One to another machine's agent is ended, too, when the own agent is
   // back: then it returns true.
-  bool WaitForEnd(std::unique_lock<std::mutex>& lock) {
-    const auto ended = [this] { return stream_ == nullptr; };
+  bool WaitForEnd() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    const auto ended = [this]()
+                           ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stream_ == nullptr; };
     bool returns = false;
-    while (connection_.at() != 0 && !returns && !changed_.wait_for(lock, kLookHome, ended)) {
+    while (connection_.at() != 0 && !returns && !changed_.wait_for(mutex_, kLookHome, ended)) {
       const bool may_look = std::chrono::steady_clock::now() >= look_home_from_;
       if (stopping_ || !open_ || !may_look || !connection_.FirstIsBack()) continue;
       returns = true;
       context_->TryCancel();
     }
-    changed_.wait(lock, ended);
+    changed_.wait(mutex_, ended);
     return returns;
   }
 
   // Whether the agent would say the same again. Not of what it has held already: then it is another
   // agent, or something in between, that may be put right.
-  bool IsFinal(grpc::StatusCode code) const {
+  bool IsFinal(grpc::StatusCode code) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     return code == grpc::StatusCode::ABORTED ||
            (code == grpc::StatusCode::INVALID_ARGUMENT && !was_held_);
   }
@@ -339,12 +343,12 @@ class Registration::Impl {
       Stream stream(*this);
       grpc::ClientContext context;
       {
-        const std::lock_guard lock(mutex_);
+        const MutexLock lock(mutex_);
         if (stopping_ || !final_.ok()) break;
       }
       Begin(stream, context);
-      std::unique_lock lock(mutex_);
-      const bool returns = WaitForEnd(lock);
+      const MutexLock lock(mutex_);
+      const bool returns = WaitForEnd();
       context_ = nullptr;
       if (IsFinal(last_.error_code())) final_ = last_;
       if (stopping_ || !final_.ok()) break;
@@ -357,9 +361,10 @@ class Registration::Impl {
         connection_.ReturnToFirst();
         continue;
       }
-      changed_.wait_for(lock, connection_.Failed(), [this] { return stopping_; });
+      changed_.wait_for(mutex_, connection_.Failed(),
+                        [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stopping_; });
     }
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     ended_ = true;
     changed_.notify_all();
   }
@@ -367,33 +372,38 @@ class Registration::Impl {
   const client::Origin origin_;
   const RegistrationOptions options_;
   client::Connection connection_;  // Changed by the thread, between two streams.
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::map<std::string, v1::InstanceSpec> wanted_;
-  std::map<std::string, std::string> outputs_;
-  std::map<std::string, Change> pending_;
-  std::deque<std::string> order_;  // Ids in pending_, oldest first.
+  Mutex mutex_;
+  std::condition_variable_any changed_;
+  std::map<std::string, v1::InstanceSpec> wanted_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::string, std::string> outputs_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::string, Change> pending_ ABSL_GUARDED_BY(mutex_);
+  std::deque<std::string> order_ ABSL_GUARDED_BY(mutex_);  // Ids in pending_, oldest first.
   // Everything asked for is counted; sent_ and done_ say up to which count the agent was told, and
   // has done so.
-  uint64_t asked_ = 0, sent_ = 0, done_ = 0;
-  uint64_t index_ = 0;
-  std::vector<std::string> lease_ids_;                // At each agent.
-  std::map<std::string, v1::InstanceSpec> accepted_;  // As the agent has them, or was asked to.
-  v1::InstanceSpec sent_instance_;                    // Being registered.
-  std::string home_address_;  // What the first agent's instances without an address have.
-  std::string own_address_;   // What they are to have at another agent.
-  Stream* stream_ = nullptr;  // Open now.
-  grpc::ClientContext* context_ = nullptr;  // Its own.
-  bool open_ = false;                       // The agent holds the instances.
-  bool writable_ = false;                   // It has answered all that was sent.
-  bool writing_ = false;                    // The answer may be there before that is known.
-  bool connected_ = false;                  // The last stream got as far as that.
-  bool was_held_ = false;                   // Any did.
-  bool returned_ = false;                   // The stream is one to the own agent, which was back.
-  std::chrono::steady_clock::time_point look_home_from_;
-  bool stopping_ = false;
-  bool ended_ = false;
-  grpc::Status last_, final_, refused_;
+  uint64_t asked_ ABSL_GUARDED_BY(mutex_) = 0, sent_ ABSL_GUARDED_BY(mutex_) = 0,
+                  done_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint64_t index_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::vector<std::string> lease_ids_ ABSL_GUARDED_BY(mutex_);  // At each agent.
+  std::map<std::string, v1::InstanceSpec> accepted_
+      ABSL_GUARDED_BY(mutex_);  // As the agent has them, or was asked to.
+  v1::InstanceSpec sent_instance_ ABSL_GUARDED_BY(mutex_);  // Being registered.
+  std::string home_address_
+      ABSL_GUARDED_BY(mutex_);  // What the first agent's instances without an address have.
+  std::string own_address_ ABSL_GUARDED_BY(mutex_);   // What they are to have at another agent.
+  Stream* stream_ ABSL_GUARDED_BY(mutex_) = nullptr;  // Open now.
+  grpc::ClientContext* context_ ABSL_GUARDED_BY(mutex_) = nullptr;  // Its own.
+  bool open_ ABSL_GUARDED_BY(mutex_) = false;       // The agent holds the instances.
+  bool writable_ ABSL_GUARDED_BY(mutex_) = false;   // It has answered all that was sent.
+  bool writing_ ABSL_GUARDED_BY(mutex_) = false;    // The answer may be there before that is known.
+  bool connected_ ABSL_GUARDED_BY(mutex_) = false;  // The last stream got as far as that.
+  bool was_held_ ABSL_GUARDED_BY(mutex_) = false;   // Any did.
+  bool returned_ ABSL_GUARDED_BY(mutex_) =
+      false;  // The stream is one to the own agent, which was back.
+  std::chrono::steady_clock::time_point look_home_from_ ABSL_GUARDED_BY(mutex_);
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
+  bool ended_ ABSL_GUARDED_BY(mutex_) = false;
+  grpc::Status last_ ABSL_GUARDED_BY(mutex_), final_ ABSL_GUARDED_BY(mutex_),
+      refused_ ABSL_GUARDED_BY(mutex_);
   std::thread thread_;
 };
 

@@ -5,10 +5,10 @@
 
 #include <condition_variable>
 #include <map>
-#include <mutex>
 #include <thread>
 #include <utility>
 
+#include "base/mutex.h"
 #include "connection.h"
 #include "proto/discovery.grpc.pb.h"
 
@@ -58,7 +58,7 @@ class Watcher::Impl {
 
   ~Impl() {
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       stopping_ = true;
       if (context_ != nullptr) context_->TryCancel();
       changed_.notify_all();
@@ -69,12 +69,13 @@ class Watcher::Impl {
   bool is_here() const { return origin_.is_here(); }
 
   bool Wait(std::chrono::milliseconds timeout) {
-    std::unique_lock lock(mutex_);
-    return changed_.wait_for(lock, timeout, [this] { return known_; });
+    const MutexLock lock(mutex_);
+    return changed_.wait_for(mutex_, timeout,
+                             [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return known_; });
   }
 
   std::vector<Instance> instances() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     std::vector<Instance> all;
     all.reserve(instances_.size());
     for (const auto& [key, instance] : instances_) all.push_back(instance);
@@ -102,7 +103,7 @@ class Watcher::Impl {
     index_ = parts_.back().index();
     epoch_ = parts_.back().epoch();
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       for (const v1::WatchResponse& part : parts_) Apply(part);
       known_ = true;
       changed_.notify_all();
@@ -111,7 +112,7 @@ class Watcher::Impl {
     if (listener_ != nullptr) listener_(instances());
   }
 
-  void Apply(const v1::WatchResponse& part) {
+  void Apply(const v1::WatchResponse& part) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (part.full()) instances_.clear();
     for (const v1::InstanceKey& key : part.removed()) instances_.erase({key.node(), key.id()});
     for (const v1::Instance& instance : part.changed()) {
@@ -123,7 +124,7 @@ class Watcher::Impl {
     while (true) {
       grpc::ClientContext context;
       {
-        const std::lock_guard lock(mutex_);
+        const MutexLock lock(mutex_);
         if (stopping_) return;
         context_ = &context;
       }
@@ -136,9 +137,10 @@ class Watcher::Impl {
       }
       parts_.clear();
       stream->Finish();  // However it ended, what is known stays, and the next agent is asked.
-      std::unique_lock lock(mutex_);
+      const MutexLock lock(mutex_);
       context_ = nullptr;
-      changed_.wait_for(lock, connection_.Failed(), [this] { return stopping_; });
+      changed_.wait_for(mutex_, connection_.Failed(),
+                        [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stopping_; });
     }
   }
 
@@ -150,12 +152,13 @@ class Watcher::Impl {
   uint64_t index_ = 0;
   uint64_t epoch_ = 0;
   std::vector<v1::WatchResponse> parts_;  // Of a change whose last part is on its way.
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::map<std::pair<std::string, std::string>, Instance> instances_;  // By node and id.
-  grpc::ClientContext* context_ = nullptr;  // Of the stream that is open.
-  bool known_ = false;
-  bool stopping_ = false;
+  Mutex mutex_;
+  std::condition_variable_any changed_;
+  std::map<std::pair<std::string, std::string>, Instance> instances_
+      ABSL_GUARDED_BY(mutex_);                                      // By node and id.
+  grpc::ClientContext* context_ ABSL_GUARDED_BY(mutex_) = nullptr;  // Of the stream that is open.
+  bool known_ ABSL_GUARDED_BY(mutex_) = false;
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/mutex.h"
 #include "base/utf8.h"
 #include "cluster/follow/part_cache.h"
 
@@ -27,7 +28,7 @@ void AgentDesk::OnPublished(const registry::Changes& changes) {
 
 void AgentDesk::Tell(peer::v1::Pulse pulse) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (remote_ != nullptr) {
       for (const std::string& name : remote_->paths().Datacenters()) {
         // Names come from gossip. One that is not UTF-8 would make the message unreadable.
@@ -62,21 +63,21 @@ void AgentDesk::OnClientWaits(const std::string& connection) {
 }
 
 Subscription AgentDesk::ServeRemote(PartCache& remote) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   remote_ = &remote;
   return Subscription([this] {
-    const std::lock_guard ending(mutex_);
+    const MutexLock ending(mutex_);
     remote_ = nullptr;
   });
 }
 
 Subscription AgentDesk::ServeHttp(HttpHandler handler) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   http_ = std::move(handler);
   return Subscription([this] {
     // What it holds ends without the lock.
     HttpHandler ended;
-    const std::lock_guard ending(mutex_);
+    const MutexLock ending(mutex_);
     ended.swap(http_);
   });
 }
@@ -86,7 +87,7 @@ std::function<void()> AgentDesk::OnHttp(
     std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) {
   {
     // Held until the request is handed over, so that who takes it is there.
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const bool ours = request.datacenter() == server_.datacenter;
     if (ours && http_) return http_(std::move(request), std::move(done));
     if (!ours && remote_ != nullptr) {
@@ -105,7 +106,7 @@ absl::StatusOr<std::unique_ptr<PartWatcher>> AgentDesk::OnWatch(
     }
     return parts_.Watch(registry::Topic(request.topic()), std::move(ready));
   }
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (remote_ == nullptr) return absl::NotFoundError("No path to datacenter");
   return remote_->Watch(request.datacenter(), registry::Topic(request.topic()), only_direct,
                         std::move(ready));
@@ -115,14 +116,14 @@ void AgentDesk::OnClientWrite(peer::v1::WriteRequest request,
                               std::function<void(peer::v1::WriteResult)> done) {
   // Answers once all have their outcome.
   struct Collected {
-    std::mutex mutex;
+    Mutex mutex;
     peer::v1::WriteResult result ABSL_GUARDED_BY(mutex);
     int missing ABSL_GUARDED_BY(mutex) = 0;
   };
   auto collected = std::make_shared<Collected>();
   const int count = request.commands_size();
   {
-    const std::lock_guard lock(collected->mutex);
+    const MutexLock lock(collected->mutex);
     collected->missing = count;
     for (int i = 0; i < count; ++i) collected->result.add_outcomes();
   }
@@ -136,7 +137,7 @@ void AgentDesk::OnClientWrite(peer::v1::WriteRequest request,
         [i, collected, done](const absl::StatusOr<uint64_t>& outcome) {
           peer::v1::WriteResult result;
           {
-            const std::lock_guard lock(collected->mutex);
+            const MutexLock lock(collected->mutex);
             auto& to = *collected->result.mutable_outcomes(i);
             to.mutable_status()->set_code(outcome.status().raw_code());
             to.mutable_status()->set_message(ToUtf8(std::string(outcome.status().message())));

@@ -8,12 +8,11 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 #include "base/octets.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
@@ -92,7 +91,7 @@ class AgentDesk : private CatalogEvents {
   const Server server_;
   CatalogStream stream_;
   LocalParts parts_;
-  std::mutex mutex_;
+  Mutex mutex_;
   PartCache* remote_ ABSL_GUARDED_BY(mutex_) = nullptr;
   HttpHandler http_ ABSL_GUARDED_BY(mutex_);
   std::atomic<bool> wake_posted_{false};

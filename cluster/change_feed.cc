@@ -18,12 +18,12 @@ ChangeFeed::~ChangeFeed() {
 }
 
 void ChangeFeed::Want(bool wanted) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   wanted_ = wanted;
 }
 
 void ChangeFeed::OnChanges(const registry::Changes& changes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!wanted_) return;
   const bool post = topics_.empty();
   topics_.merge(TopicsOf(changes));
@@ -33,7 +33,7 @@ void ChangeFeed::OnChanges(const registry::Changes& changes) {
 void ChangeFeed::Tell() {
   std::set<registry::Topic> topics;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     topics.swap(topics_);
   }
   listener_(topics);

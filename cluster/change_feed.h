@@ -5,13 +5,12 @@
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <string>
 
-#include "absl/base/thread_annotations.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "base/mutex.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "registry/topic.h"
@@ -41,7 +40,7 @@ class ChangeFeed {
 
   Listener listener_;
   std::shared_ptr<LoopMailbox> mailbox_;
-  std::mutex mutex_;
+  Mutex mutex_;
   bool wanted_ ABSL_GUARDED_BY(mutex_) = false;
   std::set<registry::Topic> topics_ ABSL_GUARDED_BY(mutex_);  // Not empty: a turn is on its way.
   Subscription subscription_;

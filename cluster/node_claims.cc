@@ -60,7 +60,7 @@ void NodeClaims::OnMember(const gossip::MemberEvent& event, absl::Time now) {
   if (member.Tag(kRoleTag) != kRole) return;
   const bool alive = event.kind == gossip::MemberEvent::Kind::kJoin ||
                      event.kind == gossip::MemberEvent::Kind::kUpdate;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   pool_since_ = std::min(pool_since_, now);
   const std::string key = LowerCase(member.name);
   std::vector<Holder>& holders = living_[key];
@@ -72,7 +72,7 @@ void NodeClaims::OnMember(const gossip::MemberEvent& event, absl::Time now) {
 
 std::optional<NodeClaims::Holder> NodeClaims::FindHolder(const std::string& key,
                                                          const NodeEntry* entry) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = living_.find(key);
   if (found == living_.end()) return std::nullopt;
   for (const Holder& holder : found->second) {
@@ -82,7 +82,7 @@ std::optional<NodeClaims::Holder> NodeClaims::FindHolder(const std::string& key,
 }
 
 bool NodeClaims::Lives(const std::string& name, const std::string& id) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (pool_since_ == absl::InfiniteFuture()) return true;
   const auto found = living_.find(LowerCase(name));
   return found != living_.end() && std::ranges::any_of(found->second, [&id](const Holder& holder) {
@@ -91,14 +91,14 @@ bool NodeClaims::Lives(const std::string& name, const std::string& id) const {
 }
 
 size_t NodeClaims::living_count() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return living_.size();
 }
 
 absl::Status NodeClaims::Admit(const registry::Snapshot& catalog, absl::Time now, Command& command,
                                const MayRemove& may_remove) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     has_pool_ = pool_since_ != absl::InfiniteFuture();
     settled_ = has_pool_ && now - pool_since_ >= kSettling;
   }

@@ -16,16 +16,15 @@
 
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "base/ip_address.h"
+#include "base/mutex.h"
 #include "cluster/gossip/serf.h"
 #include "proto/catalog.pb.h"
 #include "registry/changes.h"
@@ -92,7 +91,7 @@ class NodeClaims {
   void Index(const registry::Snapshot& catalog);
   void IndexOne(const registry::NodeEntry& entry);
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   // By lower-case name: "app" and "APP" are two members of the pool and one name in the catalog.
   absl::flat_hash_map<std::string, std::vector<Holder>> living_ ABSL_GUARDED_BY(mutex_);
   absl::Time pool_since_ ABSL_GUARDED_BY(mutex_) = absl::InfiniteFuture();

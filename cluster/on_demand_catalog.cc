@@ -1,9 +1,9 @@
 #include "cluster/on_demand_catalog.h"
 
 #include <algorithm>
-#include <mutex>
 #include <utility>
 
+#include "base/mutex.h"
 #include "registry/topic.h"
 
 namespace pharos::cluster {
@@ -17,9 +17,10 @@ bool IsOfTheWhole(const registry::Topic& topic) {
 
 // Of several parts, how it went with all.
 struct Gathering {
-  std::mutex mutex;
-  size_t missing;
-  absl::Status first_error;
+  explicit Gathering(size_t parts) : missing(parts) {}
+  Mutex mutex;
+  size_t missing ABSL_GUARDED_BY(mutex);
+  absl::Status first_error ABSL_GUARDED_BY(mutex);
   CatalogAccess::StatusDone done;
 };
 
@@ -74,17 +75,16 @@ void OnDemandCatalog::Fetch(const std::vector<registry::Topic>& topics, StatusDo
                        std::all_of(topics.begin(), topics.end(), is_there);
     if (there || topics.empty()) return done(absl::OkStatus());
   }
-  auto gathering = std::make_shared<Gathering>();
-  gathering->missing = topics.size();
+  auto gathering = std::make_shared<Gathering>(topics.size());
   gathering->done = std::move(done);
   for (const registry::Topic& topic : topics) {
     parts_->Want(datacenter_, topic, [gathering](const absl::Status& status) {
-      {
-        const std::lock_guard lock(gathering->mutex);
-        gathering->first_error.Update(status);
-        if (--gathering->missing > 0) return;
-      }
-      gathering->done(gathering->first_error);
+      MutexLock lock(gathering->mutex);
+      gathering->first_error.Update(status);
+      if (--gathering->missing > 0) return;
+      const absl::Status outcome = gathering->first_error;
+      lock.Unlock();
+      gathering->done(outcome);
     });
   }
 }

@@ -42,7 +42,7 @@ void ProposalQueue::Add(std::shared_ptr<KeyCall> keys, CatalogAccess::Done done)
 }
 
 void ProposalQueue::Enqueue(Proposal proposal, size_t bytes) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const uint64_t waiting_bytes = counters_.proposal_bytes.load(std::memory_order_relaxed);
   absl::Status refused;
   if (closed_) {
@@ -54,7 +54,7 @@ void ProposalQueue::Enqueue(Proposal proposal, size_t bytes) {
         absl::ResourceExhaustedError("too many pending changes; nothing was changed, try again");
   }
   if (!refused.ok()) {
-    lock.unlock();
+    lock.Unlock();
     return proposal.done(refused);
   }
   ++counters_.proposals;
@@ -63,7 +63,7 @@ void ProposalQueue::Enqueue(Proposal proposal, size_t bytes) {
   const bool wake = waiting_.empty();
   proposal.done = Counted(proposal.command, bytes, std::move(proposal.done));
   waiting_.push_back(std::move(proposal));
-  lock.unlock();
+  lock.Unlock();
   // Whoever finds the queue empty wakes the thread; those who come before it runs join in. Without
   // the lock, which the thread that is woken takes at once.
   if (wake) loop_.Post(drain_);
@@ -90,13 +90,13 @@ CatalogAccess::Done ProposalQueue::Counted(const catalog::v1::Command& command, 
 
 std::vector<ProposalQueue::Proposal> ProposalQueue::TakeAll() {
   std::vector<Proposal> taken;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   taken.swap(waiting_);
   return taken;
 }
 
 void ProposalQueue::Close() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   closed_ = true;
 }
 

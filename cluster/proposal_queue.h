@@ -5,12 +5,11 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "base/clock.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 #include "cluster/catalog_access.h"
 #include "cluster/peer/byte_limits.h"
 #include "proto/catalog.pb.h"
@@ -54,7 +53,7 @@ class ProposalQueue {
   const std::function<void()> drain_;
   const uint64_t bytes_max_;
   std::atomic<size_t> outstanding_{0};
-  std::mutex mutex_;
+  Mutex mutex_;
   std::vector<Proposal> waiting_ ABSL_GUARDED_BY(mutex_);
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
 };

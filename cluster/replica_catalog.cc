@@ -17,6 +17,7 @@
 #include "cluster/peer/peer_grpc.h"
 #include "cluster/peer/peer_stream.h"
 #include "cluster/raft/image_file.h"
+#include "cluster/raft/peer_status.h"
 #include "cluster/raft/state_machine.h"
 
 namespace pharos::cluster {
@@ -27,12 +28,7 @@ constexpr uint64_t kBetterMs = 10'000;  // How often a better server is looked f
 constexpr uint64_t kStampMs = 10'000;   // How often the copy's file says that it is still fresh.
 constexpr uint64_t kCallSlackMs = 1'000;
 
-absl::Status NoLeader() { return absl::UnavailableError("No cluster leader"); }
-absl::Status Stopping() { return absl::UnavailableError("the agent is stopping"); }
-
-absl::Status FromProto(const peer::v1::Status& status) {
-  return {static_cast<absl::StatusCode>(status.code()), status.message()};
-}
+absl::Status AgentStopping() { return absl::UnavailableError("the agent is stopping"); }
 
 void SetDeadline(grpc::ClientContext& context, uint64_t deadline_ms) {
   const uint64_t now = NowMs();
@@ -137,7 +133,7 @@ void ReplicaCatalog::Stop() {
     }
     for (Outcome& outcome : std::exchange(outcomes_, {})) outcome.done(outcome.index);
     for (auto* const reads : {&reads_, &applying_reads_}) {
-      for (WaitingRead& read : std::exchange(*reads, {})) read.done(Stopping());
+      for (WaitingRead& read : std::exchange(*reads, {})) read.done(AgentStopping());
     }
     Keep(true);
   });
@@ -251,31 +247,31 @@ void ReplicaCatalog::LeaveServer() {
 }
 
 std::vector<std::string> ReplicaCatalog::Datacenters() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return datacenters_.empty() ? std::vector<std::string>{options_.datacenter} : datacenters_;
 }
 
 bool ReplicaCatalog::IsComplete() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return complete_;
 }
 
 // A server that knows of all says so by leaving it out.
 bool ReplicaCatalog::HasLeft(const std::string& datacenter) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return complete_ && !followed_.empty() &&
          std::ranges::find(datacenters_, datacenter) == datacenters_.end();
 }
 
 std::optional<Path> ReplicaCatalog::PathTo(const std::string&, const std::string& except) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (followed_.empty() || followed_ == except) return std::nullopt;
   return Path{.address = followed_};
 }
 
 void ReplicaCatalog::OnNoServer() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     followed_.clear();
   }
   stream_ = nullptr;
@@ -318,7 +314,7 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
     std::vector<std::string> servers = {remote_->address};
     for (const peer::v1::Server& server : pulse.servers()) servers.push_back(server.address());
     choice_.SetKnown(servers, now);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     datacenters_.assign(pulse.datacenters().begin(), pulse.datacenters().end());
     complete_ = pulse.complete();
     followed_ = remote_->address;
@@ -611,7 +607,7 @@ void ReplicaCatalog::WhenReadable(ReadMode mode, StatusDone done) {
   if (mode == ReadMode::kStale) return done(absl::OkStatus());
   auto shared = std::make_shared<StatusDone>(std::move(done));
   const bool posted = loop_->Post([this, mode, shared] {
-    if (closing_) return (*shared)(Stopping());
+    if (closing_) return (*shared)(AgentStopping());
     if (reads_.size() + applying_reads_.size() >= kReadsMax) {
       return (*shared)(absl::ResourceExhaustedError("too many pending reads; try again"));
     }
@@ -622,7 +618,7 @@ void ReplicaCatalog::WhenReadable(ReadMode mode, StatusDone done) {
                       .done = std::move(*shared)});
     Settle();
   });
-  if (!posted) (*shared)(Stopping());
+  if (!posted) (*shared)(AgentStopping());
 }
 
 // All that wait now are asked for by one request for each mode; those that come meanwhile share the

@@ -9,18 +9,17 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/clock.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 #include "cluster/catalog_access.h"
 #include "cluster/follow/catalog_follower.h"
 #include "cluster/follow/freshness_limits.h"
@@ -199,7 +198,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   std::atomic<Knowledge> knowledge_{Knowledge::kNothing};
   std::atomic<bool> has_leader_{false};
   std::atomic<uint64_t> contact_ms_{0};  // When the leader was last heard of, by way of a server.
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::vector<std::string> datacenters_ ABSL_GUARDED_BY(mutex_);
   bool complete_ ABSL_GUARDED_BY(mutex_) = false;  // There are no others.
   std::string followed_ ABSL_GUARDED_BY(mutex_);   // The address; empty: nobody.

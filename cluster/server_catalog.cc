@@ -166,7 +166,7 @@ absl::Status ServerCatalog::MakeNode() {
                                [this](const std::string& why) { OnFatal(why); });
     if (!disk.ok()) return ExplainDamage(directory_.get(), disk.status());
     disk_ = *std::move(disk);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     cluster_id_ = directory_->cluster_id();
   } else {
     disk_ = std::make_unique<MemoryDisk>(
@@ -679,7 +679,7 @@ absl::Status ServerCatalog::OnPeer(const peer::v1::Server& from, uint64_t to,
   }
   std::string ours;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     ours = cluster_id_;
   }
   absl::Status known;
@@ -712,7 +712,7 @@ absl::Status ServerCatalog::AdoptCluster(const std::string& cluster_id) {
 
 void ServerCatalog::OnMessages(uint64_t from, peer::v1::Envelope envelope) {
   const size_t octets = envelope.ByteSizeLong();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   // As a network would: what was lost is sent again.
   if (inbox_octets_ + octets > options_.queue_bytes && !inbox_.empty()) {
     ++counters_.inbox_dropped;
@@ -727,7 +727,7 @@ void ServerCatalog::OnMessages(uint64_t from, peer::v1::Envelope envelope) {
 void ServerCatalog::ReadInbox() {
   std::vector<Received> inbox;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     inbox.swap(inbox_);
     inbox_octets_ = 0;
   }
@@ -790,7 +790,7 @@ void ServerCatalog::OnClusterId(const std::string& cluster_id) {
   if (desk_ != nullptr) desk_->SetClusterId(cluster_id);
   if (directory_ == nullptr) return;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     cluster_id_ = cluster_id;
   }
   if (client_ != nullptr) client_->SetClusterId(cluster_id);

@@ -9,16 +9,15 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <thread>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 #include "cluster/agent_desk.h"
 #include "cluster/catalog_access.h"
 #include "cluster/key_access.h"
@@ -195,7 +194,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   const ServerCatalogOptions options_;
   const Clock& clock_;
   std::unique_ptr<DataDirectory> directory_;  // Null: in memory.
-  std::mutex mutex_;
+  Mutex mutex_;
   std::atomic<bool> has_leader_{false}, is_leader_{false};
   std::atomic<bool> sees_pool_{true};
   std::atomic<uint64_t> lease_until_ms_{0};   // UINT64_MAX: for as long as it is so.

@@ -63,7 +63,7 @@ UpstreamAnswer Reply(Rcode rcode, const Lines& answer, const Lines& authority = 
   return made;
 }
 
-const Lines kSoa = {"example. 600 IN SOA ns.example. root.example. 1 2 3 4 60"};
+const Lines kSoaLines = {"example. 600 IN SOA ns.example. root.example. 1 2 3 4 60"};
 
 class FastCacheTest : public testing::Test {
  protected:
@@ -125,7 +125,7 @@ class FastCacheTest : public testing::Test {
 TEST_F(FastCacheTest, PatchesIdCaseTtlsAndOrderAsTheGeneralPathDoes) {
   UpstreamAnswer validated = Reply(Rcode::kNoError, {"www.example. 2000000 IN A 192.0.2.1"});
   validated.authentic_data = true;
-  UpstreamAnswer blocked = Reply(Rcode::kNxDomain, {}, kSoa);
+  UpstreamAnswer blocked = Reply(Rcode::kNxDomain, {}, kSoaLines);
   blocked.extended_error = {InfoCode::kBlocked};
   blocked.error_text = "on a list";
   const struct {
@@ -141,10 +141,10 @@ TEST_F(FastCacheTest, PatchesIdCaseTtlsAndOrderAsTheGeneralPathDoes) {
              {"other. 900 IN NS ns.other."},
              {"ns.other. 900 IN AAAA 2001:db8::1", "ns.other. 900 IN AAAA 2001:db8::2",
               "glue.elsewhere. 900 IN A 192.0.2.8", "glue.elsewhere. 900 IN A 192.0.2.9"})},
-      {"no data", RrType::kAaaa, Reply(Rcode::kNoError, {}, kSoa)},
+      {"no data", RrType::kAaaa, Reply(Rcode::kNoError, {}, kSoaLines)},
       {"no data behind an alias", RrType::kAaaa,
-       Reply(Rcode::kNoError, {"www.example. 300 IN CNAME web.example."}, kSoa)},
-      {"no name", RrType::kA, Reply(Rcode::kNxDomain, {}, kSoa)},
+       Reply(Rcode::kNoError, {"www.example. 300 IN CNAME web.example."}, kSoaLines)},
+      {"no name", RrType::kA, Reply(Rcode::kNxDomain, {}, kSoaLines)},
       {"an extended error", RrType::kA, blocked},
       {"names in RDATA", RrType::kMx,
        Reply(Rcode::kNoError, {"www.example. 60 IN MX 1 mail.WWW.example.",
@@ -182,11 +182,11 @@ TEST_F(FastCacheTest, AppliesEveryRuleOfTheGeneralPath) {
         Reply(Rcode::kNoError, {"inside.example. 60 IN A 10.1.1.1"}));
   Store("www.example.", RrType::kA, Reply(Rcode::kNoError, {"www.example. 60 IN A 192.0.2.1"}));
   Store("home.example.", RrType::kA,
-        Reply(Rcode::kNxDomain, {"home.example. 60 IN CNAME alpha.node.consul."}, kSoa));
-  Store("beta.node.consul.", RrType::kA, Reply(Rcode::kNxDomain, {}, kSoa));
+        Reply(Rcode::kNxDomain, {"home.example. 60 IN CNAME alpha.node.consul."}, kSoaLines));
+  Store("beta.node.consul.", RrType::kA, Reply(Rcode::kNxDomain, {}, kSoaLines));
   for (const char* name :
        {"1.0.0.10.in-addr.arpa.", "2.0.0.10.in-addr.arpa.", "0.0.10.in-addr.arpa."}) {
-    Store(name, RrType::kPtr, Reply(Rcode::kNxDomain, {}, kSoa));
+    Store(name, RrType::kPtr, Reply(Rcode::kNxDomain, {}, kSoaLines));
   }
   EXPECT_LT(Compare("home.example.", RrType::kA), 0.1) << "with RD, the alias is followed";
   EXPECT_EQ(Compare("beta.node.consul.", RrType::kA), 0) << "cached before a change of domain";

@@ -1,5 +1,8 @@
-dns_lib = static_library('dns',
-  # The first eight files are compiled as one unit, so that the fast path is inlined across them.
+# For x86, GCC turns the copy of a name into `rep movs`, which is slow for so few bytes.
+dns_args = cpp.get_id() == 'gcc' ? cpp.get_supported_arguments('-mstringop-strategy=libcall') : []
+
+# A unit of its own, so that the fast path is inlined across these files.
+fast_path_lib = static_library('fast_path',
   'worker.cc',
   'answer_sources.cc',
   'fast_path.cc',
@@ -8,7 +11,12 @@ dns_lib = static_library('dns',
   'answer/ready_answer.cc',
   'answer/handler.cc',
   'wire/query.cc',
+  cpp_args: dns_args,
+  override_options: one_unit + query_path,
+  include_directories: source_root,
+  dependencies: [base, proto, registry])
 
+dns_lib = static_library('dns',
   'answer/alias.cc',
   'answer/answer.cc',
   'answer/answer_config.cc',
@@ -80,12 +88,11 @@ dns_lib = static_library('dns',
   'transfer/zone_apex.cc',
   'transfer/zone_options.cc',
   'transfer/zone_queries.cc',
-  # For x86, GCC turns the copy of a name into `rep movs`, which is slow for so few bytes.
-  cpp_args: cpp.get_id() == 'gcc' ? cpp.get_supported_arguments('-mstringop-strategy=libcall') : [],
-  override_options: library_options + on_the_way,
+  cpp_args: dns_args,
+  override_options: one_unit,
   include_directories: source_root,
   dependencies: [base, fstrm, openssl, proto, registry])
-dns = declare_dependency(link_with: dns_lib, dependencies: [base, registry])
+dns = declare_dependency(link_with: [fast_path_lib, dns_lib], dependencies: [base, registry])
 
 if get_option('xdp')
   libbpf = dependency('libbpf', version: '>= 1.1', include_type: 'system')
@@ -97,7 +104,6 @@ if get_option('xdp')
     command: [compile_bpf, '@INPUT@', 'kXdpProgramObject', '@OUTPUT@'])
   xdp_libraries = [libxdp, libbpf, libnl]
   xdp_sources = [
-    # The first three are the path of a query, and must share a unit.
     'xdp/queue.cc',
     'xdp/frame.cc',
     'xdp/rings.cc',
@@ -115,7 +121,7 @@ else
 endif
 xdp_lib = static_library('xdp_front_end', xdp_sources,
   cpp_args: cpp.get_supported_arguments('-mprfchw'),  # To prefetch frames for writing.
-  override_options: library_options + on_the_way,
+  override_options: one_unit,
   include_directories: source_root,
   dependencies: [dns, xdp_libraries])
 xdp = declare_dependency(link_with: xdp_lib, dependencies: dns)
@@ -166,6 +172,7 @@ dns_test = executable('dns_test',
   'xdp/endpoints_test.cc',
   'xdp/frame_test.cc',
   'xdp/problems_test.cc',
+  override_options: one_unit,
   dependencies: [dns, xdp, ldns, gtest, gmock])
 test('dns', dns_test, protocol: 'gtest')
 
@@ -176,5 +183,6 @@ dns_transfer_test = executable('dns_transfer_test',
   'transfer/zone_updater_test.cc',
   'transfer/zone_version_test.cc',
   'transfer/secondaries_test.cc',
+  override_options: one_unit,
   dependencies: [dns, ldns, gtest, gmock])
 test('dns_transfer', dns_transfer_test, protocol: 'gtest')

@@ -93,7 +93,7 @@ http_lib = static_library('http',
   'server/unsupported.cc',
   'server/narrowing.cc',
   'json/ports_body.cc',
-  override_options: library_options,
+  override_options: one_unit,
   include_directories: source_root,
   dependencies: [base, registry, dns, cluster, llhttp, openssl, zlib, json, re2])
 http = declare_dependency(link_with: http_lib,
@@ -123,5 +123,6 @@ http_test = executable('http_test',
   'ui/pages_test.cc',
   'ui/rows_test.cc',
   'ui/words_test.cc',
+  override_options: one_unit,
   dependencies: [http, gtest, gmock, json, openssl, zlib])
 test('http', http_test, protocol: 'gtest')

@@ -6,7 +6,7 @@ kv_lib = static_library('kv',
   'store.cc',
   'timers.cc',
   'writer.cc',
-  override_options: library_options,
+  override_options: one_unit,
   include_directories: source_root,
   dependencies: [base, proto, registry])
 kv = declare_dependency(link_with: kv_lib, dependencies: [base, proto, registry])
@@ -14,5 +14,6 @@ kv = declare_dependency(link_with: kv_lib, dependencies: [base, proto, registry]
 kv_test = executable('kv_test',
   'timers_test.cc',
   'writer_test.cc',
+  override_options: one_unit,
   dependencies: [kv, gtest, gmock])
 test('kv', kv_test, protocol: 'gtest')

@@ -11,7 +11,7 @@
 namespace pharos::registry {
 namespace {
 
-catalog::v1::Command Parse(const std::string& text) {
+catalog::v1::Command ParseCommand(const std::string& text) {
   catalog::v1::Command command;
   CHECK(google::protobuf::TextFormat::ParseFromString(text, &command));
   return command;
@@ -121,7 +121,7 @@ TEST(Image, ACatalogComesBackWithAllItHadAndEveryIndex) {
   Catalog catalog("dc1");
   uint64_t index = 10;
   for (const char* command : kCommands) {
-    ASSERT_TRUE(catalog.Apply(++index, Parse(command)).ok()) << command;
+    ASSERT_TRUE(catalog.Apply(++index, ParseCommand(command)).ok()) << command;
   }
   const auto before = catalog.MakeSnapshot();
   const auto read = Read(Image(*before));
@@ -157,8 +157,8 @@ TEST(Image, AppliedToFurtherOnItStaysTheSame) {
         through->MakeSnapshot();
         straight.MakeSnapshot();
       }
-      ASSERT_TRUE(straight.Apply(i + 2, Parse(kCommands[i])).ok());
-      ASSERT_TRUE(through->Apply(i + 2, Parse(kCommands[i])).ok());
+      ASSERT_TRUE(straight.Apply(i + 2, ParseCommand(kCommands[i])).ok());
+      ASSERT_TRUE(through->Apply(i + 2, ParseCommand(kCommands[i])).ok());
     }
     EXPECT_EQ(Text(*straight.MakeSnapshot()), Text(*through->MakeSnapshot())) << "cut at " << cut;
   }
@@ -166,7 +166,7 @@ TEST(Image, AppliedToFurtherOnItStaysTheSame) {
 
 TEST(Image, WhatIsMissingOrBrokenIsNoticed) {
   Catalog catalog("dc1");
-  ASSERT_TRUE(catalog.Apply(2, Parse(kCommands[0])).ok());
+  ASSERT_TRUE(catalog.Apply(2, ParseCommand(kCommands[0])).ok());
   const std::vector<std::string> whole = Image(*catalog.MakeSnapshot());
   ASSERT_EQ(whole.size(), 1u);
 
@@ -200,13 +200,13 @@ TEST(Image, WhatIsMissingOrBrokenIsNoticed) {
 
 TEST(Image, TakingTheirPlaceTellsOfAllThatDiffers) {
   Catalog old("dc1"), other("dc1");
-  ASSERT_TRUE(old.Apply(2, Parse(R"pb(register {
-                                        node { name: "old" address: "10.0.0.9" }
-                                        services { name: "left" }
-                                      })pb"))
+  ASSERT_TRUE(old.Apply(2, ParseCommand(R"pb(register {
+                                               node { name: "old" address: "10.0.0.9" }
+                                               services { name: "left" }
+                                             })pb"))
                   .ok());
   const auto before = old.MakeSnapshot();
-  ASSERT_TRUE(other.Apply(2, Parse(kCommands[0])).ok());
+  ASSERT_TRUE(other.Apply(2, ParseCommand(kCommands[0])).ok());
   auto read = Read(Image(*other.MakeSnapshot()));
   ASSERT_TRUE(read.ok());
   (*read)->Supersede(*before);

@@ -28,7 +28,7 @@ registry_lib = static_library('registry',
   'service_update.cc',
   'filtered_catalog.cc',
   'named_ports.cc',
-  override_options: library_options + on_the_way,
+  override_options: one_unit,
   include_directories: source_root,
   dependencies: [base, proto, openssl, re2])
 registry = declare_dependency(link_with: registry_lib, dependencies: [base, proto, openssl])
@@ -54,5 +54,6 @@ registry_test = executable('registry_test',
   'serial_test.cc',
   'service_update_test.cc',
   'topic_test.cc',
+  override_options: one_unit,
   dependencies: [registry, gtest, gmock])
 test('registry', registry_test, protocol: 'gtest')

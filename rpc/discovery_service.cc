@@ -67,7 +67,7 @@ absl::Status DiscoveryService::Fill(const SharedAccess& access,
   const size_t limit = request.limit() == 0 ? instances.size() : request.limit();
   const size_t count = std::min(instances.size(), limit);
   if (count < instances.size()) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (size_t i = 0; i < count; ++i) {
       const auto rest = static_cast<uint32_t>(instances.size() - i);
       std::swap(instances[i], instances[i + random_.Below(rest)]);

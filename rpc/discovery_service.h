@@ -1,9 +1,7 @@
 // pharos.discovery.v1.Discovery: services are found and followed (proto/discovery.proto).
 #pragma once
 
-#include <mutex>
-
-#include "absl/base/thread_annotations.h"
+#include "base/mutex.h"
 #include "base/random.h"
 #include "proto/discovery.grpc.pb.h"
 #include "registry/topic.h"
@@ -51,7 +49,7 @@ class DiscoveryService final : public DiscoveryBase {
 
   const Context& context_;
   Watches& watches_;
-  std::mutex mutex_;
+  Mutex mutex_;
   Random random_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -17,7 +17,7 @@ rpc_lib = static_library('rpc',
   'xds_resources.cc',
   'xds_service.cc',
   'xds_session.cc',
-  override_options: library_options,
+  override_options: one_unit,
   include_directories: source_root,
   # gRPC's generated classes hide the synchronous form of each method behind the other, by design.
   cpp_args: '-Wno-overloaded-virtual',
@@ -29,6 +29,7 @@ rpc_test = executable('rpc_test',
   'validate_test.cc',
   'view_test.cc',
   'xds_session_test.cc',
+  override_options: one_unit,
   dependencies: [rpc, gtest, gmock])
 # One service of 66,000 instances takes most of a minute without optimisation.
 test('rpc', rpc_test, protocol: 'gtest', timeout: 120)

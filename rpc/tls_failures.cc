@@ -72,7 +72,7 @@ std::optional<std::string> ParseTlsFailure(std::string_view line) {
 }
 
 bool TlsFailures::IsNews(const std::string& address, const std::string& reason, uint64_t now_ns) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::erase_if(said_ns_, [now_ns](const auto& said) { return now_ns - said.second > kQuietNs; });
   if (said_ns_.size() >= kKnownMax) return false;
   return said_ns_.emplace(absl::StrCat(address, " ", reason), now_ns).second;

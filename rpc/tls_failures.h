@@ -5,12 +5,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 
-#include "absl/base/thread_annotations.h"
+#include "base/mutex.h"
 
 namespace pharos::rpc {
 
@@ -31,7 +30,7 @@ class TlsFailures {
   bool IsNews(const std::string& address, const std::string& reason, uint64_t now_ns);
 
  private:
-  std::mutex mutex_;
+  Mutex mutex_;
   std::map<std::string, uint64_t> said_ns_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -86,7 +86,7 @@ AclReplication::~AclReplication() {
 }
 
 AclReplication::Status AclReplication::status() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return status_;
 }
 
@@ -130,7 +130,7 @@ void AclReplication::OnCopy(absl::StatusOr<peer::v1::HttpResponse> response) {
   ReportTrouble("agent.server", "ACL replication from the primary datacenter is failing",
                 absl::OkStatus());
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     status_.running = true;
     status_.last_success = clock_.Now();
   }
@@ -175,7 +175,7 @@ void AclReplication::MakeChanges() {
   }
   if (changes.empty()) {
     equal_ = {index_, own_index};
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     status_.index = index_;
     return;
   }
@@ -199,7 +199,7 @@ void AclReplication::Fail(const std::string& why) {
   pause_ = kPauseAfterFailure;
   ReportTrouble("agent.server", "ACL replication from the primary datacenter is failing",
                 absl::UnavailableError(why));
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   status_.running = false;
   status_.last_error = clock_.Now();
   status_.error = why;

@@ -4,16 +4,15 @@
 
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "base/mutex.h"
 #include "cluster/catalog_access.h"
 #include "cluster/follow/part_cache.h"
 #include "proto/image.pb.h"
@@ -84,7 +83,7 @@ class AclReplication {
   catalog::v1::ImageChunk copy_;
   // Of the copy and of the own state that say the same.
   std::pair<uint64_t, uint64_t> equal_ = {0, 0};
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   Status status_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -11,7 +11,7 @@ namespace pharos::agent {
 namespace {
 
 // `service web read, key_prefix app/ write`, or the error.
-std::string Read(std::string_view text) {
+std::string ReadRules(std::string_view text) {
   const auto rules = ParseAclRules(text);
   if (!rules.ok()) return std::string(rules.status().message());
   std::string read;
@@ -44,16 +44,16 @@ TEST(AclRules, AreReadInEveryFormThatPeopleWrite) {
       {R"({"node_prefix": {"": [{"policy": "read"}]}, "operator": "read"})",
        "node_prefix read, operator read"},
   };
-  for (const auto& row : kRows) EXPECT_EQ(Read(row.text), row.want) << row.text;
+  for (const auto& row : kRows) EXPECT_EQ(ReadRules(row.text), row.want) << row.text;
 }
 
 TEST(AclRules, AreRefusedWithTheRuleThatIsWrong) {
-  EXPECT_EQ(Read(R"(service "web" { policy = "rw" })"), "Invalid service policy");
-  EXPECT_EQ(Read(R"(service "web" { policy = "list" })"), "Invalid service policy");
-  EXPECT_EQ(Read(R"(key_prefix "a" { })"), "Invalid key_prefix policy");
-  EXPECT_EQ(Read(R"(operator = "admin")"), R"(Invalid operator policy: "admin")");
+  EXPECT_EQ(ReadRules(R"(service "web" { policy = "rw" })"), "Invalid service policy");
+  EXPECT_EQ(ReadRules(R"(service "web" { policy = "list" })"), "Invalid service policy");
+  EXPECT_EQ(ReadRules(R"(key_prefix "a" { })"), "Invalid key_prefix policy");
+  EXPECT_EQ(ReadRules(R"(operator = "admin")"), R"(Invalid operator policy: "admin")");
   EXPECT_TRUE(
-      Read(R"(service "web" { policy = "read")").starts_with("Failed to parse ACL rules: "));
+      ReadRules(R"(service "web" { policy = "read")").starts_with("Failed to parse ACL rules: "));
 }
 
 }  // namespace

@@ -10,7 +10,7 @@ namespace pharos::agent {
 bool FetchPool::Add(Job job) {
   constexpr size_t kJobBytes = 1024;  // About what the waiting request holds besides.
   job.bytes += kJobBytes;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (stopping_) return false;
   Group& group = groups_[job.group];
   if (group.bytes > 0 && group.bytes + job.bytes > kQueueBytesMax) return false;
@@ -27,7 +27,7 @@ void FetchPool::Stop() {
   std::vector<std::thread> threads;
   std::list<Job> dropped;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stopping_ = true;
     threads.swap(threads_);
     dropped.swap(queue_);
@@ -38,13 +38,15 @@ void FetchPool::Stop() {
 
 void FetchPool::Work() {
   pthread_setname_np(pthread_self(), "login");
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (!stopping_) {
-    const auto next = std::ranges::find_if(
-        queue_, [this](const Job& job) { return groups_[job.group].running < job.parallel_max; });
+    const auto next =
+        std::ranges::find_if(queue_, [this](const Job& job) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+          return groups_[job.group].running < job.parallel_max;
+        });
     if (next == queue_.end()) {
       ++idle_;
-      changed_.wait(lock);
+      changed_.wait(mutex_);
       --idle_;
       continue;
     }
@@ -52,9 +54,9 @@ void FetchPool::Work() {
     queue_.erase(next);
     Group& group = groups_[job.group];
     ++group.running;
-    lock.unlock();
+    lock.Unlock();
     std::exchange(job.run, nullptr)();
-    lock.lock();
+    lock.Lock();
     --group.running;
     queued_bytes_ -= job.bytes;
     group.bytes -= job.bytes;

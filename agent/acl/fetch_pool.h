@@ -8,10 +8,11 @@
 #include <functional>
 #include <list>
 #include <map>
-#include <mutex>
 #include <string>
 #include <thread>
 #include <vector>
+
+#include "base/mutex.h"
 
 namespace pharos::agent {
 
@@ -47,12 +48,12 @@ class FetchPool {
 
   std::atomic<uint64_t>& queued_bytes_;
   std::atomic<bool> stopping_ = false;
-  std::mutex mutex_;  // For all below.
-  std::condition_variable changed_;
-  std::list<Job> queue_;
-  std::map<std::string, Group> groups_;
-  std::vector<std::thread> threads_;
-  size_t idle_ = 0;
+  Mutex mutex_;
+  std::condition_variable_any changed_;
+  std::list<Job> queue_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::string, Group> groups_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::thread> threads_ ABSL_GUARDED_BY(mutex_);
+  size_t idle_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace pharos::agent

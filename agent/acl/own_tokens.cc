@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <map>
-#include <mutex>
 #include <nlohmann/json.hpp>
 #include <utility>
 
 #include "base/file.h"
 #include "base/log.h"
+#include "base/mutex.h"
 
 namespace pharos::agent {
 namespace {
@@ -146,8 +146,8 @@ void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessContro
 absl::Status KeepOwnToken(const Config& config, OwnToken which, const std::string& secret) {
   if (!StoresTokens(config)) return absl::OkStatus();
   // Requests come on several threads.
-  static std::mutex file_mutex;
-  const std::lock_guard lock(file_mutex);
+  static Mutex file_mutex;
+  const MutexLock lock(file_mutex);
   Tokens stored = ReadStoredTokens(config);
   stored[which] = secret;
   return StoreTokens(config, stored);

@@ -9,7 +9,7 @@
 namespace pharos::agent {
 namespace {
 
-constexpr absl::Duration kInterval = absl::Seconds(1);
+constexpr absl::Duration kTokenCheckInterval = absl::Seconds(1);
 // New tokens live for at least a minute, so they need not be looked for after every change.
 constexpr absl::Duration kSearchInterval = absl::Seconds(20);
 constexpr int kDeletionsMax = 4096;
@@ -32,7 +32,7 @@ TokenKeeper::TokenKeeper(Loop& loop, cluster::CatalogAccess& catalog, const Cloc
       initial_management_(std::move(initial_management)) {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
-    timer_->Every(kInterval, [this] { Look(); });
+    timer_->Every(kTokenCheckInterval, [this] { Look(); });
     Look();
   });
 }

@@ -11,6 +11,7 @@
 #include "agent/acl/kubernetes_review.h"
 #include "agent/discover/request.h"
 #include "base/log.h"
+#include "base/mutex.h"
 #include "base/status_macros.h"
 #include "http/json/json_body.h"
 
@@ -71,7 +72,7 @@ struct Verifiers::Method {
 
   acl::v1::AuthMethod definition;
   AuthConfig config;
-  std::mutex mutex;
+  Mutex mutex;
   std::shared_ptr<const JwtKeys> keys ABSL_GUARDED_BY(mutex) = std::make_shared<JwtKeys>();
   std::atomic<int64_t> refresh_unix_s = 0;
   // Used only by jobs, of which one runs at a time.
@@ -87,7 +88,7 @@ absl::StatusOr<std::shared_ptr<Verifiers::Method>> Verifiers::Make(
   ASSIGN_OR_RETURN(method->config, ParseAuthConfig(definition));
   if (const auto* const jwt = std::get_if<JwtConfig>(&method->config)) {
     ASSIGN_OR_RETURN(JwtKeys keys, JwtKeys::FromPem(jwt->public_keys));
-    const std::lock_guard lock(method->mutex);
+    const MutexLock lock(method->mutex);
     method->keys = std::make_shared<JwtKeys>(std::move(keys));
   }
   return method;
@@ -95,7 +96,7 @@ absl::StatusOr<std::shared_ptr<Verifiers::Method>> Verifiers::Make(
 
 absl::StatusOr<std::shared_ptr<Verifiers::Method>> Verifiers::Find(
     const acl::State& state, const acl::v1::AuthMethod& definition) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = methods_.find(definition.name());
   if (found != methods_.end() && found->second->definition.config() == definition.config())
     return found->second;
@@ -113,7 +114,7 @@ absl::Status Verifiers::FetchKeys(Method& method) {
   ASSIGN_OR_RETURN(const std::string text, FetchDocument(config, url, wanted));
   absl::StatusOr<JwtKeys> keys = JwtKeys::FromKeySet(text);
   if (!keys.ok()) return absl::UnavailableError(url + ": " + std::string(keys.status().message()));
-  const std::lock_guard lock(method.mutex);
+  const MutexLock lock(method.mutex);
   method.keys = std::make_shared<JwtKeys>(*std::move(keys));
   return absl::OkStatus();
 }
@@ -135,7 +136,7 @@ absl::StatusOr<LoginIdentity> Verifiers::VerifyWithKnownKeys(Method& method,
                                                              const std::string& jwt) const {
   std::shared_ptr<const JwtKeys> keys;
   {
-    const std::lock_guard lock(method.mutex);
+    const MutexLock lock(method.mutex);
     keys = method.keys;
   }
   const auto& config = std::get<JwtConfig>(method.config);

@@ -7,14 +7,13 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "agent/acl/auth_config.h"
 #include "agent/acl/fetch_pool.h"
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "registry/acl_state.h"
 
 namespace pharos::agent {
@@ -55,7 +54,7 @@ class Verifiers {
 
   const Clock& clock_;
   LoginCounters counters_;
-  std::mutex mutex_;
+  Mutex mutex_;
   // By name; shared with running jobs.
   std::map<std::string, std::shared_ptr<Method>> methods_ ABSL_GUARDED_BY(mutex_);
   FetchPool pool_{counters_.queued_bytes};

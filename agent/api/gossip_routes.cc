@@ -684,7 +684,7 @@ using E = const Shared&;
 using T = const std::string&;
 
 // Adds routes whose answers are given the agent, too.
-auto Adder(http::Api& api, const AgentApi& agent) {
+auto RouteAdder(http::Api& api, const AgentApi& agent) {
   return [&](http::Method method, const char* path, http::Right right, auto answer) {
     api.router().Add(method, path, right,
                      [&api, &agent, answer](const Shared& exchange, const std::string& argument) {
@@ -698,7 +698,7 @@ auto Adder(http::Api& api, const AgentApi& agent) {
 void AddGossipRoutes(http::Api& api, const AgentApi& agent) {
   using http::Method;
   using http::Right;
-  const auto add = Adder(api, agent);
+  const auto add = RouteAdder(api, agent);
   add(Method::kGet, "/v1/agent/members", Right::Known(),
       [](A a, B b, E e, T) { AnswerMembers(a, b, e); });
   add(Method::kPut, "/v1/agent/join/", http::kWriteAgent, AnswerJoin);
@@ -718,7 +718,7 @@ void AddGossipRoutes(http::Api& api, const AgentApi& agent) {
 void AddEventRoutes(http::Api& api, const AgentApi& agent) {
   using http::Method;
   using http::Right;
-  const auto add = Adder(api, agent);
+  const auto add = RouteAdder(api, agent);
   add(Method::kPut, "/v1/event/fire/", Right::Known(), FireEvent);
   add(Method::kGet, "/v1/event/list", Right::Known(),
       [](A a, B b, E e, T) { AnswerEvents(a, b, e); });

@@ -22,7 +22,7 @@
 namespace pharos::agent {
 namespace {
 
-constexpr absl::Duration kReapInterval = absl::Milliseconds(20);
+constexpr absl::Duration kChildReapInterval = absl::Milliseconds(20);
 constexpr int kLastWaitMs = 1000;
 constexpr size_t kLeftOutputsMax = 64;
 
@@ -190,7 +190,7 @@ void Children::Reap(Child child) {
 
 void Children::ReapEnded() {
   ending_.erase(std::remove_if(ending_.begin(), ending_.end(), HasEnded), ending_.end());
-  if (!ending_.empty()) timer_.Once(kReapInterval, [this] { ReapEnded(); });
+  if (!ending_.empty()) timer_.Once(kChildReapInterval, [this] { ReapEnded(); });
 }
 
 }  // namespace pharos::agent

@@ -14,15 +14,15 @@ constexpr int kReadsPerTurn = 16;
 
 }  // namespace
 
-Command::Command(uv_loop_t* loop, Children& children, size_t octets_max)
+CheckCommand::CheckCommand(uv_loop_t* loop, Children& children, size_t octets_max)
     : loop_(loop), children_(children), output_(octets_max) {}
 
-Command::~Command() {
+CheckCommand::~CheckCommand() {
   if (child_.pid >= 0) children_.Kill(TakeChild());
 }
 
-absl::Status Command::Start(const std::vector<std::string>& args, Ended ended,
-                            const ChildInput& input) {
+absl::Status CheckCommand::Start(const std::vector<std::string>& args, Ended ended,
+                                 const ChildInput& input) {
   absl::StatusOr<Child> child = children_.Start(args, input);
   if (!child.ok()) return child.status();
   child_ = *child;
@@ -37,14 +37,16 @@ absl::Status Command::Start(const std::vector<std::string>& args, Ended ended,
     children_.Kill(TakeChild());
     return absl::UnavailableError(uv_strerror(error));
   }
-  uv_poll_start(output_poll_.get(), UV_READABLE,
-                [](uv_poll_t* poll, int, int) { static_cast<Command*>(poll->data)->ReadOutput(); });
-  uv_poll_start(end_poll_.get(), UV_READABLE,
-                [](uv_poll_t* poll, int, int) { static_cast<Command*>(poll->data)->TakeEnd(); });
+  uv_poll_start(output_poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
+    static_cast<CheckCommand*>(poll->data)->ReadOutput();
+  });
+  uv_poll_start(end_poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
+    static_cast<CheckCommand*>(poll->data)->TakeEnd();
+  });
   return absl::OkStatus();
 }
 
-void Command::ReadOutput() {
+void CheckCommand::ReadOutput() {
   std::array<char, 16384> buffer;
   for (int i = 0; i < kReadsPerTurn; ++i) {
     const ssize_t got = read(child_.output_fd, buffer.data(), buffer.size());
@@ -58,7 +60,7 @@ void Command::ReadOutput() {
   }
 }
 
-void Command::TakeEnd() {
+void CheckCommand::TakeEnd() {
   ReadOutput();  // What it wrote just before.
   siginfo_t info{};
   // WNOWAIT: reaping is for Children.
@@ -70,7 +72,7 @@ void Command::TakeEnd() {
   ended(exited ? info.si_status : -1);
 }
 
-Child Command::TakeChild() {
+Child CheckCommand::TakeChild() {
   output_poll_.Close();
   end_poll_.Close();
   return std::exchange(child_, Child());

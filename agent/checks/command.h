@@ -15,17 +15,17 @@
 namespace pharos::agent {
 
 // All calls are on the loop's thread.
-class Command {
+class CheckCommand {
  public:
   // `code` is the exit code, or -1 if a signal ended it. The command may be destroyed within.
   using Ended = std::function<void(int code)>;
 
   // Keeps at most `octets_max` octets, the last, of what the command prints.
-  Command(uv_loop_t* loop, Children& children, size_t octets_max);
+  CheckCommand(uv_loop_t* loop, Children& children, size_t octets_max);
   // Kills the command, if it runs, with its whole process group.
-  ~Command();
-  Command(const Command&) = delete;
-  Command& operator=(const Command&) = delete;
+  ~CheckCommand();
+  CheckCommand(const CheckCommand&) = delete;
+  CheckCommand& operator=(const CheckCommand&) = delete;
 
   // Runs `args` (Children::Start) and calls `ended` once its first process has ended; what that
   // left running goes on. Once.

@@ -7,7 +7,6 @@
 
 #include <array>
 #include <cstdlib>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -16,6 +15,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/checks/options.h"
 #include "agent/checks/testing/test_runner.h"
+#include "base/mutex.h"
 
 namespace pharos::agent {
 namespace {
@@ -70,7 +70,7 @@ class FakeDaemon {
   const std::string& path() const { return path_; }
   // Request lines and bodies so far.
   std::vector<std::string> asked() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return asked_;
   }
 
@@ -106,7 +106,7 @@ class FakeDaemon {
   std::string Answer(const std::string& request) {
     const std::string line = request.substr(0, request.find(" HTTP/"));
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       asked_.push_back(line + " " + request.substr(request.find("\r\n\r\n") + 4));
     }
     if (line.ends_with("/exec")) return script_.created;
@@ -130,8 +130,8 @@ class FakeDaemon {
   Script script_;
   std::string path_;
   int listener_ = -1;
-  std::mutex mutex_;
-  std::vector<std::string> asked_;
+  Mutex mutex_;
+  std::vector<std::string> asked_ ABSL_GUARDED_BY(mutex_);
   std::thread thread_;
 };
 

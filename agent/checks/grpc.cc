@@ -6,13 +6,12 @@
 #include <algorithm>
 #include <limits>
 #include <memory>
-#include <mutex>
 #include <utility>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "agent/checks/probe.h"
+#include "base/mutex.h"
 #include "base/status_macros.h"
 #include "cluster/peer/callback_threads.h"
 #include "cluster/peer/grpc_tls.h"
@@ -88,7 +87,7 @@ class Call : public std::enable_shared_from_this<Call> {
   void Abandon() {
     done_ = nullptr;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       loop_ = nullptr;
     }
     // gRPC 1.51 aborts, now and then, when a channel goes that is connecting (it counts its
@@ -100,7 +99,7 @@ class Call : public std::enable_shared_from_this<Call> {
  private:
   // On a thread of gRPC's.
   void Return(::grpc::Status status) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (loop_ == nullptr) return;
     loop_->Post([self = shared_from_this(), status = std::move(status)] {
       const Done done = std::move(self->done_);
@@ -114,7 +113,7 @@ class Call : public std::enable_shared_from_this<Call> {
   HealthCheckRequest request_;
   HealthCheckResponse response_;
   Done done_;  // Of the loop's thread.
-  std::mutex mutex_;
+  Mutex mutex_;
   Loop* loop_ ABSL_GUARDED_BY(mutex_);  // Null once abandoned.
 };
 

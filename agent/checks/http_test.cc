@@ -1,11 +1,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <mutex>
-
 #include "absl/strings/str_format.h"
 #include "agent/checks/testing/test_runner.h"
 #include "agent/checks/testing/test_server.h"
+#include "base/mutex.h"
 
 namespace pharos::agent {
 namespace {
@@ -25,7 +24,7 @@ class HttpServer {
 
   std::string address() const { return server_.address(); }
   std::string last_request() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return request_;
   }
 
@@ -41,7 +40,7 @@ class HttpServer {
       request += peer.Read();
     }
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       request_ = request;
     }
     const size_t slash = request.find('/');
@@ -89,8 +88,8 @@ class HttpServer {
     }
   }
 
-  std::mutex mutex_;
-  std::string request_;
+  Mutex mutex_;
+  std::string request_ ABSL_GUARDED_BY(mutex_);
   TestServer server_;
 };
 

@@ -50,7 +50,7 @@ class OsServiceProbe : public Probe {
   }
 
   const std::string& name_;
-  Command command_;
+  CheckCommand command_;
 };
 
 }  // namespace

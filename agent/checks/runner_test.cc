@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "agent/checks/testing/test_runner.h"
 #include "agent/checks/testing/test_server.h"
+#include "base/mutex.h"
 
 namespace pharos::agent {
 namespace {
@@ -218,15 +219,15 @@ TEST(CheckRunner, LetsReportsChangeTheChecks) {
   Loop loop("checks");
   const RealClock clock;
   std::unique_ptr<CheckRunner> runner;
-  std::mutex mutex;
-  std::condition_variable changed;
+  Mutex mutex;
+  std::condition_variable_any changed;
   int reports = 0;
   RunnerOptions options;
   options.interval_min = absl::Milliseconds(1);
   loop.PostAndWait([&] {
     runner = std::make_unique<CheckRunner>(loop, clock, options, [&](const CheckReport& report) {
       runner->Remove(report.id);
-      const std::lock_guard lock(mutex);
+      const MutexLock lock(mutex);
       ++reports;
       changed.notify_all();
     });
@@ -239,8 +240,10 @@ TEST(CheckRunner, LetsReportsChangeTheChecks) {
     }
   });
   {
-    std::unique_lock lock(mutex);
-    EXPECT_TRUE(changed.wait_for(lock, std::chrono::seconds(60), [&] { return reports == 50; }));
+    const MutexLock lock(mutex);
+    EXPECT_TRUE(
+        changed.wait_for(mutex, std::chrono::seconds(60),
+                         [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) { return reports == 50; }));
   }
   loop.PostAndWait([&] {
     EXPECT_EQ(runner->Counts().running, 0u);

@@ -38,7 +38,7 @@ class ScriptProbe : public Probe {
   }
 
   const CheckDefinition& definition_;
-  Command command_;
+  CheckCommand command_;
 };
 
 }  // namespace

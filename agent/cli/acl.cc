@@ -185,7 +185,7 @@ absl::StatusOr<int> Show(const AclKind& kind, const json& answer, const ParsedFl
 constexpr Flag kId = {"id", "id", "ID, or a unique prefix of it."};
 constexpr Flag kAccessorId = {"accessor-id", "id", "Alias for -id."};
 constexpr Flag kAclMeta = {"meta", "", "Also show the hash and Raft indexes."};
-constexpr Flag kName = {"name", "name", "Name of the policy or role."};
+constexpr Flag kNameFlag = {"name", "name", "Name of the policy or role."};
 constexpr Flag kDescription = {"description", "text", "Free-form description."};
 constexpr Flag kGrantFlags[] = {
     {"policy-id", "id", "ID of a policy to attach. Repeatable."},
@@ -305,7 +305,7 @@ int List(const AclKind& kind, Arguments arguments, const Streams& streams) {
 
 int Read(const AclKind& kind, Arguments arguments, const Streams& streams) {
   std::vector<Flag> flags = {kFormatFlag, kAclMeta, kId};
-  flags.push_back(&kind == &kToken ? kAccessorId : kName);
+  flags.push_back(&kind == &kToken ? kAccessorId : kNameFlag);
   if (&kind == &kToken) {
     flags.push_back({"self", "", "Show the token used for this request."});
     flags.push_back({"expanded", "", "With -id, also show the token's roles and policy rules."});
@@ -386,7 +386,7 @@ int Update(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
 
 int Delete(const AclKind& kind, Arguments arguments, const Streams& streams) {
   std::vector<Flag> flags = {kId};
-  flags.push_back(&kind == &kToken ? kAccessorId : kName);
+  flags.push_back(&kind == &kToken ? kAccessorId : kNameFlag);
   return RunApiCommand(absl::StrFormat("Usage: pharos acl %s delete [options]", kind.word), flags,
                        "Error deleting", arguments, streams,
                        [&kind](const ApiClient& client, const ParsedFlags& parsed,
@@ -403,7 +403,7 @@ std::vector<Flag> TokenFlags(std::vector<Flag> own) {
 }
 
 constexpr Flag kPolicyFlags[] = {
-    kName,
+    kNameFlag,
     kDescription,
     {"rules", "text|@file|-", "Policy rules, in HCL or JSON."},
     {"valid-datacenter", "name",
@@ -491,8 +491,8 @@ int RunRoles(Arguments arguments, const Streams& streams) {
   constexpr Command kCommands[] = {
       {"create", "Creates a role",
        [](Arguments a, const Streams& s) {
-         return Create(kRole, With({kFormatFlag, kAclMeta, kName, kDescription}, kGrantFlags), a,
-                       s);
+         return Create(kRole, With({kFormatFlag, kAclMeta, kNameFlag, kDescription}, kGrantFlags),
+                       a, s);
        }},
       {"delete", "Deletes a role",
        [](Arguments a, const Streams& s) { return Delete(kRole, a, s); }},
@@ -501,8 +501,9 @@ int RunRoles(Arguments arguments, const Streams& streams) {
       {"update", "Updates a role",
        [](Arguments a, const Streams& s) {
          return Update(
-             kRole, With({kFormatFlag, kAclMeta, kId, kName, kDescription, kNoMerge}, kGrantFlags),
-             a, s);
+             kRole,
+             With({kFormatFlag, kAclMeta, kId, kNameFlag, kDescription, kNoMerge}, kGrantFlags), a,
+             s);
        }},
   };
   return RunSubcommand("acl role", kCommands, arguments, streams);

@@ -13,6 +13,9 @@
 
 namespace pharos::agent {
 
+// A member's status in /v1/agent/members.
+inline constexpr int kAlive = 1, kLeft = 3;
+
 // Reads the options (`flags` and those of every such command) and runs `body`; an error of it is
 // said as `FAILED: REASON` (or `FAILED! REASON`), exit status 1. `body` returns the exit status.
 using ApiBody = std::function<absl::StatusOr<int>(const ApiClient& client,

@@ -37,7 +37,7 @@ std::string JoinPairs(const json& object) {
   return absl::StrJoin(pairs, ", ");
 }
 
-json Member(const json& object, const char* name) {
+json JsonMember(const json& object, const char* name) {
   return object.contains(name) && object[name].is_object() ? object[name] : json::object();
 }
 
@@ -65,8 +65,8 @@ absl::StatusOr<int> ListNodes(const ApiClient& client, const ParsedFlags& parsed
     std::vector<std::string> row = {name, detailed ? id : id.substr(0, 8),
                                     node.value("Address", ""), node.value("Datacenter", "")};
     if (detailed) {
-      row.push_back(JoinPairs(Member(node, "TaggedAddresses")));
-      row.push_back(JoinPairs(Member(node, service.empty() ? "Meta" : "NodeMeta")));
+      row.push_back(JoinPairs(JsonMember(node, "TaggedAddresses")));
+      row.push_back(JoinPairs(JsonMember(node, service.empty() ? "Meta" : "NodeMeta")));
     }
     rows.push_back(std::move(row));
   }
@@ -97,7 +97,7 @@ absl::StatusOr<int> ListServices(const ApiClient& client, const ParsedFlags& par
     }
   } else {
     ASSIGN_OR_RETURN(const ApiReply reply, client.Get("catalog/node/" + EncodePathPart(node)));
-    const json services = Member(json::parse(reply.body, nullptr, false), "Services");
+    const json services = JsonMember(json::parse(reply.body, nullptr, false), "Services");
     for (const auto& [id, service] : services.items()) {
       add_tags(service.value("Service", ""), service.value("Tags", json::array()));
     }

@@ -52,7 +52,6 @@ constexpr char kUser[] = "pharos";
 constexpr size_t kFileOctetsMax = size_t{1} << 20;
 constexpr int kConnectMs = 1000;
 constexpr size_t kMembersAsked = 32;  // One after the other; a firewall shows at the first.
-constexpr int kAlive = 1, kLeft = 3;  // A member's status (/v1/agent/members).
 
 constexpr int kExitWarning = 1, kExitCritical = 2;
 

@@ -11,7 +11,6 @@
 #include <atomic>
 #include <chrono>
 #include <cstdlib>
-#include <mutex>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
@@ -27,6 +26,7 @@
 #include "agent/cli/api_command.h"
 #include "agent/cli/child_command.h"
 #include "agent/cli/key_lock.h"
+#include "base/mutex.h"
 #include "base/status_macros.h"
 
 namespace pharos::agent {
@@ -119,7 +119,7 @@ class LockHolder {
   bool has_acquired() const { return has_acquired_; }
   // Why the lock cannot be acquired or relied on any longer.
   absl::Status status() const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (!status_.ok() || SinceBoot() < renewed_ + kLockTtl) return status_;
     return absl::DeadlineExceededError(absl::StrFormat(
         "the session could not be renewed for %s (%s)", absl::FormatDuration(kLockTtl), failure_));
@@ -132,7 +132,7 @@ class LockHolder {
   }
 
   void End(const absl::Status& why) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     status_.Update(why);
   }
 
@@ -144,7 +144,7 @@ class LockHolder {
         return End(absl::NotFoundError("the session has ended"));
       }
       pause = reply.ok() ? kRenewInterval : kLockRetryInterval;
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       if (reply.ok()) renewed_ = sent;
       failure_ = reply.ok() ? kNoResponse : std::string(reply.status().message());
     }
@@ -187,10 +187,10 @@ class LockHolder {
   const KeyLock& lock_;
   const std::string session_;
   std::atomic<bool> has_tried_ = false, has_acquired_ = false;
-  mutable std::mutex mutex_;
-  absl::Status status_;
-  absl::Duration renewed_;  // When the last successful renewal was sent.
-  std::string failure_ = kNoResponse;
+  mutable Mutex mutex_;
+  absl::Status status_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration renewed_ ABSL_GUARDED_BY(mutex_);  // When the last successful renewal was sent.
+  std::string failure_ ABSL_GUARDED_BY(mutex_) = kNoResponse;
   std::jthread renewer_, watcher_;
 };
 

@@ -21,7 +21,7 @@
 namespace pharos::agent {
 namespace {
 
-constexpr Flag kFlags[] = {
+constexpr Flag kLookupFlags[] = {
     {"port", "number", "Port of the DNS server. Default: 8600."},
     {"server", "address", "IP address of the DNS server. Default: 127.0.0.1."},
     {"short", "", "Print only the data of the answer records."},
@@ -168,7 +168,7 @@ int RunLookup(Arguments arguments, const Streams& streams) {
   const auto done = ReadCommandFlags(
       "Usage: pharos lookup [options] NAME [TYPE]\n\n"
       "  Queries a DNS server. If NAME is an IP address, looks up its PTR record.",
-      kFlags, arguments, streams, parsed, Operands::kAnywhere);
+      kLookupFlags, arguments, streams, parsed, Operands::kAnywhere);
   if (done) return *done;
   if (parsed.arguments.empty() || parsed.arguments.size() > 2) {
     streams.err << "expected NAME and an optional TYPE, for example: pharos lookup "

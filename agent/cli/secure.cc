@@ -42,9 +42,9 @@ namespace {
 
 using nlohmann::json;
 
-constexpr size_t kFileOctetsMax = size_t{1} << 20;
+constexpr size_t kSecureFileBytesMax = size_t{1} << 20;
 constexpr absl::Duration kBackWithin = absl::Seconds(60);
-constexpr absl::Duration kAskEvery = absl::Milliseconds(100);
+constexpr absl::Duration kPollInterval = absl::Milliseconds(100);
 constexpr char kStateFolder[] = "/var/lib/pharos-setup/secure";
 constexpr char kConfigFolder[] = "/etc/pharos.d";
 constexpr const char* kFilesOfNode[] = {"ca.pem", "agent.pem", "agent-key.pem", "secure.json"};
@@ -157,7 +157,7 @@ absl::Status Setup::ReadOwnSecrets() {
   secrets_.reset();
   const std::string path = folder_ + "/secure.json";
   if (!Exists(path)) return absl::OkStatus();
-  ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kFileOctetsMax));
+  ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kSecureFileBytesMax));
   absl::StatusOr<NodeSecrets> secrets = ReadNodeSecrets(text);
   if (!secrets.ok()) {
     return absl::DataLossError(absl::StrCat(path, ": ", secrets.status().message()));
@@ -205,7 +205,6 @@ absl::Status Setup::LookAtCluster() {
   ASSIGN_OR_RETURN(const json members, GetAsAgent("agent/members"));
   // As new as the leader has it: who runs this next must see what was done just now.
   ASSIGN_OR_RETURN(const json entries, GetAsAgent("catalog/nodes", {{"consistent", "1"}}));
-  constexpr int kAlive = 1, kLeft = 3;
   nodes_.clear();
   for (const json& member : members) {
     const int status = member.value("Status", 0);
@@ -254,14 +253,15 @@ absl::Status Setup::MakeFolder(const CertificateAndKey& authority, const Secured
   const bool late = node.step == 0 && IsClosed(nodes_);
   if (Exists(folder + "/secure.json")) {
     if (!late) return absl::OkStatus();
-    ASSIGN_OR_RETURN(const std::string text, ReadFile(folder + "/secure.json", kFileOctetsMax));
+    ASSIGN_OR_RETURN(const std::string text,
+                     ReadFile(folder + "/secure.json", kSecureFileBytesMax));
     ASSIGN_OR_RETURN(NodeSecrets made, ReadNodeSecrets(text));
     made.late = true;
     return ReplaceFile(folder + "/secure.json", WriteNodeSecrets(made));
   }
   RETURN_IF_ERROR(CheckCertificateName(node.name));
   RETURN_IF_ERROR(CreateDirectories(folder));
-  ASSIGN_OR_RETURN(const std::string key, ReadFile(state_ + "/gossip-key", kFileOctetsMax));
+  ASSIGN_OR_RETURN(const std::string key, ReadFile(state_ + "/gossip-key", kSecureFileBytesMax));
   // What was on before the first step stays as it is.
   NodeSecrets secrets;
   secrets.node = node.name;
@@ -300,8 +300,8 @@ absl::Status Setup::MakeFolders() {
   }
   CertificateAndKey authority;
   if (is_first_machine()) {
-    ASSIGN_OR_RETURN(authority.certificate, ReadFile(state_ + "/ca.pem", kFileOctetsMax));
-    ASSIGN_OR_RETURN(authority.key, ReadFile(state_ + "/ca-key.pem", kFileOctetsMax));
+    ASSIGN_OR_RETURN(authority.certificate, ReadFile(state_ + "/ca.pem", kSecureFileBytesMax));
+    ASSIGN_OR_RETURN(authority.key, ReadFile(state_ + "/ca-key.pem", kSecureFileBytesMax));
   } else {
     AuthorityOptions options;
     options.common_name = absl::StrFormat("Pharos Agent CA %x", SecureRandomU64());
@@ -314,7 +314,7 @@ absl::Status Setup::MakeFolders() {
     RETURN_IF_ERROR(CreateDirectories(folder_));
     for (const char* file : kFilesOfNode) {
       ASSIGN_OR_RETURN(const std::string text,
-                       ReadFile(NodeFolder(agent_.name) + "/" + file, kFileOctetsMax));
+                       ReadFile(NodeFolder(agent_.name) + "/" + file, kSecureFileBytesMax));
       RETURN_IF_ERROR(ReplaceFile(folder_ + "/" + file, text));
     }
   }
@@ -340,7 +340,7 @@ absl::StatusOr<ApiClient> Setup::ManagementClient() {
   if (!options_.token.empty() && Client().Get("acl/policies").ok()) return Client();
   // Kept before it exists, so that it cannot be lost.
   if (!Exists(path)) RETURN_IF_ERROR(ReplaceFile(path, NewUuid()));
-  ASSIGN_OR_RETURN(const std::string secret, ReadFile(path, kFileOctetsMax));
+  ASSIGN_OR_RETURN(const std::string secret, ReadFile(path, kSecureFileBytesMax));
   if (Client(secret).Get("acl/token/self").ok()) return Client(secret);
   if (IsClosed(nodes_)) {
     return absl::PermissionDeniedError(absl::StrFormat(
@@ -375,7 +375,7 @@ absl::Status Setup::MakeTokens() {
     // Tokens are made once: one that is gone later was deleted on purpose.
     const std::string mark = NodeFolder(node.name) + "/tokens-made";
     if (!Exists(path) || Exists(mark) || node.step >= kSecureSteps || !node.alive) continue;
-    ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kFileOctetsMax));
+    ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kSecureFileBytesMax));
     ASSIGN_OR_RETURN(const NodeSecrets secrets, ReadNodeSecrets(text));
     if (!secrets.acl()) continue;
     if (!client) {
@@ -422,7 +422,7 @@ absl::Status Setup::WaitUntilBack(int step) {
   const absl::Time until = absl::Now() + kBackWithin;
   std::string why;
   while (absl::Now() < until) {
-    absl::SleepFor(kAskEvery);
+    absl::SleepFor(kPollInterval);
     const absl::Status looked = LookAtAgent();
     if (!looked.ok()) {
       why = std::string(looked.message());
@@ -477,7 +477,7 @@ absl::Status Setup::WriteSettings(const std::string& settings) const {
 
 absl::Status Setup::RestartWith(const std::string& settings, int step) {
   const std::string path = config_ + "/secure.json";
-  const absl::StatusOr<std::string> before = ReadFile(path, kFileOctetsMax);
+  const absl::StatusOr<std::string> before = ReadFile(path, kSecureFileBytesMax);
   RETURN_IF_ERROR(WriteSettings(settings));
   out_ << "==> Restarting the agent; DNS queries are queued until it is back\n" << std::flush;
   const QueryPairs restart = {{"restart", "1"}};
@@ -546,7 +546,7 @@ absl::Status Setup::TurnOnServerNames(bool yes) {
   }
   RETURN_IF_ERROR(CheckServerNames());
   const std::string path = config_ + "/secure.json";
-  ASSIGN_OR_RETURN(const std::string before, ReadFile(path, kFileOctetsMax));
+  ASSIGN_OR_RETURN(const std::string before, ReadFile(path, kSecureFileBytesMax));
   const absl::StatusOr<std::string> settings = WithServerNames(before);
   if (!settings.ok())
     return absl::DataLossError(absl::StrCat(path, ": ", settings.status().message()));

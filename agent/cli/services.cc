@@ -213,7 +213,7 @@ int RunDeregister(Arguments arguments, const Streams& streams) {
       streams, Deregister, Operands::kAnywhere);
 }
 
-constexpr Command kSubcommands[] = {
+constexpr Command kServicesCommands[] = {
     {"deregister", "Deregisters services from the agent", RunDeregister},
     {"register", "Registers services with the agent", RunRegister},
 };
@@ -221,7 +221,7 @@ constexpr Command kSubcommands[] = {
 }  // namespace
 
 int RunServices(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("services", kSubcommands, arguments, streams);
+  return RunSubcommand("services", kServicesCommands, arguments, streams);
 }
 
 }  // namespace pharos::agent

@@ -18,7 +18,7 @@
 namespace pharos::agent {
 namespace {
 
-constexpr size_t kFileOctetsMax = size_t{2} << 30;
+constexpr size_t kSnapshotBytesMax = size_t{2} << 30;
 
 absl::StatusOr<cluster::StateMachine::Contents> CheckFile(std::string_view packed) {
   ASSIGN_OR_RETURN(const std::string image, http::UnpackSnapshot(packed));
@@ -75,7 +75,7 @@ absl::StatusOr<int> Restore(const ApiClient& client, const ParsedFlags& parsed, 
     return absl::InvalidArgumentError("expected one argument: the file to read");
   }
   ASSIGN_OR_RETURN(const std::string packed,
-                   ReadFile(std::string(parsed.arguments[0]), kFileOctetsMax));
+                   ReadFile(std::string(parsed.arguments[0]), kSnapshotBytesMax));
   RETURN_IF_ERROR(client.Put("snapshot", {}, packed));
   out << "Restored snapshot\n";
   return kExitOk;
@@ -87,7 +87,7 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
   }
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
   ASSIGN_OR_RETURN(const std::string packed,
-                   ReadFile(std::string(parsed.arguments[0]), kFileOctetsMax));
+                   ReadFile(std::string(parsed.arguments[0]), kSnapshotBytesMax));
   ASSIGN_OR_RETURN(const auto contents, CheckFile(packed));
   const auto& info = contents.info;
   const std::string id =

@@ -20,12 +20,11 @@ using nlohmann::json;
 
 constexpr int kSyncAgeMaxS = 300;
 // A member's status (/v1/agent/members).
-constexpr int kAlive = 1, kLeft = 3;
 
 using Reasons = std::vector<std::string>;
 
 // The answer to a question; an object without members where it is none.
-absl::StatusOr<json> Ask(const ApiClient& client, const std::string& path) {
+absl::StatusOr<json> GetJson(const ApiClient& client, const std::string& path) {
   ASSIGN_OR_RETURN(const ApiReply reply, client.Get(path));
   json answer = json::parse(reply.body, nullptr, false);
   return answer.is_discarded() ? json::object() : answer;
@@ -139,14 +138,14 @@ void ShowRecursors(const json& cache, std::ostream& out, Reasons& reasons) {
   if (down.size() == upstreams.size()) reasons.emplace_back("no recursor is responding");
 }
 
-absl::StatusOr<int> Show(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
-  ASSIGN_OR_RETURN(const json self, Ask(client, "agent/self"));
-  ASSIGN_OR_RETURN(const json leader, Ask(client, "status/leader"));
+absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
+  ASSIGN_OR_RETURN(const json self, GetJson(client, "agent/self"));
+  ASSIGN_OR_RETURN(const json leader, GetJson(client, "status/leader"));
   // An agent without pools has none to tell of.
-  const json members = Ask(client, "agent/members").value_or(json::array());
-  ASSIGN_OR_RETURN(const json cache, Ask(client, "dns/cache"));
-  ASSIGN_OR_RETURN(const json services, Ask(client, "agent/services"));
-  ASSIGN_OR_RETURN(const json checks, Ask(client, "agent/checks"));
+  const json members = GetJson(client, "agent/members").value_or(json::array());
+  ASSIGN_OR_RETURN(const json cache, GetJson(client, "dns/cache"));
+  ASSIGN_OR_RETURN(const json services, GetJson(client, "agent/services"));
+  ASSIGN_OR_RETURN(const json checks, GetJson(client, "agent/checks"));
   Reasons reasons;
 
   const json config = self.value("Config", json::object());
@@ -195,7 +194,7 @@ int RunStatus(Arguments arguments, const Streams& streams) {
       "Usage: pharos status [options]\n\n"
       "  Summarizes the health of this node and lists any problems. The exit status is\n"
       "  0 if the node is healthy.",
-      {}, "NOT healthy: cannot get the agent's status", arguments, streams, Show);
+      {}, "NOT healthy: cannot get the agent's status", arguments, streams, ShowStatus);
 }
 
 }  // namespace pharos::agent

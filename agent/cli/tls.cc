@@ -44,7 +44,7 @@ absl::StatusOr<int> ReadNumber(const ParsedFlags& parsed, std::string_view name,
   return number;
 }
 
-std::vector<std::string> All(const ParsedFlags& parsed, std::string_view name) {
+std::vector<std::string> ValuesOf(const ParsedFlags& parsed, std::string_view name) {
   std::vector<std::string> found;
   for (const auto& [flag, value] : parsed.values) {
     if (flag == name) found.push_back(value);
@@ -52,7 +52,7 @@ std::vector<std::string> All(const ParsedFlags& parsed, std::string_view name) {
   return found;
 }
 
-bool Exists(const std::string& path) {
+bool IsTaken(const std::string& path) {
   std::error_code ignored;
   return std::filesystem::exists(std::filesystem::symlink_status(path, ignored));
 }
@@ -71,7 +71,7 @@ std::string AuthorityName(const std::string& domain) { return absl::StrCat(domai
 absl::Status SaveAuthority(AuthorityOptions options, const std::string& domain, std::ostream& out) {
   const std::string name = AuthorityName(domain);
   for (const std::string& path : {name + ".pem", name + "-key.pem"}) {
-    if (Exists(path)) return absl::AlreadyExistsError(path + " already exists.");
+    if (IsTaken(path)) return absl::AlreadyExistsError(path + " already exists.");
   }
   if (options.common_name.empty()) {
     options.common_name = absl::StrFormat("Pharos Agent CA %x", SecureRandomU64());
@@ -117,7 +117,7 @@ absl::Status SaveCertificate(const CertificateAndKey& authority, const Holder& h
   for (int number = 0; number < kFilesMax; ++number) {
     const std::string name =
         absl::StrFormat("%s-%s-%s-%d", holder.datacenter, holder.kind, holder.domain, number);
-    if (!Exists(name + ".pem") && !Exists(name + "-key.pem")) return SaveKeyFile(name, pem, out);
+    if (!IsTaken(name + ".pem") && !IsTaken(name + "-key.pem")) return SaveKeyFile(name, pem, out);
   }
   return absl::ResourceExhaustedError(
       "cannot name the certificate file: all sequence numbers are in use");
@@ -136,7 +136,7 @@ absl::Status DoAuthority(const ParsedFlags& parsed, std::ostream& out) {
   AuthorityOptions options;
   ASSIGN_OR_RETURN(options.days, ReadNumber(parsed, "days", options.days, 1));
   options.common_name = parsed.Last("common-name");
-  std::vector<std::string> more = All(parsed, "additional-name-constraint");
+  std::vector<std::string> more = ValuesOf(parsed, "additional-name-constraint");
   if (parsed.Has("name-constraint")) {
     options.domains = std::move(more);
     options.domains.push_back(domain);
@@ -184,8 +184,8 @@ absl::Status DoCertificate(const ParsedFlags& parsed, const Streams& streams) {
   }
   CertificateOptions options;
   ASSIGN_OR_RETURN(options.days, ReadNumber(parsed, "days", options.days, 1));
-  options.dns_names = All(parsed, "additional-dnsname");
-  options.ip_addresses = All(parsed, "additional-ipaddress");
+  options.dns_names = ValuesOf(parsed, "additional-dnsname");
+  options.ip_addresses = ValuesOf(parsed, "additional-ipaddress");
   const std::string name = AuthorityName(holder.domain);
   const auto path = [&](std::string_view flag, const std::string& otherwise) {
     return absl::StrReplaceAll(std::string(parsed.Last(flag, otherwise)),
@@ -256,7 +256,7 @@ absl::Status DoAll(const ParsedFlags& parsed, std::ostream& out) {
   ASSIGN_OR_RETURN(const int servers, ReadNumber(parsed, "servers", 1, 0));
   ASSIGN_OR_RETURN(const int agents, ReadNumber(parsed, "agents", 1, 0));
   const std::string name = AuthorityName(holder.domain);
-  if (Exists(name + ".pem")) {
+  if (IsTaken(name + ".pem")) {
     out << "==> Using " << name << ".pem and " << name << "-key.pem\n";
   } else {
     AuthorityOptions lasting;

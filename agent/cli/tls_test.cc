@@ -25,7 +25,7 @@ struct FreeX509 {
 };
 using Certificate = std::unique_ptr<X509, FreeX509>;
 
-Certificate Read(const std::string& path) {
+Certificate ReadCertificate(const std::string& path) {
   const std::string pem = ReadFile(path, 1 << 20).value_or("");
   BIO* const bio = BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size()));
   Certificate read(PEM_read_bio_X509(bio, nullptr, nullptr, nullptr));
@@ -35,7 +35,7 @@ Certificate Read(const std::string& path) {
 
 // What a TLS server or client finds when it verifies the certificate.
 int Verify(const std::string& authority, const std::string& path, int purpose) {
-  const Certificate trusted = Read(authority), certificate = Read(path);
+  const Certificate trusted = ReadCertificate(authority), certificate = ReadCertificate(path);
   X509_STORE* const store = X509_STORE_new();
   X509_STORE_add_cert(store, trusted.get());
   X509_STORE_CTX* const context = X509_STORE_CTX_new();
@@ -85,7 +85,7 @@ TEST_F(Tls, MakesTheFilesOfConsul) {
             "==> Using consul-agent-ca.pem and consul-agent-ca-key.pem\n"
             "==> Saved dc1-server-consul-0.pem\n==> Saved dc1-server-consul-0-key.pem\n");
   EXPECT_THAT(err_, HasSubstr("WARNING: Server Certificates grants authority"));
-  const Certificate server = Read("dc1-server-consul-0.pem");
+  const Certificate server = ReadCertificate("dc1-server-consul-0.pem");
   for (const char* const name :
        {"server.dc1.consul", "one.server.dc1.consul", "localhost", "x.example"}) {
     EXPECT_EQ(X509_check_host(server.get(), name, 0, 0, nullptr), 1) << name;
@@ -146,7 +146,8 @@ TEST_F(Tls, SignsOnlyForTheNamesThatTheAuthorityMay) {
 TEST_F(Tls, ANewAuthorityLastsAsLongAsItsCertificates) {
   ASSERT_EQ(Run({"create", "-days=3650"}), 0) << err_;
   int days = 0, seconds = 0;
-  ASN1_TIME_diff(&days, &seconds, nullptr, X509_get0_notAfter(Read("consul-agent-ca.pem").get()));
+  ASN1_TIME_diff(&days, &seconds, nullptr,
+                 X509_get0_notAfter(ReadCertificate("consul-agent-ca.pem").get()));
   EXPECT_GE(days, 3649);
 }
 

@@ -9,7 +9,7 @@
 namespace pharos::agent {
 namespace {
 
-constexpr Flag kFlags[] = {
+constexpr Flag kValidateFlags[] = {
     {"config-format", "hcl|json", "Format of all files, regardless of their extensions."},
     {"quiet", "", "Print nothing when the configuration is valid."},
 };
@@ -23,7 +23,7 @@ int RunValidate(Arguments arguments, const Streams& streams) {
   const auto done = ReadCommandFlags(
       "Usage: pharos validate [options] FILE_OR_DIRECTORY...\n\n"
       "  Validates configuration files and directories.",
-      kFlags, arguments, streams, parsed, Operands::kAnywhere);
+      kValidateFlags, arguments, streams, parsed, Operands::kAnywhere);
   if (done) return *done;
   if (parsed.arguments.empty()) {
     streams.err << "Must specify at least one config file or directory\n";

@@ -13,7 +13,7 @@ namespace pharos::agent {
 namespace {
 
 constexpr int kHeadOctetsMin = 1024;
-constexpr int kThreadsMax = 256;
+constexpr int kHttpThreadsMax = 256;
 constexpr int kOutputOctetsMax = 64 * 1024;
 constexpr int64_t kKeyBytesMax = 8 << 20;
 
@@ -78,7 +78,7 @@ void BuildHttp(const Settings& settings, Config& config) {
   settings.Read("http_config.use_cache", http.use_cache);
   settings.Read("disable_http_unprintable_char_filter", http.allow_unprintable_paths);
   settings.Read("discovery_max_stale", http.discovery_max_stale);
-  settings.ReadInt("http_config.threads", 1, kThreadsMax, http.threads);
+  settings.ReadInt("http_config.threads", 1, kHttpThreadsMax, http.threads);
   settings.ReadInt("limits.http_max_conns_per_client", 0, kIntMax, http.connections_per_client_max);
   settings.Read("limits.https_handshake_timeout", http.https_handshake_timeout);
   settings.Read("default_query_time", http.query_time);

@@ -23,7 +23,7 @@ namespace pharos::agent {
 namespace {
 
 constexpr std::string_view kAllow = "dns_config.zone_transfer.allow";
-constexpr std::string_view kKeys = "dns_config.zone_transfer.keys";
+constexpr std::string_view kTransferKeys = "dns_config.zone_transfer.keys";
 constexpr std::string_view kNotify = "dns_config.zone_transfer.notify";
 constexpr std::string_view kZones = "dns_config.zone_transfer.zones";
 constexpr std::string_view kNameServers = "dns_config.zone_transfer.name_servers";
@@ -55,13 +55,13 @@ void BuildTransfer(const Settings& settings, ZoneTransferConfig& transfer) {
                               text));
     }
   }
-  settings.Read(kKeys, keys);
+  settings.Read(kTransferKeys, keys);
   for (const std::string& text : keys) {
     const absl::StatusOr<dns::TsigKey> key = dns::TsigKey::Parse(text);
     if (key.ok()) {
       transfer.keys.push_back(*key);
     } else {
-      Problem(settings, kKeys, std::string(key.status().message()));
+      Problem(settings, kTransferKeys, std::string(key.status().message()));
     }
   }
   settings.Read(kNotify, notify);

@@ -20,7 +20,7 @@ using testing::HasSubstr;
 // NOLINTNEXTLINE(misc-unused-using-decls): the linter does not see a literal as a use.
 using std::string_literals::operator""s;
 
-Machine FakeMachine() {
+Machine PublishedMachine() {
   return {.host_name = "vm-1",
           .interfaces = {
               {.name = "lo", .address = *IpAddress::Parse("127.0.0.1"), .prefix_bits = 8},
@@ -37,7 +37,7 @@ absl::StatusOr<LoadedConfig> LoadFile(const std::string& name, const std::string
   std::ofstream(folder + "/" + name, std::ios::binary) << text;
   ConfigRequest request;
   request.paths = {folder};
-  auto loaded = LoadConfig(request, FakeMachine());
+  auto loaded = LoadConfig(request, PublishedMachine());
   std::filesystem::remove_all(folder);
   return loaded;
 }

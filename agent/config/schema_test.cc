@@ -11,7 +11,7 @@
 namespace pharos::agent {
 namespace {
 
-Value Read(std::string_view hcl) {
+Value ReadTree(std::string_view hcl) {
   absl::StatusOr<Value> tree = ReadHcl(hcl, "f", 0);
   EXPECT_TRUE(tree.ok()) << tree.status();
   return tree.ok() ? *std::move(tree) : Value::Map({});
@@ -20,7 +20,7 @@ Value Read(std::string_view hcl) {
 std::string Check(std::string_view hcl) {
   const SourceNames names = {"f"};
   Problems problems(names);
-  CheckAgainstSchema(Read(hcl), problems);
+  CheckAgainstSchema(ReadTree(hcl), problems);
   return std::string(problems.ToStatus().message());
 }
 
@@ -103,8 +103,8 @@ TEST(CheckAgainstSchema, PutsEveryServiceIntoOneList) {
   const SourceNames names = {"f"};
   Problems problems(names);
   const Value got = CheckAgainstSchema(
-      Read("service { name = \"c\" } service { name = \"d\" }\n"
-           "services = [{ name = \"a\" }, { name = \"b\" }]\ncheck { name = \"x\" }"),
+      ReadTree("service { name = \"c\" } service { name = \"d\" }\n"
+               "services = [{ name = \"a\" }, { name = \"b\" }]\ncheck { name = \"x\" }"),
       problems);
   EXPECT_TRUE(problems.ToStatus().ok()) << problems.ToStatus();
   std::string order;
@@ -124,7 +124,7 @@ TEST(Merge, LaysLaterOverEarlier) {
        "p { a = 1 b { x = 1 y = 1 } c = 2 }"},
   };
   for (const auto& row : kRows) {
-    EXPECT_TRUE(SameContent(Merge(Read(row.earlier), Read(row.later)), Read(row.want)))
+    EXPECT_TRUE(SameContent(Merge(ReadTree(row.earlier), ReadTree(row.later)), ReadTree(row.want)))
         << row.shows;
   }
 }

@@ -18,7 +18,7 @@ constexpr std::string_view kBlanks = " \t\r\n";
 bool IsTemplateNameOctet(char c) {
   return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '_';
 }
-bool IsBlank(char c) { return kBlanks.find(c) != std::string_view::npos; }
+bool IsTemplateBlank(char c) { return kBlanks.find(c) != std::string_view::npos; }
 
 void TrimLeft(std::string_view& text) {
   text.remove_prefix(std::min(text.find_first_not_of(kBlanks), text.size()));
@@ -159,7 +159,7 @@ class TemplateParser {
     while (true) {
       std::string_view text = rest_.substr(0, rest_.find("{{"));
       rest_.remove_prefix(text.size());
-      const bool trims_before = rest_.size() > 3 && rest_[2] == '-' && IsBlank(rest_[3]);
+      const bool trims_before = rest_.size() > 3 && rest_[2] == '-' && IsTemplateBlank(rest_[3]);
       if (trims_after_) TrimLeft(text);
       if (trims_before) TrimRight(text);
       if (!text.empty()) nodes.emplace_back().text = text;
@@ -183,7 +183,8 @@ class TemplateParser {
     std::string_view action = rest_.substr(2, close - 2);
     rest_.remove_prefix(close + 2);
     if (trims_before) action.remove_prefix(1);
-    trims_after_ = action.size() > 1 && action.ends_with('-') && IsBlank(action[action.size() - 2]);
+    trims_after_ =
+        action.size() > 1 && action.ends_with('-') && IsTemplateBlank(action[action.size() - 2]);
     if (trims_after_) action.remove_suffix(1);
     TrimLeft(action);
     TrimRight(action);

@@ -58,11 +58,11 @@ void WriteUpstream(const dns::UpstreamHealth& health, absl::Time now, JsonWriter
 }  // namespace
 
 Subscription DnsCache::Serve(dns::Server& dns, dns::SharedResolver& resolver) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   dns_ = &dns;
   resolver_ = &resolver;
   return Subscription([this] {
-    const std::lock_guard ending(mutex_);
+    const MutexLock ending(mutex_);
     dns_ = nullptr;
     resolver_ = nullptr;
   });
@@ -70,7 +70,7 @@ Subscription DnsCache::Serve(dns::Server& dns, dns::SharedResolver& resolver) {
 
 std::string DnsCache::Stats(JsonWriter json) {
   json.BeginObject();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (dns_ != nullptr) {
     Uses uses;
     dns_->ForEachThread([&uses](dns::ThreadHandler& handler, int) {
@@ -98,7 +98,7 @@ std::string DnsCache::Stats(JsonWriter json) {
 
 size_t DnsCache::Flush(const std::optional<dns::Name>& domain) {
   size_t flushed = 0;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (dns_ == nullptr) return 0;
   resolver_->Run([&](dns::UvResolver& resolver) {
     flushed = domain ? resolver.cache().Flush(*domain) : resolver.cache().Flush();

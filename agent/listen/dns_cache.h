@@ -1,12 +1,11 @@
 // The answers of upstreams that are kept, as the API shows and empties them.
 #pragma once
 
-#include <mutex>
 #include <optional>
 #include <string>
 
-#include "absl/base/thread_annotations.h"
 #include "base/json_writer.h"
+#include "base/mutex.h"
 #include "base/subscription.h"
 #include "dns/forward/shared_resolver.h"
 #include "dns/transport/server.h"
@@ -29,7 +28,7 @@ class DnsCache {
 
  private:
   // Held while the server is asked, so that it does not end meanwhile.
-  std::mutex mutex_;
+  Mutex mutex_;
   dns::Server* dns_ ABSL_GUARDED_BY(mutex_) = nullptr;
   dns::SharedResolver* resolver_ ABSL_GUARDED_BY(mutex_) = nullptr;
 };

@@ -5,6 +5,7 @@
 #include "agent/config/build_zone.h"
 #include "agent/listen/dns_setup.h"
 #include "base/loop_mailbox.h"
+#include "base/mutex.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 
@@ -80,9 +81,9 @@ absl::Status DnsListener::Serve(const Config& config) {
   options.handed = &sockets;
   if (restarted_) WaitForCatalog();
   // A change of the source waits until the threads are there to take it.
-  const auto starting = std::make_shared<std::mutex>();
+  const auto starting = std::make_shared<Mutex>();
   const auto take = [this, starting](const VisibleCatalog::Source& next) {
-    const std::lock_guard started(*starting);
+    const MutexLock started(*starting);
     if (server_ == nullptr) return;
     server_->ForEachThread([&next](dns::ThreadHandler& handler, int) {
       WorkerOf(handler).SetCatalog(*next.catalog, *next.freshness);
@@ -90,7 +91,7 @@ absl::Status DnsListener::Serve(const Config& config) {
     });
   };
   if (sources_->visible != nullptr) source_ = sources_->visible->OnSource(take);
-  const std::lock_guard lock(*starting);
+  const MutexLock lock(*starting);
   const VisibleCatalog::Source source = ShownSource();
   ASSIGN_OR_RETURN(server_, dns::Server::Start(options, [&](Loop& loop, int thread) {
                      return MakeWorker(config, source, loop, thread);
@@ -225,7 +226,7 @@ void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) 
 }
 
 std::shared_ptr<const dns::AnswerConfig> DnsListener::answer_config() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return answer_config_;
 }
 
@@ -237,7 +238,7 @@ std::vector<dns::ZoneProblem> DnsListener::ZoneProblems() const {
 }
 
 void DnsListener::SetAnswerConfig(std::shared_ptr<const dns::AnswerConfig> config) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   answer_config_ = std::move(config);
 }
 

@@ -5,11 +5,9 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "agent/config/load.h"
@@ -23,6 +21,7 @@
 #include "base/clock.h"
 #include "base/handed_sockets.h"
 #include "base/ip_address.h"
+#include "base/mutex.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "cluster/follow/part_cache.h"
@@ -114,7 +113,7 @@ class DnsListener {
   // Kept over reloads, so that clients' cookies stay valid.
   dns::CookieSecret cookie_seed_{};
   DnsCache cache_;
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::shared_ptr<const dns::AnswerConfig> answer_config_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<Sources> sources_;
   HandedSockets sockets_;  // From Open until Serve.

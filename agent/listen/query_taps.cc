@@ -7,6 +7,7 @@
 namespace pharos::agent {
 
 absl::StatusOr<QueryTaps::Prepared> QueryTaps::Prepare(const DnsConfig& config) const {
+  const MutexLock lock(mutex_);
   Prepared prepared;
   const bool new_dnstap =
       !config.dnstap.socket.empty() && (dnstap_ == nullptr || dnstap_->options() != config.dnstap);
@@ -26,7 +27,7 @@ absl::StatusOr<QueryTaps::Prepared> QueryTaps::Prepare(const DnsConfig& config) 
 QueryTaps::Prepared QueryTaps::Swap(Prepared prepared, const DnsConfig& config) {
   const bool keep_dnstap = prepared.dnstap == nullptr && !config.dnstap.socket.empty();
   const bool keep_log = prepared.log == nullptr && !config.query_log.file.empty();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!keep_dnstap) std::swap(dnstap_, prepared.dnstap);
   if (!keep_log) std::swap(log_, prepared.log);
   return prepared;
@@ -34,13 +35,14 @@ QueryTaps::Prepared QueryTaps::Swap(Prepared prepared, const DnsConfig& config) 
 
 std::vector<std::unique_ptr<dns::QueryObserver>> QueryTaps::MakeObservers(int thread) const {
   std::vector<std::unique_ptr<dns::QueryObserver>> observers;
+  const MutexLock lock(mutex_);
   if (dnstap_ != nullptr) observers.push_back(dnstap_->MakeObserver(thread));
   if (log_ != nullptr) observers.push_back(log_->MakeObserver(thread));
   return observers;
 }
 
 TapCounts QueryTaps::counts() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   TapCounts counts;
   if (dnstap_ != nullptr) counts.dnstap = dnstap_->counts();
   if (log_ != nullptr) {

@@ -3,13 +3,13 @@
 
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "agent/config/config.h"
+#include "base/mutex.h"
 #include "dns/querylog/dnstap.h"
 #include "dns/querylog/query_log.h"
 #include "dns/querylog/query_observer.h"
@@ -55,9 +55,9 @@ class QueryTaps {
 
   const int threads_;
   // Other threads read counts while these change.
-  mutable std::mutex mutex_;
-  std::unique_ptr<dns::Dnstap> dnstap_;  // Written on the main thread, under the mutex.
-  std::unique_ptr<dns::QueryLog> log_;   // As well.
+  mutable Mutex mutex_;
+  std::unique_ptr<dns::Dnstap> dnstap_ ABSL_GUARDED_BY(mutex_);
+  std::unique_ptr<dns::QueryLog> log_ ABSL_GUARDED_BY(mutex_);
 };
 
 template <typename Install>

@@ -55,19 +55,19 @@ UnresolvedHosts::~UnresolvedHosts() {
 }
 
 void UnresolvedHosts::ExamineAll() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   due_.all = true;
   Schedule();
 }
 
 std::optional<UnresolvedHost> UnresolvedHosts::Example() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return example_;
 }
 
 void UnresolvedHosts::OnChanges(const registry::Changes& changes) {
   if ((changes.service_names.empty() && !changes.replaced) || HasRecursors(*config_())) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   due_.all |=
       changes.replaced || due_.services.size() + changes.service_names.size() > kDueServicesMax;
   if (!due_.all) due_.services.insert(changes.service_names.begin(), changes.service_names.end());
@@ -82,7 +82,7 @@ void UnresolvedHosts::Schedule() {
 void UnresolvedHosts::Examine() {
   Due due;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     due = std::exchange(due_, {});
   }
   const std::shared_ptr<const dns::AnswerConfig> config = config_();
@@ -121,7 +121,7 @@ void UnresolvedHosts::Examine() {
   }
   const auto healthy =
       std::ranges::find_if(hosts_, [](const auto& entry) { return !entry.second.empty(); });
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   example_.reset();
   if (healthy != hosts_.end()) example_ = UnresolvedHost{healthy->first, healthy->second};
 }

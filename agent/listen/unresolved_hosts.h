@@ -6,14 +6,13 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
 
-#include "absl/base/thread_annotations.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "base/mutex.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "dns/answer/answer_config.h"
@@ -59,7 +58,7 @@ class UnresolvedHosts {
   std::unique_ptr<LoopTimer> timer_;
   std::map<std::string, std::string> hosts_;  // By service; empty while all such are critical.
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   Due due_ ABSL_GUARDED_BY(mutex_);
   std::optional<UnresolvedHost> example_ ABSL_GUARDED_BY(mutex_);
   Subscription subscription_;

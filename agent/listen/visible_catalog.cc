@@ -57,7 +57,7 @@ void VisibleCatalog::Stop() {
 }
 
 VisibleCatalog::Source VisibleCatalog::source() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return source_;
 }
 
@@ -147,7 +147,7 @@ void VisibleCatalog::Look() {
 
 void VisibleCatalog::Choose(const Source& source) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (source_ == source) return;
     source_ = source;
   }

@@ -6,14 +6,13 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 
-#include "absl/base/thread_annotations.h"
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
@@ -89,7 +88,7 @@ class VisibleCatalog {
   std::unique_ptr<LoopTimer> timer_;
   Subscription subscription_, caught_up_, policy_;
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   Source source_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<Loop> loop_;
   std::shared_ptr<LoopMailbox> mailbox_;

@@ -42,9 +42,9 @@ dns::AnswerConfig ForDomain(const dns::AnswerConfig& answers, const dns::Name& d
 class ZonePublisher::OnLoop {
  public:
   // On the main thread, as the destructor.
-  OnLoop(ZonePublisher& owner, const ZoneConfig& config, const dns::AnswerConfig& answers)
-      : owner_(owner),
-        sources_(owner.sources_),
+  OnLoop(std::shared_ptr<Shared> shared, const ZoneConfig& config, const dns::AnswerConfig& answers)
+      : shared_(std::move(shared)),
+        sources_(shared_->sources),
         config_(config),
         datacenter_(answers.datacenter),
         started_(sources_.clock.Now()),
@@ -94,7 +94,7 @@ class ZonePublisher::OnLoop {
           std::make_unique<dns::ZoneHistory>(ForDomain(answers, zone.name), config_.options));
     }
     secondaries_ = std::make_unique<dns::Secondaries>(offered, config_.transfer.notify,
-                                                      *owner_.store_, SecureRandomU64());
+                                                      *shared_->store, SecureRandomU64());
     notify_ = std::make_unique<NotifySender>(loop_.uv(), sources_.clock, *secondaries_,
                                              sources_.listening, [this] { Report(); });
   }
@@ -129,7 +129,7 @@ class ZonePublisher::OnLoop {
     } else if (!sources_.sees_everything()) {
       why_no_zone_ =
           "the DNS token (acl.tokens.dns, or else default) cannot read all nodes and services";
-      owner_.store_->Publish({});
+      shared_->store->Publish({});
     } else {
       MakeVersion(knowledge == cluster::Knowledge::kAll);
     }
@@ -155,9 +155,9 @@ class ZonePublisher::OnLoop {
     if (update_ != nullptr) update_->Change(change);
     if (versions_.empty()) return;
     // The zone may also have been withdrawn meanwhile.
-    const uint32_t published = owner_.store_->serial();
+    const uint32_t published = shared_->store->serial();
     if (!std::exchange(is_unannounced_, false) && published != 0) return;
-    owner_.store_->Publish(versions_);
+    shared_->store->Publish(versions_);
     secondaries_->Announce(published == 0, now);
     notify_->SendDue();
   }
@@ -172,7 +172,7 @@ class ZonePublisher::OnLoop {
       current.knows_all_datacenters = remote->complete;
     }
     current.datacenters.erase(datacenter_);
-    return owner_.settings_.Update(current, now);
+    return shared_->settings.Update(current, now);
   }
 
   void SetSource(const std::shared_ptr<const registry::Snapshot>& snapshot) {
@@ -184,14 +184,14 @@ class ZonePublisher::OnLoop {
     }
     source_ = {.whole = snapshot,
                .published = filtered_ == nullptr ? snapshot : filtered_->MakeSnapshot(),
-               .datacenters = owner_.settings_.datacenters()};
+               .datacenters = shared_->settings.datacenters()};
   }
 
   void AdvanceHistories(bool settings_changed) {
     dns::ZoneStore::Versions versions;
     for (const auto& history : histories_) {
       if (settings_changed) history->DistrustLast();
-      if (auto version = history->Advance(source_, owner_.settings_.changed_unix_s())) {
+      if (auto version = history->Advance(source_, shared_->settings.changed_unix_s())) {
         versions.push_back(std::move(version));
       }
     }
@@ -204,7 +204,7 @@ class ZonePublisher::OnLoop {
     const absl::Time now = sources_.clock.Now();
     ZoneFigures figures;
     if (!versions_.empty()) {
-      figures.serial = owner_.store_->serial();
+      figures.serial = shared_->store->serial();
       figures.records = versions_.front()->record_count;
       figures.changes_kept = versions_.front()->changes.size();
     }
@@ -226,7 +226,7 @@ class ZonePublisher::OnLoop {
       figures.update_refused = update_->updater().refused_now();
       std::ranges::move(update_->Problems(), std::back_inserter(figures.problems));
     }
-    owner_.Tell(std::move(figures));
+    shared_->SetFigures(std::move(figures));
   }
 
   void LogProblems(const std::vector<dns::ZoneProblem>& problems, absl::Time now) {
@@ -239,7 +239,7 @@ class ZonePublisher::OnLoop {
     for (const auto& [key, text] : over) PHAROS_LOG(kInfo, "agent.zone", "Resolved: %s", text);
   }
 
-  ZonePublisher& owner_;
+  const std::shared_ptr<Shared> shared_;
   const Sources& sources_;
   const ZoneConfig config_;
   const std::string datacenter_;
@@ -275,43 +275,42 @@ dns::ZoneProblem NoZone(const std::string& why) {
 }
 
 ZonePublisher::ZonePublisher(Sources sources, const std::string& data_dir)
-    : sources_(std::move(sources)),
-      store_(std::make_shared<dns::ZoneStore>()),
-      settings_(data_dir) {}
+    : shared_(std::make_shared<Shared>(std::move(sources), data_dir)) {}
 
 ZonePublisher::~ZonePublisher() = default;
 
 void ZonePublisher::Set(const ZoneConfig& config, dns::AnswerConfig& answers) {
   on_loop_.reset();
-  Tell({});
+  shared_->SetFigures({});
+  const std::shared_ptr<dns::ZoneStore>& store = shared_->store;
   std::vector<IpAddress> secondaries;
   secondaries.reserve(config.transfer.notify.size());
   for (const dns::NotifyTarget& target : config.transfer.notify) {
     secondaries.push_back(target.address.ip);
   }
-  store_->WatchClients(secondaries);
+  store->WatchClients(secondaries);
   if (config.transfer.enabled()) {
     answers.transfer = std::make_shared<const dns::TransferConfig>(dns::TransferConfig{
-        .allow = config.transfer.allow, .keys = config.transfer.keys, .store = store_});
+        .allow = config.transfer.allow, .keys = config.transfer.keys, .store = store});
     answers.transferred_zones = config.transfer.zones;
-    answers.transfer_serial = [store = store_] { return store->serial(); };
+    answers.transfer_serial = [store] { return store->serial(); };
     // Secondaries that missed a NOTIFY are not to be wrong for an hour.
     answers.soa.refresh_s = std::min(answers.soa.refresh_s, kRefreshMaxS);
     answers.soa.retry_s = std::min(answers.soa.retry_s, kRetryMaxS);
   } else {
-    store_->Publish({});
+    store->Publish({});
   }
-  if (config.enabled()) on_loop_ = std::make_unique<OnLoop>(*this, config, answers);
+  if (config.enabled()) on_loop_ = std::make_unique<OnLoop>(shared_, config, answers);
 }
 
 ZoneFigures ZonePublisher::figures() const {
-  const std::lock_guard lock(mutex_);
-  return figures_;
+  const MutexLock lock(shared_->mutex);
+  return shared_->figures;
 }
 
-void ZonePublisher::Tell(ZoneFigures figures) {
-  const std::lock_guard lock(mutex_);
-  figures_ = std::move(figures);
+void ZonePublisher::Shared::SetFigures(ZoneFigures next) {
+  const MutexLock lock(mutex);
+  figures = std::move(next);
 }
 
 }  // namespace pharos::agent

@@ -6,14 +6,15 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
+#include <string>
+#include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "agent/config/build_zone.h"
 #include "agent/listen/zone_settings.h"
 #include "base/clock.h"
 #include "base/ip_address.h"
+#include "base/mutex.h"
 #include "cluster/catalog_access.h"
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/notify.h"
@@ -61,19 +62,26 @@ class ZonePublisher {
 
   // From any thread.
   ZoneFigures figures() const;
-  const dns::ZoneStore& store() const { return *store_; }
+  const dns::ZoneStore& store() const { return *shared_->store; }
 
  private:
   class OnLoop;
+  // Everything of the publisher that the thread `zone` uses. The thread's owner holds a reference
+  // and has none to the publisher, so this outlives the thread in any order of destruction.
+  struct Shared {
+    Shared(Sources given, const std::string& data_dir)
+        : sources(std::move(given)), settings(data_dir) {}
+    void SetFigures(ZoneFigures next);
 
-  void Tell(ZoneFigures figures);
+    const Sources sources;
+    const std::shared_ptr<dns::ZoneStore> store = std::make_shared<dns::ZoneStore>();
+    ZoneSettings settings;  // Of the thread `zone`.
+    Mutex mutex;
+    ZoneFigures figures ABSL_GUARDED_BY(mutex);
+  };
 
-  const Sources sources_;
-  const std::shared_ptr<dns::ZoneStore> store_;
-  ZoneSettings settings_;  // Of the thread `zone`.
+  const std::shared_ptr<Shared> shared_;
   std::unique_ptr<OnLoop> on_loop_;
-  mutable std::mutex mutex_;
-  ZoneFigures figures_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace pharos::agent

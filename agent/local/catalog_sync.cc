@@ -15,7 +15,7 @@ namespace pharos::agent {
 namespace {
 
 // In full, however nothing seems to have changed: what others did to our entries is undone.
-constexpr absl::Duration kInterval = absl::Minutes(1);
+constexpr absl::Duration kSyncInterval = absl::Minutes(1);
 constexpr absl::Duration kRetryMin = absl::Seconds(1);
 constexpr absl::Duration kRetryMax = absl::Minutes(1);
 // Gossip takes a fraction of this. An agent that stays outside of the pool logs why.
@@ -102,7 +102,8 @@ void CatalogSync::OnProposed(uint64_t number, const absl::Status& status, const 
   if (status.ok()) {
     if (!synced.empty()) WriteLog(LogLevel::kInfo, "agent", synced);
   } else {
-    if (absl::IsFailedPrecondition(status)) older_servers_until_ = parts_.clock.Now() + kInterval;
+    if (absl::IsFailedPrecondition(status))
+      older_servers_until_ = parts_.clock.Now() + kSyncInterval;
     if (IsRefusal(status)) {
       PHAROS_LOG(kError, "agent", "The catalog rejected a change, retrying: %s",
                  std::string(status.message()));
@@ -246,7 +247,7 @@ void CatalogSync::RepairLoss() {
   if (loss == Loss::kNone) return;
   // Without the node at once, but ever more slowly where somebody takes it away again and again.
   absl::Duration delay = loss == Loss::kNode ? absl::ZeroDuration() : kRetryMin;
-  if (parts_.clock.Now() - last_repair_ < kInterval) {
+  if (parts_.clock.Now() - last_repair_ < kSyncInterval) {
     delay = std::clamp(repair_delay_ * 2, kRetryMin, kRetryMax);
   }
   repairing_ = true;
@@ -309,7 +310,8 @@ void CatalogSync::Compare(Done done) {
 void CatalogSync::OnCompared(const absl::Status& status, const std::vector<std::string>& synced) {
   --syncs_;
   if (!status.ok()) {
-    if (absl::IsFailedPrecondition(status)) older_servers_until_ = parts_.clock.Now() + kInterval;
+    if (absl::IsFailedPrecondition(status))
+      older_servers_until_ = parts_.clock.Now() + kSyncInterval;
     if (IsRefusal(status)) {
       PHAROS_LOG(kError, "agent", "The catalog rejected this agent's services and checks: %s",
                  std::string(status.message()));
@@ -327,7 +329,7 @@ void CatalogSync::OnCompared(const absl::Status& status, const std::vector<std::
   if (last_ == absl::InfinitePast()) WriteLog(LogLevel::kInfo, "agent", "Synced node info");
   last_ = parts_.clock.Now();
   for (const std::string& line : synced) WriteLog(LogLevel::kInfo, "agent", line);
-  SyncIn(kInterval);
+  SyncIn(kSyncInterval);
 }
 
 void CatalogSync::SyncIn(absl::Duration delay) {

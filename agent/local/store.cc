@@ -23,7 +23,7 @@ namespace {
 
 using nlohmann::json;
 
-constexpr size_t kFileOctetsMax = size_t{64} << 20;
+constexpr size_t kStoredFileBytesMax = size_t{64} << 20;
 constexpr const char* kTtlFolder = "/checks/state";
 
 registry::Health HealthOf(const std::string& name) {
@@ -105,7 +105,8 @@ absl::Status Store::Remove(Kept kept, const std::string& id) {
 
 std::optional<KeptRegistration> Store::Find(Kept kept, const std::string& id) const {
   if (data_dir_.empty()) return std::nullopt;
-  const absl::StatusOr<std::string> text = ReadFile(PathOf(FolderOf(kept), id), kFileOctetsMax);
+  const absl::StatusOr<std::string> text =
+      ReadFile(PathOf(FolderOf(kept), id), kStoredFileBytesMax);
   return text.ok() ? Decode(*text) : std::nullopt;
 }
 
@@ -116,7 +117,7 @@ std::vector<KeptRegistration> Store::Load(Kept kept) const {
   for (const auto& file : std::filesystem::directory_iterator(FolderOf(kept), none)) {
     const std::string path = file.path().string();
     if (!path.ends_with(".json")) continue;
-    const absl::StatusOr<std::string> text = ReadFile(path, kFileOctetsMax);
+    const absl::StatusOr<std::string> text = ReadFile(path, kStoredFileBytesMax);
     std::optional<KeptRegistration> kept_registration = text.ok() ? Decode(*text) : std::nullopt;
     if (kept_registration) {
       found.push_back(*std::move(kept_registration));
@@ -158,7 +159,7 @@ void Store::RemoveTtl(const std::string& id) {
 std::optional<KeptTtl> Store::LoadTtl(const std::string& id) const {
   if (data_dir_.empty()) return std::nullopt;
   const absl::StatusOr<std::string> text =
-      ReadFile(PathOf(data_dir_ + kTtlFolder, id), kFileOctetsMax);
+      ReadFile(PathOf(data_dir_ + kTtlFolder, id), kStoredFileBytesMax);
   if (!text.ok()) return std::nullopt;
   const json value = json::parse(*text, nullptr, false);
   if (!value.is_object() || value.value("CheckID", "") != id) return std::nullopt;

@@ -445,8 +445,10 @@ void CollectHttp(http::Server& http, Families& families) {
 
 void CollectGrpc(const rpc::Server& server, Families& families) {
   const cluster::GrpcPorts::Counts connections = server.connections();
-  families.Gauge("pharos_grpc_connections", "Open gRPC connections.",
-                 static_cast<double>(connections.open));
+  if (connections.open) {
+    families.Gauge("pharos_grpc_connections", "Open gRPC connections.",
+                   static_cast<double>(*connections.open));
+  }
   families.Counter("pharos_grpc_accepted_total", "gRPC connections accepted.",
                    connections.accepted);
   families.Counter("pharos_grpc_connections_refused_total",

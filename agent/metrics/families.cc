@@ -70,8 +70,8 @@ void FillQuantiles(const Families& before, const Families& last, MetricFamily& f
 // The parts of Consul's JSON.
 
 template <typename Write>
-void WriteAll(const Families& families, std::string_view key,
-              std::initializer_list<MetricType> types, Write write, JsonWriter& json) {
+void WriteFamilies(const Families& families, std::string_view key,
+                   std::initializer_list<MetricType> types, Write write, JsonWriter& json) {
   json.Key(key);
   json.BeginArray();
   for (const Families::Family& family : families.all()) {
@@ -310,7 +310,7 @@ void WriteMetricsJson(const Families& before, const Families& now, double second
   json.BeginObject();
   json.Field("Timestamp",
              absl::FormatTime("%Y-%m-%d %H:%M:%S +0000 UTC", end, absl::UTCTimeZone()));
-  WriteAll(
+  WriteFamilies(
       now, "Gauges", {MetricType::Gauge},
       [&](const Families::Family& family, size_t i) {
         WriteGauge(family, family.metrics.metric[i], json);
@@ -319,13 +319,13 @@ void WriteMetricsJson(const Families& before, const Families& now, double second
   json.Key("Points");
   json.BeginArray();
   json.EndArray();
-  WriteAll(
+  WriteFamilies(
       now, "Counters", {MetricType::Counter},
       [&](const Families::Family& family, size_t i) {
         WriteCounter(family, family.metrics.metric[i], before, seconds, json);
       },
       json);
-  WriteAll(
+  WriteFamilies(
       now, "Samples", {MetricType::Histogram, MetricType::Summary},
       [&](const Families::Family& family, size_t i) {
         WriteSample(family, i, before, seconds, json);

@@ -29,10 +29,10 @@ Subscription Metrics::PushTo(const std::vector<StatsdTarget>& targets) {
 }
 
 Subscription Metrics::ReadFrom(Sources sources) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   sources_ = std::move(sources);
   return Subscription([this] {
-    const std::lock_guard ending(mutex_);
+    const MutexLock ending(mutex_);
     sources_ = Sources();
   });
 }
@@ -46,7 +46,7 @@ Families Metrics::Collect() {
   const absl::Time now = clock_.Now();
   const CatalogCounts catalog = CollectCatalog(catalog_, now, families);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (sources_.dns != nullptr) CollectDns(*sources_.dns, *sources_.resolver, families);
     CollectTaps(sources_.taps == nullptr ? TapCounts() : sources_.taps->counts(), families);
     if (sources_.zones != nullptr) CollectZones(*sources_.zones, families);

@@ -3,11 +3,9 @@
 
 #include <functional>
 #include <list>
-#include <mutex>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "agent/listen/query_taps.h"
 #include "agent/listen/zone_publisher.h"
 #include "agent/local/local_agent.h"
@@ -17,6 +15,7 @@
 #include "agent/metrics/history.h"
 #include "agent/metrics/statsd.h"
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "dns/forward/shared_resolver.h"
@@ -91,7 +90,7 @@ class Metrics {
   const absl::Time started_;
   TelemetryOptions options_;  // Of the thread `checks`.
   // Held while they are read, so that none ends meanwhile.
-  std::mutex mutex_;
+  Mutex mutex_;
   Sources sources_ ABSL_GUARDED_BY(mutex_);
   // The readings at both ends of the last whole interval; of the thread `checks`.
   Families before_, last_;

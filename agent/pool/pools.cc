@@ -245,12 +245,12 @@ void Pools::Leave() {
 }
 
 std::shared_ptr<const Coordinates> Pools::coordinates() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return coordinates_;
 }
 
 void Pools::SetCoordinate(const std::string& node, const gossip::Coordinate& coordinate) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::string key = node;
   absl::AsciiStrToLower(&key);
   if (other_coordinates_.size() >= kOtherCoordinatesMax && !other_coordinates_.contains(key)) {
@@ -275,7 +275,7 @@ void Pools::Publish() {
   std::vector<PoolFigures> figures = {ReadFigures("lan", *lan_)};
   if (wan_ != nullptr) figures.push_back(ReadFigures("wan", *wan_));
   TellDistances();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   figures_ = std::move(figures);
   const std::shared_ptr<const Coordinates> now = ReadCoordinates();
   if (coordinates_ != nullptr && *coordinates_ == *now) return;
@@ -286,7 +286,7 @@ void Pools::Publish() {
 }
 
 uint64_t Pools::coordinates_index() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return coordinates_index_;
 }
 
@@ -336,7 +336,7 @@ void Pools::TellDistances() const {
 }
 
 std::vector<PoolFigures> Pools::figures() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return figures_;
 }
 

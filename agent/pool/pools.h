@@ -5,17 +5,16 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "agent/config/config.h"
 #include "agent/metrics/gossip_metrics.h"
 #include "agent/pool/wan_watch.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 #include "cluster/gossip/pool.h"
 #include "http/api/near.h"
 
@@ -112,7 +111,7 @@ class Pools {
   bool newcomers_ = false;  // Somebody joined since keys were taught.
   std::function<void(const std::string&, absl::Duration)> distance_;
   std::function<void(bool)> wan_complete_;
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::shared_ptr<const Coordinates> coordinates_ ABSL_GUARDED_BY(mutex_);
   uint64_t coordinates_index_ ABSL_GUARDED_BY(mutex_) = 1;
   Coordinates other_coordinates_ ABSL_GUARDED_BY(mutex_);

@@ -111,7 +111,7 @@ bool IsFor(const AgentEvent& event, const std::string& node, const LocalState& s
 bool UserEvents::Add(AgentEvent event) {
   std::vector<Listener> listeners;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const bool known = std::any_of(events_.begin(), events_.end(),
                                    [&](const AgentEvent& other) { return other.id == event.id; });
     if (known) return false;
@@ -122,19 +122,19 @@ bool UserEvents::Add(AgentEvent event) {
   std::erase_if(listeners, [](const Listener& listener) {
     return listener.asker.expired() || !listener.call();
   });
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   listeners_.insert(listeners_.end(), std::make_move_iterator(listeners.begin()),
                     std::make_move_iterator(listeners.end()));
   return true;
 }
 
 std::vector<AgentEvent> UserEvents::List() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return {events_.begin(), events_.end()};
 }
 
 void UserEvents::Listen(std::weak_ptr<const void> asker, std::function<bool()> listener) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::erase_if(listeners_, [](const Listener& each) { return each.asker.expired(); });
   listeners_.push_back({std::move(asker), std::move(listener)});
 }

@@ -5,15 +5,14 @@
 #include <deque>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "agent/local/state.h"
+#include "base/mutex.h"
 #include "cluster/gossip/serf_messages.h"
 
 namespace pharos::agent {
@@ -58,7 +57,7 @@ class UserEvents {
     std::function<bool()> call;
   };
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::deque<AgentEvent> events_ ABSL_GUARDED_BY(mutex_);
   std::vector<Listener> listeners_ ABSL_GUARDED_BY(mutex_);
 };

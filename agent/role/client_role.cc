@@ -57,7 +57,7 @@ void ClientRole::StartRenewal(const Config& config, std::vector<std::string> joi
 }
 
 void ClientRole::WatchTokens(const std::string& datacenter, const acl::AccessControl& access) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   tokens_ =
       access.enabled() ? remote_->Watch(datacenter, registry::Topic::Acl(), false, [] {}) : nullptr;
 }

@@ -3,12 +3,11 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "agent/role/role.h"
+#include "base/mutex.h"
 #include "cluster/follow/server_addresses.h"
 #include "cluster/peer/certificate_renewal.h"
 
@@ -45,7 +44,7 @@ class ClientRole : public Role {
   cluster::ReplicaCatalog* replica_ = nullptr;  // That is the catalog, or stands behind it.
   std::shared_ptr<cluster::PartCache> remote_;  // Also the catalog's where that is on demand.
   std::unique_ptr<cluster::CertificateRenewal> renewal_;  // Null without auto_encrypt.
-  std::mutex mutex_;
+  Mutex mutex_;
   // Of an on-demand agent, while ACLs are on.
   std::unique_ptr<cluster::PartWatcher> tokens_ ABSL_GUARDED_BY(mutex_);
   Subscription policy_;

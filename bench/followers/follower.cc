@@ -56,10 +56,10 @@ Follower::Follower(Fleet& fleet, std::string name)
 }
 
 void Follower::Tick(uint64_t now_ms) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (const auto stream = stream_) {
     const bool silent = now_ms > heard_ms_ + cluster::ReplicaCatalog::kSilentMs;
-    lock.unlock();
+    lock.Unlock();
     if (silent) stream->TryCancel();
     return;
   }
@@ -81,12 +81,12 @@ void Follower::Tick(uint64_t now_ms) {
   stream_ = stream->context;
   heard_ms_ = NowMs();
   ++fleet_.streams;
-  lock.unlock();
+  lock.Unlock();
   stream->StartCall();
 }
 
 void Follower::OnResponse(const peer::v1::FollowResponse& response) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   heard_ms_ = NowMs();
   choice_.OnGood(address_);
   if (std::exchange(connecting_, false)) --fleet_.connecting;
@@ -119,7 +119,7 @@ void Follower::OnImagePart(const peer::v1::ImagePart& part) {
 }
 
 void Follower::OnEnded() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   stream_ = nullptr;
   if (std::exchange(connecting_, false)) --fleet_.connecting;
   choice_.OnFailed(address_, NowMs());

@@ -7,11 +7,11 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "cluster/follow/server_choice.h"
 #include "proto/peer.grpc.pb.h"
 
@@ -45,21 +45,21 @@ class Follower {
   class Stream;
 
   void OnResponse(const peer::v1::FollowResponse& response);
-  void OnImagePart(const peer::v1::ImagePart& part);
+  void OnImagePart(const peer::v1::ImagePart& part) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnEnded();
   // As an agent does before it compares its registrations with the catalog.
-  void AskReadIndex();
+  void AskReadIndex() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Fleet& fleet_;
   const std::string name_;
-  std::mutex mutex_;
-  cluster::ServerChoice choice_;
-  std::string address_;
-  std::shared_ptr<peer::v1::CatalogServer::Stub> stub_;
-  std::shared_ptr<grpc::ClientContext> stream_;  // Null: there is none.
-  uint64_t heard_ms_ = 0, index_ = 0;
-  std::string cluster_id_, image_start_;
-  bool in_step_ = false, connecting_ = false;
+  Mutex mutex_;
+  cluster::ServerChoice choice_ ABSL_GUARDED_BY(mutex_);
+  std::string address_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<peer::v1::CatalogServer::Stub> stub_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<grpc::ClientContext> stream_ ABSL_GUARDED_BY(mutex_);  // Null: there is none.
+  uint64_t heard_ms_ ABSL_GUARDED_BY(mutex_) = 0, index_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::string cluster_id_ ABSL_GUARDED_BY(mutex_), image_start_ ABSL_GUARDED_BY(mutex_);
+  bool in_step_ ABSL_GUARDED_BY(mutex_) = false, connecting_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace pharos::bench

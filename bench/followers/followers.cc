@@ -15,7 +15,6 @@
 #include <deque>
 #include <iostream>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <thread>
 #include <vector>
@@ -26,6 +25,7 @@
 #include "base/deadlock_detection.h"
 #include "base/descriptors.h"
 #include "base/monotonic.h"
+#include "base/mutex.h"
 #include "bench/followers/follower.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_tls.h"
@@ -111,7 +111,7 @@ class Writer {
                                        server_ = (server + 1) % stubs_.size();
                                      } else if (const auto& outcome = call->result.outcomes(0);
                                                 outcome.status().code() == 0) {
-                                       const std::lock_guard lock(mutex_);
+                                       const MutexLock lock(mutex_);
                                        if (outcome.index() < Fleet::kEntriesMax)
                                          written_.push_back({call->sent_ms, outcome.index()});
                                      }
@@ -123,7 +123,7 @@ class Writer {
   std::vector<std::unique_ptr<peer::v1::CatalogServer::Stub>> stubs_;
   std::atomic<size_t> server_{0}, under_way_{0};
   uint32_t count_ = 0;
-  std::mutex mutex_;  // For written_ while calls are under way.
+  Mutex mutex_;  // For written_ while calls are under way.
   std::vector<Written> written_;
 };
 

@@ -21,12 +21,12 @@
 #include <deque>
 #include <iostream>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <thread>
 #include <vector>
 
 #include "absl/strings/str_format.h"
+#include "base/mutex.h"
 #include "proto/discovery.grpc.pb.h"
 
 namespace {
@@ -45,17 +45,19 @@ double MsSince(Clock::time_point begin) {
 class Latencies {
  public:
   void Add(double ms) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     all_.push_back(ms);
     more_.notify_all();
   }
   // False if it takes longer than `timeout`.
   bool WaitFor(size_t count, std::chrono::seconds timeout) {
-    std::unique_lock lock(mutex_);
-    return more_.wait_for(lock, timeout, [&] { return all_.size() >= count; });
+    const MutexLock lock(mutex_);
+    return more_.wait_for(mutex_, timeout, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return all_.size() >= count;
+    });
   }
   void Print(const std::string& what) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     std::sort(all_.begin(), all_.end());
     const auto at = [this](double share) {
       const auto place = static_cast<size_t>(share * static_cast<double>(all_.size()));
@@ -66,9 +68,9 @@ class Latencies {
   }
 
  private:
-  std::mutex mutex_;
-  std::condition_variable more_;
-  std::vector<double> all_;
+  Mutex mutex_;
+  std::condition_variable_any more_;
+  std::vector<double> all_ ABSL_GUARDED_BY(mutex_);
 };
 
 class Agent {
@@ -131,7 +133,7 @@ class Lease final : public grpc::ClientBidiReactor<v1::HoldRequest, v1::HoldResp
     StartRead(&response_);
   }
   void OnDone(const grpc::Status& status) override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (!status.ok()) ++failures;
     done_ = true;
     ended_.notify_all();
@@ -141,8 +143,8 @@ class Lease final : public grpc::ClientBidiReactor<v1::HoldRequest, v1::HoldResp
     StartWrite(&request_);
   }
   void WaitUntilDone() {
-    std::unique_lock lock(mutex_);
-    ended_.wait(lock, [this] { return done_; });
+    const MutexLock lock(mutex_);
+    ended_.wait(mutex_, [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return done_; });
   }
 
   // Once it is held.
@@ -158,8 +160,8 @@ class Lease final : public grpc::ClientBidiReactor<v1::HoldRequest, v1::HoldResp
   v1::HoldRequest request_;
   v1::HoldResponse response_;
   v1::HoldOpened opened_;
-  std::mutex mutex_;
-  std::condition_variable ended_;
+  Mutex mutex_;
+  std::condition_variable_any ended_;
   bool done_ = false;
 };
 
@@ -183,14 +185,14 @@ class WatcherStream final : public grpc::ClientReadReactor<v1::WatchResponse> {
     StartRead(&response_);
   }
   void OnDone(const grpc::Status&) override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     done_ = true;
     ended_.notify_all();
   }
   void End() {
     context_.TryCancel();
-    std::unique_lock lock(mutex_);
-    ended_.wait(lock, [this] { return done_; });
+    const MutexLock lock(mutex_);
+    ended_.wait(mutex_, [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return done_; });
   }
 
  private:
@@ -201,8 +203,8 @@ class WatcherStream final : public grpc::ClientReadReactor<v1::WatchResponse> {
   grpc::ClientContext context_;
   v1::WatchRequest request_;
   v1::WatchResponse response_;
-  std::mutex mutex_;
-  std::condition_variable ended_;
+  Mutex mutex_;
+  std::condition_variable_any ended_;
   bool done_ = false;
 };
 

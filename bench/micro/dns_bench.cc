@@ -3,12 +3,12 @@
 
 #include <array>
 #include <memory>
-#include <mutex>
 #include <vector>
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "base/published.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/name_question.h"
@@ -86,9 +86,9 @@ struct World {
 
 // Made once for each size; on any thread.
 const World& WorldOf(int64_t services) {
-  static std::mutex mutex;
+  static Mutex mutex;
   static auto& worlds = *new std::vector<std::unique_ptr<World>>;
-  const std::lock_guard lock(mutex);
+  const MutexLock lock(mutex);
   for (const auto& world : worlds) {
     if (world->services == services) return *world;
   }

@@ -3,13 +3,13 @@
 #include <grpcpp/grpcpp.h>
 
 #include <algorithm>
-#include <mutex>
 #include <utility>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/strings/numbers.h"
+#include "base/mutex.h"
 #include "base/status_macros.h"
 #include "cluster/follow/older_follower.h"
+#include "cluster/peer/grpc_status.h"
 #include "cluster/peer/peer_grpc.h"
 #include "cluster/raft/log_version.h"
 
@@ -50,10 +50,6 @@ std::vector<SharedOctets> NextOf(PartWatcher& watcher) {
   return {std::move(next)};
 }
 
-grpc::Status ToGrpc(const absl::Status& status) {
-  return {static_cast<grpc::StatusCode>(status.code()), std::string(status.message())};
-}
-
 uint32_t LogVersionOfCaller(const grpc::CallbackServerContext& context) {
   const auto found = context.client_metadata().find(kReadsLogVersion);
   uint32_t version = 0;
@@ -92,7 +88,7 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
       return call.get();
     }
     {
-      const std::lock_guard lock(call->mutex_);
+      const MutexLock lock(call->mutex_);
       call->source_ = *std::move(source);
     }
     call->Send();
@@ -102,7 +98,7 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
   void OnWriteDone(bool ok) override {
     bool ended = false;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       writing_ = false;
       ended = ended_;
     }
@@ -118,7 +114,7 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
   void OnDone() override {
     std::unique_ptr<Source> source;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       source = std::move(source_);
     }
     source.reset();
@@ -128,7 +124,7 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
  private:
   // Writes what is next unless something is being written, whose end then does.
   void Send() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (ended_ || writing_ || source_ == nullptr) return;
     const std::vector<SharedOctets> next = NextOf(*source_);
     if (next.empty()) return;
@@ -139,7 +135,7 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
   }
   void End(const grpc::Status& status) {
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       // gRPC forbids Finish while a write is in flight.
       if (std::exchange(ended_, true) || writing_) return;
     }
@@ -147,7 +143,7 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
   }
 
   std::shared_ptr<StreamCall> self_;
-  std::mutex mutex_;
+  Mutex mutex_;
   std::unique_ptr<Source> source_ ABSL_GUARDED_BY(mutex_);
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;
@@ -168,7 +164,7 @@ class AnswerCall : public grpc::ServerUnaryReactor {
   void Answer(absl::StatusOr<Response> response) {
     const grpc::Status status = ToGrpc(response.status());
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       if (std::exchange(ended_, true)) return;
       if (response.ok()) *response_ = *std::move(response);
     }
@@ -178,7 +174,7 @@ class AnswerCall : public grpc::ServerUnaryReactor {
   void SetOnGone(std::function<void()> on_gone) {
     if (!on_gone) return;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       if (!gone_) {
         if (!ended_) on_gone_ = std::move(on_gone);
         return;
@@ -189,7 +185,7 @@ class AnswerCall : public grpc::ServerUnaryReactor {
   void OnCancel() override {
     std::function<void()> on_gone;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       if (std::exchange(ended_, true)) return;
       gone_ = true;
       on_gone = std::move(on_gone_);
@@ -201,7 +197,7 @@ class AnswerCall : public grpc::ServerUnaryReactor {
 
  private:
   std::shared_ptr<AnswerCall> self_;
-  std::mutex mutex_;
+  Mutex mutex_;
   Response* const response_;
   std::function<void()> on_gone_ ABSL_GUARDED_BY(mutex_);
   bool gone_ ABSL_GUARDED_BY(mutex_) = false;

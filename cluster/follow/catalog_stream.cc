@@ -19,7 +19,7 @@ constexpr uint64_t kSearchesPerInterval = 16;
 }  // namespace
 
 CatalogStream::Follower::~Follower() {
-  const std::lock_guard lock(stream_->mutex_);
+  const MutexLock lock(stream_->mutex_);
   stream_->followers_.erase(this);
   stream_->by_connection_.erase({connection_, this});
   stream_->counters_.followers = stream_->followers_.size();
@@ -34,24 +34,24 @@ CatalogStream::CatalogStream(std::string datacenter, std::function<void(ImageDon
       now_ms_(std::move(now_ms)) {}
 
 void CatalogStream::SetClusterId(const std::string& cluster_id) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   cluster_id_ = cluster_id;
 }
 
 void CatalogStream::OnApplied(uint64_t index, Octets entry, uint64_t previous_fingerprint) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   ring_.Add(index, entry, previous_fingerprint);
   counters_.ring_octets = ring_.octets();
   counters_.ring_changes = ring_.size();
 }
 
 void CatalogStream::OnRestored(uint64_t index) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   ring_.Reset(index);
 }
 
 void CatalogStream::OnEarlierEntries(const EarlierEntries& earlier) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   ring_.Reset(earlier.floor);
   for (const EarlierEntries::Entry& entry : earlier.entries) {
     ring_.Add(entry.index, AsOctets(entry.for_clients), entry.previous_fingerprint);
@@ -65,7 +65,7 @@ void CatalogStream::SetPulse(const peer::v1::Pulse& pulse) {
   *response.mutable_pulse() = pulse;
   response.mutable_pulse()->set_log_version(kLogVersion);
   auto octets = std::make_shared<const std::string>(response.SerializeAsString());
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   pulse_ = std::move(octets);
   ++pulse_number_;
   if (pulse_number_ - image_pulse_ > kImageKeptPulses) image_.reset();
@@ -87,7 +87,7 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   follower->resume_at_ = request.index();
   follower->connection_ = std::move(connection);
   if (request.pulses_only()) follower->phase_ = Follower::Phase::kPulses;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (followers_.size() >= kFollowersMax) {
     ++counters_.refused;
     return absl::ResourceExhaustedError(
@@ -137,7 +137,7 @@ bool CatalogStream::HasNext(const Follower& follower) const {
 }
 
 std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   using Phase = Follower::Phase;
   std::vector<SharedOctets> next;
   const uint64_t now_ms = now_ms_();
@@ -198,7 +198,7 @@ std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
 }
 
 bool CatalogStream::Hurry(const std::string& connection) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   auto at = by_connection_.lower_bound({connection, nullptr});
   for (; at != by_connection_.end() && at->first == connection; ++at) {
     Follower& follower = *at->second;
@@ -230,7 +230,7 @@ std::optional<uint64_t> CatalogStream::Wake() {
   std::vector<std::function<void()>> ready;
   std::optional<uint64_t> again_ms;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     again_ms = FindDue();
     ready.swap(woken_);
   }
@@ -252,7 +252,7 @@ void CatalogStream::TakeImage(absl::StatusOr<Image> image) {
                std::string(image.status().message()));
   }
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     image_wanted_ = false;
     if (parts->empty()) return;
     image_ = std::move(parts);

@@ -12,7 +12,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
@@ -20,10 +19,10 @@
 #include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "base/monotonic.h"
+#include "base/mutex.h"
 #include "cluster/follow/change_ring.h"
 #include "cluster/raft/earlier_entries.h"
 #include "proto/peer.pb.h"
@@ -131,7 +130,7 @@ class CatalogStream {
   const std::function<void(ImageDone)> take_image_;
   const std::function<uint64_t()> now_ms_;
   CatalogStreamCounters counters_;
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   ChangeRing ring_ ABSL_GUARDED_BY(mutex_);
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_set<Follower*> followers_ ABSL_GUARDED_BY(mutex_);

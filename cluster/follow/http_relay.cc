@@ -2,14 +2,13 @@
 
 #include <algorithm>
 #include <chrono>
-#include <mutex>
 #include <optional>
 #include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/strings/match.h"
 #include "base/go_duration.h"
+#include "base/mutex.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/server_connection.h"
 #include "cluster/peer/grpc_status.h"
@@ -60,7 +59,7 @@ struct HttpRelay::Call {
   Done done;
   bool only_direct = false;
   int attempts = 0;
-  std::mutex mutex;
+  Mutex mutex;
   bool given_up ABSL_GUARDED_BY(mutex) = false;
   std::shared_ptr<Attempt> attempt ABSL_GUARDED_BY(mutex);
 };
@@ -96,7 +95,7 @@ std::function<void()> HttpRelay::Send(peer::v1::HttpRequest request, Done done, 
   return [weak = std::weak_ptr<Call>(call)] {
     const auto alive = weak.lock();
     if (alive == nullptr) return;
-    const std::lock_guard lock(alive->mutex);
+    const MutexLock lock(alive->mutex);
     alive->given_up = true;
     if (alive->attempt != nullptr) alive->attempt->context.TryCancel();
   };
@@ -111,7 +110,7 @@ void HttpRelay::Try(const std::shared_ptr<Call>& call, const std::string& except
   if (attempt->server == nullptr) return call->done(NoPathTo(datacenter));
   attempt->path = *path;
   {
-    const std::lock_guard lock(call->mutex);
+    const MutexLock lock(call->mutex);
     if (call->given_up) return call->done(absl::CancelledError("client disconnected"));
     call->attempt = attempt;
   }

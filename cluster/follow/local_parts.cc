@@ -45,7 +45,7 @@ absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot,
 
 struct LocalParts::Watcher : PartWatcher {
   ~Watcher() override {
-    const std::lock_guard lock(of->mutex_);
+    const MutexLock lock(of->mutex_);
     --of->watchers_;
     const auto found = of->parts_.find(part);
     if (found == of->parts_.end()) return;
@@ -61,7 +61,7 @@ struct LocalParts::Watcher : PartWatcher {
 };
 
 bool LocalParts::OnChanges(const registry::Changes& changes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (parts_.empty()) return false;
   const auto change = [this](const registry::Topic& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const auto found = parts_.find(name);
@@ -82,7 +82,7 @@ bool LocalParts::OnChanges(const registry::Changes& changes) {
 }
 
 bool LocalParts::SetStaleSince(uint64_t since_ms) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (std::exchange(stale_since_ms_, since_ms) == since_ms) return false;
   for (auto& [name, part] : parts_) {
     ++part.version;
@@ -95,7 +95,7 @@ std::optional<uint64_t> LocalParts::Wake() {
   std::optional<uint64_t> again_ms;
   std::vector<std::function<void()>> ready;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const registry::Topic& name : std::exchange(changed_, {})) {
       const auto found = parts_.find(name);
       if (found == parts_.end()) continue;
@@ -118,14 +118,14 @@ absl::StatusOr<std::unique_ptr<PartWatcher>> LocalParts::Watch(const registry::T
     RETURN_IF_ERROR(MakePart(*snapshot, part).status());
   }
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (watchers_ >= kWatchersMax) {
       return absl::ResourceExhaustedError("watch limit reached on this server");
     }
     ++watchers_;
   }
   auto watcher = std::make_unique<Watcher>();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   watcher->of = this;
   watcher->part = part;
   watcher->ready = std::move(ready);
@@ -134,7 +134,7 @@ absl::StatusOr<std::unique_ptr<PartWatcher>> LocalParts::Watch(const registry::T
 }
 
 SharedOctets LocalParts::Next(Watcher& watcher) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Part& part = parts_[watcher.part];
   if (part.encoded != part.version && (watcher.seen == 0 || NowMs() >= part.due_ms)) {
     const Published<registry::Snapshot>::ReadGuard snapshot(published_);

@@ -7,13 +7,12 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
+#include "base/mutex.h"
 #include "base/published.h"
 #include "cluster/follow/part_watcher.h"
 #include "registry/changes.h"
@@ -59,7 +58,7 @@ class LocalParts {
   SharedOctets Next(Watcher& watcher);
 
   const Published<registry::Snapshot>& published_;
-  std::mutex mutex_;
+  Mutex mutex_;
   std::map<registry::Topic, Part> parts_ ABSL_GUARDED_BY(mutex_);
   std::set<registry::Topic> changed_ ABSL_GUARDED_BY(mutex_);
   uint64_t stale_since_ms_ ABSL_GUARDED_BY(mutex_) = 0;

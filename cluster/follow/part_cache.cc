@@ -22,7 +22,7 @@
 namespace pharos::cluster {
 namespace {
 
-constexpr absl::Duration kTick = absl::Milliseconds(100);
+constexpr absl::Duration kCacheTick = absl::Milliseconds(100);
 constexpr uint64_t kRetryMs = 1'000;
 constexpr uint64_t kNoPathRetryMs = 50;
 constexpr uint64_t kForgetMs = 600'000;
@@ -44,7 +44,7 @@ constexpr uint64_t kMoveMs = kFindServerMs;
 
 struct PartCache::Watcher : PartWatcher {
   ~Watcher() override {
-    const std::lock_guard lock(telling->mutex);
+    const MutexLock lock(telling->mutex);
     const auto found = telling->told.find({datacenter, topic});
     if (found == telling->told.end()) return;
     found->second.watchers.erase(this);
@@ -53,7 +53,7 @@ struct PartCache::Watcher : PartWatcher {
     }
   }
   SharedOctets Next() override {
-    const std::lock_guard lock(telling->mutex);
+    const MutexLock lock(telling->mutex);
     const auto found = telling->told.find({datacenter, topic});
     if (found == telling->told.end() || found->second.version == seen) return nullptr;
     seen = found->second.version;
@@ -89,7 +89,7 @@ absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(PartCacheOptions opt
   catalog->loop_->PostAndWait([&] {
     catalog->LoadKept();
     catalog->ticker_ = std::make_unique<LoopTimer>(catalog->loop_->uv());
-    catalog->ticker_->Every(kTick, [&catalog = *catalog] { catalog.Tick(); });
+    catalog->ticker_->Every(kCacheTick, [&catalog = *catalog] { catalog.Tick(); });
   });
   return catalog;
 }
@@ -191,7 +191,7 @@ PartCache::Part& PartCache::Add(const std::string& datacenter, const registry::T
 }
 
 bool PartCache::IsWatched(const std::string& datacenter, const registry::Topic& topic) {
-  const std::lock_guard lock(telling_->mutex);
+  const MutexLock lock(telling_->mutex);
   const auto told = telling_->told.find({datacenter, topic});
   return told != telling_->told.end() && !told->second.watchers.empty();
 }
@@ -211,7 +211,7 @@ PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datac
   of.uses = std::move(uses);
   {
     // Somebody may just have begun to watch it.
-    const std::lock_guard lock(telling_->mutex);
+    const MutexLock lock(telling_->mutex);
     const auto told = telling_->told.find({datacenter, topic});
     if (told != telling_->told.end()) {
       told->second.response = nullptr;
@@ -376,7 +376,7 @@ void PartCache::OnEnded(uint64_t number, const std::string& datacenter,
 void PartCache::SetUnreached(const std::string& datacenter, const Path& path,
                              const absl::Status& why) {
   if (path.by_neighbour) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (why.ok()) {
     unreached_.erase(datacenter);
   } else if (auto& servers = unreached_[datacenter]; servers.size() < ServerChoice::kServersMax) {
@@ -385,7 +385,7 @@ void PartCache::SetUnreached(const std::string& datacenter, const Path& path,
 }
 
 std::map<std::string, std::string> PartCache::Unreached(const std::string& datacenter) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = unreached_.find(datacenter);
   return found == unreached_.end() ? std::map<std::string, std::string>() : found->second;
 }
@@ -472,7 +472,7 @@ void PartCache::SetFreshness(const std::string& datacenter, Datacenter& of) {
 void PartCache::AddWatched() {
   std::vector<std::pair<std::string, registry::Topic>> lacking;
   {
-    const std::lock_guard lock(telling_->mutex);
+    const MutexLock lock(telling_->mutex);
     for (const auto& [key, told] : telling_->told) {
       if (told.response == nullptr && !told.watchers.empty()) lacking.push_back(key);
     }
@@ -681,7 +681,7 @@ void PartCache::Keep(bool last) {
       // A topic that is not UTF-8 would make the whole file unreadable.
       if (!part.there || !IsUtf8(topic.text())) continue;
       const int64_t fresh_unix_ms = now_unix_ms - AgeMs(part, now);
-      const std::lock_guard lock(telling_->mutex);
+      const MutexLock lock(telling_->mutex);
       const auto told = telling_->told.find({name, topic});
       if (told == telling_->told.end() || told->second.response == nullptr) continue;
       parts.push_back({name, topic.text(), fresh_unix_ms, told->second.response});
@@ -706,7 +706,7 @@ void PartCache::Tell(const std::string& datacenter, const registry::Topic& topic
   auto octets = std::make_shared<const std::string>(response.SerializeAsString());
   std::vector<std::function<void()>> ready;
   {
-    const std::lock_guard lock(telling_->mutex);
+    const MutexLock lock(telling_->mutex);
     Told& told = telling_->told[{datacenter, topic}];
     told.response = std::move(octets);
     ++told.version;
@@ -721,7 +721,7 @@ void PartCache::TellAge(const std::string& datacenter, const registry::Topic& to
   part.told_ms = NowMs();
   peer::v1::WatchResponse response;
   {
-    const std::lock_guard lock(telling_->mutex);
+    const MutexLock lock(telling_->mutex);
     const auto told = telling_->told.find({datacenter, topic});
     if (told == telling_->told.end() || told->second.response == nullptr) return;
     if (!response.ParseFromString(*told->second.response)) return;
@@ -741,7 +741,7 @@ std::unique_ptr<PartWatcher> PartCache::Watch(const std::string& datacenter,
   watcher->ready = std::move(ready);
   watcher->only_direct = only_direct;
   {
-    const std::lock_guard lock(telling_->mutex);
+    const MutexLock lock(telling_->mutex);
     telling_->told[{datacenter, topic}].watchers.insert(watcher.get());
   }
   Want(datacenter, topic, [](const absl::Status&) {});

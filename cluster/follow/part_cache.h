@@ -9,17 +9,16 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/clock.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
 #include "cluster/follow/change_ring.h"
@@ -177,7 +176,7 @@ class PartCache {
     std::set<Watcher*> watchers;
   };
   struct Telling {
-    std::mutex mutex;
+    Mutex mutex;
     std::map<std::pair<std::string, registry::Topic>, Told> told ABSL_GUARDED_BY(mutex);
   };
 
@@ -233,7 +232,7 @@ class PartCache {
   ServerConnections servers_;
   PeerCalls calls_;
   HttpRelay http_;
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::map<std::string, std::map<std::string, std::string>> unreached_ ABSL_GUARDED_BY(mutex_);
   const std::shared_ptr<Telling> telling_ = std::make_shared<Telling>();
 

@@ -6,7 +6,7 @@
 namespace pharos::cluster {
 
 std::shared_ptr<ServerConnection> ServerConnections::To(const Path& path) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (connections_.size() >= kMax) {
     std::erase_if(connections_, [](const auto& each) { return each.second.use_count() <= 1; });
   }

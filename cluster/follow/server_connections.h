@@ -3,11 +3,10 @@
 
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 
-#include "absl/base/thread_annotations.h"
+#include "base/mutex.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/peer/peer_tls.h"
 
@@ -28,7 +27,7 @@ class ServerConnections {
 
  private:
   const PeerTls tls_;
-  std::mutex mutex_;
+  Mutex mutex_;
   // By datacenter and address: a connection is verified for one datacenter.
   std::map<std::pair<std::string, std::string>, std::shared_ptr<ServerConnection>> connections_
       ABSL_GUARDED_BY(mutex_);

@@ -10,7 +10,7 @@ namespace pharos::cluster {
 void WanPaths::SetServer(const std::string& datacenter, const std::string& name,
                          const std::string& address, bool alive) {
   if (datacenter == datacenter_) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (datacenters_.size() >= kDatacentersMax && !datacenters_.contains(datacenter)) return;
   left_.erase(datacenter);
   const auto [at, added] = datacenters_.try_emplace(datacenter, node_);
@@ -31,7 +31,7 @@ void WanPaths::Forget(Datacenter& of, const std::optional<std::string>& address)
 }
 
 void WanPaths::RemoveServer(const std::string& datacenter, const std::string& name) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = datacenters_.find(datacenter);
   if (found == datacenters_.end()) return;
   Forget(found->second, names_[datacenter].Remove(name));
@@ -42,7 +42,7 @@ void WanPaths::RemoveServer(const std::string& datacenter, const std::string& na
 }
 
 void WanPaths::SetNeighbours(const std::vector<std::string>& addresses) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (addresses == neighbours_) return;
   const uint64_t now = NowMs();
   for (auto& [name, of] : datacenters_) {
@@ -57,7 +57,7 @@ void WanPaths::SetNeighbours(const std::vector<std::string>& addresses) {
 }
 
 void WanPaths::SetDistance(const std::string& datacenter, absl::Duration round_trip) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = datacenters_.find(datacenter);
   if (found != datacenters_.end()) found->second.distance = round_trip;
 }
@@ -65,7 +65,7 @@ void WanPaths::SetDistance(const std::string& datacenter, absl::Duration round_t
 std::vector<std::string> WanPaths::Datacenters() const {
   std::vector<std::pair<absl::Duration, std::string>> keyed = {{absl::ZeroDuration(), datacenter_}};
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const auto& [name, of] : datacenters_) keyed.emplace_back(of.distance, name);
   }
   // Its own is the nearest, however near another seems to be.
@@ -77,12 +77,12 @@ std::vector<std::string> WanPaths::Datacenters() const {
 }
 
 bool WanPaths::HasLeft(const std::string& datacenter) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return left_.contains(datacenter);
 }
 
 std::optional<Path> WanPaths::PathTo(const std::string& datacenter, const std::string& except) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = datacenters_.find(datacenter);
   if (found == datacenters_.end()) return std::nullopt;
   const uint64_t now = NowMs();
@@ -100,13 +100,13 @@ ServerChoice* WanPaths::ChoiceOf(const std::string& datacenter, const std::strin
 }
 
 void WanPaths::OnFailed(const std::string& datacenter, const std::string& address) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (ServerChoice* const choice = ChoiceOf(datacenter, address))
     choice->OnFailed(address, NowMs());
 }
 
 void WanPaths::OnGood(const std::string& datacenter, const std::string& address) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (ServerChoice* const choice = ChoiceOf(datacenter, address)) choice->OnGood(address);
 }
 

@@ -6,14 +6,13 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/time/time.h"
+#include "base/mutex.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/server_addresses.h"
 #include "cluster/follow/server_choice.h"
@@ -65,7 +64,7 @@ class WanPaths : public PathFinder {
 
   const std::string datacenter_, node_;
   std::atomic<bool> complete_{true};
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::map<std::string, Datacenter> datacenters_ ABSL_GUARDED_BY(mutex_);
   std::map<std::string, ServerAddresses> names_ ABSL_GUARDED_BY(mutex_);  // By datacenter.
   std::vector<std::string> neighbours_ ABSL_GUARDED_BY(mutex_);

@@ -17,7 +17,7 @@ gossip_lib = static_library('gossip',
   'stream_socket.cc',
   'suspicion.cc',
   'swim.cc',
-  override_options: library_options,
+  override_options: one_unit,
   include_directories: source_root,
   dependencies: [base, json, msgpack, re2, zlib])
 gossip = declare_dependency(link_with: gossip_lib, dependencies: [base, re2, zlib])
@@ -41,5 +41,6 @@ gossip_test = executable('gossip_test',
   'vectors_test.cc',
   gossip_sim_sources,
   cpp_args: '-DTESTDATA_FOLDER="@0@"'.format(meson.current_source_dir() / 'testdata'),
+  override_options: one_unit,
   dependencies: [gossip, json, gtest, gmock])
 test('gossip', gossip_test, protocol: 'gtest', timeout: 120)

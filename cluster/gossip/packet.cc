@@ -16,8 +16,6 @@ constexpr size_t kCrcOctets = 5;
 constexpr int kNestingMax = 4;
 constexpr size_t kPlainOctetsMax = 1 << 20;
 
-MessageType TypeOf(Octets message) { return static_cast<MessageType>(message[0]); }
-
 uint32_t Crc32(Octets octets) {
   return static_cast<uint32_t>(crc32(0, octets.data(), static_cast<uInt>(octets.size())));
 }

@@ -22,6 +22,8 @@ inline constexpr size_t kLabelOctetsMax = 255;
 // Of one compound message.
 inline constexpr size_t kCompoundPartsMax = 255;
 
+inline MessageType TypeOf(Octets message) { return static_cast<MessageType>(message[0]); }
+
 // How a pool protects its packets and streams.
 struct Security {
   const Keyring* keyring = nullptr;  // Encryption is on where it has keys.

@@ -7,9 +7,9 @@
 
 #include <condition_variable>
 #include <latch>
-#include <mutex>
 
 #include "absl/strings/str_format.h"
+#include "base/mutex.h"
 
 namespace pharos::gossip {
 namespace {
@@ -34,21 +34,21 @@ class Journal {
         .failed = [this](const absl::Status& why) { Add("failed " + std::string(why.message())); }};
   }
   void Add(std::string line) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     lines_.push_back(std::move(line));
     changed_.notify_all();
   }
   bool WaitFor(const std::string& line) {
-    std::unique_lock lock(mutex_);
-    return changed_.wait_for(lock, kPatience, [&] {
+    const MutexLock lock(mutex_);
+    return changed_.wait_for(mutex_, kPatience, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
       return std::find(lines_.begin(), lines_.end(), line) != lines_.end();
     });
   }
 
  private:
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::vector<std::string> lines_;
+  Mutex mutex_;
+  std::condition_variable_any changed_;
+  std::vector<std::string> lines_ ABSL_GUARDED_BY(mutex_);
 };
 
 PoolOptions OptionsOf(const std::string& name, const std::string& key = "") {
@@ -83,14 +83,14 @@ Joined Join(Pool& pool, const std::vector<std::string>& addresses) {
   return joined;
 }
 
-const std::string kKeyA = FormatKey(std::string(32, 'a'));
-const std::string kKeyB = FormatKey(std::string(32, 'b'));
+const std::string kFormattedKeyA = FormatKey(std::string(32, 'a'));
+const std::string kFormattedKeyB = FormatKey(std::string(32, 'b'));
 
 TEST(Pool, OfTwoIsJoinedToldAndLeft) {
   Loop loop("gossip");
   Journal a_journal, b_journal;
-  auto a = *Pool::Start(loop, OptionsOf("a", kKeyA), a_journal.Events());
-  auto b = *Pool::Start(loop, OptionsOf("b", kKeyA), b_journal.Events());
+  auto a = *Pool::Start(loop, OptionsOf("a", kFormattedKeyA), a_journal.Events());
+  auto b = *Pool::Start(loop, OptionsOf("b", kFormattedKeyA), b_journal.Events());
   EXPECT_NE(a->address().port, 0);
   EXPECT_EQ(Join(*b, {AddressOf(*a)}).count, 1);
   EXPECT_TRUE(a_journal.WaitFor("join b"));
@@ -110,8 +110,8 @@ TEST(Pool, OfTwoIsJoinedToldAndLeft) {
 TEST(Pool, SaysWhyAJoinFails) {
   Loop loop("gossip");
   Journal journal;
-  auto a = *Pool::Start(loop, OptionsOf("a", kKeyA), journal.Events());
-  auto b = *Pool::Start(loop, OptionsOf("b", kKeyB), journal.Events());
+  auto a = *Pool::Start(loop, OptionsOf("a", kFormattedKeyA), journal.Events());
+  auto b = *Pool::Start(loop, OptionsOf("b", kFormattedKeyB), journal.Events());
   const Joined joined = Join(*b, {AddressOf(*a), "no.such.name.invalid:1", "provider=aws", "[::1"});
   EXPECT_EQ(joined.count, 0);
   EXPECT_EQ(joined.errors.size(), 4u);

@@ -18,7 +18,7 @@
 namespace pharos::gossip {
 namespace {
 
-constexpr size_t kFileOctetsMax = 64 << 20;
+constexpr size_t kSnapshotBytesMax = 64 << 20;
 constexpr size_t kRewriteOctets = 128 << 10;
 constexpr size_t kOctetsOfMember = 128;
 // The size of a file that is not what it was to be when it was opened.
@@ -70,7 +70,7 @@ PoolMemory ParsePoolMemory(std::string_view text, bool rejoin_after_leave) {
 absl::StatusOr<std::unique_ptr<SnapshotFile>> SnapshotFile::Open(std::string path,
                                                                  bool rejoin_after_leave) {
   std::unique_ptr<SnapshotFile> file(new SnapshotFile(std::move(path)));
-  absl::StatusOr<std::string> text = ReadFile(file->path_, kFileOctetsMax);
+  absl::StatusOr<std::string> text = ReadFile(file->path_, kSnapshotBytesMax);
   if (text.ok()) file->memory_ = ParsePoolMemory(*text, rejoin_after_leave);
   // What cannot be written now is written anew by Flush, which also says why it cannot.
   if (!file->Rewrite().ok()) file->file_octets_ = kUnwritten;

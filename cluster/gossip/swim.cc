@@ -19,8 +19,6 @@ constexpr absl::Duration kSettling = absl::Minutes(1);
 // Strangers are met by whole exchanges of state.
 constexpr int kProbesBetweenMeetings = 5;
 
-MessageType TypeOf(Octets message) { return static_cast<MessageType>(message[0]); }
-
 bool IsUp(const SwimNode& node) {
   return node.status == NodeStatus::kAlive || node.status == NodeStatus::kSuspect;
 }

@@ -5,11 +5,9 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <unistd.h>
 #include <uv.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <system_error>
 #include <utility>
@@ -17,6 +15,7 @@
 #include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "base/monotonic.h"
+#include "base/trouble.h"
 #include "cluster/peer/first_octet.h"
 #include "cluster/peer/handshake_queue.h"
 
@@ -45,12 +44,6 @@ void SetTcpOptions(int fd, absl::Duration silence_max) {
   set(SOL_SOCKET, SO_KEEPALIVE, 1);
 }
 
-// 0: there is no such descriptor.
-ino_t InodeOf(int fd) {
-  struct stat found {};
-  return fstat(fd, &found) == 0 ? found.st_ino : 0;
-}
-
 }  // namespace
 
 using Acceptor = grpc::experimental::ExternalConnectionAcceptor;
@@ -64,7 +57,13 @@ struct GrpcPorts::Port {
   uv_poll_t readable{};
 };
 
-GrpcPorts::GrpcPorts(Options options) : options_(std::move(options)), loop_(options_.thread) {}
+GrpcPorts::GrpcPorts(Options options)
+    : options_(std::move(options)),
+      connections_(OpenConnections::Create()),
+      loop_(options_.thread) {
+  ReportTrouble("grpc", "The limits on gRPC connections are not enforced", connections_.status(),
+                LogLevel::kWarn);
+}
 
 GrpcPorts::~GrpcPorts() {
   loop_.PostAndWait([this] {
@@ -124,6 +123,7 @@ void GrpcPorts::Watch() {
 }
 
 void GrpcPorts::Accept(Port& port) {
+  bool recounted = false;
   for (int i = 0; i < kAtOnce; ++i) {
     sockaddr_storage from{};
     socklen_t size = sizeof from;
@@ -149,26 +149,9 @@ void GrpcPorts::Accept(Port& port) {
                  address.ToString());
       continue;
     }
-    {
-      const std::lock_guard lock(mutex_);
-      if (connections_.size() >= options_.connections_max) ForgetEnded();
-      if (connections_.size() >= options_.connections_max) {
-        ++refused_;
-        PHAROS_LOG(kWarn, "grpc",
-                   "Refused a gRPC client: %d are connected, and the remaining file descriptors "
-                   "are reserved for DNS (LimitNOFILE)",
-                   options_.connections_max);
-        continue;
-      }
-      if (HasTooMany(address)) {
-        ++refused_;
-        PHAROS_LOG(kWarn, "grpc",
-                   "Refused a connection from %s: it already has %d connections "
-                   "(limits.rpc_max_conns_per_client)",
-                   address.ToString(), options_.connections_per_client_max);
-        continue;
-      }
-      connections_.push_back({client.fd(), InodeOf(client.fd()), address});
+    if (!Admit(client, address, recounted)) {
+      ++refused_;
+      continue;
     }
     ++accepted_;
     SetTcpOptions(client.fd(), options_.silence_max);
@@ -202,24 +185,44 @@ void GrpcPorts::StartHandshakes() {
   handshake_timer_->Once(kHandshakePoll, [this] { StartHandshakes(); });
 }
 
-bool GrpcPorts::HasTooMany(const IpAddress& client) const {
-  if (options_.connections_per_client_max == 0) return false;
-  std::erase_if(connections_, [&client](const Connection& each) {
-    return each.client == client && InodeOf(each.fd) != each.inode;
-  });
-  const auto open = std::ranges::count(connections_, client, &Connection::client);
-  return static_cast<size_t>(open) >= options_.connections_per_client_max;
-}
-
-void GrpcPorts::ForgetEnded() const {
-  std::erase_if(connections_,
-                [](const Connection& each) { return InodeOf(each.fd) != each.inode; });
+bool GrpcPorts::Admit(const Socket& client, const IpAddress& address, bool& recounted) {
+  const MutexLock lock(mutex_);
+  if (!connections_.ok()) return true;
+  OpenConnections& open = *connections_;
+  const size_t per_client_max = options_.connections_per_client_max;
+  const auto is_full = [&] { return open.count() >= options_.connections_max; };
+  const auto has_too_many = [&] {
+    return per_client_max > 0 && open.count(address) >= per_client_max;
+  };
+  if ((is_full() || has_too_many()) && !std::exchange(recounted, true)) open.RemoveClosed();
+  if (is_full()) {
+    PHAROS_LOG(kWarn, "grpc",
+               "Refused a gRPC client: %d are connected, and the remaining file descriptors "
+               "are reserved for DNS (LimitNOFILE)",
+               options_.connections_max);
+    return false;
+  }
+  if (has_too_many()) {
+    PHAROS_LOG(kWarn, "grpc",
+               "Refused a connection from %s: it already has %d connections "
+               "(limits.rpc_max_conns_per_client)",
+               address.ToString(), per_client_max);
+    return false;
+  }
+  if (open.Add(client, address)) return true;
+  PHAROS_LOG(kWarn, "grpc", "Refused a gRPC client: epoll_ctl: %s",
+             std::generic_category().message(errno));
+  return false;
 }
 
 GrpcPorts::Counts GrpcPorts::counts() const {
-  const std::lock_guard lock(mutex_);
-  ForgetEnded();
-  return {.accepted = accepted_, .refused = refused_, .open = connections_.size()};
+  Counts counts{.accepted = accepted_, .refused = refused_, .open = std::nullopt};
+  const MutexLock lock(mutex_);
+  if (connections_.ok()) {
+    connections_->RemoveClosed();
+    counts.open = connections_->count();
+  }
+  return counts;
 }
 
 }  // namespace pharos::cluster

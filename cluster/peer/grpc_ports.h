@@ -3,22 +3,21 @@
 // that the rest of the process keeps some.
 #pragma once
 
-#include <sys/types.h>
-
 #include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 #include "base/socket.h"
+#include "cluster/peer/open_connections.h"
 
 namespace grpc {
 class ServerBuilder;
@@ -45,7 +44,8 @@ class GrpcPorts {
     std::atomic<uint64_t>* waiting = nullptr;
   };
   struct Counts {
-    uint64_t accepted = 0, refused = 0, open = 0;
+    uint64_t accepted = 0, refused = 0;
+    std::optional<uint64_t> open;  // Nullopt: they cannot be counted here.
   };
 
   explicit GrpcPorts(Options options);
@@ -66,20 +66,14 @@ class GrpcPorts {
 
  private:
   struct Port;
-  // gRPC does not say when a connection has ended; the descriptor is then closed, or of another
-  // file.
-  struct Connection {
-    int fd;
-    ino_t inode;
-    IpAddress client;
-  };
 
   void Watch();
   void Accept(Port& port);
   void HandOn(const Port& port, Socket client, bool tls);
   void StartHandshakes();
-  bool HasTooMany(const IpAddress& client) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void ForgetEnded() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Counts the connection, or logs which limit refuses it. `recounted` spares a burst of refused
+  // clients all but one recount.
+  bool Admit(const Socket& client, const IpAddress& address, bool& recounted);
 
   const Options options_;
   std::vector<std::unique_ptr<Port>> ports_;
@@ -87,8 +81,8 @@ class GrpcPorts {
   std::unique_ptr<HandshakeQueue> handshakes_;
   std::unique_ptr<FirstOctet> first_octet_;
   std::atomic<uint64_t> accepted_{0}, refused_{0};
-  mutable std::mutex mutex_;
-  mutable std::vector<Connection> connections_ ABSL_GUARDED_BY(mutex_);
+  mutable Mutex mutex_;
+  mutable absl::StatusOr<OpenConnections> connections_ ABSL_GUARDED_BY(mutex_);
   Loop loop_;
 };
 

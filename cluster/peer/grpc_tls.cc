@@ -12,13 +12,12 @@
 
 #include <array>
 #include <map>
-#include <mutex>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "base/certificate_authority.h"
+#include "base/mutex.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 
@@ -28,7 +27,7 @@ namespace {
 constexpr std::string_view kPlaceholderPrefix = "pharos-placeholder-";
 
 struct Placeholders {
-  std::mutex mutex;
+  Mutex mutex;
   std::map<std::string, std::shared_ptr<const MakeSsl>> by_name ABSL_GUARDED_BY(mutex);
 };
 
@@ -41,12 +40,12 @@ Placeholders& AllPlaceholders() {
 struct Placeholder {
   explicit Placeholder(MakeSsl make) : name(std::string(kPlaceholderPrefix) + NewUuid()) {
     Placeholders& all = AllPlaceholders();
-    const std::lock_guard lock(all.mutex);
+    const MutexLock lock(all.mutex);
     all.by_name[name] = std::make_shared<const MakeSsl>(std::move(make));
   }
   ~Placeholder() {
     Placeholders& all = AllPlaceholders();
-    const std::lock_guard lock(all.mutex);
+    const MutexLock lock(all.mutex);
     all.by_name.erase(name);
   }
   Placeholder(const Placeholder&) = delete;
@@ -68,7 +67,7 @@ std::shared_ptr<const MakeSsl> FindMaker(SSL_CTX* context) {
                             name.size());
   if (!std::string_view(name.data()).starts_with(kPlaceholderPrefix)) return nullptr;
   Placeholders& all = AllPlaceholders();
-  const std::lock_guard lock(all.mutex);
+  const MutexLock lock(all.mutex);
   const auto found = all.by_name.find(name.data());
   return found == all.by_name.end() ? nullptr : found->second;
 }

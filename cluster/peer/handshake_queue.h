@@ -34,7 +34,7 @@ class HandshakeQueue {
     Start start;
   };
   struct Running {
-    int fd;  // Owned by gRPC, which may have closed it.
+    Socket epoll;  // Watches the socket, whose descriptor is gRPC's, without keeping it open.
     uint64_t since_ms;
   };
 

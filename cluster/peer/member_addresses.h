@@ -3,11 +3,10 @@
 #pragma once
 
 #include <map>
-#include <mutex>
 #include <string>
 
-#include "absl/base/thread_annotations.h"
 #include "base/ip_address.h"
+#include "base/mutex.h"
 
 namespace pharos::cluster {
 
@@ -16,17 +15,17 @@ class MemberAddresses {
  public:
   // `member`: its name, with what tells pools apart.
   void Set(const std::string& member, const IpAddress& address) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     addresses_[member] = address;
   }
   void Remove(const std::string& member) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     addresses_.erase(member);
   }
   // Programs of this machine come from loopback.
   bool Has(const IpAddress& address) const {
     if (address.IsLoopback()) return true;
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const auto& [member, known] : addresses_) {
       if (known == address) return true;
     }
@@ -34,7 +33,7 @@ class MemberAddresses {
   }
 
  private:
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::map<std::string, IpAddress> addresses_ ABSL_GUARDED_BY(mutex_);
 };
 

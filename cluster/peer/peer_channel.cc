@@ -40,23 +40,23 @@ std::shared_ptr<grpc::Channel> MakePeerChannel(
 }
 
 bool PeerCalls::Begin(grpc::ClientContext* context) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (stopped_) return false;
   contexts_.insert(context);
   return true;
 }
 
 void PeerCalls::End(grpc::ClientContext* context) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   contexts_.erase(context);
   idle_.notify_all();
 }
 
 void PeerCalls::Stop() {
-  std::unique_lock lock(mutex_);
+  const MutexLock lock(mutex_);
   stopped_ = true;
   for (grpc::ClientContext* const context : contexts_) context->TryCancel();
-  idle_.wait(lock, [this] { return contexts_.empty(); });
+  idle_.wait(mutex_, [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return contexts_.empty(); });
 }
 
 }  // namespace pharos::cluster

@@ -3,12 +3,11 @@
 
 #include <condition_variable>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <string>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/time/time.h"
+#include "base/mutex.h"
 
 namespace grpc {
 class Channel;
@@ -41,8 +40,8 @@ class PeerCalls {
   void Stop();
 
  private:
-  std::mutex mutex_;
-  std::condition_variable idle_;
+  Mutex mutex_;
+  std::condition_variable_any idle_;
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::set<grpc::ClientContext*> contexts_ ABSL_GUARDED_BY(mutex_);
 };

@@ -12,6 +12,7 @@
 #include "absl/strings/match.h"
 #include "base/log.h"
 #include "base/monotonic.h"
+#include "base/mutex.h"
 #include "base/status_macros.h"
 #include "cluster/peer/grpc_status.h"
 #include "cluster/peer/peer_channel.h"
@@ -39,8 +40,8 @@ constexpr size_t kEnvelopeOctetsMax = size_t{4} << 20;
 struct PeerClient::Shared {
   PeerClientOptions options;
   std::shared_ptr<grpc::ChannelCredentials> credentials;
-  mutable std::mutex mutex;
-  std::condition_variable idle;
+  mutable Mutex mutex;
+  std::condition_variable_any idle;
   size_t running ABSL_GUARDED_BY(mutex) = 0;
   bool stopped ABSL_GUARDED_BY(mutex) = false;
   std::string cluster_id ABSL_GUARDED_BY(mutex);
@@ -50,14 +51,14 @@ struct PeerClient::Shared {
 
   // False once it has stopped: the call must not begin.
   bool Begin(grpc::ClientContext* context) {
-    const std::lock_guard lock(mutex);
+    const MutexLock lock(mutex);
     if (stopped) return false;
     ++running;
     contexts.insert(context);
     return true;
   }
   void End(grpc::ClientContext* context) {
-    const std::lock_guard lock(mutex);
+    const MutexLock lock(mutex);
     contexts.erase(context);
     --running;
     idle.notify_all();
@@ -80,7 +81,7 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
     Stream* begin = nullptr;
     Stream* write = nullptr;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       // A single larger message passes, or an entry of that size would block the log for good.
       const bool is_full =
           queued_octets_ > 0 && queued_octets_ + octets > shared_->options.queue_bytes;
@@ -104,7 +105,7 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
   bool Reaches() {
     Stream* begin = nullptr;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       if (closed_) return false;
       if (stream_ != nullptr) return stream_->sent && stream_->held && !stream_->over;
       begin = NewStream();
@@ -117,7 +118,7 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
   void Close() {
     Stream* ending = nullptr;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       closed_ = true;
       queue_.clear();
       if (stream_ != nullptr) {
@@ -189,43 +190,43 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
 
   // Whether it is the first time.
   bool SetSent(Stream& stream) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return !std::exchange(stream.sent, true);
   }
 
   // Whether the caller is the one to remove the hold.
   bool TakeHold(Stream& stream) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return std::exchange(stream.held, false);
   }
 
   void SetOver(Stream& stream) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stream.over = true;
   }
   // The same where the stream is over. Not while something is being written, or about to be: the
   // stream must live until that has ended, which takes the hold.
   bool TakeHoldIfOver(Stream& stream) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return stream.over && !writing_ && std::exchange(stream.held, false);
   }
 
   void FirstEnvelope(peer::v1::Envelope& envelope) {
     envelope.Clear();
     {
-      const std::lock_guard lock(shared_->mutex);
+      const MutexLock lock(shared_->mutex);
       *envelope.mutable_from() = shared_->options.self;
       envelope.set_cluster_id(shared_->cluster_id);
       ++shared_->counters.connections;
     }
     envelope.set_to(to_);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     TakeMessages(envelope);
     writing_ = true;
   }
   // False, and nothing is being written, when there is nothing to say.
   bool NextEnvelope(peer::v1::Envelope& envelope) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     envelope.Clear();
     if (queue_.empty()) {
       writing_ = false;
@@ -253,7 +254,7 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
   void Ended(const grpc::Status* status = nullptr) {
     bool log = false;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       const bool sent = stream_->sent;
       stream_ = nullptr;
       writing_ = false;
@@ -273,7 +274,7 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
 
   // False, as its caller returns.
   bool CountDropped() {
-    const std::lock_guard lock(shared_->mutex);
+    const MutexLock lock(shared_->mutex);
     ++shared_->counters.dropped;
     return false;
   }
@@ -283,7 +284,7 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
   const std::string address_;
   const bool is_main_;  // Else it carries only heartbeats, whose loss concerns nobody.
   std::unique_ptr<peer::v1::Peers::Stub> stub_;
-  std::mutex mutex_;
+  Mutex mutex_;
   Stream* stream_ ABSL_GUARDED_BY(mutex_) = nullptr;  // Deletes itself when it is done.
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
@@ -308,14 +309,16 @@ absl::StatusOr<std::unique_ptr<PeerClient>> PeerClient::Make(PeerClientOptions o
 
 PeerClient::~PeerClient() {
   KeepOnly({});
-  std::unique_lock lock(shared_->mutex);
+  const MutexLock lock(shared_->mutex);
   shared_->stopped = true;
   for (grpc::ClientContext* context : shared_->contexts) context->TryCancel();
-  shared_->idle.wait(lock, [this] { return shared_->running == 0; });
+  shared_->idle.wait(shared_->mutex, [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(shared_->mutex) {
+    return shared_->running == 0;
+  });
 }
 
 void PeerClient::SetClusterId(const std::string& cluster_id) {
-  const std::lock_guard lock(shared_->mutex);
+  const MutexLock lock(shared_->mutex);
   shared_->cluster_id = cluster_id;
 }
 
@@ -355,7 +358,7 @@ void PeerClient::KeepOnly(const std::map<uint64_t, std::string>& members) {
 }
 
 PeerClient::Counters PeerClient::counters() const {
-  const std::lock_guard lock(shared_->mutex);
+  const MutexLock lock(shared_->mutex);
   return shared_->counters;
 }
 
@@ -417,7 +420,7 @@ void PeerClient::SendSnapshot(uint64_t to, const std::string& address,
       peer::v1::Peers::NewStub(MakePeerChannel(address, shared_->credentials, "snapshot"));
   transfer->stub->async()->Snapshot(&transfer->context, &transfer->response, transfer);
   {
-    const std::lock_guard lock(shared_->mutex);
+    const MutexLock lock(shared_->mutex);
     *transfer->chunk.mutable_from() = shared_->options.self;
     transfer->chunk.set_cluster_id(shared_->cluster_id);
   }
@@ -441,7 +444,7 @@ void PeerClient::Introduce(const std::string& address, peer::v1::IntroduceReques
                              std::chrono::seconds(kIntroduceSeconds));
   if (!shared_->Begin(&call->context)) return;
   {
-    const std::lock_guard lock(shared_->mutex);
+    const MutexLock lock(shared_->mutex);
     // One for an address is enough, and there are few addresses.
     std::shared_ptr<grpc::Channel>& channel = shared_->channels[address];
     if (channel == nullptr) channel = MakePeerChannel(address, shared_->credentials, "introduce");

@@ -4,12 +4,12 @@
 
 #include <condition_variable>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "base/mutex.h"
 #include "cluster/peer/peer_service.h"
 
 namespace pharos::cluster {
@@ -18,16 +18,16 @@ namespace {
 constexpr uint64_t kServer = 2;
 
 // A server that takes messages, and does nothing else.
-class Server : public PeerEvents {
+class Peer : public PeerEvents {
  public:
-  Server() {
+  Peer() {
     auto service = PeerService::Start({.address = {*IpAddress::Parse("127.0.0.1"), 0}}, *this, {});
     EXPECT_TRUE(service.ok()) << service.status();
     service_ = *std::move(service);
   }
   std::string address() const { return absl::StrCat("127.0.0.1:", service_->port()); }
   size_t messages() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return messages_;
   }
 
@@ -35,7 +35,7 @@ class Server : public PeerEvents {
     return absl::OkStatus();
   }
   void OnMessages(uint64_t, peer::v1::Envelope envelope) override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     messages_ += static_cast<size_t>(envelope.messages_size());
   }
   void OnSnapshot(uint64_t, peer::v1::InstallSnapshot, RaftBuffer,
@@ -48,8 +48,8 @@ class Server : public PeerEvents {
   }
 
  private:
-  std::mutex mutex_;
-  size_t messages_ = 0;
+  Mutex mutex_;
+  size_t messages_ ABSL_GUARDED_BY(mutex_) = 0;
   std::unique_ptr<PeerService> service_;
 };
 
@@ -66,14 +66,14 @@ class PeerClientTest : public testing::Test {
   }
 
   void Count(int& counter) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     ++counter;
     changed_.notify_all();
   }
   // Until the counter is at least `count`; the test's own time limit ends it otherwise.
   void Await(const int& counter, int count) {
-    std::unique_lock lock(mutex_);
-    changed_.wait(lock, [&] { return counter >= count; });
+    const MutexLock lock(mutex_);
+    changed_.wait(mutex_, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return counter >= count; });
   }
   static peer::v1::Message Question() {
     peer::v1::Message message;
@@ -81,14 +81,14 @@ class PeerClientTest : public testing::Test {
     return message;
   }
 
-  std::mutex mutex_;
-  std::condition_variable changed_;
+  Mutex mutex_;
+  std::condition_variable_any changed_;
   int connected_ = 0, lost_ = 0;
   std::unique_ptr<PeerClient> client_;
 };
 
 TEST_F(PeerClientTest, ReachesAServerOnceSomethingHasGoneThere) {
-  Server server;
+  Peer server;
   EXPECT_FALSE(client_->Reaches(kServer, server.address()));
   Await(connected_, 1);
   EXPECT_TRUE(client_->Reaches(kServer, server.address()));
@@ -97,7 +97,7 @@ TEST_F(PeerClientTest, ReachesAServerOnceSomethingHasGoneThere) {
 }
 
 TEST_F(PeerClientTest, NoticesThatAnIdleConnectionIsLost) {
-  auto server = std::make_unique<Server>();
+  auto server = std::make_unique<Peer>();
   const std::string address = server->address();
   EXPECT_FALSE(client_->Reaches(kServer, address));
   Await(connected_, 1);
@@ -109,7 +109,7 @@ TEST_F(PeerClientTest, NoticesThatAnIdleConnectionIsLost) {
 }
 
 TEST_F(PeerClientTest, DoesNotReachWhoDoesNotListen) {
-  const std::string address = Server().address();
+  const std::string address = Peer().address();
   EXPECT_FALSE(client_->Reaches(kServer, address));
   Await(lost_, 1);
   EXPECT_FALSE(client_->Reaches(kServer, address));

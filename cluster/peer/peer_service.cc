@@ -14,6 +14,7 @@
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "cluster/peer/grpc_ports.h"
+#include "cluster/peer/grpc_status.h"
 #include "cluster/peer/peer_grpc.h"
 
 namespace pharos::cluster {
@@ -22,10 +23,6 @@ namespace {
 constexpr int kStopMs = 500;
 constexpr int kPingMinMs = 500;
 constexpr int kKeepaliveMs = 10'000;
-
-grpc::Status ToGrpc(const absl::Status& status) {
-  return {static_cast<grpc::StatusCode>(status.code()), std::string(status.message())};
-}
 
 // Reads the stream of one server until it ends.
 class PipeReader : public grpc::ServerReadReactor<peer::v1::Envelope> {

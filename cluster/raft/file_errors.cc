@@ -2,18 +2,18 @@
 // libraft 0.22.1's uv_fs.h.
 #include "cluster/raft/file_errors.h"
 
-#include <mutex>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "base/mutex.h"
 #include "cluster/raft/libraft.h"
 
 namespace pharos::cluster {
 namespace {
 
 struct FileError {
-  std::mutex mutex;
-  std::string text;
+  Mutex mutex;
+  std::string text ABSL_GUARDED_BY(mutex);
 };
 
 FileError& LastFileError() {
@@ -24,7 +24,7 @@ FileError& LastFileError() {
 int NoteFileError(int code, const char* directory, const char* message) {
   if (code == 0) return 0;
   FileError& last = LastFileError();
-  const std::lock_guard lock(last.mutex);
+  const MutexLock lock(last.mutex);
   last.text = absl::StrCat(directory, ": ", message);
   return code;
 }
@@ -33,7 +33,7 @@ int NoteFileError(int code, const char* directory, const char* message) {
 
 std::string TakeLibraftFileError() {
   FileError& last = LastFileError();
-  const std::lock_guard lock(last.mutex);
+  const MutexLock lock(last.mutex);
   return std::exchange(last.text, {});
 }
 

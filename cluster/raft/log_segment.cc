@@ -22,7 +22,7 @@ constexpr uint64_t kSegmentFormat = 1;
 constexpr size_t kFormatOctets = 8;
 constexpr size_t kChecksumsOctets = 8;
 constexpr size_t kCountOctets = 8;
-constexpr size_t kEntryHeaderOctets = 16;
+constexpr size_t kSegmentEntryHeaderBytes = 16;
 constexpr size_t kSegmentAlignment = 8;
 // What libraft writes at one time is far below this; without a bound, octets that are no batch
 // would be read again and again.
@@ -59,12 +59,12 @@ std::optional<size_t> BatchOctets(Octets segment) {
   if (segment.size() < kChecksumsOctets + kCountOctets) return std::nullopt;
   const uint64_t count = LoadLittle64(&segment[kChecksumsOctets]);
   if (count == 0 || count > kBatchEntriesMax) return std::nullopt;
-  const size_t header_octets = kCountOctets + count * kEntryHeaderOctets;
+  const size_t header_octets = kCountOctets + count * kSegmentEntryHeaderBytes;
   if (segment.size() - kChecksumsOctets < header_octets) return std::nullopt;
   const Octets header = segment.subspan(kChecksumsOctets, header_octets);
   uint64_t data_octets = 0;
   for (size_t i = 0; i < count; ++i) {
-    data_octets += LoadLittle32(&header[kCountOctets + i * kEntryHeaderOctets + 12]);
+    data_octets += LoadLittle32(&header[kCountOctets + i * kSegmentEntryHeaderBytes + 12]);
   }
   const Octets rest = segment.subspan(kChecksumsOctets + header_octets);
   if (rest.size() < data_octets || SegmentCrc(header) != LoadLittle32(&segment[0]) ||

@@ -12,12 +12,12 @@
 #include <cerrno>
 #include <cstdio>
 #include <map>
-#include <mutex>
 #include <string>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "base/log.h"
+#include "base/mutex.h"
 
 // NOLINTBEGIN(bugprone-reserved-identifier): the names are the linker's.
 extern "C" {
@@ -39,8 +39,8 @@ constexpr char kPrefix[] = "tmp-";
 constexpr char kDescriptors[] = "/proc/self/fd/";
 
 struct NamedFiles {
-  std::mutex mutex;
-  std::map<int, std::string> paths;  // By descriptor.
+  pharos::Mutex mutex;
+  std::map<int, std::string> paths ABSL_GUARDED_BY(mutex);  // By descriptor.
 };
 
 NamedFiles& Named() {
@@ -73,7 +73,7 @@ int __wrap_UvOsOpen(const char* path, int flags, int mode, uv_file* file) {
   const int opened = __real_UvOsOpen(named.c_str(), write_flags, mode, file);
   if (opened != 0) return opened;
   NamedFiles& files = Named();
-  const std::lock_guard lock(files.mutex);
+  const pharos::MutexLock lock(files.mutex);
   files.paths[*file] = named;
   return 0;
 }
@@ -85,7 +85,7 @@ int __wrap_UvOsLinkat(int from_directory, const char* from, int to_directory, co
   if (given.starts_with(kDescriptors) &&
       absl::SimpleAtoi(given.substr(sizeof kDescriptors - 1), &descriptor)) {
     NamedFiles& files = Named();
-    const std::lock_guard lock(files.mutex);
+    const pharos::MutexLock lock(files.mutex);
     const auto found = files.paths.find(descriptor);
     if (found != files.paths.end()) {
       if (std::rename(found->second.c_str(), to) != 0) return -errno;
@@ -100,7 +100,7 @@ int __wrap_UvOsLinkat(int from_directory, const char* from, int to_directory, co
 int __wrap_UvOsClose(uv_file file) {
   {
     NamedFiles& files = Named();
-    const std::lock_guard lock(files.mutex);
+    const pharos::MutexLock lock(files.mutex);
     const auto found = files.paths.find(file);
     if (found != files.paths.end()) {
       unlink(found->second.c_str());

@@ -20,10 +20,10 @@ namespace pharos::cluster {
 namespace {
 
 // An engine, and everything it asks for, done when the test says so.
-class Server : public RaftEngineHost {
+class EngineHost : public RaftEngineHost {
  public:
   // `content`, of an earlier life, outlives it.
-  explicit Server(uint64_t id, MemoryDiskContent* content = nullptr)
+  explicit EngineHost(uint64_t id, MemoryDiskContent* content = nullptr)
       : content_(content == nullptr ? own_content_ : *content),
         disk_(
             &content_, [this] { return now_ms_; },
@@ -53,7 +53,7 @@ class Server : public RaftEngineHost {
                                                              .trailing_entries = 1},
                                            disk_, *this);
   }
-  ~Server() override {
+  ~EngineHost() override {
     bool closed = false;
     engine_->Close([&closed] { closed = true; });
     while (!elsewhere.empty()) RunElsewhereNow();
@@ -184,9 +184,9 @@ peer::v1::Raft RequestVote(uint64_t term, uint64_t last_log_index, uint64_t last
 }
 
 // One that leads alone, with `count` entries in its log.
-class Leader : public Server {
+class Leader : public EngineHost {
  public:
-  explicit Leader(int count, MemoryDiskContent* content = nullptr) : Server(1, content) {
+  explicit Leader(int count, MemoryDiskContent* content = nullptr) : EngineHost(1, content) {
     Bootstrap({1});
     CHECK(engine().Start().ok());
     WriteAll();
@@ -238,7 +238,7 @@ class LeaderWithASnapshot : public Leader {
 };
 
 TEST(RaftEngine, AloneItLeadsAndApplies) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap({1});
   ASSERT_TRUE(server.engine().Start().ok());
   server.WriteAll();
@@ -251,7 +251,7 @@ TEST(RaftEngine, AloneItLeadsAndApplies) {
 }
 
 TEST(RaftEngine, NobodyElseMayPropose) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap({1, 2, 3});
   ASSERT_TRUE(server.engine().Start().ok());
   EXPECT_TRUE(absl::IsFailedPrecondition(server.Propose("hello")));
@@ -260,7 +260,7 @@ TEST(RaftEngine, NobodyElseMayPropose) {
 
 // libraft 0.22.1 crashes when a snapshot comes in while it takes one itself.
 TEST(RaftEngine, NoSnapshotIsInstalledWhileOneIsTaken) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap({1});
   ASSERT_TRUE(server.engine().Start().ok());
   server.WriteAll();
@@ -311,7 +311,7 @@ TEST(RaftEngine, ASnapshotBringsTheStateToAnother) {
   leader.Reject();
   leader.WriteAll();
   ASSERT_EQ(leader.snapshots.size(), 1u);
-  Server follower(2);
+  EngineHost follower(2);
   ASSERT_TRUE(follower.engine().Start().ok());
   const auto& data = *leader.snapshots[0].data;
   RaftBuffer copy(data.size());
@@ -325,7 +325,7 @@ TEST(RaftEngine, ASnapshotBringsTheStateToAnother) {
 
 // What does not fit together must not reach libraft, which trusts it.
 TEST(RaftEngine, DropsMessagesThatCannotBe) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap({1, 2, 3});
   ASSERT_TRUE(server.engine().Start().ok());
   peer::v1::Raft message;
@@ -416,7 +416,7 @@ TEST(RaftEngine, AConfigurationIsKeptWhereItStandsInTheLog) {
   const int count = all.append_entries().terms_size();
   ASSERT_EQ(static_cast<uint64_t>(count), leader.engine().last_index());
 
-  Server follower(2);
+  EngineHost follower(2);
   ASSERT_TRUE(follower.engine().Start().ok());
   // The first three of them alone, and then all.
   for (const peer::v1::Raft& message : {Entries(all, 0, 3, 3), all}) {
@@ -434,7 +434,7 @@ TEST(RaftEngine, AConfigurationIsKeptWhereItStandsInTheLog) {
 TEST(RaftEngine, AStandbyVotesOnceItsLeaderIsSilent) {
   Leader leader(2);
   const peer::v1::Raft all = AllEntries(leader);
-  Server standby(2);
+  EngineHost standby(2);
   ASSERT_TRUE(standby.engine().Start().ok());
   standby.engine().Receive(1, all);
   standby.WriteAll();
@@ -457,7 +457,7 @@ TEST(RaftEngine, AStandbyVotesOnceItsLeaderIsSilent) {
 TEST(RaftEngine, EntriesFromBeforeTheSnapshotAreTaken) {
   Leader leader(20);
   const peer::v1::Raft all = AllEntries(leader);
-  Server follower(2);
+  EngineHost follower(2);
   ASSERT_TRUE(follower.engine().Start().ok());
   follower.engine().Receive(1, Entries(all, 0, 15, 15));
   follower.WriteAll();
@@ -479,7 +479,7 @@ TEST(RaftEngine, EntriesFromBeforeTheSnapshotAreTaken) {
 TEST(RaftEngine, WhatIsCommittedStaysSo) {
   Leader leader(20);
   const peer::v1::Raft all = AllEntries(leader);
-  Server follower(2);
+  EngineHost follower(2);
   ASSERT_TRUE(follower.engine().Start().ok());
   follower.engine().Receive(1, Entries(all, 0, 15, 15));
   follower.WriteAll();
@@ -488,9 +488,9 @@ TEST(RaftEngine, WhatIsCommittedStaysSo) {
 }
 
 // One of three that has entries nobody else has, and a disk that is full.
-class FullCandidate : public Server {
+class FullCandidate : public EngineHost {
  public:
-  FullCandidate() : Server(1) {
+  FullCandidate() : EngineHost(1) {
     Bootstrap({1, 2, 3});
     CHECK(engine().Start().ok());
     engine().Receive(2, Append(2, 1, 1, {2}));
@@ -616,7 +616,7 @@ TEST(RaftEngine, TheOnlyVoterLeadsInANewTermEachTime) {
     ASSERT_TRUE(leader.Propose("never written").ok());
     leader.disk().Crash(0);
   }
-  Server again(1, &content);
+  EngineHost again(1, &content);
   ASSERT_TRUE(again.engine().Start().ok());
   ASSERT_TRUE(again.engine().is_leader());
   EXPECT_GT(again.engine().term(), term);
@@ -625,13 +625,13 @@ TEST(RaftEngine, TheOnlyVoterLeadsInANewTermEachTime) {
 
 // Of one entry, which says who the servers are.
 std::string EncodedConfiguration(const std::vector<uint64_t>& ids) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap(ids);
   return server.content().entries.front().data;
 }
 
 TEST(RaftEngine, TheOnlyVoterThatIsLeftLeadsInANewTerm) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap({1, 2});
   ASSERT_TRUE(server.engine().Start().ok());
   const std::string alone = EncodedConfiguration({1});
@@ -649,21 +649,21 @@ TEST(RaftEngine, TheOnlyVoterThatIsLeftLeadsInANewTerm) {
 }
 
 TEST(RaftEngine, ATermIsStoredOnceSoThatNoVoteIsForgotten) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap({1, 2, 3});
   ASSERT_TRUE(server.engine().Start().ok());
   peer::v1::Raft vote = RequestVote(7, 1, 1);
   server.engine().Receive(3, vote);
   ASSERT_TRUE(server.sent.back().second.request_vote_result().vote_granted());
   ASSERT_EQ(server.content().voted_for, 3u);
-  const int before = Server::terms_set;
+  const int before = EngineHost::terms_set;
   server.engine().Receive(3, vote);
   EXPECT_TRUE(server.sent.back().second.request_vote_result().vote_granted());
-  EXPECT_EQ(Server::terms_set, before);
+  EXPECT_EQ(EngineHost::terms_set, before);
 }
 
 TEST(RaftEngine, OneWithAStalledDiskVotesOnceItsLeaderIsSilent) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap({1, 2, 3});
   ASSERT_TRUE(server.engine().Start().ok());
   server.engine().Receive(2, Append(2, 1, 1, {2}));  // Not written.
@@ -674,7 +674,7 @@ TEST(RaftEngine, OneWithAStalledDiskVotesOnceItsLeaderIsSilent) {
 }
 
 TEST(RaftEngine, ARefusalToVoteTellsTheTerm) {
-  Server server(2);
+  EngineHost server(2);
   server.Bootstrap({1, 2, 3});
   ASSERT_TRUE(server.engine().Start().ok());
   peer::v1::Raft vote = RequestVote(7, 1, 1);
@@ -697,7 +697,7 @@ TEST(RaftEngine, AConfigurationThatIsCommittedIsNotUndoneWithTheNext) {
   leader.Reject();
   const peer::v1::Raft all = leader.sent.back().second;
   const uint64_t last = leader.engine().last_index();
-  Server follower(2);
+  EngineHost follower(2);
   ASSERT_TRUE(follower.engine().Start().ok());
   follower.engine().Receive(1, Entries(all, 0, last - 1, last - 2));
   follower.WriteAll();
@@ -779,7 +779,7 @@ TEST(RaftEngine, NoSnapshotIsTakenWhileOneIsInstalled) {
   LeaderWithASnapshot leader(50);
   leader.RejectUntilASnapshotIsDue();
   ASSERT_EQ(leader.snapshots.size(), 1u);
-  Server follower(2);
+  EngineHost follower(2);
   ASSERT_TRUE(follower.engine().Start().ok());
   const auto& info = leader.snapshots[0].info;
   EXPECT_TRUE(follower.engine().ReceiveSnapshot(1, info, RaftBuffer(64)));
@@ -791,11 +791,11 @@ TEST(RaftEngine, NoSnapshotIsTakenWhileOneIsInstalled) {
 // libraft would free what it had not set yet.
 TEST(RaftEngine, ASnapshotThatCannotBeReadIsTriedAgain) {
   LeaderWithASnapshot leader(50);
-  Server::fails = true;
+  EngineHost::fails = true;
   leader.RejectUntilASnapshotIsDue();
-  ASSERT_NE(Server::unread, nullptr);
-  Server::unread();
-  Server::fails = false;
+  ASSERT_NE(EngineHost::unread, nullptr);
+  EngineHost::unread();
+  EngineHost::fails = false;
   for (int i = 0; i < 3; ++i) {
     leader.Reject();
     leader.Tick();
@@ -808,18 +808,18 @@ TEST(RaftEngineDeathTest, StopsWhenASnapshotOfTheLeaderCannotBeStored) {
   LeaderWithASnapshot leader(50);
   leader.RejectUntilASnapshotIsDue();
   ASSERT_EQ(leader.snapshots.size(), 1u);
-  Server follower(2);
+  EngineHost follower(2);
   ASSERT_TRUE(follower.engine().Start().ok());
   follower.engine().Receive(1, Append(leader.engine().term(), 0, 0, {}));
-  Server::fails = true;
+  EngineHost::fails = true;
   EXPECT_DEATH(follower.engine().ReceiveSnapshot(1, leader.snapshots[0].info, RaftBuffer(64)),
                "fatal: disk failure in the Raft log");
-  Server::fails = false;
+  EngineHost::fails = false;
 }
 
 // libraft loses one that comes back before the first of it is written.
 TEST(RaftEngineDeathTest, StopsWhenTheLogIsNotTheOneOnTheDisk) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap({1, 2, 3, 4, 5});
   ASSERT_TRUE(server.engine().Start().ok());
   server.engine().Receive(2, Append(2, 1, 1, {2}));
@@ -830,17 +830,17 @@ TEST(RaftEngineDeathTest, StopsWhenTheLogIsNotTheOneOnTheDisk) {
 }
 
 TEST(RaftEngineDeathTest, StopsWhenTheDiskRefuses) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap({1, 2, 3});
   ASSERT_TRUE(server.engine().Start().ok());
   peer::v1::Raft vote = RequestVote(7, 1, 1);
-  Server::fails = true;
+  EngineHost::fails = true;
   EXPECT_DEATH(server.engine().Receive(3, vote), "fatal: disk failure in the Raft log");
-  Server::fails = false;
+  EngineHost::fails = false;
 }
 
 TEST(RaftEngine, ClosesWithASnapshotUnderWay) {
-  Server server(1);
+  EngineHost server(1);
   server.Bootstrap({1});
   ASSERT_TRUE(server.engine().Start().ok());
   server.WriteAll();

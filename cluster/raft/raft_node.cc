@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
+#include "cluster/raft/peer_status.h"
 
 namespace pharos::cluster {
 namespace {
@@ -31,7 +32,6 @@ constexpr uint64_t kViewMs = 2'000;
 constexpr uint32_t kLeaseParts = 2;
 constexpr size_t kRoundsMax = 8;
 
-absl::Status NoLeader() { return absl::UnavailableError("No cluster leader"); }
 absl::Status OutcomeUnknown() {
   return absl::UnknownError(
       "the leader was lost before the outcome was known; the change may or may not have been "
@@ -39,16 +39,6 @@ absl::Status OutcomeUnknown() {
 }
 absl::Status Stopping() {
   return absl::UnavailableError("the agent is stopping; nothing was changed");
-}
-
-peer::v1::Status ToProto(const absl::Status& status) {
-  peer::v1::Status proto;
-  proto.set_code(static_cast<int>(status.code()));
-  proto.set_message(ToUtf8(std::string(status.message())));
-  return proto;
-}
-absl::Status FromProto(const peer::v1::Status& status) {
-  return {static_cast<absl::StatusCode>(status.code()), status.message()};
 }
 
 }  // namespace

@@ -12,7 +12,7 @@ namespace pharos::dns {
 namespace {
 
 constexpr const char* kAlias = "www.example. 60 IN CNAME ";
-constexpr const char* kSoa = "example. 60 IN SOA ns.example. root.example. 1 2 3 4 60";
+constexpr const char* kAliasSoa = "example. 60 IN SOA ns.example. root.example. 1 2 3 4 60";
 
 TEST(FindOpenAlias, LeadsToWhatTheRecursorsDoNotKnow) {
   AnswerConfig config;
@@ -30,19 +30,23 @@ TEST(FindOpenAlias, LeadsToWhatTheRecursorsDoNotKnow) {
       {"one of our names",
        Rcode::kNxDomain,
        {"Web.Service.consul."},
-       {kSoa},
+       {kAliasSoa},
        "web.service.consul."},
       {"one of ours that the recursor does not deny",
        Rcode::kNoError,
        {"web.service.consul."},
        {},
        ""},
-      {"one of a forward zone", Rcode::kNxDomain, {"app.corp.test."}, {kSoa}, "app.corp.test."},
+      {"one of a forward zone",
+       Rcode::kNxDomain,
+       {"app.corp.test."},
+       {kAliasSoa},
+       "app.corp.test."},
       {"one that the server did not look for", Rcode::kNoError, {"a.test."}, {}, "a.test."},
       {"one that does not exist", Rcode::kNxDomain, {"a.test."}, {}, ""},
-      {"one without records of the type", Rcode::kNoError, {"a.test."}, {kSoa}, ""},
+      {"one without records of the type", Rcode::kNoError, {"a.test."}, {kAliasSoa}, ""},
       {"a failure", Rcode::kServFail, {"web.service.consul."}, {}, ""},
-      {"no alias", Rcode::kNxDomain, {}, {kSoa}, ""},
+      {"no alias", Rcode::kNxDomain, {}, {kAliasSoa}, ""},
   };
   for (const auto& row : kRows) {
     UpstreamAnswer answer;

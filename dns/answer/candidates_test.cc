@@ -14,7 +14,7 @@ namespace {
 using ::testing::IsEmpty;
 
 // What is asked with rules of its own: the mesh, its gateways, prepared queries.
-constexpr char kQueries[] = R"pb(
+constexpr char kPreparedQueries[] = R"pb(
   commands {
     register {
       node { name: "alpha" }
@@ -96,7 +96,7 @@ constexpr char kQueries[] = R"pb(
 // The answers with rules of their own, in the same words as the others.
 class QueryAnswerTest : public AnswerTest {
  protected:
-  QueryAnswerTest() { LoadText(kQueries); }
+  QueryAnswerTest() { LoadText(kPreparedQueries); }
 
   // So many instances of a service, on nodes `n0`, `n1` ... of these fields each.
   void LoadSpread(const std::string& service, int count,

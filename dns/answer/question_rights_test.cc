@@ -19,7 +19,7 @@ namespace pharos::dns {
 namespace {
 
 // `web` on a node that tokens may see, and on one that they may not.
-constexpr char kCatalog[] = R"pb(
+constexpr char kRightsCatalog[] = R"pb(
   commands {
     register {
       node { name: "seen" address: "10.0.0.1" }
@@ -97,7 +97,8 @@ class QuestionRightsTest : public testing::Test {
     config_.zones = {*Zone::Make("consul.", "dc1")};
     config_.datacenter = "dc1";
     catalog::v1::Command command;
-    EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(kCatalog, command.mutable_batch()));
+    EXPECT_TRUE(
+        google::protobuf::TextFormat::ParseFromString(kRightsCatalog, command.mutable_batch()));
     registry::Catalog catalog("dc1");
     EXPECT_TRUE(catalog.Apply(1, command).ok());
     whole_ = std::make_unique<Published<registry::Snapshot>>(catalog.MakeSnapshot());

@@ -9,7 +9,6 @@
 namespace pharos::dns {
 namespace {
 
-constexpr size_t kLengthOctets = 2;
 constexpr absl::Duration kLogInterval = absl::Minutes(1);
 
 struct WriteRequest {

@@ -16,7 +16,7 @@
 namespace pharos::dns {
 namespace {
 
-const absl::Time kStart = absl::FromUnixSeconds(1'700'000'000);
+const absl::Time kStartTime = absl::FromUnixSeconds(1'700'000'000);
 
 // What a simulated upstream does with a message.
 enum class Does {
@@ -254,7 +254,7 @@ class Simulation {
   std::vector<Simulated> upstreams_;
   ResolverOptions options_;
   Random random_{7};
-  absl::Time now_ = kStart;
+  absl::Time now_ = kStartTime;
   std::optional<Forwarder> forwarder_;
   std::multimap<absl::Time, std::function<void(ForwarderOutput&)>> events_;
   std::set<uint64_t> open_;
@@ -263,7 +263,7 @@ class Simulation {
   uint64_t last_exchange_ = 0;
 };
 
-const UpstreamQuestion kWww = Ask("www.host.example.");
+const UpstreamQuestion kWwwHost = Ask("www.host.example.");
 
 TEST(Forwarder, GoesFromUpstreamToUpstreamUntilOneAnswers) {
   const struct {
@@ -345,13 +345,13 @@ TEST(Forwarder, GoesFromUpstreamToUpstreamUntilOneAnswers) {
   for (const auto& row : kRows) {
     SCOPED_TRACE(row.shows);
     Simulation simulation(row.upstreams);
-    const auto result = simulation.AskAndRun(kWww);
+    const auto result = simulation.AskAndRun(kWwwHost);
     if (!row.want_sent.empty()) {
       EXPECT_EQ(simulation.TakeSent(), row.want_sent);
     }
     ASSERT_TRUE(result.answer.has_value());
     EXPECT_EQ(result.answer->rcode, row.want);
-    EXPECT_EQ(result.when - kStart, absl::Milliseconds(row.want_ms));
+    EXPECT_EQ(result.when - kStartTime, absl::Milliseconds(row.want_ms));
     const auto& records = result.answer->answer;
     EXPECT_EQ(records.empty() ? 0 : records[0].rdata.at(3), row.want_upstream);
     simulation.Run();
@@ -365,8 +365,8 @@ TEST(Forwarder, NeverTakesLongerThanClientsWait) {
     for (const Does does : {Does::kNothing, Does::kRefuseConnection, Does::kOtherId}) {
       Simulation simulation(std::vector<Simulated>(
           count, {.udp = does, .tcp = Does::kNothing, .delay = absl::Milliseconds(150)}));
-      const auto result = simulation.AskAndRun(kWww);
-      EXPECT_LE(result.when - kStart, ResolverOptions().deadline) << count << " upstreams";
+      const auto result = simulation.AskAndRun(kWwwHost);
+      EXPECT_LE(result.when - kStartTime, ResolverOptions().deadline) << count << " upstreams";
       EXPECT_EQ(result.answer->rcode, Rcode::kServFail);
     }
   }
@@ -375,7 +375,7 @@ TEST(Forwarder, NeverTakesLongerThanClientsWait) {
 TEST(Forwarder, ManyWrongGuessesLeadToTcp) {
   Simulation simulation({{Does::kNothing, Does::kAnswer}});
   Simulation::Result result;
-  simulation.Ask(kWww, result);
+  simulation.Ask(kWwwHost, result);
   std::vector<uint8_t> guess(40, 0);
   for (int i = 0; i < kMismatchesMax; ++i) {
     EXPECT_EQ(simulation.forwarder().counters().tcp.value(), 0u);
@@ -396,7 +396,7 @@ TEST(Forwarder, EachQueryHasAnIdAndLetterCaseOfItsOwn) {
   for (int i = 0; i < 100; ++i) {
     ForwarderOutput out;
     simulation.forwarder().Ask(
-        Ask(absl::StrFormat("n%d.example.", i % 2)), kStart, [](const UpstreamAnswer&) {}, out);
+        Ask(absl::StrFormat("n%d.example.", i % 2)), kStartTime, [](const UpstreamAnswer&) {}, out);
     ForwarderOutput drop;
     if (!out.sends.empty()) seen.emplace(out.sends[0].message.begin(), out.sends[0].message.end());
     simulation.forwarder().Abandon(drop);
@@ -406,13 +406,13 @@ TEST(Forwarder, EachQueryHasAnIdAndLetterCaseOfItsOwn) {
 
 TEST(Forwarder, AnswersFromTheCacheAfterwards) {
   Simulation simulation({Simulated{}});
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   EXPECT_EQ(simulation.TakeSent(), "1u");
   const auto again = simulation.AskAndRun(Ask("WWW.Host.Example."));
   EXPECT_EQ(simulation.TakeSent(), "");
   EXPECT_EQ(again.answer->answer.at(0).owner.ToText(), "WWW.Host.Example.");
   simulation.Wait(absl::Seconds(61));
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   EXPECT_EQ(simulation.TakeSent(), "1u");
 }
 
@@ -420,38 +420,38 @@ TEST(Forwarder, AFailureIsNotAskedForAgainAtOnce) {
   ResolverOptions options;
   options.randomize_case = false;  // Otherwise each failure is checked by a second query.
   Simulation simulation({{Does::kServFail}}, options);
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   EXPECT_EQ(simulation.TakeSent(), "1u");
-  EXPECT_EQ(simulation.AskAndRun(kWww).answer->rcode, Rcode::kServFail);
+  EXPECT_EQ(simulation.AskAndRun(kWwwHost).answer->rcode, Rcode::kServFail);
   EXPECT_EQ(simulation.TakeSent(), "");
   simulation.Wait(kFailureLifetime);
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   EXPECT_EQ(simulation.TakeSent(), "1u");
 }
 
 TEST(Forwarder, GivesAStaleAnswerBeforeTheClientGoes) {
   Simulation simulation({Simulated{}});
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   simulation.Wait(absl::Seconds(100));
   simulation.upstream(0).udp = Does::kNothing;
   const absl::Time asked = simulation.now();
-  auto stale = simulation.AskAndRun(kWww);
+  auto stale = simulation.AskAndRun(kWwwHost);
   EXPECT_TRUE(stale.answer->stale);
   EXPECT_EQ(stale.answer->answer.at(0).ttl_s, kStaleTtl_s);
   EXPECT_LE(stale.when - asked, kStalePatience);
-  EXPECT_EQ(simulation.AskAndRun(kWww).when, simulation.now()) << "at once from now on";
+  EXPECT_EQ(simulation.AskAndRun(kWwwHost).when, simulation.now()) << "at once from now on";
 
   simulation.Wait(kStaleRecheck + absl::Seconds(5));
   simulation.upstream(0).udp = Does::kRefuseConnection;
-  EXPECT_TRUE(simulation.AskAndRun(kWww).answer->stale);
+  EXPECT_TRUE(simulation.AskAndRun(kWwwHost).answer->stale);
   simulation.Wait(kStaleRecheck);
   simulation.upstream(0).udp = Does::kAnswer;
-  EXPECT_FALSE(simulation.AskAndRun(kWww).answer->stale) << "the upstream is back";
+  EXPECT_FALSE(simulation.AskAndRun(kWwwHost).answer->stale) << "the upstream is back";
 }
 
 TEST(Forwarder, APopularAnswerIsRenewedBeforeItExpires) {
   Simulation simulation({Simulated{}});
-  for (uint32_t i = 0; i <= kPopularHits + 1; ++i) simulation.AskAndRun(kWww);
+  for (uint32_t i = 0; i <= kPopularHits + 1; ++i) simulation.AskAndRun(kWwwHost);
   simulation.TakeSent();
   simulation.Wait(absl::Seconds(53));
   EXPECT_EQ(simulation.TakeSent(), "");
@@ -459,7 +459,7 @@ TEST(Forwarder, APopularAnswerIsRenewedBeforeItExpires) {
   EXPECT_EQ(simulation.TakeSent(), "1u") << "though nobody asks at that moment";
   simulation.Wait(absl::Seconds(30));
   const absl::Time asked = simulation.now();
-  EXPECT_EQ(simulation.AskAndRun(kWww).when, asked);
+  EXPECT_EQ(simulation.AskAndRun(kWwwHost).when, asked);
   simulation.Wait(absl::Seconds(60));
   EXPECT_EQ(simulation.TakeSent(), "") << "nor when hardly anybody has asked since";
 }
@@ -485,7 +485,7 @@ TEST(Forwarder, WhateverUpstreamsDoThereIsOneAnswerInTime) {
 TEST(Forwarder, IdenticalQuestionsShareOneQuery) {
   Simulation simulation({Simulated{}});
   std::vector<Simulation::Result> results(kWaitersMax + 1);
-  for (auto& result : results) simulation.Ask(kWww, result);
+  for (auto& result : results) simulation.Ask(kWwwHost, result);
   EXPECT_EQ(results.back().answer->rcode, Rcode::kServFail) << "one more than may wait";
   Simulation::Result other;
   simulation.Ask(Ask("www.host.example.", RrType::kAaaa), other);
@@ -558,7 +558,7 @@ TEST(Forwarder, NamesThatNobodyAnswersAreNotHeldAgainstTheUpstream) {
 
 TEST(Forwarder, WhoIsAheadIsBelievedHoweverSlow) {
   Simulation simulation({{.silent_about = "cold"}, {Does::kNxDomain}});
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   simulation.upstream(0) = {.delay = absl::Milliseconds(2500)};
   EXPECT_EQ(simulation.AskAndRun(Ask("warm.example.")).answer->rcode, Rcode::kNxDomain)
       << "it answers nothing soon, so it counts as down";
@@ -592,13 +592,13 @@ TEST(Forwarder, AnUpstreamThatIsAwayForAMomentIsAskedAgain) {
       SCOPED_TRACE(away_ms);
       Simulation simulation({{does}});
       Simulation::Result result;
-      simulation.Ask(kWww, result);
+      simulation.Ask(kWwwHost, result);
       simulation.Wait(absl::Milliseconds(away_ms));
       EXPECT_EQ(result.calls, 0);
       simulation.upstream(0).udp = Does::kAnswer;
       simulation.Run(absl::InfiniteFuture(), &result.calls);
       EXPECT_EQ(result.answer->rcode, Rcode::kNoError);
-      EXPECT_LE(result.when - kStart, absl::Milliseconds(away_ms + 1100));
+      EXPECT_LE(result.when - kStartTime, absl::Milliseconds(away_ms + 1100));
     }
   }
 }
@@ -606,29 +606,29 @@ TEST(Forwarder, AnUpstreamThatIsAwayForAMomentIsAskedAgain) {
 TEST(Forwarder, AfterAnOutageEachNameIsThereAtOnce) {
   Simulation simulation({{Does::kRefuseConnection}});
   for (int i = 0; i < 10; ++i) {
-    EXPECT_EQ(simulation.AskAndRun(kWww).answer->rcode, Rcode::kServFail);
+    EXPECT_EQ(simulation.AskAndRun(kWwwHost).answer->rcode, Rcode::kServFail);
   }
   simulation.upstream(0).udp = Does::kAnswer;
   const absl::Time asked = simulation.now();
-  const auto result = simulation.AskAndRun(kWww);
+  const auto result = simulation.AskAndRun(kWwwHost);
   EXPECT_EQ(result.answer->rcode, Rcode::kNoError);
   EXPECT_LE(result.when - asked, absl::Seconds(1));
 
   // The same where the recursor is there, and what is behind it was not.
   Simulation behind({{Does::kServFail}});
   for (int i = 0; i < 10; ++i) {
-    behind.AskAndRun(kWww);
+    behind.AskAndRun(kWwwHost);
     behind.AskAndRun(Ask(absl::StrFormat("n%d.example.", i)));
     behind.Wait(absl::Seconds(5));
   }
   behind.upstream(0).udp = Does::kAnswer;
   behind.AskAndRun(Ask("new.example."));
-  EXPECT_EQ(behind.AskAndRun(kWww).answer->rcode, Rcode::kNoError);
+  EXPECT_EQ(behind.AskAndRun(kWwwHost).answer->rcode, Rcode::kNoError);
 }
 
 TEST(Forwarder, AnAnswerThatComesWhenTheClientHasGoneIsThereForItsNextTry) {
   Simulation simulation({{.silent_about = "cold"}});
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   simulation.upstream(0) = {.delay = absl::Seconds(6)};
   EXPECT_EQ(simulation.AskAndRun(Ask("cold.example.")).answer->rcode, Rcode::kServFail);
   const absl::Time asked = simulation.now();
@@ -648,22 +648,22 @@ TEST(Forwarder, WhatAnUpstreamLacksIsRemembered) {
     for (int i = 0; i < 3; ++i) simulation.AskAndRun(Ask(absl::StrFormat("n%d.example.", i)));
     EXPECT_EQ(lacks(simulation), "no EDNS");
     simulation.TakeSent();
-    simulation.AskAndRun(kWww);
+    simulation.AskAndRun(kWwwHost);
     EXPECT_EQ(simulation.TakeSent(), "1u");
   }
   Simulation lower({{Does::kLowerCase}});
-  lower.AskAndRun(kWww);
+  lower.AskAndRun(kWwwHost);
   EXPECT_EQ(lacks(lower), "loses letter case");
   lower.TakeSent();
   lower.AskAndRun(Ask("other.example."));
   EXPECT_EQ(lower.TakeSent(), "1u");
 
   Simulation no_tcp({{Does::kTruncate, Does::kRefuseConnection}});
-  const auto cut = no_tcp.AskAndRun(kWww);
+  const auto cut = no_tcp.AskAndRun(kWwwHost);
   EXPECT_EQ(cut.answer->rcode, Rcode::kNoError);
   EXPECT_TRUE(cut.answer->truncated);
   EXPECT_EQ(lacks(no_tcp), "0 things");
-  for (int i = 0; i < 2; ++i) EXPECT_TRUE(no_tcp.AskAndRun(kWww).answer->truncated);
+  for (int i = 0; i < 2; ++i) EXPECT_TRUE(no_tcp.AskAndRun(kWwwHost).answer->truncated);
   EXPECT_EQ(lacks(no_tcp), "no TCP");
 }
 
@@ -690,7 +690,7 @@ TEST(Forwarder, TcpIsUsedAgainAsSoonAsItWorks) {
         }
       }
       simulation.upstream(0).tcp = Does::kAnswer;
-      EXPECT_EQ(simulation.AskAndRun(kWww).answer->answer.size(), 1u);
+      EXPECT_EQ(simulation.AskAndRun(kWwwHost).answer->answer.size(), 1u);
       EXPECT_FALSE(Lacks(simulation, "no TCP"));
     }
   }
@@ -732,7 +732,7 @@ TEST(Forwarder, ChecksOfDenialsAreLimited) {
   for (int i = 0; i < 100; ++i) {
     EXPECT_EQ(simulation.AskAndRun(LongName(i)).answer->rcode, Rcode::kNxDomain);
   }
-  const int64_t refilled = (simulation.now() - kStart) / CaseSensitivity::kCheckInterval;
+  const int64_t refilled = (simulation.now() - kStartTime) / CaseSensitivity::kCheckInterval;
   EXPECT_EQ(static_cast<int64_t>(simulation.forwarder().counters().queries.value()),
             100 + CaseSensitivity::kCheckBurst + refilled);
   EXPECT_FALSE(Lacks(simulation, "case-sensitive"));
@@ -750,7 +750,7 @@ TEST(Forwarder, ADenialStandsWhenItsCheckFails) {
     Simulation simulation({{.udp = check, .to_capitals = Does::kNxDomain}});
     const auto result = simulation.AskAndRun(LongName(1));
     EXPECT_EQ(result.answer->rcode, Rcode::kNxDomain);
-    EXPECT_LT(result.when - kStart, absl::Seconds(1));
+    EXPECT_LT(result.when - kStartTime, absl::Seconds(1));
   }
 }
 
@@ -771,12 +771,12 @@ TEST(Forwarder, WithoutRandomCaseASecondClientIsNotTakenForALoop) {
 
 TEST(Forwarder, GivesStaleAnswersSoonWhereAllAreDown) {
   Simulation simulation({Simulated{}});
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   simulation.Wait(absl::Seconds(100));
   simulation.upstream(0).udp = Does::kNothing;
   simulation.AskAndRun(Ask("other.example."));
   const absl::Time asked = simulation.now();
-  const auto stale = simulation.AskAndRun(kWww);
+  const auto stale = simulation.AskAndRun(kWwwHost);
   EXPECT_TRUE(stale.answer->stale);
   EXPECT_EQ(stale.when, asked + kReturnPatience);
   simulation.Run();
@@ -793,7 +793,7 @@ TEST(Forwarder, WhoCanDoWithoutIsToldAtOnceWhereAllAreDown) {
     EXPECT_EQ(result.answer->rcode, Rcode::kServFail);
     return result.when - asked;
   };
-  EXPECT_LE(ask(kWww), absl::Seconds(1)) << "until it is found out";
+  EXPECT_LE(ask(kWwwHost), absl::Seconds(1)) << "until it is found out";
   EXPECT_EQ(ask(Ask("other.example.")), absl::ZeroDuration());
 }
 
@@ -802,10 +802,10 @@ TEST(Forwarder, KeepsTheDeadlineItIsGiven) {
     ResolverOptions options;
     options.deadline = absl::Milliseconds(deadline_ms);
     Simulation simulation({{Does::kNothing}, {Does::kNothing}, {Does::kNothing}}, options);
-    const auto result = simulation.AskAndRun(kWww);
+    const auto result = simulation.AskAndRun(kWwwHost);
     EXPECT_EQ(result.answer->rcode, Rcode::kServFail);
-    EXPECT_LE(result.when - kStart, options.deadline);
-    EXPECT_GE(result.when - kStart + absl::Milliseconds(1), options.deadline);
+    EXPECT_LE(result.when - kStartTime, options.deadline);
+    EXPECT_GE(result.when - kStartTime + absl::Milliseconds(1), options.deadline);
   }
 }
 
@@ -843,7 +843,7 @@ TEST(Forwarder, AnUpstreamByTlsIsAskedByTlsOnly) {
   Simulation simulation({{Does::kNothing, Does::kAnswer}, {}}, options);
   simulation.options().upstreams.resize(1);
   simulation.forwarder().Configure(simulation.options());
-  const auto result = simulation.AskAndRun(kWww);
+  const auto result = simulation.AskAndRun(kWwwHost);
   EXPECT_EQ(simulation.TakeSent(), "1s");
   EXPECT_EQ(result.answer->rcode, Rcode::kNoError);
   EXPECT_EQ(simulation.forwarder().counters().tls.value(), 1u);
@@ -863,7 +863,7 @@ TEST(Forwarder, AnUpstreamThatAsksUsIsFoundOutAndNotAsked) {
   EXPECT_EQ(first.answer->rcode, Rcode::kNoError);
   // The question, which waits for itself; after a while the probe, which comes back; the next.
   EXPECT_TRUE(simulation.TakeSent().ends_with(" 2u"));
-  EXPECT_LE(first.when - kStart, absl::Milliseconds(1100));
+  EXPECT_LE(first.when - kStartTime, absl::Milliseconds(1100));
   EXPECT_TRUE(simulation.forwarder().upstreams()[0]->looping());
   EXPECT_EQ(simulation.forwarder().counters().loops.value(), 1u);
   simulation.AskAndRun(Ask("b.example."));
@@ -936,7 +936,7 @@ TEST(Forwarder, RandomStrategySpreadsTheQuestions) {
 
 TEST(Forwarder, AKnownRoundTripMakesResendingQuick) {
   Simulation simulation({Simulated{}});
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   simulation.upstream(0).udp = Does::kLoseFirst;
   const absl::Time asked = simulation.now();
   EXPECT_EQ(simulation.AskAndRun(Ask("lost.example.")).when - asked,
@@ -948,7 +948,7 @@ TEST(Forwarder, AReloadForgetsWhatOthersAreAskedAboutFromThenOn) {
   simulation.options().upstreams.resize(1);
   simulation.forwarder().Configure(simulation.options());
   const UpstreamQuestion wiki = Ask("wiki.corp.example.");
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   simulation.AskAndRun(wiki);
   Simulation::Result under_way;
   simulation.Ask(Ask("slow.corp.example."), under_way);
@@ -962,7 +962,7 @@ TEST(Forwarder, AReloadForgetsWhatOthersAreAskedAboutFromThenOn) {
   EXPECT_EQ(under_way.answer->answer.at(0).rdata.at(3), 1);
   EXPECT_EQ(simulation.AskAndRun(Ask("slow.corp.example.")).answer->answer.at(0).rdata.at(3), 2);
   simulation.TakeSent();
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   EXPECT_EQ(simulation.TakeSent(), "") << "the same are asked about it";
   simulation.AskAndRun(wiki);
   EXPECT_EQ(simulation.TakeSent(), "2u");
@@ -971,7 +971,7 @@ TEST(Forwarder, AReloadForgetsWhatOthersAreAskedAboutFromThenOn) {
   simulation.options().forward_zones.clear();
   simulation.forwarder().Configure(simulation.options());
   EXPECT_FALSE(simulation.forwarder().has_upstreams());
-  EXPECT_EQ(simulation.AskAndRun(kWww).answer->rcode, Rcode::kServFail);
+  EXPECT_EQ(simulation.AskAndRun(kWwwHost).answer->rcode, Rcode::kServFail);
 }
 
 TEST(Forwarder, AZoneWithoutServersIsAskedOfNobody) {
@@ -987,7 +987,7 @@ TEST(Forwarder, AnUpstreamThatAsksUsAboutOneZoneIsNotAskedAboutThat) {
   ResolverOptions options;
   options.loop_token = "0123456789abcdef";
   Simulation simulation({{.loops_below = "10.in-addr.arpa."}}, options);
-  simulation.AskAndRun(kWww);
+  simulation.AskAndRun(kWwwHost);
   const auto first = simulation.AskAndRun(Ask("2.0.0.10.in-addr.arpa.", RrType::kPtr));
   EXPECT_EQ(first.answer->rcode, Rcode::kNxDomain);
   const absl::Time asked = simulation.now();
@@ -1036,8 +1036,8 @@ TEST(Forwarder, ZoneTransfersAreNotForwarded) {
 TEST(Forwarder, AnswersEveryoneWhenItIsAbandoned) {
   Simulation simulation({{Does::kNothing}});
   std::vector<Simulation::Result> results(3);
-  simulation.Ask(kWww, results[0]);
-  simulation.Ask(kWww, results[1]);
+  simulation.Ask(kWwwHost, results[0]);
+  simulation.Ask(kWwwHost, results[1]);
   simulation.Ask(Ask("other.example."), results[2]);
   ForwarderOutput out;
   simulation.forwarder().Abandon(out);

@@ -4,12 +4,12 @@
 
 #include "base/check.h"
 #include "dns/wire/rdata.h"
+#include "dns/wire/types.h"
 #include "dns/wire/unchecked_write.h"
 
 namespace pharos::dns {
 namespace {
 
-constexpr uint16_t kDnssecOk = 0x8000;
 constexpr uint16_t kOptionPadding = 12;
 constexpr uint16_t kOptionExtendedError = 15;
 constexpr size_t kOptionHeaderOctets = 4;

@@ -7,8 +7,6 @@
 namespace pharos::dns {
 namespace {
 
-constexpr size_t kLengthOctets = 2;
-
 uv_buf_t AsBuffer(MutableOctets octets) {
   return uv_buf_init(reinterpret_cast<char*>(octets.data()),
                      static_cast<unsigned int>(octets.size()));

@@ -89,14 +89,14 @@ std::shared_ptr<const ZoneVersion> ZoneHistory::Advance(const ZoneSource& source
 }
 
 void ZoneStore::Publish(Versions versions) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   serial_.store(versions.empty() ? 0 : versions.front()->serial, std::memory_order_relaxed);
   // The old ones are freed with the parameter, outside the lock.
   std::swap(versions_, versions);
 }
 
 std::shared_ptr<const ZoneVersion> ZoneStore::Get(const Name& zone) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const Name& name : {zone, zone.Parent()}) {
     for (const auto& version : versions_) {
       if (version->zone == name) return version;
@@ -106,7 +106,7 @@ std::shared_ptr<const ZoneVersion> ZoneStore::Get(const Name& zone) const {
 }
 
 void ZoneStore::WatchClients(const std::vector<IpAddress>& clients) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::erase_if(requests_, [&clients](const auto& each) {
     return std::ranges::count(clients, each.first) == 0;
   });
@@ -114,13 +114,13 @@ void ZoneStore::WatchClients(const std::vector<IpAddress>& clients) {
 }
 
 void ZoneStore::NoteRequest(const IpAddress& client, const Name& zone, LastRequest request) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = requests_.find(client);
   if (found != requests_.end()) found->second[zone] = std::move(request);
 }
 
 ZoneStore::LastRequest ZoneStore::FindLastRequest(const IpAddress& client, const Name& zone) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto of_client = requests_.find(client);
   if (of_client == requests_.end()) return {};
   const auto found = of_client->second.find(zone);

@@ -6,14 +6,13 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "base/ip_address.h"
+#include "base/mutex.h"
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/zone_content.h"
 #include "dns/wire/name.h"
@@ -102,7 +101,7 @@ class ZoneStore {
   const Counters& counters() const { return counters_; }
 
  private:
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   Versions versions_ ABSL_GUARDED_BY(mutex_);
   std::map<IpAddress, absl::flat_hash_map<Name, LastRequest>> requests_ ABSL_GUARDED_BY(mutex_);
   std::atomic<uint32_t> serial_{0};

@@ -93,6 +93,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
       ASSIGN_OR_RETURN(address, PickPort(address));
     }
     RETURN_IF_ERROR(CheckNobodyListens(options, address));
+    const MutexLock lock(server->mutex_);
     server->addresses_.push_back(address);
   }
   for (int i = 0; i < options.threads; ++i) {
@@ -109,7 +110,7 @@ absl::Status Server::StartThread(int index, const ServerOptions& options,
   absl::Status status;
   thread.loop->PostAndWait([&] {
     thread.handler = make_handler(*thread.loop, index);
-    for (const SocketAddress& address : addresses_) {
+    for (const SocketAddress& address : addresses()) {
       if (status.ok()) status = Listen(thread, options, address);
     }
   });
@@ -129,14 +130,14 @@ absl::Status Server::Listen(Thread& thread, const ServerOptions& options,
 }
 
 std::vector<SocketAddress> Server::addresses() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return addresses_;
 }
 
 absl::Status Server::AddAddress(const SocketAddress& address) {
   const ServerOptions options{.addresses = {}, .tcp = tcp_limits_};
   RETURN_IF_ERROR(CheckNobodyListens(options, address));
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {
     absl::Status status;
     thread->loop->PostAndWait([&] { status = Listen(*thread, options, address); });
@@ -167,7 +168,7 @@ Server::~Server() {
 }
 
 void Server::HandOver(HandedSockets& sockets) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {
     for (const auto& listener : thread->listeners) sockets.Add(listener->descriptor());
   }
@@ -186,7 +187,7 @@ void Server::RunOnThread(size_t index, const std::function<void(const Thread&)>&
 }
 
 void Server::ReadCounters(const CounterReader& reader) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {
     for (const auto& listener : thread->listeners) listener->ReportCounters(reader);
   }

@@ -4,13 +4,13 @@
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "base/handed_sockets.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 #include "dns/transport/listener.h"
 #include "dns/transport/tcp_listener.h"
 #include "dns/transport/udp_listener.h"
@@ -85,8 +85,8 @@ class Server {
 
   TcpLimits tcp_limits_;
   // Also held to change the threads' lists of listeners, and to read them from another thread.
-  mutable std::mutex mutex_;
-  std::vector<SocketAddress> addresses_;
+  mutable Mutex mutex_;
+  std::vector<SocketAddress> addresses_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Thread>> threads_;
 };
 

@@ -9,12 +9,12 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {
 
 constexpr int kBacklog = 1024;
-constexpr size_t kLengthOctets = 2;
 // Of answers that come in many messages, what is made ahead of the client.
 constexpr size_t kStreamedOctets = size_t{128} * 1024;
 constexpr size_t kReadBufferOctets = size_t{64} * 1024;

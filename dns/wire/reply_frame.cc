@@ -1,11 +1,12 @@
 #include "dns/wire/reply_frame.h"
 
+#include "dns/wire/types.h"
+
 namespace pharos::dns {
 namespace {
 
 constexpr size_t kKeepaliveOctets = 2;
 constexpr size_t kInfoCodeOctets = 2;
-constexpr uint16_t kDnssecOk = 0x8000;
 // What we are ready to receive ourselves: no fragments on any usual path (DNS flag day 2020).
 constexpr uint16_t kOwnUdpOctets = 1232;
 

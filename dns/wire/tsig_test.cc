@@ -12,7 +12,7 @@ const absl::Time kNow = absl::FromUnixSeconds(1'700'000'000);
 
 TsigKey Key(std::string_view text) { return *TsigKey::Parse(text); }
 
-std::vector<uint8_t> Message() {
+std::vector<uint8_t> UnsignedMessage() {
   const std::string octets = BytesOfHex(
       "4a5d01000001000000000000"
       "06636f6e73756c0000fc0001");
@@ -43,7 +43,7 @@ TEST(Tsig, AcceptsWhatItSignedAndNothingElse) {
   for (const char* algorithm :
        {"hmac-sha1", "hmac-sha224", "hmac-sha256", "hmac-sha384", "hmac-sha512"}) {
     const TsigKey key = Key(std::string(algorithm) + ":xfr:c2VjcmV0");
-    std::vector<uint8_t> message = Message();
+    std::vector<uint8_t> message = UnsignedMessage();
     const size_t before = message.size();
     TsigContext(key).Sign(message, kNow);
     EXPECT_LE(message.size() - before, TsigOctets(key));
@@ -63,19 +63,19 @@ TEST(Tsig, AcceptsWhatItSignedAndNothingElse) {
 // A reply is good only for the question it answers (RFC 8945 section 5.3).
 TEST(Tsig, AReplyIsBoundToItsQuestion) {
   const TsigKey key = Key("xfr:c2VjcmV0");
-  std::vector<uint8_t> question = Message(), other = Message();
+  std::vector<uint8_t> question = UnsignedMessage(), other = UnsignedMessage();
   TsigContext client(key), stranger(key), server(key);
   client.Sign(question, kNow);
   stranger.Sign(other, kNow + absl::Seconds(1));
   ASSERT_EQ(server.Check(question, *FindTsig(question).record, kNow), TsigError::kNone);
-  std::vector<uint8_t> reply = Message();
+  std::vector<uint8_t> reply = UnsignedMessage();
   server.Sign(reply, kNow);
   EXPECT_EQ(client.Check(reply, *FindTsig(reply).record, kNow), TsigError::kNone);
   EXPECT_EQ(stranger.Check(reply, *FindTsig(reply).record, kNow), TsigError::kBadSignature);
 }
 
 TEST(Tsig, FindsTheRecordOnlyWhereItMayBe) {
-  std::vector<uint8_t> message = Message();
+  std::vector<uint8_t> message = UnsignedMessage();
   EXPECT_FALSE(FindTsig(message).malformed);
   EXPECT_FALSE(FindTsig(message).record);
   TsigContext(Key("xfr:c2VjcmV0")).Sign(message, kNow);

@@ -58,10 +58,14 @@ inline constexpr uint16_t kFlagRd = 0x0100;
 inline constexpr uint16_t kFlagRa = 0x0080;
 inline constexpr uint16_t kFlagAd = 0x0020;
 inline constexpr uint16_t kFlagCd = 0x0010;
+// In the flags of the OPT record (RFC 3225 section 3).
+inline constexpr uint16_t kDnssecOk = 0x8000;
 
 inline constexpr uint16_t kDnsPort = 53;
 
 inline constexpr size_t kHeaderOctets = 12;
+// The prefix of a message over TCP (RFC 1035 section 4.2.2).
+inline constexpr size_t kLengthOctets = 2;
 inline constexpr size_t kMessageOctetsMax = 65535;
 // The largest payload of an IPv4 UDP datagram.
 inline constexpr size_t kUdpPayloadOctetsMax = 65507;

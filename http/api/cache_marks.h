@@ -3,11 +3,10 @@
 #pragma once
 
 #include <cstddef>
-#include <mutex>
 #include <string>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_set.h"
+#include "base/mutex.h"
 
 namespace pharos::http {
 
@@ -19,13 +18,13 @@ class CacheMarks {
 
   // Whether the question was asked before; remembers it.
   bool WasAsked(const std::string& question) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (marks_.size() >= kMarksMax) marks_.clear();
     return !marks_.insert(question).second;
   }
 
  private:
-  std::mutex mutex_;
+  Mutex mutex_;
   absl::flat_hash_set<std::string> marks_ ABSL_GUARDED_BY(mutex_);
 };
 

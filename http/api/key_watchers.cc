@@ -137,12 +137,12 @@ KeyWatchers::Waiter KeyWatchers::Take(uint64_t id) {
 }
 
 void KeyWatchers::SetWanted(bool wanted) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   wanted_ = wanted;
 }
 
 void KeyWatchers::OnChanges(const kv::Changes& changes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!wanted_ || changes.empty()) return;
   if (changes_.empty()) LoopMailbox::Post(mailbox_, [this] { WakeChanged(); });
   changes_.Append(changes);
@@ -185,7 +185,7 @@ std::set<uint64_t> KeyWatchers::Concerned(const kv::Changes& changes) const {
 void KeyWatchers::WakeChanged() {
   kv::Changes changes;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     std::swap(changes, changes_);
   }
   Round round(catalog_);

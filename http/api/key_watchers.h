@@ -5,17 +5,16 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "base/mutex.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "http/api/read_options.h"
@@ -79,7 +78,7 @@ class KeyWatchers {
   std::map<uint64_t, Waiter> waiters_;
   ByName by_key_, by_prefix_, of_sessions_;
   std::shared_ptr<LoopMailbox> mailbox_;
-  std::mutex mutex_;
+  Mutex mutex_;
   bool wanted_ ABSL_GUARDED_BY(mutex_) = false;
   kv::Changes changes_ ABSL_GUARDED_BY(mutex_);  // Not empty: WakeChanged is on its way.
   Subscription subscription_;

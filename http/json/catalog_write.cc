@@ -25,10 +25,6 @@ using nlohmann::json;
 constexpr int64_t kPortMax = 65535;
 constexpr size_t kWrittenIdOctets = 36;
 
-void AddPairs(const TextPairs& pairs, google::protobuf::Map<std::string, std::string>& map) {
-  for (const auto& [key, value] : pairs) map[key] = value;
-}
-
 absl::Status CheckPort(std::string_view what, int64_t port) {
   if (port >= 0 && port <= kPortMax) return absl::OkStatus();
   return absl::InvalidArgumentError(

@@ -25,6 +25,11 @@ inline constexpr int kJsonDepthMax = 32;
 // no UTF-8, or nested too deep.
 absl::StatusOr<nlohmann::json> ParseJsonBody(std::string_view body);
 
+template <typename Map>
+void AddPairs(const TextPairs& pairs, Map& map) {
+  for (const auto& [key, value] : pairs) map[key] = value;
+}
+
 // Reads the members of one object; each call reads one member, if it is there and not null, and
 // leaves its target alone otherwise. The first error counts.
 class ObjectReader {

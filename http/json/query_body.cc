@@ -28,10 +28,6 @@ void AddAll(std::vector<std::string>& from, List& to) {
   for (std::string& text : from) to.Add(std::move(text));
 }
 
-void AddPairs(const TextPairs& pairs, google::protobuf::Map<std::string, std::string>& map) {
-  for (const auto& [key, value] : pairs) map[key] = value;
-}
-
 absl::Status ReadTemplate(const QueryJson& value, PreparedQuery::Template& made) {
   bool remove_empty_tags = false;
   RETURN_IF_ERROR(ObjectReader(value, "QueryTemplateOptions")

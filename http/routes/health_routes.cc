@@ -110,7 +110,8 @@ struct InstanceQuery {
   std::string near;
 };
 
-std::vector<const Instance*> InstancesOf(const InstanceQuery& query, const Snapshot& snapshot) {
+std::vector<const Instance*> QueriedInstances(const InstanceQuery& query,
+                                              const Snapshot& snapshot) {
   switch (query.source) {
     case InstanceSource::kConnect:
       return ConnectInstancesWith(snapshot, query.lower_name, query.scope);
@@ -151,7 +152,7 @@ uint64_t IndexOf(const InstanceQuery& query, const Snapshot& snapshot) {
 void WriteInstances(Api& api, const InstanceQuery& query, const Snapshot& snapshot,
                     JsonWriter& json) {
   // In the order of /v1/catalog/service, which clients compare it with.
-  std::vector<const Instance*> instances = InstancesOf(query, snapshot);
+  std::vector<const Instance*> instances = QueriedInstances(query, snapshot);
   api.context()
       .DistancesFrom(query.near)
       .Sort(

@@ -403,7 +403,7 @@ void Update(Api& api, const std::shared_ptr<Exchange>& exchange, const std::stri
   api.Propose(exchange, std::move(command), EmptyResponse(200));
 }
 
-void Delete(Api& api, const std::shared_ptr<Exchange>& exchange, const std::string& id) {
+void DeleteQuery(Api& api, const std::shared_ptr<Exchange>& exchange, const std::string& id) {
   catalog::v1::Command command;
   command.mutable_delete_prepared_query()->set_id(id);
   api.Propose(exchange, std::move(command), EmptyResponse(200));
@@ -429,7 +429,7 @@ void AddQueryRoutes(Api& api) {
                    });
   api.router().Add(Method::kDelete, path, Right::Known(),
                    [&api](const auto& exchange, const std::string& argument) {
-                     Delete(api, exchange, argument);
+                     DeleteQuery(api, exchange, argument);
                    });
 }
 

@@ -30,7 +30,7 @@ absl::Duration SweepInterval(const ServerOptions& options) {
 }  // namespace
 
 ConnectionCounts::Verdict ConnectionCounts::Add(const IpAddress* client) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (connections_max_ > 0 && open_ >= connections_max_) return Verdict::kServerFull;
   if (client != nullptr) {
     int& open = by_client_[*client];
@@ -42,7 +42,7 @@ ConnectionCounts::Verdict ConnectionCounts::Add(const IpAddress* client) {
 }
 
 void ConnectionCounts::Remove(const IpAddress* client) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   --open_;
   if (client == nullptr) return;
   const auto found = by_client_.find(*client);
@@ -50,7 +50,7 @@ void ConnectionCounts::Remove(const IpAddress* client) {
 }
 
 void ConnectionCounts::SetPerClientMax(int max) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   per_client_max_ = max;
 }
 

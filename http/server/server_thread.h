@@ -6,18 +6,17 @@
 #include <array>
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 #include "base/socket.h"
 #include "http/server/connection.h"
 #include "http/server/server.h"
@@ -38,7 +37,7 @@ class ConnectionCounts {
   void SetPerClientMax(int max);
 
  private:
-  std::mutex mutex_;
+  Mutex mutex_;
   const int connections_max_;
   int per_client_max_ ABSL_GUARDED_BY(mutex_);
   int open_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -10,7 +10,7 @@ HistoryKeeper::HistoryKeeper(cluster::CatalogAccess& catalog, const Clock& clock
       history_(clock.Now()),
       seen_(PinCurrent()),
       subscription_(catalog.Subscribe([this](const registry::Changes& changes) {
-        const std::lock_guard lock(changed_mutex_);
+        const MutexLock lock(changed_mutex_);
         changed_.insert(changes.node_names.begin(), changes.node_names.end());
         latest_ = PinCurrent();  // On the thread that publishes, so it is that of the changes.
       })),
@@ -36,7 +36,7 @@ void HistoryKeeper::CatchUp() {
   std::set<std::string> changed;
   Pin latest;
   {
-    const std::lock_guard lock(changed_mutex_);
+    const MutexLock lock(changed_mutex_);
     if (!latest_) return;
     changed.swap(changed_);
     latest = std::exchange(latest_, Pin());

@@ -2,13 +2,12 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <set>
 #include <string>
 
-#include "absl/base/thread_annotations.h"
 #include "base/clock.h"
 #include "base/loop.h"
+#include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
@@ -31,7 +30,7 @@ class HistoryKeeper {
   // wait meanwhile, but for the catalog's thread.
   template <typename Read>
   void With(Read read) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     CatchUp();
     read(history_);
   }
@@ -44,12 +43,12 @@ class HistoryKeeper {
 
   cluster::CatalogAccess& catalog_;
   const Clock& clock_;
-  std::mutex mutex_;
+  Mutex mutex_;
   History history_ ABSL_GUARDED_BY(mutex_);
   Pin seen_ ABSL_GUARDED_BY(mutex_);  // All up to it is in the history.
   // The nodes that changed since, and the catalog that has it all. The catalog's thread adds to
   // them, and waits for nothing else.
-  std::mutex changed_mutex_;
+  Mutex changed_mutex_;
   std::set<std::string> changed_ ABSL_GUARDED_BY(changed_mutex_);
   Pin latest_ ABSL_GUARDED_BY(changed_mutex_);  // Empty: nothing has changed.
   Subscription subscription_;

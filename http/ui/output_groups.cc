@@ -18,8 +18,6 @@ constexpr size_t kSharedMax = 4;
 // Of a group, who shares something; and of all others, who may have it as well.
 constexpr double kInside = 0.9, kOutside = 0.1;
 
-bool IsDigit(char c) { return absl::ascii_isdigit(static_cast<unsigned char>(c)); }
-
 // `zone` and `c`; for a tag, `tag` and the tag.
 using Trait = std::pair<std::string, std::string>;
 
@@ -36,13 +34,13 @@ struct Group {
   std::vector<const registry::Instance*> instances;
 };
 
-struct Shared {
+struct SharedTrait {
   Trait trait;
   size_t count = 0;
 };
 
 // What nearly all of the group have, and hardly anybody else of the service.
-std::vector<Shared> FindShared(const Group& group, const SeenService& service) {
+std::vector<SharedTrait> FindShared(const Group& group, const SeenService& service) {
   std::map<Trait, size_t> inside;
   for (const registry::Instance* instance : group.instances) {
     for (const Trait& trait : TraitsOf(*instance)) ++inside[trait];
@@ -52,7 +50,7 @@ std::vector<Shared> FindShared(const Group& group, const SeenService& service) {
   std::erase_if(inside, [size](const auto& entry) {
     return static_cast<double>(entry.second) < kInside * size;
   });
-  std::vector<Shared> shared;
+  std::vector<SharedTrait> shared;
   if (inside.empty() || others <= 0) return shared;
   std::map<Trait, size_t> everywhere;
   service.ForEach([&](const registry::Instance& instance) {
@@ -74,7 +72,8 @@ std::vector<Shared> FindShared(const Group& group, const SeenService& service) {
 std::vector<std::string> PiecesOf(std::string_view output) {
   std::vector<std::string> pieces;
   for (const char c : output) {
-    if (pieces.empty() || IsDigit(c) != IsDigit(pieces.back().back())) pieces.emplace_back();
+    if (pieces.empty() || absl::ascii_isdigit(c) != absl::ascii_isdigit(pieces.back().back()))
+      pieces.emplace_back();
     pieces.back() += c;
   }
   return pieces;
@@ -83,7 +82,7 @@ std::vector<std::string> PiecesOf(std::string_view output) {
 std::string GroupKeyOf(std::string_view output) {
   std::string key;
   for (const char c : output) {
-    if (!IsDigit(c)) {
+    if (!absl::ascii_isdigit(c)) {
       key += c;
     } else if (key.empty() || key.back() != '0') {
       key += '0';
@@ -103,7 +102,7 @@ std::string JoinPieces(const std::vector<std::string>& pieces) {
   // are.
   std::string text;
   for (size_t i = 0; i < pieces.size();) {
-    const bool number = pieces[i] == kAny || IsDigit(pieces[i].front());
+    const bool number = pieces[i] == kAny || absl::ascii_isdigit(pieces[i].front());
     size_t end = i + 1;
     while (number && end + 1 < pieces.size() && (pieces[end] == "." || pieces[end] == ":"))
       end += 2;
@@ -151,7 +150,7 @@ void WriteOutputGroups(const RowSource& source, const std::string& service, Json
     json.UintField("Count", group->instances.size());
     json.Key("Shared");
     json.BeginArray();
-    for (const Shared& shared : FindShared(*group, *entry)) {
+    for (const SharedTrait& shared : FindShared(*group, *entry)) {
       json.BeginObject();
       json.Field("Key", shared.trait.first);
       json.Field("Value", shared.trait.second);

@@ -13,7 +13,7 @@
 namespace pharos::http {
 namespace {
 
-constexpr std::string_view kMeta = "meta.";
+constexpr std::string_view kMetaPrefix = "meta.";
 
 // Splits at blanks that stand in no quotes; the quotes are taken away.
 std::vector<std::string> Split(std::string_view text) {
@@ -38,7 +38,7 @@ std::optional<Word::About> AboutOf(std::string_view key) {
   if (key == "node") return Word::About::kNode;
   if (key == "service") return Word::About::kService;
   if (key == "output") return Word::About::kOutput;
-  if (key.starts_with(kMeta) && key.size() > kMeta.size()) return Word::About::kMeta;
+  if (key.starts_with(kMetaPrefix) && key.size() > kMetaPrefix.size()) return Word::About::kMeta;
   return std::nullopt;
 }
 
@@ -111,7 +111,7 @@ std::vector<Word> ParseWords(std::string_view text) {
       const std::string_view key = rest.substr(0, colon);
       if (const auto about = AboutOf(key)) {
         word.about = *about;
-        if (*about == Word::About::kMeta) word.key = key.substr(kMeta.size());
+        if (*about == Word::About::kMeta) word.key = key.substr(kMetaPrefix.size());
         rest.remove_prefix(colon + 1);
       }
     }

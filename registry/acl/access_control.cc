@@ -40,18 +40,18 @@ void AccessControl::SetServersPolicy(Policy policy) {
 }
 
 void AccessControl::SetOwnToken(OwnToken which, std::string secret) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   own_tokens_[static_cast<size_t>(which)] = std::move(secret);
   ++own_tokens_version_;
 }
 
 std::string AccessControl::own_token_alone(OwnToken which) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return own_tokens_[static_cast<size_t>(which)];
 }
 
 std::string AccessControl::own_token(OwnToken which) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const std::string& own = own_tokens_[static_cast<size_t>(which)];
   const bool replaced = which == OwnToken::kAgent || which == OwnToken::kDns ||
                         which == OwnToken::kConfigFileServiceRegistration;
@@ -78,7 +78,7 @@ AccessControl::Result AccessControl::ResolveDigest(const State& state, const std
   const TokenRecord* const token = state.FindTokenByDigest(digest);
   const uint64_t token_index = token == nullptr ? 0 : token->modify_index;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const auto found = known_.find(key);
     if (found != known_.end() && found->second.rules_index == state.rules_index() &&
         found->second.token_index == token_index && now < found->second.expires) {
@@ -108,7 +108,7 @@ AccessControl::Result AccessControl::ResolveDigest(const State& state, const std
     ++unknown_tokens_;
     return NotFound();
   }
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto before = known_.find(key);
   if (before != known_.end() && before->second.authorizer->IsLike(*known.authorizer)) {
     // Whoever holds it sees that nothing has changed for them.

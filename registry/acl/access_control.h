@@ -8,17 +8,16 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "base/mutex.h"
 #include "base/subscription.h"
 #include "proto/acl.pb.h"
 #include "proto/catalog.pb.h"
@@ -125,7 +124,7 @@ class AccessControl {
   std::atomic<uint64_t> version_{0};
   std::atomic<uint64_t> own_tokens_version_{0};
   mutable std::atomic<uint64_t> unknown_tokens_{0};
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::array<std::string, kOwnTokens> own_tokens_ ABSL_GUARDED_BY(mutex_);
   mutable absl::flat_hash_map<std::pair<std::string, Policy>, Known> known_
       ABSL_GUARDED_BY(mutex_);  // By digest.

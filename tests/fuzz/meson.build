@@ -35,6 +35,8 @@ fuzz_sources = {
     'message_reply.cc', 'message_world.cc'),
 }
 
+replay_main = static_library('replay_main', 'replay_main.cc', dependencies: base)
+
 foreach name, library : fuzz_targets
   source = name + '_fuzz.cc'
   if not fs.exists(source)
@@ -49,7 +51,8 @@ foreach name, library : fuzz_targets
     executable(name + '_fuzz', sources, dependencies: needed,
       link_args: '-fsanitize=fuzzer')
   else
-    replay = executable(name + '_replay', sources, 'replay_main.cc', dependencies: needed)
+    replay = executable(name + '_replay', sources, link_whole: replay_main, override_options: one_unit,
+      dependencies: needed)
     test('replay_' + name, replay, args: meson.current_source_dir() / 'corpus' / name)
   endif
 endforeach

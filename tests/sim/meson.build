@@ -1,6 +1,6 @@
 # Simulated clusters; `scripts/sim` runs more of them than the tests do.
 sim_lib = static_library('sim', 'cluster.cc', 'linearizable.cc',
-  override_options: on_the_way, include_directories: source_root, dependencies: [cluster])
+  override_options: one_unit, include_directories: source_root, dependencies: [cluster])
 sim_dep = declare_dependency(link_with: sim_lib, dependencies: [cluster])
 sim = executable('sim', 'sim_main.cc', include_directories: source_root, dependencies: [sim_dep])
 test('sim', sim, args: ['--seed', '1', '--runs', '30'], timeout: 120)

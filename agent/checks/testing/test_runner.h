@@ -8,12 +8,12 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "agent/checks/runner.h"
+#include "base/mutex.h"
 
 namespace pharos::agent {
 
@@ -53,7 +53,7 @@ class TestRunner {
     definition.id = "once";
     definition.interval = absl::Milliseconds(5);
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       reports_.clear();
     }
     Set(definition);
@@ -64,9 +64,10 @@ class TestRunner {
 
   // The next report of a check that was not returned before; waits for it.
   CheckReport Next(const std::string& id) {
-    std::unique_lock lock(mutex_);
-    const bool came =
-        changed_.wait_for(lock, std::chrono::seconds(60), [&] { return !reports_[id].empty(); });
+    const MutexLock lock(mutex_);
+    const bool came = changed_.wait_for(
+        mutex_, std::chrono::seconds(60),
+        [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return !reports_[id].empty(); });
     EXPECT_TRUE(came) << "no report of " << id;
     if (!came) return {};
     CheckReport report = std::move(reports_[id].front());
@@ -82,15 +83,15 @@ class TestRunner {
 
  private:
   void Take(CheckReport report) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     reports_[report.id].push_back(std::move(report));
     changed_.notify_all();
   }
 
   RealClock clock_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::map<std::string, std::vector<CheckReport>> reports_;
+  Mutex mutex_;
+  std::condition_variable_any changed_;
+  std::map<std::string, std::vector<CheckReport>> reports_ ABSL_GUARDED_BY(mutex_);
   Loop loop_;
   std::unique_ptr<CheckRunner> runner_;
 };
