@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/af_xdp.py [-seconds S] [-rounds R] [-build FOLDER]
+"""Usage: python3 -m bench.af_xdp [-seconds S] [-rounds R] [-build FOLDER]
 
 Measures answers a second over veth, with the `forwarder` mix from 2,000 source ports: a bare AF_XDP echo,
 and the agent and Knot DNS, each with AF_XDP and with sockets. Then overload, a flood under the rate limit,
@@ -19,14 +18,9 @@ import urllib.request
 from collections.abc import Iterator, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
-import lib  # noqa: E402
-import measure  # noqa: E402
-import namespace  # noqa: E402
-import rivals  # noqa: E402
-import traffic  # noqa: E402
-import veth  # noqa: E402
-import wire  # noqa: E402
+from bench import measure, rivals, traffic
+from tests import support
+from tests.support import namespace, veth, wire
 
 # As in bench/xdp/shared.h.
 FIRST_PORT, RECORD_BYTES = 10000, 256
@@ -121,7 +115,7 @@ class Bench:
     def start_knot(self, xdp: bool) -> Target | None:
         """None if its XDP mode does not start."""
         target, place = self.connect()
-        [target.port] = lib.free_ports(1)
+        [target.port] = support.free_ports(1)
         rivals.write_zone(place / "consul.zone", CATALOG)
         rivals.write_knot_config(place, target.port, {"consul.": "consul.zone"}, cookies=True)
         with (place / "knot.conf").open("a") as config:

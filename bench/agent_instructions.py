@@ -1,6 +1,5 @@
-#!/usr/bin/env python3
-"""Usage: bench/agent_instructions.py [-only WORD,...] [-burst N] [-profiles FOLDER] BINARY
-       bench/agent_instructions.py -check | -record BINARY
+"""Usage: python3 -m bench.agent_instructions [-only WORD,...] [-burst N] [-profiles FOLDER] BINARY
+       python3 -m bench.agent_instructions -check | -record BINARY
 
 Runs BINARY as an agent under callgrind, and prints for three traffic mixes and for each kind of
 query the user-mode instructions a query of its one DNS thread, event loop included, and the share
@@ -24,16 +23,9 @@ import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
-sys.path.insert(0, str(ROOT / "bench"))
-import bursts  # noqa: E402  (needs the path above)
-import callgrind  # noqa: E402
-import lib  # noqa: E402
-import namespace  # noqa: E402
-import rivals  # noqa: E402
-import traffic  # noqa: E402
-import wire  # noqa: E402
-from traffic import Group, Query  # noqa: E402
+from bench import bursts, callgrind, rivals, traffic
+from bench.traffic import Group, Query
+from tests.support import Agent, namespace, until, wire
 
 RECORD = ROOT / "bench" / "agent_instructions.json"
 TOLERANCE = 0.03
@@ -195,7 +187,7 @@ class Bench:
         self.agent = callgrind.Counted(
             [self.binary, "agent", "-dev", "-config-file", self.file, "-config-file", self.extra], place)
         stack.callback(self.agent.close)
-        lib.until(lambda: self.agent.process.poll() is not None or "agent running" in self.agent.log.read_text(),
+        until(lambda: self.agent.process.poll() is not None or "agent running" in self.agent.log.read_text(),
                   "the agent starts", callgrind.WAIT_SECONDS, pause=0.1)
         if self.agent.process.poll() is not None:
             sys.exit(f"the agent does not start:\n{self.agent.log.read_text()}")
@@ -208,10 +200,10 @@ class Bench:
         self.counters: list[float | None] = []
 
     def add_datacenter(self) -> None:
-        other = self.stack.enter_context(lib.Agent({"datacenter": "dc2"}, binary=self.binary))
+        other = self.stack.enter_context(Agent({"datacenter": "dc2"}, binary=self.binary))
         register_services(Api(other.ports["http"]), FEW)
         self.api.call("PUT", f"agent/join/127.0.0.1:{other.ports['serf_wan']}?wan=1")
-        lib.until(lambda: wire.addresses(self.ports["dns"], "svc-0.service.dc2.consul"), "dc2 is known",
+        until(lambda: wire.addresses(self.ports["dns"], "svc-0.service.dc2.consul"), "dc2 is known",
                   callgrind.WAIT_SECONDS)
 
     def warm_up(self, row: Row) -> None:

@@ -10,9 +10,8 @@ import socket
 import struct
 from collections.abc import Iterable, Sequence
 
-import callgrind
-import traffic
-import wire
+from bench import callgrind, traffic
+from tests.support import wire
 
 # Nothing expires, or is refreshed, during a run.
 TTL_S = 86400

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/chart.py [-record FILE...]
+"""Usage: python3 -m bench.chart [-record FILE...]
 
 Draws bench/real_traffic.svg, the chart in bench/README.md, from the ratios in bench/real_traffic.json.
 With -record, first replaces those ratios with the results of bench/dns.py, one FILE per run.

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/churn.py [-follower] [-seconds S] [-samples N] [-rates R,...] [-soak SECONDS]
+"""Usage: python3 -m bench.churn [-follower] [-seconds S] [-samples N] [-rates R,...] [-soak SECONDS]
        [-build FOLDER]
 
 Measures lookups while services are registered. An agent with 1,000 services of three instances, all
@@ -32,11 +31,9 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
-sys.path.insert(0, str(ROOT / "bench"))
-import namespace  # noqa: E402  (needs the path above)
-import rivals  # noqa: E402
-from measure import cpu_seconds, pin, resident_megabytes  # noqa: E402
+from bench import rivals
+from bench.measure import cpu_seconds, pin, resident_megabytes
+from tests.support import namespace
 
 SERVICES, INSTANCES = 1000, 3
 AGENT_CORE, LOAD_CORE = 0, 1

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/dns.py [-samples N] [-seconds S] [-only WORD,...] [-servers NAME,...] [-build FOLDER]
+"""Usage: python3 -m bench.dns [-samples N] [-seconds S] [-only WORD,...] [-servers NAME,...] [-build FOLDER]
                     [-out FILE] [-large]
 
 Compares the CPU time that a query costs the agent with what it costs a bare UDP echo, Knot DNS, NSD,
@@ -24,15 +23,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
-sys.path.insert(0, str(ROOT / "bench"))
-import chart  # noqa: E402  (needs the path above)
-import mix_servers  # noqa: E402
-import namespace  # noqa: E402
-import rivals  # noqa: E402
-import traffic  # noqa: E402
-import wire  # noqa: E402
-from measure import cpu_seconds, pin, resident_megabytes, user_seconds  # noqa: E402
+from bench import chart, mix_servers, rivals, traffic
+from bench.measure import cpu_seconds, pin, resident_megabytes, user_seconds
+from tests.support import namespace, wire
 
 USUAL = (1000, 3)
 USUAL_SERVERS = ("echo", "agent", "knot", "nsd", "unbound")

@@ -6,7 +6,7 @@ import tempfile
 import time
 import urllib.request
 
-import lib
+from tests import support
 
 
 class Etcd:
@@ -14,7 +14,7 @@ class Etcd:
 
     def __enter__(self) -> "Etcd":
         self._folder = tempfile.TemporaryDirectory(prefix="etcd-")
-        ports = lib.free_ports(6)
+        ports = support.free_ports(6)
         self.clients, peers = ports[:3], ports[3:]
         cluster = ",".join(f"m{i}=http://127.0.0.1:{peers[i]}" for i in range(3))
         self.processes = [subprocess.Popen(

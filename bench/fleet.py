@@ -10,9 +10,8 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-import clusters
-import measure
-import secured
+from bench import measure
+from tests.support import Agent, Cluster, secured, until
 
 ADDRESSES = "127.0.0.2", "127.0.0.3", "127.0.0.4"
 # Each follower downloads them once.
@@ -37,33 +36,33 @@ class Followers:
         self.process.wait()
 
 
-def metric(server: clusters.Agent, name: str) -> int:
-    found = re.search(rf"^{name} (\S+)$", server.ask("GET", "agent/metrics?format=prometheus")[1], re.MULTILINE)
+def metric(server: Agent, name: str) -> int:
+    found = re.search(rf"^{name} (\S+)$", server.ask("GET", "agent/metrics?format=prometheus").text, re.MULTILINE)
     return int(float(found[1])) if found else -1
 
 
-def leader_of(servers: Sequence[clusters.Agent]) -> clusters.Agent:
-    address = clusters.wait(lambda: servers[0].get("status/leader"), "a leader", WAIT_SECONDS)
+def leader_of(servers: Sequence[Agent]) -> Agent:
+    address = until(lambda: servers[0].get("status/leader"), "a leader", WAIT_SECONDS)
     return next(server for server in servers if address.startswith(f"{server.address}:"))
 
 
-def elections(servers: Sequence[clusters.Agent]) -> int:
+def elections(servers: Sequence[Agent]) -> int:
     return max(metric(server, "pharos_raft_term") for server in servers)
 
 
-def start_servers(cluster: clusters.Clusters, tls: dict[str, Any]) -> list[clusters.Agent]:
+def start_servers(cluster: Cluster, tls: dict[str, Any]) -> list[Agent]:
     """With the default Raft timing. All followers come from one address and do not gossip."""
     servers = [cluster.start(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=ADDRESSES,
                              performance={}, gossip_lan={}, log_level="warn", limits={"rpc_max_conns_per_client": 0},
                              **tls) for address in ADDRESSES]
-    clusters.wait(lambda: (servers[0].get("operator/autopilot/health") or {}).get("FailureTolerance"), "three voters", 60)
+    until(lambda: (servers[0].get("operator/autopilot/health") or {}).get("FailureTolerance"), "three voters", 60)
     for i in range(INSTANCES):
         servers[0].ask("PUT", "catalog/register", {
             "Node": f"node-{i}", "Address": f"10.0.{i >> 8}.{i & 255}", "Service": {"Service": f"svc-{i // 3}"}})
     return servers
 
 
-def write(title: str, followers: Followers, servers: Sequence[clusters.Agent], rate: int, seconds: int) -> None:
+def write(title: str, followers: Followers, servers: Sequence[Agent], rate: int, seconds: int) -> None:
     pids = [server.process.pid for server in servers] + [followers.process.pid]
     term, before, began = elections(servers), list(map(measure.cpu_seconds, pids)), time.monotonic()
     result = followers.run(f"write {rate} {seconds}")
@@ -82,7 +81,7 @@ def wait_in_step(title: str, followers: Followers) -> None:
           f"{result['images']} downloads, {result['streams']} attempts", flush=True)
 
 
-def restart_all(title: str, followers: Followers, servers: Sequence[clusters.Agent], kill: bool) -> None:
+def restart_all(title: str, followers: Followers, servers: Sequence[Agent], kill: bool) -> None:
     """Stops them during writes, so that followers are behind."""
     def stop() -> None:
         for server in servers:
@@ -90,7 +89,7 @@ def restart_all(title: str, followers: Followers, servers: Sequence[clusters.Age
                 server.process.terminate()
         for server in servers:
             if server.process and not kill:
-                server.process.wait()
+                server.wait_exit(60)
             server.kill()
     stopping = threading.Timer(1.5, stop)
     stopping.start()
@@ -105,19 +104,19 @@ def restart_all(title: str, followers: Followers, servers: Sequence[clusters.Age
 
 
 @contextlib.contextmanager
-def three_servers(tls: bool) -> Iterator[tuple[list[clusters.Agent], list[str]]]:
+def three_servers(tls: bool) -> Iterator[tuple[list[Agent], list[str]]]:
     """Three servers, and the CA, certificate and key of the followers if they need them."""
-    with clusters.Clusters() as cluster:
+    with Cluster() as cluster:
         settings: dict[str, Any] = {}
         files = []
         if tls:
-            authority = secured.Authority(cluster.path)
+            authority = secured.Authority(cluster.folder)
             settings = authority.issue("server.dc1.consul") | {"verify_incoming_rpc": True, "verify_outgoing": True}
             files = list(authority.issue("client.dc1.consul").values())
         yield start_servers(cluster, settings), files
 
 
-def follow(program: pathlib.Path, servers: Sequence[clusters.Agent], count: int,
+def follow(program: pathlib.Path, servers: Sequence[Agent], count: int,
            files: Sequence[str]) -> contextlib.closing[Followers]:
     addresses = ",".join(f"{server.address}:8300" for server in servers)
     return contextlib.closing(Followers([program, addresses, str(count), *files]))

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/gossip.py [-n NODES,...] [-t TRIALS] [-s IDLE_SECONDS] [-d SECONDS] [serf|lan|fast]...
+"""Usage: python3 -m bench.gossip [-n NODES,...] [-t TRIALS] [-s IDLE_SECONDS] [-d SECONDS] [serf|lan|fast]...
 
 Pools of Debian's `serf` agents on its LAN profile, and of Pharos agents on the profiles `lan` and
 `fast`: how long a join takes until all know it, how long a failure takes to be known to the first and

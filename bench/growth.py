@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/growth.py [-size N] [-only WORD,...] [-build FOLDER] [-binary FILE]
+"""Usage: python3 -m bench.growth [-size N] [-only WORD,...] [-build FOLDER] [-binary FILE]
 
 Checks that a change or a lookup costs about the same in a catalog ten times as large, and that
 start-up and complete reads are linear. It runs the agent under callgrind with services of N (200)
@@ -20,14 +19,9 @@ import sys
 from collections.abc import Callable, Mapping
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
-sys.path.insert(0, str(ROOT / "bench"))
-import callgrind  # noqa: E402  (needs the path above)
-import lib  # noqa: E402
-import namespace  # noqa: E402
-import rivals  # noqa: E402
-import wire  # noqa: E402
-from agent_instructions import Api  # noqa: E402
+from bench import callgrind, rivals
+from bench.agent_instructions import Api
+from tests.support import namespace, until, wire
 
 # The highest ratios. Trees grow by a level, and sorting is not quite linear.
 CONSTANT, LINEAR = 2.0, 13.0
@@ -109,7 +103,7 @@ class Agent:
             with contextlib.suppress(OSError):
                 return condition()
             return False
-        lib.until(holds, what, callgrind.WAIT_SECONDS, pause=0.2)
+        until(holds, what, callgrind.WAIT_SECONDS, pause=0.2)
 
     def ask(self, name: str, qtype: str = "A", rcode: int = wire.NOERROR) -> bytes:
         self.socket.send(wire.query(name, qtype, edns=wire.opt()))

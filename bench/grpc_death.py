@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """How soon DNS stops naming a program that died. usage: bench/grpc_death.py [ROUNDS]
 
 Starts an agent and, for each round, a holder (tests/grpc/holder.py), ends it in one of the ways below
@@ -15,15 +14,13 @@ import time
 from collections.abc import Callable, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
-sys.path.insert(0, str(ROOT / "tests" / "e2e"))
 if "PHAROS_BUILD" not in os.environ and (ROOT / "build-release" / "agent" / "pharos").exists():
     os.environ["PHAROS_BUILD"] = str(ROOT / "build-release")
-import grpc_client
+from tests.support import grpc_client
 
 grpc_client.use_debian_python()
-import grpc_test
-import lib
+from tests.e2e.grpc import grpc_test
+from tests.support import Agent
 
 PAUSE_SECONDS = 0.0005
 End = Callable[[subprocess.Popen[str]], None]
@@ -44,7 +41,7 @@ class Asker:
         return struct.unpack(">H", self.socket.recv(4096)[6:8])[0]
 
 
-def rounds(agent: lib.Agent, name: str, count: int, options: Sequence[str], end: End) -> list[float]:
+def rounds(agent: Agent, name: str, count: int, options: Sequence[str], end: End) -> list[float]:
     """Seconds from `end(holder)` until the name is gone, of each round."""
     asker = Asker(agent.dns_port, f"{name}.service.consul")
     took = []
@@ -73,7 +70,7 @@ def main() -> None:
         ("released", "released", release),
         ("silent (SIGSTOP)", "silent", lambda process: process.send_signal(signal.SIGSTOP)),
     ]
-    with lib.Agent() as agent:
+    with Agent() as agent:
         for what, name, end in ways:
             took = rounds(agent, name, count, [], end)
             p50, p99 = took[len(took) // 2], took[min(len(took) - 1, len(took) * 99 // 100)]

@@ -1,10 +1,9 @@
-#!/usr/bin/env python3
 """Programs that hold their registration while things go wrong around them.
 
 usage: bench/holders.py PROGRAMS SECONDS [python|node|go|cpp]...
 
 Starts that many programs, each a service of its own, in Python, Node, Go and C++ (the examples of
-docs/reference/grpc.md, as tests/e2e/register_examples_test.py has left them in .cache, and
+docs/reference/grpc.md, as tests/e2e/grpc/register_examples_test.py has left them in .cache, and
 tests/grpc/registrant.cc), and asks DNS for all of them over and over while programs are killed and
 started again, and the agent is killed, stopped for a while, and left without a processor. Ends with how
 long DNS missed a program that lived, beyond the time that the agent was away, and how long it named one
@@ -24,15 +23,15 @@ import time
 from collections.abc import Callable
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
-import lib
+from tests import support
+from tests.support import Agent
 
 EXAMPLES = ROOT / ".cache" / "register-examples"
 LANGUAGES = {
     "python": ["/usr/bin/python3", str(EXAMPLES / "examples/grpc-python/register.py")],
     "node": ["node", str(EXAMPLES / "examples/grpc-node/register.js")],
     "go": [str(EXAMPLES / "build-go/register")],
-    "cpp": [str(lib.BUILD / "tests/grpc/registrant")],
+    "cpp": [str(support.BUILD / "tests/grpc/registrant")],
 }
 
 
@@ -106,18 +105,10 @@ class Observer(threading.Thread):
                         program.overdue = max(program.overdue, now - program.since)
 
 
-class KeptAgent(lib.Agent):
-    """A server whose data stays from start to start."""
-
-    def command(self) -> list[str]:
-        return [str(self.binary), "agent", "-server", "-bootstrap-expect", "1",
-                "-data-dir", str(self.folder / "data"), "-config-file", str(self.folder / "config.json")]
-
-
 def main(count: int, seconds: float, languages: list[str]) -> None:
     random.seed(count)
-    lib.READY_SECONDS = lib.STOP_SECONDS = 60
-    with KeptAgent({"log_level": "INFO"}) as agent:
+    Agent.ready_seconds = 60
+    with Agent({"log_level": "INFO"}, mode="server") as agent:
         programs = [Program(i, languages[i % len(languages)], f"127.0.0.1:{agent.ports['grpc']}")
                     for i in range(count)]
         for program in programs:
@@ -139,15 +130,14 @@ def main(count: int, seconds: float, languages: list[str]) -> None:
                 observer.away = observer.back - began
 
         def restart(how: signal.Signals) -> None:
-            agent.process.send_signal(how)
-            agent.process.wait()
+            agent.stop(how, seconds=60)
             time.sleep(random.uniform(0, 3))
             agent.__enter__()
 
         def pause() -> None:
-            agent.process.send_signal(signal.SIGSTOP)
+            agent.signal(signal.SIGSTOP)
             time.sleep(random.uniform(1, 8))
-            agent.process.send_signal(signal.SIGCONT)
+            agent.signal(signal.SIGCONT)
 
         def starve() -> None:
             loops = [subprocess.Popen([sys.executable, "-c", "while True: pass"])

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/http_api.py [-seconds S] [-rounds R] [-watchers N] [-samples N] [-build FOLDER]
+"""Usage: python3 -m bench.http_api [-seconds S] [-rounds R] [-watchers N] [-samples N] [-build FOLDER]
 
 Measures the HTTP API of the agent in three ways. What a read of /v1/health/service/NAME?passing
 costs, by wrk, with 1, 10 and 100 instances: requests a second, and CPU time a request. nginx giving
@@ -12,7 +11,6 @@ answer changes (N samples, 500). See bench/README.md.
 import argparse
 import asyncio
 import contextlib
-import http.client
 import json
 import os
 import pathlib
@@ -23,16 +21,13 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 from collections.abc import Mapping
 from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
-sys.path.insert(0, str(ROOT / "bench"))
-import lib  # noqa: E402  (needs the path above)
-import measure  # noqa: E402
-import wire  # noqa: E402
+from bench import measure
+from tests import support
+from tests.support import Agent, until, wire
 
 SIZES = (1, 10, 100)
 WATCHED_SERVICES = 1000
@@ -41,17 +36,9 @@ HTTP_THREADS = 2
 CONFIG = {"limits": {"http_max_conns_per_client": 0}, "log_level": "warn"}
 
 
-class Agent(lib.Agent):
-    def put(self, path: str, body: dict[str, Any] | None = None) -> bytes:
-        request = urllib.request.Request(f"http://127.0.0.1:{self.ports['http']}{path}",
-                                         json.dumps(body).encode() if body else b"", method="PUT")
-        with urllib.request.urlopen(request, timeout=10) as reply:
-            return reply.read()
-
-    def get(self, path: str) -> tuple[http.client.HTTPResponse, bytes]:
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.ports['http']}{path}",
-                                    timeout=10) as reply:
-            return reply, reply.read()
+def put(agent: Agent, path: str, body: dict[str, Any] | None = None) -> None:
+    reply = agent.ask("PUT", path, body)
+    assert reply.status == 200, reply
 
 
 class Nginx:
@@ -67,7 +54,7 @@ class Nginx:
             file = folder / "files" / path.split("?")[0].lstrip("/")
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_bytes(body)
-        self.port, = lib.free_ports(1)
+        self.port, = support.free_ports(1)
         scratch = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in (
             "client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         (folder / "nginx.conf").write_text(f"""
@@ -85,7 +72,7 @@ class Nginx:
         return [self.process.pid, *map(int, children.read_text().split())]
 
     def __enter__(self) -> "Nginx":
-        wire.until("nginx listens", self.listens)
+        until(self.listens, "nginx listens", strict=True)
         return self
 
     def listens(self) -> bool:
@@ -94,7 +81,7 @@ class Nginx:
 
     def __exit__(self, *_: object) -> None:
         self.process.terminate()
-        self.process.wait(timeout=lib.STOP_SECONDS)
+        self.process.wait(timeout=support.STOP_SECONDS)
         self._folder.cleanup()
 
 
@@ -109,7 +96,7 @@ class Asked:
 
 
 def register(agent: Agent, service: str, node: str) -> None:
-    agent.put("/v1/catalog/register", {
+    put(agent, "/v1/catalog/register", {
         "Node": node, "Address": "10.0.0.1",
         "Service": {"Service": service, "Port": 80, "Tags": ["v1", "blue"], "Meta": {"v": "1"}},
         "Check": {"Name": "alive", "Status": "passing", "ServiceID": service}})
@@ -117,13 +104,13 @@ def register(agent: Agent, service: str, node: str) -> None:
 
 def fill(agent: Agent) -> dict[str, bytes]:
     """Returns {path: answer} of what is to be read."""
-    wire.until("it leads", lambda: agent.get("/v1/status/leader")[1] != b'""')
+    until(lambda: agent.leader(), "it leads", strict=True)
     answers = {}
     for size in SIZES:
         for i in range(size):
             register(agent, f"svc-{size}", f"node-{size}-{i}")
         path = f"/v1/health/service/svc-{size}?passing"
-        answers[path] = agent.get(path)[1]
+        answers[path] = agent.http.must(path).body
     return answers
 
 
@@ -172,7 +159,7 @@ async def hold(port: int, path: str) -> tuple[asyncio.Task[bytes], asyncio.Strea
 async def watch(agent: Agent, count: int) -> None:
     for i in range(WATCHED_SERVICES):
         register(agent, f"watched-{i}", "watched")
-    last = agent.get(f"/v1/health/service/watched-{WATCHED_SERVICES - 1}")[0]
+    last = agent.http.must(f"/v1/health/service/watched-{WATCHED_SERVICES - 1}")
     index = int(last.headers["X-Consul-Index"])  # Nothing has changed any of them since.
     before = measure.resident_megabytes(agent.process.pid)
     held = [await hold(agent.ports["http"], f"/v1/health/service/watched-{i % WATCHED_SERVICES}"
@@ -208,14 +195,14 @@ async def watch(agent: Agent, count: int) -> None:
 
 
 def check_to_dns(agent: Agent, samples: int) -> None:
-    agent.put("/v1/agent/service/register", {"Name": "told", "Port": 1, "Check": {"TTL": "1h"}})
+    put(agent, "/v1/agent/service/register", {"Name": "told", "Port": 1, "Check": {"TTL": "1h"}})
     times = []
     question = wire.query("told.service.consul", "SRV")
     with wire.udp(agent.dns_port) as asker:
         for i in range(samples * 2):
             word, gone = ("fail", True) if i % 2 else ("pass", False)
             start = time.monotonic()
-            agent.put(f"/v1/agent/check/{word}/service:told")
+            put(agent, f"/v1/agent/check/{word}/service:told")
             while True:
                 asker.send(question)
                 if (wire.Head(asker.recv(4096)).rcode == wire.NXDOMAIN) == gone:

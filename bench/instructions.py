@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/instructions.py [-record] [-build FOLDER]
+"""Usage: python3 -m bench.instructions [-record] [-build FOLDER]
 
 Counts the instructions that a query costs in user mode, by valgrind's callgrind, and holds them
 against bench/instructions.json: more than 2 % away from what is recorded there, either way, is a

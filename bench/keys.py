@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/keys.py [-seconds S] [-rounds R] [-keys N] [-only PART,...] [-build FOLDER]
+"""Usage: python3 -m bench.keys [-seconds S] [-rounds R] [-keys N] [-only PART,...] [-build FOLDER]
 
 Measures the key/value store on this machine, with data on its disk. Parts:
 
@@ -18,13 +17,11 @@ import resource
 import socket
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Callable
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
 parser.add_argument("-seconds", type=float, default=3)
 parser.add_argument("-rounds", type=int, default=3)
@@ -33,12 +30,11 @@ parser.add_argument("-only", default="speed,waiting,large")
 parser.add_argument("-build", default="build-release")
 options = parser.parse_args()
 os.environ["PHAROS_BUILD"] = str(ROOT / options.build)
-import lib  # noqa: E402
-import measure  # noqa: E402
-import servers  # noqa: E402
-import wire  # noqa: E402
-from etcd_cluster import Etcd  # noqa: E402
-from http_load import wrk  # noqa: E402
+from bench import measure
+from bench.etcd_cluster import Etcd
+from bench.http_load import wrk
+from tests import support
+from tests.support import Agent, Cluster, until, wire
 
 CONFIG = {"limits": {"http_max_conns_per_client": 0}, "log_level": "warn"}
 WAITING = 10_000
@@ -60,13 +56,13 @@ def script(request: str) -> str:
     return f"local n = os.time() * 1000\nrequest = function()\n  n = n + 1\n  local key = n % 1000\n  {request}\nend\n"
 
 
-def url_of(server: servers.Server) -> str:
+def url_of(server: Agent) -> str:
     return f"http://127.0.0.1:{server.ports['http']}"
 
 
 def measure_speed() -> None:
     print("speed: clients; per second, ms p50, ms p99 for Pharos and for etcd; ratio")
-    with servers.Servers(3, config=CONFIG) as cluster, Etcd() as etcd:
+    with Cluster.of_servers(3, config=CONFIG) as cluster, Etcd() as etcd:
         urls = url_of(cluster.wait_leader()), etcd.url
         for name, requests in SCRIPTS.items():
             for clients in 1, 16, 256:
@@ -79,7 +75,7 @@ def measure_speed() -> None:
                 print(line, f"{statistics.median(ours[0] / theirs[0] for ours, theirs in rounds):7.2f}", flush=True)
 
 
-def cpu_share(cluster: servers.Servers) -> float:
+def cpu_share(cluster: Cluster) -> float:
     before = sum(measure.cpu_seconds(server.process.pid) for server in cluster)
     time.sleep(10)
     return (sum(measure.cpu_seconds(server.process.pid) for server in cluster) - before) / 10
@@ -88,23 +84,23 @@ def cpu_share(cluster: servers.Servers) -> float:
 def measure_waiting() -> None:
     """On three servers, as each gives only a quarter of its file descriptors to HTTP."""
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    with servers.Servers(3, config=CONFIG) as cluster, contextlib.ExitStack() as stack:
+    with Cluster.of_servers(3, config=CONFIG) as cluster, contextlib.ExitStack() as stack:
         def megabytes() -> float:
             return sum(measure.resident_megabytes(server.process.pid) for server in cluster)
 
-        assert cluster[0].ask("PUT", "/v1/kv/first", "1")[0] == 200
-        index = cluster[0].ask("GET", "/v1/kv/first")[1]["x-consul-index"]
+        assert cluster[0].ask("PUT", "/v1/kv/first", "1").status == 200
+        index = cluster[0].ask("GET", "/v1/kv/first").headers["x-consul-index"]
         idle, before = cpu_share(cluster), megabytes()
         for i in range(WAITING):
             reader = stack.enter_context(socket.create_connection(("127.0.0.1", cluster[i % 3].ports["http"])))
             reader.sendall(f"GET /v1/kv/missing-{i}?index={index} HTTP/1.1\r\nHost: a\r\n\r\n".encode())
-        cluster.wait(lambda: sum(server.metric("pharos_kv_blocking_queries") for server in cluster) == WAITING,
+        until(lambda: sum(server.metric("pharos_kv_blocking_queries") for server in cluster) == WAITING,
                      "all reads wait")
         print(f"waiting: {cpu_share(cluster):.2%} of a core with {WAITING} blocking reads, {idle:.2%} without; "
               f"{(megabytes() - before) * 2**20 / WAITING:.0f} bytes each")
 
 
-def dns_latency(server: servers.Server, goes_on: Callable[[], bool]) -> str:
+def dns_latency(server: Agent, goes_on: Callable[[], bool]) -> str:
     """Of one query every millisecond."""
     times = []
     with wire.udp(server.ports["dns"]) as asker:
@@ -125,7 +121,7 @@ def for_seconds(seconds: float) -> Callable[[], bool]:
 
 
 def measure_large() -> None:
-    with servers.Servers(1, config=CONFIG) as cluster, tempfile.NamedTemporaryFile("w") as export:
+    with Cluster.of_servers(1, config=CONFIG) as cluster, tempfile.NamedTemporaryFile("w") as export:
         server = cluster[0]
         value = base64.b64encode(b"x" * 100).decode()
         json.dump([{"key": f"large/{i % 1000}/{i}", "value": value} for i in range(options.keys)], export)
@@ -137,7 +133,7 @@ def measure_large() -> None:
         server.stop()
         began = time.monotonic()
         server.start()
-        cluster.wait(lambda: server.ask("PUT", "/v1/kv/again", "1")[0] == 200, "it accepts a write", 120)
+        until(lambda: server.ask("PUT", "/v1/kv/again", "1").status == 200, "it accepts a write", 120)
         print(f"  restart: {time.monotonic() - began:.1f} s; {measure.resident_megabytes(server.process.pid):.0f} MB resident")
         print("  DNS, idle:", dns_latency(server, for_seconds(options.seconds)))
         with tempfile.NamedTemporaryFile("w", suffix=".lua") as file:
@@ -146,7 +142,7 @@ def measure_large() -> None:
             with subprocess.Popen(["wrk", "-t1", "-c16", f"-d{options.seconds:.0f}s", "-s", file.name, url_of(server)],
                                   stdout=subprocess.DEVNULL) as load:
                 print("  DNS, 16 writers:", dns_latency(server, lambda: load.poll() is None))
-        with subprocess.Popen([lib.PHAROS, "kv", "delete", f"-http-addr={url_of(server)}", "-recurse", "large/"],
+        with subprocess.Popen([support.PHAROS, "kv", "delete", f"-http-addr={url_of(server)}", "-recurse", "large/"],
                               stdout=subprocess.DEVNULL) as delete:
             print("  DNS, in the second of a tree delete:", dns_latency(server, for_seconds(1)))
         assert delete.returncode == 0

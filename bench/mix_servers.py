@@ -8,9 +8,8 @@ import dataclasses
 import pathlib
 from collections.abc import Callable, Iterator, Sequence
 
-import lib
-import rivals
-import traffic
+from bench import rivals, traffic
+from tests import support
 
 CATALOG = (traffic.NAMES, traffic.INSTANCES)
 # Nothing expires, or is refreshed, while a row is measured.
@@ -39,7 +38,7 @@ def write_root_zone(path: pathlib.Path, ttl_s: int) -> None:
 
 @contextlib.contextmanager
 def knot_with_zones(pin: Sequence[str], own_ttl_s: int, external_ttl_s: int, cookies: bool) -> Iterator[rivals.Running]:
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     with rivals.folder() as place:
         rivals.write_zone(place / "consul.zone", CATALOG, own_ttl_s)
         write_root_zone(place / "root.zone", external_ttl_s)
@@ -59,7 +58,7 @@ def upstream(pin: Sequence[str], cached: bool) -> rivals.Server:
 
 @contextlib.contextmanager
 def nsd(setup: Setup) -> Iterator[rivals.Running]:
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     with rivals.folder() as place:
         rivals.write_zone(place / "consul.zone", CATALOG)
         write_root_zone(place / "root.zone", CACHED_TTL_S)

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/resolver.py [-lookups N] [-build FOLDER]
+"""Usage: python3 -m bench.resolver [-lookups N] [-build FOLDER]
 
 What the clients of a node's resolver notice, of the agent, unbound and dnsmasq, in a network
 namespace of their own: how long the slowest of N (1000) look-ups takes while the first of two
@@ -12,18 +11,14 @@ import contextlib
 import json
 import pathlib
 import socket
-import sys
 import time
 import urllib.request
 from collections.abc import Iterator, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
-sys.path.insert(0, str(ROOT / "bench"))
-import lib  # noqa: E402  (needs the path above)
-import namespace  # noqa: E402
-import rivals  # noqa: E402
-import wire  # noqa: E402
+from bench import rivals
+from tests import support
+from tests.support import namespace, wire
 
 THREADS = 16
 CLIENTS = 8
@@ -50,7 +45,7 @@ def agent(build: pathlib.Path, recursors: Sequence[int]) -> Iterator[dict[str, i
 
 @contextlib.contextmanager
 def unbound(_build: pathlib.Path, recursors: Sequence[int]) -> Iterator[dict[str, int]]:
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     addresses = "".join(f"  forward-addr: 127.0.0.1@{each}\n" for each in recursors)
     with rivals.folder() as place:
         (place / "unbound.conf").write_text(f"""server:
@@ -74,7 +69,7 @@ forward-zone:
 
 @contextlib.contextmanager
 def dnsmasq(_build: pathlib.Path, recursors: Sequence[int]) -> Iterator[dict[str, int]]:
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     with rivals.folder() as place:
         command = ["/usr/sbin/dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--no-hosts",
                    "--no-resolv", "--listen-address=127.0.0.1", "--bind-interfaces", f"--port={port}",

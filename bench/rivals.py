@@ -14,8 +14,8 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-import lib
-import measure
+from bench import measure
+from tests import support
 
 READY_SECONDS = 600
 # For glibc: all memory of malloc in one heap, which the kernel is asked to put in pages of 2 MiB.
@@ -71,7 +71,7 @@ def run(command: Command, port: int, output: pathlib.Path, ready: Callable[[], b
         process = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.PIPE, env=env)
         try:
             deadline = time.monotonic() + READY_SECONDS
-            while not (ready() and lib.answers(port)):
+            while not (ready() and support.answers(port)):
                 if process.poll() is not None or time.monotonic() > deadline:
                     sys.exit(f"{command} does not answer:\n{pathlib.Path(output).read_text()}")
                 time.sleep(0.05)
@@ -95,7 +95,7 @@ def folder() -> Iterator[pathlib.Path]:
 @contextlib.contextmanager
 def echo(build: pathlib.Path, pin: Sequence[str], catalog: Catalog | Running,
          *words: str) -> Iterator[Running]:
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     with folder() as place, run([*pin, build / "bench/echo/echo", str(port), *words], port,
                                 place / "log") as server:
         yield server
@@ -110,7 +110,7 @@ def merging_echo(build: pathlib.Path, pin: Sequence[str],
 def write_agent_config(place: pathlib.Path, threads: int = 1, upstream: Running | None = None,
                        **more: object) -> tuple[pathlib.Path, dict[str, int]]:
     """A configuration with free ports, and `more`; all else as it comes: (its file, the ports by name)."""
-    ports = dict(zip(["dns", "http", "grpc", "serf_lan", "serf_wan", "server"], lib.free_ports(6)))
+    ports = dict(zip(["dns", "http", "grpc", "serf_lan", "serf_wan", "server"], support.free_ports(6)))
     config: dict[str, object] = {
         "node_name": "bench", "bind_addr": "127.0.0.1", "log_level": "WARN", "ports": ports,
         "dns_config": {"threads": threads}, **more}
@@ -170,7 +170,7 @@ zone:
 
 @contextlib.contextmanager
 def knot(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[Running]:
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     with folder() as place:
         write_zone(place / "consul.zone", catalog)
         write_knot_config(place, port, {"consul.": "consul.zone"})
@@ -206,7 +206,7 @@ remote-control:
 
 @contextlib.contextmanager
 def nsd(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[Running]:
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     with folder() as place:
         write_zone(place / "consul.zone", catalog)
         write_nsd_config(place, port, {"consul.": "consul.zone"})
@@ -217,7 +217,7 @@ def nsd(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[R
 
 @contextlib.contextmanager
 def unbound(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[Running]:
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     with folder() as place:
         with (place / "unbound.conf").open("w") as config:
             config.write(f"""server:
@@ -251,7 +251,7 @@ OUTSIDE_NAMES = 1000
 def outside(pin: Sequence[str], ttl_s: int) -> Iterator[Running]:
     """Who answers for OUTSIDE_ZONE, with an address a name: the recursor of those that forward. With
     a TTL of 0 it is asked each time."""
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     with folder() as place:
         with (place / "example.zone").open("w") as zone:
             zone.write(f"$TTL {ttl_s}\n"
@@ -303,7 +303,7 @@ def following_agent(build: pathlib.Path, pin: Sequence[str],
 
 @contextlib.contextmanager
 def forwarding_unbound(build: pathlib.Path, pin: Sequence[str], upstream: Running) -> Iterator[Running]:
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     with folder() as place:
         (place / "unbound.conf").write_text(f"""server:
   interface: 127.0.0.1@{port}
@@ -335,7 +335,7 @@ remote-control:
 def forwarding_dnsdist(build: pathlib.Path, pin: Sequence[str], upstream: Running,
                        cache: bool = False) -> Iterator[Running]:
     """It receives and sends in batches, as the agent does."""
-    [port] = lib.free_ports(1)
+    [port] = support.free_ports(1)
     with folder() as place:
         (place / "dnsdist.conf").write_text(f"""
 setLocal("127.0.0.1:{port}")
@@ -353,7 +353,7 @@ setUDPMultipleMessagesVectorSize(64)
 def loaded(port: int, name: str = "ns.consul") -> bool:
     """Whether a name that is in the zone is answered: the server has loaded it."""
     try:
-        return lib.dig(port, name, seconds=1).status == "NOERROR"
+        return support.dig(port, name, seconds=1).status == "NOERROR"
     except AssertionError:
         return False
 

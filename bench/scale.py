@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/scale.py [-only PART,...] [-followers N] [-agents N] [-rate R] [-seconds S] [-tls]
+"""Usage: python3 -m bench.scale [-only PART,...] [-followers N] [-agents N] [-rate R] [-seconds S] [-tls]
        [-services N] [-instances N] [-build FOLDER]
 
 Measures large catalogs and large fleets on this machine. Parts:
@@ -19,13 +18,11 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
 parser.add_argument("-services", type=int, default=100_000)
 parser.add_argument("-instances", type=int, default=10)
@@ -39,18 +36,12 @@ parser.add_argument("-build", default="build-release")
 options = parser.parse_args()
 BUILD = ROOT / options.build
 os.environ["PHAROS_BUILD"] = str(BUILD)
-import servers  # noqa: E402  (first: the others put bench/servers.py ahead of it on the path)
 
 # isort: split
-import dns  # noqa: E402
-import fleet  # noqa: E402
-import http_api  # noqa: E402
-import lib  # noqa: E402
-import measure  # noqa: E402
-import namespace  # noqa: E402
-import rivals  # noqa: E402
-import wire  # noqa: E402
-from agent_instructions import Api  # noqa: E402
+from bench import dns, fleet, http_api, measure, rivals
+from bench.agent_instructions import Api
+from tests import support
+from tests.support import Agent, Cluster, namespace, wire
 
 ASKED = 1000
 FOLLOWERS = BUILD / "bench/followers/followers"
@@ -60,7 +51,7 @@ FOLLOWERS = BUILD / "bench/followers/followers"
 def catalog(services: int, instances: int) -> Iterator[tuple[subprocess.Popen[str], str]]:
     """A server with a catalog made up by rule; its process and where agents call it."""
     with tempfile.TemporaryDirectory(prefix="pharos-scale-") as folder:
-        dns, server = lib.free_ports(2)
+        dns, server = support.free_ports(2)
         config = pathlib.Path(folder) / "config.json"
         config.write_text(json.dumps({
             "bind_addr": "127.0.0.1", "log_level": "warn",
@@ -87,7 +78,7 @@ def megabytes(pid: int, key: str) -> float:
     return int(found[1]) / 1024
 
 
-def answers(client: servers.Server, name: str, count: int) -> bool:
+def answers(client: Agent, name: str, count: int) -> bool:
     """Whether so many addresses are answered over TCP."""
     with contextlib.suppress(OSError):
         return len(wire.addresses(client.ports["dns"], name, seconds=3)) == count
@@ -103,9 +94,9 @@ def wait(condition: Callable[[], bool], seconds: float = 300) -> float:
     return time.monotonic() - began
 
 
-def make_client(folder: str, number: int, server: str, **more: object) -> servers.Server:
-    ports = dict(zip(["dns", "http", "server"], lib.free_ports(3)))
-    return servers.Server(folder, number, ports, [server], 0, {
+def make_client(cluster: Cluster, number: int, server: str, **more: object) -> Agent:
+    ports = dict(zip(["dns", "http", "server"], support.free_ports(3)))
+    return cluster.add_on_ports(number, ports, [server], 0, {
         "server": False, "node_name": f"client-{number}", "log_level": "warn",
         "leave_on_terminate": False, **more})
 
@@ -113,11 +104,11 @@ def make_client(folder: str, number: int, server: str, **more: object) -> server
 def measure_memory() -> None:
     total = options.services * options.instances
     last = f"svc-{options.services - 1}.service.consul"
-    with tempfile.TemporaryDirectory(prefix="pharos-scale-") as folder, \
+    with Cluster() as cluster, \
             catalog(options.services, options.instances) as (process, server):
         print(f"memory: {total} instances in {options.services} services; the server itself "
               f"{megabytes(process.pid, 'VmRSS'):.0f} MB")
-        full = make_client(folder, 1, server).start()
+        full = make_client(cluster, 1, server).start()
         took = wait(lambda: answers(full, last, options.instances))
         time.sleep(12)  # It has written its copy by then.
         pid = full.process.pid
@@ -129,7 +120,7 @@ def measure_memory() -> None:
         wait(lambda: (replica / "changes").exists() and b"one-more" in (replica / "changes").read_bytes(), 30)
         print(f"  after one more registration: {(replica / 'changes').stat().st_size} bytes of changes on disk; its "
               f"image was {'not ' if (replica / 'catalog').stat().st_ino == image.st_ino else ''}rewritten")
-        some = make_client(folder, 2, server, catalog_replica="on-demand").start()
+        some = make_client(cluster, 2, server, catalog_replica="on-demand").start()
         wait(lambda: answers(some, last, options.instances))
         empty = megabytes(some.process.pid, "VmRSS")
         began = time.monotonic()
@@ -141,7 +132,7 @@ def measure_memory() -> None:
         print(f"  on demand: {empty:.0f} MB with one name, {used:.0f} MB with {ASKED} "
               f"({(used - empty) * 1024 / ASKED:.1f} kB each); a first question "
               f"{took * 1000 / ASKED:.2f} ms")
-        full.stop(60)
+        full.stop(seconds=60)
         process.kill()
         process.wait()
         full.start()
@@ -155,7 +146,7 @@ def measure_memory() -> None:
 
 def measure_reads() -> None:
     print("reads:")
-    with http_api.Agent(http_api.CONFIG) as agent:
+    with Agent(http_api.CONFIG) as agent:
         http_api.reads(agent, argparse.Namespace(rounds=5, seconds=1))
 
 

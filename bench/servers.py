@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/servers.py [-seconds S] [-rounds R] [-servers N,...] [-services N]
+"""Usage: python3 -m bench.servers [-seconds S] [-rounds R] [-servers N,...] [-services N]
        [-instances N] [-only PART,...] [-build FOLDER]
 
 Measures the cluster of servers, on this machine, with data on its disk. Parts:
@@ -19,11 +18,9 @@ import re
 import shutil
 import socket
 import statistics
-import sys
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
 parser.add_argument("-seconds", type=float, default=3)
 parser.add_argument("-rounds", type=int, default=3)
@@ -34,9 +31,9 @@ parser.add_argument("-only", default="writes,failover,visible,large")
 parser.add_argument("-build", default="build-release")
 options = parser.parse_args()
 os.environ["PHAROS_BUILD"] = str(ROOT / options.build)
-import servers  # noqa: E402
-from etcd_cluster import Etcd  # noqa: E402
-from http_load import wrk  # noqa: E402
+from bench.etcd_cluster import Etcd
+from bench.http_load import wrk
+from tests.support import Agent, Cluster, until
 
 CLIENTS = (1, 16, 256)
 CONFIG = {"limits": {"http_max_conns_per_client": 0}, "log_level": "warn"}
@@ -67,7 +64,7 @@ def measure_writes() -> None:
     etcd = shutil.which("etcd")
     for count in map(int, options.servers.split(",")):
         with contextlib.ExitStack() as stack:
-            cluster = stack.enter_context(servers.Servers(count, config=CONFIG))
+            cluster = stack.enter_context(Cluster.of_servers(count, config=CONFIG))
             other = stack.enter_context(Etcd()) if count == 3 and etcd else None
             leader = cluster.wait_leader()
             url = f"http://127.0.0.1:{leader.ports['http']}"
@@ -90,7 +87,7 @@ def measure_writes() -> None:
 
 def measure_failover() -> None:
     gaps = []
-    with servers.Servers(3, config=CONFIG) as cluster:
+    with Cluster.of_servers(3, config=CONFIG) as cluster:
         for i in range(10):
             cluster.wait_ready()
             time.sleep(1)
@@ -100,7 +97,7 @@ def measure_failover() -> None:
             began = time.monotonic()
             while True:
                 with contextlib.suppress(OSError):
-                    if others[i % 2].register("web", i + 1, seconds=10) == 200:
+                    if others[i % 2].catalog_register("web", i + 1, seconds=10) == 200:
                         break
             gaps.append(time.monotonic() - began)
             leader.start()
@@ -121,7 +118,7 @@ def port_by_dns(asker: socket.socket, name: str) -> int | None:
 
 
 def measure_visible() -> None:
-    with servers.Servers(3, config=CONFIG) as cluster:
+    with Cluster.of_servers(3, config=CONFIG) as cluster:
         leader = cluster.wait_leader()
         for server in cluster:
             server.dns = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -131,7 +128,7 @@ def measure_visible() -> None:
         for name, shown in (("leader", leader), ("follower", follower)):
             delays = []
             for i in range(300):
-                assert leader.register("seen", i + 1) == 200
+                assert leader.catalog_register("seen", i + 1) == 200
                 began = time.monotonic()
                 while port_by_dns(shown.dns, "seen") != i + 1:
                     pass
@@ -142,7 +139,7 @@ def measure_visible() -> None:
                   f"{delays[150] * 1000:.2f} ms, p99 {delays[297] * 1000:.2f} ms")
 
 
-def resident(server: servers.Server) -> int:
+def resident(server: Agent) -> int:
     text = pathlib.Path(f"/proc/{server.process.pid}/status").read_text()
     found = re.search(r"VmRSS:\s+(\d+)", text)
     assert found, text
@@ -151,7 +148,7 @@ def resident(server: servers.Server) -> int:
 
 def measure_large() -> None:
     per_node, nodes = 100, options.instances // 100
-    with servers.Servers(1, config={**CONFIG, "autopilot": {"server_stabilization_time": "1s"}}) as c:
+    with Cluster.of_servers(1, config={**CONFIG, "autopilot": {"server_stabilization_time": "1s"}}) as c:
         server = c[0]
         before = resident(server)
         began = time.monotonic()
@@ -160,18 +157,18 @@ def measure_large() -> None:
         print(f"large: {nodes * per_node} instances filled in {took:.1f} s; "
               f"{(resident(server) - before) / (nodes * per_node):.0f} octets RSS an instance")
         began = time.monotonic()
-        server.stop(60)
+        server.stop(seconds=60)
         print(f"  orderly stop (writes a snapshot) {time.monotonic() - began:.1f} s")
         size = sum(file.stat().st_size for file in (server.folder / "data/raft/log").iterdir())
         began = time.monotonic()
         server.start()
-        c.wait(lambda: server.register("after", 1, seconds=60) == 200, "a change is taken", 120)
+        until(lambda: server.catalog_register("after", 1, seconds=60) == 200, "a change is taken", 120)
         print(f"  restart until a change is taken {time.monotonic() - began:.1f} s; "
               f"{size / 1e6:.0f} MB on disk; RSS {resident(server) / 1e6:.0f} MB")
-        late = c.add()
+        late = c.add_server()
         began = time.monotonic()
         late.start()
-        c.wait(lambda: late.port_of("after", "stale", seconds=60) == 1, "it has all", 120)
+        until(lambda: late.port_of("after", "stale", seconds=60) == 1, "it has all", 120)
         print(f"  late server has all after {time.monotonic() - began:.1f} s; RSS of the leader "
               f"{resident(server) / 1e6:.0f} MB, of the late one {resident(late) / 1e6:.0f} MB")
 
@@ -191,7 +188,7 @@ end
 """
 
 
-def fill(server: servers.Server, nodes: int, per_node: int) -> None:
+def fill(server: Agent, nodes: int, per_node: int) -> None:
     """A registration for each instance, by 256 clients."""
     done, total, clients = 0, nodes * per_node, 256
     while done < total:

@@ -8,7 +8,7 @@ import random
 import socket
 from collections.abc import Callable, Iterator, Sequence
 
-import wire
+from tests.support import wire
 
 # Of each kind: services, missing services, external names.
 NAMES = 1000

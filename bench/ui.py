@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Usage: bench/ui.py [-samples N] [-queries N] [-build FOLDER]
+"""Usage: python3 -m bench.ui [-samples N] [-queries N] [-build FOLDER]
 
 Measures what the web interface asks of an agent with 100,000 instances in 5,000 services on 2,000 nodes. How long
 each page's list takes, and of how much CPU time (N samples, 50), each after a change, so that nothing can be kept
@@ -12,7 +11,6 @@ import contextlib
 import itertools
 import pathlib
 import statistics
-import sys
 import threading
 import time
 import urllib.parse
@@ -20,11 +18,8 @@ import urllib.request
 from collections.abc import Callable, Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests"))
-sys.path.insert(0, str(ROOT / "bench"))
-import large_catalog  # noqa: E402  (needs the path above)
-import measure  # noqa: E402
-import wire  # noqa: E402
+from bench import measure
+from tests.support import large_catalog, wire
 
 LISTS = {
     "overview: problems": "ui/problems",
@@ -41,7 +36,7 @@ TABS, CHANGES_PER_SECOND, ROUNDS = 10, 20, 5
 CHANGED = 2500  # Its instances fail and pass again.
 
 
-def get(agent: large_catalog.Agent, path: str, **parameters: str) -> tuple[str, int]:
+def get(agent: large_catalog.LargeAgent, path: str, **parameters: str) -> tuple[str, int]:
     """(the index, the octets) of an answer."""
     separator = "&" if "?" in path else "?"
     url = f"{agent.url}/v1/{path}{separator}{urllib.parse.urlencode({'stale': '1', **parameters})}"
@@ -49,7 +44,7 @@ def get(agent: large_catalog.Agent, path: str, **parameters: str) -> tuple[str, 
         return reply.headers["X-Consul-Index"], len(reply.read())
 
 
-def changes(agent: large_catalog.Agent) -> Iterator[None]:
+def changes(agent: large_catalog.LargeAgent) -> Iterator[None]:
     """Makes one change at each step."""
     for turn in itertools.count():
         status = "critical" if turn // large_catalog.INSTANCES % 2 == 0 else "passing"
@@ -57,7 +52,7 @@ def changes(agent: large_catalog.Agent) -> Iterator[None]:
         yield
 
 
-def measure_lists(agent: large_catalog.Agent, samples: int) -> None:
+def measure_lists(agent: large_catalog.LargeAgent, samples: int) -> None:
     step = changes(agent)
     print(f"{'list':20} {'octets':>8} {'median ms':>10} {'p95 ms':>8} {'CPU ms':>8}")
     for name, path in LISTS.items():
@@ -92,7 +87,7 @@ def repeated(action: Callable[[threading.Event], None], count: int = 1) -> Itera
             thread.join()
 
 
-def cost_of_queries(agent: large_catalog.Agent, count: int) -> float:
+def cost_of_queries(agent: large_catalog.LargeAgent, count: int) -> float:
     """Microseconds of CPU time a query."""
     question = wire.query("svc-42.service.consul", "A")
     before = measure.cpu_seconds(agent.process.pid, "dns-")
@@ -103,7 +98,7 @@ def cost_of_queries(agent: large_catalog.Agent, count: int) -> float:
     return (measure.cpu_seconds(agent.process.pid, "dns-") - before) / count * 1e6
 
 
-def measure_tabs(agent: large_catalog.Agent, queries: int) -> None:
+def measure_tabs(agent: large_catalog.LargeAgent, queries: int) -> None:
     step, answers = changes(agent), itertools.count()
 
     def change(ended: threading.Event) -> None:
@@ -134,7 +129,7 @@ def main() -> None:
     parser.add_argument("-queries", type=int, default=50_000)
     parser.add_argument("-build", default=ROOT / "build-release", type=pathlib.Path)
     options = parser.parse_args()
-    with large_catalog.Agent(build=options.build) as agent:
+    with large_catalog.LargeAgent(build=options.build) as agent:
         measure_lists(agent, options.samples)
         measure_tabs(agent, options.queries)
 

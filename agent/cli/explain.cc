@@ -11,7 +11,8 @@ namespace {
 
 using nlohmann::json;
 
-absl::StatusOr<int> Show(const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
+absl::StatusOr<int> ShowExplanation(const ApiClient& client, const ParsedFlags& parsed,
+                                    std::ostream& out) {
   const std::vector<std::string>& asked = parsed.arguments;
   if (asked.empty() || asked.size() > 2) {
     return absl::InvalidArgumentError("expected a name and an optional record type");
@@ -51,7 +52,7 @@ int RunExplain(Arguments arguments, const Streams& streams) {
        {"edns", "bytes", "EDNS UDP payload size; 0 disables EDNS. Default: 1232."},
        kFormatFlag,
        {"tcp", "", "Treat the query as received over TCP."}},
-      "Error explaining the answer", arguments, streams, Show, Operands::kAnywhere);
+      "Error explaining the answer", arguments, streams, ShowExplanation, Operands::kAnywhere);
 }
 
 }  // namespace pharos::agent

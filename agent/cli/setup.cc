@@ -289,7 +289,8 @@ absl::StatusOr<int> Apply(const ResolverPlan& plan, const std::string& domain, s
   return kExitError;
 }
 
-absl::StatusOr<int> Run(const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
+absl::StatusOr<int> SetUpResolver(const ApiClient& client, const ParsedFlags& parsed,
+                                  std::ostream& out) {
   if (parsed.Has("uninstall")) {
     absl::StatusOr<int> undone = Undo(out);
     RETURN_IF_ERROR(RemoveAgentAsOnlyResolver(out));
@@ -340,7 +341,7 @@ int RunSetup(Arguments arguments, const Streams& streams) {
         "Like -undo. If /etc/resolv.conf then still lists only the agent, also replace it with the "
         "agent's recursors. The package runs this when it is removed."},
        {"yes", "", "Apply the changes."}},
-      "FAILED", arguments, streams, Run);
+      "FAILED", arguments, streams, SetUpResolver);
 }
 
 }  // namespace pharos::agent

@@ -24,7 +24,7 @@ constexpr int kSyncAgeMaxS = 300;
 using Reasons = std::vector<std::string>;
 
 // The answer to a question; an object without members where it is none.
-absl::StatusOr<json> GetJson(const ApiClient& client, const std::string& path) {
+absl::StatusOr<json> GetOrEmpty(const ApiClient& client, const std::string& path) {
   ASSIGN_OR_RETURN(const ApiReply reply, client.Get(path));
   json answer = json::parse(reply.body, nullptr, false);
   return answer.is_discarded() ? json::object() : answer;
@@ -139,13 +139,13 @@ void ShowRecursors(const json& cache, std::ostream& out, Reasons& reasons) {
 }
 
 absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
-  ASSIGN_OR_RETURN(const json self, GetJson(client, "agent/self"));
-  ASSIGN_OR_RETURN(const json leader, GetJson(client, "status/leader"));
+  ASSIGN_OR_RETURN(const json self, GetOrEmpty(client, "agent/self"));
+  ASSIGN_OR_RETURN(const json leader, GetOrEmpty(client, "status/leader"));
   // An agent without pools has none to tell of.
-  const json members = GetJson(client, "agent/members").value_or(json::array());
-  ASSIGN_OR_RETURN(const json cache, GetJson(client, "dns/cache"));
-  ASSIGN_OR_RETURN(const json services, GetJson(client, "agent/services"));
-  ASSIGN_OR_RETURN(const json checks, GetJson(client, "agent/checks"));
+  const json members = GetOrEmpty(client, "agent/members").value_or(json::array());
+  ASSIGN_OR_RETURN(const json cache, GetOrEmpty(client, "dns/cache"));
+  ASSIGN_OR_RETURN(const json services, GetOrEmpty(client, "agent/services"));
+  ASSIGN_OR_RETURN(const json checks, GetOrEmpty(client, "agent/checks"));
   Reasons reasons;
 
   const json config = self.value("Config", json::object());

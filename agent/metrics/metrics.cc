@@ -57,9 +57,9 @@ Families Metrics::Collect() {
     const std::vector<PoolFigures> pools = sources_.pools();
     CollectGossip(pools, families);
     CollectConsulNames(options_, sources_.dns, sources_.http, catalog_, catalog, pools, families);
+    if (sources_.logins != nullptr) CollectLogins(*sources_.logins, catalog_, families);
   }
   CollectKeys(catalog_, families);
-  if (sources_.logins != nullptr) CollectLogins(*sources_.logins, catalog_, families);
   uint64_t failures = 0;
   for (const StatsdSender& sender : statsd_) failures += sender.failures();
   families.Counter("pharos_statsd_failures_total", "Intervals whose metrics could not be pushed.",

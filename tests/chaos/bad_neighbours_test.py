@@ -9,17 +9,15 @@ import tempfile
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import namespace
+from tests.support import namespace
 
 namespace.enter()
-import lib
-import servers
-import wire
+from tests import support
+from tests.support import Cluster, until, wire
 
 
 def register(server, name, **check):
-    return server.ask("PUT", "/v1/agent/service/register", {"Name": name, "Check": {"Interval": "1s", **check}})[0]
+    return server.ask("PUT", "/v1/agent/service/register", {"Name": name, "Check": {"Interval": "1s", **check}}).status
 
 
 def status(server, name):
@@ -28,7 +26,7 @@ def status(server, name):
 
 class BadNeighbours(unittest.TestCase):
     def alone(self, prefix=(), env=None, **config):
-        self.cluster = self.enterContext(servers.Servers(1, config=config, start=False))
+        self.cluster = self.enterContext(Cluster.of_servers(1, config=config, start=False))
         server = self.cluster[0]
         server.prefix, server.env = list(prefix), env
         server.start()
@@ -40,11 +38,11 @@ class BadNeighbours(unittest.TestCase):
         check = {"http": f"http://127.0.0.1:{hung.getsockname()[1]}/", "interval": "1s", "timeout": "1h"}
         server = self.alone(["prlimit", "--nofile=8192"],
                             services=[{"name": "slow", "id": f"s{i}", "check": check} for i in range(800)])
-        self.cluster.wait(lambda: server.metric("process_open_fds") > 800, "all of them hang")
+        until(lambda: server.metric("process_open_fds") > 800, "all of them hang")
         with socket.create_server(("127.0.0.1", 0)) as database:
             register(server, "db", TCP=f"127.0.0.1:{database.getsockname()[1]}")
-            self.cluster.wait(lambda: status(server, "db") == "passing", "it passes")
-        self.cluster.wait(lambda: status(server, "db") == "critical", "it fails")
+            until(lambda: status(server, "db") == "passing", "it passes")
+        until(lambda: status(server, "db") == "critical", "it fails")
 
     def test_names_without_an_answer_delay_neither_other_checks_nor_the_stop(self):
         resolv = self.enterContext(tempfile.NamedTemporaryFile("w"))
@@ -54,7 +52,7 @@ class BadNeighbours(unittest.TestCase):
         silent = self.enterContext(socket.socket(type=socket.SOCK_DGRAM))
         silent.bind(("127.0.0.53", 53))
         silent.settimeout(20)
-        self.cluster = self.enterContext(servers.Datacenter(1, 0, config={"retry_join": ["join.example"]}))
+        self.cluster = self.enterContext(Cluster.datacenter(1, 0, config={"retry_join": ["join.example"]}))
         server = self.cluster[0]
         for number in range(20):
             register(server, f"far{number}", TCP=f"far{number}.example:80")
@@ -63,12 +61,12 @@ class BadNeighbours(unittest.TestCase):
             query = silent.recv(512)
             names.add(query[13:13 + query[12]])
         register(server, "near", TCP=f"localhost:{server.ports['http']}")
-        self.cluster.wait(lambda: status(server, "near") == "passing", "the check of localhost passes")
-        self.assertIn(server.stop(lib.STOP_SECONDS), (0, 1))
+        until(lambda: status(server, "near") == "passing", "the check of localhost passes")
+        self.assertIn(server.stop(seconds=support.STOP_SECONDS), (0, 1))
         self.assertNotIn("did not stop in time", server.log())
 
     def test_the_agent_works_and_stops_while_its_output_is_not_read(self):
-        self.cluster = self.enterContext(servers.Servers(1, start=False))
+        self.cluster = self.enterContext(Cluster.of_servers(1, start=False))
         server = self.cluster[0]
         os.mkfifo(server.log_path)
         self.addCleanup(os.close, os.open(server.log_path, os.O_RDWR))
@@ -76,8 +74,8 @@ class BadNeighbours(unittest.TestCase):
         self.cluster.wait_ready()
         for number in range(400):
             body = {"Name": "web", "ID": f"{number:0400}"}
-            self.assertEqual(server.ask("PUT", "/v1/agent/service/register", body, 5)[0], 200)
-        self.assertIn(server.stop(lib.STOP_SECONDS), (0, 1))
+            self.assertEqual(server.ask("PUT", "/v1/agent/service/register", body, 5).status, 200)
+        self.assertIn(server.stop(seconds=support.STOP_SECONDS), (0, 1))
 
     def test_the_agent_works_and_stops_while_syslog_does_not_read(self):
         devices = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -88,19 +86,20 @@ class BadNeighbours(unittest.TestCase):
         server = self.alone(own_devices, enable_syslog=True)
         self.assertRegex(syslog.recv(9999), rb"pharos\[\d+\]: \[\w+\] +agent")
         for number in range(1200):
-            self.assertEqual(server.ask("PUT", "/v1/agent/service/register", {"Name": f"s{number}"}, 5)[0], 200)
+            self.assertEqual(server.ask("PUT", "/v1/agent/service/register", {"Name": f"s{number}"}, 5).status, 200)
         self.assertGreater(server.metric("pharos_log_dropped_lines_total"), 0)
-        self.assertIn(server.stop(lib.STOP_SECONDS), (0, 1))
+        self.assertIn(server.stop(seconds=support.STOP_SECONDS), (0, 1))
         self.assertNotIn("did not stop in time", server.log())
 
     def test_sigterm_ends_an_agent_that_hangs_on_a_file(self):
         pipe = self.enterContext(tempfile.TemporaryDirectory()) + "/pharos.log"
         os.mkfifo(pipe)
-        self.cluster = self.enterContext(servers.Servers(1, config={"pid_file": pipe, "log_file": pipe}, start=False))
+        self.cluster = self.enterContext(Cluster.of_servers(1, config={"pid_file": pipe, "log_file": pipe}, start=False))
         server = self.cluster[0].start()
         tasks = pathlib.Path(f"/proc/{server.process.pid}/task")
-        self.cluster.wait(lambda: "stop-signal\n" in [each.read_text() for each in tasks.glob("*/comm")], "it has begun")
-        self.assertEqual(server.stop(2 * lib.STOP_SECONDS), 1)
+        until(lambda: "stop-signal\n" in [each.read_text() for each in tasks.glob("*/comm")], "it has begun")
+        server.signal(signal.SIGTERM)
+        self.assertEqual(server.wait_exit(2 * support.STOP_SECONDS), 1)
         self.assertIn("did not stop in time", server.log())
 
     def test_frequent_reloads_do_not_starve_the_watchdog(self):
@@ -136,4 +135,4 @@ class BadNeighbours(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -5,14 +5,10 @@ when all is as it should be, else with what is not.
 The servers have two networks: 10.98.0.0/24, by which they speak with each other and which is cut, and
 10.99.0.0/24, by which they are asked.
 """
-import pathlib
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-import lib
-import servers
+from tests.support import Cluster, until
 
 PORTS = {"dns": 8600, "http": 8500, "server": 8300}
 HOLD = {"performance": {"raft_multiplier": 5, "rpc_hold_timeout": "1s"}}
@@ -44,7 +40,7 @@ def make_namespace(number):
 
 def dns_port(server):
     """The port of `web` in its DNS."""
-    answer = lib.dig(server.ports["dns"], "web.service.consul", "SRV", server=server.host)
+    answer = server.dig("web.service.consul", "SRV", seconds=3)
     return [int(rdata.split()[2]) for rdata in answer.rdata()]
 
 
@@ -58,30 +54,30 @@ def try_port_of(server, mode):
 def cut_and_heal(cluster):
     leader = cluster.wait_leader()
     others = [server for server in cluster if server is not leader]
-    assert leader.register("web", 1) == 200
+    assert leader.catalog_register("web", 1) == 200
     for server in cluster:
-        cluster.wait(lambda server=server: dns_port(server) == [1], "all show it")
+        until(lambda server=server: dns_port(server) == [1], "all show it")
 
     run("ip", "link", "set", f"peer{leader.number}", "down")
     began = time.monotonic()
-    cluster.wait(lambda: others[0].register("web", 2) == 200, "the others take changes")
+    until(lambda: others[0].catalog_register("web", 2) == 200, "the others take changes")
     took = time.monotonic() - began
     # The one that was cut off may not have noticed yet; what it says must be new all the same.
     assert try_port_of(leader, "consistent") is None, "a consistent read saw what was outdated"
-    assert leader.register("lost", 1) == 500, "a change was acknowledged by a minority"
+    assert leader.catalog_register("lost", 1) == 500, "a change was acknowledged by a minority"
     assert try_port_of(leader, "default") is None, "it takes itself for the leader still"
     assert leader.port_of("web", "stale") == 1
     assert dns_port(leader) == [1], "DNS goes on with what it knows"
     for server in others:
         assert server.port_of("web") == 2
-        cluster.wait(lambda server=server: dns_port(server) == [2], "the others show the change")
+        until(lambda server=server: dns_port(server) == [2], "the others show the change")
 
     run("ip", "link", "set", f"peer{leader.number}", "up")
     began = time.monotonic()
-    cluster.wait(lambda: dns_port(leader) == [2], "it catches up")
+    until(lambda: dns_port(leader) == [2], "it catches up")
     healed = time.monotonic() - began
     cluster.wait_ready()
-    assert leader.register("web", 3) == 200
+    assert leader.catalog_register("web", 3) == 200
     for server in cluster:
         assert server.port_of("web") == 3
     fates = {server.port_of("lost") for server in cluster}
@@ -93,18 +89,17 @@ def main():
     run("ip", "link", "set", "lo", "up")
     make_bridge("peers", "10.98.0.254/24")
     make_bridge("asks", "10.99.0.254/24")
-    cluster = servers.Servers(3, start=False)
+    cluster = Cluster()
     try:
-        cluster.servers = []
         join = [f"10.98.0.{number + 1}:{PORTS['server']}" for number in range(3)]
         for number in range(3):
             address = f"10.98.0.{number + 1}"
             config = {**HOLD, "bind_addr": address, "advertise_addr": address,
                       "client_addr": "0.0.0.0"}
-            server = servers.Server(
-                cluster.folder, number, PORTS, join, 3, config,
-                prefix=["ip", "netns", "exec", make_namespace(number)], host=f"10.99.0.{number + 1}")
-            server.address = f"{address}:{PORTS['server']}"
+            server = cluster.add_on_ports(
+                number, PORTS, join, 3, config,
+                prefix=["ip", "netns", "exec", make_namespace(number)])
+            server.address = f"10.99.0.{number + 1}"
             cluster.servers.append(server)
         with cluster:
             for server in cluster:

@@ -1,19 +1,15 @@
 """Recursors that are slow, dead, flapping, or lie: the agent's answer is right or SERVFAIL, in the time
 that clients wait, and nothing stays behind that was not asked for."""
 import concurrent.futures
-import pathlib
 import random
 import socket
 import struct
 import subprocess
-import sys
 import threading
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 WWW = "www.example.com"
 GOOD, EVIL = "192.0.2.1", "203.0.113.66"
@@ -117,7 +113,7 @@ class Chaos(unittest.TestCase):
         for server in servers:
             self.enterContext(server)
             server.add(WWW, "A", a(WWW, GOOD))
-        return self.enterContext(lib.Agent(
+        return self.enterContext(Agent(
             {"recursors": [each.address for each in servers],
              "dns_config": {"threads": 1, **PATIENCE, **config}}))
 
@@ -179,7 +175,7 @@ class Lying(Chaos):
         agent = self.start(router)
         self.assertEqual(self.ask(agent), ("NOERROR", [GOOD]))
         stats = subprocess.run(
-            [lib.PHAROS, "cache", "stats", f"-http-addr=127.0.0.1:{agent.ports['http']}"],
+            [support.PHAROS, "cache", "stats", f"-http-addr=127.0.0.1:{agent.ports['http']}"],
             capture_output=True, text=True, timeout=10, check=True)
         self.assertIn("loses letter case", stats.stdout)
 
@@ -226,7 +222,7 @@ class SlowAndDead(Chaos):
         agent = self.start(server, recursor_timeout="3s", recursor_deadline="4s")
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             asked = pool.submit(self.ask, agent)
-            wire.until("the recursor is asked", lambda: server.asked(WWW))
+            until(lambda: server.asked(WWW), "the recursor is asked", strict=True)
             server.hold.set()
             self.assertEqual(asked.result(), ("NOERROR", [GOOD]))
 
@@ -295,4 +291,4 @@ class SlowAndDead(Chaos):
                 self.assertIn(each.result().status, ("SERVFAIL", "NXDOMAIN"))
 
 
-lib.main()
+support.main()

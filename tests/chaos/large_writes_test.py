@@ -6,16 +6,14 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import namespace
+from tests.support import namespace
 
 namespace.enter()
-import lib
-import servers
+from tests import support
+from tests.support import Cluster, until
 
 SECONDS = float(os.environ.get("PHAROS_WRITE_SECONDS", "20"))
 MEMORY_MAX = 512 << 20
@@ -23,7 +21,7 @@ MEMORY_MAX = 512 << 20
 
 def write(server, number, checks=100, size=4000):
     outputs = [{"Name": f"c{i}", "Output": str(number).ljust(size, "x")} for i in range(checks)]
-    return server.ask("PUT", "/v1/catalog/register", {"Node": "busy", "Address": "10.0.0.9", "Checks": outputs}, 30)[0]
+    return server.ask("PUT", "/v1/catalog/register", {"Node": "busy", "Address": "10.0.0.9", "Checks": outputs}, 30).status
 
 
 def term(server):
@@ -36,7 +34,7 @@ def memory(server, field):
 
 class LargeWrites(unittest.TestCase):
     def start(self, **config):
-        self.cluster = self.enterContext(servers.Servers(3, config={"autopilot": {"cleanup_dead_servers": False}, **config}))
+        self.cluster = self.enterContext(Cluster.of_servers(3, config={"autopilot": {"cleanup_dead_servers": False}, **config}))
         self.leader = self.cluster.wait_leader()
         self.follower = next(server for server in self.cluster if server is not self.leader)
 
@@ -46,11 +44,11 @@ class LargeWrites(unittest.TestCase):
         self.addCleanup(subprocess.run, "tc qdisc del dev lo root".split(), check=True)
 
     def healthy(self):
-        return self.leader.ask("GET", "/v1/operator/autopilot/health")[0] == 200
+        return self.leader.ask("GET", "/v1/operator/autopilot/health").status == 200
 
     def wait_until_caught_up(self, port):
-        self.assertEqual(self.leader.register("web", port), 200)
-        self.cluster.wait(lambda: self.follower.port_of("web", "stale", 1) == port, "it catches up", 90)
+        self.assertEqual(self.leader.catalog_register("web", port), 200)
+        until(lambda: self.follower.port_of("web", "stale", 1) == port, "it catches up", 90)
 
     def test_a_server_that_catches_up_slowly_is_unhealthy_until_it_has(self):
         self.start()
@@ -59,11 +57,11 @@ class LargeWrites(unittest.TestCase):
             self.assertEqual(write(self.leader, number), 200)
         self.limit_bandwidth("30mbit")
         self.follower.start()
-        self.cluster.wait(lambda: self.follower.metric("pharos_raft_applied_index") > 30, "it begins to catch up", 60)
-        self.cluster.wait(lambda: self.follower.metric("pharos_raft_applied_index") > 60, "it goes on", 60)
+        until(lambda: self.follower.metric("pharos_raft_applied_index") > 30, "it begins to catch up", 60)
+        until(lambda: self.follower.metric("pharos_raft_applied_index") > 60, "it goes on", 60)
         self.assertFalse(self.healthy())
         self.wait_until_caught_up(1)
-        self.cluster.wait(self.healthy, "it is healthy")
+        until(self.healthy, "it is healthy")
 
     def test_an_entry_that_takes_seconds_to_send_causes_no_election(self):
         # The limit drops packets, and TCP takes 200 ms or more to send a heartbeat again.
@@ -87,12 +85,12 @@ class LargeWrites(unittest.TestCase):
         self.follower.kill()
         for number in range(4):
             self.assertEqual(write(self.leader, number, size=20000), 200)
-        self.cluster.wait(lambda: self.leader.metric("pharos_raft_snapshots_taken_total") > 0, "a snapshot")
+        until(lambda: self.leader.metric("pharos_raft_snapshots_taken_total") > 0, "a snapshot")
         other = next(server for server in self.cluster if server not in (self.leader, self.follower))
-        self.cluster.wait(lambda: other.metric("consul_autopilot_healthy") == 0, "the other follower knows")
+        until(lambda: other.metric("consul_autopilot_healthy") == 0, "the other follower knows")
         self.follower.start()
-        self.cluster.wait(lambda: "exceeds this server's raft_incoming_snapshot_bytes" in self.leader.log(), "it is refused")
-        self.cluster.wait(lambda: not self.healthy(), "it is unhealthy")
+        until(lambda: "exceeds this server's raft_incoming_snapshot_bytes" in self.leader.log(), "it is refused")
+        until(lambda: not self.healthy(), "it is unhealthy")
 
     def test_memory_levels_off_while_a_server_comes_and_goes(self):
         small = {"raft_snapshot_bytes": 4 << 20, "raft_trailing_bytes": 2 << 20} if SECONDS < 60 else {}
@@ -106,7 +104,7 @@ class LargeWrites(unittest.TestCase):
                 while time.monotonic() < until:
                     number += 1
                     self.assertEqual(write(self.leader, number), 200)
-                    self.assertEqual(self.leader.register("small", number % 65536), 200)
+                    self.assertEqual(self.leader.catalog_register("small", number % 65536), 200)
                     time.sleep(0.05)
             self.wait_until_caught_up(number % 65536)
             logs.append(self.leader.metric("pharos_raft_log_bytes"))
@@ -118,4 +116,4 @@ class LargeWrites(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

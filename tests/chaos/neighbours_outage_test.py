@@ -4,16 +4,10 @@ import json
 import pathlib
 import sys
 import unittest
-import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import askers
-import behind
-import consumers
-import lib
-import namespace
-import resolvers
-import servers
+from tests import support
+from tests.support import Cluster, askers, behind, http_client, namespace, resolvers, until
+from tests.support.guide import Guide
 
 namespace.enter()
 
@@ -21,8 +15,7 @@ WEB, BALANCER, PROMETHEUS = 8080, 8081, 9090
 
 
 def fetch(port, path):
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/{path}", timeout=10) as reply:
-        return reply.read()
+    return http_client.Client(port).must(f"/{path}").body
 
 
 class Outage(unittest.TestCase):
@@ -35,7 +28,7 @@ class Outage(unittest.TestCase):
                    resolvers.Recursor: behind.recipe("PowerDNS Recursor", port)}
         started = [self.enterContext(kind(recipe, outside)) for kind, recipe in recipes.items()]
         return {each.program: lambda each=each:
-                lib.dig(each.port, "web.service.consul", seconds=10).rdata() == ["127.0.0.1"] for each in started}
+                support.dig(each.port, "web.service.consul", seconds=10).rdata() == ["127.0.0.1"] for each in started}
 
     def start_haproxy(self, folder, port):
         (folder / "page").write_text("web")
@@ -43,12 +36,12 @@ class Outage(unittest.TestCase):
         (folder / "haproxy.cfg").write_text(
             "defaults\n mode http\n timeout connect 5s\n timeout client 10s\n timeout server 10s\n"
             f"frontend in\n bind 127.0.0.1:{BALANCER}\n default_backend web\n" +
-            consumers.recipe("HAProxy", {"8600": str(port)}))
+            Guide("load-balancers").recipe("HAProxy", {"8600": str(port)}))
         self.enterContext(askers.running("/usr/sbin/haproxy", "-db", "-f", folder / "haproxy.cfg"))
         return lambda: fetch(BALANCER, "page") == b"web"
 
     def start_prometheus(self, folder, port):
-        (folder / "prometheus.yml").write_text(consumers.recipe("Prometheus", {"8500": str(port), "10s": "1s"}))
+        (folder / "prometheus.yml").write_text(Guide("load-balancers").recipe("Prometheus", {"8500": str(port), "10s": "1s"}))
         self.enterContext(askers.running(
             "prometheus", f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/series",
             f"--web.listen-address=127.0.0.1:{PROMETHEUS}"))
@@ -56,10 +49,10 @@ class Outage(unittest.TestCase):
                            json.loads(fetch(PROMETHEUS, "api/v1/targets"))["data"]["activeTargets"])
 
     def test_no_name_and_no_target_is_lost(self):
-        cluster = self.enterContext(servers.Datacenter(3, 2, config={"gossip_lan": {"profile": "lan"}}))
+        cluster = self.enterContext(Cluster.datacenter(3, 2, config={"gossip_lan": {"profile": "lan"}}))
         asked, other = cluster.clients
-        self.assertEqual(other.ask("PUT", "/v1/agent/service/register", {"Name": "web", "Port": WEB})[0], 200)
-        cluster.wait(lambda: asked.dig("web.service.consul").rdata(), "the service is known")
+        self.assertEqual(other.ask("PUT", "/v1/agent/service/register", {"Name": "web", "Port": WEB}).status, 200)
+        until(lambda: asked.dig("web.service.consul").rdata(), "the service is known")
         folder = pathlib.Path(cluster.folder)
         neighbours = self.enterContext(askers.Askers({
             **self.start_forwarders(asked.ports["dns"]),
@@ -70,10 +63,10 @@ class Outage(unittest.TestCase):
         self.assertEqual(neighbours.failures_of(40), [], "without servers")
         for server in cluster:
             server.start()
-            cluster.wait(lambda: lib.answers(server.ports["dns"]), "it has started")
+            until(lambda: support.answers(server.ports["dns"]), "it has started")
             self.assertEqual(neighbours.failures_of(30), [], f"{server.name} is back")
-        cluster.wait(lambda: cluster.follows(asked), "the agent follows a server again")
+        until(lambda: cluster.follows(asked), "the agent follows a server again")
         self.assertEqual(neighbours.failures_of(40), [], "with all servers")
 
 
-lib.main()
+support.main()

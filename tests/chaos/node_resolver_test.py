@@ -9,12 +9,8 @@ import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import askers
-import lib
-import namespace
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, askers, namespace, until, upstream, wire
 
 namespace.enter()
 
@@ -43,13 +39,13 @@ class NodeResolver(unittest.TestCase):
         for name, text in SOURCES.items():
             (self.folder / name).write_text(text)
         subprocess.run("musl-gcc -static -o musl musl.c && go build look.go", shell=True, check=True, cwd=self.folder,
-                       env={**os.environ, "CGO_ENABLED": "0", "GOCACHE": str(lib.ROOT / ".cache" / "go")})
+                       env={**os.environ, "CGO_ENABLED": "0", "GOCACHE": str(support.ROOT / ".cache" / "go")})
         namespace.add_link()
         for name in "resolv.conf", "nsswitch.conf":
             namespace.put_over(f"/etc/{name}", self.folder / name)
         self.recursors = [self.enterContext(upstream.Upstream(53, f"127.0.0.{last}")) for last in (2, 3, 4)]
         self.enterContext(askers.running(sys.executable, "-m", "http.server", "-b", "127.0.0.1", "80", cwd=self.folder))
-        self.agent = self.enterContext(lib.Agent(
+        self.agent = self.enterContext(Agent(
             {"ports": {"dns": 53}, "recursors": [f"file:{self.folder}/dhcp.conf"]}))
         self.numbers = itertools.count()
 
@@ -72,12 +68,12 @@ class NodeResolver(unittest.TestCase):
 
         asked = first.asked()
         second.stop()
-        lib.until(lambda: first.asked() > asked, "a question finds no recursor", 30)
+        until(lambda: first.asked() > asked, "a question finds no recursor", 30)
         second.__enter__()
         self.assertEqual(programs.failures_of(3), [], "the second has restarted")
 
         (self.folder / "dhcp.conf").write_text("nameserver 127.0.0.4\n")
-        lib.until(third.asked, "the file is followed", 30)
+        until(third.asked, "the file is followed", 30)
         self.assertEqual(programs.failures_of(2), [], "the file names another")
         second.stop()
         self.assertEqual(programs.failures_of(2), [], "only the other one is left")
@@ -88,4 +84,4 @@ class NodeResolver(unittest.TestCase):
         self.assertEqual(programs.failures_of(3), [], "the agent has restarted")
 
 
-lib.main()
+support.main()

@@ -3,7 +3,6 @@ acknowledged is lost, reads are linearizable, indexes never go back, and DNS is 
 
 PHAROS_KILLS says how often the leader is killed (4 unless given; 50 is the whole trial)."""
 import os
-import pathlib
 import random
 import signal
 import socket
@@ -13,10 +12,9 @@ import threading
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import servers
-from linearizable import NEVER, Operation, is_linearizable
+from tests import support
+from tests.support import Cluster, until
+from tests.support.linearizable import NEVER, Operation, is_linearizable
 
 KILLS = int(os.environ.get("PHAROS_KILLS", "4"))
 WRITERS = 16
@@ -75,7 +73,7 @@ class Load:
             value = self.attempted[number] % 65000 + 1
             self.attempted[number] = value
             try:
-                if server and server.register(key, value, node=f"node-{number}", seconds=10) == 200:
+                if server and server.catalog_register(key, value, node=f"node-{number}", seconds=10) == 200:
                     self.acknowledged[number] = value
                     self.count("acknowledged")
                     if random.random() < 0.2:
@@ -112,7 +110,7 @@ class Load:
                     self.next_value += 1
                     value = self.next_value
                 try:
-                    status = server.register(f"shared-{key}", value, node=f"shared-{key}", seconds=10)
+                    status = server.catalog_register(f"shared-{key}", value, node=f"shared-{key}", seconds=10)
                 except OSError:
                     status = 0
                 # Of a refusal nobody knows here what stands behind it.
@@ -161,7 +159,7 @@ class Load:
         last = 0
         while not self.stopping.is_set():
             try:
-                _, headers, _ = server.ask("GET", "/v1/catalog/services?stale", seconds=3)
+                headers = server.ask("GET", "/v1/catalog/services?stale", seconds=3).headers
                 index = int(headers["x-consul-index"])
             except (OSError, KeyError):
                 self.stopping.wait(0.05)
@@ -197,8 +195,8 @@ class Chaos(unittest.TestCase):
         print(f"  {load.counts}")
 
     def test_the_leader_is_killed_again_and_again(self):
-        with servers.Servers(3) as cluster:
-            self.assertEqual(cluster[0].register("dns", 1), 200)
+        with Cluster.of_servers(3) as cluster:
+            self.assertEqual(cluster[0].catalog_register("dns", 1), 200)
             load = Load(cluster)
             try:
                 gaps = []
@@ -209,7 +207,7 @@ class Chaos(unittest.TestCase):
                     before = load.counts["acknowledged"]
                     leader.kill()
                     began = time.monotonic()
-                    cluster.wait(lambda: load.counts["acknowledged"] > before + WRITERS,
+                    until(lambda: load.counts["acknowledged"] > before + WRITERS,
                                  "changes are taken again")
                     gaps.append(time.monotonic() - began)
                     leader.start()
@@ -223,8 +221,8 @@ class Chaos(unittest.TestCase):
                 load.stop()
 
     def test_all_are_killed_and_some_are_paused(self):
-        with servers.Servers(3) as cluster:
-            self.assertEqual(cluster[0].register("dns", 1), 200)
+        with Cluster.of_servers(3) as cluster:
+            self.assertEqual(cluster[0].catalog_register("dns", 1), 200)
             load = Load(cluster)
             try:
                 time.sleep(1)
@@ -251,11 +249,11 @@ class Chaos(unittest.TestCase):
                 ["unshare", "-n", "-m", "ip", "link", "add", "name", "probe", "type", "bridge"],
                 stderr=subprocess.DEVNULL, check=False).returncode != 0:
             self.skipTest("network namespaces and bridges take root")
-        done = subprocess.run(["unshare", "-n", "-m", sys.executable, str(lib.ROOT / "tests/cut_off.py")],
+        done = subprocess.run(["unshare", "-n", "-m", sys.executable, "-m", "tests.chaos.cut_off"],
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         self.assertEqual(done.returncode, 0, done.stdout)
         print(done.stdout)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

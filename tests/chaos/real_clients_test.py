@@ -5,17 +5,11 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import askers
-import behind
-import clusters
-import lib
-import namespace
-import resolvers
+from tests import support
+from tests.support import Cluster, askers, behind, namespace, resolvers, until
 
 NODE = "127.0.0.9"
 WEB = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
@@ -43,20 +37,20 @@ class RealClients(unittest.TestCase):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.folder / "look.go").write_text(LOOK_GO)
         subprocess.run(["go", "build", "look.go"], check=True, cwd=self.folder,
-                       env={**os.environ, "CGO_ENABLED": "0", "GOCACHE": str(lib.ROOT / ".cache" / "go")})
+                       env={**os.environ, "CGO_ENABLED": "0", "GOCACHE": str(support.ROOT / ".cache" / "go")})
         (self.folder / "resolv.conf").write_text(
             f"nameserver {NODE}\nsearch corp.example.com example.com\noptions ndots:5\n")
         namespace.put_over("/etc/resolv.conf", self.folder / "resolv.conf")
         outside = self.enterContext(behind.Outside())
         outside.negative_ttl = 3600
-        cluster = self.enterContext(clusters.Clusters())
+        cluster = self.enterContext(Cluster())
         self.servers = cluster.start_three_servers()
         self.node = cluster.start(
             "node", NODE, retry_join=[self.servers[0].address], recursors=[outside.address],
-            ports={**clusters.PORTS, "dns": 53}, node_meta={"rack": "r1"},
+            ports={**support.PORTS, "dns": 53}, node_meta={"rack": "r1"},
             query_log={"file": str(self.folder / "queries")},
             dns_config={"rate_limit": {"responses_per_second": 10000, "exempt": []}})
-        clusters.wait(lambda: self.node.get("status/leader"), "the client agent has a server")
+        until(lambda: self.node.get("status/leader"), "the client agent has a server")
         for address in WEB:
             self.node.register("web", address, ID=address)
         recipe = behind.recipe("BIND", 53)[0].replace("127.0.0.1 port 53", f"{NODE} port 53")
@@ -64,16 +58,16 @@ class RealClients(unittest.TestCase):
 
     def counts(self):
         """Queries in all, those on the fast path, and those that missed the cache."""
-        text = self.node.ask("GET", "agent/metrics?format=prometheus")[1]
+        text = self.node.ask("GET", "agent/metrics?format=prometheus").text
         return [sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", text, re.MULTILINE)))
                 for name in ("pharos_dns_queries_total", "pharos_dns_fast_path_total", "pharos_cache_misses_total")]
 
     def test_answers_are_right_and_take_the_fast_path(self):
         def dig(name):
-            return lib.dig(53, name, server=NODE).rdata()
+            return support.dig(53, name, server=NODE).rdata()
 
         def bind(name):
-            return lib.dig(self.bind.port, name, seconds=8).rdata()
+            return support.dig(self.bind.port, name, seconds=8).rdata()
 
         def go(name):
             return sorted(lines(self.folder / "look", name))
@@ -93,10 +87,10 @@ class RealClients(unittest.TestCase):
                 address = f"10.1.0.{number}"
                 server.register("job", address)
                 for look in glibc, dig, bind:
-                    lib.until(lambda: look("job.service.consul") == [address], "the service is found", 20)
-                self.assertEqual(server.ask("PUT", "agent/service/deregister/job")[0], 200)
+                    until(lambda: look("job.service.consul") == [address], "the service is found", 20)
+                self.assertEqual(server.ask("PUT", "agent/service/deregister/job").status, 200)
                 for look in glibc, dig, bind, go:
-                    lib.until(lambda: look("job.service.consul") == [], "the service is gone", 20)
+                    until(lambda: look("job.service.consul") == [], "the service is gone", 20)
             self.assertEqual(steady.failures_of(10), [])
         queries, fast, misses = (now - then for now, then in zip(self.counts(), before))
         print(f"{fast:.0f} of {queries:.0f} queries on the fast path, {misses:.0f} cache misses")
@@ -106,4 +100,4 @@ class RealClients(unittest.TestCase):
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

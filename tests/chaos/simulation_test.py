@@ -3,13 +3,10 @@
 PHAROS_SIM_SEED chooses others, PHAROS_SIM_RUNS how many; `scripts/sim --seed N --servers N` runs one again.
 """
 import os
-import pathlib
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
+from tests import support
 
 RUNS = int(os.environ.get("PHAROS_SIM_RUNS", "2000"))
 
@@ -20,7 +17,7 @@ class Simulation(unittest.TestCase):
         # A server that crashes waits for a grace period, so that a run takes longer than its CPU time.
         parts = 4 * os.cpu_count()
         each = -(-RUNS // parts)
-        started = [subprocess.Popen(["nice", lib.BUILD / "tests/sim/sim", "--seed", str(seed + part * each),
+        started = [subprocess.Popen(["nice", support.BUILD / "tests/sim/sim", "--seed", str(seed + part * each),
                                      "--runs", str(each)], stdout=subprocess.PIPE, text=True)
                    for part in range(parts)]
         for process in started:
@@ -30,4 +27,4 @@ class Simulation(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,12 +1,8 @@
 """How many records an answer has: Consul's limits, which clients of old count on."""
-import pathlib
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
-from wire import Head, ask, opt, query
+from tests import support
+from tests.support import catalog, wire
+from tests.support.wire import Head, ask, opt, query
 
 MANY = "many.service.consul"
 
@@ -58,4 +54,4 @@ class Limits(catalog.CatalogTest):
         self.assertEqual(self.dig("alpha.node.consul", "A", "+noedns").rdata(), ["10.0.0.1"])
 
 
-lib.main()
+support.main()

@@ -1,10 +1,7 @@
 """Every form of name that the zone has, asked with dig."""
-import pathlib
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
+from tests import support
+from tests.support import catalog
 
 NODE = "node.dc1.consul."
 ADDR = "addr.dc1.consul."
@@ -188,4 +185,4 @@ class OwnDomainAndDatacenter(catalog.CatalogTest):
         self.assertEqual(self.dig("web.service.consul").status, "REFUSED")
 
 
-lib.main()
+support.main()

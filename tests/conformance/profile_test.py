@@ -1,12 +1,8 @@
 """dns_config.profile: where Consul and the standards disagree and clients may depend on either."""
-import pathlib
 import signal
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
+from tests import support
+from tests.support import Agent, catalog, until
 
 MANY, HUGE = "many.service.consul", "huge.service.consul"
 COMMANDS = (catalog.instances("many", 300) + catalog.instances("huge", 1050, "10.3") +
@@ -113,20 +109,20 @@ class Standard(catalog.CatalogTest):
             self.assertEqual(server.dig("nosuch.service.consul").authority[0].ttl, 5)
 
 
-class Reload(lib.AgentTest):
+class Reload(support.AgentTest):
     def test_profile_changes_without_a_restart(self):
         def ttl():
             return self.dig("nosuch.service.consul").authority[0].ttl
         self.assertEqual(ttl(), 0)
         for profile, want in ("standard", 1), ("consul", 0):
             self.agent.write("conf.d/profile.json", {"dns_config": {"profile": profile}})
-            self.agent.process.send_signal(signal.SIGHUP)
-            wire.until(f"the profile is {profile}", lambda want=want: ttl() == want)
+            self.agent.signal(signal.SIGHUP)
+            until(lambda want=want: ttl() == want, f"the profile is {profile}", strict=True)
 
     def test_nobody_knows_another(self):
-        agent = lib.Agent({"dns_config": {"profile": "best"}})
+        agent = Agent({"dns_config": {"profile": "best"}})
         with self.assertRaisesRegex(AssertionError, 'profile is "best"; expected consul or standard'):
             agent.__enter__()
 
 
-lib.main()
+support.main()

@@ -1,12 +1,8 @@
 """Which records an answer has: health, weights, TTLs, metadata, host names, name servers, SOA."""
-import pathlib
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
+from tests import support
+from tests.support import catalog, until
 
 NODE = "node.dc1.consul."
 
@@ -118,7 +114,7 @@ class Records(catalog.CatalogTest):
     def test_serial_stands_still_while_nothing_changes(self):
         serial = lambda: int(self.dig("consul", "SOA").answer[0].rdata.split()[2])
         before = serial()
-        wire.until("the clock shows another second", lambda: time.time() >= before + 2)
+        until(lambda: time.time() >= before + 2, "the clock shows another second", strict=True)
         for name in "web.service.consul", "nosuch.service.consul":
             self.dig(name)
         self.assertEqual(serial(), before)
@@ -160,4 +156,4 @@ class OnlyPassing(catalog.CatalogTest):
         self.assertEqual(len(self.dig("alpha.node.consul", "TXT").answer), 2)
 
 
-lib.main()
+support.main()

@@ -1,16 +1,12 @@
 """Messages (RFC 1035 section 4): headers, questions, names and their compression, sizes; and what is
 no proper query."""
-import pathlib
 import random
 import struct
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
-from wire import Head, Tcp, ask, header, name, opt, option, query
+from tests import support
+from tests.support import catalog, wire
+from tests.support.wire import Head, Tcp, ask, header, name, opt, option, query
 
 MANY = "many.service.consul"
 QUESTION = name("consul") + struct.pack("!HH", wire.TYPES["SOA"], 1)
@@ -129,9 +125,9 @@ class Messages(catalog.CatalogTest):
                 self.assertLessEqual(len(ask(self.port, query(qname, qtype))), 512)
 
     def test_tools_find_nothing_to_complain_about(self):
-        for command in (["dig", "-r", f"@{lib.DNS_HOST}", "-p", str(self.port), MANY, "SRV"],
-                        ["kdig", f"@{lib.DNS_HOST}", "-p", str(self.port), MANY, "SRV"],
-                        ["drill", "-p", str(self.port), MANY, f"@{lib.DNS_HOST}", "SRV"]):
+        for command in (["dig", "-r", f"@{support.DNS_HOST}", "-p", str(self.port), MANY, "SRV"],
+                        ["kdig", f"@{support.DNS_HOST}", "-p", str(self.port), MANY, "SRV"],
+                        ["drill", "-p", str(self.port), MANY, f"@{support.DNS_HOST}", "SRV"]):
             run = subprocess.run(command, capture_output=True, text=True, check=True)
             self.assertNotRegex(run.stdout + run.stderr, r"(?i)malformed|extra bytes|mismatch")
             self.assertIn("NOERROR", run.stdout)
@@ -181,4 +177,4 @@ def check_pointers(message):
     assert at == len(message)
 
 
-lib.main()
+support.main()

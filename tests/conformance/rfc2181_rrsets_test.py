@@ -1,11 +1,8 @@
 """RRsets (RFC 2181): whole or truncated, of one TTL, and CNAME alone at its name."""
-import pathlib
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-from wire import ask, query
+from tests import support
+from tests.support import catalog
+from tests.support.wire import ask, query
 
 MANY = "many.service.consul"
 
@@ -116,4 +113,4 @@ class NodeMeta(catalog.CatalogTest):
                                  512)
 
 
-lib.main()
+support.main()

@@ -1,14 +1,10 @@
 """RFC 2308, Negative Caching of DNS Queries, of what recursors answer about names outside our
 zones."""
-import pathlib
 import socket
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 WWW, NONE = "www.example.com", "none.example.com"
 
@@ -18,7 +14,7 @@ class Forwarded(unittest.TestCase):
         self.server = self.enterContext(upstream.Upstream())
         self.server.add(WWW, "A", wire.record(WWW, "A", 60, socket.inet_aton("192.0.2.1")))
         # Random letter case would add a second query for each denial to the counts below.
-        self.agent = self.enterContext(lib.Agent(
+        self.agent = self.enterContext(Agent(
             {"recursors": [self.server.address], "dns_config": {"threads": 1, "recursor_randomize_case": False}}))
 
     def test_section_2_1_name_error_is_given_on_with_its_soa(self):
@@ -44,9 +40,9 @@ class Forwarded(unittest.TestCase):
         self.server.negative_ttl = 5
         first = self.agent.dig(NONE)
         self.assertEqual(first.authority[0].ttl, 5)
-        wire.until("the TTL counts down", lambda: self.agent.dig(NONE).authority[0].ttl < 5)
-        wire.until("it is asked for anew", lambda: self.agent.dig(NONE) and
-                   self.server.asked(NONE) == 2)
+        until(lambda: self.agent.dig(NONE).authority[0].ttl < 5, "the TTL counts down", strict=True)
+        until(lambda: self.agent.dig(NONE) and
+                   self.server.asked(NONE) == 2, "it is asked for anew", strict=True)
 
     def test_section_5_without_soa_it_is_not_kept(self):
         self.server.zone[NONE, wire.TYPES["A"]] = upstream.Answer(wire.NXDOMAIN, (), ())
@@ -81,4 +77,4 @@ class Forwarded(unittest.TestCase):
         self.assertEqual(self.server.asked(WWW), 2)
 
 
-lib.main()
+support.main()

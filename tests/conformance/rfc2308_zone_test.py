@@ -1,13 +1,9 @@
 """How the zone says no (RFC 2308): NODATA and NXDOMAIN, each with the SOA record. What comes from
 recursors is in a file of its own."""
-import pathlib
 import struct
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
+from tests import support
+from tests.support import catalog, wire
 
 
 class Negative(catalog.CatalogTest):
@@ -96,4 +92,4 @@ class NegativeTtl(catalog.CatalogTest):
             self.assertEqual(soa.rdata.split()[3:], ["1", "2", "3", "7"])
 
 
-lib.main()
+support.main()

@@ -1,13 +1,9 @@
 """Letter case means nothing and is kept (RFC 4343; RFC 1035 section 2.3.3)."""
-import pathlib
 import random
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
-from wire import ask, opt, query
+from tests import support
+from tests.support import catalog, wire
+from tests.support.wire import ask, opt, query
 
 NAMES = (("web.service.consul", "A"), ("web.service.consul", "SRV"), ("alpha.node.dc1.consul", "A"),
          ("a.b.c.web.service.consul", "A"), ("_web._tcp.service.consul", "SRV"),
@@ -57,4 +53,4 @@ class Case(catalog.CatalogTest):
         self.assertEqual(wire.Head(ask(self.server.dns_port, message)).rcode, wire.NXDOMAIN)
 
 
-lib.main()
+support.main()

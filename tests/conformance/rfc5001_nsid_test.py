@@ -1,13 +1,9 @@
 """Which server answers: NSID (RFC 5001)."""
-import pathlib
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
-from wire import Tcp, ask, opt, option, options, query
+from tests import support
+from tests.support import catalog, wire
+from tests.support.wire import Tcp, ask, opt, option, options, query
 
 NAME = "web.service.consul"
 WANTED = opt(options=option(wire.NSID))
@@ -38,7 +34,7 @@ class NodeName(catalog.CatalogTest):
 
     def test_2_4_tools_show_it_as_text(self):
         self.assertIn('("agent-1")', str(self.dig(NAME, "A", "+nsid")))
-        run = subprocess.run(["kdig", f"@{lib.DNS_HOST}", "-p", str(self.server.dns_port), "+nsid", NAME],
+        run = subprocess.run(["kdig", f"@{support.DNS_HOST}", "-p", str(self.server.dns_port), "+nsid", NAME],
                              capture_output=True, text=True, check=True)
         self.assertIn('"agent-1"', run.stdout)
 
@@ -65,4 +61,4 @@ class Off(catalog.CatalogTest):
         self.assertEqual(options(reply), {})
 
 
-lib.main()
+support.main()

@@ -1,17 +1,13 @@
 """RFC 5452, Measures for Making DNS More Resilient against Forged Answers, as the forwarder takes
 them. What it makes of replies that lie is in tests/chaos/forwarding_chaos_test.py, too."""
 import concurrent.futures
-import pathlib
 import socket
 import struct
-import sys
 import threading
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 
 class Recorder(upstream.Upstream):
@@ -35,7 +31,7 @@ class Forwarder(unittest.TestCase):
 
     def start(self, **config):
         self.server = self.enterContext(Recorder())
-        self.agent = self.enterContext(lib.Agent(
+        self.agent = self.enterContext(Agent(
             {"recursors": [self.server.address],
              "dns_config": {"threads": 1, "recursor_timeout": "400ms",
                             "recursor_deadline": "1s", **config}}))
@@ -59,7 +55,7 @@ class Forwarder(unittest.TestCase):
         with concurrent.futures.ThreadPoolExecutor(20) as pool:
             asked = [pool.submit(self.agent.dig, "www.example.com", seconds=5)
                      for _ in range(20)]
-            wire.until("the query", lambda: self.server.datagrams)
+            until(lambda: self.server.datagrams, "the query", strict=True)
             self.server.hold.set()
             for each in asked:
                 each.result()
@@ -123,4 +119,4 @@ class Forwarder(unittest.TestCase):
         self.assertGreater(lower, upper / 2)
 
 
-lib.main()
+support.main()

@@ -1,14 +1,10 @@
 """EDNS(0) (RFC 6891)."""
-import pathlib
 import struct
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
-from wire import Head, ask, header, name, opt, option, options, query
+from tests import support
+from tests.support import catalog, wire
+from tests.support.wire import Head, ask, header, name, opt, option, options, query
 
 MANY = "many.service.consul"
 BADVERS = 16
@@ -112,8 +108,8 @@ class Edns(catalog.CatalogTest):
         self.assertEqual((wire.rcode(reply), options(reply)), (wire.FORMERR, {}))
 
     def test_kdig_and_drill_read_it(self):
-        for command in (["kdig", f"@{lib.DNS_HOST}", "-p", str(self.port), "+edns=0", "+dnssec", MANY],
-                        ["drill", "-D", "-p", str(self.port), MANY, f"@{lib.DNS_HOST}"]):
+        for command in (["kdig", f"@{support.DNS_HOST}", "-p", str(self.port), "+edns=0", "+dnssec", MANY],
+                        ["drill", "-D", "-p", str(self.port), MANY, f"@{support.DNS_HOST}"]):
             run = subprocess.run(command, capture_output=True, text=True, check=True)
             self.assertRegex(run.stdout, r"(?i)flags: do", command)
 
@@ -141,4 +137,4 @@ class ClientSubnet(catalog.CatalogTest):
                 self.assertEqual(Head(reply).rcode, wire.FORMERR)
 
 
-lib.main()
+support.main()

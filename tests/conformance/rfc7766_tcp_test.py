@@ -1,17 +1,12 @@
 """DNS over TCP (RFC 7766; RFC 1035 section 4.2.2; the operational advice of RFC 9210)."""
-import pathlib
 import socket
 import struct
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import upstream
-import wire
-from wire import Head, Tcp, header, query
+from tests import support
+from tests.support import catalog, upstream, wire
+from tests.support.wire import Head, Tcp, header, query
 
 MANY = "many.service.consul"
 
@@ -103,16 +98,16 @@ class TcpTest(catalog.CatalogTest):
             self.assertTrue(tcp.is_closed())
 
     def test_dig_and_kdig_keep_a_connection_open(self):
-        for command in (["dig", "-r", f"@{lib.DNS_HOST}", "-p", str(self.port), "+tcp", "+keepopen",
+        for command in (["dig", "-r", f"@{support.DNS_HOST}", "-p", str(self.port), "+tcp", "+keepopen",
                          "+short", "alpha.node.consul", "A", "single.service.consul", "A"],
-                        ["kdig", f"@{lib.DNS_HOST}", "-p", str(self.port), "+tcp", "+keepopen", "+short",
+                        ["kdig", f"@{support.DNS_HOST}", "-p", str(self.port), "+tcp", "+keepopen", "+short",
                          "alpha.node.consul", "A", "single.service.consul", "A"]):
             run = subprocess.run(command, capture_output=True, text=True, check=True)
             self.assertEqual(run.stdout.split(), ["10.0.0.1", "10.9.0.1"], command)
 
     def test_drill_asks_over_tcp(self):
         run = subprocess.run(["drill", "-t", "-p", str(self.port), "alpha.node.consul",
-                              f"@{lib.DNS_HOST}"], capture_output=True, text=True, check=True)
+                              f"@{support.DNS_HOST}"], capture_output=True, text=True, check=True)
         self.assertIn("10.0.0.1", run.stdout)
 
 
@@ -148,4 +143,4 @@ class OutOfOrder(catalog.CatalogTest):
             self.assertTrue(tcp.is_closed())
 
 
-lib.main()
+support.main()

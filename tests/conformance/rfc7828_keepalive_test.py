@@ -1,14 +1,10 @@
 """How long a connection may be idle: edns-tcp-keepalive (RFC 7828)."""
-import pathlib
 import struct
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
-from wire import Head, Tcp, ask, opt, option, options, query
+from tests import support
+from tests.support import catalog, wire
+from tests.support.wire import Head, Tcp, ask, opt, option, options, query
 
 NAME = "web.service.consul"
 WANTED = opt(options=option(wire.KEEPALIVE))
@@ -55,4 +51,4 @@ class Keepalive(catalog.CatalogTest):
         self.assertIn("KEEPALIVE: ", str(self.dig(NAME, "A", "+tcp", "+keepalive")))
 
 
-lib.main()
+support.main()

@@ -1,13 +1,9 @@
 """DNS cookies (RFC 7873) in the interoperable form (RFC 9018)."""
-import pathlib
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
-from wire import Head, Tcp, ask, header, opt, options, query
+from tests import support
+from tests.support import catalog, wire
+from tests.support.wire import Head, Tcp, ask, header, opt, options, query
 
 CLIENT = bytes(range(1, 9))
 SECRET, NEXT = "0" * 31 + "1", "0" * 31 + "2"
@@ -85,7 +81,7 @@ class Cookies(catalog.CatalogTest):
 
     def test_dig_and_kdig_accept_it(self):
         self.assertIn("(good)", str(self.dig(NAME, "A", "+cookie")))
-        run = subprocess.run(["kdig", f"@{lib.DNS_HOST}", "-p", str(self.port), "+cookie", NAME],
+        run = subprocess.run(["kdig", f"@{support.DNS_HOST}", "-p", str(self.port), "+cookie", NAME],
                              capture_output=True, text=True, check=True)
         self.assertRegex(run.stdout, r"COOKIE: [0-9A-F]{48}")
 
@@ -137,4 +133,4 @@ class Off(catalog.CatalogTest):
         self.assertNotIn("COOKIE", str(self.dig(NAME, "A", "+cookie")))
 
 
-lib.main()
+support.main()

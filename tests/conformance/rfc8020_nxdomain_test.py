@@ -1,11 +1,8 @@
 """Nothing is below NXDOMAIN, so what has names below it is NODATA (RFC 8020; empty non-terminals,
 RFC 8499 section 7)."""
-import pathlib
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
+from tests import support
+from tests.support import catalog
 
 
 class EmptyNonTerminals(catalog.CatalogTest):
@@ -52,4 +49,4 @@ class AlternativeDomain(catalog.CatalogTest):
             self.assertEqual((reply.status, reply.authority[0].owner), ("NOERROR", "a.b.example."))
 
 
-lib.main()
+support.main()

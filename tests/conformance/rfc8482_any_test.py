@@ -1,11 +1,8 @@
 """Questions of type ANY get little (RFC 8482)."""
-import pathlib
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-from wire import ask, query
+from tests import support
+from tests.support import catalog
+from tests.support.wire import ask, query
 
 
 class Any(catalog.CatalogTest):
@@ -46,4 +43,4 @@ class Any(catalog.CatalogTest):
         self.assertEqual(reply.rdata(), ["10.0.0.1", "10.0.0.2"])
 
 
-lib.main()
+support.main()

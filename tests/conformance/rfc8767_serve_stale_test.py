@@ -1,16 +1,10 @@
 """RFC 8767, Serving Stale Data to Improve DNS Resiliency: names outside our zones, whose recursors
 answer no more."""
-import json
-import pathlib
 import socket
-import sys
 import unittest
-import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 WWW = "www.example.com"
 STALE_TTL = 30
@@ -28,7 +22,7 @@ class ServeStale(unittest.TestCase):
         self.server = self.enterContext(upstream.Upstream())
         self.server.negative_ttl = 1
         self.server.add(WWW, "A", a(WWW, "192.0.2.1", 1))
-        self.agent = self.enterContext(lib.Agent(
+        self.agent = self.enterContext(Agent(
             {"recursors": [self.server.address],
              "dns_config": {"threads": 1, "recursor_timeout": "500ms", **config}}))
 
@@ -41,7 +35,7 @@ class ServeStale(unittest.TestCase):
         def stale():
             reply = self.agent.dig(WWW, seconds=5)
             return reply if [each.ttl for each in reply.answer] == [STALE_TTL] else None
-        return wire.until("a stale answer", stale)
+        return until(stale, "a stale answer", strict=True)
 
     def test_section_4_expired_data_is_given_when_nobody_answers(self):
         self.fill()
@@ -65,7 +59,7 @@ class ServeStale(unittest.TestCase):
     def test_section_4_a_new_answer_takes_the_place_of_the_old_one(self):
         self.fill()
         del self.server.zone[WWW, wire.TYPES["A"]]
-        wire.until("NXDOMAIN", lambda: self.agent.dig(WWW).status == "NXDOMAIN")
+        until(lambda: self.agent.dig(WWW).status == "NXDOMAIN", "NXDOMAIN", strict=True)
         self.server.stop()
         # It expires in turn, and then it is what is given: not the address from before it.
 
@@ -73,18 +67,16 @@ class ServeStale(unittest.TestCase):
             reply = self.agent.dig(WWW, seconds=5)
             self.assertEqual((reply.status, reply.rdata()), ("NXDOMAIN", []), reply)
             return self.count("Stale") > 0
-        wire.until("a stale answer", stale)
+        until(stale, "a stale answer", strict=True)
 
     def count(self, what):
-        url = f"http://127.0.0.1:{self.agent.ports['http']}/v1/dns/cache"
-        with urllib.request.urlopen(url, timeout=5) as reply:
-            return json.load(reply)[what]
+        return self.agent.get("dns/cache")[what]
 
     def test_section_5_fresh_data_is_asked_for_first(self):
         self.fill()
         self.server.add(WWW, "A", a(WWW, "192.0.2.2", 300))
-        wire.until("the new address",
-                   lambda: self.agent.dig(WWW).rdata() == ["192.0.2.2"])
+        until(lambda: self.agent.dig(WWW).rdata() == ["192.0.2.2"],
+                   "the new address", strict=True)
         self.assertEqual(self.count("Stale"), 0)
 
     def test_section_5_a_client_gets_it_before_it_gives_up(self):
@@ -109,4 +101,4 @@ class ServeStale(unittest.TestCase):
         self.assertEqual(self.agent.dig("never.example.com", seconds=5).status, "SERVFAIL")
 
 
-lib.main()
+support.main()

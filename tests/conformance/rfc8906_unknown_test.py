@@ -1,14 +1,10 @@
 """How a server answers what it does not know: the tests that RFC 8906 section 8 asks of everybody,
 each with its own command, and more of the same kind."""
-import pathlib
 import struct
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
-from wire import Head, Tcp, ask, header, name, opt, query
+from tests import support
+from tests.support import catalog, wire
+from tests.support.wire import Head, Tcp, ask, header, name, opt, query
 
 
 class Basic(catalog.CatalogTest):
@@ -138,4 +134,4 @@ class Extended(catalog.CatalogTest):
             self.assertEqual(Head(tcp.receive()).rcode, wire.NOTIMP)
 
 
-lib.main()
+support.main()

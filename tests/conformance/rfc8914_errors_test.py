@@ -1,15 +1,10 @@
 """Why an answer is as it is: extended DNS errors (RFC 8914)."""
-import pathlib
 import struct
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import upstream
-import wire
-from wire import ask, header, name, opt, options, query
+from tests import support
+from tests.support import catalog, until, upstream, wire
+from tests.support.wire import ask, header, name, opt, options, query
 
 (OTHER, STALE_ANSWER, CACHED_ERROR, STALE_NXDOMAIN, NOT_AUTHORITATIVE, NOT_SUPPORTED,
  NO_REACHABLE_AUTHORITY) = 0, 3, 13, 19, 20, 21, 22
@@ -53,7 +48,7 @@ class OwnAnswers(catalog.CatalogTest):
 
     def test_dig_and_kdig_show_it(self):
         self.assertIn("EDE: 20 (Not Authoritative)", str(self.dig("example.com")))
-        run = subprocess.run(["kdig", f"@{lib.DNS_HOST}", "-p", str(self.port), "+edns", "example.com"],
+        run = subprocess.run(["kdig", f"@{support.DNS_HOST}", "-p", str(self.port), "+edns", "example.com"],
                              capture_output=True, text=True, check=True)
         self.assertIn("Not Authoritative", run.stdout)
 
@@ -104,16 +99,16 @@ class Recursors(catalog.CatalogTest):
                           wire.record("stale.example.com", "A", 1, bytes([192, 0, 2, 7])))
         self.assertIsNone(error_of(self.ask("stale.example.com")))
         self.upstream.rcode = wire.SERVFAIL
-        reply = wire.until("the answer is stale",
-                           lambda: self.if_error(self.ask("stale.example.com")))
+        reply = until(lambda: self.if_error(self.ask("stale.example.com")),
+                           "the answer is stale", strict=True)
         self.assertEqual((wire.Head(reply).answers, error_of(reply)[0]), (1, STALE_ANSWER))
 
     def test_4_20_stale_nxdomain(self):
         self.upstream.negative_ttl = 1
         self.assertEqual(wire.rcode(self.ask("none.example.com")), wire.NXDOMAIN)
         self.upstream.rcode = wire.SERVFAIL
-        reply = wire.until("the answer is stale",
-                           lambda: self.if_error(self.ask("none.example.com")))
+        reply = until(lambda: self.if_error(self.ask("none.example.com")),
+                           "the answer is stale", strict=True)
         self.assertEqual((wire.rcode(reply), error_of(reply)[0]), (wire.NXDOMAIN, STALE_NXDOMAIN))
 
     def test_a_host_name_that_cannot_be_resolved_says_so_beside_its_cname(self):
@@ -127,4 +122,4 @@ class Recursors(catalog.CatalogTest):
         return reply if error_of(reply) else None
 
 
-lib.main()
+support.main()

@@ -1,11 +1,8 @@
 """A resolver that asks for one label after the other and takes NXDOMAIN at its word (strict QNAME
 minimisation, RFC 9156) finds every form of name we have."""
-import pathlib
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
+from tests import support
+from tests.support import catalog
 
 FORMS = (
     ("alpha.node.consul", "A"), ("alpha.node.dc1.consul", "A"), ("alpha.node.dc1.dc.consul", "A"),
@@ -74,4 +71,4 @@ class AlternativeDomain(Walk):
                         self.assertEqual(self.dig(".".join(parts[-count:])).status, "NOERROR")
 
 
-lib.main()
+support.main()

@@ -1,13 +1,9 @@
 """RFC 9520, Negative Caching of DNS Resolution Failures, for names outside our zones."""
-import pathlib
 import socket
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 WWW = "www.example.com"
 
@@ -17,7 +13,7 @@ class FailureCaching(unittest.TestCase):
         self.server = self.enterContext(upstream.Upstream())
         self.server.add(WWW, "A", wire.record(WWW, "A", 60, socket.inet_aton("192.0.2.1")))
         # Random letter case would add a second query for each denial to the counts below.
-        self.agent = self.enterContext(lib.Agent(
+        self.agent = self.enterContext(Agent(
             {"recursors": [self.server.address],
              "dns_config": {"threads": 1, "recursor_timeout": "300ms",
                             "recursor_deadline": "1s", "recursor_randomize_case": False}}))
@@ -75,7 +71,7 @@ class FailureCaching(unittest.TestCase):
         self.assertEqual(self.ask(), "SERVFAIL")
         self.server.rcode = None
         # Remembered for a second at least and five minutes at most; ours is five seconds.
-        wire.until("the name resolves again", lambda: self.ask() == "NOERROR", seconds=20)
+        until(lambda: self.ask() == "NOERROR", "the name resolves again", seconds=20, strict=True)
         self.assertEqual(self.server.asked(WWW), 3)
 
     def test_section_3_2_remembered_failures_push_out_no_answers(self):
@@ -90,4 +86,4 @@ class FailureCaching(unittest.TestCase):
         self.assertEqual(self.ask(), "NOERROR")
 
 
-lib.main()
+support.main()

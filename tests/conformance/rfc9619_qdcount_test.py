@@ -1,13 +1,9 @@
 """A query has one question (RFC 9619)."""
-import pathlib
 import struct
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import catalog
-import lib
-import wire
-from wire import Head, Tcp, ask, header, name, opt
+from tests import support
+from tests.support import catalog, wire
+from tests.support.wire import Head, Tcp, ask, header, name, opt
 
 QUESTION = name("web.service.consul") + struct.pack("!HH", wire.TYPES["A"], 1)
 
@@ -46,4 +42,4 @@ class QuestionCount(catalog.CatalogTest):
         self.assertEqual(self.dig("web.service.consul").status, "NOERROR")
 
 
-lib.main()
+support.main()

@@ -7,7 +7,7 @@ import threading
 import time
 import traceback
 
-import wire
+from tests.support import wire
 from .fleet import EXTERNAL_ADDRESS, EXTERNAL_NAME, PORTS, addresses_in, addresses_of_mine, extended_error
 
 INTERVAL_S = 0.2
@@ -73,7 +73,7 @@ class Asker:
                     for asked in self._queries(agent, now) if agent.awake and now - agent.life_began > 0.3 else ():
                         ident = ident % 65535 + 1
                         waiting[ident] = asked
-                        self._socket.sendto(wire.query(asked.name, ident=ident, edns=wire.opt()), (agent.host, PORTS["dns"]))
+                        self._socket.sendto(wire.query(asked.name, ident=ident, edns=wire.opt()), (agent.address, PORTS["dns"]))
             select.select([self._socket], [], [], 0.02)
             self._receive(waiting)
             for number in [number for number, asked in waiting.items() if now - asked.at > ANSWER_S]:

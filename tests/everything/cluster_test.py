@@ -9,23 +9,20 @@ PHAROS_OLD            an earlier version, for agents to be swapped with
 """
 import contextlib
 import os
-import pathlib
 import random
-import sys
 import time
 import unittest
 
-sys.path[0] = str(pathlib.Path(__file__).resolve().parent.parent)
-import grpc_client
+from tests.support import grpc_client
 
 grpc_client.use_debian_python()
-import namespace
+from tests.support import namespace
 
 namespace.enter()
 STUBS = grpc_client.make_stubs()
-import lib
-from everything import asker, faults, healed, keys, workload
-from everything.fleet import MIXED, Fleet, say
+from tests import support
+from tests.everything import asker, faults, healed, keys, workload
+from tests.everything.fleet import MIXED, Fleet, say
 
 SECONDS = float(os.environ.get("PHAROS_FAULT_SECONDS", "120"))
 SEED = int(os.environ.get("PHAROS_FAULT_SEED", time.time()))
@@ -87,7 +84,7 @@ class EverythingOn(unittest.TestCase):
             except AssertionError as error:
                 self.report(str(error))
             for agent in fleet.agents:
-                if found := lib.sanitizer_report(agent.log()):
+                if found := support.sanitizer_report(agent.log()):
                     self.report(f"{agent.name}: {found}")
             if self.problems:
                 self.keep_logs(fleet)
@@ -107,7 +104,7 @@ class EverythingOn(unittest.TestCase):
 
     @staticmethod
     def keep_logs(fleet):
-        folder = lib.ROOT / "build-logs" / "everything"
+        folder = support.ROOT / "build-logs" / "everything"
         folder.mkdir(parents=True, exist_ok=True)
         for agent in fleet.agents:
             (folder / f"{agent.name}.log").write_text(agent.log())
@@ -118,4 +115,4 @@ if __name__ == "__main__":
     namespace.put_empty_over("/run")
     # ASan keeps freed memory, by default far more than the check of memory allows for.
     os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=16"
-    lib.main()
+    support.main()

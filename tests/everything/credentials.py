@@ -4,7 +4,7 @@ import shutil
 import subprocess
 import uuid
 
-import lib
+from tests import support
 
 MANAGER = "5ec5ec5e-0000-4000-8000-000000000001"
 REPLICATION = "5ec5ec5e-0000-4000-8000-000000000002"
@@ -37,7 +37,7 @@ class Certificates:
         for old in self.folder.glob("dc*.pem"):
             old.unlink()
         for dc in "dc1", "dc2":
-            subprocess.run([lib.PHAROS, "tls", "create", f"-dc={dc}"], cwd=self.folder, check=True,
+            subprocess.run([support.PHAROS, "tls", "create", f"-dc={dc}"], cwd=self.folder, check=True,
                            stdout=subprocess.DEVNULL)
 
     def pair(self, dc, kind):

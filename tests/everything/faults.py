@@ -1,7 +1,8 @@
 """What goes wrong, and what operators do to a running cluster. A new feature adds its own to KINDS."""
 import threading
 
-import lib
+from tests import support
+from tests.support import until
 from . import credentials
 
 
@@ -110,7 +111,7 @@ class Faults:
             agent.new_life()
             # A reload may be running, so the answer can take long.
             if agent.call("PUT", "agent/reload?restart", seconds=60)[0] == 200:
-                lib.until(lambda: agent.process.poll() is not None or agent.log().count("agent running!") > starts,
+                until(lambda: agent.process.poll() is not None or agent.log().count("agent running!") > starts,
                           f"{agent.name} is back", 60, pause=0.2)
             agent.new_life()
         return self._end_under_load(restart, "is restarted in its process", lambda agent: not agent.is_old)
@@ -137,6 +138,6 @@ class Faults:
     def swap(self):
         def swap(agent):
             agent.stop()
-            agent.binary = lib.PHAROS if agent.is_old else self.old_binary
+            agent.binary = support.PHAROS if agent.is_old else self.old_binary
             agent.start()
         return self.old_binary and self._do(swap, "runs the other version", lambda agent: not agent.disk_full)

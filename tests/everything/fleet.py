@@ -1,6 +1,5 @@
 """Two datacenters in network namespaces, each with three servers, a full client and an on-demand
 client, and every security and DNS feature on. A third network, which never fails, reaches all agents."""
-import http.client
 import json
 import os
 import pathlib
@@ -12,10 +11,8 @@ import tempfile
 import threading
 import time
 
-import lib
-import secondaries
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, secondaries, upstream, wire
 from . import credentials
 
 PORTS = {"dns": 8600, "http": 8500, "https": 8501, "grpc": -1, "grpc_tls": 8503, "server": 8300, "serf_lan": 8301,
@@ -52,20 +49,19 @@ def extended_error(message):
     return int.from_bytes(error[:2], "big") if error else None
 
 
-class Agent:
+class FleetAgent(Agent):
     def __init__(self, folder, dc, number):
-        self.dc, self.number, self.name = dc, number, f"dc{dc}-{number}"
+        name = f"dc{dc}-{number}"
+        super().__init__({}, prefix=["ip", "netns", "exec", name], mode="plain", folder=folder / name)
+        self.dc, self.number, self.name, self.ports = dc, number, name, PORTS
+        self.config_path = self.folder / "conf.d/agent.json"
         self.is_server, self.on_demand = number < SERVERS, number == SERVERS + 1
         # These depend on what earlier versions lack, at the agent and at its servers.
         self.follows_policy = self.auto_encrypt = self.on_demand and dc == 2 and not MIXED
-        self.peer, self.host = f"10.91.{dc}.{number + 1}", f"10.99.{dc}.{number + 1}"
-        self.prefix = ["ip", "netns", "exec", self.name]
-        self.folder = folder / self.name
+        self.peer, self.address = f"10.91.{dc}.{number + 1}", f"10.99.{dc}.{number + 1}"
         self.data = self.folder / "data"
-        self.data.mkdir(parents=True)
-        (self.folder / "conf.d").mkdir()
+        self.data.mkdir()
         run("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "none", self.data)
-        self.binary, self.process = lib.PHAROS, None
         self.cut = self.paused = self.disk_full = False
         # A life ends when the agent is stopped, restarted or paused.
         self.life, self.life_began = 0, 0.0
@@ -75,20 +71,20 @@ class Agent:
         run("ip", "netns", "add", self.name)
         run("ip", "-n", self.name, "link", "set", "lo", "up")
         for link, bridge, address in ((f"link{self.name}", f"dc{self.dc}", f"{self.peer}/24"),
-                                      (f"ask{self.name}", "asks", f"{self.host}/16")):
+                                      (f"ask{self.name}", "asks", f"{self.address}/16")):
             run("ip", "link", "add", link, "type", "veth", "peer", "name", bridge, "netns", self.name)
             run("ip", "link", "set", link, "master", bridge, "up")
             run("ip", "-n", self.name, "addr", "add", address, "dev", bridge)
             run("ip", "-n", self.name, "link", "set", bridge, "up")
         run("ip", "-n", self.name, "route", "add", "default", "via", f"10.91.{self.dc}.254")
 
-    def write(self, name, content):
+    def replace(self, name, content):
         """Replaces a configuration file in one step."""
         path, new = self.folder / "conf.d" / f"{name}.json", self.folder / f"{name}.new"
         new.write_text(json.dumps(content))
         os.replace(new, path)
 
-    def configure(self, ca):
+    def set_up(self, ca):
         config = {
             "node_name": self.name, "datacenter": f"dc{self.dc}", "primary_datacenter": "dc1",
             "server": self.is_server, "data_dir": str(self.data), "bind_addr": self.peer, "client_addr": "0.0.0.0",
@@ -124,10 +120,10 @@ class Agent:
         if self.number in OWNERS:
             config["services"] = [{"name": "mine", "port": 80, "address": f"10.{self.dc}.1.{self.number}",
                                    "token": credentials.SERVICES}]
-        self.write("agent", config)
+        self.configure(**config)
 
     def set_tokens(self, secrets):
-        self.write("tokens", {"acl": {"tokens": {"agent": secrets["agent"], "dns": secrets["dns"]}}})
+        self.replace("tokens", {"acl": {"tokens": {"agent": secrets["agent"], "dns": secrets["dns"]}}})
 
     @property
     def running(self):
@@ -140,7 +136,7 @@ class Agent:
 
     @property
     def is_old(self):
-        return self.binary != lib.PHAROS
+        return self.binary != support.PHAROS
 
     def new_life(self):
         self.life_began = time.monotonic()
@@ -149,35 +145,21 @@ class Agent:
     def start(self):
         self.new_life()
         # So that servers which were away need snapshots. Earlier versions do not know the keys.
-        self.write("log", {} if self.is_old else {"raft_snapshot_bytes": LOG_BYTES, "raft_trailing_bytes": LOG_BYTES})
-        with open(self.folder / "log", "ab") as log:
-            self.process = subprocess.Popen([*self.prefix, self.binary, "agent", "-config-dir", self.folder / "conf.d"],
-                                            stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
+        self.replace("log", {} if self.is_old else {"raft_snapshot_bytes": LOG_BYTES, "raft_trailing_bytes": LOG_BYTES})
+        return super().start()
 
-    def _end(self, how):
-        process, self.process, self.paused = self.process, None, False
+    def command(self):
+        return [self.binary, "agent", "-config-dir", self.folder / "conf.d"]
+
+    def stop(self, how=signal.SIGTERM, seconds=None):
+        self.paused = False
         self.new_life()
-        assert process.poll() is None, f"{self.name} ended by itself with {process.returncode}"
-        process.send_signal(how)
-        try:
-            return process.wait(lib.STOP_SECONDS)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            raise AssertionError(f"{self.name} still runs {lib.STOP_SECONDS} s after {how.name}") from None
-
-    def kill(self):
-        self._end(signal.SIGKILL)
-
-    def stop(self):
-        status = self._end(signal.SIGTERM)
-        # Without leaving, it ends with 1, as Consul does. Before it handles signals, SIGTERM ends it.
-        assert status in (0, 1, -signal.SIGTERM), f"{self.name} ended with {status}"
-        assert "did not stop in time" not in self.log(), f"{self.name} hung while it stopped"
+        return super().stop(how, seconds)
 
     def set_paused(self, paused):
         self.new_life()
         self.paused = paused
-        self.process.send_signal(signal.SIGSTOP if paused else signal.SIGCONT)
+        self.signal(signal.SIGSTOP if paused else signal.SIGCONT)
 
     def set_cut(self, cut):
         self.cut = cut
@@ -193,39 +175,31 @@ class Agent:
         run("mount", "-o", f"remount,size={(space.f_blocks - space.f_bfree) * space.f_frsize + (32 << 20)}", self.data)
         subprocess.run(["dd", "if=/dev/zero", f"of={filler}", "bs=1M"], stderr=subprocess.DEVNULL, check=False)
 
-    def log(self):
-        return (self.folder / "log").read_text(errors="replace")
-
     def resident_bytes(self):
         status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
         return int(re.search(r"RssAnon:\s+(\d+)", status)[1]) << 10
 
     def call(self, method, path, body=None, token=credentials.MANAGER, seconds=5):
         """The status, 0 without an answer, and the JSON or text that came with it."""
-        connection = http.client.HTTPConnection(self.host, PORTS["http"], timeout=seconds)
         try:
-            connection.request(method, f"/v1/{path}", None if body is None else json.dumps(body), {"X-Consul-Token": token})
-            reply = connection.getresponse()
-            text = reply.read().decode()
-            return reply.status, json.loads(text) if text and "json" in reply.getheader("Content-Type", "") else text
-        except (OSError, http.client.HTTPException) as error:
+            reply = self.ask(method, path, body, token, seconds)
+        except OSError as error:
             return 0, str(error)
-        finally:
-            connection.close()
+        return reply.status, reply.value
 
     def get(self, path, **options):
         status, value = self.call("GET", path, **options)
         assert status == 200, f"{path} at {self.name}: {status} {value}"
         return value
 
-    def ask(self, name):
-        with wire.udp(PORTS["dns"], self.host) as asker:
+    def query(self, name):
+        with wire.udp(PORTS["dns"], self.address) as asker:
             asker.send(wire.query(name, edns=wire.opt()))
             return asker.recv(65535)
 
     def addresses(self, name):
         """Of an answer that is neither stale nor an error; empty for NXDOMAIN."""
-        message = self.ask(name)
+        message = self.query(name)
         rcode, error = wire.Head(message).rcode, extended_error(message)
         assert rcode in (wire.NOERROR, wire.NXDOMAIN) and not error, f"{name} at {self.name}: RCODE {rcode}, EDE {error}"
         return addresses_in(message)
@@ -242,9 +216,7 @@ class Secondary(secondaries.Knot):
         return [*self.prefix, *super().command()]
 
     def addresses(self, name):
-        asked = subprocess.run([*self.prefix, "dig", "-r", "+short", "+time=2", "@127.0.0.1", "-p", str(self.port), name],
-                               stdout=subprocess.PIPE, text=True, check=False)
-        return set(asked.stdout.split())
+        return set(support.dig(self.port, name, seconds=2, prefix=self.prefix).rdata())
 
 
 class Fleet:
@@ -259,15 +231,17 @@ class Fleet:
         self.set_wan(True)
         self.certificates, self.tokens = credentials.Certificates(folder), credentials.Tokens()
         self.rotation = threading.Lock()  # Held while certificates and keys do not match.
-        self.agents = [Agent(folder, dc, number) for dc in (1, 2) for number in range(SERVERS + CLIENTS)]
-        stack.callback(self._end)
+        self.agents = [FleetAgent(folder, dc, number) for dc in (1, 2) for number in range(SERVERS + CLIENTS)]
         for agent in self.agents:
+            stack.callback(run, "umount", "--lazy", agent.data)
+            stack.callback(agent.close)
             self.certificates.install(agent)
-            agent.configure(self.certificates.ca)
+            agent.set_up(self.certificates.ca)
             agent.set_tokens(self.tokens.current)
         recursor = stack.enter_context(upstream.Upstream(53, TESTER))
         recursor.add(EXTERNAL_NAME, "A", wire.record(EXTERNAL_NAME, "A", 2, socket.inet_aton(EXTERNAL_ADDRESS)))
         self.secondary = Secondary(self.agents[0])
+        stack.callback(self.secondary.__exit__)
         # When everything was found healed; None if anything has failed since.
         self.calm_since = None
 
@@ -281,11 +255,3 @@ class Fleet:
     def was_calm(self, at):
         since = self.calm_since
         return since is not None and since <= at
-
-    def _end(self):
-        self.secondary.__exit__()
-        for agent in self.agents:
-            if agent.running:
-                agent.process.kill()
-                agent.process.wait()
-            run("umount", "--lazy", agent.data)

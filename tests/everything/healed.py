@@ -1,11 +1,13 @@
 """What must become true once nothing fails any more. A new feature adds its invariants to check()."""
+import re
 import socket
 import ssl
 import time
 
 import grpc
 
-import lib
+from tests import support
+from tests.support import until
 from . import credentials, crowd
 from .fleet import CLIENTS, MIXED, PORTS, SERVERS, addresses_of_mine, say
 
@@ -13,25 +15,17 @@ PATIENCE_S = 60
 RAFT_CALL = "/pharos.peer.v1.Peers/Introduce"
 ALIVE = 1  # A member's status.
 # An agent's memory may grow by this factor and this much more from where it was at the first check.
-# ASan's own memory doubles in the first minutes; there, its check at exit finds leaks.
-MEMORY_FACTOR = 4 if b"__asan_init" in lib.PHAROS.read_bytes() else 1.5
+# A sanitizer's own memory doubles in the first minutes. ASan's check at exit finds leaks there.
+MEMORY_FACTOR = 4 if re.search(rb"__[at]san_init", support.PHAROS.read_bytes()) else 1.5
 MEMORY_SLACK_BYTES = 64 << 20
 
 
 def eventually(check, *arguments):
     """Repeats the check until it raises nothing and does not return False."""
-    began, last = time.monotonic(), None
-    while True:
-        try:
-            assert check(*arguments) is not False, f"{check.__name__} does not succeed"
-            if time.monotonic() - began > 8:
-                say(f"for {time.monotonic() - began:.0f} s: {str(last)[:300]}")
-            return
-        except (AssertionError, OSError) as error:
-            last = error
-            if time.monotonic() - began > PATIENCE_S:
-                raise AssertionError(f"still after {PATIENCE_S} s: {error!r}") from error
-        time.sleep(0.2)
+    began = time.monotonic()
+    until(lambda: check(*arguments) is not False, check.__name__, PATIENCE_S, pause=0.2)
+    if time.monotonic() - began > 8:
+        say(f"{check.__name__} took {time.monotonic() - began:.0f} s")
 
 
 class Healed:
@@ -87,7 +81,7 @@ class Healed:
             assert agent.call("GET", "catalog/services?stale", token=secret)[0] == 403, f"{agent.name} accepts a deleted token"
         context = ssl.create_default_context(cafile=self.fleet.certificates.ca)
         context.load_cert_chain(*self.fleet.certificates.pair(agent.dc, "cli"))
-        with socket.create_connection((agent.host, PORTS["https"]), 5) as plain:
+        with socket.create_connection((agent.address, PORTS["https"]), 5) as plain:
             with context.wrap_socket(plain, server_hostname="localhost") as secure:
                 shown = secure.getpeercert(binary_form=True)
         if shown != ssl.PEM_cert_to_DER_cert((agent.folder / "cert.pem").read_text()):

@@ -8,7 +8,7 @@ import threading
 import time
 import traceback
 
-from linearizable import NEVER, Operation, is_linearizable
+from tests.support.linearizable import NEVER, Operation, is_linearizable
 from .workload import OUTSIDE
 
 CLIENTS = 3

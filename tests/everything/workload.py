@@ -10,7 +10,7 @@ import traceback
 import grpc
 from proto import discovery_pb2, discovery_pb2_grpc
 
-import wire
+from tests.support import wire
 from . import credentials, crowd
 from .fleet import MIXED, OWNERS, PORTS, addresses_in, extended_error
 
@@ -73,7 +73,7 @@ class Workload:
                                                certificate.read_bytes())
         options = [("grpc.ssl_target_name_override", "localhost"), ("grpc.enable_http_proxy", 0),
                    ("grpc.use_local_subchannel_pool", 1)]
-        with grpc.secure_channel(f"{agent.host}:{PORTS['grpc_tls']}", tls, options) as channel:
+        with grpc.secure_channel(f"{agent.address}:{PORTS['grpc_tls']}", tls, options) as channel:
             try:
                 return getattr(stub(channel), method)(request, timeout=3, metadata=[("x-consul-token", token)])
             except grpc.RpcError:
@@ -103,7 +103,7 @@ class Workload:
     def _by_file(self, agent, instance, address):
         service = {"name": instance.name, "address": address, "token": credentials.SERVICES}
         # Emptied, not removed: an agent that is starting fails on a file that vanishes after it was listed.
-        agent.write(instance.name, {"service": service} if address else {})
+        agent.replace(instance.name, {"service": service} if address else {})
         return agent.call("PUT", "agent/reload")[0] == 200
 
     def write(self, agent, instance, remove=False):
@@ -137,7 +137,7 @@ class Workload:
         # Whoever acknowledged it knows it. An agent's own instances are hidden while its node counts as failed.
         if instance.owner is None and agent.dc == instance.dc and not agent.on_demand and not agent.is_old:
             try:
-                message = agent.ask(instance.qname)
+                message = agent.query(instance.qname)
             except OSError:
                 return
             if not addresses_in(message) and wire.Head(message).rcode == wire.NXDOMAIN and not extended_error(message):

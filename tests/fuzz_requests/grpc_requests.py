@@ -6,7 +6,7 @@ import tempfile
 import grpc
 from google.protobuf import descriptor_pb2
 
-import lib
+from tests import support
 from . import values
 
 Field = descriptor_pb2.FieldDescriptorProto
@@ -30,8 +30,8 @@ class GrpcRequests:
         self.ports, self.token, self.odd, self.random = ports, token, odd, odd.random
         self.messages, self.methods = {}, {}
         with tempfile.NamedTemporaryFile() as described:
-            subprocess.run(["protoc", f"--proto_path={lib.ROOT}", "--include_imports", "-o", described.name,
-                            *sorted((lib.ROOT / "proto").rglob("*.proto")), lib.ROOT / "tests/grpc/reflection.proto"],
+            subprocess.run(["protoc", f"--proto_path={support.ROOT}", "--include_imports", "-o", described.name,
+                            *sorted((support.ROOT / "proto").rglob("*.proto")), support.ROOT / "tests/grpc/reflection.proto"],
                            check=True)
             files = descriptor_pb2.FileDescriptorSet.FromString(described.read()).file
         for file in files:

@@ -3,12 +3,10 @@ is told to, and start again from its data. Needs a network namespace with nothin
 import collections
 import random
 import subprocess
-import tempfile
 import urllib.parse
 
-import lib
-import servers
-import wire
+from tests import support
+from tests.support import Cluster, until, wire
 from . import grpc_requests, http_requests, values
 
 TOKEN = "f022f022-0000-4000-8000-000000000001"
@@ -19,9 +17,9 @@ LEAVE, RELOAD = "/v1/agent/leave", "/v1/agent/reload"
 
 
 class Fuzzer:
-    def __init__(self, folder, seed):
+    def __init__(self, cluster, seed):
         names = ["dns", "http", "server", "grpc", "serf_lan", "serf_wan"]
-        self.agent = servers.Server(folder, 0, dict(zip(names, lib.free_ports(len(names)))), [], 1, {
+        self.agent = cluster.add_on_ports(0, dict(zip(names, support.free_ports(len(names)))), [], 1, {
             "node_name": "agent-1", "leave_on_terminate": False, "encrypt": GOSSIP_KEY,
             "performance": {"raft_multiplier": 1}, "gossip_lan": {"profile": "local"},
             "acl": {"enabled": True, "default_policy": "deny",
@@ -35,7 +33,7 @@ class Fuzzer:
     def wait_ready(self):
         def is_ready():
             return not self.agent.running or self.http.ask("GET", "/v1/catalog/nodes?consistent")[0] == 200
-        lib.until(is_ready, "the agent answers", PATIENCE_SECONDS)
+        until(is_ready, "the agent answers", PATIENCE_SECONDS)
         assert self.agent.running, f"the agent ended with {self.agent.process.returncode}"
         self.grpc.connect()
 
@@ -48,7 +46,7 @@ class Fuzzer:
         return self.agent.log().count("agent running!")
 
     def stop(self):
-        status = self.agent.stop(lib.STOP_SECONDS)
+        status = self.agent.stop(seconds=support.STOP_SECONDS)
         assert status in (0, 1), f"the agent ended with {status}"
 
     def send_http(self, method, path):
@@ -63,11 +61,10 @@ class Fuzzer:
             status = "no answer"
         self.outcomes[f"{method} {path}"][status] += 1
         if path == LEAVE and status == 200:
-            assert self.agent.process.wait(lib.STOP_SECONDS) == 0
-            self.agent.process = None
+            assert self.agent.wait_exit() == 0
             self.start()
         elif path == RELOAD and status == 200 and "restart=" in request[1]:
-            lib.until(lambda: not self.agent.running or self.starts() > starts, "the agent restarts", PATIENCE_SECONDS)
+            until(lambda: not self.agent.running or self.starts() > starts, "the agent restarts", PATIENCE_SECONDS)
             self.wait_ready()
         elif status == "no answer":
             self.wait_ready()
@@ -114,22 +111,19 @@ class Fuzzer:
             self.start()
             assert self.read_everything(routes) == policies, "a restart changed the policies"
         self.stop()
-        assert not lib.sanitizer_report(self.agent.log()), "a sanitizer reported a fault"
+        assert not support.sanitizer_report(self.agent.log()), "a sanitizer reported a fault"
 
 
 def run(seed, rounds):
     """Sends `rounds` requests to each route and method; returns their outcomes. AssertionError for a finding."""
     print(f"seed {seed}, {rounds} rounds", flush=True)
-    with tempfile.TemporaryDirectory(prefix="pharos-fuzz-") as folder:
-        fuzzer = Fuzzer(folder, seed)
+    with Cluster() as cluster:
+        fuzzer = Fuzzer(cluster, seed)
         try:
             fuzzer.run(rounds)
         except (AssertionError, OSError, subprocess.TimeoutExpired):
             log = fuzzer.agent.log()
-            print(lib.sanitizer_report(log) or "\n".join(line[:300] for line in log.splitlines()[-25:]))
+            print(support.sanitizer_report(log) or "\n".join(line[:300] for line in log.splitlines()[-25:]))
             print("the last requests:", *(repr(request)[:2000] for request in fuzzer.last), sep="\n")
             raise
-        finally:
-            if fuzzer.agent.process is not None:
-                fuzzer.agent.kill()
     return fuzzer.outcomes

@@ -3,7 +3,7 @@ ones are tried without a change here. Every address is on loopback or reserved f
 import json
 import re
 
-import lib
+from tests import support
 
 TEXTS = [
     b"", b" ", b"web", b"WEB", b"web-1", b"dc1", b"dc2", b"agent-1", b"_agent", b"_ip", b"consul", b"serfHealth",
@@ -23,7 +23,7 @@ NUMBERS = [0, 1, -1, 2, 80, 255, 65535, 65536, 2**31 - 1, 2**31, 2**32, 2**53, 2
 def _literals(pattern, folders):
     found = set()
     for folder in folders:
-        for path in (lib.ROOT / folder).rglob("*.cc"):
+        for path in (support.ROOT / folder).rglob("*.cc"):
             if not path.name.endswith("_test.cc"):
                 found.update(re.findall(pattern, path.read_text()))
     assert found, f"nothing in {folders} matches {pattern}"

@@ -3,18 +3,15 @@
 PHAROS_FUZZ_SEED and PHAROS_FUZZ_ROUNDS choose other and longer runs; PHAROS picks the binary.
 """
 import os
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import grpc_client
+from tests.support import grpc_client
 
 grpc_client.use_debian_python()
 
-import lib
-import namespace
-from fuzz_requests import run
+from tests import support
+from tests.fuzz_requests import run
+from tests.support import namespace
 
 
 class RequestFuzz(unittest.TestCase):
@@ -33,4 +30,4 @@ if __name__ == "__main__":
     # The agent runs the checks and joins that it is given, so it must find nobody.
     namespace.enter()
     namespace.put_empty_over("/run")
-    lib.main()
+    support.main()

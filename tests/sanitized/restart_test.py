@@ -2,13 +2,10 @@
 sometimes crash."""
 import itertools
 import os
-import pathlib
-import sys
 import threading
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import grpc_client
+from tests.support import grpc_client
 
 grpc_client.use_debian_python()
 # Python's gRPC takes 5 s to reconnect otherwise. The agents get os.environ, which putenv leaves alone.
@@ -18,8 +15,8 @@ STUBS = grpc_client.make_stubs()
 import grpc
 from proto import discovery_pb2, discovery_pb2_grpc
 
-import lib
-import servers
+from tests import support
+from tests.support import Cluster, until
 
 PATHS = ["agent/self", "dns/explain?name=web.service.consul", "coordinate/nodes", "coordinate/datacenters",
          "agent/members", "agent/metrics", "agent/services", "operator/keyring", "health/service/web?consistent"]
@@ -28,10 +25,10 @@ ENDS = 4
 
 class EndUnderLoad(unittest.TestCase):
     def setUp(self):
-        self.cluster = servers.Datacenter(1, 1, config={"performance": {"raft_multiplier": 1}})
+        self.cluster = Cluster.datacenter(1, 1, config={"performance": {"raft_multiplier": 1}})
         self.server, self.client = self.cluster[0], self.cluster.clients[0]
         for agent in self.server, self.client:
-            agent.ports["grpc"], = lib.free_ports(1)
+            agent.ports["grpc"], = support.free_ports(1)
             (agent.folder / "config.json").write_text((agent.folder / "config.json").read_text().replace(
                 '"grpc": -1', f'"grpc": {agent.ports["grpc"]}'))
         self.cluster.__enter__()
@@ -73,24 +70,24 @@ class EndUnderLoad(unittest.TestCase):
         try:
             for _ in range(ENDS):
                 before = dict(self.answered)
-                self.cluster.wait(lambda: not agent.running or all(self.answered[way] > before[way] + 1 for way in before),
+                until(lambda: not agent.running or all(self.answered[way] > before[way] + 1 for way in before),
                                   "requests are answered", 60)
-                self.assertTrue(agent.running, lib.sanitizer_report(agent.log()) or agent.log()[-3000:])
+                self.assertTrue(agent.running, support.sanitizer_report(agent.log()) or agent.log()[-3000:])
                 end(agent)
         finally:
             self.done.set()
             for thread in threads:
                 thread.join()
-        self.assertEqual(lib.sanitizer_report(agent.log()), "")
+        self.assertEqual(support.sanitizer_report(agent.log()), "")
 
     def restart(self, agent):
         starts = agent.log().count("agent running!")
         self.assertEqual(agent.cli("reload", "-restart")[0], 0)
-        self.cluster.wait(lambda: not agent.running or agent.log().count("agent running!") > starts, "it is back", 60)
-        self.assertTrue(agent.running, lib.sanitizer_report(agent.log()) or agent.process.returncode)
+        until(lambda: not agent.running or agent.log().count("agent running!") > starts, "it is back", 60)
+        self.assertTrue(agent.running, support.sanitizer_report(agent.log()) or agent.process.returncode)
 
     def stop_and_start(self, agent):
-        self.assertIn(agent.stop(lib.STOP_SECONDS), (0, 1), lib.sanitizer_report(agent.log()))
+        self.assertIn(agent.stop(seconds=support.STOP_SECONDS), (0, 1), support.sanitizer_report(agent.log()))
         agent.start()
 
     def test_a_server_restarts(self):
@@ -107,4 +104,4 @@ class EndUnderLoad(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,306 +1,281 @@
-"""What the tests that run real binaries share: an agent on free loopback ports, dig, and the count.
-
-A test file is a unittest file that ends with `lib.main()`. Nothing but Python's standard library is
-needed, and dig.
-"""
-import collections
+"""An agent's process. Every way in which it ends is checked, so a crash fails the test that caused it."""
 import contextlib
-import errno
-import itertools
 import json
 import os
 import pathlib
-import random
 import re
 import signal
-import socket
 import subprocess
-import sys
 import tempfile
-import time
-import unittest
-import urllib.request
 
-import over_xdp
+from tests.support import dns_client, http_client, over_xdp
+from tests.support.paths import PHAROS
+from tests.support.ports import free_ports
+from tests.support.waiting import until
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-BUILD = pathlib.Path(os.environ.get("PHAROS_BUILD", ROOT / "build"))
-PHAROS = pathlib.Path(os.environ.get("PHAROS", BUILD / "agent" / "pharos"))
-CATALOG_SERVER = BUILD / "tests" / "conformance" / "catalog_server"
-DNS_HOST = over_xdp.HOST
 READY_SECONDS = 10
 STOP_SECONDS = 10
-
-Record = collections.namedtuple("Record", "owner ttl rclass type rdata")
-
-
-class Reply:
-    """What dig printed, taken apart. Sections are lists of Record; without OPT `edns` is None."""
-
-    SECTIONS = {"QUESTION": "question", "ANSWER": "answer", "AUTHORITY": "authority",
-                "ADDITIONAL": "additional"}
-
-    def __init__(self, text):
-        self.text = text
-        self.status = _first(r"status: (\w+)", text)
-        self.opcode = _first(r"opcode: (\w+)", text)
-        self.flags = (_first(r";; flags:([a-z ]*);", text) or "").split()
-        self.edns = None
-        for name in self.SECTIONS.values():
-            setattr(self, name, [])
-        edns = re.search(r"EDNS: version: (\d+), flags:([a-z ]*); udp: (\d+)", text)
-        if edns:
-            self.edns = {"version": int(edns[1]), "flags": edns[2].split(), "udp": int(edns[3])}
-        section = None
-        for line in text.splitlines():
-            heading = re.match(r";; (\w+) SECTION:", line)
-            if heading:
-                section = getattr(self, self.SECTIONS.get(heading[1], ""), None)
-            elif not line.strip():
-                section = None
-            elif section is not None:
-                section.append(_record(line))
-
-    def types(self, section):
-        return [record.type for record in getattr(self, section)]
-
-    def rdata(self, section="answer", type=None):
-        """RDATA in presentation form, sorted: answers come in random order."""
-        return sorted(record.rdata for record in getattr(self, section)
-                      if type in (None, record.type))
-
-    def __str__(self):
-        return self.text
-
-
-def _first(pattern, text):
-    match = re.search(pattern, text)
-    return match[1] if match else None
-
-
-def _record(line):
-    if line.startswith(";"):  # The question: no TTL, no RDATA.
-        owner, rclass, rtype = line[1:].split()
-        return Record(owner, None, rclass, rtype, "")
-    owner, ttl, rclass, rtype, *rdata = line.split(None, 4)
-    return Record(owner, int(ttl), rclass, rtype, rdata[0] if rdata else "")
-
-
-class NoReply(AssertionError):
-    """Nobody answered in time."""
-
-
-def dig(port, name, type="A", *options, server=DNS_HOST, seconds=3):
-    """Asks once. Raises NoReply when no reply comes.
-
-    dig shares its port with others (SO_REUSEPORT), so that the kernel may give it the server's own;
-    it then hears itself, notices that this is no response, and is run again.
-    """
-    command = ["dig", "-r", f"@{server}", "-p", str(port), f"+time={seconds}", "+tries=1",
-               "+noall", "+comments", "+question", "+answer", "+authority", "+additional",
-               *options, "-q", name, "-t", type]
-    while True:
-        run = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                             check=False)
-        if "query response not set" not in run.stdout:
-            break
-    if "status:" not in run.stdout:
-        raise NoReply(f"no reply to {' '.join(command)}:\n{run.stdout}")
-    return Reply(run.stdout)
-
-
-# Below the kernel's range for outgoing connections, which would take the port of an agent that has not
-# started yet or is being restarted.
-_PORTS = itertools.cycle(random.SystemRandom().sample(range(22000, 31000), 9000))
-
-
-def free_ports(count):
-    """Ports free on loopback for both UDP and TCP, none of which this process was given lately."""
-    ports = []
-    while len(ports) < count:
-        port = next(_PORTS)
-        with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
-            try:
-                tcp.bind(("127.0.0.1", port))
-                udp.bind(("127.0.0.1", port))
-            except OSError as error:
-                if error.errno != errno.EADDRINUSE:
-                    raise
-                continue
-        ports.append(port)
-    return ports
-
-
-def until(condition, what, seconds, pause=0.02):
-    """What the condition gives once that is true; AssertionError after so many seconds."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            if result := condition():
-                return result
-        except (AssertionError, OSError):
-            pass
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not within {seconds} s: {what}")
-        time.sleep(pause)
-
-
-def unwrapped(text):
-    """The text on one line: status, explain and doctor may wrap their output between any two words."""
-    return " ".join(text.split())
+LEAVE_SECONDS = 20
+PORT_NAMES = ["dns", "http", "grpc", "serf_lan", "serf_wan", "server"]
 
 
 def sanitizer_report(log):
-    """The first report of ASan, LSan or UBSan in an agent's log; empty if there is none."""
-    found = re.search(r"^.*(ERROR: \w+Sanitizer|: runtime error: )", log, re.MULTILINE)
+    """The first report of a sanitizer in an agent's log; empty if there is none."""
+    found = re.search(r"^.*((ERROR|WARNING|FATAL): \w+Sanitizer|: runtime error: )", log, re.MULTILINE)
     return "\n".join(line[:220] for line in log[found.start():].splitlines()[:90]) if found else ""
 
 
-def answers(port):
-    """Whether anything answers DNS there, however it answers."""
-    query = b"\0\1\0\0\0\1\0\0\0\0\0\0\x06consul\0\0\6\0\1"
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asker:
-        asker.settimeout(0.1)
-        try:
-            asker.connect(("127.0.0.1", port))
-            asker.send(query)
-            reply = asker.recv(65535)
-            # While nobody has the port, the kernel may give it to the asker, which then hears itself.
-            return reply[:2] == query[:2] and reply[2] >= 0x80
-        except OSError:
-            return False
-
-
 class Agent:
-    """A running agent in development mode, for use in `with`.
+    """`with Agent()` runs one until the end of the block; entering again after stop() or kill() restarts it with an
+    empty log. The members of a Cluster are run by start(), which does not wait and appends to the log.
 
-    `config` is laid over a configuration with a port of its own for everything; `definitions` are
-    file name -> text (or something to be written as JSON) of its -config-dir.
+    `mode` is one of:
+      "dev"     `agent -dev`. `config` is laid over a configuration with a free port for everything.
+      "server"  The same, but a single server with a data directory.
+      "plain"   `config` is the whole configuration.
+    `definitions` are file name -> text (or something to be written as JSON) of its -config-dir. Its files are in
+    `folder`, by default a temporary one. `prefix` is put before its command, and `env` is added to its environment.
     """
 
-    def __init__(self, config=None, definitions=None, args=(), binary=PHAROS, prefix=()):
-        self.binary, self.args, self.prefix = binary, list(args), list(prefix)
-        names = ["dns", "http", "grpc", "serf_lan", "serf_wan", "server"]
-        self.ports = dict(zip(names, free_ports(len(names))))
-        self._folder = tempfile.TemporaryDirectory(prefix="pharos-test-")
-        self.folder = pathlib.Path(self._folder.name)
-        self.log_path = self.folder / "log"
-        base = {"node_name": "agent-1", "bind_addr": "127.0.0.1", "log_level": "DEBUG",
-                "ports": {**self.ports, "grpc_tls": -1}}
-        for key, value in (config or {}).items():
-            if isinstance(value, dict):
-                value = {**base.get(key, {}), **value}
-            base[key] = value
-        self._xdp = over_xdp.Attachment(base) if over_xdp.ON else None
-        self.dns_port = base["ports"]["dns"]
-        self.write("config.json", base)
-        (self.folder / "conf.d").mkdir()
+    dig_seconds = 3
+    ready_seconds = READY_SECONDS
+    stdin = subprocess.DEVNULL
+
+    def __init__(self, config=None, definitions=None, args=(), binary=PHAROS, prefix=(), env=None, mode="dev", folder=None):
+        self.binary, self.args, self.prefix, self.env, self.mode = binary, list(args), list(prefix), env, mode
+        self._cleanups = contextlib.ExitStack()
+        self.folder = pathlib.Path(folder or self._cleanups.enter_context(tempfile.TemporaryDirectory(prefix="pharos-test-")))
+        self.config_path, self.log_path = self.folder / "config.json", self.folder / "log"
+        (self.folder / "conf.d").mkdir(parents=True, exist_ok=True)
+        self.process = None  # None unless it is meant to run.
+        self.settings = dict(config) if mode == "plain" else self._over_defaults(config or {})
+        self._xdp = over_xdp.Attachment(self.settings) if over_xdp.ON else None
+        self._xdp_began = False
+        self.ports = dict(self.settings.get("ports", {}))
+        self.name = self.settings.get("node_name", "the agent")
+        self.address = "127.0.0.1"  # Where clients reach it.
+        self._written = None
+        self.configure()
         for name, definition in (definitions or {}).items():
             self.write(f"conf.d/{name}", definition)
+
+    @staticmethod
+    def _over_defaults(config):
+        base = {"node_name": "agent-1", "bind_addr": "127.0.0.1", "log_level": "DEBUG",
+                "ports": {**dict(zip(PORT_NAMES, free_ports(len(PORT_NAMES)))), "grpc_tls": -1}}
+        return base | {key: {**base.get(key, {}), **value} if isinstance(value, dict) else value
+                       for key, value in config.items()}
+
+    # Files.
 
     def write(self, name, content):
         text = content if isinstance(content, str) else json.dumps(content)
         (self.folder / name).write_text(text)
 
+    def configure(self, **config):
+        """Writes `settings` with these changes. If they are as before, a file that the test has edited is kept."""
+        self.settings.update(config)
+        text = json.dumps(self.settings)
+        if text != self._written:
+            self.config_path.write_text(text)
+            self._written = text
+
+    def log(self, lines=None):
+        """All of it, or the last lines."""
+        text = self._read_log(0)
+        return "\n".join(text.splitlines()[-lines:]) if lines else text
+
+    def _read_log(self, offset):
+        if not self.log_path.is_file():  # A test may have put a pipe there.
+            return ""
+        with self.log_path.open("rb") as log:
+            log.seek(offset)
+            return log.read().decode(errors="replace")
+
+    # The process.
+
     def command(self):
-        return [*self.prefix, str(self.binary), "agent", "-dev",
-                "-config-file", str(self.folder / "config.json"),
-                "-config-dir", str(self.folder / "conf.d"), *self.args]
+        flags = {"dev": ["-dev"], "server": ["-server", "-bootstrap", "-data-dir", self.folder / "data"], "plain": []}
+        folder = [] if self.mode == "plain" else ["-config-dir", self.folder / "conf.d"]
+        return [self.binary, "agent", *flags[self.mode], "-config-file", self.config_path, *folder, *self.args]
+
+    def start(self, **config):
+        assert self.process is None, f"{self.name} is already running"
+        self.configure(**config)
+        self._log_offset = self.log_path.stat().st_size if self.log_path.exists() else 0
+        with self.log_path.open("ab") as log:
+            self.process = subprocess.Popen([str(word) for word in (*self.prefix, *self.command())], cwd=self.folder,
+                                            stdin=self.stdin, stdout=log, stderr=subprocess.STDOUT,
+                                            env={**os.environ, **(self.env or {})})
+        return self
+
+    def is_ready(self):
+        return dns_client.answers(self.dns_port)
 
     def __enter__(self):
-        with open(self.log_path, "wb") as log:
-            self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=subprocess.STDOUT)
-        try:
-            deadline = time.monotonic() + READY_SECONDS
-            while not answers(self.dns_port):
-                if self.process.poll() is not None:
-                    raise AssertionError(f"the agent ended with {self.process.returncode}:\n"
-                                         f"{self.log()}")
-                if time.monotonic() > deadline:
-                    raise AssertionError(f"no DNS answer in {READY_SECONDS} s:\n{self.log()}")
-                time.sleep(0.01)
+        self.log_path.unlink(missing_ok=True)
+        self.start()
+        with contextlib.ExitStack() as on_failure:
+            on_failure.callback(self.close)
+            until(lambda: not self.running or self.is_ready(), lambda: f"{self.name} answers\n{self.log(50)}",
+                  self.ready_seconds, pause=0.01)
+            self._expect_running()
             if self._xdp:
                 self._xdp.begin()
-        except BaseException:
-            self._xdp = None
-            self.__exit__()
-            raise
+                self._xdp_began = True
+            on_failure.pop_all()
         return self
 
     def __exit__(self, *unused):
-        with contextlib.ExitStack() as stack:
-            stack.callback(self._folder.cleanup)
-            stack.callback(self.stop)
-            if self._xdp:
-                self._xdp.end()
+        self.close()
 
-    def stop(self, how=signal.SIGINT):
-        """Ends it and returns its exit status; AssertionError if it has to be killed."""
-        if self.process.poll() is None:
-            self.process.send_signal(how)
+    def close(self):
+        """Stops it unless the test has, and removes a temporary folder."""
+        with self._cleanups:
+            try:
+                if self._xdp_began:
+                    self._xdp_began = False
+                    self._xdp.end()
+            finally:
+                if self.process is not None:
+                    self.stop()
+
+    @property
+    def running(self):
+        return self.process is not None and self.process.poll() is None
+
+    def signal(self, number):
+        self._expect_running()
+        self.process.send_signal(number)
+
+    def kill(self):
+        """SIGKILL, if it is meant to run."""
+        if self.process is not None:
+            self.stop(signal.SIGKILL)
+
+    def stop(self, how=signal.SIGTERM, seconds=None):
+        """Ends it and returns its exit status, which must be the documented one."""
+        self._expect_running()
+        expected = self.expected_statuses(how)
+        self.ask_to_stop(how)
+        status, log = self._collect(seconds or STOP_SECONDS + (LEAVE_SECONDS if 0 in expected else 0))
+        # A signal ends a process that has not yet installed its handlers.
+        if status not in expected and (status != -how or "Pharos agent" in log):
+            self._fail(f"ended with {status} on {how.name}; expected {expected}", log)
+        if "did not stop in time" in log:
+            self._fail("hung while it stopped", log)
+        return status
+
+    def ask_to_stop(self, how):
+        self.process.send_signal(how)
+        self.process.send_signal(signal.SIGCONT)
+
+    def expected_statuses(self, how):
+        """0 if it leaves its cluster first, else 1."""
+        if how == signal.SIGKILL:
+            return [-signal.SIGKILL]
+        is_server = self.mode != "plain" or self.settings.get("server", False)
+        leaves = (self.settings.get("leave_on_terminate", not is_server) if how == signal.SIGTERM
+                  else not self.settings.get("skip_leave_on_interrupt", is_server))
+        return [0 if leaves else 1]
+
+    def wait_exit(self, seconds=STOP_SECONDS):
+        """For an agent that is meant to end by itself: returns its exit status, 0 or 1."""
+        status, log = self._collect(seconds)
+        if status not in (0, 1):
+            self._fail(f"ended with {status}", log)
+        return status
+
+    def _expect_running(self):
+        assert self.process is not None, f"{self.name} was not started"
+        if not self.running:
+            status, log = self._collect(0)
+            self._fail(f"ended by itself with {status}", log)
+
+    def _collect(self, seconds):
+        """The exit status, and the log since the start."""
+        process, self.process = self.process, None
         try:
-            return self.process.wait(STOP_SECONDS)
+            process.wait(seconds)
         except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
-            raise AssertionError(f"still running {STOP_SECONDS} s after {how!r}:\n"
-                                 f"{self.log()}") from None
+            process.kill()
+            process.wait()
+            self._fail(f"did not end within {seconds} s", self._read_log(self._log_offset))
+        finally:
+            if process.stdin:
+                process.stdin.close()
+        log = self._read_log(self._log_offset)
+        if report := sanitizer_report(log):
+            raise AssertionError(f"{self.name}: {report}")
+        return process.returncode, log
 
-    def log(self, lines=50):
-        text = self.log_path.read_text(errors="replace")
-        return "\n".join(text.splitlines()[-lines:])
+    def _fail(self, what, log):
+        raise AssertionError("\n".join([f"{self.name} {what}:", *log.splitlines()[-30:]])) from None
+
+    # HTTP.
+
+    @property
+    def http(self):
+        return http_client.Client(self.ports["http"], host=self.address)
+
+    def ask(self, method, path, body=None, token="", seconds=15):
+        """The reply, whatever its status; OSError if there is none."""
+        return self.http.ask(method, path, body, http_client.token_header(token), seconds)
+
+    def get(self, path, token="", seconds=15):
+        """The JSON of the reply; OSError unless its status is 200."""
+        return self.http.must(path, headers=http_client.token_header(token), seconds=seconds).json
+
+    def register(self, name, address=None, **more):
+        """Registers a service of this agent."""
+        status, said = self.ask("PUT", "agent/service/register", {
+            "Name": name, "Port": 80, **({"Address": address} if address else {}), **more})
+        assert status == 200, said
+
+    def catalog_register(self, service, port, node="alpha", seconds=12):
+        """Registers a service of an external node, and returns the status."""
+        return self.ask("PUT", "catalog/register", {"Node": node, "Address": "10.0.0.1", "SkipNodeUpdate": False,
+                                                    "Service": {"Service": service, "Port": port}}, seconds=seconds).status
+
+    def port_of(self, service, mode="consistent", seconds=12):
+        instances = self.get(f"catalog/service/{service}?{mode}", seconds=seconds)
+        return instances[0]["ServicePort"] if instances else None
+
+    def datacenters(self):
+        return self.get("catalog/datacenters")
+
+    def leader(self):
+        """The raft_address of the leader; empty if it knows of none."""
+        return self.get("status/leader", seconds=2)
+
+    @property
+    def raft_address(self):
+        return f"{self.settings['bind_addr']}:{self.ports['server']}"
 
     def metric(self, name):
-        """What the sample of that name, with its labels if any, stands at."""
-        url = f"http://127.0.0.1:{self.ports['http']}/v1/agent/metrics?format=prometheus"
-
+        """The value of the sample with that name, and labels if any."""
         def sample():
-            with urllib.request.urlopen(url, timeout=5) as reply:
-                return re.search(rf"^{re.escape(name)} (\S+)$", reply.read().decode(), re.MULTILINE)
+            text = self.ask("GET", "agent/metrics?format=prometheus", seconds=5).text
+            return re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)
         # DNS answers a moment before its metrics are listed.
-        return float(until(sample, f"the metric {name}", READY_SECONDS)[1])
+        return float(until(sample, f"the metric {name}", READY_SECONDS, strict=True)[1])
 
-    def dig(self, name, type="A", *options, seconds=3):
-        return dig(self.dns_port, name, type, *options, seconds=seconds)
+    # DNS and commands.
 
+    @property
+    def dns_port(self):
+        return self.ports["dns"]
 
-class AgentTest(unittest.TestCase):
-    """Tests that share one agent: `config` and `definitions` are Agent's."""
+    def dig(self, name, type="A", *options, seconds=None):
+        return dns_client.dig(self.dns_port, name, type, *options, seconds=seconds or self.dig_seconds,
+                              server=dns_client.DNS_HOST if self._xdp else self.address)
 
-    maxDiff = None
-    config = {}
-    definitions = {}
+    def addresses(self, name):
+        return self.dig(name).rdata(type="A")
 
-    @classmethod
-    def setUpClass(cls):
-        cls.agent = Agent(cls.config, cls.definitions)
-        cls.agent.__enter__()
-        cls.addClassCleanup(cls.agent.__exit__)
-
-    def dig(self, name, type="A", *options):
-        return self.agent.dig(name, type, *options)
-
-
-def main():
-    """Runs the calling file's tests, or those that are named (`Class.test`); ends with `N passed, N
-    failed` and an exit status to match. Before that, a line that begins with `skipped:` names each
-    test that lacks a prerequisite."""
-    loader, module = unittest.defaultTestLoader, sys.modules["__main__"]
-    names = sys.argv[1:]
-    if names in (["-h"], ["--help"]):
-        return print(module.__doc__)
-    suite = loader.loadTestsFromNames(names, module) if names else loader.loadTestsFromModule(module)
-    result = unittest.TextTestRunner(stream=sys.stdout, verbosity=2).run(suite)
-    failed = len({test.id() for test, _ in result.failures + result.errors})
-    # What could not even start (setUpClass) is not among those that ran.
-    passed = max(0, result.testsRun - len(result.skipped) - sum(
-        isinstance(test, unittest.TestCase)
-        for test in {getattr(test, "test_case", test)
-                     for test, _ in result.failures + result.errors}))
-    for test, reason in result.skipped:
-        print(f"skipped: {test.id()}: {reason}")
-    if over_xdp.ON:
-        print(over_xdp.summary())
-    print(f"{passed} passed, {failed} failed")
-    sys.exit(0 if failed == 0 and passed + len(result.skipped) > 0 else 1)
+    def cli(self, *words, one_line=False, seconds=100):
+        """The exit status and output of a command that talks to this agent. `one_line` joins wrapped lines."""
+        done = subprocess.run([PHAROS, *words], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False,
+                              timeout=seconds, env={**os.environ, "PHAROS_HTTP_ADDR": f"{self.address}:{self.ports['http']}"})
+        assert done.returncode >= 0 and not sanitizer_report(done.stdout), f"{words} crashed ({done.returncode}): {done.stdout}"
+        return done.returncode, re.sub(r"\s+", " ", done.stdout) if one_line else done.stdout

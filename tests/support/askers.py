@@ -3,7 +3,7 @@ import contextlib
 import subprocess
 import threading
 
-import lib
+from tests.support import until
 
 
 @contextlib.contextmanager
@@ -27,7 +27,7 @@ class Askers:
 
     def __enter__(self):
         for name, ask in self.asks.items():
-            lib.until(ask, f"{name} succeeds for the first time", 60, pause=0.2)
+            until(ask, f"{name} succeeds for the first time", 60, pause=0.2)
         self._threads = [threading.Thread(target=self._ask, args=item) for item in self.asks.items()]
         for thread in self._threads:
             thread.start()
@@ -50,7 +50,7 @@ class Askers:
     def failures_of(self, rounds):
         """Waits until each has asked so many more times; returns what failed since the last call."""
         before = dict(self._rounds)
-        lib.until(lambda: all(self._rounds[name] >= count + rounds for name, count in before.items()),
+        until(lambda: all(self._rounds[name] >= count + rounds for name, count in before.items()),
                   f"{rounds} more rounds", 120)
         failures, self.failures = self.failures, []
         return failures

@@ -9,19 +9,16 @@ import subprocess
 import tempfile
 import time
 
-import http_client
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, http_client, until, upstream, wire
+from tests.support.guide import Guide
 
 
 def recipe(heading, port):
     """The code blocks under `### heading` in docs/guides/dns-forwarding.md, for an agent at
     `port`."""
-    text = (lib.ROOT / "docs" / "guides/dns-forwarding.md").read_text()
-    part = re.search(rf"^### {re.escape(heading)}\n(.*?)^#", text, re.MULTILINE | re.DOTALL)[1]
-    blocks = re.findall(r"^```\n(.*?)^```$", part, re.MULTILINE | re.DOTALL)
-    assert "8600" in blocks[0], part
+    blocks = [block.text for block in Guide("dns-forwarding").section(heading).blocks if not block.language]
+    assert "8600" in blocks[0], blocks
     return [block.replace("8600", str(port)) for block in blocks]
 
 
@@ -38,7 +35,7 @@ class Resolver:
 
     def __init__(self, zone, outside):
         self.zone, self.outside = zone, outside
-        self.port, = lib.free_ports(1)
+        self.port, = support.free_ports(1)
         self._folder = tempfile.TemporaryDirectory(prefix=f"pharos-test-{self.program}-")
         self.folder = pathlib.Path(self._folder.name)
 
@@ -80,7 +77,7 @@ class Resolver:
                                             stderr=subprocess.STDOUT, cwd=self.folder,
                                             env=self.environment())
         try:
-            wire.until(f"{self.program} answers", self.is_ready)
+            until(self.is_ready, f"{self.program} answers", strict=True)
         except BaseException:
             self.__exit__()
             raise
@@ -89,12 +86,12 @@ class Resolver:
     def is_ready(self):
         if self.process.poll() is not None:
             raise AssertionError(f"{self.program} ended:\n{self.log()}")
-        return lib.answers(self.port)
+        return support.answers(self.port)
 
     def __exit__(self, *unused):
         self.process.terminate()
         try:
-            self.process.wait(lib.STOP_SECONDS)
+            self.process.wait(support.STOP_SECONDS)
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.wait()
@@ -151,13 +148,13 @@ class BehindResolver:
         config = {"node_meta": {"rack": "r1"}, **cls.agent_config}
         if cls.agent_recurses:
             config["recursors"] = [cls.outside.address]
-        cls.agent = cls.enterClassContext(lib.Agent(config, cls.definitions))
+        cls.agent = cls.enterClassContext(Agent(config, cls.definitions))
         cls.resolver = cls.enterClassContext(
             cls.resolver_for(cls.agent.dns_port, cls.outside.port))
         cls.client = http_client.Client(cls.agent.ports["http"])
 
     def ask(self, name, type="A", *options):
-        return lib.dig(self.resolver.port, name, type, *options, seconds=8)
+        return support.dig(self.resolver.port, name, type, *options, seconds=8)
 
     def check(self, name, type, *rdata):
         """That the answer is this and no more, whatever CNAMEs lead to it."""
@@ -240,16 +237,16 @@ class BehindResolver:
             self.check("fresh.service.consul", "SRV", f"1 1 90 {hex_address}.addr.dc1.consul.")
 
         def wait_while_it_says(type, rdata):
-            wire.until("the answer is over",
-                       lambda: self.ask("fresh.service.consul", type).rdata() != [rdata])
+            until(lambda: self.ask("fresh.service.consul", type).rdata() != [rdata],
+                       "the answer is over", strict=True)
 
         self.check_nothing("NXDOMAIN", "fresh.service.consul", "SRV")
         self.check_nothing("NXDOMAIN", "fresh.service.consul")
         register("10.2.0.1")
         if self.repeats_denials or self.repeats_answers:
             for type in "A", "SRV":
-                wire.until("the denial is over",
-                           lambda: self.ask("fresh.service.consul", type).status == "NOERROR")
+                until(lambda: self.ask("fresh.service.consul", type).status == "NOERROR",
+                           "the denial is over", strict=True)
         expect("10.2.0.1", "0a020001")
         register("10.2.0.2")
         if self.repeats_answers:
@@ -273,12 +270,12 @@ class AllRecords:
 
     def test_the_profile_standard_gives_every_client_all_records(self):
         outside = self.enterContext(Outside())
-        agent = self.enterContext(lib.Agent({"dns_config": {"profile": "standard"}}, BehindResolver.definitions))
+        agent = self.enterContext(Agent({"dns_config": {"profile": "standard"}}, BehindResolver.definitions))
         resolver = self.enterContext(self.resolver_for(agent.dns_port, outside.port))
         for type in "A", "SRV":
             for options in ("+noedns",), (), ("+tcp",):
                 with self.subTest(type=type, options=options):
-                    reply = lib.dig(resolver.port, "many.service.consul", type, *options, seconds=8)
+                    reply = support.dig(resolver.port, "many.service.consul", type, *options, seconds=8)
                     self.assertEqual(len(reply.answer), 200, resolver.log())
 
 
@@ -298,7 +295,7 @@ class AgentsComeAndGo:
 
     def setUp(self):
         self.outside = self.enterContext(Outside())
-        self.agent = self.enterContext(lib.Agent(definitions=self.definitions))
+        self.agent = self.enterContext(Agent(definitions=self.definitions))
 
     def is_found(self, name, seconds=2):
         """Whether a client finds it that asks again after a second, and gives up after so many."""
@@ -316,7 +313,7 @@ class AgentsComeAndGo:
     def test_who_asks_during_a_restart_finds_all_names_soon_after_it(self):
         self.resolver = self.enterContext(
             self.resolver_for(self.agent.dns_port, self.outside.port))
-        wire.until("all is found", lambda: all(map(self.is_found, self.names)))
+        until(lambda: all(map(self.is_found, self.names)), "all is found", strict=True)
         self.agent.stop()
         back = time.monotonic() + self.away_seconds
 
@@ -331,18 +328,18 @@ class AgentsComeAndGo:
             began = time.monotonic()
 
             def seconds_until_found(name):
-                wire.until(name, lambda: self.is_found(name), seconds=60)
+                until(lambda: self.is_found(name), name, seconds=60, strict=True)
                 return time.monotonic() - began
 
             took = dict(zip(self.names, pool.map(seconds_until_found, self.names)))
         self.assertLess(max(took.values()), self.back_seconds, f"{took}\n{self.resolver.log()}")
 
     def test_a_dead_one_of_two_agents_is_seldom_waited_for(self):
-        other = self.enterContext(lib.Agent(definitions=self.definitions))
+        other = self.enterContext(Agent(definitions=self.definitions))
         self.resolver = self.resolver_for(self.agent.dns_port, self.outside.port)
         self.resolver.add_agent(self.agent.dns_port, other.dns_port)
         self.enterContext(self.resolver)
-        wire.until("all is found", lambda: all(map(self.is_found, self.names)))
+        until(lambda: all(map(self.is_found, self.names)), "all is found", strict=True)
         for dead, alive in (self.agent, other), (other, self.agent):
             with self.subTest("the first is dead" if dead is self.agent else "the second is dead"):
                 dead.stop()
@@ -352,7 +349,7 @@ class AgentsComeAndGo:
                     found = self.is_found(self.names[i % len(self.names)], seconds=8)
                     late += not found or time.monotonic() - began > 1
                 self.assertLessEqual(late, self.late_max, self.resolver.log())
-                wire.until("all is found", lambda: all(
-                    self.is_found(name, seconds=8) for name in self.names), seconds=60)
+                until(lambda: all(
+                    self.is_found(name, seconds=8) for name in self.names), "all is found", seconds=60, strict=True)
                 dead.__enter__()
-                wire.until("it is back", lambda: all(map(self.is_found, self.names)), seconds=30)
+                until(lambda: all(map(self.is_found, self.names)), "it is back", seconds=30, strict=True)

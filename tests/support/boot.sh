@@ -1,7 +1,7 @@
 #!/bin/bash
 # boot.sh FOLDER ROOT: starts systemd on a copy of the file system ROOT, whose changes go to FOLDER, with
 # processes, network, mounts and control groups of its own. Returns when that system has stopped; it dies
-# with whoever started this. tests/machine.py calls it in a mount namespace, as root.
+# with whoever started this. tests/support/machine.py calls it in a mount namespace, as root.
 set -e
 folder=$1 root=$2
 mount --make-rprivate /

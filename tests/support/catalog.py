@@ -1,15 +1,11 @@
 """A DNS server with a catalog of the test's choice: tests/conformance/catalog_server.cc."""
-import json
-import pathlib
-import select
 import subprocess
-import tempfile
 import unittest
 
-import lib
-import over_xdp
+from tests import support
+from tests.support import Agent, over_xdp
 
-CATALOG = lib.ROOT / "tests" / "conformance" / "catalog.txtpb"
+CATALOG = support.ROOT / "tests" / "conformance" / "catalog.txtpb"
 
 
 def instances(service, count, network="10.2"):
@@ -21,64 +17,32 @@ def instances(service, count, network="10.2"):
             f' {services} }} }}\n')
 
 
-class CatalogServer:
-    """For use in `with`. `config` is laid over a configuration that has nothing but free ports;
-    `commands` is added to catalog.txtpb."""
+class CatalogServer(Agent):
+    """`config` is laid over a configuration that has nothing but free ports; `commands` is added to catalog.txtpb."""
+
+    stdin = subprocess.PIPE
 
     def __init__(self, config=None, commands=""):
-        self.config = {"node_name": "agent-1", "bind_addr": "127.0.0.1", **(config or {})}
-        self.commands = commands
+        dns_port, http_port = support.free_ports(2)
+        ports = {"dns": dns_port, "http": http_port if over_xdp.ON else -1,
+                 **dict.fromkeys(("grpc", "serf_lan", "serf_wan", "server"), -1)}
+        super().__init__({"node_name": "agent-1", "bind_addr": "127.0.0.1", **(config or {}), "ports": ports},
+                         binary=support.BUILD / "tests/conformance/catalog_server", mode="plain")
+        self.write("commands.txtpb", CATALOG.read_text() + commands)
 
-    def __enter__(self):
-        self._folder = tempfile.TemporaryDirectory(prefix="pharos-test-")
-        folder = pathlib.Path(self._folder.name)
-        dns_port, http_port = lib.free_ports(2)
-        config = {**self.config, "ports": {"dns": dns_port, "http": http_port if over_xdp.ON else -1,
-                                           **dict.fromkeys(("grpc", "serf_lan", "serf_wan", "server"), -1)}}
-        self._xdp = over_xdp.Attachment(config) if over_xdp.ON else None
-        self.dns_port = config["ports"]["dns"]
-        (folder / "config.json").write_text(json.dumps(config))
-        (folder / "commands.txtpb").write_text(CATALOG.read_text() + self.commands)
-        self.process = subprocess.Popen(
-            [lib.CATALOG_SERVER, folder / "config.json", folder / "commands.txtpb"],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        try:
-            said = ""
-            while not said.endswith(f"ready 127.0.0.1:{self.dns_port}\n"):
-                if not select.select([self.process.stdout], [], [], lib.READY_SECONDS)[0]:
-                    raise AssertionError(f"not ready in {lib.READY_SECONDS} s: {said}")
-                line = self.process.stdout.readline()
-                said += line
-                if not line or line.startswith("refused"):
-                    raise AssertionError(f"the catalog server did not start: {said}")
-            if self._xdp:
-                self._xdp.begin()
-        except BaseException:
-            self._stop()
-            raise
-        return self
+    def command(self):
+        return [self.binary, self.config_path, self.folder / "commands.txtpb"]
 
-    def __exit__(self, *unused):
-        try:
-            if self._xdp:
-                self._xdp.end()
-        finally:
-            self._stop()
+    def is_ready(self):
+        lines = self.log().splitlines()
+        assert not any(line.startswith("refused") for line in lines), "the catalog server refused a command"
+        return f"ready 127.0.0.1:{self.dns_port}" in lines
 
-    def _stop(self):
+    def ask_to_stop(self, how):
         self.process.stdin.close()
-        try:
-            self.process.wait(lib.STOP_SECONDS)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
-            raise
-        finally:
-            self.process.stdout.close()
-            self._folder.cleanup()
 
-    def dig(self, name, type="A", *options):
-        return lib.dig(self.dns_port, name, type, *options)
+    def expected_statuses(self, how):
+        return [0]
 
 
 def shown(records):
@@ -95,9 +59,7 @@ class CatalogTest(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.server = CatalogServer(cls.config, cls.commands)
-        cls.server.__enter__()
-        cls.addClassCleanup(cls.server.__exit__)
+        cls.server = cls.enterClassContext(CatalogServer(cls.config, cls.commands))
 
     def dig(self, name, type="A", *options):
         return self.server.dig(name, type, *options)

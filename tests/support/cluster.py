@@ -1,138 +1,183 @@
-"""Clusters of agents that have the usual ports, each at an address of its own, as on machines of their
-own. A test file that uses them begins with `namespace.enter()`, so that those ports are free."""
-import http.client
-import json
-import os
+"""Several agents on one machine."""
+import concurrent.futures
 import pathlib
-import re
-import subprocess
+import signal
 import tempfile
-import time
 
-import lib
+from tests.support.agent import Agent
+from tests.support.ports import free_ports
+from tests.support.waiting import SECONDS, until
 
 PORTS = {"http": 8500, "dns": 8600, "server": 8300, "serf_lan": 8301, "serf_wan": 8302}
 SERVER = {"server": True, "bootstrap_expect": 1}
-SECONDS = 20
+QUICK_GOSSIP = {"gossip_lan": {"profile": "local"}, "gossip_wan": {"profile": "local"},
+                "retry_interval": "1s", "retry_interval_wan": "1s"}
 
 
-class Agent:
-    """One agent; its data stays from start to start. `config` is laid over what agents have here."""
+class Cluster:
+    """For use in `with`, which stops all agents at the end and checks how each ended. Their data stays from start
+    to start. There are two layouts:
 
-    def __init__(self, folder, name, address, prefix=(), **config):
-        self.name, self.address, self.prefix = name, address, list(prefix)
-        self.folder = pathlib.Path(folder) / name
-        self.folder.mkdir()
-        self.process = None
-        self.settings = {
-            "node_name": name, "bind_addr": address, "client_addr": address,
-            "data_dir": str(self.folder / "data"), "ports": {**PORTS, "grpc": -1, "grpc_tls": -1},
-            "performance": {"raft_multiplier": 1}, "retry_interval": "1s",
-            "retry_interval_wan": "1s", "gossip_lan": {"profile": "local"},
-            "gossip_wan": {"profile": "local"}, "leave_on_terminate": False, **config}
+    - `Cluster()` is empty. add() and start() give each agent the usual ports at an address of its own, as on
+      separate machines. The test file begins with `namespace.enter()`, so that those ports are free.
+    - of_servers() and datacenter() put all agents on free ports of 127.0.0.1, and `with` starts them.
+    """
 
-    def start(self, **config):
-        self.settings.update(config)
-        (self.folder / "agent.json").write_text(json.dumps(self.settings))
-        with open(self.folder / "log", "ab") as log:
-            self.process = subprocess.Popen(
-                [*self.prefix, str(lib.PHAROS), "agent", "-config-file",
-                 str(self.folder / "agent.json")], stdout=log, stderr=subprocess.STDOUT)
-        return self
-
-    def kill(self):
-        if self.process is not None:
-            self.process.kill()
-            self.process.wait()
-            self.process = None
-
-    def log(self):
-        return (self.folder / "log").read_text(errors="replace")
-
-    def ask(self, method, path, body=None):
-        """Status and text; 0 when nobody answers."""
-        connection = http.client.HTTPConnection(self.address, PORTS["http"], timeout=12)
-        try:
-            connection.request(method, "/v1/" + path, None if body is None else json.dumps(body))
-            reply = connection.getresponse()
-            return reply.status, reply.read().decode()
-        except (OSError, http.client.HTTPException) as error:
-            return 0, str(error)
-        finally:
-            connection.close()
-
-    def get(self, path):
-        """What is answered, read as JSON; None when that is an error."""
-        status, text = self.ask("GET", path)
-        return json.loads(text) if status == 200 else None
-
-    def register(self, name, address=None, **more):
-        status, said = self.ask("PUT", "agent/service/register", {
-            "Name": name, "Port": 80, **({"Address": address} if address else {}), **more})
-        assert status == 200, said
-
-    def dig(self, name, type="A", seconds=8):
-        return lib.dig(PORTS["dns"], name, type, server=self.address, seconds=seconds)
-
-    def addresses(self, name):
-        return self.dig(name).rdata(type="A")
-
-    def command(self, *words):
-        """Exit status and what a command says; lines that were wrapped are whole again."""
-        done = subprocess.run(
-            [str(lib.PHAROS), *words], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            timeout=30, env={**os.environ, "PHAROS_HTTP_ADDR": f"{self.address}:{PORTS['http']}"})
-        return done.returncode, re.sub(r"\s+", " ", done.stdout)
-
-    def datacenters(self):
-        return self.get("catalog/datacenters") or []
-
-
-class Clusters:
-    """Agents that are started one by one, for use in `with`."""
+    def __init__(self):
+        self._folder = tempfile.TemporaryDirectory(prefix="pharos-cluster-")
+        self.folder = self._folder.name
+        self.agents = []
+        # The subsets that of_servers() and datacenter() wait for. Indexing and iteration give the servers.
+        self.servers, self.clients = [], []
+        self._starts = False
 
     def __enter__(self):
-        self._folder = tempfile.TemporaryDirectory(prefix="pharos-clusters-")
-        self.path = self._folder.name
-        self.agents = []
+        if self._starts:
+            try:
+                for agent in self.agents:
+                    agent.start()
+                self.wait_ready()
+                for client in self.clients:
+                    until(lambda: self.follows(client), f"{client.name} follows a server")
+            except BaseException as error:
+                self.__exit__(error)
+                raise
         return self
 
-    def __exit__(self, *exception):
-        for agent in self.agents:
-            if any(exception):
-                print(f"--- {agent.name}\n" + "\n".join(agent.log().splitlines()[-25:]))
-            agent.kill()
-        self._folder.cleanup()
+    def __exit__(self, error=None, *unused):
+        if error:
+            for agent in self.agents:
+                print(f"--- {agent.name}\n{agent.log(25)}")
+        # Those that leave do so while the others still run.
+        leaving = [agent for agent in self.agents if 0 in agent.expected_statuses(signal.SIGTERM)]
+        with self._folder, concurrent.futures.ThreadPoolExecutor(len(self.agents) + 1) as pool:
+            ends = [pool.submit(agent.close) for agent in leaving]
+            concurrent.futures.wait(ends)
+            ends += [pool.submit(agent.close) for agent in self.agents if agent not in leaving]
+        for end in ends:
+            end.result()
 
-    def add(self, name, address, prefix=(), **config):
-        """An agent that is not started yet."""
-        agent = Agent(self.path, name, address, prefix, **config)
-        self.agents.append(agent)
+    def __iter__(self):
+        return iter(self.servers)
+
+    def __getitem__(self, index):
+        return self.servers[index]
+
+    def _add(self, folder, config, kind=Agent, **options):
+        folder = pathlib.Path(self.folder) / folder
+        self.agents.append(kind({"data_dir": str(folder / "data"), **config}, mode="plain", folder=folder, **options))
+        return self.agents[-1]
+
+    # An address for each agent.
+
+    def add(self, name, address, prefix=(), kind=Agent, **config):
+        """An agent that is not started yet. `kind` is its class."""
+        agent = self._add(name, {
+            "node_name": name, "bind_addr": address, "client_addr": address, "ports": {**PORTS, "grpc": -1, "grpc_tls": -1},
+            "performance": {"raft_multiplier": 1}, "leave_on_terminate": False, **QUICK_GOSSIP, **config}, kind, prefix=prefix)
+        # Another datacenter may take long to answer.
+        agent.name, agent.address, agent.ports, agent.dig_seconds = name, address, PORTS | agent.ports, 8
         return agent
 
     def start(self, name, address, prefix=(), **config):
         return self.add(name, address, prefix, **config).start()
 
-    def start_three_servers(self):
+    def start_three_servers(self, token="", **config):
         """At 127.0.0.2 to 4; returns them once all vote."""
         addresses = [f"127.0.0.{i}" for i in (2, 3, 4)]
-        three = [self.start(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=addresses)
+        three = [self.start(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=addresses, **config)
                  for address in addresses]
-        wait(lambda: sum(each["Voter"] for each in
-                         (three[0].get("operator/raft/configuration") or {})["Servers"]) == 3, "three voters", 60)
+        until(lambda: len(self.voters(three[0], token)) == 3, "three voters", 60)
         return three
 
+    # Free ports for each agent.
 
-def wait(condition, what, seconds=SECONDS):
-    """What the condition says once it is true."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            result = condition()
-        except (OSError, ValueError, KeyError, IndexError, AssertionError):
-            result = None
-        if result:
-            return result
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not within {seconds} s: {what}")
-        time.sleep(0.05)
+    def add_on_ports(self, number, ports, join, expect=0, config=None, prefix=()):
+        """A server unless `config` says otherwise, not started yet. Its folder is named after `number`."""
+        agent = self._add(f"server-{number}", {
+            "node_name": f"server-{number}", "server": True, "bind_addr": "127.0.0.1",
+            "ports": {"grpc": -1, "grpc_tls": -1, "serf_lan": -1, "serf_wan": -1, **ports},
+            "retry_join": join, "performance": {"raft_multiplier": 5}, "limits": {"http_max_conns_per_client": 1000},
+            **({"bootstrap_expect": expect} if expect else {}), **(config or {})}, prefix=prefix)
+        agent.number, agent.ports, agent.dig_seconds = number, dict(ports), 2
+        return agent
+
+    def new_ports(self):
+        """For one more agent."""
+        return dict(zip(self._port_names, free_ports(len(self._port_names))))
+
+    @staticmethod
+    def _join_addresses(ports):
+        return [f"127.0.0.1:{each.get('serf_lan', each['server'])}" for each in ports]
+
+    @classmethod
+    def of_servers(cls, count=3, expect=None, config=None, start=True, gossip=False):
+        """`count` servers that expect each other. They find each other by asking, or with `gossip` by that alone."""
+        cluster = cls()
+        cluster.config, cluster._starts = config, start
+        cluster._port_names = ["dns", "http", "server", *(["serf_lan"] if gossip else [])]
+        ports = [cluster.new_ports() for _ in range(count)]
+        cluster.servers = [cluster.add_on_ports(i, ports[i], cls._join_addresses(ports), count if expect is None else expect, config)
+                           for i in range(count)]
+        return cluster
+
+    def add_server(self):
+        """One more for of_servers(), not started yet. It expects nobody and joins those that are there."""
+        join = self._join_addresses([server.ports for server in self.servers])
+        self.servers.append(self.add_on_ports(len(self.agents), self.new_ports(), join, 0, self.config))
+        return self.servers[-1]
+
+    @classmethod
+    def datacenter(cls, server_count=3, client_count=2, name="dc1", config=None, join_wan=(), client_config=None):
+        """Servers that gossip, and client agents. `config` is laid over every agent's configuration. Another
+        datacenter joins this one with its `wan` as `join_wan`."""
+        cluster = cls()
+        cluster._starts, cluster._port_names = True, list(PORTS)
+        ports = [cluster.new_ports() for _ in range(server_count + client_count)]
+        cluster.lan = cls._join_addresses(ports[:server_count])
+        cluster.wan = [f"127.0.0.1:{each['serf_wan']}" for each in ports[:server_count]]
+
+        def add(number, role, expect, settings):
+            return cluster.add_on_ports(number, ports[number], cluster.lan, expect, {
+                "node_name": f"{name}-{role}-{number}", "datacenter": name, "log_level": "DEBUG",
+                **QUICK_GOSSIP, **settings, **(config or {})})
+
+        cluster.servers = [add(i, "server", server_count, {"retry_join_wan": list(join_wan)}) for i in range(server_count)]
+        # The ports of their servers are told to them by gossip alone.
+        cluster.clients = [add(i, "client", 0, {"server": False, "leave_on_terminate": False, **(client_config or {})})
+                           for i in range(server_count, len(ports))]
+        return cluster
+
+    # State.
+
+    def running(self):
+        return [server for server in self.servers if server.running]
+
+    def leader(self):
+        """A running server that one of them names as the leader; None when there is none."""
+        for server in self.running():
+            try:
+                address = server.leader()
+            except OSError:
+                continue
+            for other in self.running():
+                if address == other.raft_address:
+                    return other
+        return None
+
+    def wait_leader(self, seconds=SECONDS):
+        return until(self.leader, "a leader", seconds)
+
+    @staticmethod
+    def voters(server, token=""):
+        return sorted(each["Node"] for each in server.get("operator/raft/configuration", token)["Servers"] if each["Voter"])
+
+    def wait_ready(self, seconds=SECONDS):
+        """Until every running server votes, and each knows the leader."""
+        names = sorted(server.name for server in self.running())
+        until(lambda: all(server.leader() and self.voters(server) == names for server in self.running()),
+              "all servers vote", seconds, pause=0.05)
+
+    @staticmethod
+    def follows(client):
+        return client.metric("pharos_replica_connected") == 1 and client.leader()

@@ -11,11 +11,11 @@ import subprocess
 import sys
 import tempfile
 
-import lib
+from tests import support
 
-KERNEL = pathlib.Path(os.environ.get("PHAROS_TEST_KERNEL", lib.ROOT / "build-packages/kernel"))
+KERNEL = pathlib.Path(os.environ.get("PHAROS_TEST_KERNEL", support.ROOT / "build-packages/kernel"))
 # Libraries load slowly in the guest, so it runs the static program.
-RELEASE = os.environ.get("PHAROS", lib.ROOT / "build-release/agent/pharos")
+RELEASE = os.environ.get("PHAROS", support.ROOT / "build-release/agent/pharos")
 _MARK = "PHAROS_TEST_GUEST"
 _INIT = """#!/busybox sh
 set -e
@@ -50,7 +50,7 @@ def _write_initramfs(path, modules):
         shutil.copy(shutil.which("busybox"), folder)
         shutil.copy(RELEASE, folder / "pharos")
         (folder / "root").mkdir()
-        command = shlex.join([sys.executable, "-B", os.path.abspath(sys.argv[0]), *sys.argv[1:]])
+        command = shlex.join(["env", "-C", os.getcwd(), sys.executable, "-B", *sys.orig_argv[1:]])
         (folder / "init").write_text(_INIT.format(modules=" ".join(files), mark=_MARK, command=command))
         (folder / "init").chmod(0o755)
         names = "\n".join(os.listdir(folder)).encode()

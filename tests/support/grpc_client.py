@@ -1,16 +1,16 @@
 """gRPC for tests: Debian's python3-grpcio with stubs made from proto/.
 
-A test file begins with `import grpc_client; grpc_client.use_debian_python()`, before anything that
+A test file begins with `grpc_client.use_debian_python()`, before anything that
 needs grpc, as the packages are for Debian's Python.
 """
 import os
-import pathlib
 import subprocess
 import sys
 import tempfile
 
+from tests.support.paths import ROOT
+
 DEBIAN_PYTHON = "/usr/bin/python3"
-ROOT = pathlib.Path(__file__).resolve().parent.parent
 PROTOS = ["proto/discovery.proto", "proto/health.proto", "proto/rpc_status.proto",
           "tests/grpc/reflection.proto"]
 
@@ -18,7 +18,7 @@ PROTOS = ["proto/discovery.proto", "proto/health.proto", "proto/rpc_status.proto
 def use_debian_python():
     """Runs this program again with Debian's Python, unless that is what runs it."""
     if os.path.realpath(sys.executable) != os.path.realpath(DEBIAN_PYTHON):
-        os.execv(DEBIAN_PYTHON, [DEBIAN_PYTHON, *sys.argv])
+        os.execv(DEBIAN_PYTHON, [DEBIAN_PYTHON, *sys.orig_argv[1:]])
 
 
 def make_stubs(protos=PROTOS):

@@ -1,11 +1,9 @@
 """An agent with the catalog of a large site, made up by bench/catalog_agent: SERVICES services with INSTANCES
 instances each. Two of them do not resolve at all, and ten have one instance that fails."""
-import json
 import subprocess
-import time
-import urllib.request
 
-import lib
+from tests import support
+from tests.support import Agent
 
 SERVICES, INSTANCES, SERVICES_PER_NODE = 5000, 20, 50
 DOWN = (17, 3100)
@@ -22,51 +20,42 @@ def check_body(service, instance, status, output=FAILURE):
         "Output": output}}
 
 
-class Agent(lib.Agent):
-    """For use in `with`, as lib.Agent is."""
+class LargeAgent(Agent):
+    ready_seconds = FILLED_SECONDS
+    stdin = subprocess.PIPE
 
-    def __init__(self, config=None, build=lib.BUILD):
+    def __init__(self, config=None, build=support.BUILD):
         super().__init__({"log_level": "WARN", **(config or {})},
                          binary=build / "bench" / "catalog_agent" / "catalog_agent")
         self.url = f"http://127.0.0.1:{self.ports['http']}"
 
     def command(self):
-        return [self.binary, self.folder / "config.json", str(SERVICES), str(INSTANCES),
-                str(SERVICES_PER_NODE), "HTTP GET http://10.1.0.1:8080/health: 200 OK"]
+        return [self.binary, self.config_path, SERVICES, INSTANCES, SERVICES_PER_NODE,
+                "HTTP GET http://10.1.0.1:8080/health: 200 OK"]
+
+    def is_ready(self):
+        return "ready" in self.log().splitlines()
 
     def __enter__(self):
-        with open(self.log_path, "wb") as log:
-            self.process = subprocess.Popen(self.command(), stdin=subprocess.PIPE, stdout=log,
-                                            stderr=subprocess.STDOUT)
+        super().__enter__()
         try:
-            deadline = time.monotonic() + FILLED_SECONDS
-            while "ready" not in self.log().splitlines():
-                if self.process.poll() is not None or time.monotonic() > deadline:
-                    raise AssertionError(f"no catalog within {FILLED_SECONDS} s:\n{self.log()}")
-                time.sleep(0.05)
             for service in DOWN:
                 for instance in range(INSTANCES):
                     self.tell(service, instance, "critical")
             for service in PARTLY:
                 self.tell(service, 0, "critical")
         except BaseException:
-            self.__exit__()
+            self.close()
             raise
         return self
 
-    def stop(self, how=None):
-        """Ends it by the end of its standard input."""
+    def ask_to_stop(self, how):
         self.process.stdin.close()
-        try:
-            return self.process.wait(lib.STOP_SECONDS)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
-            raise
+
+    def expected_statuses(self, how):
+        return [0]
 
     def tell(self, service, instance, status, output=FAILURE):
         """Has the check of an instance say something else."""
-        body = check_body(service, instance, status, output)
-        request = urllib.request.Request(f"{self.url}/v1/catalog/register", json.dumps(body).encode(), method="PUT")
-        with urllib.request.urlopen(request, timeout=30) as reply:
-            reply.read()
+        reply = self.ask("PUT", "catalog/register", check_body(service, instance, status, output), seconds=30)
+        assert reply.status == 200, reply

@@ -6,11 +6,11 @@ import pathlib
 import shutil
 import subprocess
 import tempfile
-import time
 
-import lib
+from tests import support
+from tests.support import until
 
-ROOT = lib.ROOT / "build-packages" / "debian"
+ROOT = support.ROOT / "build-packages" / "debian"
 START_SECONDS = 180
 RUN_SECONDS = 300
 
@@ -28,13 +28,13 @@ class Machine:
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="pharos-machine-", dir="/var/tmp"))
         with open(self.folder / "log", "wb") as log:
             self.process = subprocess.Popen(
-                ["unshare", "--mount", str(lib.ROOT / "tests" / "boot.sh"), str(self.folder),
+                ["unshare", "--mount", str(support.ROOT / "tests/support/boot.sh"), str(self.folder),
                  str(ROOT)], stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
         try:
-            self.wait_for(lambda: self._init() is not None, "systemd", START_SECONDS)
+            until(lambda: self._init() is not None, "systemd", START_SECONDS, pause=0.05, strict=True)
             self.init = self._init()
-            self.wait_for(lambda: self.run("systemctl is-system-running", check=False).stdout.strip()
-                          in ("running", "degraded"), "the system", START_SECONDS)
+            until(lambda: self.run("systemctl is-system-running", check=False).stdout.strip()
+                          in ("running", "degraded"), "the system", START_SECONDS, pause=0.05, strict=True)
             self.run(f"hostname {self.name}; echo 127.0.1.1 {self.name} >>/etc/hosts")
             if self.address:
                 self._connect()
@@ -109,13 +109,6 @@ class Machine:
     def copy(self, source, target):
         shutil.copy(source, self.path(target))
 
-    def wait_for(self, condition, what, seconds=30):
-        deadline = time.monotonic() + seconds
-        while not condition():
-            if time.monotonic() > deadline:
-                raise AssertionError(f"{self.name}: {what} was waited for {seconds} s")
-            time.sleep(0.05)
-
 
 def packages():
     """The packages of this project, made from the build that the tests use: their paths by name. Those in
@@ -124,7 +117,7 @@ def packages():
     if folder:
         made = pathlib.Path(folder).glob("*.deb")
     else:
-        made = subprocess.run([lib.ROOT / "scripts" / "package", "-b", str(lib.BUILD)], check=True,
+        made = subprocess.run([support.ROOT / "scripts" / "package", "-b", str(support.BUILD)], check=True,
                               stdout=subprocess.PIPE, text=True).stdout.split()
     return {pathlib.Path(path).name.split("_")[0]: pathlib.Path(path).resolve() for path in made
             if str(path).endswith(".deb")}

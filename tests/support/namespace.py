@@ -16,7 +16,7 @@ def enter():
         return
     os.environ[_MARK] = "yes"
     user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
-    os.execvp("unshare", ["unshare", "--net", "--mount", *user, sys.executable, *sys.argv])
+    os.execvp("unshare", ["unshare", "--net", "--mount", *user, sys.executable, *sys.orig_argv[1:]])
 
 
 def put_over(path, source):

@@ -1,14 +1,14 @@
 """What tests take from npm: the package `consul` with a program that tests it, in .cache/npm-client, and
 the packages of examples/grpc-node, in a copy of it. Run before the tests, as they have no network:
-tests/npm_client.py"""
-import pathlib
+python3 -m tests.support.npm_client"""
 import shutil
 import subprocess
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-SOURCE = ROOT / "tests" / "e2e" / "npm"
+from tests.support.paths import ROOT
+
+SOURCE = ROOT / "tests" / "e2e" / "http" / "npm"
 FOLDER = ROOT / ".cache" / "npm-client"
-# Where tests/e2e/register_examples_test.py follows the manual.
+# Where tests/e2e/grpc/register_examples_test.py follows the manual.
 EXAMPLES = ROOT / ".cache" / "register-examples"
 
 

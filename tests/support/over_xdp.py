@@ -3,13 +3,11 @@
 Both ends are in the test's network namespace. Routing rules send each of a few ports through a pair of its
 own, as only one agent can attach to an interface. Needs root.
 """
-import json
 import os
 import socket
-import time
-import urllib.request
 
-import veth
+from tests.support import http_client, veth
+from tests.support.waiting import until
 
 ON = bool(os.environ.get("PHAROS_TEST_XDP"))
 HOST = "10.0.0.2" if ON else "127.0.0.1"
@@ -24,7 +22,7 @@ _taken = []
 
 def _set_up():
     if [name for _, name in socket.if_nameindex()] != ["lo"]:
-        raise SystemExit("PHAROS_TEST_XDP needs an empty network namespace; use tests/run.py")
+        raise SystemExit("PHAROS_TEST_XDP needs an empty network namespace; use scripts/test")
     veth.sh(f"sysctl -q net.ipv6.conf.default.disable_ipv6=1 net.ipv4.conf.all.accept_local=1 "
             f"net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.default.rp_filter=0\n"
             f"ip address add {HOST}/32 dev lo\nip address add {_CLIENT}/32 dev lo\n"
@@ -46,6 +44,11 @@ def _set_up():
     veth.sh(f"ip rule add pref 20 iif lo to {HOST} ipproto udp prohibit")
 
 
+def state(http_port, interface):
+    """What an agent reports of AF_XDP on an interface."""
+    return http_client.Client(http_port, timeout=15).must("agent/self").json["Stats"][f"xdp_{interface}"]
+
+
 class Attachment:
     """One agent's use of a pair. It changes `config`, which must have an HTTP port."""
 
@@ -57,28 +60,26 @@ class Attachment:
         config["dns_config"] = {**config.get("dns_config", {}), "xdp": [f"s{self.port}"]}
 
     def _state(self):
-        with urllib.request.urlopen(f"http://127.0.0.1:{self._http_port}/v1/agent/self", timeout=10) as reply:
-            return json.load(reply)["Stats"][f"xdp_s{self.port}"]
+        return state(self._http_port, f"s{self.port}")
 
     def begin(self):
         """Returns once AF_XDP has answered."""
-        deadline = time.monotonic() + 15
-        with socket.socket(type=socket.SOCK_DGRAM) as asker:
-            asker.settimeout(5)
-            while (state := self._state())["queries"] == "0":
-                if time.monotonic() > deadline:
-                    raise AssertionError(f"AF_XDP does not answer: {state}")
+        def is_taken():
+            with socket.socket(type=socket.SOCK_DGRAM) as asker:
+                asker.settimeout(5)
                 asker.sendto(_QUERY, (HOST, self.port))
                 asker.recv(4096)
-        self._before = state
+            return self._state()["queries"] != "0"
+        until(is_taken, lambda: f"AF_XDP answers: {self._state()}", 15, pause=0, strict=True)
+        self._before = self._state()
 
     def end(self):
         """Fails if the sockets got a query that AF_XDP should have taken."""
         _free_ports.append(self.port)
-        state = self._state()
-        _taken.append(int(state["queries"]) - int(self._before["queries"]))
-        if any(state[key] != self._before[key] for key in state.keys() - _EXPECTED_PASSES - {"queries"}):
-            raise AssertionError(f"queries went past AF_XDP: from {self._before} to {state}")
+        after = self._state()
+        _taken.append(int(after["queries"]) - int(self._before["queries"]))
+        if any(after[key] != self._before[key] for key in after.keys() - _EXPECTED_PASSES - {"queries"}):
+            raise AssertionError(f"queries went past AF_XDP: from {self._before} to {after}")
 
 
 def summary():

@@ -2,7 +2,7 @@
 import getpass
 import subprocess
 
-import behind
+from tests.support import behind
 
 
 class Bind(behind.Resolver):

@@ -8,7 +8,7 @@ import sqlite3
 import subprocess
 import tempfile
 
-import lib
+from tests import support
 
 READY_SECONDS = 20
 KEY = ("xfr", "hmac-sha256", "c2VjcmV0IG9mIHRoZSB0ZXN0cw==")
@@ -42,7 +42,7 @@ class Secondary:
     def __init__(self, primary, port=None, key=False, zone="consul", primary_address="127.0.0.1", more_zones=None):
         self.primary, self.key, self.zone = primary, key, zone
         self.zones = {zone: primary_address, **(more_zones or {})}
-        self.port = port or lib.free_ports(1)[0]
+        self.port = port or support.free_ports(1)[0]
         self._folder = tempfile.TemporaryDirectory(prefix=f"pharos-{self.program}-")
         self.folder = pathlib.Path(self._folder.name)
         self.process = None
@@ -79,7 +79,7 @@ class Secondary:
         return "\n".join(text.splitlines()[-lines:])
 
     def dig(self, name, type="A", *options, seconds=2):
-        return lib.dig(self.port, name, type, *options, seconds=seconds)
+        return support.dig(self.port, name, type, *options, seconds=seconds)
 
     def serial(self):
         rdata = self.dig(self.zone, "SOA").rdata(type="SOA")

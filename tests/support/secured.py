@@ -1,15 +1,10 @@
-"""Tokens and certificates for the agents of clusters.py."""
-import http.client
-import json
-import os
+"""Tokens and certificates for the agents of a Cluster."""
 import pathlib
-import signal
 import subprocess
 import uuid
 
-import clusters
-import lib
-from clusters import PORTS, wait
+from tests import support
+from tests.support import Agent, http_client, until
 
 MANAGER = "5ec5ec5e-0000-4000-8000-0000000000aa"
 READS = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } '
@@ -28,20 +23,13 @@ def writes(resource, name):
 
 def begin(agent, method, path, body=None, token=""):
     """The connection on which a request has been sent."""
-    connection = http.client.HTTPConnection(agent.address, PORTS["http"], timeout=15)
-    connection.request(method, "/v1/" + path, None if body is None else json.dumps(body), {"X-Consul-Token": token})
-    return connection
+    return agent.http.begin(method, path, body, http_client.token_header(token), seconds=15)
 
 
 def call(agent, method, path, body=None, token=""):
     """The status, the JSON or text, and the headers."""
-    connection = begin(agent, method, path, body, token)
-    try:
-        reply = connection.getresponse()
-        text = reply.read().decode()
-        return reply.status, json.loads(text) if text and "json" in reply.getheader("Content-Type", "") else text, reply.headers
-    finally:
-        connection.close()
+    reply = agent.ask(method, path, body, token)
+    return reply.status, reply.value, reply.headers
 
 
 def must(agent, method, path, body=None, token=MANAGER):
@@ -55,7 +43,7 @@ def make_token(server, rules, *known_at):
     policy = must(server, "PUT", "acl/policy", {"Name": uuid.uuid4().hex, "Rules": rules})
     secret = must(server, "PUT", "acl/token", {"Policies": [{"ID": policy["ID"]}]})["SecretID"]
     for agent in known_at:
-        wait(lambda: call(agent, "GET", "agent/services", token=secret)[0] == 200, f"{agent.name} knows the token")
+        until(lambda: call(agent, "GET", "agent/services", token=secret)[0] == 200, f"{agent.name} knows the token")
     return secret
 
 
@@ -71,8 +59,8 @@ def revoke(server, secret, by=MANAGER):
 def start_server(cluster, **config):
     """One that denies by default unless `acl` is given; returned once it leads."""
     config.setdefault("acl", deny(initial_management=MANAGER, dns=MANAGER))
-    server = cluster.start("server", SERVER_IP, **clusters.SERVER, **config)
-    wait(lambda: call(server, "GET", "catalog/nodes?consistent", token=MANAGER)[1][0]["Node"], "the server leads")
+    server = cluster.start("server", SERVER_IP, **support.SERVER, **config)
+    until(lambda: call(server, "GET", "catalog/nodes?consistent", token=MANAGER)[1][0]["Node"], "the server leads")
     return server
 
 
@@ -83,14 +71,8 @@ def register(server, service, address, node="outside", **more):
 
 def reload(agent, **config):
     """The status and text of a reload with these changes."""
-    agent.settings.update(config)
-    (agent.folder / "agent.json").write_text(json.dumps(agent.settings))
+    agent.configure(**config)
     return call(agent, "PUT", "agent/reload", token=MANAGER)[:2]
-
-
-def stop(agent):
-    agent.process.send_signal(signal.SIGTERM)
-    agent.process.wait(15)
 
 
 def stores(agent, secret):
@@ -120,32 +102,17 @@ class Authority:
         return {"ca_file": str(self.pem), "cert_file": str(pem), "key_file": str(key)}
 
 
-class Node(clusters.Agent):
-    """An agent that reads a folder, as the package's does."""
+class Node(Agent):
+    """An agent that reads a folder, as the package's does. Pass it to Cluster.add as `kind`."""
 
-    def start(self, **config):
-        self.settings.update(config)
+    def __init__(self, *args, **options):
+        super().__init__(*args, **options)
         self.etc = self.folder / "etc"
-        self.etc.mkdir(exist_ok=True)
-        (self.etc / "pharos.json").write_text(json.dumps(self.settings))
-        with open(self.folder / "log", "ab") as log:
-            self.process = subprocess.Popen(
-                [str(lib.PHAROS), "agent", "-config-dir", str(self.etc)],
-                stdout=log, stderr=subprocess.STDOUT)
-        return self
+        self.etc.mkdir()
+        self.config_path = self.config_path.rename(self.etc / "pharos.json")
+
+    def command(self):
+        return [self.binary, "agent", "-config-dir", self.etc]
 
     def setup(self, *words):
-        run = subprocess.run(
-            [str(lib.PHAROS), "setup", "secure", "-config-dir", str(self.etc), "-state-dir",
-             str(self.folder / "state"), *words], text=True, capture_output=True, timeout=100,
-            env={**os.environ, "PHAROS_HTTP_ADDR": f"{self.address}:{PORTS['http']}"})
-        return run.returncode, run.stdout + run.stderr
-
-    def ask_with(self, token, method, path, body=None):
-        run = subprocess.run(
-            ["curl", "-sS", "-X", method, "-H", f"X-Consul-Token: {token}", "-w", "\n%{http_code}",
-             *(["-d", json.dumps(body)] if body is not None else []),
-             f"http://{self.address}:{PORTS['http']}/v1/{path}"], text=True, capture_output=True,
-            timeout=30, check=True)
-        text, status = run.stdout.rsplit("\n", 1)
-        return int(status), text
+        return self.cli("setup", "secure", "-config-dir", self.etc, "-state-dir", self.folder / "state", *words)

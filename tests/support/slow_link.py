@@ -1,5 +1,5 @@
 """A link that takes its time: what is sent to one address comes out at another, half a round trip
-later. Run as `slow_link.py FROM TO SECONDS`, each of the first two as HOST:PORT."""
+later. Run as `python3 -m tests.support.slow_link FROM TO SECONDS`, each of the first two as HOST:PORT."""
 import asyncio
 import sys
 

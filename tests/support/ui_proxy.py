@@ -1,12 +1,11 @@
 """nginx in front of an agent, as docs/guides/web-interface.md sets it up."""
 import contextlib
 import os
-import re
 import subprocess
 
-import lib
+from tests.support.guide import Guide
 
-LOCATION = re.search(r"```nginx\n(.*?)```", (lib.ROOT / "docs" / "guides/web-interface.md").read_text(), re.S)[1]
+LOCATION = Guide("web-interface").block("location", "nginx")
 
 
 @contextlib.contextmanager

@@ -5,8 +5,8 @@ import socket
 import struct
 import threading
 
-import lib
-import wire
+from tests import support
+from tests.support import wire
 
 Answer = collections.namedtuple("Answer", "rcode answer authority")
 
@@ -16,7 +16,7 @@ class Upstream:
     runs."""
 
     def __init__(self, port=None, host="127.0.0.1"):
-        self.port, self.host = port or lib.free_ports(1)[0], host
+        self.port, self.host = port or support.free_ports(1)[0], host
         self.address = f"{host}:{self.port}"
         self.zone = {}
         self.negative_ttl = 60

@@ -2,9 +2,8 @@
 import contextlib
 import socket
 import struct
-import time
 
-import over_xdp
+from tests.support import over_xdp
 
 TYPES = {"A": 1, "NS": 2, "CNAME": 5, "SOA": 6, "PTR": 12, "MX": 15, "TXT": 16, "AAAA": 28,
          "SRV": 33, "OPT": 41, "ANY": 255}
@@ -180,15 +179,3 @@ class Tcp:
 
 def framed(message):
     return struct.pack("!H", len(message)) + message
-
-
-def until(what, condition, seconds=10):
-    """Waits for `condition` to return something true, and returns it."""
-    deadline = time.monotonic() + seconds
-    while True:
-        result = condition()
-        if result:
-            return result
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not within {seconds} s: {what}")
-        time.sleep(0.01)

@@ -6,11 +6,9 @@ import os
 import socket
 import subprocess
 import unittest
-import urllib.request
 
-import lib
-import veth
-import wire
+from tests import support
+from tests.support import Agent, over_xdp, until, veth, wire
 
 SECONDS = 15
 WEB = "web.service.consul"
@@ -33,7 +31,7 @@ class XdpTest(unittest.TestCase):
 
     maxDiff = None
     queues = 1
-    binary = lib.PHAROS
+    binary = support.PHAROS
 
     def setUp(self):
         self.clients = self.enterContext(veth.Network())
@@ -46,7 +44,7 @@ class XdpTest(unittest.TestCase):
         return f"eth{number}", number
 
     def start(self, dns_config=None, definitions=None, prefix=(), **config):
-        agent = lib.Agent({"addresses": {"dns": "0.0.0.0 ::"}, **config,
+        agent = Agent({"addresses": {"dns": "0.0.0.0 ::"}, **config,
                            "dns_config": {"xdp": [self.link], "threads": 1, **(dns_config or {})}},
                           {**DEFINITIONS, **(definitions or {})}, binary=self.binary, prefix=prefix)
         agent.folder.chmod(0o777)
@@ -54,9 +52,7 @@ class XdpTest(unittest.TestCase):
         return agent
 
     def state(self):
-        url = f"http://127.0.0.1:{self.agent.ports['http']}/v1/agent/self"
-        with urllib.request.urlopen(url, timeout=SECONDS) as reply:
-            return json.load(reply)["Stats"][f"xdp_{self.link}"]
+        return over_xdp.state(self.agent.ports["http"], self.link)
 
     def count(self, name="queries"):
         return int(self.state()[name])
@@ -67,7 +63,7 @@ class XdpTest(unittest.TestCase):
 
     def doctor(self):
         """The findings about AF_XDP, by name."""
-        done = subprocess.run([lib.PHAROS, "doctor", "-format=json", f"-http-addr=127.0.0.1:{self.agent.ports['http']}"],
+        done = subprocess.run([support.PHAROS, "doctor", "-format=json", f"-http-addr=127.0.0.1:{self.agent.ports['http']}"],
                               stdout=subprocess.PIPE, text=True, check=False)
         return {each["Name"]: each for each in json.loads(done.stdout) if "XDP" in each["What"]}
 
@@ -102,14 +98,14 @@ class XdpTest(unittest.TestCase):
 
     def wait_until_taken(self, **where):
         try:
-            lib.until(lambda: self.is_taken(**where), "AF_XDP answers", SECONDS)
+            until(lambda: self.is_taken(**where), "AF_XDP answers", SECONDS)
         except AssertionError as error:
             raise AssertionError(f"{error}: {self.state()}\n{self.agent.log()}") from None
 
     def wait_for_fallback(self, reason):
-        lib.until(lambda: reason in self.state()["problem"], f"the problem {reason!r}; {self.state()}", SECONDS)
+        until(lambda: reason in self.state()["problem"], f"the problem {reason!r}; {self.state()}", SECONDS)
         self.assertEqual(self.state()["mode"], "sockets")
-        lib.until(lambda: reason in self.agent.log(500), f"{reason!r} in the log", SECONDS)
+        until(lambda: reason in self.agent.log(500), f"{reason!r} in the log", SECONDS)
 
     @contextlib.contextmanager
     def raw(self):

@@ -1,18 +1,15 @@
-#!/usr/bin/env python3
 """examples/client, built with the client of the package libpharos-dev: it registers, finds itself, and
 leaves."""
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import machine
+from tests import support
+from tests.support import Agent, machine
 
-EXAMPLE = lib.ROOT / "examples" / "client"
+EXAMPLE = support.ROOT / "examples" / "client"
 
 
 def run(*command, **options):
@@ -31,7 +28,7 @@ class ClientBuilds(unittest.TestCase):
 
     def try_it(self, program):
         # The agent's gRPC port is the one that programs ask unless told otherwise.
-        with lib.Agent({"ports": {"grpc": 8502}}) as agent:
+        with Agent({"ports": {"grpc": 8502}}) as agent:
             for _ in range(20):  # Its registration and its watch must not race.
                 self.assertEqual(run(program), "127.0.0.1:8080\n")
             self.assertEqual(agent.dig("hello.service.consul").status, "NXDOMAIN")
@@ -48,4 +45,4 @@ class ClientBuilds(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

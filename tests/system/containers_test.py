@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What the image of the Containerfile holds is run as the image is: read-only, as a user without rights, with
 nothing else in the file system. The examples for compose and Kubernetes are read by their own tools."""
 import contextlib
@@ -9,17 +8,15 @@ import pathlib
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import namespace
+from tests import support
+from tests.support import namespace, until
 import yaml
 
-EXAMPLES = lib.ROOT / "examples"
+EXAMPLES = support.ROOT / "examples"
 
 
 def fields(value, path=""):
@@ -40,13 +37,13 @@ class Image(unittest.TestCase):
         with tempfile.TemporaryDirectory(prefix="pharos-image-") as folder:
             root = pathlib.Path(folder)
             os.chmod(folder, 0o755)
-            subprocess.run([lib.ROOT / "scripts" / "image-root", lib.PHAROS, root], check=True)
+            subprocess.run([support.ROOT / "scripts" / "image-root", support.PHAROS, root], check=True)
             self.assertFalse((root / "bin" / "sh").exists())
             for command in (["mount", "--bind", root, root], ["mount", "-t", "tmpfs", "tmpfs", root / "data"],
                             ["chown", "10001", root / "data"],
                             ["mount", "-o", "remount,bind,ro", root, root]):
                 subprocess.run([str(part) for part in command], check=True)
-            dns, http, serf, wan, server = lib.free_ports(5)
+            dns, http, serf, wan, server = support.free_ports(5)
             agent = subprocess.Popen(
                 ["chroot", "--userspec=10001:10001", folder, "/usr/bin/pharos", "agent", "-data-dir=/data",
                  "-config-dir=/etc/pharos.d", "-server", "-bootstrap-expect=1", "-bind=127.0.0.1",
@@ -55,10 +52,10 @@ class Image(unittest.TestCase):
                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
             try:
                 deadline = time.monotonic() + 20
-                while not lib.answers(dns) and agent.poll() is None and time.monotonic() < deadline:
+                while not support.answers(dns) and agent.poll() is None and time.monotonic() < deadline:
                     time.sleep(0.05)
                 self.assertIsNone(agent.poll(), agent.stdout.read() if agent.poll() is not None else "")
-                self.assertEqual(lib.dig(dns, "consul.service.consul").rdata(), ["127.0.0.1"])
+                self.assertEqual(support.dig(dns, "consul.service.consul").rdata(), ["127.0.0.1"])
             finally:
                 agent.kill()
                 agent.communicate()
@@ -69,18 +66,18 @@ class AsConsulsImage(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="pharos-image-")))
         self.root.chmod(0o755)
-        subprocess.run([lib.ROOT / "scripts" / "image-root", lib.PHAROS, self.root], check=True)
+        subprocess.run([support.ROOT / "scripts" / "image-root", support.PHAROS, self.root], check=True)
 
     def start(self, *arguments, **variables):
         """The entry point as process 1, on one core. Returns what waits for it, and its PID."""
-        entry = json.loads((lib.ROOT / "Containerfile").read_text().split("ENTRYPOINT ")[1])
+        entry = json.loads((support.ROOT / "Containerfile").read_text().split("ENTRYPOINT ")[1])
         outer = subprocess.Popen(["taskset", "-c", str(min(os.sched_getaffinity(0))), "unshare", "--pid", "--fork",
                                   "chroot", "--userspec=10001:10001", self.root, *entry, *arguments],
                                  env={**os.environ, **variables}, stdout=subprocess.DEVNULL)
-        first, = lib.until(lambda: children(outer.pid), "process 1 starts", 30)
+        first, = until(lambda: children(outer.pid), "process 1 starts", 30)
         self.addCleanup(outer.wait)
         self.addCleanup(lambda: outer.poll() is None and os.kill(first, signal.SIGKILL))
-        lib.until(self.ready, "the agent listens", 30)
+        until(self.ready, "the agent listens", 30)
         return outer, first
 
     def ready(self):
@@ -96,7 +93,7 @@ class AsConsulsImage(unittest.TestCase):
         (self.root / "consul/config/web.hcl").write_text('service { name = "web" }')
         outer, first = self.start("agent", "-server", "-bootstrap-expect=1", CONSUL_BIND_INTERFACE="lo",
                                   CONSUL_LOCAL_CONFIG='{"datacenter": "east", "leave_on_terminate": true}')
-        lib.until(lambda: lib.dig(8600, "web.service.east.consul").rdata() == ["127.0.0.1"], "the service resolves", 30)
+        until(lambda: support.dig(8600, "web.service.east.consul").rdata() == ["127.0.0.1"], "the service resolves", 30)
         self.assertEqual(self.ready(), 200)
         self.assertTrue((self.root / "consul/data/node-id").exists())
         threads = [file.read_text().strip() for file in pathlib.Path(f"/proc/{children(first)[0]}/task").glob("*/comm")]
@@ -116,7 +113,7 @@ class AsConsulsImage(unittest.TestCase):
         subprocess.run(["nsenter", "--pid", f"--target={first}", "sh", "-c", "sleep 600 &"], check=True)
         orphan, = set(children(first)) - set(agent)
         os.kill(orphan, signal.SIGKILL)
-        lib.until(lambda: children(first) == agent, "the orphan is reaped", 20)
+        until(lambda: children(first) == agent, "the orphan is reaped", 20)
 
 
 class Examples(unittest.TestCase):
@@ -148,4 +145,4 @@ class Examples(unittest.TestCase):
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

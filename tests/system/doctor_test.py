@@ -1,13 +1,9 @@
-#!/usr/bin/env python3
 """`pharos doctor` on machines that were broken on purpose names the fault."""
 import json
-import os
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import machine
+from tests import support
+from tests.support import machine, until
 
 CONFIG = "/etc/pharos.d/pharos.hcl"
 
@@ -79,7 +75,7 @@ class OneMachine(DoctorTest):
                 self.assertEqual(text.returncode,
                                  2 if "CRITICAL" in text.stdout else 1, text.stdout)
                 node.run(mends)
-                node.wait_for(lambda: name not in self.findings(node)[0], f"the end of {name}", 40)
+                until(lambda: name not in self.findings(node)[0], f"the end of {name}", 40, pause=0.05, strict=True)
 
     def test_what_only_the_service_runs_into_comes_first(self):
         node = self.node()
@@ -117,8 +113,8 @@ class SeveralMachines(DoctorTest):
         addresses = ["10.9.0.1", "10.9.0.2"]
         one = self.server("one", addresses[0], addresses, 2)
         two = self.server("two", addresses[1], addresses, 2)
-        one.wait_for(lambda: one.run("pharos operator raft list-peers", check=False).stdout.count("true")
-                     == 2, "two voters", 60)
+        until(lambda: one.run("pharos operator raft list-peers", check=False).stdout.count("true")
+                     == 2, "two voters", 60, pause=0.05, strict=True)
         # A firewall that lets gossip through, and nothing to the servers' port.
         two.run("nft add table inet filter && nft 'add chain inet filter input { type filter hook input "
                 "priority 0; }' && nft add rule inet filter input tcp dport 8300 drop")
@@ -136,4 +132,4 @@ class SeveralMachines(DoctorTest):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,15 +1,12 @@
-#!/usr/bin/env python3
 """The Debian package on a machine that has nothing else of this project."""
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import machine
+from tests import support
+from tests.support import machine, until
 
 # What the first released version (data format 1) has kept: a server named `one` with 40 instances of web.
 DATA = pathlib.Path(__file__).parent / "data" / "format1.tar.gz"
@@ -49,13 +46,13 @@ class Package(unittest.TestCase):
         node = self.machine()
         self.assertNotEqual(node.run("command -v cc c++ meson", check=False).returncode, 0)
         self.install(node)
-        node.wait_for(lambda: "127.0.0.1" in node.run(DIG + "consul.service.consul").stdout, "DNS")
+        until(lambda: "127.0.0.1" in node.run(DIG + "consul.service.consul").stdout, "DNS", 30, pause=0.05, strict=True)
         self.assertEqual(node.run("systemctl is-enabled pharos").stdout, "enabled\n")
         self.assertIn("User=pharos", node.run("systemctl show -p User pharos").stdout)
         # Another service by the file that a guide for Consul has one write, and a reload.
         node.path("/etc/pharos.d/web.hcl").write_text('service { name = "web" port = 80 }')
         node.run("systemctl reload pharos")
-        node.wait_for(lambda: "127.0.0.1" in node.run(DIG + "web.service.consul").stdout, "the service")
+        until(lambda: "127.0.0.1" in node.run(DIG + "web.service.consul").stdout, "the service", 30, pause=0.05, strict=True)
         # Port 53, without root.
         node.path("/etc/pharos.d/port.hcl").write_text("ports { dns = 53 }")
         node.run("systemctl restart pharos")
@@ -63,9 +60,9 @@ class Package(unittest.TestCase):
 
     def test_shells_complete_the_command_line(self):
         """With the files of the package and the program as it is called there."""
-        files = lib.ROOT / "debian" / "completion"
+        files = support.ROOT / "debian" / "completion"
         with tempfile.TemporaryDirectory() as folder:
-            (pathlib.Path(folder) / "pharos").symlink_to(lib.PHAROS)
+            (pathlib.Path(folder) / "pharos").symlink_to(support.PHAROS)
             path = {**os.environ, "PATH": f"{folder}:{os.environ['PATH']}", "HOME": folder}
             for shell, script in (
                     ("bash", f"sed s:/usr/bin/::g {files}/pharos >c; . ./c; complete -p pharos | grep -q -- -C && "
@@ -93,13 +90,13 @@ class Package(unittest.TestCase):
         self.assertNotIn("0.0.1", node.run("dpkg-query -W pharos").stdout)
         node.run("systemctl start pharos")
         web = "dig +short +tcp @127.0.0.1 -p 8600 web.service.consul | wc -l"
-        node.wait_for(lambda: int(node.run(web).stdout) > 30, "the services of the older version")
+        until(lambda: int(node.run(web).stdout) > 30, "the services of the older version", 30, pause=0.05, strict=True)
         before = node.run("cat /etc/pharos.d/pharos.hcl; ls /var/lib/pharos").stdout
         node.run("apt-get remove -y pharos")
         self.assertEqual(node.run("cat /etc/pharos.d/pharos.hcl; ls /var/lib/pharos").stdout, before)
         self.assertNotEqual(node.run("systemctl is-active pharos", check=False).stdout, "active\n")
         self.install(node)
-        node.wait_for(lambda: int(node.run(web).stdout) > 30, "the services after a removal")
+        until(lambda: int(node.run(web).stdout) > 30, "the services after a removal", 30, pause=0.05, strict=True)
         node.run("apt-get purge -y pharos")
         self.assertNotEqual(node.run("ls /var/lib/pharos", check=False).returncode, 0)
 
@@ -126,8 +123,8 @@ class Package(unittest.TestCase):
             acl { enabled = true  default_policy = "deny"  tokens { initial_management = "%s"  dns = "%s" } }
             """ % (("7f1d4b0e-0c0a-4a55-9f57-2f0b0c7d1a11",) * 2))
         node.run("systemctl restart pharos")
-        node.wait_for(lambda: node.run("pharos setup -yes -token 7f1d4b0e-0c0a-4a55-9f57-2f0b0c7d1a11",
-                                       check=False).returncode == 0, "setup")
+        until(lambda: node.run("pharos setup -yes -token 7f1d4b0e-0c0a-4a55-9f57-2f0b0c7d1a11",
+                                       check=False).returncode == 0, "setup", 30, pause=0.05, strict=True)
         self.assertIn("127.0.0.1", node.run(DIG + "consul.service.consul").stdout)
         node.path("/root/lookups.py").write_text(LOOKUPS)
         said = node.run("python3 lookups.py dpkg -i package.deb").stdout
@@ -141,7 +138,7 @@ class Package(unittest.TestCase):
     def test_it_never_takes_the_ports_of_consul(self):
         node = self.machine()
         node.run("systemd-run --unit=consul python3 -m http.server --bind 127.0.0.1 8500")
-        node.wait_for(lambda: node.run("curl -s 127.0.0.1:8500", check=False).returncode == 0, "the other program")
+        until(lambda: node.run("curl -s 127.0.0.1:8500", check=False).returncode == 0, "the other program", 30, pause=0.05, strict=True)
         self.assertIn("Pharos is left stopped and disabled", self.install(node))
         node.run("systemctl stop consul && dpkg -i package.deb")
         self.assertEqual(node.run("systemctl is-active pharos; systemctl is-enabled pharos", check=False).stdout,
@@ -162,8 +159,8 @@ class Package(unittest.TestCase):
             unix_sockets { group = "pharos"  mode = "0660" }""")
         node.run("systemctl restart pharos && " + DIG + "consul.service.consul")
         self.assertIn("pharos", node.run("PHAROS_HTTP_ADDR=unix:///run/pharos/http.sock pharos info").stdout)
-        node.wait_for(lambda: "consul.service.consul" in node.run("cat /var/log/pharos/queries").stdout,
-                      "the query in the log")
+        until(lambda: "consul.service.consul" in node.run("cat /var/log/pharos/queries").stdout,
+                      "the query in the log", 30, pause=0.05, strict=True)
         self.assertIn("pharos.log", node.run("ls /var/log/pharos").stdout)
 
     def test_a_configuration_of_consul_is_left_alone_and_can_be_taken_over(self):
@@ -179,8 +176,8 @@ class Package(unittest.TestCase):
         self.assertEqual(len(commands), 5, said)
         node.run("set -e; " + "\n".join(["systemctl() { [ $1 = disable ] || command systemctl $*; }",
                                          *commands]))
-        node.wait_for(lambda: "127.0.0.1" in node.run(DIG + "shop.service.east.consul").stdout,
-                      "Consul's service")
+        until(lambda: "127.0.0.1" in node.run(DIG + "shop.service.east.consul").stdout,
+                      "Consul's service", 30, pause=0.05, strict=True)
 
 
 def older(package, folder):
@@ -195,4 +192,4 @@ def older(package, folder):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

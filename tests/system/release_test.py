@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The release: one static, hardened file that is the same in all packages and needs nothing of the machine."""
 import http.server
 import json
@@ -7,17 +6,14 @@ import pathlib
 import shutil
 import ssl
 import subprocess
-import sys
 import tempfile
 import threading
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import machine
-import namespace
+from tests import support
+from tests.support import machine, namespace, until
 
-OTHER_ROOT = pathlib.Path(os.environ.get("PHAROS_OTHER_ROOT", lib.ROOT / "build-packages" / "trixie"))
+OTHER_ROOT = pathlib.Path(os.environ.get("PHAROS_OTHER_ROOT", support.ROOT / "build-packages" / "trixie"))
 
 
 def shell(script, *arguments, **options):
@@ -38,7 +34,7 @@ class Healthy(http.server.BaseHTTPRequestHandler):
 class Release(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.packages = pathlib.Path(os.environ.get("PACKAGES", lib.ROOT / "packages"))
+        cls.packages = pathlib.Path(os.environ.get("PACKAGES", support.ROOT / "packages"))
         cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="pharos-release-")))
         shell('tar -xzf "$1"/pharos_*_linux_*.tar.gz --strip-components=1', cls.packages, cwd=cls.folder)
         cls.program = cls.folder / "pharos"
@@ -61,7 +57,7 @@ class Release(unittest.TestCase):
         self.assertIn("GNU_RELRO", headers)
         self.assertRegex(headers, r"Flags: NOW PIE")
         # Debian's archives have these calls too, so look at our own.
-        symbols = shell('nm --undefined-only "$1"/build-release/{dns/libdns.a,agent/libagent.a}', lib.ROOT)
+        symbols = shell('nm --undefined-only "$1"/build-release/{dns/libdns.a,agent/libagent.a}', support.ROOT)
         self.assertIn("__stack_chk_fail", symbols)
         self.assertRegex(symbols, r"__\w+_chk\n")
 
@@ -98,9 +94,9 @@ class Release(unittest.TestCase):
             found = json.loads(shell("curl -s 127.0.0.1:8500/v1/agent/checks || echo {}"))
             states = {check["ServiceName"]: check["Status"] for check in found.values()}
             return len(states) == len(checks) and "warning" not in states.values() and states
-        self.assertEqual(lib.until(results, "all checks have run", 60),
+        self.assertEqual(until(results, "all checks have run", 60),
                          {"by-name": "passing", "https": "passing", "untrusted": "critical", "unknown": "critical"})
-        lib.until(lambda: lib.dig(8600, "https.service.consul").rdata() == ["127.0.0.1"], "the service resolves", 30)
+        until(lambda: support.dig(8600, "https.service.consul").rdata() == ["127.0.0.1"], "the service resolves", 30)
 
     def test_it_runs_in_an_empty_root(self):
         self.run_in(pathlib.Path(tempfile.mkdtemp(dir=self.folder)), "web.test")
@@ -112,13 +108,13 @@ class Release(unittest.TestCase):
         self.run_in(root, "only.myhostname.localhost")
 
     def test_the_tarball_installs_as_the_guide_says(self):
-        guide = (lib.ROOT / "docs/guides/installation.md").read_text()
+        guide = (support.ROOT / "docs/guides/installation.md").read_text()
         commands = guide[guide.index("useradd --system"):].split("```")[0]
         with machine.Machine() as node:
             for name in "pharos", "pharos.hcl", "pharos.service":
                 node.copy(self.folder / name, "/root")
             node.run("set -e\n" + commands)
-            node.wait_for(lambda: node.run("dig +short @127.0.0.1 -p 8600 consul.service.consul").stdout, "DNS")
+            until(lambda: node.run("dig +short @127.0.0.1 -p 8600 consul.service.consul").stdout, "DNS", 30, pause=0.05, strict=True)
 
     def test_the_rpm_installs_upgrades_and_removes(self):
         with machine.Machine() as node:
@@ -127,11 +123,11 @@ class Release(unittest.TestCase):
             node.run("rpm -i --nodeps pharos.rpm && pharos setup -yes")
             process = node.run("systemctl show -p MainPID --value pharos").stdout.strip()
             node.run(f"rpm -U --force --nodeps pharos.rpm && [ /proc/{process}/exe -ef /usr/bin/pharos ]")
-            node.wait_for(lambda: node.run("getent hosts consul.service.consul", check=False).stdout, "it resolves")
+            until(lambda: node.run("getent hosts consul.service.consul", check=False).stdout, "it resolves", 30, pause=0.05, strict=True)
             node.run("rpm -e pharos && ! systemctl is-active pharos")
             self.assertEqual(node.run("cat /etc/resolv.conf").stdout, before)
 
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

@@ -1,12 +1,8 @@
-#!/usr/bin/env python3
 """`pharos setup` with each resolver that Debian has, on machines where nothing else is set up."""
-import os
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import machine
+from tests import support
+from tests.support import machine
 
 CONF = "cat /etc/resolv.conf; readlink /etc/resolv.conf"
 FILES = CONF + "; find /etc -type f -newer /root/mark | sort"
@@ -100,4 +96,4 @@ class Setup(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -2,20 +2,13 @@
 import pathlib
 import socket
 import subprocess
-import sys
 import unittest
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-import secured
-import upstream
-import wire
-from clusters import PORTS, wait
-from secured import CLIENT_IP, MANAGER, OTHER_IP, SERVER_IP, SERVER_NAME, VERIFY, call, deny
+from tests import support
+from tests.support import PORTS, Cluster, namespace, secured, until, upstream, wire
+from tests.support.secured import CLIENT_IP, MANAGER, OTHER_IP, SERVER_IP, SERVER_NAME, VERIFY, call, deny
 
 GOSSIP_KEY = "ZmVkY2JhOTg3NjU0MzIxMA=="
 
@@ -24,7 +17,7 @@ class Threats(unittest.TestCase):
     def check(self, succeeds):
         """`succeeds(cluster, protected)` tries it, and returns once it has worked or been refused."""
         for protected in False, True:
-            with self.subTest(protected=protected), clusters.Clusters() as cluster:
+            with self.subTest(protected=protected), Cluster() as cluster:
                 self.assertEqual(bool(succeeds(cluster, protected)), not protected)
 
     def test_somebody_changes_what_a_name_stands_for(self):
@@ -36,24 +29,24 @@ class Threats(unittest.TestCase):
 
     def test_a_machine_reads_the_catalog(self):
         def succeeds(cluster, protected):
-            tls = {**VERIFY, **secured.Authority(cluster.path).issue(SERVER_NAME)} if protected else {}
+            tls = {**VERIFY, **secured.Authority(cluster.folder).issue(SERVER_NAME)} if protected else {}
             secured.start_server(cluster, acl={}, **tls)
             machine = cluster.start("machine", CLIENT_IP, retry_join=[SERVER_IP])
-            wait(lambda: "8300 is unavailable" in machine.log() or machine.addresses("consul.service.consul"), "an outcome")
+            until(lambda: "8300 is unavailable" in machine.log() or machine.addresses("consul.service.consul"), "an outcome")
             return machine.addresses("consul.service.consul")
         self.check(succeeds)
 
     def test_a_machine_with_a_client_certificate_acts_as_a_server(self):
         def succeeds(cluster, protected):
-            ca = secured.Authority(cluster.path)
+            ca = secured.Authority(cluster.folder)
             server = secured.start_server(cluster, **{**VERIFY, "verify_server_hostname": protected}, **ca.issue(SERVER_NAME))
             machine = cluster.start("machine", CLIENT_IP, server=True, retry_join=[SERVER_IP], acl=deny(),
                                     verify_incoming=True, verify_outgoing=True, **ca.issue("client.dc1.consul"))
-            wait(lambda: "Refused a server" in server.log() or secured.stores(machine, MANAGER), "an outcome")
+            until(lambda: "Refused a server" in server.log() or secured.stores(machine, MANAGER), "an outcome")
             if protected:
                 real = cluster.start("real", OTHER_IP, server=True, retry_join=[SERVER_IP], acl=deny(), **VERIFY,
                                      **ca.issue(SERVER_NAME))
-                wait(lambda: secured.stores(real, MANAGER), "a real server joins meanwhile")
+                until(lambda: secured.stores(real, MANAGER), "a real server joins meanwhile")
             return secured.stores(machine, MANAGER)
         self.check(succeeds)
 
@@ -61,14 +54,14 @@ class Threats(unittest.TestCase):
         def succeeds(cluster, protected):
             secured.start_server(cluster, acl={}, **({"encrypt": GOSSIP_KEY} if protected else {}))
             machine = cluster.start("machine", CLIENT_IP)
-            wait(lambda: machine.get("agent/self"), "the start")
+            until(lambda: machine.get("agent/self"), "the start")
             machine.ask("PUT", f"agent/join/{SERVER_IP}")
             return len(machine.get("agent/members")) == 2
         self.check(succeeds)
 
     def test_somebody_listens_to_http(self):
         def succeeds(cluster, protected):
-            files = secured.Authority(cluster.path).issue(SERVER_NAME)
+            files = secured.Authority(cluster.folder).issue(SERVER_NAME)
             secured.start_server(cluster, ports={**PORTS, "https": 8501, "grpc_tls": -1}, **files)
             scheme, port = ("https", 8501) if protected else ("http", 8500)
             with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x0800)) as listener:
@@ -102,9 +95,9 @@ class Threats(unittest.TestCase):
     def test_a_registered_check_runs_commands(self):
         def succeeds(cluster, protected):
             server = secured.start_server(cluster, acl={}, enable_local_script_checks=True, enable_script_checks=not protected)
-            trace = pathlib.Path(cluster.path) / "ran"
+            trace = pathlib.Path(cluster.folder) / "ran"
             if call(server, "PUT", "agent/check/register", {"Name": "c", "Args": ["touch", str(trace)], "Interval": "1s"})[0] == 200:
-                wait(trace.exists, "the command")
+                until(trace.exists, "the command")
             return trace.exists()
         self.check(succeeds)
 
@@ -139,4 +132,4 @@ class Threats(unittest.TestCase):
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The first cluster on three machines: docs/guides/first-cluster.md, command by command (a block says for whom
 it is behind its language: `sh first`, `sh each`), and examples/ansible."""
 import concurrent.futures
@@ -6,15 +5,14 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import machine
+from tests import support
+from tests.support import machine, until
+from tests.support.guide import Guide, run_procedure
+from tests.support.shell import MachineShell
 
-DOCUMENT = lib.ROOT / "docs" / "guides/first-cluster.md"
-ROLE = lib.ROOT / "examples" / "ansible"
+ROLE = support.ROOT / "examples" / "ansible"
 NAMES = ("first", "second", "third")
 
 
@@ -38,12 +36,12 @@ def start(test, package):
 
 
 def wait_for_voters(node):
-    node.wait_for(lambda: node.run("pharos operator raft list-peers", check=False).stdout.count(
-        " true ") == 3, "three voters", 60)
+    until(lambda: node.run("pharos operator raft list-peers", check=False).stdout.count(
+        " true ") == 3, "three voters", 60, pause=0.05, strict=True)
     # `pharos setup` may have restarted the leader, and a follower names it until the election
     # starts. Only a leader with a quorum can confirm a consistent read.
-    node.wait_for(lambda: node.run("curl -sf 'http://127.0.0.1:8500/v1/catalog/nodes?consistent'",
-                                   check=False).returncode == 0, "a leader", 60)
+    until(lambda: node.run("curl -sf 'http://127.0.0.1:8500/v1/catalog/nodes?consistent'",
+                                   check=False).returncode == 0, "a leader", 60, pause=0.05, strict=True)
 
 
 class ThreeMachines(unittest.TestCase):
@@ -51,23 +49,12 @@ class ThreeMachines(unittest.TestCase):
 
     def test_every_command_of_the_document(self):
         nodes = start(self, machine.packages()["pharos"])
-        blocks = re.findall(r"^```sh (\w+)\n(.*?)^```$", DOCUMENT.read_text(), re.M | re.S)
-        self.assertGreaterEqual(len(blocks), 8)
-        said = {}
-        for whom, commands in blocks:
-            if "list-peers" in commands:
-                wait_for_voters(nodes[0])
-            for name, node in zip(NAMES, nodes):
-                if whom in (name, "each"):
-                    # As in a shell that stays open: where a block has gone, the next one begins.
-                    run = node.run(f"cd $(cat where 2>/dev/null || pwd)\nset -e\n{commands}\n"
-                                   "pwd >/root/where", check=False)
-                    said[name] = said.get(name, "") + run.stdout
-                    if run.returncode != 0 and "pharos doctor" not in commands:
-                        log = node.run("journalctl -u pharos | tail -n 30").stdout
-                        self.fail(f"{name}: {commands}\nended with {run.returncode}:\n{run.stdout}\n{log}")
-        self.assertEqual(len(re.findall(r":8300 .* true ", said["first"])), 3, said["first"])
-        self.assertNotIn("CRITICAL", said["first"])
+        guide = Guide("first-cluster")
+        self.assertGreaterEqual(len(guide.blocks), 8)
+        said = run_procedure(guide, dict(zip(NAMES, map(MachineShell, nodes))),
+                             steps={"list-peers": lambda: wait_for_voters(nodes[0])}, may_fail=["pharos doctor"])
+        self.assertEqual(len(re.findall(r":8300 .* true ", said)), 3, said)
+        self.assertNotIn("CRITICAL", said)
 
     def test_the_role_of_ansible(self):
         subprocess.run(["ansible-lint", "--offline", "-q"], cwd=ROLE, check=True,
@@ -93,4 +80,4 @@ class ThreeMachines(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

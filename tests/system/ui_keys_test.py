@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Keys, locks and sessions in the web interface, in Chromium: tests/system/ui/keys.mjs.
 
 Pictures are left in build-logs/ui/, to be looked at.
@@ -9,14 +8,14 @@ import subprocess
 import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent))
-import lib  # noqa: E402
+from tests import support
+from tests.support import Agent
 
 
 def main():
-    with lib.Agent({"node_name": "app-1", "ui_config": {"enabled": True}}) as agent:
+    with Agent({"node_name": "app-1", "ui_config": {"enabled": True}}) as agent:
         environment = {**os.environ, "AGENT": f"http://127.0.0.1:{agent.ports['http']}",
-                       "PICTURES": str(lib.ROOT / "build-logs" / "ui")}
+                       "PICTURES": str(support.ROOT / "build-logs" / "ui")}
         run = subprocess.run(["node", str(HERE / "ui" / "keys.mjs"), *sys.argv[1:]],
                              env=environment, check=False)
         if run.returncode != 0:

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The web interface in Chromium with 100,000 instances, some of which change all the time:
 tests/system/ui/large.mjs."""
 import os
@@ -8,9 +7,8 @@ import sys
 import threading
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent))
-import large_catalog
-import lib
+from tests import support
+from tests.support import large_catalog
 
 CHANGES_PER_SECOND = 20
 
@@ -25,14 +23,14 @@ def change(agent, ended):
 
 
 def main():
-    with large_catalog.Agent({"ui_config": {"enabled": True}}) as agent:
+    with large_catalog.LargeAgent({"ui_config": {"enabled": True}}) as agent:
         ended = threading.Event()
         changes = threading.Thread(target=change, args=(agent, ended))
         changes.start()
         try:
             run = subprocess.run(
                 ["node", HERE / "ui" / "large.mjs", *sys.argv[1:]], check=False,
-                env={**os.environ, "AGENT": agent.url, "PICTURES": str(lib.ROOT / "build-logs" / "ui")})
+                env={**os.environ, "AGENT": agent.url, "PICTURES": str(support.ROOT / "build-logs" / "ui")})
         finally:
             ended.set()
             changes.join()

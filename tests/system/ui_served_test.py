@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The web interface as people have it, in Chromium (tests/system/ui/served.mjs): behind nginx as docs/guides/web-interface.md
 sets it up, over HTTPS, at an agent that is no server, for another datacenter, and without a leader."""
 import json
@@ -8,40 +7,37 @@ import subprocess
 import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent))
-import clusters
-import lib
-import namespace
-import ui_proxy
+from tests import support
+from tests.support import Cluster, namespace, ui_proxy, until
 
 SERVER, OTHER, CLIENT, FAR, PROXY = "127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.1.2", "127.0.0.9"
 
 
 def main():
-    with clusters.Clusters() as cluster:
-        folder = pathlib.Path(cluster.path)
-        subprocess.run([lib.PHAROS, "tls", "create", "-servers=1"], cwd=folder, check=True,
+    with Cluster() as cluster:
+        folder = pathlib.Path(cluster.folder)
+        subprocess.run([support.PHAROS, "tls", "create", "-servers=1"], cwd=folder, check=True,
                        stdout=subprocess.DEVNULL)
         certificate = folder / "dc1-server-consul-0"
         both = {"server": True, "bootstrap_expect": 2, "retry_join": [SERVER, OTHER]}
         server = cluster.start("server", SERVER, **both)
         other = cluster.start("other", OTHER, **both)
-        far = cluster.start("far", FAR, datacenter="dc2", retry_join_wan=[SERVER], **clusters.SERVER)
+        far = cluster.start("far", FAR, datacenter="dc2", retry_join_wan=[SERVER], **support.SERVER)
         client = cluster.start(
             "desk", CLIENT, server=False, retry_join=[SERVER], ui_config={"enabled": True},
-            ports={**clusters.PORTS, "https": 8501, "grpc": -1, "grpc_tls": -1},
+            ports={**support.PORTS, "https": 8501, "grpc": -1, "grpc_tls": -1},
             tls={"https": {"cert_file": f"{certificate}.pem", "key_file": f"{certificate}-key.pem"}})
-        clusters.wait(lambda: client.get("status/leader"), "the agent follows a server")
-        clusters.wait(lambda: far.get("status/leader"), "the other datacenter has a leader")
-        clusters.wait(lambda: len(client.datacenters()) == 2, "both datacenters are known")
+        until(lambda: client.get("status/leader"), "the agent follows a server")
+        until(lambda: far.get("status/leader"), "the other datacenter has a leader")
+        until(lambda: len(client.datacenters()) == 2, "both datacenters are known")
         server.register("web", "10.1.0.1")
         client.register("desk-tool", "10.1.0.4")
         far.register("ledger", "10.2.0.1")
-        clusters.wait(lambda: client.addresses("web.service.consul"), "the service is known here")
+        until(lambda: client.addresses("web.service.consul"), "the service is known here")
         with ui_proxy.running(folder, PROXY, CLIENT, certificate):
             run = subprocess.run(
                 ["node", HERE / "ui" / "served.mjs", *sys.argv[1:]], check=False,
-                env={**os.environ, "PICTURES": str(lib.ROOT / "build-logs" / "ui"), "PLACES": json.dumps({
+                env={**os.environ, "PICTURES": str(support.ROOT / "build-logs" / "ui"), "PLACES": json.dumps({
                     "proxy": f"http://{PROXY}/pharos", "secureProxy": f"https://{PROXY}/pharos",
                     "client": f"http://{CLIENT}:8500", "secure": f"https://{CLIENT}:8501"}),
                      "SERVER_PID": str(other.process.pid)})

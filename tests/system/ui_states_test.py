@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The web interface in Chromium (tests/system/ui/states.mjs) when it cannot know: a client agent behind nginx, with
 ACLs, TLS and a second datacenter, whose parts are stopped one by one."""
 import json
@@ -8,21 +7,17 @@ import subprocess
 import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent))
-import clusters
-import lib
-import namespace
-import secured
-import ui_proxy
-from secured import MANAGER
+from tests import support
+from tests.support import Cluster, namespace, secured, ui_proxy, until
+from tests.support.secured import MANAGER
 
 SERVERS, CLIENT, FAR, PROXY = [f"127.0.0.{i}" for i in (2, 3, 4)], "127.0.0.5", "127.0.1.2", "10.9.0.9"
 
 
 def main():
     subprocess.run(["ip", "address", "add", PROXY, "dev", "lo"], check=True)
-    with clusters.Clusters() as cluster:
-        authority = secured.Authority(cluster.path)
+    with Cluster() as cluster:
+        authority = secured.Authority(cluster.folder)
 
         def start(name, address, certificate, **config):
             tokens = {"initial_management": MANAGER} if address in SERVERS else {}
@@ -33,15 +28,15 @@ def main():
                 **{**authority.issue(certificate, name), "verify_outgoing": True}, **config)
         servers = [start(f"server-{i}", address, "server.dc1.consul", server=True, bootstrap_expect=3, retry_join=SERVERS)
                    for i, address in enumerate(SERVERS, 1)]
-        far = start("far", FAR, "server.dc2.consul", datacenter="dc2", retry_join_wan=SERVERS, **clusters.SERVER)
+        far = start("far", FAR, "server.dc2.consul", datacenter="dc2", retry_join_wan=SERVERS, **support.SERVER)
         client = start("desk", CLIENT, "client.dc1.consul", retry_join=SERVERS)
-        clusters.wait(lambda: client.addresses("consul.service.dc2.consul"), "the other datacenter is known", 90)
-        clusters.wait(lambda: secured.must(client, "GET", "operator/autopilot/health")["FailureTolerance"], "three vote", 90)
-        clusters.wait(lambda: secured.must(far, "GET", "catalog/nodes"), "the token is replicated", 90)
-        with ui_proxy.running(pathlib.Path(cluster.path), PROXY, CLIENT):
+        until(lambda: client.addresses("consul.service.dc2.consul"), "the other datacenter is known", 90)
+        until(lambda: secured.must(client, "GET", "operator/autopilot/health")["FailureTolerance"], "three vote", 90)
+        until(lambda: secured.must(far, "GET", "catalog/nodes"), "the token is replicated", 90)
+        with ui_proxy.running(pathlib.Path(cluster.folder), PROXY, CLIENT):
             return subprocess.run(
                 ["node", HERE / "ui" / "states.mjs", *sys.argv[1:]], check=False,
-                env={**os.environ, "PICTURES": str(lib.ROOT / "build-logs" / "ui"), "TOKEN": MANAGER,
+                env={**os.environ, "PICTURES": str(support.ROOT / "build-logs" / "ui"), "TOKEN": MANAGER,
                      "AGENT": f"http://{CLIENT}:8500", "PROXY": f"http://{PROXY}/pharos",
                      "SERVER": f"http://{SERVERS[2]}:8500",
                      "PIDS": json.dumps({agent.name: agent.process.pid for agent in (*servers, far, client)})}).returncode

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The web interface in Chromium, against a running agent: tests/system/ui/pages.mjs.
 
 Pictures of all pages are left in build-logs/ui/, to be looked at.
@@ -9,18 +8,18 @@ import subprocess
 import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent))
-import lib  # noqa: E402
+from tests import support
+from tests.support import Agent
 
 
 def main():
     config = {"node_name": "app-1",
               "ui_config": {"enabled": True, "dashboard_url_templates": {
                   "service": "https://grafana.example/d/{{Service.Name}}?dc={{Datacenter}}"}}}
-    with lib.Agent(config) as agent:
+    with Agent(config) as agent:
         environment = {**os.environ, "AGENT": f"http://127.0.0.1:{agent.ports['http']}",
                        "AGENT_PID": str(agent.process.pid), "DNS_PORT": str(agent.dns_port),
-                       "PICTURES": str(lib.ROOT / "build-logs" / "ui")}
+                       "PICTURES": str(support.ROOT / "build-logs" / "ui")}
         run = subprocess.run(["node", str(HERE / "ui" / "pages.mjs"), *sys.argv[1:]],
                              env=environment, check=False)
         if run.returncode != 0:

@@ -1,18 +1,13 @@
-#!/usr/bin/env python3
 """AF_XDP under Debian's own kernel, whose verifier is stricter than newer ones, with the drivers of real cards and with
 VLANs and bonds. The agent has only the capabilities of the drop-in.
 
 For zero copy, set PHAROS_TEST_CARD=igb (QEMU 8 or later) and PHAROS_TEST_KERNEL to an unpacked Linux 6.14 or later.
 """
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import emulator
-import lib
-import veth
-import wire
-from xdp_agents import QUERY, SECONDS, WEB, XdpTest, as_nobody
+from tests import support
+from tests.support import emulator, until, veth, wire
+from tests.support.xdp_agents import QUERY, SECONDS, WEB, XdpTest, as_nobody
 
 DROP_IN = as_nobody("bpf", "net_admin", "net_raw", "ipc_lock")
 # The server's card in each test.
@@ -52,14 +47,14 @@ class Drivers(XdpTest):
         self.assertFalse(any([self.is_taken(server="10.5.0.2") for _ in range(3)]))
         veth.sh(f"ethtool -K {self.link} rxvlan off")
         before = self.count("passed_vlan")
-        lib.until(lambda: not self.is_taken(server="10.5.0.2") and self.count("passed_vlan") > before, "a tag", SECONDS)
+        until(lambda: not self.is_taken(server="10.5.0.2") and self.count("passed_vlan") > before, "a tag", SECONDS)
         self.wait_until_taken()
 
         veth.sh(f"ip link del vlan5\nip link set {self.link} down\nip address flush {self.link}\n"
                 f"ip link add bond9 up type bond mode active-backup\nip link set {self.link} master bond9\n"
                 f"ip address add {self.server}/24 dev bond9")
         self.wait_for_fallback("is a member of a bond")
-        lib.until(lambda: not self.is_taken(), "the sockets answer", SECONDS)
+        until(lambda: not self.is_taken(), "the sockets answer", SECONDS)
         self.assertFalse(self.is_attached())
 
     def test_a_card_without_xdp_needs_generic_mode(self):
@@ -76,4 +71,4 @@ class Drivers(XdpTest):
 if __name__ == "__main__":
     emulator.enter([[f"{card},mac={veth.server_mac(number)}", f"virtio-net-pci,mac={veth.client_mac(number)}"]
                     for number, card in enumerate(CARDS)], ["virtio_net", "igb", "e1000e", "8021q", "bonding"])
-    lib.main()
+    support.main()

@@ -1,17 +1,11 @@
-#!/usr/bin/env python3
 """The commands of docs/guides/af-xdp.md, on a machine with systemd and the package."""
-import os
 import re
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import machine
-import namespace
-import veth
+from tests import support
+from tests.support import machine, namespace, until, veth
 
-GUIDE = (lib.ROOT / "docs/guides/af-xdp.md").read_text()
+GUIDE = (support.ROOT / "docs/guides/af-xdp.md").read_text()
 CHECK = 'enable_local_script_checks = true\ncheck { name = "c" interval = "1s" args = ["grep", "^Cap[AE]", "/proc/self/status"] }\n'
 
 
@@ -25,14 +19,14 @@ class Guide(unittest.TestCase):
         node.run("chmod 644 /etc/pharos.d/xdp.hcl && systemctl restart pharos")
 
         def doctor():
-            self.assertEqual(lib.dig(8600, "consul", "SOA", server="10.0.0.2").status, "NOERROR")
-            return lib.unwrapped(node.run("pharos doctor", check=False).stdout)
+            self.assertEqual(support.dig(8600, "consul", "SOA", server="10.0.0.2").status, "NOERROR")
+            return support.unwrapped(node.run("pharos doctor", check=False).stdout)
         self.assertIn("not in use on eth0: the agent lacks CAP_BPF, CAP_NET_ADMIN, CAP_NET_RAW", doctor())
         node.run(re.search(r"```sh\n(.*?)```", GUIDE, re.DOTALL)[1])
-        lib.until(lambda: re.search(r"AF_XDP has taken [1-9]\d* queries on eth0 \(copy mode", doctor()), "AF_XDP", 30)
+        until(lambda: re.search(r"AF_XDP has taken [1-9]\d* queries on eth0 \(copy mode", doctor()), "AF_XDP", 30)
         self.assertNotIn("xdp-fallback", doctor())
         self.assertEqual(node.run("systemctl show --value -p User pharos").stdout, "pharos\n")
-        lib.until(lambda: node.run("curl -s localhost:8500/v1/agent/checks").stdout.count("\\t" + "0" * 16) == 2,
+        until(lambda: node.run("curl -s localhost:8500/v1/agent/checks").stdout.count("\\t" + "0" * 16) == 2,
                   "a check without capabilities", 30)
         node.run("systemctl kill -s KILL pharos; systemctl stop pharos")
         self.assertNotIn("xdp", node.run("ip link show eth0").stdout)
@@ -40,4 +34,4 @@ class Guide(unittest.TestCase):
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

@@ -2,17 +2,12 @@
 import http.client
 import itertools
 import json
-import pathlib
 import signal
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import large_catalog
-import lib
-import namespace
-import secondaries
+from tests import support
+from tests.support import Agent, large_catalog, namespace, secondaries, until
 
 namespace.enter()
 
@@ -23,7 +18,7 @@ TRANSFER_SECONDS = 300
 
 class LargeZones(unittest.TestCase):
     def start(self, make_agent):
-        ports = lib.free_ports(len(secondaries.ALL))
+        ports = support.free_ports(len(secondaries.ALL))
         self.agent = self.enterContext(make_agent({"log_level": "WARN", "dns_config": {"zone_transfer": {
             "allow": ["127.0.0.1"], "notify": [f"127.0.0.1:{port}" for port in ports]}}}))
         self.all = [kind(self.agent.dns_port, port) for kind, port in zip(secondaries.ALL, ports)]
@@ -41,7 +36,7 @@ class LargeZones(unittest.TestCase):
         self.register([{"Node": node, "Address": "10.0.0.1"}])
         for secondary in self.all:
             try:
-                lib.until(lambda: secondary.dig(f"{node}.node.consul").rdata(), f"{secondary.program} has {node}",
+                until(lambda: secondary.dig(f"{node}.node.consul").rdata(), f"{secondary.program} has {node}",
                           TRANSFER_SECONDS, pause=0.5)
             except AssertionError:
                 print(secondary.log())
@@ -65,7 +60,7 @@ class LargeZones(unittest.TestCase):
                           for n in range(CHANGES_PER_REQUEST)]
                 yield {"Node": checks[0]["Node"], "SkipNodeUpdate": True, "Checks": checks}
 
-        self.start(large_catalog.Agent)
+        self.start(large_catalog.LargeAgent)
         for secondary in self.all:
             self.enterContext(secondary)
         self.wait_until_all_follow()
@@ -78,7 +73,7 @@ class LargeZones(unittest.TestCase):
         self.check_equal(large_catalog.SERVICES * large_catalog.INSTANCES)
 
     def test_a_service_that_no_message_holds_keeps_nobody_from_the_zone(self):
-        self.start(lib.Agent)
+        self.start(Agent)
         self.register({"Node": f"{'n' * 50}-{i}", "Address": f"10.1.{i // 256}.{i % 256}",
                        "Service": {"Service": "big", "Port": 80}} for i in range(1500))
         for secondary in self.all:
@@ -90,4 +85,4 @@ class LargeZones(unittest.TestCase):
                 self.assertEqual(len(secondary.dig("big.service.consul", "A", "+tcp", seconds=20).answer), 1500)
 
 
-lib.main()
+support.main()

@@ -1,29 +1,26 @@
 """The first token, and how another one is made by who has the disk once all are lost."""
 import json
-import pathlib
 import re
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import servers
+from tests import support
+from tests.support import Cluster, until
 
 
 class Bootstrap(unittest.TestCase):
     def test_a_file_with_the_reset_index_allows_one_more(self):
         config = {"acl": {"enabled": True, "default_policy": "deny"}}
-        with servers.Servers(1, config=config, start=False) as cluster:
+        with Cluster.of_servers(1, config=config, start=False) as cluster:
             server = cluster[0].start()
-            cluster.wait(server.leader, "it leads")
+            until(server.leader, "it leads")
             reset = server.folder / "data" / "acl-bootstrap-reset"
 
             def bootstrap():
-                status, _, text = server.ask("PUT", "/v1/acl/bootstrap")
-                return status, text.decode()
+                status, text = server.ask("PUT", "/v1/acl/bootstrap")
+                return status, text
 
             def may_all(token):
-                return server.ask("GET", f"/v1/acl/tokens?token={token}")[0] == 200
+                return server.ask("GET", f"/v1/acl/tokens?token={token}").status == 200
 
             first = json.loads(bootstrap()[1])["SecretID"]
             status, refused = bootstrap()
@@ -51,4 +48,4 @@ class Bootstrap(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

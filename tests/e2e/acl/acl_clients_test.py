@@ -1,21 +1,15 @@
-#!/usr/bin/env python3
 """Clients that others wrote, with tokens, against an agent that denies what no rule allows."""
-import json
 import pathlib
 import shutil
 import subprocess
-import sys
 import tempfile
 import textwrap
 import unittest
-import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import consumers
-import lib
-import npm_client
-import wire
-from acl_test import Secured
+from tests import support
+from tests.e2e.acl.acl_test import Secured
+from tests.support import http_client, npm_client, until
+from tests.support.guide import Guide
 
 READER = [("service", "*", "read"), ("node", "*", "read")]
 
@@ -74,10 +68,10 @@ class Clients(unittest.TestCase):
         self.secured.manage("PUT", "/v1/catalog/register", {
             "Node": "app-1", "Address": "10.0.0.1", "Service": {"Service": "web", "Port": 80}})
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        port, = lib.free_ports(1)
+        port, = support.free_ports(1)
         url = f"http://127.0.0.1:{self.port}/v1/prometheus/sd"
         token = self.secured.token("reader", READER)
-        (folder / "prometheus.yml").write_text(consumers.recipe("Prometheus", {
+        (folder / "prometheus.yml").write_text(Guide("load-balancers").recipe("Prometheus", {
             "http://127.0.0.1:8500/v1/prometheus/sd":
             f"{url}\n        authorization: {{ type: Bearer, credentials: {token} }}", "10s": "1s"}))
         with open(folder / "log", "wb") as log:
@@ -85,17 +79,17 @@ class Clients(unittest.TestCase):
                 ["prometheus", f"--config.file={folder}/prometheus.yml",
                  f"--storage.tsdb.path={folder}/data", f"--web.listen-address=127.0.0.1:{port}"],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        self.addCleanup(process.wait, lib.STOP_SECONDS)
+        self.addCleanup(process.wait, support.STOP_SECONDS)
         self.addCleanup(process.terminate)
 
         def addresses():
             try:
-                with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/targets", timeout=5) as reply:
-                    return [target["discoveredLabels"]["__address__"]
-                            for target in json.load(reply)["data"]["activeTargets"]]
+                reply = http_client.Client(port).must("/api/v1/targets")
+                return [target["discoveredLabels"]["__address__"]
+                        for target in reply.json["data"]["activeTargets"]]
             except OSError:
                 return []
-        wire.until("it is found", lambda: "10.0.0.1:80" in addresses(), seconds=30)
+        until(lambda: "10.0.0.1:80" in addresses(), "it is found", seconds=30, strict=True)
 
     def test_what_the_command_line_of_consul_sends(self):
         manage = self.secured.manage
@@ -172,4 +166,4 @@ class Clients(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

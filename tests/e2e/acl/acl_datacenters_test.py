@@ -1,12 +1,9 @@
 """Access control that is written in one datacenter and counts in another."""
 import json
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import servers
+from tests import support
+from tests.support import Cluster, until
 
 MANAGER = "5ec5ec5e-0000-4000-8000-0000000000aa"
 COPIES = "5ec5ec5e-0000-4000-8000-0000000000bb"
@@ -23,8 +20,8 @@ def config(**tokens):
 class SecondaryDatacenter(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.one = servers.Datacenter(1, 0, "dc1", config(initial_management=MANAGER))
-        cls.two = servers.Datacenter(1, 1, "dc2", config(replication=COPIES), join_wan=cls.one.wan)
+        cls.one = Cluster.datacenter(1, 0, "dc1", config(initial_management=MANAGER))
+        cls.two = Cluster.datacenter(1, 1, "dc2", config(replication=COPIES), join_wan=cls.one.wan)
         for datacenter in (cls.one, cls.two):
             cls.addClassCleanup(datacenter.__exit__, None, None, None)
             for agent in datacenter.servers + datacenter.clients:
@@ -33,18 +30,18 @@ class SecondaryDatacenter(unittest.TestCase):
 
     def ask(self, agent, method, path, token=MANAGER, body=None):
         joint = "&" if "?" in path else "?"
-        status, _, text = agent.ask(method, f"/v1/{path}{joint}token={token}", body)
-        return status, text.decode()
+        status, text = agent.ask(method, f"/v1/{path}{joint}token={token}", body)
+        return status, text
 
     def wait_status(self, agent, path, token, status):
-        self.one.wait(lambda: self.ask(agent, "GET", path, token)[0] == status,
+        until(lambda: self.ask(agent, "GET", path, token)[0] == status,
                       f"{path} is answered {status} at {agent.name}")
 
     def make(self, agent, secret, rules):
         name = f"for-{secret[-2:]}"
         for path, body in (("acl/policy", {"Name": name, "Rules": rules}),
                            ("acl/token", {"SecretID": secret, "Policies": [{"Name": name}]})):
-            self.one.wait(lambda path=path, body=body:
+            until(lambda path=path, body=body:
                           self.ask(agent, "PUT", path, body=body)[0] == 200, f"{path} {name}")
 
     def test_tokens_of_the_primary_count_and_go_on_without_it(self):
@@ -53,7 +50,7 @@ class SecondaryDatacenter(unittest.TestCase):
         for agent in (away, client):
             self.wait_status(agent, "catalog/nodes", MANAGER, 200)
             self.assertEqual(self.ask(agent, "GET", "catalog/nodes", UNKNOWN), (403, "ACL not found"))
-        self.one.wait(lambda: json.loads(self.ask(away, "GET", "acl/replication")[1])["Running"],
+        until(lambda: json.loads(self.ask(away, "GET", "acl/replication")[1])["Running"],
                       "it says so")
         # What is written there is written in the primary, and comes back.
         self.make(client, ASKS, 'node_prefix "" { policy = "read" } node "vault" { policy = "deny" } '
@@ -75,17 +72,17 @@ class SecondaryDatacenter(unittest.TestCase):
             self.assertEqual(self.ask(agent, "POST", "query", body={"Name": name, "Token": token, "Service": {
                 "Service": "shop", "Failover": {"Datacenters": ["dc2"]}}})[0], 200)
         for name in "web.service.dc2", "far.node.dc2", "lent.query":
-            self.one.wait(lambda: home.dig(f"{name}.consul", seconds=5).rdata(type="A") == ["10.2.0.1"], name)
+            until(lambda: home.dig(f"{name}.consul", seconds=5).rdata(type="A") == ["10.2.0.1"], name)
         for name in "shop.service.dc2", "vault.node.dc2", "near.query", "there.query.dc2":
             self.assertEqual(home.dig(f"{name}.consul", seconds=5).status, "NXDOMAIN", name)
 
         home.kill()
         self.assertEqual(self.ask(client, "GET", "catalog/nodes", ASKS)[0], 200)
-        self.one.wait(lambda: not json.loads(self.ask(away, "GET", "acl/replication")[1])["Running"],
+        until(lambda: not json.loads(self.ask(away, "GET", "acl/replication")[1])["Running"],
                       "it says that the primary is gone")
         self.assertEqual(self.ask(client, "GET", "catalog/nodes", ASKS)[0], 200)
         self.assertEqual(away.dig("web.service.consul").rdata(type="A"), ["10.2.0.1"])
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

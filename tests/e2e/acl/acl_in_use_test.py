@@ -3,13 +3,10 @@ tools that say why a name is missing."""
 import json
 import pathlib
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import askers
-import lib
-import servers
+from tests import support
+from tests.support import Cluster, askers, until
 
 MANAGER = "5ec5ec5e-0000-4000-8000-0000000000aa"
 SECONDS = 20
@@ -17,7 +14,7 @@ SECONDS = 20
 
 class AtAClient(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(servers.Datacenter(1, 1, config={"acl": {
+        self.cluster = self.enterContext(Cluster.datacenter(1, 1, config={"acl": {
             "enabled": True, "default_policy": "deny",
             "tokens": {"initial_management": MANAGER, "default": MANAGER}}}))
         self.server, self.client = self.cluster[0], self.cluster.clients[0]
@@ -26,7 +23,7 @@ class AtAClient(unittest.TestCase):
         self.set_token("default", "")
 
     def put(self, path, body=None, token=MANAGER):
-        return self.client.ask("PUT", f"/v1/{path}?token={token}", body)[0]
+        return self.client.ask("PUT", f"/v1/{path}?token={token}", body).status
 
     def get(self, path):
         return self.client.get(f"/v1/{path}?token={MANAGER}")
@@ -42,22 +39,22 @@ class AtAClient(unittest.TestCase):
     def token(self, rules):
         policy = self.acl("policy", "create", f"-name=p{abs(hash(rules))}", "-rules", rules)
         made = self.acl("token", "create", "-policy-id", policy["ID"])
-        lib.until(lambda: self.knows(made), "the agent knows the token", SECONDS)
+        until(lambda: self.knows(made), "the agent knows the token", SECONDS)
         return made
 
     def knows(self, token):
-        return self.client.ask("GET", f"/v1/agent/services?token={token['SecretID']}")[0] == 200
+        return self.client.ask("GET", f"/v1/agent/services?token={token['SecretID']}").status == 200
 
     def wait_for(self, agent, name, status):
-        lib.until(lambda: agent.dig(f"{name}.consul").status == status, f"{name} is {status}", SECONDS)
+        until(lambda: agent.dig(f"{name}.consul").status == status, f"{name} is {status}", SECONDS)
 
     def test_a_service_whose_token_has_ended_still_leaves_dns(self):
         token = self.token('service "web" { policy = "write" }')
         self.assertEqual(self.put("agent/service/register", {
             "Name": "web", "Check": {"TTL": "1h", "Status": "passing"}}, token["SecretID"]), 200)
         self.wait_for(self.server, "web.service", "NOERROR")
-        self.assertEqual(self.server.ask("DELETE", f"/v1/acl/token/{token['AccessorID']}")[0], 200)
-        lib.until(lambda: not self.knows(token), "the token has ended", SECONDS)
+        self.assertEqual(self.server.ask("DELETE", f"/v1/acl/token/{token['AccessorID']}").status, 200)
+        until(lambda: not self.knows(token), "the token has ended", SECONDS)
         for path, status in (("check/fail/service:web", "NXDOMAIN"), ("check/pass/service:web", "NOERROR"),
                              ("service/deregister/web", "NXDOMAIN")):
             self.assertEqual(self.put(f"agent/{path}"), 200)
@@ -68,7 +65,7 @@ class AtAClient(unittest.TestCase):
         path = self.client.folder / "config.json"
         path.write_text(json.dumps({**json.loads(path.read_text()), "services": [{"name": "web", "token": secret}]}))
         self.assertEqual(self.put("agent/reload"), 200)
-        lib.until(lambda: "blocked by ACLs" in self.client.log(), "it is kept out", SECONDS)
+        until(lambda: "blocked by ACLs" in self.client.log(), "it is kept out", SECONDS)
         self.acl("token", "create", "-secret", secret, "-service-identity", "web")
         self.wait_for(self.server, "web.service", "NOERROR")
 
@@ -109,15 +106,15 @@ class AtAClient(unittest.TestCase):
             {"type": "services", "token": MANAGER, "handler": f"cat >{configured}"}]}))
         self.assertEqual(self.put("agent/reload"), 200)
         watch = self.enterContext(askers.running(
-            lib.PHAROS, "watch", f"-http-addr=127.0.0.1:{self.client.ports['http']}", "-token", MANAGER,
+            support.PHAROS, "watch", f"-http-addr=127.0.0.1:{self.client.ports['http']}", "-token", MANAGER,
             f"-token={MANAGER}", "-type=services", f"cat >{typed}"))
         for file in configured, typed:
-            lib.until(lambda: "consul" in file.read_text(), f"the {file.name} watch sees services", SECONDS)
+            until(lambda: "consul" in file.read_text(), f"the {file.name} watch sees services", SECONDS)
         self.assertNotIn(MANAGER, pathlib.Path(f"/proc/{watch.pid}/cmdline").read_text())
 
     def test_doctor_status_and_pages_name_the_token_that_hides_names(self):
         def doctor(*options):
-            run = subprocess.run([lib.PHAROS, "doctor", "-format=json", *options, "-config-file",
+            run = subprocess.run([support.PHAROS, "doctor", "-format=json", *options, "-config-file",
                                   self.client.folder / "config.json"], capture_output=True, check=False)
             return {each["Name"] for each in json.loads(run.stdout)} & {
                 "token", "dns-token", "dns-silent", "agent-down", "port-taken"}
@@ -128,7 +125,7 @@ class AtAClient(unittest.TestCase):
         for name in "web", "a.b":
             self.assertEqual(self.put("agent/service/register", {"Name": name}), 200)
         self.assertEqual((doctor(), doctor("-token", MANAGER)), ({"token"}, set()))
-        lib.until(lambda: list(hidden()) == ["a.b"], "a name with a dot is not in DNS", SECONDS)
+        until(lambda: list(hidden()) == ["a.b"], "a name with a dot is not in DNS", SECONDS)
         for secret, status in ("", "NXDOMAIN"), ("gone", "SERVFAIL"):
             self.set_token("dns", secret)
             self.wait_for(self.client, "web.service", status)
@@ -145,4 +142,4 @@ class AtAClient(unittest.TestCase):
         self.wait_for(self.client, "web.ingress", "NOERROR")
 
 
-lib.main()
+support.main()

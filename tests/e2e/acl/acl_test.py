@@ -2,17 +2,10 @@
 from its rules by a second reading of them, in Python."""
 import itertools
 import json
-import pathlib
-import sys
-import time
 import unittest
-import urllib.error
-import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-
-import lib  # noqa: E402
-import servers  # noqa: E402
+from tests import support
+from tests.support import Agent, Cluster, http_client, until
 
 LEVELS = ["deny", "read", "write"]
 UNKNOWN = "deadbeef-0000-4000-8000-000000000000"
@@ -76,7 +69,7 @@ class Secured:
     """An agent with access control, and the first token."""
 
     def __init__(self, default, **acl):
-        self.agent = lib.Agent({"acl": {"enabled": True, "default_policy": default, **acl}})
+        self.agent = Agent({"acl": {"enabled": True, "default_policy": default, **acl}})
 
     def __enter__(self):
         self.agent.__enter__()
@@ -89,15 +82,8 @@ class Secured:
         self.agent.__exit__(*error)
 
     def ask(self, method, path, token="", body=None, headers=None):
-        request = urllib.request.Request(
-            f"http://127.0.0.1:{self.agent.ports['http']}{path}", method=method,
-            data=None if body is None else json.dumps(body).encode(),
-            headers={**({"X-Consul-Token": token} if token else {}), **(headers or {})})
-        try:
-            with urllib.request.urlopen(request, timeout=10) as response:
-                self.headers, text, status = response.headers, response.read().decode(), response.status
-        except urllib.error.HTTPError as error:
-            self.headers, text, status = error.headers, error.read().decode(), error.code
+        reply = self.agent.http.ask(method, path, body, http_client.token_header(token) | (headers or {}))
+        self.headers, text, status = reply.headers, reply.text, reply.status
         try:
             return status, json.loads(text)
         except ValueError:
@@ -116,13 +102,6 @@ class Secured:
     def register(self, node, service):
         self.manage("PUT", "/v1/catalog/register", {
             "Node": node, "Address": f"10.0.0.{NODES.index(node) + 1}", "Service": {"Service": service}})
-
-    def wait(self, condition, what, seconds=10):
-        deadline = time.monotonic() + seconds
-        while not condition():
-            if time.monotonic() > deadline:
-                raise AssertionError(f"{what}: not within {seconds} s\n{self.agent.log()[-2000:]}")
-            time.sleep(0.02)
 
 
 def instances(answer):
@@ -192,16 +171,16 @@ class Acl(unittest.TestCase):
             port = secured.agent.dns_port
 
             def status(name):
-                return lib.dig(port, name).status
+                return support.dig(port, name).status
 
             self.assertEqual(status("web.service.consul"), "NXDOMAIN")
             token = secured.token("questions", [("service", "web", "read"), ("node", "*", "read")])
             secured.manage("PUT", "/v1/agent/token/default", {"Token": token})
-            secured.wait(lambda: status("web.service.consul") == "NOERROR", "web is seen")
+            until(lambda: status("web.service.consul") == "NOERROR", "web is seen", strict=True)
             self.assertEqual(status("db.service.consul"), "NXDOMAIN")
             self.assertEqual(status("store-1.node.consul"), "NOERROR")
             secured.manage("PUT", "/v1/agent/token/default", {"Token": UNKNOWN})
-            secured.wait(lambda: status("web.service.consul") == "SERVFAIL", "nothing can be told")
+            until(lambda: status("web.service.consul") == "SERVFAIL", "nothing can be told", strict=True)
 
     def test_a_service_goes_by_the_token_that_it_was_registered_with(self):
         with Secured("deny") as secured:
@@ -215,12 +194,12 @@ class Acl(unittest.TestCase):
             self.assertEqual(secured.ask(*register, "", {"Name": "web"})[0], 403)
             self.assertEqual(secured.ask(*register, token, {"Name": "db"})[0], 403)
             self.assertEqual(secured.ask(*register, token, {"Name": "web"})[0], 200)
-            secured.wait(lambda: names() == ["consul", "web"], "web is in the catalog")
+            until(lambda: names() == ["consul", "web"], "web is in the catalog", strict=True)
             # Without its token it can still go.
             accessor = secured.ask("GET", "/v1/acl/token/self", token)[1]["AccessorID"]
             secured.manage("DELETE", f"/v1/acl/token/{accessor}")
             secured.manage("PUT", "/v1/agent/service/deregister/web")
-            secured.wait(lambda: names() == ["consul"], "and gone from it")
+            until(lambda: names() == ["consul"], "and gone from it", strict=True)
 
     def test_questions_see_what_their_token_does_and_explain_says_what_is_hidden(self):
         with Secured("deny") as secured:
@@ -230,17 +209,17 @@ class Acl(unittest.TestCase):
             for name, own in (("open", ""), ("own", reader)):
                 secured.manage("POST", "/v1/query", {"Name": name, "Token": own, "Service": {"Service": "web"}})
             ask = lambda name: secured.agent.dig(f"{name}.consul").rdata()
-            secured.wait(lambda: ask("own.query") == ["10.0.0.2"], "the query's own token counts")
+            until(lambda: ask("own.query") == ["10.0.0.2"], "the query's own token counts", strict=True)
             self.assertEqual((ask("web.service"), ask("open.query")), ([], []))
             explain = lambda: [step["Text"] for step in secured.manage(
                 "GET", "/v1/dns/explain?name=web.service.consul")["Steps"] if step["Topic"] == "access"]
             self.assertIn("2 of 2 instances are hidden", explain()[0])
             secured.manage("PUT", "/v1/agent/token/dns", {"Token": reader})
-            secured.wait(lambda: ask("web.service") == ["10.0.0.2"], "the agent's new token counts")
+            until(lambda: ask("web.service") == ["10.0.0.2"], "the agent's new token counts", strict=True)
             self.assertIn("1 of 2 instances are hidden", explain()[0])
             secured.manage("PUT", "/v1/agent/token/dns", {"Token": UNKNOWN})
-            secured.wait(lambda: secured.agent.dig("web.service.consul").status == "SERVFAIL",
-                         "who has a wrong token says nothing")
+            until(lambda: secured.agent.dig("web.service.consul").status == "SERVFAIL",
+                         "who has a wrong token says nothing", strict=True)
             self.assertEqual(ask("own.query"), ["10.0.0.2"])
 
     def test_secrets_are_in_no_log_and_no_answer_to_others(self):
@@ -257,19 +236,19 @@ class Acl(unittest.TestCase):
 
     def test_the_first_token_can_be_configured_and_made_again_by_who_has_the_disk(self):
         first = "5ec5ec5e-0000-4000-8000-000000000002"
-        agent = lib.Agent({"acl": {"enabled": True, "default_policy": "deny",
+        agent = Agent({"acl": {"enabled": True, "default_policy": "deny",
                                    "tokens": {"initial_management": first}}})
         secured = Secured("deny")
         secured.agent = agent
         with agent:
-            secured.wait(lambda: secured.ask("GET", "/v1/acl/token/self", first)[0] == 200,
-                         "the token is made")
+            until(lambda: secured.ask("GET", "/v1/acl/token/self", first)[0] == 200,
+                         "the token is made", strict=True)
             status, text = secured.ask("PUT", "/v1/acl/bootstrap")
             self.assertEqual(status, 403)
             self.assertIn("ACL bootstrap no longer allowed (reset index: ", text)
 
     def test_without_access_control_all_is_as_ever(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             secured = Secured("allow")
             secured.agent = agent
             self.assertEqual(secured.ask("GET", "/v1/catalog/services", UNKNOWN)[0], 200)
@@ -280,29 +259,21 @@ class Acl(unittest.TestCase):
 FIRST = "5ec5ec5e-0000-4000-8000-00000000000a"
 
 
-class Cluster(unittest.TestCase):
+class InACluster(unittest.TestCase):
     """A server and an agent that is none, which knows tokens from the catalog that it follows."""
 
     def setUp(self):
-        self.cluster = servers.Datacenter(1, 1, config={
+        self.cluster = Cluster.datacenter(1, 1, config={
             "acl": {"enabled": True, "tokens": {"initial_management": FIRST, "agent": FIRST}}})
         self.cluster.__enter__()
         self.addCleanup(lambda: self.cluster.__exit__(None))
         self.client = self.cluster.clients[0]
 
     def ask(self, method, path, token="", body=None):
-        request = urllib.request.Request(
-            f"http://127.0.0.1:{self.client.ports['http']}{path}", method=method,
-            data=None if body is None else json.dumps(body).encode(),
-            headers={"X-Consul-Token": token} if token else {})
-        try:
-            with urllib.request.urlopen(request, timeout=10) as response:
-                return response.status, response.read().decode()
-        except urllib.error.HTTPError as error:
-            return error.code, error.read().decode()
+        return tuple(self.client.ask(method, path, body, token))
 
     def test_an_agent_knows_tokens_without_having_their_secrets(self):
-        self.cluster.wait(lambda: self.ask("GET", "/v1/catalog/nodes", FIRST)[0] == 200,
+        until(lambda: self.ask("GET", "/v1/catalog/nodes", FIRST)[0] == 200,
                           "the first token is known at the agent")
         self.assertEqual(self.ask("GET", "/v1/catalog/services", UNKNOWN), (403, "ACL not found"))
         # What a server is to answer, it answers by the token that came here.
@@ -310,11 +281,11 @@ class Cluster(unittest.TestCase):
                                    {"ServiceIdentities": [{"ServiceName": "web"}]})[1])
         web = made["SecretID"]
         self.assertEqual(self.ask("GET", "/v1/acl/tokens", web)[0], 403)
-        self.cluster.wait(lambda: self.ask("GET", "/v1/catalog/nodes", web)[0] == 200,
+        until(lambda: self.ask("GET", "/v1/catalog/nodes", web)[0] == 200,
                           "the new one is known, too")
         self.assertEqual(self.ask("PUT", "/v1/agent/service/register", web, {"Name": "db"})[0], 403)
         self.assertEqual(self.ask("PUT", "/v1/agent/service/register", web, {"Name": "web"})[0], 200)
-        self.cluster.wait(lambda: "web" in self.ask("GET", "/v1/catalog/services", FIRST)[1],
+        until(lambda: "web" in self.ask("GET", "/v1/catalog/services", FIRST)[1],
                           "web is in the catalog")
         # Nothing else passes the server, whoever hands it on.
         self.assertEqual(self.ask("PUT", "/v1/catalog/register", web, {
@@ -327,4 +298,4 @@ class Cluster(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

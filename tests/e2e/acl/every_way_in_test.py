@@ -1,19 +1,14 @@
-#!/usr/bin/env python3
 """Every route and every gRPC method, as the agent itself lists them, asked without a token, with one that
 does not exist, and with one for something else: who may not is refused, or finds nothing."""
 import itertools
 import json
-import pathlib
-import sys
 import unittest
-import urllib.error
-import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import grpc_client
+from tests.support import grpc_client
 
 grpc_client.use_debian_python()
-import lib
+from tests import support
+from tests.support import Agent
 
 import grpc
 
@@ -74,7 +69,7 @@ HARMLESS = {"/v1/internal/acl/authorize"}
 class EveryWayIn(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.agent = lib.Agent({"acl": {"enabled": True, "default_policy": "deny",
+        cls.agent = Agent({"acl": {"enabled": True, "default_policy": "deny",
                                        "tokens": {"initial_management": MANAGER}}})
         cls.agent.__enter__()
         cls.addClassCleanup(cls.agent.__exit__)
@@ -99,15 +94,8 @@ class EveryWayIn(unittest.TestCase):
 
     @classmethod
     def ask(cls, method, path, token, body=None):
-        request = urllib.request.Request(
-            f"http://127.0.0.1:{cls.agent.ports['http']}{path}", method=method,
-            data=None if body is None else json.dumps(body).encode(),
-            headers={"X-Consul-Token": token} if token else {})
-        try:
-            with urllib.request.urlopen(request, timeout=20) as response:
-                return response.status, response.read().decode(errors="replace")
-        except urllib.error.HTTPError as error:
-            return error.code, error.read().decode(errors="replace")
+        reply = cls.agent.ask(method, path, body, token, seconds=20)
+        return reply.status, reply.body.decode(errors="replace")
 
     @classmethod
     def manage(cls, method, path, body=None):
@@ -327,4 +315,4 @@ class EveryMethod(EveryWayIn):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

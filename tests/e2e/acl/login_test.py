@@ -3,27 +3,22 @@ import concurrent.futures
 import hmac
 import json
 import pathlib
-import sys
 import threading
 import time
 import unittest
 import uuid
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-import secured
-from clusters import SERVER, wait
-from issuers import Key, Provider, b64
-from secured import CLIENT_IP, MANAGER, OTHER_IP, SERVER_IP, call, must
+from tests import support
+from tests.support import SERVER, Cluster, namespace, secured, until
+from tests.support.issuers import Key, Provider, b64
+from tests.support.secured import CLIENT_IP, MANAGER, OTHER_IP, SERVER_IP, call, must
 
 
 class Logins(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cluster = cls.enterClassContext(clusters.Clusters())
-        cls.path, cls.authority = cluster.path, secured.Authority(cluster.path)
+        cluster = cls.enterClassContext(Cluster())
+        cls.path, cls.authority = cluster.folder, secured.Authority(cluster.folder)
 
         def start(name, address, certificate, **config):
             acl = secured.deny(agent=MANAGER, dns=MANAGER, replication=MANAGER, **config.pop("tokens", {}))
@@ -35,7 +30,7 @@ class Logins(unittest.TestCase):
         cls.on_demand = start("on-demand", OTHER_IP, "client.dc1.consul", retry_join=[SERVER_IP], catalog_replica="on-demand")
         cls.far = start("far", "127.0.0.20", "server.dc2.consul", **SERVER, datacenter="dc2", retry_join_wan=[SERVER_IP])
         for agent in cluster.agents:
-            wait(lambda: must(agent, "GET", f"health/node/{agent.name}") and must(agent, "GET", "agent/self"), agent.name, 60)
+            until(lambda: must(agent, "GET", f"health/node/{agent.name}") and must(agent, "GET", "agent/self"), agent.name, 60)
         cls.key = Key(cls.path, "first")
 
     def method(self, config=None, rules=({"BindType": "service", "BindName": "${value.name}"},), at=None, **more):
@@ -62,7 +57,7 @@ class Logins(unittest.TestCase):
 
     def wait_gone(self, token, *agents):
         for agent in agents:
-            wait(lambda: call(agent, "GET", "agent/services", token=token["SecretID"])[0] == 403, f"{agent.name} refuses it")
+            until(lambda: call(agent, "GET", "agent/services", token=token["SecretID"])[0] == 403, f"{agent.name} refuses it")
 
     def test_a_token_works_at_once_at_the_agent_that_was_asked_and_until_its_logout(self):
         for agent in self.server, self.client, self.on_demand, self.far:
@@ -167,7 +162,7 @@ class Logins(unittest.TestCase):
         provider.pages["/keys"] = lambda *unused: released.wait(30) and None
         with concurrent.futures.ThreadPoolExecutor(12) as pool:
             waiting = [pool.submit(self.login, slow, jwt) for _ in range(12)]
-            wait(lambda: len(provider.asked) == 2, "the keys are asked for")
+            until(lambda: len(provider.asked) == 2, "the keys are asked for")
             self.token(other, jwt)
             self.assertFalse(any(each.done() for each in waiting))
             released.set()
@@ -198,17 +193,17 @@ class Logins(unittest.TestCase):
         reader = secured.make_token(self.server, 'acl = "read"')
         self.assertEqual(must(self.client, "GET", f"acl/auth-method/{method}")["Config"], config)
         self.assertNotIn(reviewer, str(must(self.client, "GET", f"acl/auth-method/{method}", token=reader)))
-        secured.stop(self.client)  # It stores its replica.
+        self.client.stop()  # It stores its replica.
         self.assertEqual([secured.stores(each, reviewer) for each in (self.server, self.client, self.far)], [True, False, False])
         self.client.start()
-        wait(lambda: must(self.client, "GET", "acl/auth-methods"), "the client is back")
+        until(lambda: must(self.client, "GET", "acl/auth-methods"), "the client is back")
 
     def test_deleting_a_method_deletes_its_rules_and_tokens_everywhere(self):
         method = self.method(TokenLocality="global")
         tokens = [self.token(method, self.key.sign(name="web")) for _ in range(2)]
-        wait(lambda: must(self.far, "GET", "acl/token/self", token=tokens[1]["SecretID"]), "the tokens are replicated")
+        until(lambda: must(self.far, "GET", "acl/token/self", token=tokens[1]["SecretID"]), "the tokens are replicated")
         self.assertEqual(call(self.far, "GET", f"acl/auth-method/{method}", token=MANAGER)[0], 404)
-        wait(lambda: must(self.far, "POST", "acl/logout", token=tokens[0]["SecretID"]), "a logout in dc2")
+        until(lambda: must(self.far, "POST", "acl/logout", token=tokens[0]["SecretID"]), "a logout in dc2")
         self.wait_gone(tokens[0], self.server)
         must(self.client, "DELETE", f"acl/auth-method/{method}")
         self.wait_gone(tokens[1], self.server, self.client, self.on_demand, self.far)
@@ -216,7 +211,7 @@ class Logins(unittest.TestCase):
 
     def test_the_commands_and_a_snapshot(self):
         def run(*words, status=0):
-            done = self.client.command(*words, *([] if "-token-file" in words else ["-token", MANAGER]))
+            done = self.client.cli(*words, *([] if "-token-file" in words else ["-token", MANAGER]), one_line=True)
             self.assertEqual(done[0], status, done)
             return done[1]
 
@@ -244,4 +239,4 @@ class Logins(unittest.TestCase):
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

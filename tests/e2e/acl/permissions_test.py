@@ -1,22 +1,17 @@
 """ACLs go by what a request does and by the servers' policy, and end with their token."""
 import json
-import pathlib
 import queue
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import grpc_client
+from tests.support import grpc_client
 
 grpc_client.use_debian_python()
-import namespace
+from tests.support import namespace
 
 namespace.enter()
-import clusters
-import lib
-import secured
-from clusters import wait
-from secured import CLIENT_IP, MANAGER, OTHER_IP, READS, SERVER_IP, call, deny, make_token, must, register, writes
+from tests import support
+from tests.support import Cluster, secured, until
+from tests.support.secured import CLIENT_IP, MANAGER, OTHER_IP, READS, SERVER_IP, call, deny, make_token, must, register, writes
 
 import grpc
 
@@ -24,18 +19,18 @@ STUBS = grpc_client.make_stubs()
 from proto import discovery_pb2 as pb
 from proto import discovery_pb2_grpc as stubs
 
-WITH_GRPC = {**clusters.PORTS, "grpc": 8502, "grpc_tls": -1}
+WITH_GRPC = {**support.PORTS, "grpc": 8502, "grpc_tls": -1}
 CUT = "X-Consul-Results-Filtered-By-ACLs"
 OFF = {"enabled": False}
 
 
 class AclTest(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(clusters.Clusters())
+        self.cluster = self.enterContext(Cluster())
 
     def start_client(self, name="app", address=CLIENT_IP, **config):
         client = self.cluster.start(name, address, retry_join=[SERVER_IP], ports=WITH_GRPC, **config)
-        wait(lambda: client.get("status/leader"), f"{name} follows")
+        until(lambda: client.get("status/leader"), f"{name} follows")
         return client
 
     def channel(self, agent):
@@ -63,23 +58,23 @@ class ServersPolicy(AclTest):
         register(server, "db", "10.0.0.5")
         clients = self.start_client(), self.start_client("small", OTHER_IP, catalog_replica="on-demand")
         for client in clients:
-            wait(lambda: must(client, "GET", "catalog/service/db?cached"), "a token is accepted")
+            until(lambda: must(client, "GET", "catalog/service/db?cached"), "a token is accepted")
             self.assert_closed(client)
-            secured.stop(client)
+            client.stop()
         server.kill()
         for client in clients:
             client.start()
-            wait(lambda: call(client, "GET", "agent/self", token=MANAGER)[0] == 200, "it knows the tokens")
+            until(lambda: call(client, "GET", "agent/self", token=MANAGER)[0] == 200, "it knows the tokens")
             self.assert_closed(client)
         server.start(acl=OFF)
         for client in clients:
-            wait(lambda: client.addresses("db.service.consul"), "ACLs are off again")
+            until(lambda: client.addresses("db.service.consul"), "ACLs are off again")
 
     def test_it_comes_on_at_a_running_client(self):
         server = secured.start_server(self.cluster, acl=OFF)
         register(server, "db", "10.0.0.5")
         client = self.start_client()
-        wait(lambda: client.addresses("db.service.consul"), "the name")
+        until(lambda: client.addresses("db.service.consul"), "the name")
         log = secured.begin(client, "GET", "agent/monitor").getresponse()
         watch = stubs.DiscoveryStub(self.channel(client)).Watch(pb.WatchRequest(selector=pb.Selector(service="db")), timeout=30)
         next(watch)
@@ -99,7 +94,7 @@ class ServersPolicy(AclTest):
             self.assertEqual(call(client, "PUT", "catalog/register", change)[0], 403)
             self.assertEqual(call(client, "GET", "operator/raft/configuration")[0], 403)
             self.assertEqual(call(client, "GET", "catalog/nodes")[1], [])
-            wait(lambda: must(client, "PUT", "catalog/register", change), "a token is accepted")
+            until(lambda: must(client, "PUT", "catalog/register", change), "a token is accepted")
         self.assertEqual(call(server, "GET", "operator/raft/configuration")[0], 200)
 
     def test_an_on_demand_agent_answers_by_its_token(self):
@@ -111,16 +106,16 @@ class ServersPolicy(AclTest):
         must(server, "POST", "query", {"Name": "plain", "Service": {"Service": "db"}})
         must(server, "POST", "query", {"Name": "lent", "Token": make_token(server, READS), "Service": {"Service": "db"}})
         client = self.start_client(catalog_replica="on-demand", acl=deny(default=token), services=[{"name": "own"}])
-        wait(lambda: client.addresses("own.service.consul"), "its own service")
+        until(lambda: client.addresses("own.service.consul"), "its own service")
         # Each is asked for the first time.
         self.assertEqual(client.addresses("web.service.consul"), ["10.0.0.5"])
         self.assertEqual(client.dig("db.service.consul").status, "NXDOMAIN")
         self.assertEqual(client.addresses("lent.query.consul"), ["10.0.0.5"])
         self.assertEqual(client.addresses("plain.query.consul"), [])
         secured.set_rules(server, token, READS)
-        wait(lambda: client.addresses("db.service.consul"), "the new rules")
+        until(lambda: client.addresses("db.service.consul"), "the new rules")
         secured.revoke(server, token)
-        wait(lambda: client.dig("web.service.consul").status == "SERVFAIL", "the deletion")
+        until(lambda: client.dig("web.service.consul").status == "SERVFAIL", "the deletion")
 
 
 class Effects(AclTest):
@@ -179,7 +174,7 @@ class Effects(AclTest):
         monitor = make_token(server, 'agent_prefix "" { policy = "read" }')
         for name in "db.service.consul", "q.query.consul":
             path = f"dns/explain?name={name}"
-            wait(lambda: "private-words" in json.dumps(must(server, "GET", path)), "the output")
+            until(lambda: "private-words" in json.dumps(must(server, "GET", path)), "the output")
             shown = json.dumps(must(server, "GET", path, token=monitor))
             self.assertNotRegex(shown, "private-words|10.0.0.5")
             self.assertIn("your token needs service:read", shown)
@@ -233,11 +228,11 @@ class Rotation(AclTest):
         stored.parent.mkdir()
         stored.write_text(json.dumps({"default": old}))
         client.start(acl={**deny(default=old), "enable_token_persistence": True})
-        wait(lambda: client.addresses("consul.service.consul"), "DNS answers")
+        until(lambda: client.addresses("consul.service.consul"), "DNS answers")
         must(client, "PUT", "agent/token/agent", {"Token": MANAGER})
         self.assertEqual(secured.reload(client, acl={**deny(default=new), "enable_token_persistence": True})[0], 200)
         secured.revoke(server, old)
-        wait(lambda: call(client, "GET", "agent/services", token=old)[0] == 403, "the deletion")
+        until(lambda: call(client, "GET", "agent/services", token=old)[0] == 403, "the deletion")
         self.assertEqual(call(client, "GET", "agent/services")[0], 200)
         self.assertEqual(json.loads(stored.read_text()), {"agent": MANAGER})
 
@@ -245,12 +240,12 @@ class Rotation(AclTest):
         server = secured.start_server(self.cluster)
         successor = "5ec5ec5e-0000-4000-8000-0000000000bb"
         self.assertEqual(secured.reload(server, acl=deny(initial_management=successor))[0], 200)
-        wait(lambda: must(server, "GET", "acl/token/self", token=successor), "the new token")
+        until(lambda: must(server, "GET", "acl/token/self", token=successor), "the new token")
         secured.revoke(server, successor)
-        wait(lambda: "will not be recreated" in server.log(), "the warning")
-        secured.stop(server)
+        until(lambda: "will not be recreated" in server.log(), "the warning")
+        server.stop()
         server.start()
-        wait(lambda: server.log().count("will not be recreated") == 2, "the warning after a restart")
+        until(lambda: server.log().count("will not be recreated") == 2, "the warning after a restart")
         self.assertEqual(call(server, "GET", "acl/token/self", token=successor)[0], 403)
 
     def test_status_explain_and_doctor_name_a_missing_permission(self):
@@ -259,12 +254,12 @@ class Rotation(AclTest):
         token = make_token(server, rules)
         client = self.start_client(acl=deny(default=token), services=[{"name": "db"}])
         for words in ["status"], ["explain", "db.service.consul"], ["doctor"]:
-            wait(lambda: "lacks permission 'service:write' on \"db\"" in lib.unwrapped(
-                client.command(words[0], "-token", MANAGER, *words[1:])[1]), words[0])
+            until(lambda: "lacks permission 'service:write' on \"db\"" in support.unwrapped(
+                client.cli(words[0], "-token", MANAGER, *words[1:], one_line=True)[1]), words[0])
         secured.set_rules(server, token, rules + writes("service", "db"))
-        wait(lambda: client.addresses("db.service.consul"), "the service")
-        wait(lambda: client.command("status", "-token", MANAGER)[0] == 0, "status is content")
+        until(lambda: client.addresses("db.service.consul"), "the service")
+        until(lambda: client.cli("status", "-token", MANAGER, one_line=True)[0] == 0, "status is content")
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -5,18 +5,13 @@ import pathlib
 import socket
 import stat
 import subprocess
-import sys
 import threading
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-import wire
-from clusters import PORTS, wait
-from secured import Node
+from tests import support
+from tests.support import PORTS, Cluster, namespace, until, wire
+from tests.support.secured import Node
 
 NAME = "web.service.consul"
 # After so long `dig` gives up.
@@ -89,7 +84,7 @@ def speaks_in_the_clear(server, source=""):
 
 class SetupSecure(unittest.TestCase):
     def setUp(self):
-        self.cluster = clusters.Clusters()
+        self.cluster = Cluster()
         self.cluster.__enter__()
         self.addCleanup(self.cluster.__exit__)
         # What the service's check finds.
@@ -102,12 +97,12 @@ class SetupSecure(unittest.TestCase):
                  for i, address in enumerate(join)] + [("app-0", "127.0.0.10", {
                      "service": {"name": "web", "port": 80, "check": {"tcp": "127.0.0.10:80", "interval": "1s"}}}), ("app-1", "127.0.0.11", {"catalog_replica": "on-demand"})]):
             # Nobody takes another for dead while that starts anew: times as they are in a datacenter.
-            node = Node(self.cluster.path, name, address, retry_join=join,
+            node = self.cluster.add(name, address, kind=Node, retry_join=join,
                         **{"gossip_lan": {"profile": "lan"}, **config})
-            self.cluster.agents.append(node.start())
+            node.start()
             self.nodes.append(node)
         for node in self.nodes:
-            wait(lambda node=node: node.dig(NAME).answer, f"{node.name} answers")
+            until(lambda node=node: node.dig(NAME).answer, f"{node.name} answers")
 
     def test_a_running_cluster_is_secured_and_every_question_answered(self):
         first, app = self.nodes[0], self.nodes[4]
@@ -129,14 +124,14 @@ class SetupSecure(unittest.TestCase):
         self.assertEqual(status, 403, text)
         self.assertTrue(app.dig("shop.service.consul").answer)
         manager = (first.folder / "state" / "management-token").read_text()
-        status, made = first.ask_with(manager, "PUT", "acl/token",
-                                      {"ServiceIdentities": [{"ServiceName": "new"}]})
+        status, made = first.ask("PUT", "acl/token", token=manager,
+                                      body={"ServiceIdentities": [{"ServiceName": "new"}]})
         self.assertEqual(status, 200, made)
         token = json.loads(made)["SecretID"]
-        wait(lambda: app.ask_with(token, "PUT", "agent/service/register", {"Name": "new"})[0] == 200,
+        until(lambda: app.ask("PUT", "agent/service/register", {"Name": "new"}, token).status == 200,
              "who has one registers")
         for node in self.nodes:
-            wait(lambda node=node: node.dig("new.service.consul").answer, f"{node.name} knows it")
+            until(lambda node=node: node.dig("new.service.consul").answer, f"{node.name} knows it")
 
         self.check_tls()
         self.check_secrets(said, manager, token)
@@ -171,7 +166,7 @@ class SetupSecure(unittest.TestCase):
 
     def check_tls(self):
         for node in self.nodes:
-            config = json.loads(node.ask_with(self.recovery(node), "GET", "agent/self")[1])
+            config = node.get("agent/self", self.recovery(node))
             debug = config["DebugConfig"]
             for key in ("ACLsEnabled", "VerifyIncomingRPC", "VerifyOutgoing",
                         "VerifyServerHostname", "EncryptVerifyIncoming", "EncryptVerifyOutgoing"):
@@ -199,17 +194,17 @@ class PortForServers(unittest.TestCase):
         server, app, stranger = (f"198.51.100.{i}" for i in (1, 2, 3))
         for address in server, app, stranger:
             subprocess.run(["ip", "address", "add", f"{address}/32", "dev", "lo"], check=True)
-        with clusters.Clusters() as cluster:
+        with Cluster() as cluster:
             manager = "5ec5ec5e-0000-4000-8000-0000000000aa"
             acl = {"enabled": True, "default_policy": "deny",
                    "tokens": {"initial_management": manager, "agent": manager, "default": manager}}
-            cluster.start("server", server, acl=acl, **clusters.SERVER)
+            cluster.start("server", server, acl=acl, **support.SERVER)
             client = cluster.start("app", app, acl=acl, retry_join=[server])
-            wait(lambda: client.get("catalog/nodes"), "a member follows the catalog")
+            until(lambda: client.get("catalog/nodes"), "a member follows the catalog")
             self.assertTrue(speaks_in_the_clear(server, app))
             self.assertFalse(speaks_in_the_clear(server, stranger))
 
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

@@ -4,18 +4,13 @@ import pathlib
 import shutil
 import socket
 import ssl
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-import secured
-from clusters import wait
-from secured import CLIENT_IP, MANAGER, OTHER_IP, READS, SERVER_IP, SERVER_NAME, VERIFY, deny, must, writes
+from tests import support
+from tests.support import Cluster, namespace, secured, until
+from tests.support.secured import CLIENT_IP, MANAGER, OTHER_IP, READS, SERVER_IP, SERVER_NAME, VERIFY, deny, must, writes
 
-ALL_PORTS = {**clusters.PORTS, "https": 8501, "grpc": -1, "grpc_tls": 8503}
+ALL_PORTS = {**support.PORTS, "https": 8501, "grpc": -1, "grpc_tls": 8503}
 TLS_PORTS = 8300, 8501, 8503
 
 
@@ -48,8 +43,8 @@ def pem_of(files):
 
 class TlsTest(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(clusters.Clusters())
-        self.ca = secured.Authority(self.cluster.path)
+        self.cluster = self.enterContext(Cluster())
+        self.ca = secured.Authority(self.cluster.folder)
 
     def start_server(self, **config):
         return secured.start_server(self.cluster, ports=ALL_PORTS, **{**VERIFY, **config})
@@ -81,7 +76,7 @@ class Ports(TlsTest):
         old.maximum_version = ssl.TLSVersion.TLSv1_2
         with socket.create_server((SERVER_IP, 8300)) as listener:
             listener.settimeout(20)
-            self.start_client(tls_min_version="tls13", ports={**clusters.PORTS, "serf_lan": -1, "grpc_tls": -1},
+            self.start_client(tls_min_version="tls13", ports={**support.PORTS, "serf_lan": -1, "grpc_tls": -1},
                               **self.ca.issue("client.dc1.consul"))
             with listener.accept()[0] as plain, self.assertRaisesRegex(ssl.SSLError, "UNSUPPORTED_PROTOCOL"):
                 old.wrap_socket(plain, server_side=True)
@@ -91,7 +86,7 @@ class Ports(TlsTest):
         server = self.start_server(**files)
         self.ca.issue(SERVER_NAME, "own")
         for port in TLS_PORTS:
-            wait(lambda: shown_at(port, files) == pem_of(files), f"port {port} takes the replaced files")
+            until(lambda: shown_at(port, files) == pem_of(files), f"port {port} takes the replaced files")
         renamed = self.ca.issue(SERVER_NAME)
         status, said = secured.reload(server, cert_file=renamed["cert_file"])
         self.assertEqual((status, "key_file" in said), (500, True), said)
@@ -100,42 +95,42 @@ class Ports(TlsTest):
         self.assertEqual([shown_at(port, files) for port in TLS_PORTS], [pem_of(renamed)] * 3)
 
     def test_ca_path_takes_any_file_name_and_an_intermediate_needs_no_root(self):
-        middle = secured.Authority(self.cluster.path, "middle", self.ca)
-        other = secured.Authority(self.cluster.path, "other")
-        authorities = pathlib.Path(self.cluster.path) / "authorities"
+        middle = secured.Authority(self.cluster.folder, "middle", self.ca)
+        other = secured.Authority(self.cluster.folder, "other")
+        authorities = pathlib.Path(self.cluster.folder) / "authorities"
         authorities.mkdir()
         shutil.copy(middle.pem, authorities / "our issuer.txt")
         (authorities / "README").write_text("no certificate")
         files = middle.issue(SERVER_NAME)
         self.start_server(ca_path=str(authorities), cert_file=files["cert_file"], key_file=files["key_file"])
         client = self.start_client(**middle.issue("client.dc1.consul"))
-        wait(lambda: client.addresses("consul.service.consul"), "the client follows")
+        until(lambda: client.addresses("consul.service.consul"), "the client follows")
         stranger = {**other.issue("client.dc1.consul"), "ca_file": files["ca_file"]}
         self.assertEqual([shown_at(port, stranger) for port in TLS_PORTS], [None] * 3)
         shutil.copy(other.pem, authorities / "next")
         for port in TLS_PORTS:
-            wait(lambda: shown_at(port, stranger), f"port {port} trusts the added CA")
+            until(lambda: shown_at(port, stranger), f"port {port} trusts the added CA")
 
 
 class Identity(TlsTest):
     def test_a_client_follows_nobody_without_the_name_of_its_servers(self):
         server = self.start_server(**self.ca.issue("server.dc2.consul"))
         client = self.start_client(**self.ca.issue("client.dc1.consul"))
-        wait(lambda: "it is not valid for server.dc1.consul" in client.log(), "the refusal")
+        until(lambda: "it is not valid for server.dc1.consul" in client.log(), "the refusal")
         self.assertEqual(client.dig("consul.service.consul").status, "SERVFAIL")
         self.assertIn("is not a certificate for server.dc1.consul", server.log())
         self.assertEqual(secured.reload(server, **self.ca.issue(SERVER_NAME))[0], 200)
-        wait(lambda: client.addresses("consul.service.consul"), "the client follows")
+        until(lambda: client.addresses("consul.service.consul"), "the client follows")
 
     def test_a_server_of_another_datacenter_needs_the_name_of_that(self):
         one = self.start_server(acl={}, **self.ca.issue(SERVER_NAME))
-        two = self.cluster.start("far", OTHER_IP, datacenter="dc2", retry_join_wan=[SERVER_IP], **clusters.SERVER, **VERIFY,
+        two = self.cluster.start("far", OTHER_IP, datacenter="dc2", retry_join_wan=[SERVER_IP], **support.SERVER, **VERIFY,
                                  **self.ca.issue("client.dc2.consul"))
-        wait(lambda: "it is not valid for server.dc2.consul" in one.log(), "the refusal")
+        until(lambda: "it is not valid for server.dc2.consul" in one.log(), "the refusal")
         self.assertEqual(one.dig("far.node.dc2.consul").status, "SERVFAIL")
         self.assertEqual(secured.reload(two, **self.ca.issue("server.dc2.consul"))[0], 200)
-        wait(lambda: one.addresses("far.node.dc2.consul"), "dc1 asks dc2", 40)
-        wait(lambda: two.addresses("server.node.dc1.consul"), "dc2 asks dc1")
+        until(lambda: one.addresses("far.node.dc2.consul"), "dc1 asks dc2", 40)
+        until(lambda: two.addresses("server.node.dc1.consul"), "dc2 asks dc1")
 
 
 class AutoEncrypt(TlsTest):
@@ -151,57 +146,57 @@ class AutoEncrypt(TlsTest):
         server = self.start_issuer(leaf_cert_ttl="4s")
         token = secured.make_token(server, READS)
         client = self.start_asker(token)
-        wait(lambda: "lacks permission 'node:write'" in client.log(), "the refusal")
+        until(lambda: "lacks permission 'node:write'" in client.log(), "the refusal")
         self.assertEqual(client.dig("consul.service.consul").status, "SERVFAIL")
         secured.set_rules(server, token, READS + writes("node", "app"))
-        wait(lambda: client.addresses("consul.service.consul"), "the client follows")
-        wait(lambda: client.log().count("Received a certificate") >= 3, "two renewals")
+        until(lambda: client.addresses("consul.service.consul"), "the client follows")
+        until(lambda: client.log().count("Received a certificate") >= 3, "two renewals")
         # A new connection needs a certificate that is valid now.
         server.kill()
         server.start()
-        wait(lambda: must(server, "GET", "catalog/nodes?consistent"), "the server leads")
+        until(lambda: must(server, "GET", "catalog/nodes?consistent"), "the server leads")
         secured.register(server, "db", "10.0.0.5")
-        wait(lambda: client.addresses("db.service.consul"), "the client follows again")
+        until(lambda: client.addresses("db.service.consul"), "the client follows again")
 
     def test_a_client_gets_a_new_certificate_when_the_ca_has_changed(self):
         server = self.start_issuer()
         client = self.start_asker(MANAGER)
-        wait(lambda: client.addresses("consul.service.consul"), "the client follows")
-        files = secured.Authority(self.cluster.path).issue(SERVER_NAME)  # It replaces the CA's file.
+        until(lambda: client.addresses("consul.service.consul"), "the client follows")
+        files = secured.Authority(self.cluster.folder).issue(SERVER_NAME)  # It replaces the CA's file.
         server.kill()
         server.start(**files)
-        wait(lambda: must(server, "GET", "catalog/nodes?consistent"), "the server leads")
+        until(lambda: must(server, "GET", "catalog/nodes?consistent"), "the server leads")
         secured.register(server, "db", "10.0.0.5")
-        wait(lambda: client.addresses("db.service.consul"), "the client follows again", 40)
+        until(lambda: client.addresses("db.service.consul"), "the client follows again", 40)
 
     def test_its_certificate_does_not_make_a_server(self):
         server = self.start_issuer()
         client = self.start_asker(MANAGER)
-        wait(lambda: client.addresses("consul.service.consul"), "the client follows")
+        until(lambda: client.addresses("consul.service.consul"), "the client follows")
         issued = str(client.folder / "data" / "auto-encrypt.pem")
         self.assertEqual(pathlib.Path(issued).stat().st_mode & 0o777, 0o600)
         other = self.start_client("other", OTHER_IP, server=True, acl=deny(), ca_file=str(self.ca.pem), cert_file=issued,
                                   key_file=issued)
-        wait(lambda: "Refused a server" in server.log(), "the refusal")
+        until(lambda: "Refused a server" in server.log(), "the refusal")
         self.assertFalse(secured.stores(other, MANAGER))
 
     def test_with_a_signing_key_the_certificate_serves_https(self):
-        signer = secured.Authority(self.cluster.path, "signer", self.ca)
+        signer = secured.Authority(self.cluster.folder, "signer", self.ca)
         self.start_issuer(root_cert=signer.pem.read_text(), private_key=signer.key.read_text())
         client = self.start_asker(MANAGER, ports=ALL_PORTS)
-        wait(lambda: shown_at(8501, {"ca_file": str(self.ca.pem)}, CLIENT_IP), "HTTPS can be verified")
+        until(lambda: shown_at(8501, {"ca_file": str(self.ca.pem)}, CLIENT_IP), "HTTPS can be verified")
         self.assertNotIn("PRIVATE", json.dumps(must(self.cluster.agents[0], "GET", "agent/self")))
-        wait(lambda: client.addresses("consul.service.consul"), "the client follows")
+        until(lambda: client.addresses("consul.service.consul"), "the client follows")
 
     def test_auto_config_loads_and_says_what_is_missing(self):
         agent = self.cluster.start("app", CLIENT_IP, auto_config={"enabled": True})
-        wait(lambda: "auto_config" in agent.log() and agent.get("agent/self"), "the log")
+        until(lambda: "auto_config" in agent.log() and agent.get("agent/self"), "the log")
         file = str(agent.folder / "agent.json")
         for words in ("validate", file), ("doctor", "-config-file", file):
             self.assertIn("do not send this agent a gossip key, token or certificate",
-                          lib.unwrapped(agent.command(*words)[1]))
+                          support.unwrapped(agent.cli(*words, one_line=True)[1]))
 
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

@@ -8,35 +8,36 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, http_client, until, upstream, wire
 
 UUID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 WEB = 'service { name = "web" port = 80 address = "10.0.0.1" }\n'
 
 
-class PlainAgent(lib.Agent):
+class PlainAgent(Agent):
     """An agent without -dev, of one file of the test's choice; `{folder}` and `{dns}` in it, and
     the other names of `ports`, are filled in."""
 
     def __init__(self, text, name="config.hcl", definitions=None):
         super().__init__(definitions=definitions)
         self.file = self.folder / name
-        values = {"folder": str(self.folder), **self.ports, "https": lib.free_ports(1)[0]}
+        values = {"folder": str(self.folder), **self.ports, "https": support.free_ports(1)[0]}
         self.file.write_text(re.sub(r"\{(\w+)\}", lambda found: str(values[found[1]]), text))
 
     def command(self):
         return [str(self.binary), "agent", "-config-file", str(self.file),
                 "-config-dir", str(self.folder / "conf.d")]
+
+    def expected_statuses(self, how):
+        """A server stays in its cluster, and a client leaves."""
+        is_server = re.search(r'server"? *[=:] *true', self.file.read_text())
+        return [-how] if how == signal.SIGKILL else [1 if is_server else 0]
 
 
 def log_of(agent):
@@ -45,22 +46,22 @@ def log_of(agent):
 
 def log_once_running(agent):
     """With all that it says when it starts, which may come after its first answers."""
-    wire.until("the agent is running", lambda: "agent running!" in log_of(agent))
+    until(lambda: "agent running!" in log_of(agent), "the agent is running")
     return log_of(agent)
 
 
 def reload(agent, outcome="Configuration reloaded"):
     """SIGHUP, until the agent says how it went; returns what it logged meanwhile."""
     before = len(log_of(agent))
-    agent.process.send_signal(signal.SIGHUP)
-    wire.until(f"the log says {outcome!r}", lambda: outcome in log_of(agent)[before:])
+    agent.signal(signal.SIGHUP)
+    until(lambda: outcome in log_of(agent)[before:], f"the log says {outcome!r}")
     return log_of(agent)[before:]
 
 
 def doctor(agent):
-    done = subprocess.run([lib.PHAROS, "doctor", f"-http-addr=127.0.0.1:{agent.ports['http']}"],
+    done = subprocess.run([support.PHAROS, "doctor", f"-http-addr=127.0.0.1:{agent.ports['http']}"],
                           stdout=subprocess.PIPE, text=True, check=False)
-    return lib.unwrapped(done.stdout)
+    return support.unwrapped(done.stdout)
 
 
 def make_certificate(folder, name):
@@ -82,13 +83,13 @@ class Healthy(http.server.BaseHTTPRequestHandler):
 
 def run(*args, **options):
     """Runs pharos to its end, which must come by itself."""
-    return subprocess.run([lib.PHAROS, *map(str, args)], capture_output=True, text=True,
-                          timeout=lib.READY_SECONDS, check=False, **options)
+    return subprocess.run([support.PHAROS, *map(str, args)], capture_output=True, text=True,
+                          timeout=support.READY_SECONDS, check=False, **options)
 
 
 class Start(unittest.TestCase):
     def test_banner_and_log(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             dns = agent.dns_port
             log = log_once_running(agent)
             self.assertRegex(log, "^==> Starting Pharos agent...\n")
@@ -116,7 +117,7 @@ class Start(unittest.TestCase):
             "c.hcl": 'services = [{ name = "warm" port = 3 check { id = "c" ttl = "1m" '
                      'status = "warning" } }]',
             "d.txt": "not read"}
-        with lib.Agent(definitions=definitions) as agent:
+        with Agent(definitions=definitions) as agent:
             self.assertEqual(agent.dig("web.service.consul").rdata(), ["10.0.0.1"])
             self.assertEqual(agent.dig("api.service.consul").rdata(), ["10.0.1.1", "10.0.1.2"])
             self.assertEqual(agent.dig("x.api.service.consul", "SRV").rdata(),
@@ -140,10 +141,8 @@ class Start(unittest.TestCase):
     def test_pid_file(self):
         with tempfile.TemporaryDirectory() as folder:
             path = pathlib.Path(folder) / "pid"
-            with lib.Agent({"pid_file": str(path)}) as agent:
-                deadline = time.monotonic() + 10
-                while not path.exists() and time.monotonic() < deadline:
-                    time.sleep(0.01)
+            with Agent({"pid_file": str(path)}) as agent:
+                until(path.exists, "the file is written")
                 self.assertEqual(int(path.read_text()), agent.process.pid)
                 # One that cannot start leaves it as it is.
                 config = pathlib.Path(folder) / "second.json"
@@ -180,8 +179,8 @@ class Start(unittest.TestCase):
             }}'''
         with PlainAgent(config, definitions={"redis.hcl": redis}) as agent:
             self.assertEqual(agent.dig("server-1.node.us-east-1.consul").rdata(), ["127.0.0.1"])
-            wire.until("the check has passed",
-                       lambda: agent.dig("primary.redis.service.consul", "SRV").status == "NOERROR")
+            until(lambda: agent.dig("primary.redis.service.consul", "SRV").status == "NOERROR",
+                       "the check has passed", strict=True)
             log = log_once_running(agent)
             self.assertIn("Datacenter: 'us-east-1'", log)
             self.assertIn("Gossip: true", log)
@@ -205,14 +204,14 @@ class Start(unittest.TestCase):
 class Log(unittest.TestCase):
     def test_is_put_aside_when_it_is_large(self):
         with tempfile.TemporaryDirectory() as folder:
-            with lib.Agent({"log_file": f"{folder}/agent.log", "log_rotate_bytes": 2000,
+            with Agent({"log_file": f"{folder}/agent.log", "log_rotate_bytes": 2000,
                             "log_rotate_max_files": 2}) as agent:
                 for _ in range(20):
-                    agent.process.send_signal(signal.SIGUSR1)  # Some hundred lines each.
+                    agent.signal(signal.SIGUSR1)  # Some hundred lines each.
                     if len(os.listdir(folder)) == 3:
                         break
                     time.sleep(0.05)
-                wire.until("two old ones are kept", lambda: len(os.listdir(folder)) == 3)
+                until(lambda: len(os.listdir(folder)) == 3, "two old ones are kept", strict=True)
             names = sorted(os.listdir(folder))
             self.assertRegex(" ".join(names), r"^agent-\d{19}\.log agent-\d{19}\.log agent\.log$")
             for name in names:
@@ -221,8 +220,8 @@ class Log(unittest.TestCase):
                 self.assertTrue(all(re.match(r"    \d{4}-", line) for line in lines), lines)
 
     def test_as_json(self):
-        with lib.Agent({"log_json": True}) as agent:
-            wire.until("a line", lambda: '"@level":"info"' in agent.log())
+        with Agent({"log_json": True}) as agent:
+            until(lambda: '"@level":"info"' in agent.log(), "a line")
             lines = [json.loads(line) for line in agent.log().splitlines()
                      if line.startswith("{")]
         self.assertTrue(all({"@level", "@message", "@module", "@timestamp"} <= set(line)
@@ -231,7 +230,7 @@ class Log(unittest.TestCase):
     def test_in_a_folder_that_is_missing(self):
         with self.assertRaisesRegex(AssertionError, 'log_file "/nonexistent/folder/x.log" cannot be '
                                                     "opened: No such file or directory"):
-            with lib.Agent({"log_file": "/nonexistent/folder/x.log"}):
+            with Agent({"log_file": "/nonexistent/folder/x.log"}):
                 pass
 
 
@@ -256,7 +255,7 @@ class StartThatFails(unittest.TestCase):
                 self.assertEqual(error.count("\n"), 1, error)
 
     def test_port_of_another_agent(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             self.fails("-dev", f"-dns-port={agent.dns_port}", says="^==> cannot listen on ")
             self.assertEqual(agent.dig("agent-1.node.consul").status, "NOERROR")
 
@@ -267,7 +266,7 @@ class StartThatFails(unittest.TestCase):
                 self.fails("-dev", option, missing, says=re.escape(missing))
 
     def test_addresses_that_are_none_or_not_ours(self):
-        port, = lib.free_ports(1)
+        port, = support.free_ports(1)
         for option, value in (("-bind", "300.1.1.1"), ("-client", "nonsense"),
                               ("-advertise", "1.2.3")):
             with self.subTest(option):
@@ -290,7 +289,7 @@ class StartThatFails(unittest.TestCase):
                            says=re.escape(f"{path}{where}") + r"\d+")
 
     def test_validate_finds_what_a_start_would(self):
-        port, = lib.free_ports(1)
+        port, = support.free_ports(1)
         for text in (f'recursors = ["127.0.0.1:{port}"]',
                      'cert_file = "/dev/null" key_file = "/dev/null"',
                      f'service {{ name = "web" tags = ["{"x" * 70_000}"] }}',
@@ -322,7 +321,7 @@ class StartThatFails(unittest.TestCase):
 
 class Reload(unittest.TestCase):
     def test_adds_changes_and_removes(self):
-        with lib.Agent(definitions={"web.hcl": WEB, "old.hcl": WEB.replace("web", "old")}) as agent:
+        with Agent(definitions={"web.hcl": WEB, "old.hcl": WEB.replace("web", "old")}) as agent:
             agent.write("conf.d/web.hcl", WEB.replace("10.0.0.1", "10.0.0.2"))
             agent.write("conf.d/new.json", {"service": {"name": "new", "port": 1}})
             (agent.folder / "conf.d/old.hcl").unlink()
@@ -336,7 +335,7 @@ class Reload(unittest.TestCase):
     def test_renames_a_service_and_drops_its_check(self):
         text = ('service { id = "x" name = "one" port = 1 '
                 'check { id = "c" ttl = "1m" status = "critical" } }')
-        with lib.Agent(definitions={"x.hcl": text}) as agent:
+        with Agent(definitions={"x.hcl": text}) as agent:
             self.assertEqual(agent.dig("one.service.consul").status, "NXDOMAIN")
             agent.write("conf.d/x.hcl", 'service { id = "x" name = "two" port = 1 }')
             reload(agent)
@@ -344,10 +343,10 @@ class Reload(unittest.TestCase):
             self.assertEqual(agent.dig("one.service.consul").status, "NXDOMAIN")
 
     def test_soa_serial_moves(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             serial = lambda: int(agent.dig("consul", "SOA").answer[0].rdata.split()[2])
             before = serial()
-            wire.until("the clock shows another second", lambda: time.time() >= before + 1)
+            until(lambda: time.time() >= before + 1, "the clock shows another second", strict=True)
             reload(agent)  # Nothing to change.
             self.assertEqual(serial(), before)
             agent.write("conf.d/web.hcl", WEB)
@@ -355,7 +354,7 @@ class Reload(unittest.TestCase):
             self.assertGreater(serial(), before)
 
     def test_every_question_is_answered_meanwhile(self):
-        with lib.Agent(definitions={"web.hcl": WEB}) as agent:
+        with Agent(definitions={"web.hcl": WEB}) as agent:
             stop, asked, faults = threading.Event(), [0], []
 
             def ask_on():
@@ -381,7 +380,7 @@ class Reload(unittest.TestCase):
                                 "".join(f'service {{ id = "{turn}-{i}" name = "s{i}" }}\n'
                                         for i in range(20)))
                     reload(agent)
-                    wire.until("questions go on", lambda: faults or asked[0] > before + 10)
+                    until(lambda: faults or asked[0] > before + 10, "questions go on", strict=True)
             finally:
                 stop.set()
                 asker.join()
@@ -389,7 +388,7 @@ class Reload(unittest.TestCase):
             self.assertEqual(agent.dig("web.service.consul").rdata(), ["10.0.0.21"])
 
     def test_bad_file_leaves_what_was(self):
-        with lib.Agent(definitions={"web.hcl": WEB}) as agent:
+        with Agent(definitions={"web.hcl": WEB}) as agent:
             agent.write("conf.d/bad.hcl", 'service { name = "new" }\n\nservice { nam = "x" }\n')
             agent.write("conf.d/web.hcl", WEB.replace("10.0.0.1", "10.0.0.2"))
             log = reload(agent, "Reload failed")
@@ -408,7 +407,7 @@ class Reload(unittest.TestCase):
                     {"name": "new", "check": {"args": ["true"], "interval": "1s"}}]},
             "a tag that the catalog does not take": {"service": {"name": "new", "tags": ["x" * 70_000]}},
         }
-        with lib.Agent(definitions=definitions) as agent:
+        with Agent(definitions=definitions) as agent:
             for why, files in refused.items():
                 with self.subTest(why):
                     agent.write("conf.d/services.json", files)
@@ -418,13 +417,13 @@ class Reload(unittest.TestCase):
                         self.assertEqual(reply.status, status, name)
 
     def test_certificates_that_cannot_be_read_change_nothing(self):
-        port, = lib.free_ports(1)
+        port, = support.free_ports(1)
         with tempfile.TemporaryDirectory() as folder:
             make_certificate(folder, "https")
             tls = {"ports": {"https": port}, "cert_file": f"{folder}/https.pem",
                    "key_file": f"{folder}/https.key"}
             definitions = {"tls.json": tls, "web.hcl": WEB}
-            with lib.Agent(definitions=definitions) as agent:
+            with Agent(definitions=definitions) as agent:
                 agent.write("conf.d/tls.json", {**tls, "key_file": f"{folder}/none.key"})
                 agent.write("conf.d/web.hcl", WEB.replace("10.0.0.1", "10.0.0.2"))
                 self.assertIn("none.key", reload(agent, "Reload failed"))
@@ -449,28 +448,28 @@ class Reload(unittest.TestCase):
             url = f"https://127.0.0.1:{server.server_port}/"
             settings = {"enable_agent_tls_for_checks": True, "ca_file": f"{folder}/other.pem",
                         "service": {"name": "web", "check": {"http": url, "interval": "100ms"}}}
-            with lib.Agent(definitions={"web.json": settings}) as agent:
+            with Agent(definitions={"web.json": settings}) as agent:
                 client = http_client.Client(agent.ports["http"])
                 output = lambda: client.get("agent/checks").json["service:web"]["Output"]
-                wire.until("the certificate is not trusted", lambda: "certificate" in output())
+                until(lambda: "certificate" in output(), "the certificate is not trusted", strict=True)
                 agent.write("conf.d/web.json", {**settings, "ca_file": f"{folder}/service.pem"})
                 reload(agent)
-                wire.until("it is", lambda: agent.dig("web.service.consul").status == "NOERROR")
+                until(lambda: agent.dig("web.service.consul").status == "NOERROR", "it is", strict=True)
 
     def test_a_check_of_a_service_that_no_file_defines_begins_with_it(self):
-        with lib.Agent(definitions={"web.hcl": WEB}) as agent:
+        with Agent(definitions={"web.hcl": WEB}) as agent:
             client = http_client.Client(agent.ports["http"])
             agent.write("conf.d/late.hcl",
                         'check { name = "beat" ttl = "1m" status = "passing" service_id = "late" }')
             self.assertIn('check "beat" refers to service "late", which no file defines', reload(agent))
             self.assertNotIn("beat", client.get("agent/checks").json)
             self.assertEqual(client.put("agent/service/register", {"Name": "late"}).status, 200)
-            wire.until("the check is there", lambda: client.get(
-                "agent/checks").json.get("beat", {}).get("ServiceID") == "late")
+            until(lambda: client.get(
+                "agent/checks").json.get("beat", {}).get("ServiceID") == "late", "the check is there", strict=True)
 
     def test_changes_dns_config(self):
         text = 'service { name = "warm" check { id = "c" ttl = "1m" status = "warning" } }'
-        with lib.Agent(definitions={"warm.hcl": text}) as agent:
+        with Agent(definitions={"warm.hcl": text}) as agent:
             self.assertEqual(agent.dig("agent-1.node.consul").answer[0].ttl, 0)
             self.assertEqual(agent.dig("warm.service.consul").answer[0].ttl, 0)
             agent.write("conf.d/dns.json", {"dns_config": {
@@ -485,7 +484,7 @@ class Reload(unittest.TestCase):
             self.assertEqual(agent.dig("agent-1.node.consul").answer[0].ttl, 0)
 
     def test_changes_recursors(self):
-        with lib.Agent() as agent, upstream.Upstream() as first, upstream.Upstream() as second:
+        with Agent() as agent, upstream.Upstream() as first, upstream.Upstream() as second:
             first.add("www.example.com", "A", wire.record("www.example.com", "A", 60, b"\1\1\1\1"))
             second.add("two.example.com", "A", wire.record("two.example.com", "A", 60, b"\2\2\2\2"))
             self.assertEqual(agent.dig("www.example.com").status, "REFUSED")
@@ -501,7 +500,7 @@ class Reload(unittest.TestCase):
             self.assertNotIn("ra", agent.dig("consul", "SOA").flags)
 
     def test_says_what_needs_a_restart(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             agent.write("conf.d/more.json", {"domain": "other"})
             for _ in range(2):  # For as long as it waits.
                 self.assertRegex(reload(agent), r"restart: .*\bdomain\b")
@@ -516,19 +515,19 @@ class Reload(unittest.TestCase):
 class Stop(unittest.TestCase):
     def test_by_signal_within_a_second(self):
         for how in signal.SIGINT, signal.SIGTERM:
-            with self.subTest(how), lib.Agent(prefix=["setsid", "--wait"]) as agent:
+            with self.subTest(how), Agent(prefix=["setsid", "--wait"]) as agent:
                 pid = self.child_of(agent.process.pid)
                 with wire.Tcp(agent.dns_port) as idle:
                     started = time.monotonic()
                     os.kill(pid, how)
-                    status = agent.process.wait(lib.STOP_SECONDS)
+                    status = agent.wait_exit()
                     self.assertLess(time.monotonic() - started, 1)
                     self.assertTrue(idle.is_closed())
                 self.assertEqual(status, 1, log_of(agent))
                 # It was the leader of its own session: no one is left in that.
                 with self.assertRaises(ProcessLookupError):
                     os.killpg(pid, 0)
-                self.assertFalse(lib.answers(agent.dns_port))
+                self.assertFalse(support.answers(agent.dns_port))
 
     @staticmethod
     def child_of(pid):
@@ -536,13 +535,13 @@ class Stop(unittest.TestCase):
         return int(children[0]) if children else pid
 
     def test_under_questions(self):
-        with lib.Agent(definitions={"web.hcl": WEB}) as agent:
+        with Agent(definitions={"web.hcl": WEB}) as agent:
             agent.write("questions", "web.service.consul A\nnosuch.service.consul A\n" * 10)
             load = subprocess.Popen(["dnsperf", "-s", "127.0.0.1", "-p", str(agent.dns_port), "-d",
                                      agent.folder / "questions", "-l", "60", "-q", "200"], stdout=subprocess.DEVNULL,
                                     stderr=subprocess.DEVNULL)
             try:
-                wire.until("the load is there", lambda: self.received(agent) > 1000)
+                until(lambda: self.received(agent) > 1000, "the load is there", strict=True)
                 started = time.monotonic()
                 self.assertEqual(agent.stop(signal.SIGTERM), 1)
                 self.assertLess(time.monotonic() - started, 1)
@@ -552,12 +551,12 @@ class Stop(unittest.TestCase):
 
     @staticmethod
     def received(agent):
-        agent.process.send_signal(signal.SIGUSR1)
+        agent.signal(signal.SIGUSR1)
         found = re.findall(r'pharos_dns_queries_total\{transport="udp"\} (\d+)', log_of(agent))
         return int(found[-1]) if found else 0
 
     def test_port_is_free_again_at_once(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             with wire.Tcp(agent.dns_port) as tcp:
                 tcp.send(wire.query("consul", "SOA"))
                 tcp.receive()
@@ -567,4 +566,4 @@ class Stop(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

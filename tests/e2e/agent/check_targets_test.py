@@ -4,22 +4,20 @@ import http.server
 import pathlib
 import ssl
 import subprocess
-import sys
 import tempfile
 import threading
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import grpc_client
+from tests.support import grpc_client
 
 grpc_client.use_debian_python()
-import namespace
+from tests.support import namespace
 
 namespace.enter()
 import grpc
 
-import lib
-import servers
+from tests import support
+from tests.support import Cluster, until
 
 SERVING = b"\x08\x01"  # A HealthCheckResponse.
 
@@ -52,7 +50,7 @@ class CheckTargets(unittest.TestCase):
         return server.server_address[1]
 
     def start(self, env=None, **config):
-        self.cluster = self.enterContext(servers.Servers(1, config=config, start=False))
+        self.cluster = self.enterContext(Cluster.of_servers(1, config=config, start=False))
         self.agent = self.cluster[0]
         self.agent.env = env
         self.agent.start()
@@ -62,14 +60,14 @@ class CheckTargets(unittest.TestCase):
         return self.agent.get("/v1/agent/checks")[name]
 
     def first_status(self, name, **check):
-        self.assertEqual(self.agent.ask("PUT", "/v1/agent/check/register", {"Name": name, "Interval": "1s", **check})[0], 200)
-        self.cluster.wait(lambda: self.check(name)["Output"], f"{name} has run")
+        self.assertEqual(self.agent.ask("PUT", "/v1/agent/check/register", {"Name": name, "Interval": "1s", **check}).status, 200)
+        until(lambda: self.check(name)["Output"], f"{name} has run")
         return self.check(name)["Status"]
 
     def authority(self):
         """A folder with a new CA and a certificate for localhost, and a server's context with them."""
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        subprocess.run([lib.PHAROS, "tls", "create"], cwd=folder, check=True, stdout=subprocess.DEVNULL)
+        subprocess.run([support.PHAROS, "tls", "create"], cwd=folder, check=True, stdout=subprocess.DEVNULL)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(folder / "dc1-server-consul-0.pem", folder / "dc1-server-consul-0-key.pem")
         return folder, context
@@ -96,7 +94,7 @@ class CheckTargets(unittest.TestCase):
         self.start()
         self.assertEqual(self.first_status("web", HTTP=f"http://web.example:{port}/"), "passing")
         hosts.write_text("127.0.0.2 web.example\n")
-        self.cluster.wait(lambda: ": 500 " in self.check("web")["Output"], "the new address is asked")
+        until(lambda: ": 500 " in self.check("web")["Output"], "the new address is asked")
 
     def test_with_agent_tls_a_check_trusts_the_agents_authority_alone_and_shows_its_certificate(self):
         (own, own_server), (public, public_server) = self.authority(), self.authority()
@@ -130,14 +128,14 @@ class CheckTargets(unittest.TestCase):
         self.start()
 
         def tell(state, note):
-            self.assertEqual(self.agent.ask("PUT", f"/v1/agent/check/{state}/ttl?note={note}")[0], 200)
-            self.assertEqual(self.agent.ask("PUT", "/v1/agent/reload")[0], 200)  # Which syncs.
+            self.assertEqual(self.agent.ask("PUT", f"/v1/agent/check/{state}/ttl?note={note}").status, 200)
+            self.assertEqual(self.agent.ask("PUT", "/v1/agent/reload").status, 200)  # Which syncs.
             return [each["Output"] for each in self.agent.get("/v1/health/node/server-0") if each["CheckID"] == "ttl"]
-        self.assertEqual(self.agent.ask("PUT", "/v1/agent/check/register", {"Name": "ttl", "TTL": "1h"})[0], 200)
+        self.assertEqual(self.agent.ask("PUT", "/v1/agent/check/register", {"Name": "ttl", "TTL": "1h"}).status, 200)
         self.assertEqual(tell("pass", "one"), ["one"])
         self.assertEqual(tell("pass", "two"), ["one"])
         self.assertEqual(tell("warn", "three"), ["three"])
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

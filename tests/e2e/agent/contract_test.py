@@ -5,16 +5,13 @@ import pathlib
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 import uuid
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import wire
+from tests import support
+from tests.support import http_client, until
 
 READY_SECONDS = 2
 
@@ -31,7 +28,7 @@ class Harness:
         self.folder = tempfile.TemporaryDirectory(prefix="TestAPI_CatalogServices_NodeMetaFilter")
         test.addCleanup(self.folder.cleanup)
         names = ["dns", "http", "https", "serf_lan", "serf_wan", "server"]
-        self.ports = ports or dict(zip(names, lib.free_ports(len(names))))
+        self.ports = ports or dict(zip(names, support.free_ports(len(names))))
         node_id = str(uuid.uuid4())
         self.config = {
             "node_name": f"node-{node_id}", "node_id": node_id,
@@ -43,7 +40,7 @@ class Harness:
                         "enabled": True}, **keys}
         path = pathlib.Path(self.folder.name) / "config.json"
         path.write_text(json.dumps(self.config))
-        (pathlib.Path(self.folder.name) / "consul").symlink_to(lib.PHAROS)
+        (pathlib.Path(self.folder.name) / "consul").symlink_to(support.PHAROS)
         command = ["consul", "agent", "-config-file", str(path)]
         if second_file is not None:
             self.second = pathlib.Path(self.folder.name) / "second.json"
@@ -64,11 +61,11 @@ class Harness:
         """SIGINT; seconds until the process has ended and nobody holds its output any more."""
         start = time.monotonic()
         self.process.send_signal(signal.SIGINT)
-        self.process.communicate(timeout=lib.STOP_SECONDS)
+        self.process.communicate(timeout=support.STOP_SECONDS)
         return time.monotonic() - start
 
     def wait(self):
-        wire.until("the agent leads", self.leads)
+        until(self.leads, "the agent leads", strict=True)
 
     def leads(self):
         try:
@@ -125,7 +122,7 @@ class Contract(unittest.TestCase):
         names = ["dns", "http", "https", "serf_lan", "serf_wan", "server", "proxy_min_port",
                  "proxy_max_port"]
         harness = Harness(
-            self, ports=dict(zip(names, lib.free_ports(len(names)))), datacenter="dc2",
+            self, ports=dict(zip(names, support.free_ports(len(names)))), datacenter="dc2",
             primary_datacenter="dc1", node_name="node123", node_meta={"somekey": "somevalue"},
             acl=acl, encrypt="d8wu8CSUrqgtjVsvcBPmhQ==", raft_protocol=3, enable_debug=True,
             enable_script_checks=True, verify_incoming_rpc=True, verify_outgoing=True,
@@ -167,7 +164,7 @@ class Contract(unittest.TestCase):
         harness.client.put("agent/check/register", {
             "Name": "slow", "Args": ["sh", "-c", f"touch {started}; sleep 600"],
             "Interval": "1s", "Timeout": "500s"})
-        wire.until("the script runs", started.exists)
+        until(started.exists, "the script runs", strict=True)
         self.assertLess(harness.interrupt(), 1.5)
         self.assertEqual(harness.process.returncode, 1)
 
@@ -186,9 +183,9 @@ class Contract(unittest.TestCase):
 
     def test_leaves(self):
         harness = Harness(self, server=False, bootstrap=False)
-        wire.until("HTTP answers", lambda: self.answers(harness))
+        until(lambda: self.answers(harness), "HTTP answers", strict=True)
         self.assertEqual(harness.client.put("agent/leave").status, 200)
-        harness.process.communicate(timeout=lib.STOP_SECONDS)
+        harness.process.communicate(timeout=support.STOP_SECONDS)
         self.assertEqual(harness.process.returncode, 0)
 
     @staticmethod
@@ -251,4 +248,4 @@ class Contract(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,18 +1,13 @@
 """Docker checks: an agent with a daemon that does what the test says."""
 import http.server
 import json
-import pathlib
 import socketserver
 import struct
-import sys
 import threading
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import namespace
-import wire
+from tests import support
+from tests.support import Agent, http_client, namespace, until
 
 namespace.enter()
 namespace.put_empty_over("/run")  # So that no fault can lead to this machine's own daemon.
@@ -83,16 +78,16 @@ class DaemonOverTcp(unittest.TestCase):
         daemon.containers = {"web": 0}
         threading.Thread(target=daemon.serve_forever, daemon=True).start()
         self.addCleanup(daemon.shutdown)
-        agent = self.enterContext(lib.Agent(
+        agent = self.enterContext(Agent(
             {"enable_script_checks": True, "service": {"name": "web", "check": {
                 "docker_container_id": "web", "args": ["/bin/alive"], "interval": "1s"}}},
             prefix=["env", f"DOCKER_HOST=tcp://127.0.0.1:{daemon.server_port}"]))
-        lib.until(lambda: agent.dig("web.service.consul").rdata(), "the check passes", 20)
+        until(lambda: agent.dig("web.service.consul").rdata(), "the check passes", 20)
 
 
 class DockerCheck(unittest.TestCase):
     def setUp(self):
-        agent = lib.Agent({"enable_script_checks": True}, {"web.json": {"service": {
+        agent = Agent({"enable_script_checks": True}, {"web.json": {"service": {
             "name": "web", "port": 80, "address": "10.0.0.1", "check": {
                 "id": "alive", "docker_container_id": "web", "args": ["/bin/alive"],
                 "interval": "1s"}}}})
@@ -112,10 +107,10 @@ class DockerCheck(unittest.TestCase):
             check = self.check()
             return check["Status"] == status and all(text in check["Output"] for text in texts)
         try:
-            wire.until(f"the check is {status} with {texts}", reached)
+            until(reached, f"the check is {status} with {texts}", strict=True)
         except AssertionError as late:
             raise AssertionError(f"{late}: {self.check()}") from None
-        wire.until("DNS follows", lambda: self.is_in_dns() == (status != "critical"))
+        until(lambda: self.is_in_dns() == (status != "critical"), "DNS follows", strict=True)
 
     def test_follows_the_container_and_the_daemon(self):
         self.wait_for("critical", f"Docker at {self.socket}: ", "connect to server")
@@ -133,4 +128,4 @@ class DockerCheck(unittest.TestCase):
         self.wait_for("critical", f"Docker at {self.socket}: ", "connect to server")
 
 
-lib.main()
+support.main()

@@ -1,20 +1,15 @@
 """What somebody sees who starts an agent for the first time, and what a start script can rely on."""
 import json
-import os
 import pathlib
 import re
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import namespace
-import wire
+from tests import support
+from tests.support import Agent, http_client, namespace, until, wire
 
 namespace.enter()
 
@@ -22,28 +17,25 @@ namespace.enter()
 class FirstRun(unittest.TestCase):
     def setUp(self):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.file, self.log = self.folder / "agent.json", self.folder / "log"
 
     def launch(self, **config):
         """A server with the usual ports."""
-        self.file.write_text(json.dumps({"server": True, "bind_addr": "127.0.0.1", "data_dir": "data",
-                                         "log_level": "DEBUG", **config}))
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen([lib.PHAROS, "agent", "-config-file", self.file], stdout=log, stderr=log,
-                                            cwd=self.folder, env=os.environ | {"HOME": str(self.folder / "home")})
-        self.addCleanup(self.stop)
+        self.agent = Agent({"server": True, "bind_addr": "127.0.0.1", "data_dir": "data", "log_level": "DEBUG", **config},
+                           mode="plain", folder=self.folder, env={"HOME": str(self.folder / "home")})
+        self.file = self.agent.config_path
+        self.agent.log_path.unlink(missing_ok=True)
+        self.addCleanup(self.agent.start().close)
 
     def start(self, **config):
         self.launch(**config)
-        lib.until(lambda: "agent running" in self.log.read_text(), "the agent runs", 20)
-        return self.log.read_text()
+        until(lambda: "agent running" in self.agent.log(), "the agent runs", 20)
+        return self.agent.log()
 
     def stop(self):
-        self.process.kill()
-        self.process.wait()
+        self.agent.kill()
 
     def run_command(self, *words):
-        return subprocess.run([lib.PHAROS, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+        return subprocess.run([support.PHAROS, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                               cwd=self.folder, check=False)
 
     def doctor(self):
@@ -107,8 +99,8 @@ class FirstRun(unittest.TestCase):
 
     def test_absent_certificates_pass_validate_but_not_the_start(self):
         self.launch(ports={"https": 8501}, cert_file="/absent/cert.pem", key_file="/absent/key.pem")
-        self.assertEqual(self.process.wait(20), 1)
-        self.assertIn("/absent/cert.pem", self.log.read_text())
+        self.assertEqual(self.agent.wait_exit(20), 1)
+        self.assertIn("/absent/cert.pem", self.agent.log())
         run = self.run_command("validate", self.file)
         self.assertEqual(run.returncode, 0, run.stdout)
         self.assertIn("/absent/cert.pem", run.stdout)
@@ -126,10 +118,10 @@ class FirstRun(unittest.TestCase):
         def findings():
             return [finding["What"] for finding in self.doctor() if finding["Name"] == "host-name"]
 
-        self.assertRegex(lib.until(findings, "doctor names it", 20)[0], "db .*pg.example.*recursors")
-        self.assertRegex(self.log.read_text(), r"\[WARN\].*recursors: service=db host=pg.example more_services=0")
+        self.assertRegex(until(findings, "doctor names it", 20)[0], "db .*pg.example.*recursors")
+        self.assertRegex(self.agent.log(), r"\[WARN\].*recursors: service=db host=pg.example more_services=0")
         client.put("agent/service/deregister/db")
-        lib.until(lambda: not findings(), "doctor no longer names it", 20)
+        until(lambda: not findings(), "doctor no longer names it", 20)
 
 
-lib.main()
+support.main()

@@ -1,19 +1,14 @@
 """What the agent counts, as Prometheus, Consul's clients and the operator read it."""
 import json
-import pathlib
 import re
 import signal
 import socket
-import sys
-import tempfile
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import servers
-import wire
+from tests import support
+from tests.support import Cluster, until
 
-DOCUMENT = lib.ROOT / "docs" / "reference/metrics.md"
+DOCUMENT = support.ROOT / "docs" / "reference/metrics.md"
 SAMPLE = re.compile(r'([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{((?:[a-z_]+="(?:[^"\\]|\\.)*",?)*)\})? (\S+)')
 
 
@@ -46,12 +41,12 @@ METRICS = "/v1/agent/metrics?format=prometheus"
 def answers(client):
     try:
         # The listeners' metrics appear a moment after the API.
-        return b"pharos_dns_queries_total" in client.ask("GET", METRICS)[2]
+        return b"pharos_dns_queries_total" in client.ask("GET", METRICS).body
     except OSError:
         return False
 
 
-class Metrics(lib.AgentTest):
+class Metrics(support.AgentTest):
     # Nobody listens there, and nobody is asked; its metrics are there all the same.
     config = {"forward_zones": {"corp.example": ["127.0.0.1:1"]}}
     definitions = {"web.json": {"service": {
@@ -59,9 +54,7 @@ class Metrics(lib.AgentTest):
         "check": {"ttl": "1h", "status": "passing"}}}}
 
     def get(self, path):
-        url = f"http://127.0.0.1:{self.agent.ports['http']}{path}"
-        with urllib.request.urlopen(url, timeout=5) as reply:
-            return reply.read().decode()
+        return self.agent.http.must(path).text
 
     def read(self):
         return parse(self.get("/v1/agent/metrics?format=prometheus"))
@@ -78,14 +71,11 @@ class Metrics(lib.AgentTest):
     @staticmethod
     def read_client():
         """The metrics of an agent in client mode, which knows of no server."""
-        ports = dict(zip(("dns", "http", "server"), lib.free_ports(3)))
-        with tempfile.TemporaryDirectory(prefix="pharos-metrics-") as folder:
-            client = servers.Server(folder, 0, ports, [], 0, {"server": False, "dns_config": {"xdp": ["none0"]}}).start()
-            try:
-                wire.until("the API", lambda: answers(client))
-                return parse(client.ask("GET", METRICS)[2].decode())
-            finally:
-                client.kill()
+        ports = dict(zip(("dns", "http", "server"), support.free_ports(3)))
+        with Cluster() as cluster:
+            client = cluster.add_on_ports(0, ports, [], 0, {"server": False, "dns_config": {"xdp": ["none0"]}}).start()
+            until(lambda: answers(client), "the API", strict=True)
+            return parse(client.ask("GET", METRICS).text)
 
     def test_questions_are_counted(self):
         family, srv = "pharos_dns_questions_total", 'type="SRV"'
@@ -171,20 +161,18 @@ class Metrics(lib.AgentTest):
 
     def test_are_logged_on_sigusr1(self):
         self.dig("nosuch.service.consul")
-        self.agent.process.send_signal(signal.SIGUSR1)
-        wire.until("metrics in the log", lambda: re.search(
+        self.agent.signal(signal.SIGUSR1)
+        until(lambda: re.search(
             r'agent\.metrics: pharos_dns_replies_total\{rcode="NXDOMAIN"\} [1-9]',
-            self.agent.log(5000)))
+            self.agent.log(5000)), "metrics in the log")
 
 
-class Telemetry(lib.AgentTest):
+class Telemetry(support.AgentTest):
     config = {"telemetry": {"metrics_prefix": "mesh", "disable_hostname": False,
                             "prefix_filter": ["-mesh.rpc", "+mesh.rpc.queries", "-pharos"]}}
 
     def names(self):
-        url = f"http://127.0.0.1:{self.agent.ports['http']}/v1/agent/metrics?format=prometheus"
-        with urllib.request.urlopen(url, timeout=5) as reply:
-            return set(parse(reply.read().decode()))
+        return set(parse(self.agent.http.must(METRICS).text))
 
     def test_is_configured(self):
         names = self.names()
@@ -197,11 +185,11 @@ class Telemetry(lib.AgentTest):
         config = json.loads((self.agent.folder / "config.json").read_text())
         config["telemetry"]["prefix_filter"] = ["-mesh"]
         self.agent.write("config.json", config)
-        self.agent.process.send_signal(signal.SIGHUP)
-        wire.until("what is asked for is shown",
-                   lambda: "pharos_catalog_nodes" in self.names())
+        self.agent.signal(signal.SIGHUP)
+        until(lambda: "pharos_catalog_nodes" in self.names(),
+                   "what is asked for is shown", strict=True)
         self.assertFalse({name for name in self.names() if name.startswith("mesh")})
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -2,56 +2,33 @@
 checks say so."""
 import hashlib
 import json
-import pathlib
 import signal
 import socket
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import wire
-
-
-class KeptAgent(lib.Agent):
-    """An agent with a data directory."""
-
-    def command(self):
-        return [str(self.binary), "agent", "-server", "-bootstrap",
-                "-data-dir", str(self.folder / "data"),
-                "-config-file", str(self.folder / "config.json"),
-                "-config-dir", str(self.folder / "conf.d")]
-
-    def __enter__(self):
-        super().__enter__()
-        self.client = http_client.Client(self.ports["http"])
-        return self
-
-    def kill(self):
-        self.process.send_signal(signal.SIGKILL)
-        self.process.wait()
+from tests import support
+from tests.support import Agent, http_client, until
 
 
 class Kept(unittest.TestCase):
     def test_survives_kill_9_at_once(self):
-        agent = KeptAgent()
+        agent = Agent(mode="server")
         self.addCleanup(agent.__exit__)
         agent.__enter__()
         for i in range(20):
-            reply = agent.client.put("agent/service/register", {
+            reply = agent.http.put("agent/service/register", {
                 "Name": "web", "ID": f"web-{i}", "Port": 8000 + i,
                 "Check": {"TTL": "1h"}})
             self.assertEqual(reply.status, 200)
-        agent.client.put("agent/check/pass/service:web-3?note=well")
-        agent.client.put("agent/service/deregister/web-19")
-        agent.client.put("agent/service/maintenance/web-4?enable=true&reason=why")
+        agent.http.put("agent/check/pass/service:web-3?note=well")
+        agent.http.put("agent/service/deregister/web-19")
+        agent.http.put("agent/service/maintenance/web-4?enable=true&reason=why")
         agent.kill()
 
         agent.__enter__()
-        self.assertEqual(len(agent.client.get("agent/services").json), 19)
-        self.assertEqual(len(agent.client.get("catalog/service/web").json), 19)
-        checks = agent.client.get("agent/checks").json
+        self.assertEqual(len(agent.http.get("agent/services").json), 19)
+        self.assertEqual(len(agent.http.get("catalog/service/web").json), 19)
+        checks = agent.http.get("agent/checks").json
         self.assertEqual(checks["service:web-3"]["Status"], "passing")
         self.assertEqual(checks["service:web-3"]["Output"], "well")
         self.assertEqual(checks["service:web-5"]["Status"], "critical")
@@ -60,86 +37,86 @@ class Kept(unittest.TestCase):
                          ["1 1 8003 agent-1.node.dc1.consul."])
 
     def test_a_healthy_service_does_not_wait_for_its_interval_after_a_restart(self):
-        agent = KeptAgent()
+        agent = Agent(mode="server")
         self.addCleanup(agent.__exit__)
         agent.__enter__()
         service = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         for interval in "1s", "10h":  # The second registration keeps the first one's result.
-            agent.client.put("agent/service/register", {"Name": "web", "Check": {
+            agent.http.put("agent/service/register", {"Name": "web", "Check": {
                 "TCP": f"127.0.0.1:{service.getsockname()[1]}", "Interval": interval}})
-            wire.until("it passes", lambda: agent.dig("web.service.consul").rdata())
+            until(lambda: agent.dig("web.service.consul").rdata(), "it passes", strict=True)
         agent.kill()
         agent.__enter__()
-        wire.until("it has run", lambda: agent.client.get("agent/checks").json["service:web"]["Output"])
-        wire.until("it passes again", lambda: agent.dig("web.service.consul").rdata())
+        until(lambda: agent.http.get("agent/checks").json["service:web"]["Output"], "it has run", strict=True)
+        until(lambda: agent.dig("web.service.consul").rdata(), "it passes again", strict=True)
 
     def test_a_token_for_dns_is_missed_only_once_there_are_tokens(self):
         first, other = (f"{digit * 8}-2222-3333-4444-555555555555" for digit in "12")
-        with KeptAgent({"acl": {"enabled": True, "default_policy": "deny", "tokens": {
+        with Agent(mode="server", config={"acl": {"enabled": True, "default_policy": "deny", "tokens": {
                 "initial_management": first, "agent": first, "dns": first}}}) as agent:
-            wire.until("DNS answers", lambda: agent.dig("consul.service.consul").rdata())
+            until(lambda: agent.dig("consul.service.consul").rdata(), "DNS answers", strict=True)
             self.assertNotIn("DNS cannot resolve catalog names", agent.log_path.read_text())
-            agent.client.put(f"agent/token/dns?token={first}", {"Token": other})
-            wire.until("it is said", lambda: "DNS cannot resolve catalog names" in agent.log_path.read_text())
+            agent.http.put(f"agent/token/dns?token={first}", {"Token": other})
+            until(lambda: "DNS cannot resolve catalog names" in agent.log_path.read_text(), "it is said", strict=True)
 
     def test_files_are_laid_over_what_was_registered(self):
-        agent = KeptAgent()
+        agent = Agent(mode="server")
         self.addCleanup(agent.__exit__)
         agent.__enter__()
-        agent.client.put("agent/service/register", {"Name": "web", "Port": 1})
-        agent.client.put("agent/service/register", {"Name": "other", "Port": 2})
+        agent.http.put("agent/service/register", {"Name": "web", "Port": 1})
+        agent.http.put("agent/service/register", {"Name": "other", "Port": 2})
         agent.stop()
         agent.write("conf.d/web.json", {"service": {"name": "web", "port": 3}})
         agent.__enter__()
-        services = agent.client.get("agent/services").json
+        services = agent.http.get("agent/services").json
         self.assertEqual({name: one["Port"] for name, one in services.items()},
                          {"web": 3, "other": 2})
 
     def test_a_file_that_is_broken_is_left_out_and_said(self):
-        agent = KeptAgent()
+        agent = Agent(mode="server")
         self.addCleanup(agent.__exit__)
         agent.__enter__()
-        agent.client.put("agent/service/register", {"Name": "web", "Port": 1})
+        agent.http.put("agent/service/register", {"Name": "web", "Port": 1})
         agent.kill()
         broken = agent.folder / "data" / "services" / "broken.json"
         broken.write_text("{")
         agent.__enter__()
-        self.assertIn("web", agent.client.get("agent/services").json)
+        self.assertIn("web", agent.http.get("agent/services").json)
         self.assertIn(str(broken), agent.log_path.read_text())
         self.assertTrue(broken.exists())
 
 
     def test_what_others_take_away_is_back_at_once(self):
-        agent = KeptAgent()
+        agent = Agent(mode="server")
         self.addCleanup(agent.__exit__)
         agent.__enter__()
-        agent.client.put("agent/service/register", {"Name": "web", "Port": 1})
-        agent.client.put("catalog/deregister", {"Node": "agent-1"})
-        wire.until("the node is back with its service",
-                   lambda: agent.dig("web.service.consul").status == "NOERROR", seconds=5)
+        agent.http.put("agent/service/register", {"Name": "web", "Port": 1})
+        agent.http.put("catalog/deregister", {"Node": "agent-1"})
+        until(lambda: agent.dig("web.service.consul").status == "NOERROR",
+                   "the node is back with its service", seconds=5, strict=True)
 
     def test_an_id_that_no_path_could_name(self):
-        agent = KeptAgent()
+        agent = Agent(mode="server")
         self.addCleanup(agent.__exit__)
         agent.__enter__()
-        refused = agent.client.put("agent/service/register", {"Name": "web", "ID": "web\n1"})
+        refused = agent.http.put("agent/service/register", {"Name": "web", "ID": "web\n1"})
         self.assertEqual(refused.status, 400)
         self.assertIn(r'"web\n1"', refused.text)
         # One that was registered when that was possible can be removed.
-        self.assertEqual(agent.client.put("agent/service/register", {"Name": "web"}).status, 200)
+        self.assertEqual(agent.http.put("agent/service/register", {"Name": "web"}).status, 200)
         kept = next((agent.folder / "data" / "services").iterdir())
         agent.kill()
         kept.write_text(json.dumps({"ID": "web\n1", "Body": '{"ID": "web\\n1", "Name": "web"}'}))
         # Its file is named for its id.
         kept.rename(kept.with_name(hashlib.sha256(b"web\n1").hexdigest() + ".json"))
         agent.__enter__()
-        self.assertEqual(list(agent.client.get("agent/services").json), ["web\n1"])
-        self.assertEqual(agent.client.put("agent/service/deregister/web%0A1").status, 200)
-        self.assertEqual(agent.client.get("agent/services").json, {})
+        self.assertEqual(list(agent.http.get("agent/services").json), ["web\n1"])
+        self.assertEqual(agent.http.put("agent/service/deregister/web%0A1").status, 200)
+        self.assertEqual(agent.http.get("agent/services").json, {})
         self.assertEqual(list(kept.parent.iterdir()), [])
 
 
-class Health(lib.AgentTest):
+class Health(support.AgentTest):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
@@ -168,7 +145,7 @@ class Health(lib.AgentTest):
     def test_a_ttl_that_passes(self):
         self.client.put("agent/service/register",
                         {"Name": "late", "Check": {"TTL": "300ms", "Status": "passing"}})
-        wire.until("the TTL has passed", lambda: self.status("late") == "NXDOMAIN")
+        until(lambda: self.status("late") == "NXDOMAIN", "the TTL has passed", strict=True)
         check = self.client.get("agent/checks").json["service:late"]
         self.assertIn("TTL expired", check["Output"])
 
@@ -199,8 +176,8 @@ class Health(lib.AgentTest):
         self.assertEqual(self.status("mine"), "NXDOMAIN")
         self.client.put("catalog/register", {
             "Node": "agent-1", "Address": "127.0.0.1", "Service": {"Service": "theirs"}})
-        self.agent.process.send_signal(signal.SIGHUP)  # With -dev a reload drops what was registered.
-        wire.until("what is not ours is gone", lambda: self.status("theirs") == "NXDOMAIN")
+        self.agent.signal(signal.SIGHUP)  # With -dev a reload drops what was registered.
+        until(lambda: self.status("theirs") == "NXDOMAIN", "what is not ours is gone", strict=True)
 
     def test_check_ids_and_replacement(self):
         body = {"Name": "many", "Checks": [{"TTL": "1h"}, {"TTL": "2h"}]}
@@ -228,4 +205,4 @@ class Health(lib.AgentTest):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,35 +1,21 @@
 """The proxy that `connect { sidecar_service {} }` registers beside a service."""
-import pathlib
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
+from tests import support
+from tests.support import Agent
 
 
-class KeptAgent(lib.Agent):
+class KeptAgent(Agent):
     """An agent with a data directory, whose sidecars have two ports."""
 
     def __init__(self, **options):
-        self.first = lib.free_ports(1)[0]
+        self.first = support.free_ports(1)[0]
         super().__init__(config={"ports": {"sidecar_min_port": self.first,
-                                           "sidecar_max_port": self.first + 1}}, **options)
-
-    def command(self):
-        return [str(self.binary), "agent", "-server", "-bootstrap",
-                "-data-dir", str(self.folder / "data"),
-                "-config-file", str(self.folder / "config.json"),
-                "-config-dir", str(self.folder / "conf.d")]
-
-    def __enter__(self):
-        super().__enter__()
-        self.client = http_client.Client(self.ports["http"])
-        return self
+                                           "sidecar_max_port": self.first + 1}}, mode="server", **options)
 
     def ports_of_services(self):
-        return {name: one["Port"] for name, one in self.client.get("agent/services").json.items()}
+        return {name: one["Port"] for name, one in self.http.get("agent/services").json.items()}
 
 
 class Sidecar(unittest.TestCase):
@@ -47,7 +33,7 @@ class Sidecar(unittest.TestCase):
                 "port": 1, "check": {"ttl": "1h", "status": "passing"}}}}}})
         self.assertEqual(agent.ports_of_services(), {
             "web": 80, "web-sidecar-proxy": agent.first, "db": 81, "db-sidecar-proxy": 1})
-        sidecar = agent.client.get("agent/services").json["web-sidecar-proxy"]
+        sidecar = agent.http.get("agent/services").json["web-sidecar-proxy"]
         self.assertEqual((sidecar["Kind"], sidecar["Tags"]), ("connect-proxy", ["a"]))
         self.assertEqual(sidecar["Proxy"], {
             "DestinationServiceName": "web", "DestinationServiceID": "web",
@@ -55,7 +41,7 @@ class Sidecar(unittest.TestCase):
             "Config": {"protocol": "http"}, "MeshGateway": {}, "Expose": {},
             "Upstreams": [{"DestinationType": "service", "DestinationName": "db",
                            "LocalBindPort": 5000, "MeshGateway": {}}]})
-        checks = agent.client.get("agent/checks").json
+        checks = agent.http.get("agent/checks").json
         self.assertEqual({check["CheckID"]: (check["Name"], check["Type"])
                           for check in checks.values() if check["ServiceID"] == "web-sidecar-proxy"},
                          {"service:web-sidecar-proxy:1": ("Connect Sidecar Listening", "tcp"),
@@ -64,32 +50,32 @@ class Sidecar(unittest.TestCase):
                          ["1 1 1 agent-1.node.dc1.consul."])
 
         (agent.folder / "conf.d" / "web.hcl").write_text('service { name = "web" port = 80 }')
-        self.assertEqual(agent.client.put("agent/reload").status, 200)
+        self.assertEqual(agent.http.put("agent/reload").status, 200)
         self.assertEqual(set(agent.ports_of_services()), {"web", "db", "db-sidecar-proxy"})
 
     def test_over_http_is_kept_with_its_port_and_goes_with_its_service(self):
         agent = self.start()
         sidecar = {"Connect": {"SidecarService": {}}}
         for name in "a", "b":
-            reply = agent.client.put("agent/service/register", {"Name": name, "Port": 7, **sidecar})
+            reply = agent.http.put("agent/service/register", {"Name": name, "Port": 7, **sidecar})
             self.assertEqual(reply.status, 200, reply.body)
-        reply = agent.client.put("agent/service/register", {"Name": "c", **sidecar})
+        reply = agent.http.put("agent/service/register", {"Name": "c", **sidecar})
         self.assertEqual(reply.status, 400)
         self.assertIn(f"no free port from {agent.first} to {agent.first + 1} for", str(reply.body))
         wanted = {"a": 7, "a-sidecar-proxy": agent.first, "b": 7,
                   "b-sidecar-proxy": agent.first + 1}
         self.assertEqual(agent.ports_of_services(), wanted)
 
-        self.assertEqual(agent.client.put("agent/service/deregister/a").status, 200)
+        self.assertEqual(agent.http.put("agent/service/deregister/a").status, 200)
         del wanted["a"], wanted["a-sidecar-proxy"]
         self.assertEqual(agent.ports_of_services(), wanted)
         agent.stop()
         agent.__enter__()
         self.assertEqual(agent.ports_of_services(), wanted)
-        self.assertEqual(set(agent.client.get("catalog/services").json),
+        self.assertEqual(set(agent.http.get("catalog/services").json),
                          {"consul", "b", "b-sidecar-proxy"})
 
-        agent.client.put("agent/service/deregister/b-sidecar-proxy")
+        agent.http.put("agent/service/deregister/b-sidecar-proxy")
         agent.stop()
         agent.__enter__()
         self.assertEqual(agent.ports_of_services(), {"b": 7})
@@ -102,13 +88,13 @@ class Sidecar(unittest.TestCase):
                 proxy { destination_service_name = "db" config { protocol = "tcp" } } }"""})
 
         def registered():
-            return agent.client.get("agent/services").json, sorted(agent.client.get("agent/checks").json)
+            return agent.http.get("agent/services").json, sorted(agent.http.get("agent/checks").json)
 
         wanted = registered()
         path = (agent.folder / "conf.d" / "web.hcl").rename(agent.folder / "web.hcl")
-        self.assertEqual(agent.client.put("agent/reload").status, 200)
+        self.assertEqual(agent.http.put("agent/reload").status, 200)
         self.assertEqual(registered(), ({}, []))
-        subprocess.run([lib.PHAROS, "services", "register", f"-http-addr=127.0.0.1:{agent.ports['http']}", path],
+        subprocess.run([support.PHAROS, "services", "register", f"-http-addr=127.0.0.1:{agent.ports['http']}", path],
                        check=True)
         self.assertEqual(registered(), wanted)
         agent.stop()
@@ -120,7 +106,7 @@ class Sidecar(unittest.TestCase):
         for given, said in (({"ID": "x"}, "A SidecarService cannot specify an ID"),
                             ({"Connect": {"SidecarService": {}}}, "cannot have a nested"),
                             ({"Port": 70000}, "expected a port")):
-            reply = agent.client.put("agent/service/register",
+            reply = agent.http.put("agent/service/register",
                                      {"Name": "web", "Connect": {"SidecarService": given}})
             self.assertEqual(reply.status, 400)
             self.assertIn(said, str(reply.body))
@@ -128,4 +114,4 @@ class Sidecar(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

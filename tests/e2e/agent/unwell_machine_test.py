@@ -7,14 +7,11 @@ import pathlib
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import namespace
-import servers
+from tests import support
+from tests.support import Agent, Cluster, namespace, until
 
 
 @contextlib.contextmanager
@@ -44,23 +41,23 @@ def troubles(agent):
 class Disks(unittest.TestCase):
     def client(self, cluster, data_dir):
         """An agent in client mode that keeps its data there; not started."""
-        ports = dict(zip(["dns", "http", "server"], lib.free_ports(3)))
-        join = [server.address for server in cluster.servers if server.process]
-        client = servers.Server(cluster.folder, len(cluster.servers), ports, join, 0,
+        ports = dict(zip(["dns", "http", "server"], support.free_ports(3)))
+        join = [server.raft_address for server in cluster.servers if server.process]
+        client = cluster.add_on_ports(len(cluster.agents), ports, join, 0,
                                 {"server": False, "data_dir": str(data_dir)})
         cluster.servers.append(client)
         return client
 
     def test_a_client_answers_without_a_disk_to_write_to(self):
-        with servers.Servers(1) as cluster:
-            self.assertEqual(cluster[0].register("web", 1), 200)
+        with Cluster.of_servers(1) as cluster:
+            self.assertEqual(cluster[0].catalog_register("web", 1), 200)
             with disk("size=1m,ro") as read_only, disk("size=1m") as full:
                 fill(full)
                 for folder in (read_only, full / "data"):
                     with self.subTest(folder=folder):
                         client = self.client(cluster, folder)
                         client.start()
-                        cluster.wait(lambda client=client: client.dig("web.service.consul").answer,
+                        until(lambda client=client: client.dig("web.service.consul").answer,
                                      "the client answers")
                         self.assertIn("Cannot save the node ID", troubles(client))
                         said = client.log().count("Cannot save the node ID")
@@ -68,13 +65,13 @@ class Disks(unittest.TestCase):
                         first = client.get("/v1/agent/self")["Config"]["NodeID"]
                         client.kill()
                         client.start()
-                        cluster.wait(lambda client=client: client.dig("web.service.consul").answer,
+                        until(lambda client=client: client.dig("web.service.consul").answer,
                                      "the client answers again")
                         self.assertEqual(client.get("/v1/agent/self")["Config"]["NodeID"], first)
                         client.stop()
 
     def test_what_the_disk_does_not_take_is_not_registered(self):
-        with disk("size=64m") as folder, servers.Servers(1, start=False) as cluster:
+        with disk("size=64m") as folder, Cluster.of_servers(1, start=False) as cluster:
             server = cluster[0]
             path = server.folder / "config.json"
             path.write_text(path.read_text().replace(str(server.folder / "data"),
@@ -83,20 +80,20 @@ class Disks(unittest.TestCase):
             cluster.wait_ready()
             ballast = fill(folder)
             register = "/v1/agent/service/register"
-            status, _, said = server.ask("PUT", register, {"Name": "late"})
+            status, said = server.ask("PUT", register, {"Name": "late"})
             self.assertEqual(status, 500)
-            self.assertIn(b"No space left on device", said)
+            self.assertIn("No space left on device", said)
             self.assertEqual(server.get("/v1/agent/services"), {})
             ballast.unlink()
-            self.assertEqual(server.ask("PUT", register, {"Name": "late"})[0], 200)
+            self.assertEqual(server.ask("PUT", register, {"Name": "late"}).status, 200)
             server.kill()
             server.start()
             cluster.wait_ready()
             self.assertIn("late", server.get("/v1/agent/services"))
 
     def test_a_server_whose_log_is_damaged_answers_from_the_others(self):
-        with servers.Servers(3) as cluster:
-            self.assertEqual(cluster[0].register("web", 1), 200)
+        with Cluster.of_servers(3) as cluster:
+            self.assertEqual(cluster[0].catalog_register("web", 1), 200)
             server = cluster[2]
             server.kill()
             raft = server.folder / "data" / "raft"
@@ -104,19 +101,19 @@ class Disks(unittest.TestCase):
                 metadata.write_bytes(bytes(32))
             (server.folder / "data" / "node-id").write_bytes(b"")
             server.start()
-            cluster.wait(lambda: server.dig("web.service.consul").answer, "it answers")
+            until(lambda: server.dig("web.service.consul").answer, "it answers")
             damaged, = (what for what in troubles(server) if "data are damaged" in what)
             self.assertIn("metadata1", troubles(server)[damaged])
             server.stop()
             raft.rename(server.folder / "damaged")
             server.start()
-            cluster.wait(lambda: cluster.voters(cluster[0]) == ["server-0", "server-1", "server-2"],
+            until(lambda: cluster.voters(cluster[0]) == ["server-0", "server-1", "server-2"],
                          "it votes again", 40)
 
     def test_damaged_gossip_keys_do_not_keep_an_agent_down(self):
         # Without `encrypt` nobody is joined, and nothing is said in clear.
         for key in (base64.b64encode(bytes(32)).decode(), ""):
-            with self.subTest(key=key), servers.Servers(1, start=False, gossip=True,
+            with self.subTest(key=key), Cluster.of_servers(1, start=False, gossip=True,
                                                         config={"encrypt": key}) as cluster:
                 serf = cluster[0].folder / "data" / "serf"
                 serf.mkdir(parents=True)
@@ -128,33 +125,33 @@ class Disks(unittest.TestCase):
                 self.assertIn("The gossip keyring is damaged", str(troubles(cluster[0])))
 
     def test_a_server_without_room_answers_as_a_client_until_it_has_some(self):
-        with servers.Servers(1) as cluster, disk("size=64m") as folder:
-            self.assertEqual(cluster[0].register("web", 1), 200)
+        with Cluster.of_servers(1) as cluster, disk("size=64m") as folder:
+            self.assertEqual(cluster[0].catalog_register("web", 1), 200)
             ballast = fill(folder)
-            late = cluster.add()
+            late = cluster.add_server()
             config = (late.folder / "config.json").read_text()
             (late.folder / "config.json").write_text(
                 config.replace(str(late.folder / "data"), str(folder / "data")))
             late.start()
-            cluster.wait(lambda: late.dig("web.service.consul").answer, "it answers")
+            until(lambda: late.dig("web.service.consul").answer, "it answers")
             self.assertIn(f"the disk that holds {folder}/data: No space left on device", late.log())
             self.assertEqual(cluster.voters(cluster[0]), ["server-0"])
             ballast.unlink()
-            cluster.wait(lambda: cluster.voters(cluster[0]) == ["server-0", "server-1"],
+            until(lambda: cluster.voters(cluster[0]) == ["server-0", "server-1"],
                          "it joins the cluster", 40)
             self.assertEqual(troubles(late), {})
 
     def test_a_leader_without_room_hands_the_lead_over(self):
         with contextlib.ExitStack() as disks:
             folders = [disks.enter_context(disk("size=80m")) for _ in range(3)]
-            with servers.Servers(3, start=False) as cluster:
+            with Cluster.of_servers(3, start=False) as cluster:
                 for server, folder in zip(cluster, folders):
                     path = server.folder / "config.json"
                     path.write_text(path.read_text().replace(str(server.folder / "data"),
                                                              str(folder / "data")))
                     server.start()
                 cluster.wait_ready()
-                self.assertEqual(cluster[0].register("web", 1), 200)
+                self.assertEqual(cluster[0].catalog_register("web", 1), 200)
                 full = cluster.leader()
                 ballast = fill(folders[full.number])
                 other = cluster[(full.number + 1) % 3]
@@ -170,20 +167,20 @@ class Disks(unittest.TestCase):
                         "Service": {"Service": "fill", "Port": number, "Meta": padding}})
                     return cluster.leader() not in (full, None)
 
-                cluster.wait(led_by_another, "another server leads", 60)
-                self.assertEqual(other.register("web", 2), 200)
+                until(led_by_another, "another server leads", 60)
+                self.assertEqual(other.catalog_register("web", 2), 200)
                 self.assertTrue(full.dig("web.service.consul").answer)
                 self.assertIn("Cannot write the Raft log to disk", troubles(full))
                 ballast.unlink()
-                cluster.wait(lambda: full.port_of("web", "stale") == 2, "it follows", 30)
-                cluster.wait(lambda: troubles(full) == {}, "nothing is amiss", 30)
+                until(lambda: full.port_of("web", "stale") == 2, "it follows", 30)
+                until(lambda: troubles(full) == {}, "nothing is amiss", 30)
 
 
 class Descriptors(unittest.TestCase):
     def test_idle_connections_never_take_what_questions_need(self):
         config = {"limits": {"http_max_conns_per_client": 1000},
                   "dns_config": {"tcp_connections_per_client_max": 1000}}
-        with lib.Agent(config, prefix=["prlimit", "--nofile=160:160"]) as agent, \
+        with Agent(config, prefix=["prlimit", "--nofile=160:160"]) as agent, \
                 contextlib.ExitStack() as held:
             for port in ("dns", "http", "grpc"):
                 for _ in range(150):
@@ -205,7 +202,7 @@ class Descriptors(unittest.TestCase):
                     client.sendall(hello)
                     return client.recv(4)[3:] == b"\4"  # SETTINGS, which an HTTP/2 server begins with.
 
-            lib.until(welcome, "gRPC takes clients again", 30)
+            until(welcome, "gRPC takes clients again", 30)
 
 
 class Manager:
@@ -229,11 +226,11 @@ class Systemd(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             manager = Manager(folder)
             prefix = ["env", f"NOTIFY_SOCKET={manager.path}", "WATCHDOG_USEC=300000"]
-            with lib.Agent(prefix=prefix) as agent:
+            with Agent(prefix=prefix) as agent:
                 self.assertIn(f"Serving DNS on 127.0.0.1:{agent.dns_port}", manager.next("READY"))
                 self.assertEqual(manager.next("STATUS"), "READY=1")
                 self.assertEqual(manager.next("STATUS"), "WATCHDOG=1")
-                agent.process.send_signal(signal.SIGHUP)
+                agent.signal(signal.SIGHUP)
                 self.assertRegex(manager.next("STATUS", "WATCHDOG"),
                                  "^RELOADING=1\nMONOTONIC_USEC=[0-9]+$")
                 self.assertEqual(manager.next("STATUS", "WATCHDOG"), "READY=1")
@@ -243,7 +240,7 @@ class Systemd(unittest.TestCase):
     def test_a_server_that_waits_for_others_is_ready(self):
         with tempfile.TemporaryDirectory() as folder:
             manager = Manager(folder)
-            with servers.Servers(1, expect=3, start=False) as cluster:
+            with Cluster.of_servers(1, expect=3, start=False) as cluster:
                 cluster[0].env = {"NOTIFY_SOCKET": manager.path}
                 cluster[0].start()
                 self.assertEqual(manager.next("STATUS"), "READY=1")
@@ -252,17 +249,17 @@ class Systemd(unittest.TestCase):
 class WithoutACluster(unittest.TestCase):
     def test_a_registration_is_answered(self):
         config = {"performance": {"rpc_hold_timeout": "1s"}}
-        with servers.Servers(1, expect=2, start=False, config=config) as cluster:
+        with Cluster.of_servers(1, expect=2, start=False, config=config) as cluster:
             cluster[0].start()
-            cluster.wait(lambda: cluster[0].leader() == "", "it answers")
-            status, _, _ = cluster[0].ask("PUT", "/v1/agent/service/register", {"Name": "shop"})
+            until(lambda: cluster[0].leader() == "", "it answers")
+            status, _ = cluster[0].ask("PUT", "/v1/agent/service/register", {"Name": "shop"})
             self.assertEqual(status, 200)
-            status, _, body = cluster[0].ask("PUT", "/v1/catalog/register",
+            status, body = cluster[0].ask("PUT", "/v1/catalog/register",
                                              {"Node": "n", "Address": "10.0.0.1"})
-            self.assertEqual((status, body), (500, b"No cluster leader"))
+            self.assertEqual((status, body), (500, "No cluster leader"))
 
 
 if __name__ == "__main__":
     namespace.enter()
     assert os.geteuid() == 0
-    lib.main()
+    support.main()

@@ -1,18 +1,13 @@
 """What the configuration's watches call when something that is registered changes."""
 import http.server
 import json
-import pathlib
 import queue
 import signal
-import sys
 import threading
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import askers
-import http_client
-import lib
-import wire
+from tests import support
+from tests.support import Agent, askers, http_client, until
 
 # Appends a line to the file $0 for each call: the index, and what came on the standard input.
 SCRIPT = 'line="$CONSUL_INDEX $(tr -d "\\n")"; echo "$line" >>"$0"'
@@ -46,7 +41,7 @@ class Endpoint:
 
 class WatchesTest(unittest.TestCase):
     def start(self, **config):
-        agent = self.enterContext(lib.Agent(config))
+        agent = self.enterContext(Agent(config))
         self.client = http_client.Client(agent.ports["http"])
         return agent
 
@@ -62,36 +57,36 @@ class WatchesTest(unittest.TestCase):
                 (line.split(" ", 1) for line in file.read_text().splitlines())]
 
     def test_each_event_is_handed_on_once(self):
-        agent = lib.Agent()
+        agent = Agent()
         files = [agent.folder / "configured", agent.folder / "typed"]
         agent.write("conf.d/watches.json", {"watches": [
             {"type": "event", "name": "deploy", "args": ["sh", "-c", SCRIPT, str(files[0])]}]})
         self.enterContext(agent)
-        self.enterContext(askers.running(lib.PHAROS, "watch", f"-http-addr=127.0.0.1:{agent.ports['http']}",
+        self.enterContext(askers.running(support.PHAROS, "watch", f"-http-addr=127.0.0.1:{agent.ports['http']}",
                                          "-type=event", "-name=deploy", "-shell=false", "sh", "-c", SCRIPT, files[1]))
         client, fired = http_client.Client(agent.ports["http"]), []
         for _ in range(4):
             client.put("event/fire/other")
             fired.append(client.put("event/fire/deploy").json["ID"])
             for file in files:
-                wire.until(f"{file.name} has {fired}", lambda: fired == [
-                    event["ID"] for _, events in self.calls(file) for event in events])
+                until(lambda: fired == [
+                    event["ID"] for _, events in self.calls(file) for event in events], f"{file.name} has {fired}", strict=True)
 
     def test_commands_are_called_at_each_change(self):
-        agent = lib.Agent()
+        agent = Agent()
         file = agent.folder / "calls"
         agent.write("conf.d/watches.json", {"watches": [
             {"type": "service", "service": "web", "passingonly": True,
              "args": ["sh", "-c", SCRIPT, str(file)]}]})
         self.enterContext(agent)
         self.client = http_client.Client(agent.ports["http"])
-        wire.until("it was called at the start", lambda: len(self.calls(file)) == 1)
+        until(lambda: len(self.calls(file)) == 1, "it was called at the start", strict=True)
         self.assertEqual(self.calls(file)[0][1], [])
         self.register("other")
         self.register("web")
-        wire.until("it was called for web", lambda: len(self.calls(file)) == 2)
+        until(lambda: len(self.calls(file)) == 2, "it was called for web", strict=True)
         self.client.put("agent/check/fail/service:web")
-        wire.until("it was called again", lambda: len(self.calls(file)) == 3)
+        until(lambda: len(self.calls(file)) == 3, "it was called again", strict=True)
         indexes, results = zip(*self.calls(file))
         self.assertEqual([len(result) for result in results], [0, 1, 0])
         self.assertEqual(list(indexes), sorted(indexes))
@@ -117,7 +112,7 @@ class WatchesTest(unittest.TestCase):
         config = json.loads((agent.folder / "config.json").read_text())
         config["watches"] = [watch(second)]
         agent.write("config.json", config)
-        agent.process.send_signal(signal.SIGHUP)
+        agent.signal(signal.SIGHUP)
         second.taken.get(timeout=10)
         critical("b")
         headers, result = second.taken.get(timeout=10)
@@ -130,14 +125,14 @@ class WatchesTest(unittest.TestCase):
             {"type": "nodes", "handler": "exit 3"},
             {"type": "services", "args": ["sleep", "600"]}])
         for why in "cannot run", "status 3":
-            wire.until(f"the log says {why}", lambda why=why: why in agent.log(200))
+            until(lambda why=why: why in agent.log(200), f"the log says {why}")
         self.register("web")
         self.assertEqual(agent.stop(), 1)
 
     def test_what_is_not_there_yet_is_said(self):
         agent = self.start(watches=[{"type": "connect_roots", "args": ["true"]}])
-        wire.until("it is", lambda: "watches[0] (type connect_roots)" in agent.log(200))
+        until(lambda: "watches[0] (type connect_roots)" in agent.log(200), "it is")
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

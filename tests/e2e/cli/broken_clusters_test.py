@@ -1,40 +1,35 @@
 """Clusters that are broken on purpose, each in another way: `pharos explain NAME`, typed on the node
 where the name fails, names the cause, in words that docs/guides/troubleshooting.md goes on from."""
 import base64
-import pathlib
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-from clusters import SERVER, wait
+from tests import support
+from tests.support import SERVER, Cluster, namespace, until
 
 KEY, OLD_KEY = (base64.b64encode(bytes([i]) * 32).decode() for i in (1, 2))
-MANUAL = (lib.ROOT / "docs" / "guides/troubleshooting.md").read_text()
+MANUAL = (support.ROOT / "docs" / "guides/troubleshooting.md").read_text()
 
 
 class Broken(unittest.TestCase):
     """What is started in a test ends with it."""
 
     def setUp(self):
-        self.cluster = clusters.Clusters()
+        self.cluster = Cluster()
         self.cluster.__enter__()
         self.addCleanup(self.cluster.__exit__)
 
     def server(self, name="server", address="127.0.0.2", **config):
         agent = self.cluster.start(name, address, **{**SERVER, **config})
-        wait(lambda: agent.get("status/leader"), f"{name} leads")
+        until(lambda: agent.get("status/leader"), f"{name} leads")
         return agent
 
     def client(self, name="app", address="127.0.0.10", join="127.0.0.2", follows=True, **config):
         agent = self.cluster.start(name, address, retry_join=[join], **config)
         if follows:
-            wait(lambda: agent.get("status/leader"), f"{name} follows a server")
+            until(lambda: agent.get("status/leader"), f"{name} follows a server")
         return agent
 
     def explained(self, agent, name, row, *details):
@@ -44,11 +39,11 @@ class Broken(unittest.TestCase):
         said = [""]
 
         def is_named():
-            said[0] = lib.unwrapped(agent.command("explain", name)[1])
+            said[0] = support.unwrapped(agent.cli("explain", name, one_line=True)[1])
             return all(words in said[0] for words in (row, *details))
 
         try:
-            wait(is_named, f"{name} at {agent.name}")
+            until(is_named, f"{name} at {agent.name}")
         except AssertionError:
             self.fail(f"{row!r} {details} for {name} at {agent.name}: {said[0]}")
 
@@ -67,7 +62,7 @@ class TheNameOrWhatItStandsFor(Broken):
         for change in ("check/fail/sick-check?note=disk%20sda%20is%20gone",
                        "check/warn/slow-check?note=9%20s",
                        "service/maintenance/paused?enable=true&reason=moved%20by%20Ann"):
-            self.assertEqual(server.ask("PUT", "agent/" + change)[0], 200, change)
+            self.assertEqual(server.ask("PUT", "agent/" + change).status, 200, change)
         server.dig("www.example.org")  # A recursor is known to be down once it was asked in vain.
         for name, row, *details in (
                 ("wbe.service.consul", "nothing is registered under this name", 'did you mean "web"'),
@@ -112,32 +107,32 @@ class Servers(Broken):
         third = start(4, 0)
         self.explained(first, "web.service.consul", "the cluster is not bootstrapped", "server-4 has bootstrap_expect = 0")
         self.explained(third, "web.service.consul", "the cluster is not bootstrapped", "is not set on server-4")
-        wait(lambda: "the cluster is not bootstrapped" in first.log(), "the log says so")
+        until(lambda: "the cluster is not bootstrapped" in first.log(), "the log says so")
         third.kill()
         third.start(bootstrap_expect=3)
-        wait(lambda: app.addresses("consul.service.consul"), "it is mended", 60)
+        until(lambda: app.addresses("consul.service.consul"), "it is mended", 60)
 
     def test_a_member_is_installed_anew_and_begins_alone(self):
         first, _, third = self.cluster.start_three_servers()
         third.kill()
         shutil.rmtree(third.folder / "data")
         third.start(bootstrap_expect=1)
-        wait(lambda: "another cluster: server-4 at" in lib.unwrapped(first.command("status")[1]), "it is named", 60)
+        until(lambda: "another cluster: server-4 at" in support.unwrapped(first.cli("status", one_line=True)[1]), "it is named", 60)
 
     def test_two_that_began_alone_are_joined(self):
         one = self.server("one")
         two = self.server("two", "127.0.0.3", retry_join=["127.0.0.2"], services=[{"name": "web"}])
         for agent, other in (one, "two at 127.0.0.3:8300"), (two, "one at 127.0.0.2:8300"):
             self.explained(agent, "web.service.consul", "servers of another cluster", other)
-            self.assertIn(other, lib.unwrapped(agent.command("status")[1]))
-            wait(lambda: other in agent.log(), "the log names it")
-            status, said = agent.command("doctor")
+            self.assertIn(other, support.unwrapped(agent.cli("status", one_line=True)[1]))
+            until(lambda: other in agent.log(), "the log names it")
+            status, said = agent.cli("doctor", one_line=True)
             self.assertEqual(status, 2)
             self.assertRegex(said, f"split-cluster: .*{other}")
         two.kill()
         shutil.rmtree(two.folder / "data")
         two.start(bootstrap_expect=2)
-        wait(lambda: one.addresses("web.service.consul") and one.command("status")[0] == 0, "it is mended", 60)
+        until(lambda: one.addresses("web.service.consul") and one.cli("status", one_line=True)[0] == 0, "it is mended", 60)
 
     def test_servers_that_an_agent_does_not_get_to(self):
         with tempfile.TemporaryDirectory() as folder:
@@ -167,7 +162,7 @@ class Nodes(Broken):
         server = self.server()
         app = self.client()
         app.register("web", "10.0.0.1")
-        wait(lambda: server.addresses("web.service.consul"), "the name")
+        until(lambda: server.addresses("web.service.consul"), "the name")
         clone = self.client("clone", "127.0.0.11", node_name="app")
         clone.register("shop", "10.0.0.2")
         self.explained(clone, "shop.service.consul", "needs a unique name", "127.0.0.10")
@@ -189,7 +184,7 @@ class Datacenters(Broken):
         away = self.server("away", "127.0.1.2", datacenter="away", retry_join_wan=["127.0.0.2"])
         app = self.client(datacenter="home")
         for agent in home, app:
-            wait(lambda agent=agent: "away" in agent.datacenters(), "the datacenters meet")
+            until(lambda agent=agent: "away" in agent.datacenters(), "the datacenters meet")
         away.kill()
         for agent in home, app:
             self.explained(agent, "web.service.away.consul", "is unreachable:", "127.0.1.2:8300")
@@ -197,4 +192,4 @@ class Datacenters(Broken):
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

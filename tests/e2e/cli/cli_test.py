@@ -1,18 +1,14 @@
 """The commands that ask a running agent, with their output and exit status."""
 import contextlib
 import os
-import pathlib
 import signal
 import subprocess
-import sys
 import tempfile
 import termios
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import wire
+from tests import support
+from tests.support import Agent, http_client, until
 
 SECONDS = 15
 
@@ -20,11 +16,11 @@ SECONDS = 15
 def pharos(*args, **environment):
     clean = {name: value for name, value in os.environ.items()
              if not name.startswith(("CONSUL_", "PHAROS_"))}
-    return subprocess.run([lib.PHAROS, *args], capture_output=True, text=True, timeout=SECONDS,
+    return subprocess.run([support.PHAROS, *args], capture_output=True, text=True, timeout=SECONDS,
                           check=False, env={**clean, **environment})
 
 
-class Commands(lib.AgentTest):
+class Commands(support.AgentTest):
     def setUp(self):
         self.address = f"127.0.0.1:{self.agent.ports['http']}"
         self.client = http_client.Client(self.agent.ports["http"])
@@ -66,7 +62,7 @@ class Commands(lib.AgentTest):
     def at_terminal(self, columns, *args):
         screen, terminal = os.openpty()
         termios.tcsetwinsize(terminal, (24, columns))
-        subprocess.run([lib.PHAROS, *args, f"-http-addr={self.address}"], stdout=terminal,
+        subprocess.run([support.PHAROS, *args, f"-http-addr={self.address}"], stdout=terminal,
                        timeout=SECONDS, check=True)
         os.close(terminal)
         shown = b""
@@ -143,7 +139,7 @@ class Commands(lib.AgentTest):
     def test_watch(self):
         self.assertIn('"consul": []', self.run_ok("watch", "-type=services"))
         watch = subprocess.Popen(
-            [lib.PHAROS, "watch", f"-http-addr={self.address}", "-type=service",
+            [support.PHAROS, "watch", f"-http-addr={self.address}", "-type=service",
              "-service=watched", "tr -d '\\n'; echo; echo index $CONSUL_INDEX"],
             stdout=subprocess.PIPE, text=True)
         self.addCleanup(lambda: (watch.kill(), watch.communicate()))
@@ -155,7 +151,7 @@ class Commands(lib.AgentTest):
         self.assertEqual(pharos("watch", "-type=key", CONSUL_HTTP_ADDR=self.address).returncode, 1)
 
     def start_watch(self, *arguments):
-        watch = subprocess.Popen([lib.PHAROS, "watch", f"-http-addr={self.address}", *arguments],
+        watch = subprocess.Popen([support.PHAROS, "watch", f"-http-addr={self.address}", *arguments],
                                  stdout=subprocess.PIPE, text=True)
         self.addCleanup(lambda: (watch.kill(), watch.communicate()))
         return watch
@@ -212,19 +208,19 @@ class Commands(lib.AgentTest):
         self.assertEqual(self.client.get("agent/service/other").json["Tags"], ["new"])
 
     def test_monitor(self):
-        monitor = subprocess.Popen([lib.PHAROS, "monitor", f"-http-addr={self.address}"],
+        monitor = subprocess.Popen([support.PHAROS, "monitor", f"-http-addr={self.address}"],
                                    stdout=subprocess.PIPE, text=True)
         self.addCleanup(lambda: (monitor.kill(), monitor.communicate()))
         held = lambda: "pharos_http_connections 2" in self.client.get(
             "agent/metrics?format=prometheus").text
-        wire.until("the monitor is connected", held)
+        until(held, "the monitor is connected", strict=True)
         self.client.put("agent/service/register", {"Name": "logged"})
         for line in monitor.stdout:
             if "Synced service: service=logged" in line:
                 break
 
     def test_an_agent_that_is_not_there(self):
-        port, = lib.free_ports(1)
+        port, = support.free_ports(1)
         run = pharos("members", f"-http-addr=127.0.0.1:{port}")
         self.assertEqual(run.returncode, 1)
         self.assertIn(f'Error retrieving members: Get "http://127.0.0.1:{port}/v1/agent/members',
@@ -242,8 +238,8 @@ class Https(unittest.TestCase):
                             "-days", "2", "-subj", "/CN=server.dc1.consul", "-addext",
                             "subjectAltName=DNS:server.dc1.consul"], check=True,
                            stderr=subprocess.DEVNULL)
-            https, = lib.free_ports(1)
-            with lib.Agent({"ports": {"https": https}, "cert_file": certificate, "key_file": key}):
+            https, = support.free_ports(1)
+            with Agent({"ports": {"https": https}, "cert_file": certificate, "key_file": key}):
                 address = f"127.0.0.1:{https}"
                 name = "-tls-server-name=server.dc1.consul"
                 for options, environment, fault in (
@@ -263,11 +259,11 @@ class Https(unittest.TestCase):
 
 class Leave(unittest.TestCase):
     def test_leaves(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             run = pharos("leave", f"-http-addr=127.0.0.1:{agent.ports['http']}")
             self.assertEqual(run.stdout, "Graceful leave complete\n")
-            self.assertEqual(agent.process.wait(lib.STOP_SECONDS), 0)
+            self.assertEqual(agent.wait_exit(), 0)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,16 +1,11 @@
 """`pharos explain` and /v1/dns/explain: what they say is what DNS then does."""
 import json
-import pathlib
 import re
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import servers
-import wire
+from tests import support
+from tests.support import Agent, Cluster, http_client, until
 
 SERVICES = [
     {"Node": "n%d" % i, "Address": "10.0.0.%d" % i,
@@ -25,7 +20,7 @@ SERVICES = [
 ]
 
 
-class ExplainTest(lib.AgentTest):
+class ExplainTest(support.AgentTest):
     config = {"dns_config": {"service_ttl": {"web": "5s"}}}
 
     @classmethod
@@ -111,7 +106,7 @@ class ExplainTest(lib.AgentTest):
 
     def test_outside_names(self):
         config = {"recursors": ["127.0.0.1:1"], "forward_zones": {"corp.example": ["127.0.0.1:2"]}}
-        with lib.Agent(config) as agent:
+        with Agent(config) as agent:
             http = http_client.Client(agent.ports["http"])
             rows = [
                 ("name=a.example.com", "forwarded to the recursors, unless the answer is cached"),
@@ -141,31 +136,31 @@ class ExplainTest(lib.AgentTest):
         self.assertEqual(self.http.get("dns/explain?name=a&type=NOPE").status, 400)
 
     def test_recursors_that_are_down(self):
-        with lib.Agent({"recursors": ["127.0.0.1:1", "127.0.0.1:2"]}) as agent:
+        with Agent({"recursors": ["127.0.0.1:1", "127.0.0.1:2"]}) as agent:
             http = http_client.Client(agent.ports["http"])
             def says():
                 agent.dig("a.example.com", seconds=6)  # recursor_deadline, and some.
                 return http.get("dns/explain?name=b.example.com").json["Steps"][-1]["Text"]
-            wire.until("both are down", lambda: says() == (
+            until(lambda: says() == (
                 "forwarded to the recursors, unless the answer is cached; none is responding: "
-                "127.0.0.1:1 is down, 127.0.0.1:2 is down"))
-            status = subprocess.run([str(lib.PHAROS), "status", "-http-addr",
+                "127.0.0.1:1 is down, 127.0.0.1:2 is down"), "both are down", strict=True)
+            status = subprocess.run([str(support.PHAROS), "status", "-http-addr",
                                      f"127.0.0.1:{agent.ports['http']}"], capture_output=True, text=True)
             self.assertEqual(status.returncode, 1)
-            self.assertIn("no recursor is responding", lib.unwrapped(status.stdout))
+            self.assertIn("no recursor is responding", support.unwrapped(status.stdout))
 
     def test_command(self):
         address = "127.0.0.1:%d" % self.agent.ports["http"]
-        done = subprocess.run([str(lib.PHAROS), "explain", "-http-addr", address, "-edns=0",
+        done = subprocess.run([str(support.PHAROS), "explain", "-http-addr", address, "-edns=0",
                                "web.service.consul", "A"], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertRegex(done.stdout, r'^name +web\.service\.consul\. is a service lookup: "web"')
         self.assertLessEqual(max(map(len, done.stdout.splitlines())), 80)
-        behind = subprocess.run([str(lib.PHAROS), "explain", "web.service.consul", "A", "-format=json",
+        behind = subprocess.run([str(support.PHAROS), "explain", "web.service.consul", "A", "-format=json",
                                  "-http-addr", address], capture_output=True, text=True)
         self.assertEqual(json.loads(behind.stdout)["Name"], "web.service.consul.")
         self.assertIn("web.service.consul.\t5\tIN\tA\t10.0.0.", done.stdout)
-        none = subprocess.run([str(lib.PHAROS), "explain", "-http-addr", address],
+        none = subprocess.run([str(support.PHAROS), "explain", "-http-addr", address],
                               capture_output=True, text=True)
         self.assertEqual(none.returncode, 1)
         self.assertIn("expected a name", none.stderr)
@@ -175,16 +170,16 @@ class WithoutServers(unittest.TestCase):
     """All that people look at says the same of a catalog that nobody keeps up."""
 
     def test_a_client_names_the_server_that_it_does_not_reach(self):
-        with servers.Datacenter(1, 1) as dc:
+        with Cluster.datacenter(1, 1) as dc:
             client, = dc.clients
             server, = dc.servers
-            self.assertEqual(server.register("web", 80), 200)
-            dc.wait(lambda: "10.0.0.1" in client.dig("web.service.consul").text, "the client has the catalog")
+            self.assertEqual(server.catalog_register("web", 80), 200)
+            until(lambda: "10.0.0.1" in client.dig("web.service.consul").text, "the client has the catalog")
             self.assertIn("Catalog:  fresh", client.cli("status")[1])
             server.kill()
-            dc.wait(lambda: "EDE: 3 " in client.dig("web.service.consul").text, "DNS calls it stale")
-            refused = rf"no server is reachable:\s+{server.address}\s+connection\s+refused"
-            dc.wait(lambda: re.search(refused, client.cli("status")[1]), "status names the server")
+            until(lambda: "EDE: 3 " in client.dig("web.service.consul").text, "DNS calls it stale")
+            refused = rf"no server is reachable:\s+{server.raft_address}\s+connection\s+refused"
+            until(lambda: re.search(refused, client.cli("status")[1]), "status names the server")
             said = client.cli("explain", "web.service.consul")[1]
             self.assertRegex(said, r"(?m)^catalog +stale, \d+ s old: " + refused)
             self.assertRegex(said, r";; extended error 3 \(Stale Answer\): the catalog is stale")
@@ -194,4 +189,4 @@ class WithoutServers(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

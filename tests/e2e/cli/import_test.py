@@ -5,18 +5,11 @@ IMPORT_SOURCE  another binary for the source, such as Consul
 import os
 import pathlib
 import subprocess
-import sys
 import unittest
-import unittest.mock
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import issuers
-import lib
-import namespace
-import secured
-from clusters import SERVER, wait
-from secured import MANAGER, call, must
+from tests import support
+from tests.support import SERVER, Cluster, issuers, namespace, secured, until
+from tests.support.secured import MANAGER, call, must
 
 EXTERNAL = {"Node": "db", "Address": "10.0.0.5", "NodeMeta": {"rack": ""},
             "Service": {"Service": "sql", "Port": 5432, "Tags": ["main"]},
@@ -25,17 +18,17 @@ EXTERNAL = {"Node": "db", "Address": "10.0.0.5", "NodeMeta": {"rack": ""},
 
 class Import(unittest.TestCase):
     def setUp(self):
-        cluster = self.enterContext(clusters.Clusters())
+        cluster = self.enterContext(Cluster())
         acl = secured.deny(master=MANAGER, agent=MANAGER, default=MANAGER)
         self.source = cluster.add("old", "127.0.0.2", **SERVER, acl=acl)
-        self.source.settings.update(gossip_lan={}, gossip_wan={}, ports=clusters.PORTS)
-        with unittest.mock.patch.object(lib, "PHAROS", os.environ.get("IMPORT_SOURCE", lib.PHAROS)):
-            self.source.start()
+        self.source.settings.update(gossip_lan={}, gossip_wan={}, ports=support.PORTS)
+        self.source.binary = os.environ.get("IMPORT_SOURCE", support.PHAROS)
+        self.source.start()
         self.target = cluster.start("new", "127.0.0.3", **SERVER, acl=acl)
         for agent in self.source, self.target:
-            wait(lambda: must(agent, "GET", f"health/node/{agent.name}"), "the server is registered")
-        self.key = issuers.Key(cluster.path, "key")
-        self.token_file = pathlib.Path(cluster.path) / "token"
+            until(lambda: must(agent, "GET", f"health/node/{agent.name}"), "the server is registered")
+        self.key = issuers.Key(cluster.folder, "key")
+        self.token_file = pathlib.Path(cluster.folder) / "token"
         self.token_file.write_text(MANAGER)
         must(self.source, "PUT", "acl/policy", {"Name": "app", "Rules": 'key_prefix "app/" { policy = "read" }'})
         must(self.source, "PUT", "acl/role", {"Name": "apps", "Policies": [{"Name": "app"}]})
@@ -50,7 +43,7 @@ class Import(unittest.TestCase):
         must(self.source, "PUT", f"kv/leader?acquire={must(self.source, 'PUT', 'session/create')['ID']}")
 
     def command(self, *words):
-        return [lib.PHAROS, "import", "-from=127.0.0.2:8500", f"-from-token-file={self.token_file}",
+        return [support.PHAROS, "import", "-from=127.0.0.2:8500", f"-from-token-file={self.token_file}",
                 "-http-addr=127.0.0.3:8500", f"-token={MANAGER}", *words]
 
     def copy(self, *words, status=0):
@@ -92,19 +85,19 @@ class Import(unittest.TestCase):
         must(self.source, "PUT", "agent/service/register", {"Name": "web", "Address": "10.0.0.8"})
         follower = self.enterContext(subprocess.Popen(self.command("-follow", "-agent-nodes"), stdout=subprocess.DEVNULL))
         self.addCleanup(follower.kill)
-        wait(lambda: self.value("app/large") and self.target.addresses("web.service.consul"), "the first copy is done")
+        until(lambda: self.value("app/large") and self.target.addresses("web.service.consul"), "the first copy is done")
         self.assertEqual(self.target.addresses("consul.service.consul"), ["127.0.0.3"])
         must(self.target, "PUT", "catalog/deregister", {"Node": "old"})
-        wait(lambda: self.target.addresses("web.service.consul"), "the copy of an agent's node is restored")
+        until(lambda: self.target.addresses("web.service.consul"), "the copy of an agent's node is restored")
         must(self.target, "PUT", "kv/app/a", "newer")
         must(self.source, "DELETE", "kv/app/large")
         must(self.source, "PUT", "catalog/register", {**EXTERNAL, "Check": {**EXTERNAL["Check"], "Status": "critical"}})
         must(self.source, "PUT", "agent/service/deregister/web")
-        wait(lambda: not self.value("app/large") and not self.target.addresses("sql.service.consul") and
+        until(lambda: not self.value("app/large") and not self.target.addresses("sql.service.consul") and
              not self.target.addresses("web.service.consul"), "the changes have arrived")
         self.assertEqual(self.value("app/a"), '"newer"')
 
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

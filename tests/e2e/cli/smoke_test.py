@@ -1,14 +1,11 @@
 """scripts/smoke, which operators run against their agents, likes a good agent and no other."""
-import pathlib
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
+from tests import support
+from tests.support import Agent, upstream
 
-SMOKE = lib.ROOT / "scripts" / "smoke"
+SMOKE = support.ROOT / "scripts" / "smoke"
 
 
 def smoke(*args):
@@ -18,13 +15,13 @@ def smoke(*args):
 
 class Smoke(unittest.TestCase):
     def test_likes_an_agent(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             run = smoke("127.0.0.1", agent.dns_port)
             self.assertEqual((run.returncode, "FAIL" in run.stdout), (0, False), run.stdout)
             self.assertRegex(run.stdout, r"\n\d+ passed, 0 failed\n$")
 
     def test_likes_one_of_another_domain_and_datacenter(self):
-        with lib.Agent({"domain": "svc.lan", "datacenter": "east"}) as agent:
+        with Agent({"domain": "svc.lan", "datacenter": "east"}) as agent:
             run = smoke("127.0.0.1", agent.dns_port, "svc.lan", "east")
             self.assertEqual(run.returncode, 0, run.stdout)
 
@@ -35,4 +32,4 @@ class Smoke(unittest.TestCase):
             self.assertIn("FAIL", run.stdout)
 
 
-lib.main()
+support.main()

@@ -2,15 +2,11 @@
 client agent, and across restarts."""
 import concurrent.futures
 import json
-import pathlib
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import servers
-import wire
+from tests import support
+from tests.support import Cluster, until, wire
 
 
 def configure(agent, **settings):
@@ -20,7 +16,7 @@ def configure(agent, **settings):
 
 def one_of_each(config=None):
     """Two servers, so that none leads without the other, a full client and an on-demand client."""
-    dc = servers.Datacenter(2, 2, config={
+    dc = Cluster.datacenter(2, 2, config={
         "performance": {"raft_multiplier": 3, "rpc_hold_timeout": "1s"}, **(config or {})})
     configure(dc.clients[1], catalog_replica="on-demand")
     return dc
@@ -39,7 +35,7 @@ def ask(agent, service):
 
 def rcodes_until(agent, service, last):
     """Starts the agent and asks without a pause. All RCODEs, up to the one that is waited for."""
-    seen, deadline = set(), time.monotonic() + servers.READY_SECONDS
+    seen, deadline = set(), time.monotonic() + 20
     agent.start()
     while last not in seen:
         assert time.monotonic() < deadline, f"{agent.name} answers only {seen}"
@@ -55,32 +51,32 @@ def at_each(agents, work):
 
 class CatchingUp(unittest.TestCase):
     def put(self, agent, path, body=None):
-        status, _, said = agent.ask("PUT", "/v1/agent/" + path, body)
+        status, said = agent.ask("PUT", "/v1/agent/" + path, body)
         self.assertEqual(status, 200, said)
 
     def test_a_new_server_does_not_deny_what_is_late_in_the_log(self):
-        with servers.Servers(1) as cluster:
+        with Cluster.of_servers(1) as cluster:
             for i in range(600):
-                self.assertEqual(cluster[0].register(f"app-{i}", 80, node=f"node-{i}"), 200)
-            self.assertNotIn(wire.NXDOMAIN, rcodes_until(cluster.add(), "app-599", wire.NOERROR))
-            cluster.wait(lambda: ask(cluster[1], "none") == wire.NXDOMAIN, "it denies other names")
+                self.assertEqual(cluster[0].catalog_register(f"app-{i}", 80, node=f"node-{i}"), 200)
+            self.assertNotIn(wire.NXDOMAIN, rcodes_until(cluster.add_server(), "app-599", wire.NOERROR))
+            until(lambda: ask(cluster[1], "none") == wire.NXDOMAIN, "it denies other names")
             self.assertNotIn("max_stale", cluster[1].log())
 
     def test_a_restarted_agent_does_not_deny_what_was_registered_meanwhile(self):
-        dc = servers.Datacenter(3, 2)
+        dc = Cluster.datacenter(3, 2)
         configure(dc.clients[1], catalog_replica="on-demand")
         with dc:
             leader = dc.wait_leader()
             for agent in [next(each for each in dc.servers if each is not leader), *dc.clients]:
                 service = f"missed-by-{agent.name}"
-                dc.wait(lambda agent=agent, service=service: ask(agent, service) == wire.NXDOMAIN,
+                until(lambda agent=agent, service=service: ask(agent, service) == wire.NXDOMAIN,
                         "it is not there yet")
                 agent.stop()
-                self.assertEqual(leader.register(service, 80), 200)
+                self.assertEqual(leader.catalog_register(service, 80), 200)
                 self.assertNotIn(wire.NXDOMAIN, rcodes_until(agent, service, wire.NOERROR), agent.name)
 
     def test_an_acknowledged_registration_on_a_new_node_resolves(self):
-        dc = servers.Datacenter(3, 6)
+        dc = Cluster.datacenter(3, 6)
         newcomers, dc.clients = dc.clients, []
         with dc:
             for number, client in enumerate(newcomers):
@@ -88,23 +84,23 @@ class CatchingUp(unittest.TestCase):
                 configure(client, retry_join=[dc.lan[0]],
                           catalog_replica="on-demand" if number % 2 else "full")
                 dc.clients.append(client.start())
-                dc.wait(lambda client=client: dc.follows(client), "it follows a server")
+                until(lambda client=client: dc.follows(client), "it follows a server")
                 ask(client, client.name)  # An on-demand agent now has the empty answer.
                 self.put(client, "service/register", {"Name": client.name})
                 self.assertEqual(ask(client, client.name), wire.NOERROR, client.name)
 
     def test_an_acknowledged_registration_resolves_with_a_restricted_dns_token(self):
         root, limited = (f"5ec5ec5e-0000-4000-8000-00000000000{last}" for last in "ab")
-        with servers.Servers(1, start=False, config={"acl": {
+        with Cluster.of_servers(1, start=False, config={"acl": {
                 "enabled": True, "default_policy": "deny",
                 "tokens": {"initial_management": root, "default": root, "dns": limited}}}) as cluster:
             server = cluster[0].start()
-            cluster.wait(lambda: server.ask("PUT", "/v1/acl/policy", {
+            until(lambda: server.ask("PUT", "/v1/acl/policy", {
                 "Name": "web", "Rules": 'service_prefix "web" { policy = "read" }\n'
-                                        'node_prefix "" { policy = "read" }'})[0] == 200, "a policy")
+                                        'node_prefix "" { policy = "read" }'}).status == 200, "a policy")
             self.assertEqual(server.ask("PUT", "/v1/acl/token", {
-                "SecretID": limited, "Policies": [{"Name": "web"}]})[0], 200)
-            cluster.wait(lambda: ask(server, "web") == wire.NXDOMAIN, "DNS has its token")
+                "SecretID": limited, "Policies": [{"Name": "web"}]}).status, 200)
+            until(lambda: ask(server, "web") == wire.NXDOMAIN, "DNS has its token")
             for i in range(150):
                 self.put(server, "service/register", {"Name": f"web-{i}"})
                 self.assertEqual(ask(server, f"web-{i}"), wire.NOERROR)
@@ -112,20 +108,20 @@ class CatchingUp(unittest.TestCase):
     def test_max_stale_holds_for_every_agent_and_across_restarts(self):
         with one_of_each({"dns_config": {"max_stale": "6s"}}) as dc:
             agents = [dc.servers[0], *dc.clients]
-            self.assertEqual(dc.servers[0].register("web", 80), 200)
-            dc.wait(lambda: all(ask(agent, "web") == wire.NOERROR for agent in agents), "web")
+            self.assertEqual(dc.servers[0].catalog_register("web", 80), 200)
+            until(lambda: all(ask(agent, "web") == wire.NOERROR for agent in agents), "web")
             dc.servers[1].kill()
-            dc.wait(lambda: all(ask(agent, "web") == wire.SERVFAIL for agent in agents), "expiry")
+            until(lambda: all(ask(agent, "web") == wire.SERVFAIL for agent in agents), "expiry")
             for agent in agents:
                 agent.stop()
                 self.assertNotIn(wire.NOERROR, rcodes_until(agent, "web", wire.SERVFAIL), agent.name)
             for client in dc.clients:
-                dc.wait(lambda client=client: client.metric("pharos_replica_connected") == 1,
+                until(lambda client=client: client.metric("pharos_replica_connected") == 1,
                         "it follows the server that has no leader")
             for agent in agents:
                 self.assertIn("EDE: 22", agent.dig("web.service.consul").text, agent.name)
             dc.servers[1].start()
-            dc.wait(lambda: all(ask(agent, "web") == wire.NOERROR for agent in agents), "web again")
+            until(lambda: all(ask(agent, "web") == wire.NOERROR for agent in agents), "web again")
 
     def test_maintenance_holds_without_a_leader_for_every_agent_and_across_restarts(self):
         with one_of_each() as dc:
@@ -138,22 +134,22 @@ class CatchingUp(unittest.TestCase):
             def maintain(agent):
                 for path in f"service/maintenance/{agent.name}", "maintenance":
                     self.put(agent, path + "?enable=true")
-                    dc.wait(lambda: ask(agent, agent.name) == wire.NXDOMAIN, f"{agent.name}: {path}")
+                    until(lambda: ask(agent, agent.name) == wire.NXDOMAIN, f"{agent.name}: {path}")
                     agent.stop()
                     self.assertNotIn(wire.NOERROR, rcodes_until(agent, agent.name, wire.NXDOMAIN))
                     self.put(agent, path + "?enable=false")
-                    dc.wait(lambda: ask(agent, agent.name) == wire.NOERROR, f"{agent.name} is back")
+                    until(lambda: ask(agent, agent.name) == wire.NOERROR, f"{agent.name} is back")
                 self.put(agent, "maintenance?enable=true")
             at_each(agents, maintain)
 
             dc.servers[1].start()
             for agent in agents:
-                dc.wait(lambda agent=agent: ask(dc.servers[1], agent.name) == wire.NXDOMAIN,
+                until(lambda agent=agent: ask(dc.servers[1], agent.name) == wire.NXDOMAIN,
                         "the leader hears of the maintenance")
                 self.put(agent, "maintenance?enable=false")
-                dc.wait(lambda agent=agent: ask(dc.servers[1], agent.name) == wire.NOERROR,
+                until(lambda agent=agent: ask(dc.servers[1], agent.name) == wire.NOERROR,
                         "and of its end")
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

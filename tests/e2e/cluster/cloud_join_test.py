@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Agents that `retry_join` finds at a cloud provider: EC2 and Kubernetes as their documentation has them,
 played by servers of this file on loopback. Every address that a provider would be asked at is set to them,
 and the build that is tested refuses any other."""
@@ -11,16 +10,13 @@ import os
 import pathlib
 import ssl
 import subprocess
-import sys
 import tempfile
 import threading
-import time
 import unittest
 import urllib.parse
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import secured
+from tests import support
+from tests.support import Agent, secured, until
 
 KEY, SECRET, SESSION = "AKIAEXAMPLE", "secret/of+the=tests", "session-token"
 ROLE = "agents"
@@ -121,7 +117,7 @@ class CloudTest(unittest.TestCase):
         surroundings = {"PATH": os.environ["PATH"], "HOME": "/nonexistent",
                         "AWS_ENDPOINT_URL": nobody, "AWS_EC2_METADATA_SERVICE_ENDPOINT": nobody,
                         **environment}
-        return subprocess.run([lib.PHAROS, "discover", " ".join(words)], env=surroundings, text=True,
+        return subprocess.run([support.PHAROS, "discover", " ".join(words)], env=surroundings, text=True,
                               capture_output=True, check=False, timeout=60)
 
 
@@ -346,36 +342,29 @@ case $KUBERNETES_EXEC_INFO in *ExecCredential*) printf '{"status": {"token": "%s
 class Joining(CloudTest):
     def members(self, agent):
         url = f"http://127.0.0.1:{agent.ports['http']}"
-        run = subprocess.run([lib.PHAROS, "members", "-http-addr", url], text=True,
+        run = subprocess.run([support.PHAROS, "members", "-http-addr", url], text=True,
                              capture_output=True, check=False)
         return run.stdout
 
-    def wait_for(self, condition, what):
-        deadline = time.monotonic() + 20
-        while not condition():
-            if time.monotonic() > deadline:
-                self.fail(f"{what} was waited for 20 s")
-            time.sleep(0.05)
-
     def test_an_agent_joins_those_that_a_command_finds(self):
         with contextlib.ExitStack() as stack:
-            first = stack.enter_context(lib.Agent({"node_name": "first"}))
+            first = stack.enter_context(Agent({"node_name": "first"}))
             file = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "agents"
-            second = stack.enter_context(lib.Agent({
+            second = stack.enter_context(Agent({
                 "node_name": "second", "server": False, "retry_join": [f"exec=cat {file}"],
                 "retry_interval": "1s"}))
             self.assertNotIn("first", self.members(second))
             file.write_text(f"127.0.0.1:{second.ports['serf_lan']}\n")
-            self.wait_for(lambda: "only this node answered" in second.log(500), "it finds itself alone")
+            until(lambda: "only this node answered" in second.log(500), "it finds itself alone", pause=0.05, strict=True)
             # Found later: it is looked up again at each try.
             file.write_text(f"127.0.0.1:{first.ports['serf_lan']}\n")
-            self.wait_for(lambda: "first" in self.members(second), "the first agent")
+            until(lambda: "first" in self.members(second), "the first agent", pause=0.05, strict=True)
 
     def test_nobody_runs_commands_by_asking_to_join(self):
         """Only the configuration may have agents looked up."""
-        with tempfile.TemporaryDirectory() as folder, lib.Agent() as agent:
+        with tempfile.TemporaryDirectory() as folder, Agent() as agent:
             mark = pathlib.Path(folder) / "mark"
-            run = subprocess.run([lib.PHAROS, "join", "-http-addr",
+            run = subprocess.run([support.PHAROS, "join", "-http-addr",
                                   f"http://127.0.0.1:{agent.ports['http']}", f"exec=touch {mark}"],
                                  text=True, capture_output=True, check=False)
             self.assertNotEqual(run.returncode, 0)
@@ -383,4 +372,4 @@ class Joining(CloudTest):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,40 +1,36 @@
 """Two datacenters: names of one asked in the other, and what is left of them when one is cut off."""
-import pathlib
-import sys
 import threading
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import servers
-import wire
+from tests import support
+from tests.support import Cluster, until, wire
 
 
 class Datacenters(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.one = servers.Datacenter(1, 1, "dc1", {"dns_config": {"any_datacenter": True}})
+        cls.one = Cluster.datacenter(1, 1, "dc1", {"dns_config": {"any_datacenter": True}})
         cls.addClassCleanup(cls.one.__exit__, None, None, None)
         cls.one.__enter__()
-        cls.two = servers.Datacenter(1, 1, "dc2", join_wan=cls.one.wan)
+        cls.two = Cluster.datacenter(1, 1, "dc2", join_wan=cls.one.wan)
         cls.addClassCleanup(cls.two.__exit__, None, None, None)
         cls.two.__enter__()
         cls.here = [cls.one.servers[0], cls.one.clients[0]]
         cls.there = cls.two.servers[0]
         for agent, own in ((cls.here[0], "dc1"), (cls.here[1], "dc1"), (cls.there, "dc2"),
                            (cls.two.clients[0], "dc2")):
-            cls.one.wait(lambda agent=agent: len(agent.get("/v1/catalog/datacenters")) == 2,
+            until(lambda agent=agent: len(agent.get("/v1/catalog/datacenters")) == 2,
                          f"{agent.name} knows both datacenters")
             assert agent.get("/v1/catalog/datacenters")[0] == own
 
     def register(self, service, address, node="far", **more):
         body = {"Node": node, "Address": address, **more,
                 "Service": {"Service": service, "Port": 80, "Tags": ["v1"]}}
-        status, _, said = self.there.ask("PUT", "/v1/catalog/register", body)
+        status, said = self.there.ask("PUT", "/v1/catalog/register", body)
         self.assertEqual(status, 200, said)
 
     def wait_addresses(self, agent, name, right):
-        self.one.wait(lambda: set(wire.addresses(agent.ports["dns"], name, seconds=3)) == right,
+        until(lambda: set(wire.addresses(agent.ports["dns"], name, seconds=3)) == right,
                       f"{name} is {right} at {agent.name}")
 
     def test_names_of_the_other_are_answered_and_kept_up_to_date(self):
@@ -70,22 +66,23 @@ class Datacenters(unittest.TestCase):
             found = agent.get("/v1/health/service/api?dc=dc2")
             self.assertEqual([(each["Node"]["Node"], each["Node"]["Datacenter"])
                               for each in found], [("api-node", "dc2")])
-            status, _, said = agent.ask("GET", "/v1/catalog/services?dc=dc9")
-            self.assertEqual((status, said), (500, b"No path to datacenter"))
+            status, said = agent.ask("GET", "/v1/catalog/services?dc=dc9")
+            self.assertEqual((status, said), (500, "No path to datacenter"))
             nodes = agent.get("/v1/coordinate/nodes?dc=dc2")
             self.assertIn(self.there.name, [node["Node"] for node in nodes])
-            status, _, said = agent.ask("PUT", f"/v1/event/fire/from-{agent.name}?dc=dc2", "x")
+            status, said = agent.ask("PUT", f"/v1/event/fire/from-{agent.name}?dc=dc2", "x")
             self.assertEqual(status, 200, said)
-            self.one.wait(lambda agent=agent: f"from-{agent.name}" in [
+            until(lambda agent=agent: f"from-{agent.name}" in [
                 event["Name"] for event in self.there.get("/v1/event/list")], "the event there")
             # Writes as well, and those who wait for a change are told.
-            status, headers, _ = agent.ask("GET", "/v1/catalog/service/new?dc=dc2")
+            reply = agent.ask("GET", "/v1/catalog/service/new?dc=dc2")
+            status, headers = reply.status, reply.headers
             self.assertEqual(status, 200)
-            status, _, said = agent.ask("PUT", "/v1/catalog/register?dc=dc2", {
+            status, said = agent.ask("PUT", "/v1/catalog/register?dc=dc2", {
                 "Node": "w", "Address": "10.2.9.9", "Service": {"Service": f"w-{agent.name}"}})
             self.assertEqual(status, 200, said)
             self.assertIn(f"w-{agent.name}", self.there.get("/v1/catalog/services"))
-            status, _, said = agent.ask("PUT", "/v1/catalog/register", {
+            status, said = agent.ask("PUT", "/v1/catalog/register", {
                 "Node": "w", "Datacenter": "dc2", "Address": "10.2.9.9",
                 "Service": {"Service": f"body-{agent.name}"}})
             self.assertEqual(status, 200, said)
@@ -99,7 +96,7 @@ class Datacenters(unittest.TestCase):
             waiter.start()
             self.register(f"new-{agent.name}", "10.2.1.7", node="api-node")
             waiter.join()
-            self.assertIn(b"10.2.1.7", woken[0][2])
+            self.assertIn(b"10.2.1.7", woken[0].body)
             self.assertNotIn(f"w-{agent.name}", agent.get("/v1/catalog/services"))
         # Of a client agent, what only servers do is answered by a server.
         raft = self.here[1].get("/v1/operator/raft/configuration")
@@ -107,7 +104,7 @@ class Datacenters(unittest.TestCase):
 
     def test_prepared_queries_fail_over(self):
         self.register("cache", "10.2.2.1", node="cache-node")
-        status, _, said = self.here[0].ask("POST", "/v1/query", {
+        status, said = self.here[0].ask("POST", "/v1/query", {
             "Name": "cache", "Service": {"Service": "cache",
                                          "Failover": {"Datacenters": ["dc9", "dc2"]}}})
         self.assertEqual(status, 200, said)
@@ -125,13 +122,13 @@ class Datacenters(unittest.TestCase):
         for agent in self.here:
             self.wait_addresses(agent, "cache.query.consul", {"10.1.2.1"})
         # A query of the other datacenter, asked here.
-        status, _, said = self.there.ask("POST", "/v1/query", {
+        status, said = self.there.ask("POST", "/v1/query", {
             "Name": "theirs", "Service": {"Service": "cache"}})
         self.assertEqual(status, 200, said)
         for agent in self.here:
             self.wait_addresses(agent, "theirs.query.dc2.consul", {"10.2.2.1"})
         # It fails over from there, and this datacenter is another one then.
-        status, _, said = self.there.ask("POST", "/v1/query", {
+        status, said = self.there.ask("POST", "/v1/query", {
             "Name": "back", "Service": {"Service": "homely", "Failover": {"Datacenters": ["dc1"]}}})
         self.assertEqual(status, 200, said)
         self.here[0].ask("PUT", "/v1/catalog/register", {
@@ -155,13 +152,13 @@ class Datacenters(unittest.TestCase):
                              ["10.1.5.2"])
 
     def test_ingress_gateways_of_the_other(self):
-        status, _, said = self.there.ask("PUT", "/v1/config", {
+        status, said = self.there.ask("PUT", "/v1/config", {
             "Kind": "ingress-gateway", "Name": "gate",
             "Listeners": [{"Port": 8443, "Protocol": "tcp", "Services": [{"Name": "inner"}]}]})
         self.assertEqual(status, 200, said)
         body = {"Node": "edge", "Address": "10.2.3.1",
                 "Service": {"Service": "gate", "Port": 8443, "Kind": "ingress-gateway"}}
-        self.assertEqual(self.there.ask("PUT", "/v1/catalog/register", body)[0], 200)
+        self.assertEqual(self.there.ask("PUT", "/v1/catalog/register", body).status, 200)
         for agent in self.here:
             self.wait_addresses(agent, "inner.ingress.dc2.consul", {"10.2.3.1"})
             srv = agent.dig("inner.ingress.dc2.consul", "SRV")
@@ -195,7 +192,7 @@ class Datacenters(unittest.TestCase):
             self.wait_addresses(agent, "kept.service.dc2.consul", {"10.2.3.1"})
         self.there.kill()
         for agent in self.here:
-            self.one.wait(lambda agent=agent: "EDE: 3" in agent.dig(
+            until(lambda agent=agent: "EDE: 3" in agent.dig(
                 "kept.service.dc2.consul", seconds=4).text, "stale")
             reply = agent.dig("kept.service.dc2.consul")
             self.assertEqual(reply.rdata(), ["10.2.3.1"])
@@ -214,4 +211,4 @@ class Datacenters(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,5 +1,4 @@
 """Datacenters that are far apart, lost, given up, or reached by some of the servers only."""
-import pathlib
 import signal
 import socket
 import subprocess
@@ -7,12 +6,8 @@ import sys
 import time
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))
-import clusters
-import lib
-import namespace
-from clusters import SERVER, wait
+from tests import support
+from tests.support import SERVER, Cluster, namespace, until
 
 CUT_OFF_USER = 4242
 
@@ -22,12 +17,12 @@ def meet(*agents):
     which servers look for each other once they run."""
     names = {agent.settings["datacenter"] for agent in agents}
     for agent in agents:
-        wait(lambda agent=agent: names <= set(agent.datacenters()), f"{agent.name} knows {names}")
+        until(lambda agent=agent: names <= set(agent.datacenters()), f"{agent.name} knows {names}")
 
 
 class Datacenters(unittest.TestCase):
     def setUp(self):
-        self.cluster = clusters.Clusters()
+        self.cluster = Cluster()
         self.cluster.__enter__()
         self.addCleanup(self.cluster.__exit__)
 
@@ -35,31 +30,31 @@ class Datacenters(unittest.TestCase):
         return self.cluster.start(name, address, datacenter=datacenter or name,
                                   **{**SERVER, **config})
 
-    def wait_addresses(self, agent, name, right, seconds=clusters.SECONDS):
-        wait(lambda: agent.addresses(name) == right, f"{name} is {right} at {agent.name}", seconds)
+    def wait_addresses(self, agent, name, right, seconds=20):
+        until(lambda: agent.addresses(name) == right, f"{name} is {right} at {agent.name}", seconds)
 
     def test_a_second_away(self):
         """Gossip has a way of its own here; what servers tell each other takes a second, there and
         back."""
-        link = subprocess.Popen([sys.executable, str(ROOT / "slow_link.py"), "127.0.1.9:8300",
+        link = subprocess.Popen([sys.executable, "-m", "tests.support.slow_link", "127.0.1.9:8300",
                                  "127.0.1.2:8300", "1"])
         self.addCleanup(link.wait)
         self.addCleanup(link.kill)
         far = self.server("far", "127.0.1.2", serf_wan="127.0.1.9",
                           advertise_addr_wan="127.0.1.9")
-        wait(lambda: far.get("status/leader"), "the far server leads")
+        until(lambda: far.get("status/leader"), "the far server leads")
         far.register("web", "10.1.0.1")
         near = self.server("near", "127.0.0.2", retry_join_wan=["127.0.1.9"])
         meet(near)
-        wait(lambda: "far" in near.datacenters(), "the datacenters meet")
+        until(lambda: "far" in near.datacenters(), "the datacenters meet")
         began = time.monotonic()
         self.wait_addresses(near, "web.service.far.consul", ["10.1.0.1"], seconds=10)
         # From then on the connection stands, and the first question about anything is answered.
         far.register("shop", "10.1.0.2")
-        wait(lambda: far.addresses("shop.service.consul"), "the service is there")
+        until(lambda: far.addresses("shop.service.consul"), "the service is there")
         self.assertEqual(near.addresses("shop.service.far.consul"), ["10.1.0.2"],
                          f"{time.monotonic() - began:.1f} s after the first question")
-        self.assertEqual(near.ask("GET", "catalog/nodes?dc=far")[0], 200)
+        self.assertEqual(near.ask("GET", "catalog/nodes?dc=far").status, 200)
 
     def test_two_lost_ones_are_waited_for_once(self):
         home = self.server("home", "127.0.0.2")
@@ -69,7 +64,7 @@ class Datacenters(unittest.TestCase):
         for lost in one, two:
             lost.kill()
         last.register("pay", "10.3.0.1")
-        wait(lambda: last.addresses("pay.service.consul"), "the service is there")
+        until(lambda: last.addresses("pay.service.consul"), "the service is there")
         status, said = home.ask("POST", "query", {"Name": "pay", "Service": {
             "Service": "pay", "Failover": {"Datacenters": ["one", "two", "last"]}}})
         self.assertEqual(status, 200, said)
@@ -91,28 +86,28 @@ class Datacenters(unittest.TestCase):
         with self.subTest("a new server never says that the other datacenter does not exist"):
             new = self.cluster.start("home-2", "127.0.0.3", server=True, datacenter="home",
                                      retry_join=["127.0.0.2"])
-            wait(lambda: new.dig("home-1.node.consul"), "it answers")
+            until(lambda: new.dig("home-1.node.consul"), "it answers")
             statuses = []
 
             def is_answered():
                 statuses.append(new.dig("web.service.away.consul").status)
                 return statuses[-1] == "NOERROR"
 
-            wait(is_answered, "the new server knows the other datacenter", 8)
+            until(is_answered, "the new server knows the other datacenter", 8)
             self.assertNotIn("NXDOMAIN", statuses)
         client = self.cluster.start("client", "127.0.0.10", datacenter="home",
                                     retry_join=["127.0.0.2"])
         self.wait_addresses(client, "web.service.away.consul", ["10.1.0.1"])
         with self.subTest("another cluster of the same name is warned of"):
             twin = self.server("twin", "127.0.2.2", "away", retry_join_wan=["127.0.0.2"])
-            wait(lambda: "twin at 127.0.2.2" in away.log() and "away at 127.0.1.2" in twin.log(),
+            until(lambda: "twin at 127.0.2.2" in away.log() and "away at 127.0.1.2" in twin.log(),
                  "both say so")
             twin.ask("PUT", "agent/leave")
         with self.subTest("one that is given up in order is forgotten"):
-            self.assertEqual(away.ask("PUT", "agent/leave")[0], 200)
+            self.assertEqual(away.ask("PUT", "agent/leave").status, 200)
             for agent in home, new, client:
                 # Somebody asks for it all the time.
-                wait(lambda agent=agent: agent.dig("web.service.away.consul").status == "NXDOMAIN",
+                until(lambda agent=agent: agent.dig("web.service.away.consul").status == "NXDOMAIN",
                      f"{agent.name} forgets it")
                 self.assertEqual(agent.datacenters(), ["home"])
 
@@ -126,13 +121,13 @@ class Datacenters(unittest.TestCase):
         self.addCleanup(subprocess.run, ["ip", "rule", "del", "pref", "1"], check=True)
         cut_off = self.cluster.add("cut-off", "127.0.0.2", datacenter="home", **SERVER, prefix=[
             "setpriv", "--reuid", str(CUT_OFF_USER), "--clear-groups"])
-        subprocess.run(["chmod", "-R", "a+rwX", self.cluster.path], check=True)
+        subprocess.run(["chmod", "-R", "a+rwX", self.cluster.folder], check=True)
         cut_off.start()
-        wait(lambda: cut_off.get("status/leader"), "it leads")
+        until(lambda: cut_off.get("status/leader"), "it leads")
         clients = [self.cluster.start(f"client-{i}", f"127.0.0.{i}", datacenter="home",
                                       retry_join=["127.0.0.2"]) for i in (10, 11)]
         for client in clients:
-            wait(lambda client=client: client.get("status/leader"), "it follows the only server")
+            until(lambda client=client: client.get("status/leader"), "it follows the only server")
         second = self.cluster.start("second", "127.0.0.3", server=True, datacenter="home",
                                     retry_join=["127.0.0.2"])
         away = self.server("away", "127.0.1.2", retry_join_wan=["127.0.0.2"])
@@ -140,7 +135,7 @@ class Datacenters(unittest.TestCase):
         away.register("web", "10.1.0.1")
         for agent in (second, cut_off, *clients):
             self.wait_addresses(agent, "web.service.away.consul", ["10.1.0.1"])
-            self.assertEqual(agent.ask("GET", "catalog/nodes?dc=away")[0], 200, agent.name)
+            self.assertEqual(agent.ask("GET", "catalog/nodes?dc=away").status, 200, agent.name)
         # What changes there goes the same way.
         away.register("web", "10.1.0.2")
         for agent in (cut_off, *clients):
@@ -160,35 +155,35 @@ class Datacenters(unittest.TestCase):
         with socket.socket(type=socket.SOCK_DGRAM) as client:
             client.settimeout(20)
             client.connect((one.address, 8600))
-            one.process.send_signal(signal.SIGUSR2)
+            one.signal(signal.SIGUSR2)
             codes = []
 
             def is_back():
                 client.send(query)
                 codes.append(client.recv(512)[3] & 15)
                 return one.log().count("Pharos agent running") == 2 and codes[-1] == 0
-            lib.until(is_back, "it answers again", 30, pause=0.001)
+            until(is_back, "it answers again", 30, pause=0.001)
         self.assertNotIn(3, codes)  # NXDOMAIN
 
     def test_names_with_dots_and_capitals(self):
         home = self.server("ceph-1.example.fr", "127.0.0.2", "home")
         away = self.server("Ceph-2.eu-west", "127.0.1.2", "EU-West", retry_join_wan=["127.0.0.2"])
-        wait(lambda: home.datacenters() == ["home", "eu-west"], "the datacenters meet")
-        wait(lambda: away.get("status/leader"), "the other datacenter has a leader")
+        until(lambda: home.datacenters() == ["home", "eu-west"], "the datacenters meet")
+        until(lambda: away.get("status/leader"), "the other datacenter has a leader")
         away.register("pay", "10.1.0.1")
         self.wait_addresses(home, "pay.service.EU-WEST.consul", ["10.1.0.1"])
         self.assertEqual(home.ask("POST", "query", {"Name": "pay", "Service": {
-            "Service": "pay", "Failover": {"Datacenters": ["unknown", "EU-West"]}}})[0], 200)
+            "Service": "pay", "Failover": {"Datacenters": ["unknown", "EU-West"]}}}).status, 200)
         self.assertEqual(home.addresses("pay.query.consul"), ["10.1.0.1"])
         self.assertEqual(home.get("query/pay/execute")["Datacenter"], "eu-west")
-        self.assertEqual(home.command("explain", "pay.service.eu-west.consul")[1].count("is a service"), 1)
+        self.assertEqual(home.cli("explain", "pay.service.eu-west.consul", one_line=True)[1].count("is a service"), 1)
 
     def test_a_join_at_the_port_of_the_other_pool_mixes_nothing_up(self):
         # A node's name may look like one of the WAN pool.
         one, two = self.server("one", "127.0.0.2", "home"), self.server("two.home", "127.0.0.3", "home")
         meet(one, two)
         for words, right in (["-wan", "127.0.0.3:8301"], "serf_wan"), (["127.0.0.3:8302"], "serf_lan"):
-            status, said = one.command("join", *words)
+            status, said = one.cli("join", *words, one_line=True)
             self.assertEqual(status, 1, said)
             self.assertIn(f"expected its ports.{right}", said)
         for agent in one, two:
@@ -217,4 +212,4 @@ class Datacenters(unittest.TestCase):
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

@@ -8,17 +8,12 @@ the ports that are in the data: DNS at the port here, then HTTP, gossip and the 
 """
 import json
 import pathlib
-import signal
-import subprocess
-import sys
 import tarfile
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import wire
+from tests import support
+from tests.support import Agent, http_client, until
 
 ARCHIVE = pathlib.Path(__file__).resolve().parent / "format-1.tar.gz"
 PORTS = {"one": 31700, "s1": 31710, "s2": 31720, "s3": 31730, "full": 31740, "part": 31750}
@@ -56,10 +51,9 @@ class Format1(unittest.TestCase):
                 lines = self.answers.setdefault(int(port), {}).setdefault(question, [])
             else:
                 lines.append(line)
-        self.running = {}
-        self.addCleanup(lambda: [self.kill(name) for name in list(self.running)])
+        self.agents = {}
 
-    def start(self, name, binary=lib.PHAROS):
+    def start(self, name):
         port = PORTS[name]
         is_client = name in ("full", "part")
         config = {
@@ -75,19 +69,8 @@ class Format1(unittest.TestCase):
             config["retry_interval"] = "1s"
         if name == "part":
             config["catalog_replica"] = "on-demand"
-        path = self.folder / f"{name}.json"
-        path.write_text(json.dumps(config))
-        with open(self.folder / f"{name}.log", "ab") as log:
-            self.running[name] = subprocess.Popen([str(binary), "agent", "-config-file", str(path)],
-                                                  stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def kill(self, name, how=signal.SIGKILL):
-        process = self.running.pop(name)
-        process.send_signal(how)
-        process.wait(lib.STOP_SECONDS)
-
-    def log(self, name):
-        return (self.folder / f"{name}.log").read_text(errors="replace")[-3000:]
+        self.agents[name] = Agent(config, mode="plain").start()
+        self.addCleanup(self.agents[name].close)
 
     def dns_is_as_before(self, name):
         """None, or what differs."""
@@ -95,7 +78,7 @@ class Format1(unittest.TestCase):
             if "/" in question or question == "query":
                 continue
             qname, qtype = question.split()
-            reply = lib.dig(PORTS[name], qname, qtype, "+tcp", seconds=5)
+            reply = support.dig(PORTS[name], qname, qtype, "+tcp", seconds=5)
             new = sorted(" ".join((record.owner, str(record.ttl), record.rclass, record.type,
                                    record.rdata)) for record in reply.answer)
             if new != sorted(old):
@@ -130,15 +113,15 @@ class Format1(unittest.TestCase):
                     found[0] = str(error)
                 return found[0] is None
             try:
-                wire.until(f"{name} answers as the first release did", is_as_before, seconds=30)
+                until(is_as_before, f"{name} answers as the first release did", seconds=30, strict=True)
             except AssertionError as error:
-                raise AssertionError(f"{error}: {found[0]}\n{self.log(name)}") from None
+                raise AssertionError(f"{error}: {found[0]}\n{self.agents[name].log(30)}") from None
 
     def test_a_server_by_itself(self):
         self.start("one")
         self.check("one")
         # Nor does it lose anything by having been opened.
-        self.kill("one")
+        self.agents["one"].kill()
         self.start("one")
         self.check("one")
 
@@ -149,4 +132,4 @@ class Format1(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -6,29 +6,25 @@
 import json
 import pathlib
 import shutil
-import sys
 import tarfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-from clusters import SERVER, wait
-from secured import call, must
+from tests import support
+from tests.support import SERVER, Cluster, namespace, until
+from tests.support.secured import call, must
 
 
 class Format3(unittest.TestCase):
     maxDiff = None
 
     def setUp(self):
-        self.server = self.enterContext(clusters.Clusters()).add("one", "127.0.0.2", **SERVER)
+        self.server = self.enterContext(Cluster()).add("one", "127.0.0.2", **SERVER)
         with tarfile.open(pathlib.Path(__file__).with_name("format-3.tar.gz")) as archive:
             archive.extractall(self.server.folder)
 
     def start(self):
         self.server.start()
-        wait(lambda: must(self.server, "GET", "health/node/one?consistent"), "it leads")
+        until(lambda: must(self.server, "GET", "health/node/one?consistent"), "it leads")
 
     def check(self):
         for path, (index, answer) in json.loads((self.server.folder / "answers.json").read_text()).items():
@@ -49,10 +45,10 @@ class Format3(unittest.TestCase):
     def test_the_backup_is_restored_to_a_new_cluster(self):
         shutil.rmtree(self.server.folder / "data")
         self.start()
-        self.assertEqual(self.server.command("snapshot", "restore", str(self.server.folder / "backup"))[0], 0)
+        self.assertEqual(self.server.cli("snapshot", "restore", str(self.server.folder / "backup"), one_line=True)[0], 0)
         self.check()
 
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

@@ -6,15 +6,11 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
-import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-
-import http_client  # noqa: E402
-import lib  # noqa: E402
+from tests import support
+from tests.support import Agent, http_client, until
 
 KEY = base64.b64encode(bytes(range(32))).decode()
 NEW_KEY = base64.b64encode(bytes(range(32, 64))).decode()
@@ -23,24 +19,12 @@ TWO_ID = "22222222-2222-2222-2222-222222222222"
 STATUS = {1: "alive", 2: "leaving", 3: "left", 4: "failed"}
 
 
-def until(what, condition, seconds=30):
-    """The first true value of `condition`, asked again until the time is over."""
-    deadline = time.monotonic() + seconds
-    while True:
-        value = condition()
-        if value:
-            return value
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not within {seconds} s: {what}; at last {value!r}")
-        time.sleep(0.05)
-
-
 class Serf:
     """A Serf agent of Debian's, for use in `with`."""
 
     def __init__(self, name, key=KEY, join=None, tags=(), profile="local"):
         self.name = name
-        self.port, self.rpc_port = lib.free_ports(2)
+        self.port, self.rpc_port = support.free_ports(2)
         self._folder = tempfile.TemporaryDirectory(prefix="pharos-serf-")
         self.folder = pathlib.Path(self._folder.name)
         self.arguments = ["-node", name, "-bind", f"127.0.0.1:{self.port}",
@@ -58,7 +42,7 @@ class Serf:
         with open(self.folder / "log", "wb") as log:
             self.process = subprocess.Popen(["serf", "agent", *self.arguments],
                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        until(f"serf {self.name} runs", lambda: self.run("info", check=False).returncode == 0)
+        until(lambda: self.run("info", check=False).returncode == 0, f"serf {self.name} runs", 30, strict=True)
         return self
 
     def __exit__(self, *unused):
@@ -88,7 +72,7 @@ class Serf:
 
 def agent(name, config=None, **more):
     """An agent with the patience of Serf's profile `local`: those of -dev are for a quiet machine."""
-    return lib.Agent({"node_name": name, "gossip_lan": {"profile": "local"},
+    return Agent({"node_name": name, "gossip_lan": {"profile": "local"},
                       "gossip_wan": {"profile": "local"}, **(config or {})}, **more)
 
 
@@ -106,7 +90,7 @@ def status(agent, name):
 
 
 def pharos(agent, command, *arguments):
-    return subprocess.run([str(lib.PHAROS), command,
+    return subprocess.run([str(support.PHAROS), command,
                            f"-http-addr=127.0.0.1:{agent.ports['http']}", *arguments],
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
                           timeout=60)
@@ -134,25 +118,25 @@ class WithSerf(unittest.TestCase):
 
     def check_members(self, alpha, beta, ours):
         for serf in (alpha, beta):
-            until("serf lists us", lambda serf=serf: serf.status("ours") == "alive")
+            until(lambda serf=serf: serf.status("ours") == "alive", "serf lists us", 30, strict=True)
         tags = alpha.members()["ours"]["tags"]
         self.assertEqual((tags["role"], tags["dc"], tags["server"]), ("pharos", "dc1", "1"))
         self.assertEqual(alpha.members()["ours"]["addr"], f"127.0.0.1:{ours.ports['serf_lan']}")
-        until("we list serf", lambda: status(ours, "beta") == "alive")
+        until(lambda: status(ours, "beta") == "alive", "we list serf", 30, strict=True)
         self.assertEqual(members(ours)["alpha"]["Tags"], {"role": "web", "rack": "r1"})
         self.assertEqual(members(ours)["ours"]["Tags"]["role"], "consul", "as clients look for")
         alpha.run("tags", "-set", "rack=r2")
-        until("a changed tag", lambda: members(ours)["alpha"]["Tags"].get("rack") == "r2")
+        until(lambda: members(ours)["alpha"]["Tags"].get("rack") == "r2", "a changed tag", 30, strict=True)
         listed = pharos(ours, "members", "-detailed").stdout
         self.assertRegex(listed, r"alpha +127\.0\.0\.1:\d+ +alive +rack=r2,role=web")
 
     def check_events_and_queries(self, alpha, beta, ours):
         fired = pharos(ours, "event", "-name", "deploy", "v7").stdout
         self.assertRegex(fired, r"^Event ID: [0-9a-f-]{36}\n$")
-        until("our event at ourselves", lambda: client(ours).ask("GET", "event/list").json)
+        until(lambda: client(ours).ask("GET", "event/list").json, "our event at ourselves", 30, strict=True)
         event = client(ours).ask("GET", "event/list?name=deploy").json[0]
         self.assertEqual((event["Name"], base64.b64decode(event["Payload"])), ("deploy", b"v7"))
-        until("our event at serf", lambda: "consul:event:deploy" in beta.log())
+        until(lambda: "consul:event:deploy" in beta.log(), "our event at serf", 30)
         answers = alpha.run("query", "-timeout=3s", "uptime").stdout
         self.assertIn("Ack from 'ours'", answers)
         self.assertIn("Ack from 'beta'", answers)
@@ -160,12 +144,12 @@ class WithSerf(unittest.TestCase):
         self.assertIn("Ack from 'ours'", answers)
         self.assertNotIn("Ack from 'beta'", answers)
         self.assertIn("Successfully contacted all live nodes", alpha.run("reachability").stdout)
-        until("coordinates", lambda: {"alpha", "beta", "ours"} <= {
-            node["Node"] for node in client(ours).ask("GET", "coordinate/nodes").json})
+        until(lambda: {"alpha", "beta", "ours"} <= {
+            node["Node"] for node in client(ours).ask("GET", "coordinate/nodes").json}, "coordinates", 30, strict=True)
         self.assertRegex(pharos(ours, "rtt", "alpha").stdout,
                          r"^Estimated alpha <-> ours rtt: [0-9.]+ ms \(using LAN coordinates\)\n$")
-        until("serf has our coordinate",
-              lambda: "Estimated" in alpha.run("rtt", "ours", check=False).stdout)
+        until(lambda: "Estimated" in alpha.run("rtt", "ours", check=False).stdout,
+              "serf has our coordinate", 30, strict=True)
 
     def check_keys(self, alpha, ours):
         alpha.run("keys", "-install", NEW_KEY)
@@ -188,21 +172,21 @@ class WithSerf(unittest.TestCase):
 
     def check_leaving(self, alpha, beta, ours):
         beta.run("leave")
-        until("who left", lambda: status(ours, "beta") == "left")
+        until(lambda: status(ours, "beta") == "left", "who left", 30, strict=True)
         client(ours).ask("PUT", "agent/leave")
-        self.assertEqual(ours.process.wait(30), 0)
-        until("that we left", lambda: alpha.status("ours") == "left")
+        self.assertEqual(ours.wait_exit(30), 0)
+        until(lambda: alpha.status("ours") == "left", "that we left", 30, strict=True)
 
     def test_they_join_us_and_die(self):
         with agent("ours", {"encrypt": KEY}) as ours, \
                 Serf("alpha", join=ours.ports["serf_lan"]) as alpha:
-            until("we list serf", lambda: status(ours, "alpha") == "alive")
+            until(lambda: status(ours, "alpha") == "alive", "we list serf", 30, strict=True)
             alpha.process.send_signal(signal.SIGKILL)
-            until("it failed", lambda: status(ours, "alpha") == "failed")
+            until(lambda: status(ours, "alpha") == "failed", "it failed", 30, strict=True)
             # Plain members are none of the catalog's.
             self.assertIsNone(serf_health(ours, "alpha"))
             self.assertEqual(pharos(ours, "force-leave", "-prune", "alpha").returncode, 0)
-            until("it is forgotten", lambda: status(ours, "alpha") is None)
+            until(lambda: status(ours, "alpha") is None, "it is forgotten", 30, strict=True)
             unknown = pharos(ours, "force-leave", "nobody")
             self.assertIn("No node found with name 'nobody'", unknown.stdout)
 
@@ -211,8 +195,8 @@ class WithSerf(unittest.TestCase):
             installed = pharos(ours, "keyring", "-local-only", "-install", NEW_KEY)
             self.assertEqual(installed.returncode, 0, installed.stdout)
             with Serf("late", join=ours.ports["serf_lan"]):
-                until("it has the key", lambda: f"{NEW_KEY} [2/2]" in
-                      pharos(ours, "keyring", "-local-only", "-list").stdout)
+                until(lambda: f"{NEW_KEY} [2/2]" in
+                      pharos(ours, "keyring", "-local-only", "-list").stdout, "it has the key", 30, strict=True)
 
     def test_a_wrong_key_is_refused_and_named(self):
         with agent("ours", {"encrypt": KEY}) as ours, \
@@ -231,18 +215,17 @@ class WithOneAnother(unittest.TestCase):
             two = agent("two", {"node_id": TWO_ID, **fast,
                                 "retry_join": [f"127.0.0.1:{one.ports['serf_lan']}"]})
             with two:
-                until("two is registered", lambda: serf_health(one, "two") == "passing")
-                two.process.send_signal(signal.SIGKILL)
-                two.process.wait()
-                until("two failed", lambda: serf_health(one, "two") == "critical")
+                until(lambda: serf_health(one, "two") == "passing", "two is registered", 30, strict=True)
+                two.kill()
+                until(lambda: serf_health(one, "two") == "critical", "two failed", 30, strict=True)
                 self.assertEqual(one.dig("two.node.consul").rdata(), ["127.0.0.1"])
                 two.__enter__()
-                until("two is back", lambda: serf_health(one, "two") == "passing")
+                until(lambda: serf_health(one, "two") == "passing", "two is back", 30, strict=True)
                 self.assertEqual(pharos(two, "leave").returncode, 0)
                 # It was answered when the others knew.
                 self.assertIn(status(one, "two"), ("left", None))
-                self.assertEqual(two.process.wait(30), 0)
-                until("two is removed", lambda: serf_health(one, "two") is None)
+                self.assertEqual(two.wait_exit(30), 0)
+                until(lambda: serf_health(one, "two") is None, "two is removed", 30, strict=True)
                 self.assertEqual(one.dig("two.node.consul").status, "NXDOMAIN")
 
     def test_joining_by_request(self):
@@ -251,16 +234,16 @@ class WithOneAnother(unittest.TestCase):
             joined = pharos(two, "join", f"127.0.0.1:{one.ports['serf_lan']}")
             self.assertEqual(joined.stdout,
                              "Successfully joined cluster by contacting 1 nodes.\n")
-            until("one lists two", lambda: status(one, "two") == "alive")
-            failed = pharos(two, "join", f"127.0.0.1:{lib.free_ports(1)[0]}")
+            until(lambda: status(one, "two") == "alive", "one lists two", 30, strict=True)
+            failed = pharos(two, "join", f"127.0.0.1:{support.free_ports(1)[0]}")
             self.assertEqual(failed.returncode, 1)
             self.assertIn("Failed to join", failed.stdout)
             wan = client(one).ask("GET", "agent/members?wan=1").json
             self.assertEqual([member["Name"] for member in wan if member["Name"] == "one.dc1"],
                              ["one.dc1"])
-            until("servers bring each other into the WAN pool", lambda: {"one.dc1", "two.dc1"} == {
+            until(lambda: {"one.dc1", "two.dc1"} == {
                 member["Name"]
-                for member in client(one).ask("GET", "agent/members?wan=1").json})
+                for member in client(one).ask("GET", "agent/members?wan=1").json}, "servers bring each other into the WAN pool", 30, strict=True)
 
     def test_an_agent_of_another_datacenter_stays_outside(self):
         with agent("one") as one, \
@@ -286,35 +269,22 @@ class WithOneAnother(unittest.TestCase):
 
     def test_the_pool_is_remembered_over_a_restart(self):
         with tempfile.TemporaryDirectory() as folder, agent("one") as one:
-            ports = dict(zip(["dns", "http", "serf_lan", "serf_wan", "server"], lib.free_ports(5)))
-            config = pathlib.Path(folder) / "config.json"
-            config.write_text(json.dumps({
-                "node_name": "two", "bind_addr": "127.0.0.1", "data_dir": folder + "/data",
-                "gossip_lan": {"profile": "local"}, "encrypt": "",
-                "ports": {**ports, "grpc": -1}}))
-
-            def start(*more):
-                return subprocess.Popen([str(lib.PHAROS), "agent", "-config-file", str(config), *more],
-                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-
-            process = start("-join", f"127.0.0.1:{one.ports['serf_lan']}")
-            try:
-                until("two is there", lambda: status(one, "two") == "alive")
-                until("two remembers", lambda: "alive: one " in
-                      (pathlib.Path(folder) / "data/serf/local.snapshot").read_text())
-                process.send_signal(signal.SIGKILL)
-                process.wait()
-                until("two failed", lambda: status(one, "two") == "failed")
-                process = start()
-                until("two is back by itself", lambda: status(one, "two") == "alive")
+            ports = dict(zip(["dns", "http", "serf_lan", "serf_wan", "server"], support.free_ports(5)))
+            with Agent({"node_name": "two", "bind_addr": "127.0.0.1", "data_dir": folder + "/data",
+                        "gossip_lan": {"profile": "local"}, "encrypt": "", "ports": {**ports, "grpc": -1}},
+                       args=["-join", f"127.0.0.1:{one.ports['serf_lan']}"], mode="plain") as two:
+                until(lambda: status(one, "two") == "alive", "two is there", 30, strict=True)
+                until(lambda: "alive: one " in (pathlib.Path(folder) / "data/serf/local.snapshot").read_text(),
+                      "two remembers", 30, strict=True)
+                two.kill()
+                until(lambda: status(one, "two") == "failed", "two failed", 30, strict=True)
+                two.args = []
+                two.start()
+                until(lambda: status(one, "two") == "alive", "two is back by itself", 30, strict=True)
                 # A client leaves when it is told to end.
-                process.send_signal(signal.SIGTERM)
-                self.assertEqual(process.wait(30), 0)
-                until("two left", lambda: status(one, "two") == "left")
-            finally:
-                process.kill()
-                process.wait()
+                self.assertEqual(two.stop(), 0)
+                until(lambda: status(one, "two") == "left", "two left", 30, strict=True)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,16 +1,12 @@
 """Bytes that are not UTF-8 never make the Raft log, or a message between agents, unreadable."""
-import pathlib
 import socket
 import struct
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import servers
-import wire
+from tests import support
+from tests.support import Cluster, until, wire
 
 ROOT_TOKEN = "8f3b2a1c-0000-4000-8000-000000000001"
 REPAIRED = "f\ufffdr"
@@ -62,7 +58,7 @@ class InvalidText(unittest.TestCase):
                        "tokens": {"initial_management": ROOT_TOKEN, "agent": ROOT_TOKEN,
                                   "default": ROOT_TOKEN}}}
         for config, client_config in (acl, None), (None, {"catalog_replica": "on-demand"}):
-            with self.subTest(client_config=client_config), servers.Datacenter(
+            with self.subTest(client_config=client_config), Cluster.datacenter(
                     1, 1, config=config, client_config=client_config) as dc:
                 server, client = dc.servers[0], dc.clients[0]
                 for agent in server, client:
@@ -71,9 +67,9 @@ class InvalidText(unittest.TestCase):
                 server.kill()
                 server.start()
                 client.start()
-                dc.wait(lambda: dc.follows(client), "both start again")
+                until(lambda: dc.follows(client), "both start again")
                 for agent in server, client:
-                    dc.wait(lambda agent=agent: notes(client, agent.name)["_node_maintenance"]
+                    until(lambda agent=agent: notes(client, agent.name)["_node_maintenance"]
                             == REPAIRED, "the reason outlasts the restart")
 
     def check_requests(self, dc, agent):
@@ -92,7 +88,7 @@ class InvalidText(unittest.TestCase):
         self.assertEqual(agent.dig("f\\252r.service.consul").status, "NXDOMAIN")
 
         self.assertEqual(agent.ask("PUT", "/v1/agent/service/register", {
-            "Name": "web", "Check": {"CheckID": "beat", "TTL": "1h", "OutputMaxSize": 65536}})[0], 200)
+            "Name": "web", "Check": {"CheckID": "beat", "TTL": "1h", "OutputMaxSize": 65536}}).status, 200)
         # Repaired, these two exceed the catalog's limit.
         long = b"%FC" * 30000
         for target in (b"/v1/agent/check/pass/beat?note=" + long,
@@ -107,21 +103,21 @@ class InvalidText(unittest.TestCase):
 
     def test_an_agent_with_an_invalid_node_name_says_so(self):
         with tempfile.TemporaryDirectory() as folder:
-            done = subprocess.run([lib.PHAROS, "agent", "-bind=127.0.0.1", f"-data-dir={folder}",
+            done = subprocess.run([support.PHAROS, "agent", "-bind=127.0.0.1", f"-data-dir={folder}",
                                    b"-node=f\xfcr"], capture_output=True, timeout=20, check=False)
         self.assertEqual(done.returncode, 1)
         self.assertIn(b"expected valid UTF-8", done.stdout + done.stderr)
 
     def test_a_log_that_already_has_such_entries_opens_alike_on_all_agents(self):
-        with servers.Datacenter(3, 1) as dc:
+        with Cluster.datacenter(3, 1) as dc:
             leader, client = dc.wait_leader(), dc.clients[0]
             client.kill()
             for name, note in ("before", ""), ("f#%r", ""), ("noted", "f#%r"), ("after", ""):
                 self.assertEqual(leader.ask("PUT", "/v1/catalog/register", {
                     "Node": name, "Address": "10.0.0.1", "Service": {"Service": "web"},
-                    "Check": {"Name": "c", "Notes": note, "Status": "passing"}})[0], 200)
+                    "Check": {"Name": "c", "Notes": note, "Status": "passing"}}).status, 200)
             for server in dc.servers:
-                dc.wait(lambda server=server: wire.addresses(server.ports["dns"], "after.node.consul"),
+                until(lambda server=server: wire.addresses(server.ports["dns"], "after.node.consul"),
                         "every server has the entries")
             for server in dc.servers:
                 server.kill()
@@ -129,13 +125,13 @@ class InvalidText(unittest.TestCase):
             for agent in dc.servers + dc.clients:
                 agent.start()
             for agent in dc.servers + dc.clients:
-                dc.wait(lambda agent=agent: sorted(
+                until(lambda agent=agent: sorted(
                     each["Node"] for each in agent.get("/v1/catalog/service/web?stale"))
                     == ["after", "before", "noted"], "all but the invalid node")
                 self.assertEqual(notes(agent, "noted")["c"], "f\ufffd\ufffdr")
-            self.assertEqual(dc.wait_leader().register("later", 80), 200)
+            self.assertEqual(dc.wait_leader().catalog_register("later", 80), 200)
             self.assertIn("Skipped an invalid command in the log", leader.log())
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,18 +1,12 @@
 """Large services, crowded nodes and many followers, in real agents."""
 import json
-import pathlib
 import re
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-import secured
-from clusters import wait
-from secured import CLIENT_IP, MANAGER, SERVER_IP, call, must
+from tests import support
+from tests.support import Cluster, namespace, secured, until
+from tests.support.secured import CLIENT_IP, MANAGER, SERVER_IP, call, must
 
 
 def register(server, number, name="web", node=None, status="passing", **service):
@@ -29,11 +23,11 @@ def metric(agent, name):
 
 class LargeCatalog(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(clusters.Clusters())
+        self.cluster = self.enterContext(Cluster())
 
     def start_client(self):
         client = self.cluster.start("client", CLIENT_IP, retry_join=[SERVER_IP])
-        wait(lambda: client.addresses("consul.service.consul"), "the client has the catalog")
+        until(lambda: client.addresses("consul.service.consul"), "the client has the catalog")
         return client
 
     def test_a_restricted_dns_token_follows_every_change_of_a_crowded_node(self):
@@ -44,7 +38,7 @@ class LargeCatalog(unittest.TestCase):
         must(server, "PUT", "agent/token/dns", {"Token": token})
 
         def expect(number, name, found):
-            wait(lambda: bool(server.addresses(f"pod-{number}.{name}.service.consul")) == found, f"{name} {number}: {found}")
+            until(lambda: bool(server.addresses(f"pod-{number}.{name}.service.consul")) == found, f"{name} {number}: {found}")
         expect(1, "secret", False)
         expect(0, "web", True)
         register(server, 0, "secret", "crowded")
@@ -97,43 +91,43 @@ class LargeCatalog(unittest.TestCase):
         for number in range(100):
             register(server, number, Meta={"padding": "x" * 500})
         client = self.start_client()
-        secured.stop(client)
+        client.stop()
         image = client.folder / "data/replica/catalog"
         written = image.stat()
         for number in 100, 101:
             client.start()
             register(server, number)
-            wait(lambda: client.addresses(f"pod-{number}.web.service.consul"), "the change arrives")
-            secured.stop(client)
+            until(lambda: client.addresses(f"pod-{number}.web.service.consul"), "the change arrives")
+            client.stop()
         self.assertEqual((image.stat().st_ino, image.stat().st_mtime), (written.st_ino, written.st_mtime))
         server.kill()
         client.start()
         for number in 0, 100, 101:
-            wait(lambda: client.addresses(f"pod-{number}.web.service.consul"), "it answers from its disk")
+            until(lambda: client.addresses(f"pod-{number}.web.service.consul"), "it answers from its disk")
 
     def test_a_client_that_is_behind_resumes_after_the_server_restarts(self):
         server = secured.start_server(self.cluster, acl={})
         client = self.start_client()
-        secured.stop(client)
+        client.stop()
         for number in range(5):
             register(server, number)
-        secured.stop(server)
+        server.stop()
         server.start()
         client.start()
-        wait(lambda: len(client.addresses("pod-4.web.service.consul")) == 1, "the client catches up")
+        until(lambda: len(client.addresses("pod-4.web.service.consul")) == 1, "the client catches up")
         self.assertEqual(metric(server, "pharos_stream_resumed_total"), 1)
 
     def test_every_change_reaches_followers_that_get_messages_at_intervals(self):
         secured.start_server(self.cluster, acl={}, limits={"rpc_max_conns_per_client": 0})
         client = self.start_client()
-        followers = subprocess.run([lib.BUILD / "bench/followers/followers", f"{SERVER_IP}:8300", "400"],
+        followers = subprocess.run([support.BUILD / "bench/followers/followers", f"{SERVER_IP}:8300", "400"],
                                    input="wait 60\nwrite 100 2\n", capture_output=True, text=True, timeout=100, check=True)
         started, written = map(json.loads, followers.stdout.splitlines())
         self.assertEqual((written["written"], written["missing"], written["in_step"]), (200, 0, 400))
         self.assertLess(written["messages"] - started["messages"], 400 * 200, "changes share messages")
-        wait(lambda: client.addresses("load-0.service.consul"), "the real agent has them too")
+        until(lambda: client.addresses("load-0.service.consul"), "the real agent has them too")
 
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

@@ -1,14 +1,9 @@
 """The package's single server on loopback becomes a member of a cluster by a change of configuration alone."""
-import pathlib
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-from clusters import SERVER, wait
+from tests import support
+from tests.support import SERVER, Cluster, namespace, until
 
 ADDRESSES = [f"10.9.0.{i}" for i in (1, 2, 3)]
 
@@ -20,13 +15,13 @@ class PackageDefault(unittest.TestCase):
             subprocess.run(["ip", "address", "add", address, "dev", "lo"], check=True)
 
     def setUp(self):
-        self.cluster = self.enterContext(clusters.Clusters())
+        self.cluster = self.enterContext(Cluster())
 
     def install(self, number):
         agent = self.cluster.start(f"n{number}", f"127.0.0.{number}", **SERVER)
-        wait(lambda: agent.get("status/leader"), "it leads")
+        until(lambda: agent.get("status/leader"), "it leads")
         agent.register(f"web{number}")
-        wait(lambda: agent.addresses(f"web{number}.service.consul"), "the service resolves")
+        until(lambda: agent.addresses(f"web{number}.service.consul"), "the service resolves")
         return agent
 
     def reconfigure(self, agent, address, **config):
@@ -38,15 +33,15 @@ class PackageDefault(unittest.TestCase):
         agents = [self.install(number) for number in (1, 2, 3)]
         for agent, address in zip(agents, ADDRESSES):
             self.reconfigure(agent, address, bootstrap_expect=3, datacenter="east")
-        wait(lambda: all(len(agent.get("catalog/services") or []) == 4 for agent in agents), "one catalog", 60)
+        until(lambda: all(len(agent.get("catalog/services") or []) == 4 for agent in agents), "one catalog", 60)
         self.assertTrue((agents[0].folder / "data/raft.unused/log").is_dir())
 
     def test_a_server_and_a_client_join_an_existing_cluster(self):
         first = self.cluster.start("first", ADDRESSES[0], **SERVER)
         self.reconfigure(self.install(2), ADDRESSES[1], bootstrap_expect=0)
         self.reconfigure(self.install(3), ADDRESSES[2], bootstrap_expect=0, server=False)
-        wait(lambda: len(first.get("catalog/services") or []) == 3, "both services arrive", 60)
-        wait(lambda: len(first.get("status/peers") or []) == 2, "two servers vote", 60)
+        until(lambda: len(first.get("catalog/services") or []) == 3, "both services arrive", 60)
+        until(lambda: len(first.get("status/peers") or []) == 2, "two servers vote", 60)
 
     def test_one_with_data_keeps_it(self):
         for number, (method, path, body, listing) in enumerate((
@@ -55,13 +50,13 @@ class PackageDefault(unittest.TestCase):
                 ("POST", "query", {"Name": "kept", "Service": {"Service": "web"}}, "query")), 1):
             with self.subTest(path):
                 agent = self.install(number)
-                self.assertEqual(agent.ask(method, path, body)[0], 200)
+                self.assertEqual(agent.ask(method, path, body).status, 200)
                 self.reconfigure(agent, ADDRESSES[number - 1], bootstrap_expect=3)
-                wait(lambda: "kept" in agent.ask("GET", listing)[1], "the data is there")
-                wait(lambda: "Keeping the single-server cluster" in agent.log(), "the log says so")
+                until(lambda: "kept" in agent.ask("GET", listing).text, "the data is there")
+                until(lambda: "Keeping the single-server cluster" in agent.log(), "the log says so")
                 agent.kill()
 
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

@@ -2,13 +2,11 @@
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import servers
+from tests import support
+from tests.support import Cluster, until
 
 
 class FailingDisk(unittest.TestCase):
@@ -16,22 +14,21 @@ class FailingDisk(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             library, flag = f"{folder}/eio.so", pathlib.Path(folder) / "eio"
             subprocess.run(["gcc", "-shared", "-fPIC", "-o", library,
-                            str(lib.ROOT / "tests" / "eio.c"), "-ldl"], check=True)
-            with servers.Servers(3, start=False) as cluster:
+                            str(support.ROOT / "tests/support/eio.c"), "-ldl"], check=True)
+            with Cluster.of_servers(3, start=False) as cluster:
                 failing = cluster[0]
                 failing.env = {"LD_PRELOAD": library, "EIO_FILE": str(flag)}
                 for server in cluster:
                     server.start()
                 cluster.wait_ready()
-                self.assertEqual(cluster[1].register("web", 1), 200)
+                self.assertEqual(cluster[1].catalog_register("web", 1), 200)
                 flag.touch()
                 others = [cluster[1], cluster[2]]
-                cluster.wait(lambda: others[0].register("web", 2) == 200, "changes are taken")
-                self.assertEqual(failing.process.wait(20), 1)
-                failing.process = None
+                until(lambda: others[0].catalog_register("web", 2) == 200, "changes are taken")
+                self.assertEqual(failing.wait_exit(20), 1)
                 self.assertIn("a write to the Raft log failed", failing.log())
                 for port in range(3, 20):
-                    self.assertEqual(others[port % 2].register("web", port), 200)
+                    self.assertEqual(others[port % 2].catalog_register("web", port), 200)
                 flag.unlink()
                 failing.start()
                 cluster.wait_ready(30)
@@ -43,8 +40,8 @@ class NoNamelessFiles(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             library = f"{folder}/no_tmpfile.so"
             subprocess.run(["gcc", "-shared", "-fPIC", "-o", library,
-                            str(lib.ROOT / "tests" / "no_tmpfile.c"), "-ldl"], check=True)
-            with servers.Servers(1, start=False, config={"raft_snapshot_threshold": 16,
+                            str(support.ROOT / "tests/support/no_tmpfile.c"), "-ldl"], check=True)
+            with Cluster.of_servers(1, start=False, config={"raft_snapshot_threshold": 16,
                                                          "raft_trailing_logs": 4}) as cluster:
                 server = cluster[0]
                 server.env = {"LD_PRELOAD": library}
@@ -52,11 +49,11 @@ class NoNamelessFiles(unittest.TestCase):
                 cluster.wait_ready()
                 log = server.folder / "data" / "raft" / "log"
                 for port in range(1, 60):
-                    self.assertEqual(server.register("web", port), 200)
-                cluster.wait(lambda: list(log.glob("snapshot-*.meta")), "a snapshot is there")
+                    self.assertEqual(server.catalog_register("web", port), 200)
+                until(lambda: list(log.glob("snapshot-*.meta")), "a snapshot is there")
                 server.kill()
                 server.start()
-                cluster.wait(lambda: server.port_of("web") == 59, "what was written is there")
+                until(lambda: server.port_of("web") == 59, "what was written is there")
                 self.assertEqual(list(log.glob("tmp-*")), [])
 
 
@@ -65,7 +62,7 @@ class RecoveredByRoot(unittest.TestCase):
         if os.geteuid() != 0:
             self.skipTest("takes root and another user")
         nobody = 65534
-        with servers.Servers(1, start=False) as cluster:
+        with Cluster.of_servers(1, start=False) as cluster:
             server = cluster[0]
             for path in (pathlib.Path(cluster.folder), server.folder):
                 os.chmod(path, 0o755)
@@ -73,7 +70,7 @@ class RecoveredByRoot(unittest.TestCase):
             server.prefix = ["setpriv", f"--reuid={nobody}", f"--regid={nobody}", "--clear-groups"]
             server.start()
             cluster.wait_ready()
-            self.assertEqual(server.register("web", 1), 200)
+            self.assertEqual(server.catalog_register("web", 1), 200)
             data = server.folder / "data"
             status, said = server.cli("snapshot", "save", str(data / "backup"))
             self.assertEqual(status, 0, said)
@@ -83,7 +80,7 @@ class RecoveredByRoot(unittest.TestCase):
             owners = {path.stat().st_uid for path in [data, *data.rglob("*")]}
             self.assertEqual(owners, {nobody})
             server.start()
-            cluster.wait(lambda: server.port_of("web") == 1, "it leads again")
+            until(lambda: server.port_of("web") == 1, "it leads again")
 
 
 class FullDisk(unittest.TestCase):
@@ -97,18 +94,18 @@ class FullDisk(unittest.TestCase):
                               check=False).returncode != 0:
                 self.skipTest("mounting takes root and loop devices")
             try:
-                with servers.Servers(1, start=False, config={"data_dir": f"{mount}/data"}) as cluster:
+                with Cluster.of_servers(1, start=False, config={"data_dir": f"{mount}/data"}) as cluster:
                     server = cluster[0]
                     server.start()
                     cluster.wait_ready()
-                    self.assertEqual(server.register("web", 1), 200)
+                    self.assertEqual(server.catalog_register("web", 1), 200)
                     ballast = pathlib.Path(mount) / "ballast"
                     subprocess.run(["dd", "if=/dev/zero", f"of={ballast}", "bs=1M"],
                                    stderr=subprocess.DEVNULL, check=False)
                     padding = {f"padding-{i}": "x" * 500 for i in range(60)}
                     refused = None
                     for i in range(8_000):
-                        status, _, body = server.ask("PUT", "/v1/catalog/register", {
+                        status, body = server.ask("PUT", "/v1/catalog/register", {
                             "Node": f"n-{i % 50}", "Address": "10.0.0.1",
                             "Service": {"Service": "fill", "Port": i % 60000 + 1, "Meta": padding}})
                         if status != 200:
@@ -117,13 +114,13 @@ class FullDisk(unittest.TestCase):
                     self.assertIsNotNone(refused, "the disk never got full")
                     self.assertIn(b"full", refused[1])
                     self.assertEqual(server.port_of("web"), 1)
-                    self.assertTrue(lib.dig(server.ports["dns"], "web.service.consul").answer)
+                    self.assertTrue(support.dig(server.ports["dns"], "web.service.consul").answer)
                     ballast.unlink()
-                    cluster.wait(lambda: server.register("web", 2) == 200, "changes are taken", 30)
+                    until(lambda: server.catalog_register("web", 2) == 200, "changes are taken", 30)
                     self.assertEqual(server.port_of("web"), 2)
             finally:
                 subprocess.run(["umount", "-l", mount], check=False)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,40 +1,38 @@
 """Servers that keep one catalog: durable, replicated, and honest about what they know."""
 import pathlib
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import servers
+from tests import support
+from tests.support import Cluster, until
 
 
 class OneServer(unittest.TestCase):
     def test_keeps_what_it_acknowledged_when_it_is_killed(self):
-        with servers.Servers(1) as cluster:
+        with Cluster.of_servers(1) as cluster:
             server = cluster[0]
             for round_number in range(4):
                 for i in range(20):
-                    self.assertEqual(server.register(f"s-{round_number}-{i}", 1000 + i), 200)
-                index = int(server.ask("GET", "/v1/catalog/services")[1]["x-consul-index"])
+                    self.assertEqual(server.catalog_register(f"s-{round_number}-{i}", 1000 + i), 200)
+                index = int(server.ask("GET", "/v1/catalog/services").headers["x-consul-index"])
                 server.kill()
                 server.start()
                 cluster.wait_ready()
                 names = server.get("/v1/catalog/services")
                 for i in range(20):
                     self.assertIn(f"s-{round_number}-{i}", names)
-                again = int(server.ask("GET", "/v1/catalog/services")[1]["x-consul-index"])
+                again = int(server.ask("GET", "/v1/catalog/services").headers["x-consul-index"])
                 self.assertGreaterEqual(again, index)
             self.assertEqual(len([name for name in names if name.startswith("s-")]), 80)
-            reply = lib.dig(server.ports["dns"], "s-0-7.service.consul", "SRV")
+            reply = support.dig(server.ports["dns"], "s-0-7.service.consul", "SRV")
             self.assertEqual(reply.rdata()[0].split()[2], "1007")
 
     def test_answers_dns_before_anything_else_after_an_orderly_stop(self):
-        with servers.Servers(1) as cluster:
+        with Cluster.of_servers(1) as cluster:
             server = cluster[0]
-            self.assertEqual(server.register("web", 80), 200)
+            self.assertEqual(server.catalog_register("web", 80), 200)
             server.stop()
             snapshots = list((server.folder / "data" / "raft" / "log").glob("snapshot-*"))
             self.assertTrue(snapshots, "a snapshot was written at the end")
@@ -43,14 +41,14 @@ class OneServer(unittest.TestCase):
             self.assertEqual(server.port_of("web"), 80)
 
     def test_refuses_a_directory_in_use_or_damaged(self):
-        with servers.Servers(1) as cluster:
+        with Cluster.of_servers(1) as cluster:
             server = cluster[0]
             for port in (80, 81, 82):
-                self.assertEqual(server.register("web", port), 200)
-            second = servers.Server(cluster.folder, 0, server.ports, [], 1)
+                self.assertEqual(server.catalog_register("web", port), 200)
+            second = cluster.add_on_ports(0, server.ports, [], 1)
             second.log_path = second.folder / "second-log"
             second.start()
-            self.assertNotEqual(second.process.wait(10), 0)
+            self.assertNotEqual(second.wait_exit(10), 0)
             self.assertIn("another process is using", second.log())
             server.kill()
             log = server.folder / "data" / "raft" / "log"
@@ -60,20 +58,19 @@ class OneServer(unittest.TestCase):
             for at in (40, octets.index(b"web")):
                 segment.write_bytes(octets[:at] + b"garbage!" + octets[at + 8:])
                 server.start()
-                self.assertNotEqual(server.process.wait(10), 0)
-                server.process = None
+                self.assertNotEqual(server.wait_exit(10), 0)
                 said = server.log().splitlines()[-1]
                 self.assertRegex(said, "damaged: open-1 is unreadable.*recovery.md")
 
     def test_backup_and_restore(self):
-        with servers.Servers(1) as cluster:
+        with Cluster.of_servers(1) as cluster:
             server = cluster[0]
-            self.assertEqual(server.register("before", 80), 200)
+            self.assertEqual(server.catalog_register("before", 80), 200)
             file = str(server.folder / "backup")
             status, said = server.cli("snapshot", "save", file)
             self.assertEqual(status, 0, said)
             self.assertIn("Saved and verified snapshot to index", said)
-            self.assertEqual(server.register("after", 81), 200)
+            self.assertEqual(server.catalog_register("after", 81), 200)
             status, said = server.cli("snapshot", "inspect", file)
             self.assertEqual(status, 0, said)
             self.assertIn("Index", said)
@@ -116,14 +113,14 @@ class Tls(unittest.TestCase):
     def test_servers_with_certificates_make_a_cluster_and_others_are_kept_out(self):
         with tempfile.TemporaryDirectory() as folder:
             self.make_certificates(folder)
-            with servers.Servers(3, config=self.config(folder, "ca")) as cluster:
-                self.assertEqual(cluster[1].register("web", 1), 200)
+            with Cluster.of_servers(3, config=self.config(folder, "ca")) as cluster:
+                self.assertEqual(cluster[1].catalog_register("web", 1), 200)
                 self.assertEqual(cluster[2].port_of("web"), 1)
                 cluster.config = {}
-                plain = cluster.add().start()
+                plain = cluster.add_server().start()
                 cluster.config = self.config(folder, "foreign-ca")
-                foreign = cluster.add().start()
-                cluster.wait(lambda: plain.leader() == "" and foreign.leader() == "", "both run")
+                foreign = cluster.add_server().start()
+                until(lambda: plain.leader() == "" and foreign.leader() == "", "both run")
                 time.sleep(3)  # They would have been taken in by now.
                 names = sorted(server.name for server in cluster.servers[:3])
                 self.assertEqual(cluster.voters(cluster[0]), names)
@@ -133,42 +130,42 @@ class Tls(unittest.TestCase):
     def test_replaced_files_are_taken_without_a_restart(self):
         with tempfile.TemporaryDirectory() as folder:
             self.make_certificates(folder)
-            with servers.Servers(3, config=self.config(folder, "ca")) as cluster:
+            with Cluster.of_servers(3, config=self.config(folder, "ca")) as cluster:
                 authorities = pathlib.Path(folder, "ca.pem")
                 both = authorities.read_text() + pathlib.Path(folder, "foreign-ca.pem").read_text()
                 pathlib.Path(folder, "new").write_text(both)
                 pathlib.Path(folder, "new").rename(authorities)
                 cluster.config = self.config(folder, "foreign-ca")
-                added = cluster.add().start()
-                cluster.wait(lambda: added.leader() != "", "the one with the new authority is taken in")
-                self.assertEqual(added.register("web", 1), 200)
+                added = cluster.add_server().start()
+                until(lambda: added.leader() != "", "the one with the new authority is taken in")
+                self.assertEqual(added.catalog_register("web", 1), 200)
                 self.assertEqual(cluster[0].port_of("web", "consistent"), 1)
 
 
 class ThreeServers(unittest.TestCase):
     def test_each_takes_changes_and_all_show_them(self):
-        with servers.Servers(3) as cluster:
+        with Cluster.of_servers(3) as cluster:
             for i, server in enumerate(cluster):
-                self.assertEqual(server.register(f"web-{i}", 8000 + i), 200)
+                self.assertEqual(server.catalog_register(f"web-{i}", 8000 + i), 200)
                 # Whoever acknowledges it shows it.
                 self.assertEqual(server.port_of(f"web-{i}", "stale"), 8000 + i)
             for server in cluster:
                 for i in range(3):
                     self.assertEqual(server.port_of(f"web-{i}", ""), 8000 + i)
                     self.assertEqual(server.port_of(f"web-{i}", "consistent"), 8000 + i)
-                    reply = lib.dig(server.ports["dns"], f"web-{i}.service.consul", "SRV")
+                    reply = support.dig(server.ports["dns"], f"web-{i}.service.consul", "SRV")
                     self.assertEqual(reply.rdata()[0].split()[2], str(8000 + i))
-            addresses = sorted(server.address for server in cluster)
+            addresses = sorted(server.raft_address for server in cluster)
             leader = cluster.wait_leader()
             for server in cluster:
                 self.assertEqual(sorted(server.get("/v1/status/peers")), addresses)
-                self.assertEqual(server.leader(), leader.address)
-                _, headers, _ = server.ask("GET", "/v1/catalog/nodes?stale")
+                self.assertEqual(server.leader(), leader.raft_address)
+                headers = server.ask("GET", "/v1/catalog/nodes?stale").headers
                 self.assertEqual(headers["x-consul-knownleader"], "true")
                 self.assertLess(int(headers["x-consul-lastcontact"]), 1000)
             for server in cluster:
                 health = server.ask("GET", "/v1/operator/autopilot/health")
-                self.assertEqual(health[0], 200, health)
+                self.assertEqual(health.status, 200, health)
             status, said = leader.cli("operator", "usage", "instances")
             self.assertEqual(status, 0, said)
             self.assertIn("Billable Service Instances Total: ", said)
@@ -178,94 +175,94 @@ class ThreeServers(unittest.TestCase):
             self.assertEqual(said.count("true"), 3, said)
 
     def test_goes_on_when_the_leader_is_killed(self):
-        with servers.Servers(3) as cluster:
-            self.assertEqual(cluster[0].register("web", 1), 200)
+        with Cluster.of_servers(3) as cluster:
+            self.assertEqual(cluster[0].catalog_register("web", 1), 200)
             leader = cluster.wait_leader()
             leader.kill()
             others = cluster.running()
             began = time.monotonic()
-            cluster.wait(lambda: others[0].register("web", 2) == 200, "a change is taken again")
+            until(lambda: others[0].catalog_register("web", 2) == 200, "a change is taken again")
             self.assertLess(time.monotonic() - began, 8)
             for server in others:
                 self.assertEqual(server.port_of("web"), 2)
             leader.start()
-            cluster.wait(lambda: leader.port_of("web", "stale") == 2, "the old leader catches up")
+            until(lambda: leader.port_of("web", "stale") == 2, "the old leader catches up")
 
     def test_without_a_majority_dns_goes_on_and_changes_are_refused(self):
-        with servers.Servers(3, config={"performance": {"rpc_hold_timeout": "1s"}}) as cluster:
-            self.assertEqual(cluster[0].register("web", 1), 200)
+        with Cluster.of_servers(3, config={"performance": {"rpc_hold_timeout": "1s"}}) as cluster:
+            self.assertEqual(cluster[0].catalog_register("web", 1), 200)
             survivor = cluster[0]
-            cluster.wait(lambda: survivor.port_of("web", "stale") == 1, "it has the service")
+            until(lambda: survivor.port_of("web", "stale") == 1, "it has the service")
             cluster[1].kill()
             cluster[2].kill()
-            cluster.wait(lambda: survivor.leader() == "", "it knows of no leader")
-            status, _, body = survivor.ask("PUT", "/v1/catalog/register", {
+            until(lambda: survivor.leader() == "", "it knows of no leader")
+            status, body = survivor.ask("PUT", "/v1/catalog/register", {
                 "Node": "alpha", "Address": "10.0.0.1", "Service": {"Service": "x", "Port": 1}})
-            self.assertEqual((status, body), (500, b"No cluster leader"))
+            self.assertEqual((status, body), (500, "No cluster leader"))
             for path in ("catalog/nodes", "query", "query/q", "query/q/execute"):
-                status, _, body = survivor.ask("GET", f"/v1/{path}")
-                self.assertEqual((status, body), (500, b"No cluster leader"), path)
-            status, _, body = survivor.ask("GET", "/v1/query/q/execute?stale")
+                status, body = survivor.ask("GET", f"/v1/{path}")
+                self.assertEqual((status, body), (500, "No cluster leader"), path)
+            status, body = survivor.ask("GET", "/v1/query/q/execute?stale")
             self.assertEqual(status, 404, body)
-            status, headers, _ = survivor.ask("GET", "/v1/catalog/nodes?stale")
+            reply = survivor.ask("GET", "/v1/catalog/nodes?stale")
+            status, headers = reply.status, reply.headers
             self.assertEqual(status, 200)
             self.assertEqual(headers["x-consul-knownleader"], "false")
             self.assertGreater(int(headers["x-consul-lastcontact"]), 0)
-            self.assertTrue(lib.dig(survivor.ports["dns"], "web.service.consul", "SRV").rdata())
+            self.assertTrue(support.dig(survivor.ports["dns"], "web.service.consul", "SRV").rdata())
 
     def test_a_server_without_others_starts_with_the_whole_catalog(self):
-        with servers.Servers(3) as cluster:
-            self.assertEqual(cluster[0].register("web", 1), 200)
+        with Cluster.of_servers(3) as cluster:
+            self.assertEqual(cluster[0].catalog_register("web", 1), 200)
             for server in cluster:
-                cluster.wait(lambda s=server: s.port_of("web", "stale") == 1, "it has the service")
+                until(lambda s=server: s.port_of("web", "stale") == 1, "it has the service")
             for server in cluster:
                 server.stop()
             cluster[1].start()
-            cluster.wait(lambda: lib.answers(cluster[1].ports["dns"]), "DNS is answered")
-            reply = lib.dig(cluster[1].ports["dns"], "web.service.consul", "SRV")
+            until(lambda: support.answers(cluster[1].ports["dns"]), "DNS is answered")
+            reply = support.dig(cluster[1].ports["dns"], "web.service.consul", "SRV")
             self.assertEqual(len(reply.rdata()), 1, reply)
 
     def test_a_late_server_gets_a_snapshot_and_a_vote(self):
         small = {"raft_snapshot_threshold": 50, "raft_trailing_logs": 10,
                  "autopilot": {"server_stabilization_time": "1s"}}
-        with servers.Servers(1, config=small) as cluster:
+        with Cluster.of_servers(1, config=small) as cluster:
             for i in range(120):
-                self.assertEqual(cluster[0].register(f"s-{i}", i + 1), 200)
-            late = cluster.add().start()
-            cluster.wait(lambda: late.port_of("s-119", "stale") == 120, "it has all", 30)
+                self.assertEqual(cluster[0].catalog_register(f"s-{i}", i + 1), 200)
+            late = cluster.add_server().start()
+            until(lambda: late.port_of("s-119", "stale") == 120, "it has all", 30)
             cluster.wait_ready(30)
-            self.assertEqual(late.register("from-late", 9), 200)
+            self.assertEqual(late.catalog_register("from-late", 9), 200)
             self.assertEqual(cluster[0].port_of("from-late"), 9)
             self.assertIn("Received a snapshot", late.log())
 
     def test_leadership_is_handed_over_when_asked(self):
-        with servers.Servers(3) as cluster:
+        with Cluster.of_servers(3) as cluster:
             leader = cluster.wait_leader()
             status, said = leader.cli("operator", "raft", "transfer-leader")
             self.assertEqual((status, said), (0, "Success\n"))
-            cluster.wait(lambda: cluster.leader() not in (None, leader), "another leads")
-            self.assertEqual(leader.register("web", 3), 200)
+            until(lambda: cluster.leader() not in (None, leader), "another leads")
+            self.assertEqual(leader.catalog_register("web", 3), 200)
 
     def test_a_server_that_leaves_is_no_member_any_more(self):
-        with servers.Servers(3) as cluster:
+        with Cluster.of_servers(3) as cluster:
             leader = cluster.wait_leader()
-            self.assertEqual(leader.register("web", 1), 200)
+            self.assertEqual(leader.catalog_register("web", 1), 200)
             status, said = leader.cli("leave")
             self.assertEqual(status, 0, said)
-            self.assertEqual(leader.process.wait(20), 0)
-            leader.process = None
+            self.assertEqual(leader.wait_exit(20), 0)
             others = cluster.running()
             names = sorted(server.name for server in others)
-            cluster.wait(lambda: cluster.voters(others[0]) == names, "it is gone")
-            self.assertEqual(others[0].register("web", 2), 200)
+            until(lambda: cluster.voters(others[0]) == names, "it is gone")
+            self.assertEqual(others[0].catalog_register("web", 2), 200)
             leader.start()
             cluster.wait_ready(40)
             self.assertEqual(leader.port_of("web"), 2)
 
     def test_recovers_from_the_loss_of_the_majority(self):
-        with servers.Servers(3) as cluster:
-            self.assertEqual(cluster[0].register("web", 1), 200)
-            cluster.wait(lambda: cluster[0].port_of("web", "stale") == 1, "it has the service")
+        with Cluster.of_servers(3) as cluster:
+            self.assertEqual(cluster[0].catalog_register("web", 1), 200)
+            until(lambda: cluster[0].port_of("web", "stale") == 1, "it has the service")
             for server in cluster:
                 server.kill()
             survivor = cluster[0]
@@ -274,9 +271,9 @@ class ThreeServers(unittest.TestCase):
             status, said = survivor.cli("operator", "raft", "recover", "-data-dir", data, "-yes")
             self.assertEqual(status, 0, said)
             survivor.start()
-            cluster.wait(lambda: survivor.register("web", 2) == 200, "it takes changes alone")
+            until(lambda: survivor.catalog_register("web", 2) == 200, "it takes changes alone")
             self.assertEqual(survivor.port_of("web"), 2)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

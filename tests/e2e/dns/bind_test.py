@@ -1,13 +1,9 @@
 """Debian's BIND, which validates, in front of the agent."""
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import behind
-import lib
-import namespace
-from resolvers import Bind
+from tests import support
+from tests.support import behind, namespace
+from tests.support.resolvers import Bind
 
 namespace.enter()  # A static-stub's servers have port 53.
 
@@ -58,4 +54,4 @@ class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
 
 
-lib.main()
+support.main()

@@ -2,16 +2,11 @@
 import pathlib
 import socket
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import namespace
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, http_client, namespace, until, upstream, wire
 
 namespace.enter()
 
@@ -36,7 +31,7 @@ class ChangingNetwork(unittest.TestCase):
         self.addCleanup(subprocess.run, "ip link delete late0".split(), capture_output=True, check=False)
 
     def start(self, **config):
-        self.agent = self.enterContext(lib.Agent({"recursors": [self.recursor.address], **config}))
+        self.agent = self.enterContext(Agent({"recursors": [self.recursor.address], **config}))
 
     @staticmethod
     def add_interface(*addresses):
@@ -44,17 +39,17 @@ class ChangingNetwork(unittest.TestCase):
            *(f"address add {address} dev late0 {'nodad' if ':' in address else ''}" for address in addresses))
 
     def external(self, server="127.0.0.1", *options):
-        return lib.dig(self.agent.dns_port, "www.example", "A", *options, server=server, seconds=1).status
+        return support.dig(self.agent.dns_port, "www.example", "A", *options, server=server, seconds=1).status
 
     def wait_for_external(self, *where):
-        lib.until(lambda: self.external(*where) == "NOERROR", f"an answer at {where}", 20)
+        until(lambda: self.external(*where) == "NOERROR", f"an answer at {where}", 20)
 
     def warnings(self):
         reply = http_client.Client(self.agent.ports["http"]).get("agent/self")
         return " ".join(reply.json["Stats"].get("troubles", {}).values())
 
     def wait_for_no_warning(self):
-        lib.until(lambda: not self.warnings(), "no warning is left", 20)
+        until(lambda: not self.warnings(), "no warning is left", 20)
 
     def test_the_machine_may_ask_from_public_addresses_that_it_has_or_gets(self):
         self.add_interface("203.0.113.5/32")
@@ -90,7 +85,7 @@ class ChangingNetwork(unittest.TestCase):
     def test_a_listen_address_works_once_it_appears(self):
         self.start(client_addr="172.17.0.1 127.0.0.1 fd00::1")
         self.assertIn("172.17.0.1 is not an address of this machine", self.warnings())
-        doctor = subprocess.run([lib.PHAROS, "doctor", f"-http-addr=127.0.0.1:{self.agent.ports['http']}"],
+        doctor = subprocess.run([support.PHAROS, "doctor", f"-http-addr=127.0.0.1:{self.agent.ports['http']}"],
                                 capture_output=True, text=True, check=False).stdout
         self.assertIn("172.17.0.1", doctor)
         self.assertNotIn("dns-silent", doctor)
@@ -108,14 +103,14 @@ class ChangingNetwork(unittest.TestCase):
         self.add_interface("172.17.0.1/16")
         self.wait_for_external("172.17.0.1")
         self.wait_for_external("172.17.0.1", "+tcp")
-        lib.until(lambda: "for HTTP and gRPC to listen on it" in self.warnings(), "the warning changes", 20)
+        until(lambda: "for HTTP and gRPC to listen on it" in self.warnings(), "the warning changes", 20)
 
     def test_a_link_local_recursor_is_used_whenever_its_interface_exists(self):
         relay = {"addresses": {"dns": "127.0.0.1 ::"}, "recursors": [self.recursor.address]}
-        port = self.enterContext(lib.Agent(relay)).dns_port
+        port = self.enterContext(Agent(relay)).dns_port
         self.start(recursors=[f"[fe80::1%late0]:{port}"])
         for _ in range(2):  # The second interface has another index.
-            lib.until(lambda: "interface late0 does not exist" in self.warnings(), "a warning", 20)
+            until(lambda: "interface late0 does not exist" in self.warnings(), "a warning", 20)
             self.assertEqual(self.agent.dig("consul.service.consul").status, "NOERROR")
             self.add_interface("fe80::1/64")
             self.wait_for_external()
@@ -147,4 +142,4 @@ class ChangingNetwork(unittest.TestCase):
         self.assertIn("127.0.0.1:53 is skipped: it is this agent's own address", self.warnings())
 
 
-lib.main()
+support.main()

@@ -1,12 +1,9 @@
 """Debian's dnsdist, a balancer for DNS, in front of the agent."""
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import behind
-import lib
-from resolvers import Dnsdist
+from tests import support
+from tests.support import behind
+from tests.support.resolvers import Dnsdist
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):
@@ -27,4 +24,4 @@ class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
 
 
-lib.main()
+support.main()

@@ -1,12 +1,9 @@
 """Debian's dnsmasq in front of the agent."""
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import behind
-import lib
-from resolvers import Dnsmasq
+from tests import support
+from tests.support import behind
+from tests.support.resolvers import Dnsmasq
 
 # Without EDNS, Debian 13's dnsmasq truncates, and the client gets all records over TCP.
 LARGE_ANSWERS = [*behind.THREE, *behind.ALL], behind.ONE_DATAGRAM, behind.ALL
@@ -40,4 +37,4 @@ class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
 
 
-lib.main()
+support.main()

@@ -3,14 +3,11 @@ import pathlib
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 DEFINITIONS = {"web.json": {"service": {"name": "web", "address": "10.0.0.1", "port": 80}}}
 
@@ -27,7 +24,7 @@ class Collector:
         self.process = subprocess.Popen(
             ["fstrm_capture", "-t", "protobuf:dnstap.Dnstap", "-u", str(self.socket),
              "-w", str(self.file)], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        wire.until("the collector's socket", self.socket.exists)
+        until(self.socket.exists, "the collector's socket", strict=True)
         return self
 
     def __exit__(self, *unused):
@@ -56,13 +53,13 @@ class Dnstap(unittest.TestCase):
         self.collector = Collector(self.folder)
 
     def start(self, dnstap=None, **config):
-        return self.enterContext(lib.Agent(
+        return self.enterContext(Agent(
             {"dnstap": {"socket": str(self.collector.socket), **(dnstap or {})},
              "dns_config": {"threads": 2}, **config}, DEFINITIONS))
 
     def until_connected(self, agent, connected=1):
-        wire.until("the connection", lambda: agent.metric("pharos_dnstap_connected") ==
-                   connected)
+        until(lambda: agent.metric("pharos_dnstap_connected") ==
+                   connected, "the connection", strict=True)
 
     def collected(self, agent):
         """All that was told, once the agent has ended."""
@@ -120,21 +117,21 @@ class Dnstap(unittest.TestCase):
 
     def test_a_collector_may_come_late_and_come_back(self):
         agent = self.start()
-        wire.until("a line in the log", lambda: "dnstap: cannot connect" in agent.log(100))
+        until(lambda: "dnstap: cannot connect" in agent.log(100), "a line in the log")
         agent.dig("web.service.consul")
         unconnected = 'pharos_dnstap_dropped_total{reason="not connected"}'
-        wire.until("drops", lambda: agent.metric(unconnected) > 0)
+        until(lambda: agent.metric(unconnected) > 0, "drops", strict=True)
         with self.collector:
             self.until_connected(agent)
             agent.dig("web.service.consul", "SRV")
-            wire.until("frames", lambda: agent.metric("pharos_dnstap_sent_total") >= 2)
+            until(lambda: agent.metric("pharos_dnstap_sent_total") >= 2, "frames", strict=True)
         self.collector.file = self.folder / "frames-2"
         with self.collector:
             def comes_back():
                 # That a collector has gone is seen by the next frame that is written.
                 agent.dig("agent-1.node.consul")
                 return agent.log(1000).count("is reachable again") == 2
-            wire.until("another connection", comes_back)
+            until(comes_back, "another connection", strict=True)
             self.until_connected(agent)
             agent.dig("web.service.consul", "TXT")
             messages = self.collected(agent)
@@ -153,22 +150,22 @@ class Dnstap(unittest.TestCase):
                 dropped = [agent.metric(f'pharos_dnstap_dropped_total{{reason="{reason}"}}')
                            for reason in ("queue full", "not connected")]
                 self.assertGreater(sum(dropped), 0)
-                agent.stop()  # Within lib.STOP_SECONDS.
+                agent.stop()  # Within support.STOP_SECONDS.
             finally:
                 self.collector.process.send_signal(signal.SIGCONT)
 
     def test_is_turned_on_and_off_by_reload(self):
         with self.collector:
-            agent = self.enterContext(lib.Agent({}, DEFINITIONS))
+            agent = self.enterContext(Agent({}, DEFINITIONS))
             config = agent.folder / "config.json"
             without = config.read_text()
             config.write_text(without[:-1] +
                               f', "dnstap": {{"socket": "{self.collector.socket}"}}}}')
-            agent.process.send_signal(signal.SIGHUP)
+            agent.signal(signal.SIGHUP)
             self.until_connected(agent)
             agent.dig("web.service.consul")
             config.write_text(without)
-            agent.process.send_signal(signal.SIGHUP)
+            agent.signal(signal.SIGHUP)
             self.until_connected(agent, 0)
             agent.dig("web.service.consul", "SRV")
             messages = self.about(self.collected(agent), "web.service.consul")
@@ -176,4 +173,4 @@ class Dnstap(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

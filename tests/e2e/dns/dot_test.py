@@ -6,15 +6,12 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 import tempfile
 import threading
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 WWW = "www.example.com"
 
@@ -106,7 +103,7 @@ class Dot(unittest.TestCase):
         return server
 
     def start_agent(self, server, trusted, name="", **config):
-        return self.enterContext(lib.Agent({
+        return self.enterContext(Agent({
             "recursors": [f"tls://{server.address}{name}"],
             "dns_config": {"threads": 1, "recursor_ca_file": str(trusted[0]),
                            "recursor_timeout": "1s", **config}}))
@@ -160,9 +157,9 @@ class Dot(unittest.TestCase):
         self.assertEqual(agent.dig("n3.example.com", seconds=6).status, "SERVFAIL")
         server.__enter__()
         self.addCleanup(server.stop)
-        wire.until("it is asked again",
-                   lambda: agent.dig("n4.example.com", seconds=6).rdata() == ["10.0.1.4"] or
-                   agent.dig("n5.example.com", seconds=6).rdata() == ["10.0.1.5"], seconds=20)
+        until(lambda: agent.dig("n4.example.com", seconds=6).rdata() == ["10.0.1.4"] or
+                   agent.dig("n5.example.com", seconds=6).rdata() == ["10.0.1.5"],
+                   "it is asked again", seconds=20, strict=True)
 
     def test_questions_under_way_survive_a_server_that_closes_often(self):
         server = self.start_server(self.named)
@@ -211,9 +208,9 @@ class Dot(unittest.TestCase):
             "node_name": "agent-1", "bind_addr": "127.0.0.1", "ports": agent.ports,
             "recursors": [f"tls://{server.address}#dns.example"],
             "dns_config": {"threads": 1, "recursor_ca_file": str(broken)}})
-        agent.process.send_signal(signal.SIGHUP)
-        wire.until("the reload is refused", lambda: "broken.pem" in agent.log(500))
+        agent.signal(signal.SIGHUP)
+        until(lambda: "broken.pem" in agent.log(500), "the reload is refused")
         self.assertEqual(agent.dig(WWW, seconds=5).status, "NOERROR")
 
 
-lib.main()
+support.main()

@@ -1,16 +1,12 @@
 """Recursors: names outside the zone are asked of them and remembered."""
 import concurrent.futures
-import pathlib
 import subprocess
-import sys
 import threading
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 WWW = "www.example.com"
 
@@ -28,7 +24,7 @@ class ForwardingTest(unittest.TestCase):
         servers = [self.enterContext(upstream.Upstream()) for _ in range(count)]
         for last, server in enumerate(servers, 1):
             server.add(WWW, "A", a(WWW, last))
-        agent = self.enterContext(lib.Agent(
+        agent = self.enterContext(Agent(
             {"recursors": [each.address for each in servers],
              "dns_config": {"threads": 1, **config}}, definitions))
         return (agent, *servers)
@@ -94,7 +90,7 @@ class Answers(ForwardingTest):
         self.assertEqual(len(agent.dig("big.example.com", "A", "+noedns").answer), 100)
 
     def test_without_recursors_are_refused(self):
-        agent = self.enterContext(lib.Agent())
+        agent = self.enterContext(Agent())
         reply = agent.dig(WWW)
         self.assertEqual((reply.status, "ra" in reply.flags), ("REFUSED", False))
 
@@ -112,7 +108,7 @@ class Cache(ForwardingTest):
         agent, server = self.start()
         first = agent.dig(WWW).answer[0].ttl
         self.assertLessEqual(first, 60)
-        wire.until("the TTL is lower", lambda: agent.dig(WWW).answer[0].ttl < first)
+        until(lambda: agent.dig(WWW).answer[0].ttl < first, "the TTL is lower", strict=True)
         self.assertEqual(server.asked(), 1)
 
     def test_asks_again_after_the_ttl(self):
@@ -120,8 +116,8 @@ class Cache(ForwardingTest):
         server.add("short.example.com", "A", a("short.example.com", 7, ttl=1))
         agent.dig("short.example.com")
         server.add("short.example.com", "A", a("short.example.com", 8, ttl=1))
-        wire.until("the new answer",
-                   lambda: agent.dig("short.example.com").rdata() == ["192.0.2.8"])
+        until(lambda: agent.dig("short.example.com").rdata() == ["192.0.2.8"],
+                   "the new answer", strict=True)
 
     def test_keeps_nxdomain_and_nodata(self):
         agent, server = self.start(recursor_randomize_case=False)
@@ -152,9 +148,9 @@ class Cache(ForwardingTest):
         server.stop()
         # It was gone while its TTL still ran, or after it: the first reply with the TTL of stale
         # answers (RFC 8767 section 4: 30 seconds) shows that the TTL is over.
-        reply = wire.until("a stale answer", lambda: next(
+        reply = until(lambda: next(
             (each for each in [agent.dig("short.example.com", "A", seconds=6)]
-             if each.answer and each.answer[0].ttl > 1), None))
+             if each.answer and each.answer[0].ttl > 1), None), "a stale answer", strict=True)
         self.assertEqual((reply.rdata(), reply.answer[0].ttl), (["192.0.2.7"], 30))
         self.assertEqual(server.asked(), before)
 
@@ -223,8 +219,8 @@ class Coalescing(ForwardingTest):
         server.hold = threading.Event()
         with concurrent.futures.ThreadPoolExecutor(30) as pool:
             asked = [pool.submit(agent.dig, WWW, "A", seconds=60) for _ in range(30)]
-            wire.until("the others wait too", seconds=60, condition=lambda: (
-                agent.metric("pharos_forwarder_coalesced_total") >= 29))
+            until(lambda: (
+                agent.metric("pharos_forwarder_coalesced_total") >= 29), "the others wait too", seconds=60, strict=True)
             server.hold.set()
             self.assertEqual({tuple(each.result().rdata()) for each in asked}, {("192.0.2.1",)})
         # One query, perhaps the same twice more while the reply was withheld, and once more when the
@@ -267,18 +263,18 @@ class HostNames(ForwardingTest):
 
 class Loops(unittest.TestCase):
     def test_agent_that_would_ask_itself_does_not_start(self):
-        port, = lib.free_ports(1)
+        port, = support.free_ports(1)
         for address in f"127.0.0.1:{port}",:
             with self.subTest(address):
                 run = subprocess.run(
-                    [lib.PHAROS, "agent", "-dev", f"-dns-port={port}", f"-recursor={address}"],
-                    capture_output=True, text=True, timeout=lib.READY_SECONDS, check=False)
+                    [support.PHAROS, "agent", "-dev", f"-dns-port={port}", f"-recursor={address}"],
+                    capture_output=True, text=True, timeout=support.READY_SECONDS, check=False)
                 self.assertEqual(run.returncode, 1, run)
                 self.assertIn(address, run.stderr)
                 self.assertTrue(run.stderr.startswith("==> "), run.stderr)
 
     def test_two_agents_that_ask_each_other_end(self):
-        first, second = lib.Agent(), lib.Agent()
+        first, second = Agent(), Agent()
         for one, other in (first, second), (second, first):
             one.write("conf.d/recursors.json",
                       {"recursors": [f"127.0.0.1:{other.dns_port}"]})
@@ -289,4 +285,4 @@ class Loops(unittest.TestCase):
             self.assertEqual(first.dig("agent-1.node.consul").rdata(), ["127.0.0.1"])
 
 
-lib.main()
+support.main()

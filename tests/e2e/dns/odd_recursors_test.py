@@ -1,14 +1,9 @@
 """Recursors that lose a TCP query or mind letter case, and what clients get of cached replies."""
-import pathlib
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, http_client, upstream, wire
 
 KEY = "hmac-sha256:xfr:c2VjcmV0c2VjcmV0c2VjcmV0"
 
@@ -39,7 +34,7 @@ class CaseSensitive(upstream.Upstream):
 class OddRecursors(unittest.TestCase):
     def start(self, server, definitions=None, **dns_config):
         self.enterContext(server)
-        return self.enterContext(lib.Agent({"recursors": [server.address], "dns_config": dns_config}, definitions))
+        return self.enterContext(Agent({"recursors": [server.address], "dns_config": dns_config}, definitions))
 
     def lacks(self, agent):
         return http_client.Client(agent.ports["http"]).get("dns/cache").json["Upstreams"][0]["Lacks"]
@@ -112,4 +107,4 @@ class OddRecursors(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,12 +1,9 @@
 """Debian's PowerDNS Recursor, which validates, in front of the agent."""
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import behind
-import lib
-from resolvers import Recursor
+from tests import support
+from tests.support import behind
+from tests.support.resolvers import Recursor
 
 
 class Recipe(behind.BehindResolver, unittest.TestCase):
@@ -31,4 +28,4 @@ class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
 
 
-lib.main()
+support.main()

@@ -1,12 +1,8 @@
 """Prepared queries, the mesh and its gateways: written over HTTP, asked over HTTP and DNS."""
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import wire
+from tests import support
+from tests.support import Agent, http_client, until, wire
 
 SERVICES = [
     {"Node": "n%d" % i, "Address": "10.0.0.%d" % i, "NodeMeta": {"slot": str(i)},
@@ -34,7 +30,7 @@ GIVEN_BACK = {
     "DNS": {"TTL": "10s"}}
 
 
-class PreparedQueryTest(lib.AgentTest):
+class PreparedQueryTest(support.AgentTest):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
@@ -180,8 +176,8 @@ class PreparedQueryTest(lib.AgentTest):
 
 class NearInAPool(unittest.TestCase):
     def test_dns_shows_the_nearest_first(self):
-        port, = lib.free_ports(1)
-        with lib.Agent({"ports": {"serf_lan": port}}) as agent:
+        port, = support.free_ports(1)
+        with Agent({"ports": {"serf_lan": port}}) as agent:
             http = http_client.Client(agent.ports["http"])
             for i, seconds in ((1, 0.001), (2, 0.05), (3, 0.1)):
                 self.assertEqual(http.put("catalog/register", {
@@ -195,9 +191,9 @@ class NearInAPool(unittest.TestCase):
                     "Name": f"by-{near}", "Service": {"Service": "web", "Near": near}}).status, 200)
                 right = [f"10.0.0.{i}" for i in order]
                 # Coordinates are published every few seconds.
-                wire.until(f"by {near}", lambda near=near, right=right: wire.addresses(
-                    agent.dns_port, f"by-{near}.query.consul") == right)
+                until(lambda near=near, right=right: wire.addresses(
+                    agent.dns_port, f"by-{near}.query.consul") == right, f"by {near}", strict=True)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -3,15 +3,12 @@ import json
 import pathlib
 import re
 import signal
-import sys
 import tempfile
 import threading
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 DEFINITIONS = {"web.json": {"service": {"name": "web", "address": "10.0.0.1", "port": 80}}}
 
@@ -24,7 +21,7 @@ class QueryLog(unittest.TestCase):
         self.file = pathlib.Path(folder) / "queries.log"
 
     def start(self, query_log=None, dns_config=None, **config):
-        return self.enterContext(lib.Agent(
+        return self.enterContext(Agent(
             {"query_log": {"file": str(self.file), "sample": 1, **(query_log or {})},
              "dns_config": dns_config or {}, **config}, DEFINITIONS))
 
@@ -34,13 +31,13 @@ class QueryLog(unittest.TestCase):
             found = [each for each in (file or self.file).read_text().splitlines()
                      if about in each]
             return found if len(found) >= count else None
-        return wire.until(f"{count} lines about {about}", read)
+        return until(read, f"{count} lines about {about}", strict=True)
 
     def reload(self, agent):
         before = agent.log(1000).count("Configuration reloaded")
-        agent.process.send_signal(signal.SIGHUP)
-        wire.until("the reload",
-                   lambda: agent.log(1000).count("Configuration reloaded") > before)
+        agent.signal(signal.SIGHUP)
+        until(lambda: agent.log(1000).count("Configuration reloaded") > before,
+                   "the reload")
 
     def test_tells_all_of_a_query(self):
         agent = self.start()
@@ -130,9 +127,9 @@ class QueryLog(unittest.TestCase):
         agent = self.start()
         config = agent.folder / "config.json"
         config.write_text(config.read_text().replace(str(self.file), "/nowhere/log"))
-        agent.process.send_signal(signal.SIGHUP)
-        wire.until("an error in the log", lambda: re.search(
-            r'Reload failed.*query_log.file "/nowhere/log" cannot be opened', agent.log(100)))
+        agent.signal(signal.SIGHUP)
+        until(lambda: re.search(
+            r'Reload failed.*query_log.file "/nowhere/log" cannot be opened', agent.log(100)), "an error in the log")
         agent.dig("web.service.consul")
         self.lines(1)
 
@@ -145,4 +142,4 @@ class QueryLog(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,16 +1,12 @@
 """The rate limit of replies: what it lets through, cuts and drops, and whom it leaves alone."""
-import pathlib
 import re
 import signal
 import socket
 import struct
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 DEFINITIONS = {"web.json": {"service": {"name": "web", "address": "10.0.0.1", "port": 80}}}
 
@@ -27,7 +23,7 @@ def flood(port, message, count):
     with wire.udp(port) as asker:
         for _ in range(count):
             asker.send(message)
-        lib.dig(port, "consul", "SOA", "+tcp")
+        support.dig(port, "consul", "SOA", "+tcp")
         asker.settimeout(0.05)
         while True:
             try:
@@ -40,7 +36,7 @@ class RateLimit(unittest.TestCase):
     maxDiff = None
 
     def start(self, dns_config, **config):
-        return self.enterContext(lib.Agent({"dns_config": dns_config, **config}, DEFINITIONS))
+        return self.enterContext(Agent({"dns_config": dns_config, **config}, DEFINITIONS))
 
     def split(self, replies):
         """How many replies are whole and how many are truncated and empty."""
@@ -72,8 +68,8 @@ class RateLimit(unittest.TestCase):
         # A reply that was cut keeps the question and its OPT record.
         first = next(each for each in replies if wire.Head(each).has(wire.TC))
         self.assertEqual((wire.Head(first).questions, wire.Head(first).additional), (1, 1))
-        wire.until("a line in the log", lambda: re.search(
-            r"\[WARN\].*rate limit: limiting responses: network=127\.0\.0\.0/24", agent.log(200)))
+        until(lambda: re.search(
+            r"\[WARN\].*rate limit: limiting responses: network=127\.0\.0\.0/24", agent.log(200)), "a line in the log")
         self.assertEqual(agent.log(1000).count("limiting responses"), 1)
 
     def test_a_client_that_means_it_comes_back_over_tcp(self):
@@ -137,11 +133,11 @@ class RateLimit(unittest.TestCase):
         config = agent.folder / "config.json"
         config.write_text(config.read_text().replace(
             '"threads": 1', '"threads": 1, "rate_limit": {"exempt": [], "responses_per_second": 2}'))
-        agent.process.send_signal(signal.SIGHUP)
-        wire.until("the reload", lambda: "Configuration reloaded" in agent.log(100))
+        agent.signal(signal.SIGHUP)
+        until(lambda: "Configuration reloaded" in agent.log(100), "the reload")
         replies = flood(agent.dns_port, wire.query("web.service.consul"), 60)
         self.assertLess(self.split(replies)[0], 40)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,18 +1,13 @@
 """Names outside our zones: whom the agent asks, for whom, and what it keeps of the answers."""
-import json
-import pathlib
 import signal
 import socket
 import subprocess
-import sys
 import unittest
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, until, upstream, wire
 
 WWW, CORP = "www.example.com", "db.corp.example"
 
@@ -31,7 +26,7 @@ class RecursionTest(unittest.TestCase):
         return server
 
     def start_agent(self, *servers, zones=None, definitions=None, **config):
-        return self.enterContext(lib.Agent(self.config(*servers, zones=zones, **config),
+        return self.enterContext(Agent(self.config(*servers, zones=zones, **config),
                                            definitions))
 
     @staticmethod
@@ -44,8 +39,8 @@ class RecursionTest(unittest.TestCase):
     def reload(self, agent, config, done):
         agent.write("config.json", {"node_name": "agent-1", "bind_addr": "127.0.0.1",
                                     "ports": agent.ports, **config})
-        agent.process.send_signal(signal.SIGHUP)
-        wire.until("the reload has taken effect", done)
+        agent.signal(signal.SIGHUP)
+        until(done, "the reload has taken effect", strict=True)
 
 
 class ForwardZones(RecursionTest):
@@ -142,14 +137,13 @@ class Rebinding(RecursionTest):
 
 class Cache(RecursionTest):
     def api(self, agent, method="GET", query=""):
-        request = urllib.request.Request(
-            f"http://127.0.0.1:{agent.ports['http']}/v1/dns/cache{query}", method=method)
-        with urllib.request.urlopen(request, timeout=5) as reply:
-            return json.load(reply)
+        reply = agent.ask(method, f"dns/cache{query}")
+        self.assertEqual(reply.status, 200, reply)
+        return reply.json
 
     def pharos(self, agent, *arguments):
         return subprocess.run(
-            [lib.PHAROS, "cache", arguments[0], f"-http-addr=127.0.0.1:{agent.ports['http']}",
+            [support.PHAROS, "cache", arguments[0], f"-http-addr=127.0.0.1:{agent.ports['http']}",
              *arguments[1:]], capture_output=True, text=True, timeout=10, check=False)
 
     def test_figures(self):
@@ -200,13 +194,11 @@ class Cache(RecursionTest):
 
 class Circles(RecursionTest):
     def looping(self, agent):
-        url = f"http://127.0.0.1:{agent.ports['http']}/v1/dns/cache"
-        with urllib.request.urlopen(url, timeout=5) as reply:
-            return [each["State"] for each in json.load(reply)["Upstreams"]]
+        return [each["State"] for each in agent.get("dns/cache")["Upstreams"]]
 
     def start_circle(self, count, *more):
         """Agents of which each asks the next, and the first `more` besides."""
-        agents = [lib.Agent() for _ in range(count)]
+        agents = [Agent() for _ in range(count)]
         for one, other in zip(agents, agents[1:] + agents[:1]):
             extra = [each.address for each in more] if one is agents[0] else []
             one.write("conf.d/recursors.json", {
@@ -221,8 +213,8 @@ class Circles(RecursionTest):
             with self.subTest(agents=count):
                 agents = self.start_circle(count)
                 self.assertEqual(agents[0].dig(WWW, seconds=6).status, "SERVFAIL")
-                wire.until("the circle is found out",
-                           lambda: any("looping" in self.looping(each) for each in agents))
+                until(lambda: any("looping" in self.looping(each) for each in agents),
+                           "the circle is found out", strict=True)
                 looping = next(each for each in agents if "looping" in self.looping(each))
                 self.assertEqual(looping.dig("other.example.com").status, "SERVFAIL")
                 self.assertIn("Forwarding loop detected, skipping the recursor", looping.log(500))
@@ -234,4 +226,4 @@ class Circles(RecursionTest):
         self.assertEqual(agents[0].dig("agent-1.node.consul").status, "NOERROR")
 
 
-lib.main()
+support.main()

@@ -7,9 +7,8 @@ import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import wire
+from tests import support
+from tests.support import until
 
 CONFIG = """
 node_name = "host-1"
@@ -29,7 +28,7 @@ def process(command, **options):
     finally:
         running.terminate()
         try:
-            running.wait(lib.STOP_SECONDS)
+            running.wait(support.STOP_SECONDS)
         except subprocess.TimeoutExpired:
             running.kill()
             running.wait()
@@ -63,14 +62,14 @@ class HostResolver(unittest.TestCase):
         cls.log = cls.folder / "agent.log"
         with open(cls.log, "wb") as log:
             cls.enterClassContext(process(cls.inside(
-                lib.PHAROS, "agent", "-dev", "-config-file", cls.folder / "agent.hcl"),
+                support.PHAROS, "agent", "-dev", "-config-file", cls.folder / "agent.hcl"),
                 stdout=log, stderr=subprocess.STDOUT))
         cls.enterClassContext(process(cls.inside(
             sys.executable, "-m", "http.server", "8080", "--bind", "127.0.0.1", "--directory",
             cls.folder / "www"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
-        wire.until("the agent runs", lambda: "agent running!" in cls.log.read_text())
-        wire.until("the HTTP server answers",
-                   lambda: cls.run_inside("curl", "-sf", "http://127.0.0.1:8080/").stdout == PAGE)
+        until(lambda: "agent running!" in cls.log.read_text(), "the agent runs", strict=True)
+        until(lambda: cls.run_inside("curl", "-sf", "http://127.0.0.1:8080/").stdout == PAGE,
+                   "the HTTP server answers", strict=True)
 
     @classmethod
     def inside(cls, *command):
@@ -109,4 +108,4 @@ class HostResolver(unittest.TestCase):
                             (self.folder / "resolv.conf").read_text())
 
 
-lib.main()
+support.main()

@@ -3,19 +3,16 @@ agent, in namespaces of its own."""
 import os
 import pathlib
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import behind
-import lib
-import namespace
+from tests import support
+from tests.support import behind, namespace
 
 namespace.enter()
 namespace.add_link()
 
 # Installed it would be this host's resolver; so scripts/setup only unpacks it where it is not.
-UNPACKED = lib.ROOT / "build-packages" / "systemd-resolved"
+UNPACKED = support.ROOT / "build-packages" / "systemd-resolved"
 STUB = "127.0.0.53"
 
 
@@ -94,4 +91,4 @@ class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
 
 
-lib.main()
+support.main()

@@ -12,12 +12,8 @@ import tempfile
 import threading
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import namespace
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, http_client, namespace, until, upstream, wire
 
 WWW = "www.example.com"
 
@@ -58,15 +54,15 @@ class ResolverTest(unittest.TestCase):
         for last, server in enumerate(servers, 1):
             self.enterContext(server)
             server.add(WWW, "A", a(WWW, last))
-        return self.enterContext(lib.Agent(
+        return self.enterContext(Agent(
             {"recursors": [each.address for each in servers],
              "dns_config": {"threads": threads}, **config}))
 
     def reload(self, agent, **changes):
         config = json.loads((agent.folder / "config.json").read_text())
         agent.write("config.json", {**config, **changes})
-        agent.process.send_signal(signal.SIGHUP)
-        wire.until("the reload", lambda: "Configuration reloaded" in agent.log(200))
+        agent.signal(signal.SIGHUP)
+        until(lambda: "Configuration reloaded" in agent.log(200), "the reload")
 
     def stats(self, agent):
         return http_client.Client(agent.ports["http"]).get("dns/cache").json
@@ -79,7 +75,7 @@ class Patience(ResolverTest):
         server.hold = threading.Event()
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             asked = pool.submit(agent.dig, WWW, seconds=8)
-            wire.until("it is asked again", lambda: server.asked(WWW) > 1)
+            until(lambda: server.asked(WWW) > 1, "it is asked again", strict=True)
             server.hold.set()
             self.assertEqual(asked.result().rdata(), ["192.0.2.1"])
 
@@ -90,7 +86,7 @@ class Patience(ResolverTest):
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             asked = pool.submit(agent.dig, WWW, seconds=8)
             failures = 'pharos_forwarder_failures_total{reason="failure"}'
-            wire.until("it refuses", lambda: agent.metric(failures) > 0)
+            until(lambda: agent.metric(failures) > 0, "it refuses", strict=True)
             server.__enter__()
             self.assertEqual(asked.result().rdata(), ["192.0.2.1"])
 
@@ -133,8 +129,8 @@ class Renewal(ResolverTest):
                 server = upstream.Upstream()
                 agent = self.start(server, threads=threads)
                 server.add(WWW, "A", a(WWW, 1, ttl=4))
-                wire.until("it was renewed three times", lambda: agent.dig(WWW).rdata() and
-                           server.asked(WWW) >= 4, seconds=30)
+                until(lambda: agent.dig(WWW).rdata() and
+                           server.asked(WWW) >= 4, "it was renewed three times", seconds=30, strict=True)
                 self.assertEqual(self.stats(agent)["Misses"], 1)
                 self.assertGreaterEqual(self.stats(agent)["Prefetches"], 3)
 
@@ -191,7 +187,7 @@ class Kinds(ResolverTest):
             self.assertIn("EDE: 6 (DNSSEC Bogus): (bogus)", reply.text)
 
     def run_in_a_network_of_its_own(self, what):
-        run = subprocess.run([sys.executable, __file__, what], capture_output=True, text=True,
+        run = subprocess.run([sys.executable, "-m", __spec__.name, what], capture_output=True, text=True,
                              timeout=100, check=False)
         self.assertEqual(run.returncode, 0, run.stdout + run.stderr)
 
@@ -239,7 +235,7 @@ class Mishaps(ResolverTest):
         server.add("shop.example.com", "A", alias)
         self.assertEqual(agent.dig("shop.example.com").rdata(type="A"), [])
         server.add("shop.example.com", "A", alias, a("cdn.example.net", 7))
-        wire.until("the address", lambda: agent.dig("shop.example.com").rdata(type="A"), seconds=20)
+        until(lambda: agent.dig("shop.example.com").rdata(type="A"), "the address", seconds=20, strict=True)
 
     def test_a_failure_hides_neither_the_old_answer_nor_the_new_one(self):
         server = upstream.Upstream()
@@ -247,10 +243,10 @@ class Mishaps(ResolverTest):
         server.add(WWW, "A", a(WWW, 1, ttl=1))
         agent.dig(WWW)
         server.rcode = wire.SERVFAIL
-        wire.until("the old answer", lambda: "Stale Answer" in agent.dig(WWW).text)
+        until(lambda: "Stale Answer" in agent.dig(WWW).text, "the old answer", strict=True)
         server.add(WWW, "A", a(WWW, 2))
         server.rcode = None
-        wire.until("the new one", lambda: agent.dig(WWW).rdata() == ["192.0.2.2"], seconds=90)
+        until(lambda: agent.dig(WWW).rdata() == ["192.0.2.2"], "the new one", seconds=90, strict=True)
 
     def test_a_long_chain_with_odd_names_is_the_same_from_the_cache(self):
         server = upstream.Upstream()
@@ -268,7 +264,7 @@ class Mishaps(ResolverTest):
         server.add("0.example.net", "A", *(
             wire.record(f"{i}.example.net", "CNAME", 300, wire.name(f"{i + 1}.example.net"))
             for i in range(4)), a("4.example.net", 7))
-        wire.until("the address", lambda: agent.dig("db.service.consul", "A", "+noedns").rdata(type="A"))
+        until(lambda: agent.dig("db.service.consul", "A", "+noedns").rdata(type="A"), "the address", strict=True)
 
 
 class Aliases(ResolverTest):
@@ -278,7 +274,7 @@ class Aliases(ResolverTest):
         public, office = upstream.Upstream(), self.enterContext(upstream.Upstream())
         definitions = {"web.json": {"service": {"name": "web", "address": "10.0.0.1", "port": 80}}}
         self.enterContext(public)
-        agent = self.enterContext(lib.Agent(
+        agent = self.enterContext(Agent(
             {"recursors": [public.address], "forward_zones": {"corp.test": [office.address]}},
             definitions))
         office.add("app.corp.test", "A", a("app.corp.test", 9))
@@ -354,10 +350,10 @@ def by_a_file():
 
         def wait_for(agent, last):
             name = f"n{next(numbers)}.example.com"
-            wire.until(f"server {last} is asked", lambda: (
-                agent.dig(name).rdata() == [f"192.0.2.{last}"]))
+            until(lambda: (
+                agent.dig(name).rdata() == [f"192.0.2.{last}"]), f"server {last} is asked", strict=True)
 
-        with lib.Agent({"recursors": [f"file:{path}"], "ports": {"dns": 53},
+        with Agent({"recursors": [f"file:{path}"], "ports": {"dns": 53},
                         "forward_zones": {"corp.example.com": [f"file:{path}.vpn"]}}) as agent:
             assert "Recursor file is missing" in agent.log(1000)
             # A denial would be kept by clients after the file has come.
@@ -369,8 +365,8 @@ def by_a_file():
             wait_for(agent, 2)
             files = agent.log(1000).count("Loaded recursors from a file")
             path.write_text("")
-            wire.until("it is seen", lambda: (
-                agent.log(1000).count("Loaded recursors from a file") > files))
+            until(lambda: (
+                agent.log(1000).count("Loaded recursors from a file") > files), "it is seen")
             wait_for(agent, 2)
             path.unlink()
             path.with_name("other").write_text("nameserver 127.0.0.2\n")
@@ -393,7 +389,7 @@ def on_a_link():
                           a(WWW, 1), client)
 
     threading.Thread(target=serve, daemon=True).start()
-    with lib.Agent({"recursors": ["[fe80::5%lo]:5353"]}) as agent:
+    with Agent({"recursors": ["[fe80::5%lo]:5353"]}) as agent:
         assert agent.dig(WWW).rdata() == ["192.0.2.1"], agent.log()
 
 
@@ -402,4 +398,4 @@ if sys.argv[1:] == ["on-a-link"]:
 elif sys.argv[1:] == ["by-a-file"]:
     by_a_file()
 else:
-    lib.main()
+    support.main()

@@ -1,14 +1,10 @@
 """TCP when there are more clients, connections and waiting answers than can be held."""
-import pathlib
-import sys
 import threading
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import upstream
-import wire
+from tests import support
+from tests.support import Agent, upstream, wire
 
 SOA = wire.query("consul", "SOA")
 
@@ -16,7 +12,7 @@ SOA = wire.query("consul", "SOA")
 class Pressure(unittest.TestCase):
     def start(self, config=None, **dns_config):
         return self.enterContext(
-            lib.Agent({"dns_config": {"threads": 1, **dns_config}, **(config or {})}))
+            Agent({"dns_config": {"threads": 1, **dns_config}, **(config or {})}))
 
     def connect(self, agent):
         connection = self.enterContext(wire.Tcp(agent.dns_port))
@@ -78,4 +74,4 @@ class Pressure(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

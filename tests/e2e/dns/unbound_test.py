@@ -1,12 +1,9 @@
 """Debian's unbound, with QNAME minimisation, in front of the agent."""
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import behind
-import lib
-from resolvers import Unbound
+from tests import support
+from tests.support import behind
+from tests.support.resolvers import Unbound
 
 
 # Strict minimisation takes NXDOMAIN at a name for all below it (RFC 8020), and 0x20 asks in mixed
@@ -61,4 +58,4 @@ class AgentsComeAndGo(behind.AgentsComeAndGo, unittest.TestCase):
     resolver_for = staticmethod(Recipe.resolver_for)
 
 
-lib.main()
+support.main()

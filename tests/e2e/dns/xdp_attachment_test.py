@@ -1,18 +1,13 @@
-#!/usr/bin/env python3
 """When AF_XDP attaches, refuses and recovers. The sockets answer whenever it does not."""
 import os
 import pathlib
 import shutil
 import signal
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import namespace
-import veth
-import wire
-from xdp_agents import SECONDS, XdpTest, as_nobody
+from tests import support
+from tests.support import namespace, until, veth, wire
+from tests.support.xdp_agents import SECONDS, XdpTest, as_nobody
 
 NEEDED = ("bpf", "net_admin", "net_raw")
 
@@ -23,7 +18,7 @@ class Attachment(XdpTest):
         self.wait_until_taken()
         self.assertTrue(self.is_attached())
         self.agent.stop(signal.SIGKILL)
-        lib.until(lambda: not self.is_attached(), "the program is gone", SECONDS)
+        until(lambda: not self.is_attached(), "the program is gone", SECONDS)
         # The queue is still busy, which is no problem to report.
         self.start()
         self.wait_until_taken()
@@ -34,7 +29,7 @@ class Attachment(XdpTest):
             config.write(f'data_dir = "/tmp"\nbind_addr = "127.0.0.1"\ndns_config {{ xdp = ["{self.link}"] }}')
             config.flush()
             for command in f"validate {config.name}", f"doctor -config-file {config.name}":
-                said = veth.sh(f"strace -f -qq -e trace=bpf,socket {lib.PHAROS} {command} || true")
+                said = veth.sh(f"strace -f -qq -e trace=bpf,socket {support.PHAROS} {command} || true")
                 self.assertRegex(said, "Configuration is valid|agent-down")
                 self.assertNotRegex(said, r"bpf\(|AF_XDP,")
 
@@ -42,7 +37,7 @@ class Attachment(XdpTest):
         self.start()
         self.wait_until_taken()
         before = veth.sh(f"ip link show {self.link}")
-        veth.sh(f"{lib.PHAROS} reload -http-addr=127.0.0.1:{self.agent.ports['http']}")
+        veth.sh(f"{support.PHAROS} reload -http-addr=127.0.0.1:{self.agent.ports['http']}")
         self.assertEqual(veth.sh(f"ip link show {self.link}"), before)
         self.assertTrue(self.is_taken())
 
@@ -117,7 +112,7 @@ class Queues(XdpTest):
     queues = 5
 
     def suspend(self):
-        self.agent.process.send_signal(signal.SIGSTOP)
+        self.agent.signal(signal.SIGSTOP)
         os.waitpid(self.agent.process.pid, os.WUNTRACED)
 
     def test_each_queue_is_served_whatever_the_number_of_threads(self):
@@ -132,10 +127,10 @@ class Queues(XdpTest):
         askers = [self.enterContext(self.udp()) for _ in range(60)]
         for asker in askers:
             asker.send(wire.query("web.service.consul"))
-        self.agent.process.send_signal(signal.SIGCONT)
+        self.agent.signal(signal.SIGCONT)
         self.assertEqual([wire.Head(asker.recv(512)).answers for asker in askers], [1] * 60)
         self.assertGreater(self.count("passed_queue"), 0)
-        lib.until(lambda: self.count("bound_queues") == 5, "the new queues are bound", SECONDS)
+        until(lambda: self.count("bound_queues") == 5, "the new queues are bound", SECONDS)
         self.wait_until_taken()
         self.assertTrue(all(self.is_taken() for _ in range(40)))
 
@@ -146,8 +141,8 @@ class Queues(XdpTest):
         with self.udp() as asker:
             for _ in range(5000):
                 asker.send(wire.query("web.service.consul"))
-            self.agent.process.send_signal(signal.SIGCONT)
-            lib.until(lambda: self.count() > 4096, "the waiting queries are answered", SECONDS)
+            self.agent.signal(signal.SIGCONT)
+            until(lambda: self.count() > 4096, "the waiting queries are answered", SECONDS)
         self.assertEqual(self.metric("kernel_events_total", 'event="rx_dropped"'), 5000 - 4096)
         self.assertTrue(all(self.is_taken() for _ in range(40)))
 
@@ -159,9 +154,9 @@ class Queues(XdpTest):
             for _ in range(3000):
                 loud.send(wire.query("web.service.consul"))
             quiet.send(wire.query("consul.service.consul"))
-            self.agent.process.send_signal(signal.SIGCONT)
+            self.agent.signal(signal.SIGCONT)
             self.assertEqual(wire.Head(quiet.recv(512)).answers, 1)
-        lib.until(lambda: self.count() > 3001, "all are handled", SECONDS)
+        until(lambda: self.count() > 3001, "all are handled", SECONDS)
         self.assertLess(self.metric("responses_total"), 1000)
 
 
@@ -173,7 +168,7 @@ class Privileges(XdpTest):
         # Where another user can run it.
         folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         folder.chmod(0o755)
-        cls.binary = shutil.copy(lib.PHAROS, folder)
+        cls.binary = shutil.copy(support.PHAROS, folder)
 
     def test_the_missing_capability_is_named(self):
         for missing in NEEDED:
@@ -195,14 +190,14 @@ class Privileges(XdpTest):
         folder.chmod(0o777)
         self.start(dns_config, {"check.json": {"check": {"name": "c", "interval": "1s", "args": ["sh", "-c", script, str(folder)]}}},
                    prefix, enable_local_script_checks=True)
-        return int(lib.until((folder / "seen").read_text, "the check has run", SECONDS).split()[1], 16)
+        return int(until((folder / "seen").read_text, "the check has run", SECONDS).split()[1], 16)
 
     def test_it_works_without_root_also_after_a_restart_and_children_inherit_nothing(self):
         self.assertEqual(self.check_capabilities(as_nobody(*NEEDED, "ipc_lock")), 0)
         for version in 4, 6:
             self.wait_until_taken(server=veth.server_address(self.number, version))
-        self.agent.process.send_signal(signal.SIGUSR2)
-        lib.until(lambda: self.agent.log(1000).count("AF_XDP answers UDP queries") == 2, "it attaches again", SECONDS)
+        self.agent.signal(signal.SIGUSR2)
+        until(lambda: self.agent.log(1000).count("AF_XDP answers UDP queries") == 2, "it attaches again", SECONDS)
         self.wait_until_taken()
 
     def test_without_af_xdp_checks_keep_what_the_operator_grants(self):
@@ -212,4 +207,4 @@ class Privileges(XdpTest):
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

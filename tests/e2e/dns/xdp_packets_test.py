@@ -1,18 +1,11 @@
-#!/usr/bin/env python3
 """Which packets AF_XDP takes and which it passes to the kernel, and where its responses go."""
 import json
-import os
 import socket
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-import lib
-import namespace
-import upstream
-import veth
-import wire
-from xdp_agents import QUERY, SECONDS, WEB, XdpTest
+from tests import support
+from tests.support import namespace, until, upstream, veth, wire
+from tests.support.xdp_agents import QUERY, SECONDS, WEB, XdpTest
 
 IP_AT, UDP_AT = 14, 34
 ANYCAST, REMOTE = "203.0.113.53", "198.51.100.9"
@@ -122,7 +115,7 @@ class Packets(XdpTest):
                 asker.send(QUERY)
             self.ask()
             return self.count() == before + 1
-        lib.until(is_passed, "the removed address is passed", SECONDS)
+        until(is_passed, "the removed address is passed", SECONDS)
 
     def test_a_redirected_port_stays_with_the_kernel(self):
         self.start()
@@ -156,10 +149,10 @@ class Packets(XdpTest):
                         pass
                 return self.count() > before and response.startswith(veth.ethernet(mac, veth.server_mac(self.number), veth.IPV4))
             # Sooner than the regular refresh.
-            lib.until(goes_there, f"a response to {mac}", 3)
+            until(goes_there, f"a response to {mac}", 3)
 
         veth.sh(f"ip route add default via {veth.client_address(number)} table 7\nip rule add from {self.server} to {REMOTE} lookup 7")
-        lib.until(lambda: not self.is_taken(source=REMOTE) and self.count("passed_route"), "the rule applies", SECONDS)
+        until(lambda: not self.is_taken(source=REMOTE) and self.count("passed_route"), "the rule applies", SECONDS)
         self.wait_until_taken()
 
     def test_a_spoofed_local_source_gets_no_response(self):
@@ -169,7 +162,7 @@ class Packets(XdpTest):
         with self.raw() as raw:
             for source in "127.0.0.1", self.server, "224.0.0.1", "0.0.0.0", self.server + "55":
                 before = self.count("passed_route")
-                lib.until(lambda: raw.send(self.frame(source=source)) and self.count("passed_route") > before,
+                until(lambda: raw.send(self.frame(source=source)) and self.count("passed_route") > before,
                           f"{source} is passed", SECONDS)
         self.assertEqual(self.count(), taken)
 
@@ -186,7 +179,7 @@ class Packets(XdpTest):
         veth.sh(f"ip neighbor replace {self.client} lladdr {veth.client_mac(self.number)} dev {self.link} nud stale")
         self.clients.sh(f"ip neighbor replace {self.server} lladdr {veth.server_mac(self.number)} dev {self.link}")
         passed = self.count("passed_next_hop")
-        lib.until(lambda: self.is_taken() and "STALE" not in veth.sh(f"ip neighbor show {self.client}"),
+        until(lambda: self.is_taken() and "STALE" not in veth.sh(f"ip neighbor show {self.client}"),
                   "the kernel verifies it", SECONDS, pause=0.2)
         self.assertEqual(self.count("passed_next_hop"), passed)
 
@@ -202,14 +195,14 @@ class Packets(XdpTest):
 
         def answers(name):
             return wire.Head(self.ask(wire.query(name, edns=wire.opt(8192)), server=second)).answers
-        lib.until(lambda: answers("large.service.consul") == 200 and answers("medium.service.consul") == 60,
+        until(lambda: answers("large.service.consul") == 200 and answers("medium.service.consul") == 60,
                   "all instances", SECONDS)
         taken, large = self.count(), self.metric("large_responses_total")
         self.assertEqual([answers(name) for name in ("large.service.consul", "medium.service.consul", "a.example")],
                          [200, 60, 1])
         self.assertEqual((self.count(), self.metric("large_responses_total")), (taken + 3, large + 1))
         veth.sh(f"ip route add {self.client} dev {self.link} mtu lock 600")
-        lib.until(lambda: answers("medium.service.consul") == 60 and self.metric("large_responses_total") > large + 1,
+        until(lambda: answers("medium.service.consul") == 60 and self.metric("large_responses_total") > large + 1,
                   "the route's MTU applies", SECONDS)
 
     def test_responses_at_the_limit_of_the_mtu_and_of_the_frame_arrive(self):
@@ -230,7 +223,7 @@ class Packets(XdpTest):
                     counter = "responses_total" if size == limit else "large_responses_total"
                     before = self.metric(counter)
                     return len(self.ask(query, server=server)) == size and self.metric(counter) == before + 1
-                lib.until(is_sent_as_expected, f"{size} bytes over IPv{version}", SECONDS)
+                until(is_sent_as_expected, f"{size} bytes over IPv{version}", SECONDS)
         self.assertEqual(self.metric("send_failed_total") + self.metric("kernel_events_total", 'event="tx_invalid_descs"'), 0)
 
     def test_the_guards_see_the_clients_address(self):
@@ -240,7 +233,7 @@ class Packets(XdpTest):
         config = json.loads((agent.folder / "config.json").read_text())
         config["dns_config"]["rate_limit"] = {"responses_per_second": 1, "errors_per_second": 0, "slip": 1}
         agent.write("config.json", {**config, "query_log": {"file": str(agent.folder / "queries"), "sample": 1}})
-        veth.sh(f"{lib.PHAROS} reload -http-addr=127.0.0.1:{agent.ports['http']}")
+        veth.sh(f"{support.PHAROS} reload -http-addr=127.0.0.1:{agent.ports['http']}")
         taken = self.count()
         self.assertEqual(wire.rcode(self.ask(wire.query("a.example"))), wire.REFUSED)
         self.assertTrue(any([wire.Head(self.ask()).has(wire.TC) for _ in range(20)]))
@@ -250,9 +243,9 @@ class Packets(XdpTest):
             self.assertEqual(wire.Head(response).answers, len(cookie) > 8, "a valid cookie lifts the limit")
             cookie = wire.options(response)[wire.COOKIE]
         self.assertEqual(self.count(), taken + 26)
-        lib.until(lambda: (agent.folder / "queries").read_text().count(f'"{self.client}') == 26, "the log", SECONDS)
+        until(lambda: (agent.folder / "queries").read_text().count(f'"{self.client}') == 26, "the log", SECONDS)
 
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

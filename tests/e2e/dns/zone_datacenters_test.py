@@ -1,24 +1,17 @@
 """The recipes of the zone transfer guide, with two datacenters, ACLs and TLS."""
 import json
-import pathlib
 import re
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-import secondaries
-import secured
-from clusters import wait
-from secured import MANAGER, must
+from tests import support
+from tests.support import Cluster, namespace, secondaries, secured, until
+from tests.support.secured import MANAGER, must
 
 namespace.enter()
 
 LOCAL, FIRST, SECOND = "127.0.0.1", "127.0.0.2", "127.0.0.3"
-GUIDE = (lib.ROOT / "docs/guides/zone-transfers.md").read_text()
+GUIDE = (support.ROOT / "docs/guides/zone-transfers.md").read_text()
 
 
 def guide_block(part):
@@ -34,7 +27,7 @@ def register(server, service, address, status="passing", node="box", **more):
 
 
 def findings(agent):
-    said = agent.command("doctor", "-format=json", f"-token={MANAGER}")[1]
+    said = agent.cli("doctor", "-format=json", f"-token={MANAGER}", one_line=True)[1]
     return {each["Name"]: each["What"] for each in json.loads(said) if each["Name"].startswith("zone-")}
 
 
@@ -42,21 +35,21 @@ class TwoDatacenters(unittest.TestCase):
     maxDiff = None
 
     def setUp(self):
-        self.cluster = self.enterContext(clusters.Clusters())
-        self.authority = secured.Authority(self.cluster.path)
+        self.cluster = self.enterContext(Cluster())
+        self.authority = secured.Authority(self.cluster.folder)
 
     def start(self, name, address, datacenter, server=True, **config):
         role = "server" if server else "client"
         acl = secured.deny(initial_management=MANAGER, dns=MANAGER, agent=MANAGER, replication=MANAGER)
         return self.cluster.start(
             name, address, datacenter=datacenter, primary_datacenter="dc1", acl=acl, **secured.VERIFY,
-            **self.authority.issue(f"{role}.{datacenter}.consul"), **(clusters.SERVER if server else {}), **config)
+            **self.authority.issue(f"{role}.{datacenter}.consul"), **(support.SERVER if server else {}), **config)
 
     def start_both(self, first_dns, second_dns, **config):
         first = self.start("first", FIRST, "dc1", dns_config=first_dns, **config)
-        wait(lambda: first.addresses("consul.service.consul"), "dc1 answers")
+        until(lambda: first.addresses("consul.service.consul"), "dc1 answers")
         second = self.start("second", SECOND, "dc2", retry_join_wan=[FIRST], dns_config=second_dns, **config)
-        wait(lambda: register(second, "db", "10.2.0.1", Tags=["main"]) or True, "dc2 takes a registration")
+        until(lambda: register(second, "db", "10.2.0.1", Tags=["main"]) or True, "dc2 takes a registration")
         register(first, "web", "10.1.0.1", Tags=["v1"])
         register(first, "web", "fd00::1")
         register(first, "db", "10.1.0.2", "critical", Tags=["main"])
@@ -67,7 +60,7 @@ class TwoDatacenters(unittest.TestCase):
                       {"Name": "geo-", "Template": {"Type": "name_prefix_match"},
                        "Service": {"Service": "${name.suffix}", **failover}}):
             must(first, "POST", "query", query)
-        wait(lambda: first.addresses("strict.query.consul"), "the query fails over")
+        until(lambda: first.addresses("strict.query.consul"), "the query fails over")
         return first, second
 
     @staticmethod
@@ -98,16 +91,16 @@ class TwoDatacenters(unittest.TestCase):
         return different
 
     def test_every_name_resolves_the_same_at_each_secondary(self):
-        ports = lib.free_ports(len(secondaries.ALL))
+        ports = support.free_ports(len(secondaries.ALL))
         transfer = {"allow": ["127.0.0.0/8"], "notify": [f"{LOCAL}:{port}" for port in ports]}
         first, second = self.start_both({}, {"zone_transfer": {**transfer, "zones": ["dc2.consul"]}})
         client = self.start("client", LOCAL, "dc1", False, retry_join=[FIRST], dns_config={"zone_transfer": transfer})
-        wait(lambda: client.addresses("strict.query.consul"), "the client agent answers")
+        until(lambda: client.addresses("strict.query.consul"), "the client agent answers")
         servers = [self.enterContext(kind(8600, port, more_zones={"dc2.consul": SECOND}))
                    for kind, port in zip(secondaries.ALL, ports)]
         for secondary in servers:
             with self.subTest(secondary=secondary.program):
-                wait(lambda each=secondary: each.dig("main.query.consul").answer and
+                until(lambda each=secondary: each.dig("main.query.consul").answer and
                      each.dig("db.service.dc2.consul").answer, "both zones", 40)
                 self.assertEqual(self.differences(client, secondary, self.questions()), {})
                 referral = secondary.dig("strict.query.consul")
@@ -115,29 +108,29 @@ class TwoDatacenters(unittest.TestCase):
         register(first, "db", "10.1.0.2", Tags=["main"])
         for secondary in servers:
             for name in "main", "strict":
-                wait(lambda each=secondary, name=name: each.dig(f"{name}.query.consul").rdata() == ["10.1.0.2"],
+                until(lambda each=secondary, name=name: each.dig(f"{name}.query.consul").rdata() == ["10.1.0.2"],
                      f"{name} is local again at {secondary.program}")
         for agent in client, second:
-            wait(lambda each=agent: not findings(each), f"doctor has no finding at {agent.name}")
+            until(lambda each=agent: not findings(each), f"doctor has no finding at {agent.name}")
 
     def test_a_resolver_follows_the_referrals(self):
-        (port,) = lib.free_ports(1)
+        (port,) = support.free_ports(1)
         first, _ = self.start_both({"zone_transfer": {"allow": ["127.0.0.0/8"], "notify": [f"{LOCAL}:{port}"]}}, {},
-                                   ports={**clusters.PORTS, "dns_alt": 53, "grpc": -1, "grpc_tls": -1})
+                                   ports={**support.PORTS, "dns_alt": 53, "grpc": -1, "grpc_tls": -1})
         bind = secondaries.Bind(8600, port, primary_address=FIRST)
         bind.recursion = "yes"
         self.enterContext(bind)
-        wait(lambda: bind.dig("strict.query.consul").rdata() == ["10.2.0.1"], "BIND follows the referral", 40)
+        until(lambda: bind.dig("strict.query.consul").rdata() == ["10.2.0.1"], "BIND follows the referral", 40)
         self.assertEqual(self.differences(first, bind, self.questions(("site", "main", "strict"))), {})
 
     def test_both_push_to_one_zone(self):
         primary = self.enterContext(secondaries.Primary(0, None, True, "example.com"))
         update = {"zone_update": {"server": f"{LOCAL}:{primary.port}", "zone": "example.com", "key": secondaries.KEY_TEXT}}
-        wait(primary.serial, "the primary answers")
+        until(primary.serial, "the primary answers")
         first, second = self.start_both(update, update)
 
         def expect(addresses):
-            wait(lambda: all(primary.dig(f"{name}.example.com").rdata(type="A") == wanted
+            until(lambda: all(primary.dig(f"{name}.example.com").rdata(type="A") == wanted
                              for name, wanted in addresses.items()), str(addresses), 40)
 
         expect({"web.service": ["10.1.0.1"], "db.service.dc2": ["10.2.0.1"], "db.service": [], "main.query": ["10.2.0.1"],
@@ -152,15 +145,14 @@ class TwoDatacenters(unittest.TestCase):
 
 class OneDatacenter(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(clusters.Clusters())
-        (self.port,) = lib.free_ports(1)
+        self.cluster = self.enterContext(Cluster())
+        (self.port,) = support.free_ports(1)
 
     def start(self, hcl, **config):
-        node = secured.Node(self.cluster.path, "server", LOCAL, **clusters.SERVER, **config)
-        (node.folder / "etc").mkdir()
+        node = self.cluster.add("server", LOCAL, kind=secured.Node, **support.SERVER, **config)
         (node.folder / "etc/zone.hcl").write_text(hcl)
-        self.cluster.agents.append(node.start())
-        wait(lambda: secured.call(node, "GET", "catalog/nodes?consistent", token=MANAGER)[1][0]["Node"], "a leader")
+        node.start()
+        until(lambda: secured.call(node, "GET", "catalog/nodes?consistent", token=MANAGER)[1][0]["Node"], "a leader")
         return node
 
     def test_a_hosted_secondary_gets_only_what_is_published(self):
@@ -171,7 +163,7 @@ class OneDatacenter(unittest.TestCase):
         register(server, "secret", "10.0.0.9")
         register(server, "web", "10.0.0.1", Tags=["public"])
         register(server, "web", "10.0.0.2")
-        wait(lambda: bind.dig("web.service.svc.example.com").rdata() == ["10.0.0.1"], "the public instance")
+        until(lambda: bind.dig("web.service.svc.example.com").rdata() == ["10.0.0.1"], "the public instance")
         self.assertRegex(bind.dig("svc.example.com", "SOA").rdata()[0],
                          r"^dns1.p01.nsone.net. dns.example.com. \d+ 60 10 1209600 5$")
         records = bind.records()[0]
@@ -183,7 +175,7 @@ class OneDatacenter(unittest.TestCase):
             secondaries.transfer(8600, options=["-y", secondaries.KEY_TEXT])
         (server.etc / "zone.hcl").write_text(hcl.replace('tags    = ["public"]', 'services = ["sec*"]'))
         must(server, "PUT", "agent/reload")
-        wait(lambda: bind.dig("web.service.svc.example.com").status == "NXDOMAIN", "the reload reaches the secondary")
+        until(lambda: bind.dig("web.service.svc.example.com").status == "NXDOMAIN", "the reload reaches the secondary")
         self.assertEqual(bind.dig("secret.service.svc.example.com").rdata(), ["10.0.0.9"])
 
     def test_doctor_says_what_is_wrong(self):
@@ -192,7 +184,7 @@ class OneDatacenter(unittest.TestCase):
                     f'keys = ["{secondaries.KEY_TEXT}", "other:c2VjcmV0"] }} }}')
 
         def expect(name, words):
-            wait(lambda: words in findings(server)[name] and words in server.log(), f"{name}: {words}", 40)
+            until(lambda: words in findings(server)[name] and words in server.log(), f"{name}: {words}", 40)
 
         def reload(hcl):
             (server.etc / "zone.hcl").write_text(hcl)
@@ -200,12 +192,12 @@ class OneDatacenter(unittest.TestCase):
 
         server = self.start(configure(LOCAL, " other"), acl=secured.deny(initial_management=MANAGER))
         bind = self.enterContext(secondaries.Bind(8600, self.port, True))
-        wait(lambda: "cannot read all nodes and services" in findings(server)["zone-missing"], "why there is no zone")
+        until(lambda: "cannot read all nodes and services" in findings(server)["zone-missing"], "why there is no zone")
         must(server, "PUT", "agent/token/dns", {"Token": MANAGER})
         expect("zone-notify", "rejects NOTIFY: BADKEY")
         self.assertRegex(must(server, "GET", "agent/metrics?format=prometheus"), r'notify_total{message="refused"} [1-9]')
         reload(configure(LOCAL, " xfr"))
-        wait(lambda: bind.serial() and not findings(server), "all is well", 40)
+        until(lambda: bind.serial() and not findings(server), "all is well", 40)
         reload(configure("192.0.2.1"))
         register(server, "web", "10.0.0.1")
         expect("zone-lag", "this address may not transfer the zone")
@@ -226,11 +218,11 @@ class OneDatacenter(unittest.TestCase):
         nsd.config = lambda: base + recipe
         self.enterContext(nsd)
         register(server, "web", "10.0.0.1")
-        wait(lambda: "10.0.0.1" in (nsd.folder / "consul.zone").read_text(), "NSD stores the zone", 40)
+        until(lambda: "10.0.0.1" in (nsd.folder / "consul.zone").read_text(), "NSD stores the zone", 40)
         server.kill()
         nsd.stop()
         nsd.start()
-        wait(lambda: nsd.dig("web.service.consul").rdata() == ["10.0.0.1"], "NSD answers from its file")
+        until(lambda: nsd.dig("web.service.consul").rdata() == ["10.0.0.1"], "NSD answers from its file")
 
 
-lib.main()
+support.main()

@@ -2,16 +2,11 @@
 import json
 import pathlib
 import signal
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import namespace
-import secondaries
-import servers
-from lib import until
-from secondaries import KEY_TEXT
+from tests import support
+from tests.support import Cluster, namespace, secondaries, until
+from tests.support.secondaries import KEY_TEXT
 
 namespace.enter()
 
@@ -23,17 +18,15 @@ START_SECONDS = 30
 
 def register(server, service, node, address):
     body = {"Node": node, "Address": address, "Service": {"Service": service, "Port": 80}}
-    status, _, said = server.ask("PUT", "/v1/catalog/register", body)
+    status, said = server.ask("PUT", "/v1/catalog/register", body)
     assert status == 200, said
 
 
-class OneServer(servers.Servers):
+def one_server(secondary_ports, transfer):
     """A server with its data on disk, and the secondaries' ports among those it tells."""
-
-    def __init__(self, secondary_ports, transfer):
-        notify = [f"127.0.0.1:{port}" for port in secondary_ports]
-        super().__init__(1, config={"dns_config": {"zone_transfer": {
-            "allow": ["127.0.0.0/8"], "notify": notify, **transfer}}})
+    notify = [f"127.0.0.1:{port}" for port in secondary_ports]
+    return Cluster.of_servers(1, config={"dns_config": {"zone_transfer": {
+        "allow": ["127.0.0.0/8"], "notify": notify, **transfer}}})
 
 
 class Secondaries(unittest.TestCase):
@@ -42,11 +35,11 @@ class Secondaries(unittest.TestCase):
     transfer = {}
 
     def setUp(self):
-        ports = lib.free_ports(len(secondaries.ALL))
-        self.cluster = OneServer(ports, self.transfer)
+        ports = support.free_ports(len(secondaries.ALL))
+        self.cluster = one_server(ports, self.transfer)
         self.enterContext(self.cluster)
         self.server = self.cluster[0]
-        self.assertEqual(self.server.register("first", 1), 200)
+        self.assertEqual(self.server.catalog_register("first", 1), 200)
         self.all = [self.enterContext(kind(self.server.ports["dns"], port, self.key))
                     for kind, port in zip(secondaries.ALL, ports)]
 
@@ -114,7 +107,7 @@ class WithoutKey(Secondaries):
             self.cluster.wait_ready()
 
         def reload():
-            self.assertEqual(self.server.ask("PUT", "/v1/agent/reload")[0], 200)
+            self.assertEqual(self.server.ask("PUT", "/v1/agent/reload").status, 200)
 
         self.wait_for("first.service.consul", "10.0.0.1", START_SECONDS)
         path = self.server.folder / "config.json"
@@ -137,11 +130,11 @@ class WithoutKey(Secondaries):
                 ("p", "only-hosted", "db.example.com", "größe")]):
             body = {"Node": node, "Address": f"10.0.2.{i}", "NodeMeta": {"long": "v" * 500, "said": 'a "b"; c'},
                     "Service": {"Service": service, "Port": 80, "Address": address, "Tags": [tag]}}
-            self.assertEqual(self.server.ask("PUT", "/v1/catalog/register", body)[0], 200)
+            self.assertEqual(self.server.ask("PUT", "/v1/catalog/register", body).status, 200)
         register(self.server, "web", "n1", "10.0.0.11")
         self.wait_for("web.service.consul", "10.0.0.11", START_SECONDS)
         self.check_equal()
-        self.assertEqual(self.server.ask("PUT", "/v1/catalog/deregister", {"Node": "o"})[0], 200)
+        self.assertEqual(self.server.ask("PUT", "/v1/catalog/deregister", {"Node": "o"}).status, 200)
         register(self.server, "web", "n2", "10.0.0.12")
         self.wait_for("web.service.consul", "10.0.0.12", START_SECONDS)
         self.check_equal()
@@ -167,7 +160,7 @@ class SerialNumbers(unittest.TestCase):
 
     def test_over_fail_over_restart_and_restore(self):
         config = {"dns_config": {"zone_transfer": {"allow": ["127.0.0.1"]}}}
-        with servers.Servers(3, config=config) as cluster:
+        with Cluster.of_servers(3, config=config) as cluster:
             leader = cluster.wait_leader()
             highest = 0
 
@@ -182,32 +175,32 @@ class SerialNumbers(unittest.TestCase):
                 return True
 
             def changed(what):
-                cluster.wait(agree, f"one zone with a serial number above the last: {what}")
+                until(agree, f"one zone with a serial number above the last: {what}")
 
-            self.assertEqual(leader.register("web", 1), 200)
+            self.assertEqual(leader.catalog_register("web", 1), 200)
             changed("registered")
             backup = pathlib.Path(cluster.folder) / "backup"
             self.assertEqual(leader.cli("snapshot", "save", str(backup))[0], 0)
             for port in range(2, 30):
-                leader.register("web", port, f"n{port}")
+                leader.catalog_register("web", port, f"n{port}")
             changed("more")
             before = highest
             status, said = leader.cli("snapshot", "restore", str(backup))
             self.assertEqual(status, 0, said)
             changed("restored")
             leader.kill()
-            leader = cluster.wait(lambda: cluster.leader(), "another leader")
-            self.assertEqual(leader.register("db", 5), 200)
+            leader = until(lambda: cluster.leader(), "another leader")
+            self.assertEqual(leader.catalog_register("db", 5), 200)
             changed("failed over")
             saved = backup.read_bytes()
         # A cluster that was set up anew has counted nothing yet.
-        with servers.Servers(1, config=config) as cluster:
+        with Cluster.of_servers(1, config=config) as cluster:
             backup = pathlib.Path(cluster.folder) / "backup"
             backup.write_bytes(saved)
             self.assertEqual(cluster[0].cli("snapshot", "restore", str(backup))[0], 0)
             # It goes on from what the first cluster had counted without the restoration there, which
             # moved its own numbers a minute ahead.
-            cluster.wait(lambda: secondaries.transfer(cluster[0].ports["dns"])[1] > before,
+            until(lambda: secondaries.transfer(cluster[0].ports["dns"])[1] > before,
                          "a serial number above the last, in another cluster")
 
 
@@ -217,14 +210,14 @@ class Updates(unittest.TestCase):
     maxDiff = None
 
     def test_filled_cut_off_emptied_and_put_right(self):
-        port, = lib.free_ports(1)
+        port, = support.free_ports(1)
         config = {"dns_config": {"zone_update": {
             "server": f"127.0.0.1:{port}", "zone": "example.com", "domain": "svc.example.com",
             "key": KEY_TEXT}}}
         primary = self.enterContext(secondaries.Primary(0, port, True, "example.com"))
-        cluster = self.enterContext(servers.Servers(1, config=config))
+        cluster = self.enterContext(Cluster.of_servers(1, config=config))
         server = cluster[0]
-        self.assertEqual(server.register("web", 80, "n1"), 200)
+        self.assertEqual(server.catalog_register("web", 80, "n1"), 200)
 
         def has(name, *rdata, seconds=15):
             until(lambda: primary.dig(f"{name}.example.com").rdata() == sorted(rdata),
@@ -236,9 +229,9 @@ class Updates(unittest.TestCase):
         has("web.service.svc", "10.0.0.1", "192.0.2.99")
         # Cut off: what changes meanwhile is made up for.
         primary.signal(signal.SIGSTOP)
-        self.assertEqual(server.register("db", 5432, "n2"), 200)
-        self.assertEqual(server.ask("PUT", "/v1/catalog/deregister", {"Node": "n1"})[0], 200)
-        cluster.wait(lambda: server.metric("pharos_zone_update_failures_total") > 0,
+        self.assertEqual(server.catalog_register("db", 5432, "n2"), 200)
+        self.assertEqual(server.ask("PUT", "/v1/catalog/deregister", {"Node": "n1"}).status, 200)
+        until(lambda: server.metric("pharos_zone_update_failures_total") > 0,
                      "the server notices", 30)
         primary.signal(signal.SIGCONT)
         has("db.service.svc", "10.0.0.1", seconds=40)
@@ -253,16 +246,16 @@ class Updates(unittest.TestCase):
         server.kill()
         server.start()
         cluster.wait_ready()
-        self.assertEqual(server.ask("PUT", "/v1/catalog/deregister", {"Node": "n2"})[0], 200)
+        self.assertEqual(server.ask("PUT", "/v1/catalog/deregister", {"Node": "n2"}).status, 200)
         has("db.service.svc", seconds=40)
         has("web.service.svc", "192.0.2.99")
         has("www", "192.0.2.80")
         has("mail", "192.0.2.25")
 
     def test_an_address_becomes_an_alias_and_back(self):
-        port, = lib.free_ports(1)
+        port, = support.free_ports(1)
         self.enterContext(secondaries.Primary(0, port, True, "example.com"))
-        server = self.enterContext(servers.Servers(1, config={"dns_config": {"zone_update": {
+        server = self.enterContext(Cluster.of_servers(1, config={"dns_config": {"zone_update": {
             "server": f"127.0.0.1:{port}", "zone": "example.com", "key": KEY_TEXT}}}))[0]
         # More than one update holds, and more markers than BIND takes at one name.
         names = [f"db{i}" for i in range(100)]
@@ -270,7 +263,7 @@ class Updates(unittest.TestCase):
                                ("10.0.0.2", "A")):
             for name in names:
                 self.assertEqual(server.ask("PUT", "/v1/catalog/register", {
-                    "Node": "n", "Address": address, "Service": {"Service": name}})[0], 200)
+                    "Node": "n", "Address": address, "Service": {"Service": name}}).status, 200)
             wanted = {(f"{name}.service.example.com.", rtype, address) for name in names}
             until(lambda: wanted <= {(owner, kind, rdata.rstrip(".")) for owner, _, kind, rdata in
                                      secondaries.transfer(port, "example.com")[0]},
@@ -283,7 +276,7 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
         until(self.primary.serial, "the primary answers", START_SECONDS)
 
     def server(self, **update):
-        return self.enterContext(servers.Servers(1, config={"dns_config": {"zone_update": {
+        return self.enterContext(Cluster.of_servers(1, config={"dns_config": {"zone_update": {
             "server": f"127.0.0.1:{self.primary.port}", "zone": "example.com", "key": KEY_TEXT, **update}}}))[0]
 
     def wait_for(self, service, rdata):
@@ -333,4 +326,4 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
             until(lambda: said in server.log(), said, START_SECONDS)
 
 
-lib.main()
+support.main()

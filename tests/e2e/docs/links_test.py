@@ -1,16 +1,13 @@
-#!/usr/bin/env python3
 """Every relative link and anchor in the Markdown files resolves, and every manual page that a file names exists."""
 import collections
 import os
 import pathlib
 import re
-import sys
 import tempfile
 import unittest
 import urllib.parse
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
+from tests import support
 
 # Folders that are not source, as paths from the root; .gitignore has the same.
 GENERATED = re.compile(r"build[^/]*|packages|dev-cluster|\.git|\.cache|debian/[^/]+"
@@ -77,11 +74,11 @@ class Repository(unittest.TestCase):
             self.fail(f"not found:\n{report}")
 
     def test_links_and_anchors_resolve(self):
-        self.assertIn(lib.ROOT / "docs" / "README.md", source_files(lib.ROOT))
-        self.assert_none(broken_links(lib.ROOT))
+        self.assertIn(support.ROOT / "docs" / "README.md", source_files(support.ROOT))
+        self.assert_none(broken_links(support.ROOT))
 
     def test_named_pages_exist(self):
-        self.assert_none(missing_pages(lib.ROOT))
+        self.assert_none(missing_pages(support.ROOT))
 
 
 class Checker(unittest.TestCase):
@@ -109,4 +106,4 @@ class Checker(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,19 +1,15 @@
-#!/usr/bin/env python3
 """The C++ client library as a guest in programs, while their agents come and go."""
-import pathlib
 import signal
 import subprocess
-import sys
-import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import namespace
+from tests.support import namespace, until
 
 namespace.enter()
-import lib
+from tests import support
+from tests.support import Agent
 
-REGISTRANT = lib.BUILD / "tests" / "grpc" / "registrant"
+REGISTRANT = support.BUILD / "tests" / "grpc" / "registrant"
 
 
 class Registrant:
@@ -38,15 +34,7 @@ class Registrant:
         return self.process.stdout.readline().strip()
 
 
-def wait_until(what, seconds=60):
-    deadline = time.monotonic() + seconds
-    while not what():
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not so in {seconds} s")
-        time.sleep(0.01)
-
-
-class ClientLibrary(lib.AgentTest):
+class ClientLibrary(support.AgentTest):
     def setUp(self):
         self.address = f"127.0.0.1:{self.agent.ports['grpc']}"
 
@@ -63,13 +51,13 @@ class ClientLibrary(lib.AgentTest):
             self.assertEqual(program.ask("signal"), "taken")
 
     def test_what_was_refused_does_not_keep_the_rest_away(self):
-        agent = lib.Agent()
+        agent = Agent()
         with agent, Registrant("good", f"127.0.0.1:{agent.ports['grpc']}") as program:
             self.assertEqual(program.ask("wait 10000"), "0")
             self.assertEqual(program.ask("set " + "n" * 513), "asked")
             self.assertRegex(program.ask("wait 10000"), "^3 register.instance.id")
             agent.stop()
-            wait_until(lambda: program.ask("held") == "0")
+            until(lambda: program.ask("held") == "0", "the registration is not held", 60, strict=True)
             self.assertRegex(program.ask("wait 100"), "^4 ", "wait agrees with held")
             agent.__enter__()  # Again, without what it knew.
             self.assertEqual(program.ask("wait 60000"), "0")
@@ -80,8 +68,8 @@ class TwoMachines(unittest.TestCase):
     """127.0.0.1 and 127.0.0.2, each with an agent; the program is on the first."""
 
     def test_a_program_keeps_its_address_and_returns(self):
-        near = lib.Agent()
-        far = lib.Agent({"bind_addr": "127.0.0.2", "client_addr": "127.0.0.1 127.0.0.2"})
+        near = Agent()
+        far = Agent({"bind_addr": "127.0.0.2", "client_addr": "127.0.0.1 127.0.0.2"})
         ports = [agent.ports["grpc"] for agent in (near, far)]
 
         def named(agent):
@@ -92,13 +80,13 @@ class TwoMachines(unittest.TestCase):
             self.assertEqual(program.ask("wait 10000"), "0")
             self.assertEqual(named(near), ["127.0.0.1"])
             near.stop(signal.SIGKILL)
-            wait_until(lambda: named(far))
+            until(lambda: named(far), "it is in DNS", 60, strict=True)
             self.assertEqual(named(far), ["127.0.0.1"], "not at the other agent's machine")
             near.__enter__()
-            wait_until(lambda: named(near) == ["127.0.0.1"])
-            wait_until(lambda: not named(far))
+            until(lambda: named(near) == ["127.0.0.1"], "it is in DNS", 60, strict=True)
+            until(lambda: not named(far), "it is gone from DNS", 60, strict=True)
             self.assertEqual(program.ask("wait 10000"), "0")
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
 """A network that is cut: no FIN and no RST comes, as when a cable is pulled or a host loses power."""
-import pathlib
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import namespace
+from tests.support import namespace, until
 
 namespace.enter()
-import grpc_client
+from tests.support import grpc_client
 
 grpc_client.use_debian_python()
-import grpc_test
-import lib
+from tests import support
+from tests.e2e.grpc import grpc_test
+from tests.support import Agent
 
 
 def ip(arguments):
@@ -32,7 +29,7 @@ class CutNetwork(unittest.TestCase):
         ip(f"link add {self.here} type veth peer name {self.there}")
         ip(f"addr add {self.address}/24 dev {self.here}")
         ip(f"link set {self.here} up")
-        self.agent = self.enterContext(lib.Agent({
+        self.agent = self.enterContext(Agent({
             "client_addr": f"127.0.0.1 {self.address}",
             "grpc_config": {"keepalive_interval": "400ms", "keepalive_timeout": "400ms"}}))
 
@@ -56,16 +53,16 @@ class CutNetwork(unittest.TestCase):
         self.start_holder("cut-off:c1:80")
         self.assertEqual(grpc_test.addresses(self.agent, "cut-off"), ["127.0.0.9"])
         ip(f"link set {self.here} down")
-        grpc_test.wait_until(lambda: grpc_test.addresses(self.agent, "cut-off") == [])
+        until(lambda: grpc_test.addresses(self.agent, "cut-off") == [], "it is gone from DNS", 60, strict=True)
 
     def test_a_holder_is_back_once_it_is_mended(self):
         holder = self.start_holder("mended:m1:80")
         ip(f"link set {self.here} down")
-        grpc_test.wait_until(lambda: grpc_test.addresses(self.agent, "mended") == [])
+        until(lambda: grpc_test.addresses(self.agent, "mended") == [], "it is gone from DNS", 60, strict=True)
         ip(f"link set {self.here} up")
         holder.wait_until_held()
         self.assertEqual(grpc_test.addresses(self.agent, "mended"), ["127.0.0.9"])
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

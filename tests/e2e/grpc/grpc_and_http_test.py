@@ -1,18 +1,14 @@
 """gRPC and HTTP treat a program alike: in what it may register, and in how its heartbeats fare."""
 import json
-import pathlib
 import queue
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import grpc_client
+from tests.support import grpc_client
 
 grpc_client.use_debian_python()
-import lib
-import servers
-import wire
+from tests import support
+from tests.support import Cluster, until, wire
 
 import grpc
 
@@ -38,11 +34,11 @@ class Hold:
 
 class GrpcAndHttp(unittest.TestCase):
     def setUp(self):
-        dc = servers.Datacenter(1, 1)
+        dc = Cluster.datacenter(1, 1)
         self.server, self.client = dc.servers[0], dc.clients[0]
         path = self.client.folder / "config.json"
         config = json.loads(path.read_text())
-        (config["ports"]["grpc"],) = lib.free_ports(1)
+        (config["ports"]["grpc"],) = support.free_ports(1)
         path.write_text(json.dumps(config))
         self.dc = self.enterContext(dc)
         channel = self.enterContext(grpc.insecure_channel(
@@ -50,7 +46,7 @@ class GrpcAndHttp(unittest.TestCase):
         self.registration = stubs.RegistrationStub(channel)
 
     def put(self, path, body=None):
-        status, _, said = self.client.ask("PUT", "/v1/agent/" + path, body)
+        status, said = self.client.ask("PUT", "/v1/agent/" + path, body)
         self.assertEqual(status, 200, said)
 
     def catalog(self):
@@ -88,7 +84,7 @@ class GrpcAndHttp(unittest.TestCase):
             pb.RegisterRequest(instance=pb.InstanceSpec(service="by-grpc"), ttl_ms=4000), timeout=10)
         hold = Hold(self.registration, pb.InstanceSpec(service="held"))
         self.server.kill()
-        self.dc.wait(lambda: self.client.metric("pharos_replica_connected") == 0, "no server")
+        until(lambda: self.client.metric("pharos_replica_connected") == 0, "no server")
         # The first change stays in flight for 7 s, and all that follow queue behind it.
         for word, health in ("fail", pb.HEALTH_CRITICAL), *[("pass", pb.HEALTH_PASSING)] * 2:
             began = time.monotonic()
@@ -97,9 +93,9 @@ class GrpcAndHttp(unittest.TestCase):
             hold.ask(health=pb.HoldHealth(id="held", health=health))
             self.assertLess(time.monotonic() - began, 3, word)
             for name in "by-http", "by-grpc", "held":
-                self.dc.wait(lambda name=name, word=word: (word == "pass") == bool(wire.addresses(
+                until(lambda name=name, word=word: (word == "pass") == bool(wire.addresses(
                     self.client.ports["dns"], f"{name}.service.consul")), f"{name}: {word}")
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,18 +1,15 @@
-#!/usr/bin/env python3
 """The example of examples/grpc-service does what its README says, and so does the client library."""
 import os
 import pathlib
 import re
 import signal
 import subprocess
-import sys
 import tempfile
-import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
+from tests import support
+from tests.support import Agent, until
 
-PROGRAMS = lib.BUILD / "examples" / "grpc-service"
+PROGRAMS = support.BUILD / "examples" / "grpc-service"
 CALLS = 1500
 # Registers, finds itself, and is found no more.
 PROGRAM = r"""
@@ -50,7 +47,7 @@ int main(int, char** argv) {
 """
 
 
-class Example(lib.AgentTest):
+class Example(support.AgentTest):
     # No ping is missed while a test runs, however busy the machine.
     config = {"grpc_config": {"keepalive_interval": "10m", "keepalive_timeout": "10m"}}
 
@@ -112,7 +109,7 @@ class Example(lib.AgentTest):
 
     def test_the_library_can_be_used_outside_of_the_tree(self):
         with tempfile.TemporaryDirectory(prefix="pharos-install-") as folder:
-            subprocess.run(["meson", "install", "-C", str(lib.BUILD), "--no-rebuild", "--tags",
+            subprocess.run(["meson", "install", "-C", str(support.BUILD), "--no-rebuild", "--tags",
                             "devel"], env={**os.environ, "DESTDIR": folder}, check=True,
                            capture_output=True)
             found = list(pathlib.Path(folder).rglob("pharos-client.pc"))
@@ -131,16 +128,13 @@ class Example(lib.AgentTest):
             self.assertEqual(run.stdout, "10.7.0.1 passing\n0 left\n", run.stderr)
 
     def test_comes_back_to_a_restarted_agent(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             process = self.start("orders", "e", f"127.0.0.1:{agent.ports['grpc']}")
             process.stdout.readline()
-            agent.process.kill()
-            agent.process.wait()
+            agent.kill()
             agent.__enter__()
-            deadline = time.monotonic() + 60
-            while not agent.dig("orders.service.consul").rdata():
-                self.assertLess(time.monotonic(), deadline)
+            until(lambda: agent.dig("orders.service.consul").rdata(), "it is back in DNS", 60, strict=True)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Registration and discovery by gRPC, with Python's gRPC library as the client."""
 import json
 import os
@@ -6,7 +5,6 @@ import pathlib
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -14,12 +12,11 @@ import unittest
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import grpc_client
+from tests.support import grpc_client, until
 
 grpc_client.use_debian_python()
-import http_client
-import lib
+from tests import support
+from tests.support import Agent, http_client
 
 import grpc
 
@@ -32,7 +29,7 @@ from proto import rpc_status_pb2
 from tests.grpc import reflection_pb2
 from tests.grpc import reflection_pb2_grpc
 
-HOLDER = lib.ROOT / "tests" / "grpc" / "holder.py"
+HOLDER = support.ROOT / "tests" / "grpc" / "holder.py"
 DETAILS = "grpc-status-details-bin"
 
 
@@ -66,16 +63,6 @@ def addresses(agent, service):
     return agent.dig(f"{service}.service.consul").rdata()
 
 
-def wait_until(what, seconds=60):
-    """Seconds until `what()` is true; AssertionError when it never is."""
-    begin = time.monotonic()
-    while not what():
-        if time.monotonic() - begin > seconds:
-            raise AssertionError(f"not so in {seconds} s")
-        time.sleep(0.001)
-    return time.monotonic() - begin
-
-
 def violations(error):
     """The fields that an error names."""
     details = dict(error.trailing_metadata()).get(DETAILS)
@@ -91,7 +78,7 @@ def violations(error):
 PATIENT = {"grpc_config": {"keepalive_interval": "10m", "keepalive_timeout": "10m"}}
 
 
-class GrpcTest(lib.AgentTest):
+class GrpcTest(support.AgentTest):
     config = PATIENT
     definitions = {"file.json": {"service": {"name": "filed", "id": "filed", "port": 1}}}
 
@@ -230,7 +217,7 @@ class Holds(GrpcTest):
             holder.wait_until_held()
             self.assertEqual(addresses(self.agent, "killed"), ["127.0.0.9"])
             holder.process.kill()
-            wait_until(lambda: addresses(self.agent, "killed") == [])
+            until(lambda: addresses(self.agent, "killed") == [], "it is gone from DNS", 60, strict=True)
 
     def test_a_release_takes_instances_away_whatever_the_grace(self):
         with Holder(self.port, "released:r1:80", options=["--grace-ms", "60000"]) as holder:
@@ -258,7 +245,7 @@ class Holds(GrpcTest):
     def test_a_grace_ends(self):
         with Holder(self.port, "short:s1:80", options=["--grace-ms", "300"]) as holder:
             holder.wait_until_held()
-        wait_until(lambda: addresses(self.agent, "short") == [])
+        until(lambda: addresses(self.agent, "short") == [], "it is gone from DNS", 60, strict=True)
 
     def test_health_and_instances_change_in_band(self):
         spec = pb.InstanceSpec(service="band", id="b1", port=80, address="10.9.1.1")
@@ -332,7 +319,7 @@ class Holds(GrpcTest):
                 self.assertEqual(client.put("catalog/register", {
                     "Node": "agent-1", "SkipNodeUpdate": True, **change}).status, 200)
                 # Not by the comparison of every minute.
-                wait_until(lambda: addresses(self.agent, "owned") == ["127.0.0.9"], seconds=20)
+                until(lambda: addresses(self.agent, "owned") == ["127.0.0.9"], "it is in DNS", 20, strict=True)
 
     def test_a_lease_has_one_stream(self):
         with Holder(self.port, "single:s1:80") as holder:
@@ -382,7 +369,7 @@ class Silence(GrpcTest):
         with Holder(self.port, "stopped:s1:80") as holder:
             holder.wait_until_held()
             holder.process.send_signal(signal.SIGSTOP)  # Its kernel answers, but nobody else.
-            wait_until(lambda: addresses(self.agent, "stopped") == [])
+            until(lambda: addresses(self.agent, "stopped") == [], "it is gone from DNS", 60, strict=True)
 
 
 class SilenceUnlessConfigured(GrpcTest):
@@ -392,8 +379,8 @@ class SilenceUnlessConfigured(GrpcTest):
         with Holder(self.port, "busy:b1:80") as holder:
             holder.wait_until_held()
             holder.process.send_signal(signal.SIGSTOP)  # As a program that computes, or has no processor.
-            until = time.monotonic() + 3
-            while time.monotonic() < until:
+            end = time.monotonic() + 3
+            while time.monotonic() < end:
                 self.assertEqual(addresses(self.agent, "busy"), ["127.0.0.9"])
 
     def test_answers_pings_however_often_they_come(self):
@@ -553,7 +540,7 @@ class StandardServices(GrpcTest):
 
 class PythonExample(GrpcTest):
     def test_holds_a_registration(self):
-        program = lib.ROOT / "examples" / "grpc-python" / "register.py"
+        program = support.ROOT / "examples" / "grpc-python" / "register.py"
         process = subprocess.Popen(
             [grpc_client.DEBIAN_PYTHON, str(program), "py", "80", f"127.0.0.1:{self.port}"],
             env={**os.environ, "PYTHONPATH": STUBS.name}, stdout=subprocess.PIPE, text=True)
@@ -564,10 +551,10 @@ class PythonExample(GrpcTest):
             process.kill()
             process.wait()
             process.stdout.close()
-        wait_until(lambda: addresses(self.agent, "py") == [])
+        until(lambda: addresses(self.agent, "py") == [], "it is gone from DNS", 60, strict=True)
 
     def test_says_why_it_cannot_register(self):
-        program = lib.ROOT / "examples" / "grpc-python" / "register.py"
+        program = support.ROOT / "examples" / "grpc-python" / "register.py"
         run = subprocess.run(
             [grpc_client.DEBIAN_PYTHON, str(program), "p\ty", "80", f"127.0.0.1:{self.port}"],
             env={**os.environ, "PYTHONPATH": STUBS.name}, capture_output=True, text=True,
@@ -609,8 +596,8 @@ class Tls(unittest.TestCase):
         self.ours = Authority(folder.name, "ours")
         self.others = Authority(folder.name, "others")
         self.cert, self.key = self.ours.sign("agent", 77)
-        self.port = lib.free_ports(1)[0]
-        self.agent = lib.Agent({
+        self.port = support.free_ports(1)[0]
+        self.agent = Agent({
             "ports": {"grpc_tls": self.port},
             "tls": {"grpc": {"ca_file": str(self.ours.cert), "cert_file": str(self.cert),
                              "key_file": str(self.key), "verify_incoming": True}}})
@@ -640,8 +627,8 @@ class Tls(unittest.TestCase):
                 self.ask(signer)
             self.assertEqual(caught.exception.code(), grpc.StatusCode.UNAVAILABLE)
         for reason in ("peer did not return a certificate", "certificate verify failed"):
-            wait_until(lambda reason=reason: f"peer=127.0.0.1 reason={reason}" in
-                       self.agent.log(1000))
+            until(lambda reason=reason: f"peer=127.0.0.1 reason={reason}" in
+                       self.agent.log(1000), "the failure is logged", 60, strict=True)
 
     def test_takes_new_files_without_a_restart(self):
         self.assertEqual(self.serial(), b"serial=4D")
@@ -649,7 +636,7 @@ class Tls(unittest.TestCase):
         # One after the other, as most tools do; what does not fit meanwhile is not taken.
         new_key.replace(self.key)
         new_cert.replace(self.cert)
-        wait_until(lambda: self.serial() == b"serial=4E")
+        until(lambda: self.serial() == b"serial=4E", "the new certificate is served", 60, strict=True)
         self.ask(self.ours)
 
 
@@ -657,7 +644,7 @@ class UnixSocket(unittest.TestCase):
     def test_has_the_mode_that_is_configured(self):
         with tempfile.TemporaryDirectory(prefix="pharos-socket-") as folder:
             path = pathlib.Path(folder) / "grpc.sock"
-            with lib.Agent({"addresses": {"grpc": f"unix://{path}"}, "unix_sockets": {"mode": "0620"}}):
+            with Agent({"addresses": {"grpc": f"unix://{path}"}, "unix_sockets": {"mode": "0620"}}):
                 self.assertEqual(path.stat().st_mode & 0o777, 0o620)
                 with grpc.insecure_channel(f"unix:{path}") as channel:
                     stubs.DiscoveryStub(channel).ListServices(pb.ListServicesRequest(), timeout=60)
@@ -667,18 +654,10 @@ class AgentRestarts(unittest.TestCase):
     """An agent with a data directory, killed and started again on the same ports."""
 
     def setUp(self):
-        data = tempfile.TemporaryDirectory(prefix="pharos-data-")
-        self.addCleanup(data.cleanup)
-        self.agent = lib.Agent({"data_dir": data.name, **PATIENT})
-        self.agent.command = lambda: [
-            str(self.agent.binary), "agent", "-server", "-bootstrap-expect", "1",
-            "-config-file", str(self.agent.folder / "config.json")]
-        self.agent.__enter__()
-        self.addCleanup(self.agent.__exit__)
+        self.agent = self.enterContext(Agent(PATIENT, mode="server"))
 
     def restart(self, how):
-        self.agent.process.send_signal(how)
-        self.agent.process.wait()
+        self.agent.stop(how)
         self.agent.__enter__()
 
     def test_dns_names_what_is_held_as_soon_as_the_agent_is_back(self):
@@ -691,7 +670,7 @@ class AgentRestarts(unittest.TestCase):
                 self.assertEqual(holder.wait_until_held()[1], lease)
                 self.assertEqual(addresses(self.agent, "kept"), ["127.0.0.9"])
                 holder.process.kill()
-                wait_until(lambda: addresses(self.agent, "kept") == [])
+                until(lambda: addresses(self.agent, "kept") == [], "it is gone from DNS", 60, strict=True)
 
     def test_what_nobody_comes_back_to_goes_after_its_ttl(self):
         with Holder(self.agent.ports["grpc"], "left:l1:80", options=["--ttl-ms", "5000"]) as holder:
@@ -699,8 +678,8 @@ class AgentRestarts(unittest.TestCase):
             holder.process.send_signal(signal.SIGSTOP)
             self.restart(signal.SIGKILL)
             self.assertEqual(addresses(self.agent, "left"), ["127.0.0.9"])
-            wait_until(lambda: addresses(self.agent, "left") == [])
+            until(lambda: addresses(self.agent, "left") == [], "it is gone from DNS", 60, strict=True)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Programs that register themselves, in each language as docs/reference/grpc.md tells to start them."""
 import os
 import pathlib
@@ -7,14 +6,12 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import npm_client
+from tests import support
+from tests.support import Agent, npm_client, until
 
 # Packages, which scripts/test has fetched, and what is compiled are kept from run to run.
 FOLDER = npm_client.EXAMPLES
@@ -25,12 +22,12 @@ DEAD_PROXY = "http_proxy=http://127.0.0.1:9 https_proxy=http://127.0.0.1:9 no_pr
 
 def commands(language):
     """The shell commands behind the name of the language."""
-    text = (lib.ROOT / "docs" / "reference/grpc.md").read_text()
+    text = (support.ROOT / "docs" / "reference/grpc.md").read_text()
     return re.search(rf"^\*\*{language}\*\*.*?^```sh\n(.*?)^```", text, re.M | re.S)[1]
 
 
 def cpp_program():
-    text = (lib.ROOT / "docs" / "reference/grpc.md").read_text()
+    text = (support.ROOT / "docs" / "reference/grpc.md").read_text()
     return re.search(r"^\*\*C\+\+\*\*.*?^```cpp\n(.*?)^```", text, re.M | re.S)[1]
 
 
@@ -58,7 +55,7 @@ class Port:
     """Where an agent is away: connections are refused, but while it is waited for one."""
 
     def __init__(self):
-        self.port, = lib.free_ports(1)
+        self.port, = support.free_ports(1)
         self.address = f"127.0.0.1:{self.port}"
 
     def wait_for_a_try(self, seconds=60):
@@ -74,27 +71,21 @@ class RegisterExamples(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         for part in ("examples/grpc-python", "examples/grpc-node", "examples/grpc-go", "proto"):
-            shutil.copytree(lib.ROOT / part, FOLDER / part, dirs_exist_ok=True)
-        cls.agent = lib.Agent()
+            shutil.copytree(support.ROOT / part, FOLDER / part, dirs_exist_ok=True)
+        cls.agent = Agent()
         cls.agent.__enter__()
         cls.addClassCleanup(cls.agent.__exit__)
 
     def named(self, service):
         return self.agent.dig(f"{service}.service.consul").rdata() == ["127.0.0.1"]
 
-    def wait_until(self, what, seconds=300):
-        deadline = time.monotonic() + seconds
-        while not what():
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.02)
-
     def test_each_is_in_dns_while_it_runs(self):
         for language in LANGUAGES:
             with self.subTest(language):
                 with Program(language, f"127.0.0.1:{self.agent.ports['grpc']}") as program:
-                    self.wait_until(lambda: self.named(language) or program.process.poll())
+                    until(lambda: self.named(language) or program.process.poll(), "it is in DNS", 300, strict=True)
                     self.assertTrue(self.named(language))
-                self.wait_until(lambda: not self.named(language))
+                until(lambda: not self.named(language), "it is gone from DNS", 300, strict=True)
 
     def test_each_is_back_soon_after_its_agent(self):
         for language in LANGUAGES:
@@ -114,18 +105,18 @@ class RegisterExamples(unittest.TestCase):
                 self.agent.ports["grpc"]))
             flags = subprocess.run(["pkg-config", "--cflags", "--libs", "grpc++", "protobuf"],
                                    check=True, capture_output=True, text=True).stdout.split()
-            subprocess.run(["g++", "-std=c++20", "-O0", f"-I{lib.ROOT}/client", str(source),
-                            str(lib.BUILD / "client" / "libpharos-client.a"), *flags, "-o",
+            subprocess.run(["g++", "-std=c++20", "-O0", f"-I{support.ROOT}/client", str(source),
+                            str(support.BUILD / "client" / "libpharos-client.a"), *flags, "-o",
                             f"{folder}/program"], check=True)
             process = subprocess.Popen([f"{folder}/program"])
             try:
-                self.wait_until(lambda: self.named("orders") or process.poll() is not None)
+                until(lambda: self.named("orders") or process.poll() is not None, "it is gone from DNS", 300, strict=True)
                 self.assertIsNone(process.poll())
             finally:
                 process.kill()
                 process.wait()
-            self.wait_until(lambda: not self.named("orders"))
+            until(lambda: not self.named("orders"), "it is gone from DNS", 300, strict=True)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

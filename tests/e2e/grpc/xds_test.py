@@ -1,31 +1,27 @@
-#!/usr/bin/env python3
 """xDS, with gRPC's own xDS client (python3-grpcio) and by hand where that has none (incremental)."""
 import json
 import os
-import pathlib
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import grpc_client
+from tests.support import grpc_client, until
 
 grpc_client.use_debian_python()
-import lib
+from tests import support
 
 import grpc
 
 STUBS = grpc_client.make_stubs(
-    grpc_client.PROTOS + [str(path.relative_to(lib.ROOT))
-                          for path in sorted((lib.ROOT / "proto" / "xds").glob("*.proto"))])
+    grpc_client.PROTOS + [str(path.relative_to(support.ROOT))
+                          for path in sorted((support.ROOT / "proto" / "xds").glob("*.proto"))])
 from proto import discovery_pb2 as pb
 from proto import discovery_pb2_grpc as stubs
 from proto.xds import ads_pb2
 from proto.xds import ads_pb2_grpc
 from proto.xds import endpoint_pb2
 
-TOOLS = lib.ROOT / "tests" / "grpc"
+TOOLS = support.ROOT / "tests" / "grpc"
 ENDPOINTS = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment"
 
 
@@ -55,11 +51,7 @@ class Process:
 
     def wait_for(self, what, seconds=60):
         """Waits until `what(lines)`, and returns the lines until then."""
-        deadline = time.monotonic() + seconds
-        while not what(self.lines):
-            if time.monotonic() > deadline:
-                raise AssertionError(f"not in {seconds} s; the last lines: {self.lines[-5:]}")
-            time.sleep(0.01)
+        until(lambda: what(self.lines), lambda: f"the expected output; the last lines: {self.lines[-5:]}", seconds, strict=True)
         return list(self.lines)
 
     def drain(self):
@@ -68,7 +60,7 @@ class Process:
         return self.process.wait(60)
 
 
-class XdsTest(lib.AgentTest):
+class XdsTest(support.AgentTest):
     # No ping is missed while a test runs, however busy the machine.
     config = {"grpc_config": {"keepalive_interval": "10m", "keepalive_timeout": "10m"}}
 
@@ -204,4 +196,4 @@ class ByHand(XdsTest):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

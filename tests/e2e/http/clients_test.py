@@ -6,7 +6,6 @@ import json
 import pathlib
 import shutil
 import subprocess
-import sys
 import tempfile
 import textwrap
 import threading
@@ -16,12 +15,9 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import consumers
-import http_client
-import lib
-import npm_client
-import wire
+from tests import support
+from tests.support import Agent, http_client, npm_client, until
+from tests.support.guide import Guide
 
 HERE = pathlib.Path(__file__).resolve().parent
 DEBIAN_PYTHON = "/usr/bin/python3"  # Which Debian's packages are for.
@@ -34,16 +30,16 @@ class Libraries(unittest.TestCase):
         self.assertEqual(run.stdout.strip(), "ok", run.stderr)
 
     def test_python_consul(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             self.run_client(DEBIAN_PYTHON, HERE / "python_consul_client.py", agent.ports["http"])
 
     def test_npm_consul(self):
         folder = npm_client.fetch()
-        with lib.Agent() as agent:
+        with Agent() as agent:
             self.run_client("node", "client.js", agent.ports["http"], cwd=folder)
 
     def test_curl(self):
-        with lib.Agent() as agent:
+        with Agent() as agent:
             url = f"http://127.0.0.1:{agent.ports['http']}/v1"
             curl = lambda *args: subprocess.run(["curl", "-sS", "--compressed", *args], check=True,
                                                 capture_output=True, text=True).stdout
@@ -92,7 +88,7 @@ class Proxies(unittest.TestCase):
     def setUp(self):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.folder.chmod(0o777)
-        self.port, = lib.free_ports(1)
+        self.port, = support.free_ports(1)
 
     def start(self, agent, *command):
         self.agent = agent
@@ -101,7 +97,7 @@ class Proxies(unittest.TestCase):
 
         def stop():
             process.terminate()
-            process.communicate(timeout=lib.STOP_SECONDS)
+            process.communicate(timeout=support.STOP_SECONDS)
         self.addCleanup(stop)
 
     def write(self, name, text):
@@ -118,14 +114,14 @@ class Proxies(unittest.TestCase):
 
     def both_answer(self):
         seen = set()
-        wire.until("both instances answer", lambda: seen.add(self.who_answers()) or
-                   {"one", "two"} <= seen, seconds=20)
+        until(lambda: seen.add(self.who_answers()) or
+                   {"one", "two"} <= seen, "both instances answer", seconds=20, strict=True)
 
     def check_health_is_followed(self):
         self.both_answer()
         self.client.put("agent/check/fail/service:web-0")
-        wire.until("only the other one answers",
-                   lambda: {self.who_answers() for _ in range(8)} == {"two"}, seconds=20)
+        until(lambda: {self.who_answers() for _ in range(8)} == {"two"},
+                   "only the other one answers", seconds=20, strict=True)
         self.client.put("agent/check/pass/service:web-0")
         self.both_answer()
 
@@ -152,9 +148,9 @@ class Proxies(unittest.TestCase):
         backends = [Backend("one"), Backend("two")]
         for backend in backends:
             self.addCleanup(backend.close)
-        agent = self.enterContext(lib.Agent(definitions=instances_of_web(
+        agent = self.enterContext(Agent(definitions=instances_of_web(
             *(("127.0.0.1", backend.port) for backend in backends))))
-        recipe = consumers.recipe("HAProxy", {"127.0.0.1:8600": f"127.0.0.1:{agent.dns_port}"})
+        recipe = Guide("load-balancers").recipe("HAProxy", {"127.0.0.1:8600": f"127.0.0.1:{agent.dns_port}"})
         config = self.write("haproxy.cfg", f"""
 defaults
   mode http
@@ -172,7 +168,7 @@ frontend in
 
     def test_nginx(self):
         # nginx takes addresses alone from DNS, so both instances have one port and two addresses.
-        port, = lib.free_ports(1)
+        port, = support.free_ports(1)
         addresses = "127.0.0.2", "127.0.0.3"
 
         class Named(http.server.BaseHTTPRequestHandler):
@@ -191,9 +187,9 @@ frontend in
             threading.Thread(target=server.serve_forever, daemon=True).start()
             self.addCleanup(server.server_close)
             self.addCleanup(server.shutdown)
-        agent = self.enterContext(lib.Agent(
+        agent = self.enterContext(Agent(
             definitions=instances_of_web(*((address, port) for address in addresses))))
-        recipe = consumers.recipe("nginx", {
+        recipe = Guide("load-balancers").recipe("nginx", {
             "127.0.0.1:8600": f"127.0.0.1:{agent.dns_port}", "listen 80;":
             f"listen 127.0.0.1:{self.port};", ":8080;": f":{port};"})
         config = self.write("nginx.conf", f"""
@@ -222,11 +218,11 @@ class Prometheus(unittest.TestCase):
     its discovery for Consul, whose requests are in sequences_test.py.)"""
 
     def setUp(self):
-        self.agent = self.enterContext(lib.Agent({"node_meta": {"rack-id": "r1"}}, {
+        self.agent = self.enterContext(Agent({"node_meta": {"rack-id": "r1"}}, {
             "kept.json": {"service": {"name": "kept", "address": "10.0.0.9", "port": 80}}}))
         self.client = http_client.Client(self.agent.ports["http"])
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.port, = lib.free_ports(1)
+        self.port, = support.free_ports(1)
         address = f"127.0.0.1:{self.agent.ports['http']}"
         (self.folder / "prometheus.yml").write_text(textwrap.dedent(f"""
             global: {{ scrape_interval: 1s, scrape_timeout: 1s }}
@@ -235,7 +231,7 @@ class Prometheus(unittest.TestCase):
                 metrics_path: /v1/agent/metrics
                 params: {{ format: [prometheus] }}
                 static_configs: [{{ targets: ["{address}"] }}]
-            """) + consumers.recipe("Prometheus", {
+            """) + Guide("load-balancers").recipe("Prometheus", {
                 "scrape_configs:\n": "", "127.0.0.1:8500": address, "10s": "1s"}))
         with open(self.folder / "log", "wb") as log:
             process = subprocess.Popen(
@@ -246,7 +242,7 @@ class Prometheus(unittest.TestCase):
 
         def stop():
             process.terminate()
-            process.wait(timeout=lib.STOP_SECONDS)
+            process.wait(timeout=support.STOP_SECONDS)
         self.addCleanup(stop)
 
     def ask(self, path):
@@ -273,8 +269,8 @@ class Prometheus(unittest.TestCase):
                 "Tags": ["v1", "blue"], "Meta": {"a-b": "c"},
                 "Check": {"TTL": "1h", "Status": "passing"}})
         self.client.put("agent/service/register", {"Name": "bare", "Port": 90})
-        wire.until("they are found", lambda: len(self.found("web")) == 2 and
-                   len(self.found("bare")) == 1, seconds=30)
+        until(lambda: len(self.found("web")) == 2 and
+                   len(self.found("bare")) == 1, "they are found", seconds=30, strict=True)
         self.assertEqual(sorted(self.found("web")), ["10.0.0.1:80", "10.0.0.2:80"])
         labels = self.found("web")["10.0.0.1:80"]
         self.assertEqual(labels["__meta_consul_tags"], ",v1,blue,")
@@ -283,18 +279,18 @@ class Prometheus(unittest.TestCase):
         self.client.put("agent/check/fail/service:web-1")
         self.client.put("agent/service/maintenance/web-2?enable=true")
         self.client.put("agent/service/deregister/bare")
-        wire.until("changes are", lambda: not self.found("bare") and
+        until(lambda: not self.found("bare") and
                    {address: labels["__meta_consul_health"]
                     for address, labels in self.found("web").items()} ==
-                   {"10.0.0.1:80": "critical", "10.0.0.2:80": "maintenance"}, seconds=30)
+                   {"10.0.0.1:80": "critical", "10.0.0.2:80": "maintenance"}, "changes are", seconds=30, strict=True)
 
         query = urllib.parse.quote('count({__name__=~"(pharos|consul)_.+",job="agent"})')
-        wire.until("the agent's metrics are read", lambda: (self.ask(
-            f"query?query={query}") or {}).get("result"), seconds=30)
+        until(lambda: (self.ask(
+            f"query?query={query}") or {}).get("result"), "the agent's metrics are read", seconds=30, strict=True)
         self.assertGreater(int(self.ask(f"query?query={query}")["result"][0]["value"][1]), 100)
 
     def test_a_restart_costs_no_target(self):
-        wire.until("it is found", lambda: self.found("kept"), seconds=30)
+        until(lambda: self.found("kept"), "it is found", seconds=30, strict=True)
         seen = []
 
         def look_for(seconds):
@@ -311,4 +307,4 @@ class Prometheus(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -2,14 +2,11 @@
 import concurrent.futures
 import json
 import os
-import pathlib
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
-import servers
+from tests import support
+from tests.support import Cluster, until
 
 QUICK = {"performance": {"raft_multiplier": 1, "rpc_hold_timeout": "1s"}}
 # Reads that would name something, and how Consul's clients ask for them.
@@ -23,8 +20,8 @@ READS = ["catalog/services?stale", "catalog/nodes?stale", "catalog/service/web?s
 def register(agent):
     assert agent.ask("PUT", "/v1/catalog/register", {
         "Node": "alpha", "Address": "10.0.0.1", "Service": {"Service": "web", "Port": 1},
-        "Check": {"Name": "web", "ServiceID": "web", "Status": "passing"}})[0] == 200
-    assert agent.ask("POST", "/v1/query", {"Name": "q", "Service": {"Service": "web"}})[0] == 200
+        "Check": {"Name": "web", "ServiceID": "web", "Status": "passing"}}).status == 200
+    assert agent.ask("POST", "/v1/query", {"Name": "q", "Service": {"Service": "web"}}).status == 200
 
 
 def without_indexes(value):
@@ -46,39 +43,40 @@ class Consumers(unittest.TestCase):
 
     def assert_says_nothing_of_nothing(self, agent):
         for path, (status, _, body) in self.answers(agent).items():
-            self.assertEqual((status, body), (500, b"No cluster leader"), path)
+            self.assertEqual((status, body), (500, "No cluster leader"), path)
 
     def test_who_has_heard_no_leader_does_not_say_that_there_is_nothing(self):
-        with servers.Servers(2, config=QUICK) as cluster:
+        with Cluster.of_servers(2, config=QUICK) as cluster:
             register(cluster[0])
             for server in cluster:
-                cluster.wait(lambda s=server: s.port_of("web", "stale") == 1, "it has the service")
+                until(lambda s=server: s.port_of("web", "stale") == 1, "it has the service")
             for server in cluster:
                 server.kill()
             cluster[0].start()
-            cluster.wait(lambda: cluster[0].leader() == "", "it answers")
+            until(lambda: cluster[0].leader() == "", "it answers")
             self.assert_says_nothing_of_nothing(cluster[0])
             cluster[1].start()
-            cluster.wait(lambda: cluster[0].port_of("web", "stale") == 1, "it is back")
+            until(lambda: cluster[0].port_of("web", "stale") == 1, "it is back")
             for path, (status, _, body) in self.answers(cluster[0]).items():
                 self.assertEqual(status, 200, path)
                 self.assertTrue(json.loads(body), path)
 
     def test_without_servers_an_agent_answers_from_its_copy(self):
-        with servers.Datacenter(1, 2, config=QUICK) as dc:
+        with Cluster.datacenter(1, 2, config=QUICK) as dc:
             register(dc[0])
             agent, fresh = dc.clients
             cached = "/v1/health/service/web?cached"
-            dc.wait(lambda: agent.get(cached), "the agent has the service")
-            self.assertEqual(agent.ask("GET", cached)[1]["age"], "0")
+            until(lambda: agent.get(cached), "the agent has the service")
+            self.assertEqual(agent.ask("GET", cached).headers["age"], "0")
             fresh.kill()
             dc[0].kill()
-            dc.wait(lambda: agent.leader() == "", "the agent knows of no server")
-            status, headers, body = agent.ask("GET", cached)
+            until(lambda: agent.leader() == "", "the agent knows of no server")
+            reply = agent.ask("GET", cached)
+            status, headers, body = reply.status, reply.headers, reply.body
             self.assertEqual((status, headers["x-cache"], len(json.loads(body))), (200, "HIT", 1))
             self.assertGreaterEqual(int(headers["age"]), 0)
-            self.assertEqual(agent.ask("GET", "/v1/health/service/nope?stale")[::2], (200, b"[]"))
-            self.assertEqual(agent.ask("GET", "/v1/health/service/web")[0], 500)
+            self.assertEqual(tuple(agent.ask("GET", "/v1/health/service/nope?stale")), (200, "[]"))
+            self.assertEqual(agent.ask("GET", "/v1/health/service/web").status, 500)
             targets = agent.get("/v1/prometheus/sd")
             self.assertIn("10.0.0.1:1", [each["targets"][0] for each in targets])
             # The copy is no younger for a restart.
@@ -86,17 +84,17 @@ class Consumers(unittest.TestCase):
             for kept in (agent.folder / "data" / "replica").iterdir():
                 os.utime(kept, (time.time() - 3600,) * 2)
             agent.start()
-            dc.wait(lambda: agent.leader() == "", "the agent answers again")
-            self.assertGreaterEqual(int(agent.ask("GET", cached)[1]["age"]), 3600)
+            until(lambda: agent.leader() == "", "the agent answers again")
+            self.assertGreaterEqual(int(agent.ask("GET", cached).headers["age"]), 3600)
             # One that never heard of any server has no copy.
             for kept in fresh.folder.glob("data/replica/*"):
                 kept.unlink()
             fresh.start()
-            dc.wait(lambda: fresh.leader() == "", "the other agent answers")
+            until(lambda: fresh.leader() == "", "the other agent answers")
             self.assert_says_nothing_of_nothing(fresh)
 
     def test_an_agent_without_the_whole_catalog_names_all_targets(self):
-        with servers.Datacenter(1, 1, client_config={"catalog_replica": "on-demand"}) as dc:
+        with Cluster.datacenter(1, 1, client_config={"catalog_replica": "on-demand"}) as dc:
             register(dc[0])
             of_server = dc[0].get("/v1/prometheus/sd")
             self.assertGreater(len(of_server), 1)
@@ -104,16 +102,17 @@ class Consumers(unittest.TestCase):
             self.assertEqual(agent.get("/v1/prometheus/sd"), of_server)
             # What it was asked for it keeps, as a cache would.
             wanted = without_indexes(agent.get("/v1/health/service/web"))
-            dc.wait(lambda: without_indexes(agent.get(cached)) == wanted, "its copy is as new")
+            until(lambda: without_indexes(agent.get(cached)) == wanted, "its copy is as new")
             self.assertEqual(agent.get("/v1/health/service/nope?cached"), [])
             dc[0].kill()
-            dc.wait(lambda: agent.leader() == "", "the agent knows of no server")
-            status, headers, body = agent.ask("GET", cached)
+            until(lambda: agent.leader() == "", "the agent knows of no server")
+            reply = agent.ask("GET", cached)
+            status, headers, body = reply.status, reply.headers, reply.body
             self.assertEqual((status, headers["x-cache"], without_indexes(json.loads(body))),
                              (200, "HIT", wanted))
-            self.assertEqual(agent.ask("GET", "/v1/health/service/other?cached")[0], 500)
-            self.assertEqual(agent.ask("GET", "/v1/prometheus/sd")[0], 500)
+            self.assertEqual(agent.ask("GET", "/v1/health/service/other?cached").status, 500)
+            self.assertEqual(agent.ask("GET", "/v1/prometheus/sd").status, 500)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

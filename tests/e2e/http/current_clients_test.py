@@ -1,18 +1,12 @@
 """What tools that were written for current versions of Consul send and expect."""
 import datetime
-import pathlib
 import socket
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-import secured
-from clusters import SERVER, wait
-from secured import MANAGER, SERVER_IP, call, must
+from tests import support
+from tests.support import SERVER, Cluster, namespace, secured, until
+from tests.support.secured import MANAGER, SERVER_IP, call, must
 
 
 class CurrentClients(unittest.TestCase):
@@ -22,11 +16,11 @@ class CurrentClients(unittest.TestCase):
         for port, collector in cls.collectors.items():
             collector.bind(("127.0.0.1", port))
             collector.settimeout(30)
-        cls.agent = cls.enterClassContext(clusters.Clusters()).start(
+        cls.agent = cls.enterClassContext(Cluster()).start(
             "server", SERVER_IP, **SERVER, acl=secured.deny(initial_management=MANAGER, agent=MANAGER), log_level="debug",
             telemetry={"statsd_address": "localhost:8125", "dogstatsd_addr": "127.0.0.1:8126", "dogstatsd_tags": ["env:test"]},
             http_config={"read_timeout": "15m", "idle_timeout": "2m"}, raft_prevote_disabled=False)
-        wait(lambda: must(cls.agent, "GET", "health/node/server"), "the server is registered")
+        until(lambda: must(cls.agent, "GET", "health/node/server"), "the server is registered")
 
     def test_members_that_a_library_leaves_unset_are_accepted(self):
         for check in {"TTL": None, "HTTP": None}, {"TLSSkipVerify": False, "H2PingUseTLS": False, "Args": [], "Notes": ""}:
@@ -42,7 +36,7 @@ class CurrentClients(unittest.TestCase):
             self.assertEqual(call(self.agent, "GET", path, token=MANAGER)[0], 400, path)
         self.assertTrue(must(self.agent, "GET", "acl/tokens?filter=&role="))
         self.assertTrue(must(self.agent, "GET", "catalog/service/consul?passing"))
-        wait(lambda: '"passing" does not narrow' in self.agent.log(), "a warning")
+        until(lambda: '"passing" does not narrow' in self.agent.log(), "a warning")
 
     def test_the_read_only_policy_reads_everything_and_cannot_be_changed(self):
         token = must(self.agent, "PUT", "acl/token", {"Policies": [{"Name": "builtin/global-read-only"}]})
@@ -54,8 +48,8 @@ class CurrentClients(unittest.TestCase):
 
     def test_newer_options_of_commands(self):
         for name, status in ("server", 0), ("other", 2):
-            self.assertEqual(self.agent.command("members", "-token", MANAGER, f"-filter=Name == {name}")[0], status)
-        self.agent.command("services", "register", "-token", MANAGER, "-name=unix", "-socket=/run/a.sock")
+            self.assertEqual(self.agent.cli("members", "-token", MANAGER, f"-filter=Name == {name}", one_line=True)[0], status)
+        self.agent.cli("services", "register", "-token", MANAGER, "-name=unix", "-socket=/run/a.sock", one_line=True)
         self.assertEqual(must(self.agent, "GET", "agent/service/unix")["SocketPath"], "/run/a.sock")
 
     def test_named_ports_in_dns(self):
@@ -68,7 +62,7 @@ class CurrentClients(unittest.TestCase):
                 ports = [{"Name": "Query", "Port": 9000 + i}] * (i == 1) + [main]
                 must(self.agent, "PUT", "catalog/register", {"Node": "server2", "Address": "192.0.2.1", "Service": {
                     "ID": f"{name}-{i}", "Service": name, "Tags": ["v1"], "Ports": ports}})
-            wait(lambda: self.agent.dig(f"{name}.service.query.port.consul", "SRV").rdata(), "the service is there")
+            until(lambda: self.agent.dig(f"{name}.service.query.port.consul", "SRV").rdata(), "the service is there")
             for asked in f"{name}.service.query.port", f"v1.{name}.service.query.port.dc1", f"_{name}._tcp.service.query.port.dc1.dc":
                 self.assertEqual(self.agent.dig(asked + ".consul", "SRV").rdata(), ["1 1 9001 server2.node.dc1.consul."], asked)
             self.assertEqual({each.split()[2] for each in self.agent.dig(f"{name}.service.consul", "SRV").rdata()}, {"80"})
@@ -103,8 +97,8 @@ class CurrentClients(unittest.TestCase):
             self.assertEqual(preview["Rules"], template["Template"].replace("{{.Name}}", "api"))
             must(self.agent, "PUT", "acl/policy", {"Name": preview["Name"], "Rules": preview["Rules"]})
         preview = "acl", "templated-policy", "preview", f"-token={MANAGER}", "-name=builtin/node"
-        self.assertIn('node "a" { policy = "write" }', self.agent.command(*preview, "-var=name:a")[1])
-        self.assertEqual(self.agent.command(*preview, '-var=name:a" {}')[0], 1)
+        self.assertIn('node "a" { policy = "write" }', self.agent.cli(*preview, "-var=name:a", one_line=True)[1])
+        self.assertEqual(self.agent.cli(*preview, '-var=name:a" {}', one_line=True)[0], 1)
 
     def test_missing_features_are_named(self):
         self.assertEqual(must(self.agent, "GET", "peerings"), [])
@@ -113,14 +107,14 @@ class CurrentClients(unittest.TestCase):
 
     def test_requests_are_logged_without_their_token(self):
         call(self.agent, "GET", f"catalog/service/logged?stale&token={MANAGER}")
-        wait(lambda: "method=GET url=/v1/catalog/service/logged?stale&token=<hidden> status=200" in self.agent.log(), "the line")
+        until(lambda: "method=GET url=/v1/catalog/service/logged?stale&token=<hidden> status=200" in self.agent.log(), "the line")
         self.assertNotIn(MANAGER, self.agent.log())
 
     def test_metrics_are_pushed(self):
         for port, line in (8125, "consul.state.nodes.dc1:1|g"), (8126, "consul.state.nodes:1|g|#env:test,datacenter:dc1"):
-            wait(lambda: line in self.collectors[port].recv(2000).decode().splitlines(), line, 60)
+            until(lambda: line in self.collectors[port].recv(2000).decode().splitlines(), line, 60)
 
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

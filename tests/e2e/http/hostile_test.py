@@ -1,17 +1,14 @@
 """Clients that mean harm, or are broken: others are served meanwhile, and the agent stays as it is."""
 import pathlib
 import socket
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
-import wire
+from tests import support
+from tests.support import http_client, until
 
 IDLE_CONNECTIONS = 2000
 
 
-class Hostile(lib.AgentTest):
+class Hostile(support.AgentTest):
     config = {"limits": {"http_max_conns_per_client": 0}}
 
     def setUp(self):
@@ -135,13 +132,13 @@ class Hostile(lib.AgentTest):
             line.split()[1] for line in
             self.client.get("agent/metrics?format=prometheus").text.splitlines()
             if line.startswith("pharos_http_blocking_queries ")))
-        wire.until("all wait", lambda: held() == 20)
+        until(lambda: held() == 20, "all wait", strict=True)
         for connection in waiting:
             connection.close()
-        wire.until("none waits", lambda: held() == 0)
+        until(lambda: held() == 0, "none waits", strict=True)
 
 
-class Limits(lib.AgentTest):
+class Limits(support.AgentTest):
     config = {"limits": {"http_max_conns_per_client": 5}}
 
     def test_connections_of_one_client_are_bounded(self):
@@ -156,7 +153,7 @@ class Limits(lib.AgentTest):
         self.assertIn(b" 429 ", answer)
         self.assertIn(b"Your IP is issuing too many concurrent connections", answer)
         held.pop().close()
-        wire.until("there is room again", lambda: self.served(port))
+        until(lambda: self.served(port), "there is room again", strict=True)
 
     @staticmethod
     def served(port):
@@ -167,4 +164,4 @@ class Limits(lib.AgentTest):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

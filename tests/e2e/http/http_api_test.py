@@ -2,14 +2,11 @@
 expected was answered by Consul 1.8.7; members that later versions added may be there as well."""
 import concurrent.futures
 import json
-import pathlib
-import sys
 import time
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
+from tests import support
+from tests.support import http_client
 
 ANY = object()
 
@@ -171,7 +168,7 @@ def difference(found, wanted, path="$"):
     return None if found == wanted else f"{path} is {found!r}, not {wanted!r}"
 
 
-class Api(lib.AgentTest):
+class Api(support.AgentTest):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
@@ -460,7 +457,7 @@ class Api(lib.AgentTest):
             self.assertIn(b"Pharos agent", reply.read())
 
 
-class Configured(lib.AgentTest):
+class Configured(support.AgentTest):
     config = {"discovery_max_stale": "1h", "translate_wan_addrs": True,
               "disable_http_unprintable_char_filter": True,
               "http_config": {"use_cache": False, "allowed_origins": ["https://ui.example.com"]}}
@@ -486,4 +483,4 @@ class Configured(lib.AgentTest):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -1,12 +1,10 @@
 """Large HTTP requests get a quick answer that names the limit, or the missing permission."""
 import http.client
 import json
-import pathlib
 import socket
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
+from tests import support
+from tests.support import until
 
 MANAGER = "5ec5ec5e-0000-4000-8000-000000000001"
 LIMIT = 2 << 20
@@ -17,12 +15,12 @@ def registration(checks, size=0):
                        "Checks": [{"Name": f"c{i}", "Output": "x" * size} for i in range(checks)]})
 
 
-class RequestLimits(lib.AgentTest):
+class RequestLimits(support.AgentTest):
     config = {"limits": {"http_max_body_bytes": LIMIT}, "http_config": {"threads": 1},
               "acl": {"enabled": True, "default_policy": "deny", "tokens": {"initial_management": MANAGER}}}
 
     def setUp(self):
-        lib.until(lambda: self.put(registration(0))[0] == 200, "the token exists", 20)
+        until(lambda: self.put(registration(0))[0] == 200, "the token exists", 20)
 
     def put(self, body, token=MANAGER):
         connection = http.client.HTTPConnection("127.0.0.1", self.agent.ports["http"], timeout=20)
@@ -56,11 +54,11 @@ class RequestLimits(lib.AgentTest):
 
     def test_large_bodies_that_arrive_slowly_are_limited_together(self):
         stalled = [self.begin("/v1/catalog/register", LIMIT, LIMIT - 1, MANAGER) for _ in range(5)]
-        lib.until(lambda: self.put(registration(100, 4000))[0] == 429, "a further one is refused", 20)
+        until(lambda: self.put(registration(100, 4000))[0] == 429, "a further one is refused", 20)
         self.assertEqual(self.put(registration(1))[0], 200)
         for link in stalled:
             link.close()
-        lib.until(lambda: self.put(registration(100, 4000))[0] == 200, "there is room again", 20)
+        until(lambda: self.put(registration(100, 4000))[0] == 200, "there is room again", 20)
 
     def test_a_snapshot_that_is_arriving_leaves_room_for_other_bodies(self):
         self.begin("/v1/snapshot", 400 << 20, 40 << 20, MANAGER)
@@ -68,4 +66,4 @@ class RequestLimits(lib.AgentTest):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

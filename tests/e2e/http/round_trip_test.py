@@ -2,20 +2,14 @@
 import base64
 import datetime
 import os
-import pathlib
 import random
-import sys
 import unittest
 import uuid
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-import secured
-from clusters import wait
-from issuers import Key
-from secured import CLIENT_IP, MANAGER, SERVER_IP, must
+from tests import support
+from tests.support import Cluster, namespace, secured, until
+from tests.support.issuers import Key
+from tests.support.secured import CLIENT_IP, MANAGER, SERVER_IP, must
 
 SEED = int(os.environ.get("PHAROS_FUZZ_SEED", "1"))
 ROUNDS = 12
@@ -171,11 +165,11 @@ class Objects(random.Random):
 
 class RoundTrip(unittest.TestCase):
     def test_what_is_written_is_read_back(self):
-        cluster = self.enterContext(clusters.Clusters())
+        cluster = self.enterContext(Cluster())
         server = secured.start_server(cluster)
         client = cluster.start("client", CLIENT_IP, retry_join=[SERVER_IP], acl=secured.deny(agent=MANAGER))
-        wait(lambda: must(client, "GET", "health/node/client"), "the client is registered")
-        objects = Objects(client, Key(cluster.path, "key").pem)
+        until(lambda: must(client, "GET", "health/node/client"), "the client is registered")
+        objects = Objects(client, Key(cluster.folder, "key").pem)
         written = [(name, *getattr(objects, name)()) for name in dir(objects) if name.startswith("write_") for _ in range(ROUNDS)]
         written.append(("autopilot", *objects.autopilot()))
 
@@ -185,14 +179,14 @@ class RoundTrip(unittest.TestCase):
         check()
         backup = str(server.folder / "backup")
         for verb in "save", "restore":
-            self.assertEqual(server.command("snapshot", verb, "-token", MANAGER, backup)[0], 0)
+            self.assertEqual(server.cli("snapshot", verb, "-token", MANAGER, backup, one_line=True)[0], 0)
         for agent in server, client:
             agent.kill()
             agent.start()
-        wait(lambda: must(client, "GET", "health/node/client?consistent"), "both are back")
+        until(lambda: must(client, "GET", "health/node/client?consistent"), "both are back")
         check()
 
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

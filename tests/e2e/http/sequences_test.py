@@ -1,16 +1,13 @@
 """What well-known clients ask one after the other, as they ask it, when the client itself is not at
 hand: Prometheus' discovery for Consul, consul-template, Traefik, registrator and Spring Cloud."""
-import pathlib
 import re
-import sys
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import http_client
-import lib
+from tests import support
+from tests.support import http_client
 
 
-class Sequences(lib.AgentTest):
+class Sequences(support.AgentTest):
     config = {"node_meta": {"rack-id": "r1"}}
 
     def setUp(self):
@@ -140,4 +137,4 @@ class Sequences(lib.AgentTest):
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

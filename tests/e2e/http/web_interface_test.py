@@ -1,22 +1,19 @@
-#!/usr/bin/env python3
 """What the web interface reads of an agent, as scripts may read it too, and where it is served."""
 import json
-import pathlib
-import sys
 import threading
 import unittest
 import urllib.error
 import urllib.parse
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import lib
+from tests import support
+from tests.support import Agent
 
 
 class WebInterface(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.agent = lib.Agent({"node_name": "app-1"}).__enter__()
+        cls.agent = Agent({"node_name": "app-1"}).__enter__()
         cls.addClassCleanup(cls.agent.__exit__)
         for name, status in (("web", "passing"), ("payments", "critical")):
             cls.call("/v1/agent/service/register", {
@@ -44,7 +41,7 @@ class WebInterface(unittest.TestCase):
     def test_lists_agree_with_dns(self):
         rows = {row["Name"]: row["InDns"] for row in self.read("/v1/ui/services")["Rows"]}
         for name in ("web", "payments"):
-            answers = lib.dig(self.agent.dns_port, f"{name}.service.consul").rdata()
+            answers = support.dig(self.agent.dns_port, f"{name}.service.consul").rdata()
             self.assertEqual(rows[name], len(answers), name)
         problems = self.read("/v1/ui/problems")
         self.assertEqual(problems["Services"]["NotInDns"], 1)
@@ -94,11 +91,11 @@ class WebInterface(unittest.TestCase):
         self.assertIn("the API is under /v1/", self.call("/")[1])
 
     def test_is_off_unless_wanted(self):
-        with lib.Agent({"ui_config": {"enabled": False}}) as agent:
+        with Agent({"ui_config": {"enabled": False}}) as agent:
             with self.assertRaises(urllib.error.HTTPError) as caught:
                 urllib.request.urlopen(f"http://127.0.0.1:{agent.ports['http']}/ui/", timeout=10)
             self.assertEqual(caught.exception.code, 404)
 
 
 if __name__ == "__main__":
-    lib.main()
+    support.main()

@@ -6,17 +6,12 @@ import pathlib
 import re
 import signal
 import subprocess
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import clusters
-import lib
-import namespace
-import secured
-from clusters import PORTS, SERVER, wait
-from secured import CLIENT_IP, MANAGER, SERVER_IP, call, must
+from tests import support
+from tests.support import PORTS, SERVER, Cluster, namespace, secured, until
+from tests.support.secured import CLIENT_IP, MANAGER, SERVER_IP, call, must
 
 LIMIT = 512 << 10
 
@@ -26,7 +21,7 @@ def environment(agent, token=MANAGER):
 
 
 def run(agent, *words, given=b"", token=MANAGER):
-    done = subprocess.run([lib.PHAROS, *words], input=given, capture_output=True, timeout=30,
+    done = subprocess.run([support.PHAROS, *words], input=given, capture_output=True, timeout=30,
                           env=environment(agent, token), check=False)
     return done.returncode, done.stdout, done.stderr.decode()
 
@@ -41,21 +36,21 @@ def is_running(pid):
 class Keys(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cluster = cls.enterClassContext(clusters.Clusters())
-        cls.folder = pathlib.Path(cluster.path)
+        cluster = cls.enterClassContext(Cluster())
+        cls.folder = pathlib.Path(cluster.folder)
         cls.server = cluster.start("server", SERVER_IP, **SERVER, session_ttl_min="1s",
                                    acl=secured.deny(initial_management=MANAGER, agent=MANAGER))
         watch = {"type": "key", "key": "watched", "token": MANAGER,
                  "args": ["sh", "-c", f"cat >> {cls.folder}/watched; echo >> {cls.folder}/watched"]}
         cls.client = cluster.start("client", CLIENT_IP, retry_join=[SERVER_IP], acl=secured.deny(agent=MANAGER),
                                    watches=[watch])
-        wait(lambda: must(cls.client, "GET", "health/node/client"), "the client is registered")
+        until(lambda: must(cls.client, "GET", "health/node/client"), "the client is registered")
 
     def session(self, **fields):
         return must(self.client, "PUT", "session/create", {"LockDelay": "0s", **fields})["ID"]
 
     def start_lock(self, *words):
-        process = self.enterContext(subprocess.Popen([lib.PHAROS, "lock", *words], env=environment(self.client),
+        process = self.enterContext(subprocess.Popen([support.PHAROS, "lock", *words], env=environment(self.client),
                                                      stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
         self.addCleanup(process.kill)
         return process
@@ -101,7 +96,7 @@ class Keys(unittest.TestCase):
     def test_values_do_not_reach_the_client_agent(self):
         must(self.client, "PUT", "kv/private", "only-on-servers")
         must(self.client, "PUT", "catalog/register", {"Node": "later", "Address": "10.0.0.7"})
-        wait(lambda: secured.stores(self.client, "10.0.0.7"), "the client has stored a later change", 40)
+        until(lambda: secured.stores(self.client, "10.0.0.7"), "the client has stored a later change", 40)
         self.assertTrue(secured.stores(self.server, "only-on-servers"))
         self.assertFalse(secured.stores(self.client, "only-on-servers"))
 
@@ -119,14 +114,14 @@ class Keys(unittest.TestCase):
         must(self.client, "PUT", "kv/awaited", 1)
         index = must(self.client, "GET", "kv/awaited")[0]["ModifyIndex"]
         readers = [secured.begin(self.client, "GET", f"kv/awaited?index={index}", token=MANAGER) for _ in range(150)]
-        wait(lambda: waiting() >= 150, "all wait")
+        until(lambda: waiting() >= 150, "all wait")
         for reader in readers:
             reader.close()
-        wait(lambda: waiting() <= 1, "only the agent's own watch waits")
+        until(lambda: waiting() <= 1, "only the agent's own watch waits")
 
     def test_a_session_ends_with_its_check_and_fences_off_its_writes(self):
         must(self.client, "PUT", "agent/check/register", {"Name": "own", "TTL": "1h", "Status": "passing"})
-        session = wait(lambda: self.session(NodeChecks=["own"]), "the check is in the catalog")
+        session = until(lambda: self.session(NodeChecks=["own"]), "the check is in the catalog")
         must(self.client, "PUT", f"kv/leader?acquire={session}")
         fenced = [{"KV": {"Verb": "check-session", "Key": "leader", "Session": session}},
                   {"KV": {"Verb": "set", "Key": "state", "Value": "MQ=="}}]
@@ -134,7 +129,7 @@ class Keys(unittest.TestCase):
         must(self.client, "PUT", "agent/reload")
         self.assertTrue(must(self.client, "GET", f"session/info/{session}"))
         must(self.client, "PUT", "agent/check/fail/own")
-        wait(lambda: call(self.client, "PUT", "txn", fenced, MANAGER)[0] == 409, "the write is refused")
+        until(lambda: call(self.client, "PUT", "txn", fenced, MANAGER)[0] == 409, "the write is refused")
 
     def test_a_lock_delay_lasts_as_long_as_it_says(self):
         successor = self.session()
@@ -147,10 +142,10 @@ class Keys(unittest.TestCase):
 
     def test_watches_get_null_for_a_missing_key(self):
         seen = self.folder / "watched"
-        wait(lambda: seen.read_text() == "null\n", "the handler has run")
+        until(lambda: seen.read_text() == "null\n", "the handler has run")
         self.assertEqual(run(self.client, "watch", "-type=keyprefix", "-prefix=watched")[1], b"null\n")
         must(self.client, "PUT", "kv/watched", 1)
-        entry = wait(lambda: json.loads(seen.read_text().splitlines()[1]), "the handler has the entry")
+        entry = until(lambda: json.loads(seen.read_text().splitlines()[1]), "the handler has the entry")
         self.assertEqual((entry["Key"], entry["Value"], entry["Session"]), ("watched", "MQ==", ""))
         self.assertEqual(json.loads(run(self.client, "watch", "-type=key", "-key=watched")[1]), entry)
 
@@ -194,18 +189,18 @@ class Keys(unittest.TestCase):
 
 class WhileServersStart(unittest.TestCase):
     def test_a_valid_token_is_never_refused(self):
-        cluster = self.enterContext(clusters.Clusters())
+        cluster = self.enterContext(Cluster())
         addresses = [SERVER_IP, "127.0.0.3"]
         config = {"acl": secured.deny(initial_management=MANAGER, agent=MANAGER), "retry_join": addresses}
         servers = [cluster.add(f"server-{i}", address, server=True, bootstrap_expect=2, **config,
                                performance={"raft_multiplier": 1, "rpc_hold_timeout": "500ms"})
                    for i, address in enumerate(addresses)]
         servers[0].start()
-        self.assertEqual(wait(lambda: call(servers[0], "GET", "kv/a?stale", token=MANAGER)[0], "it answers"), 500)
+        self.assertEqual(until(lambda: call(servers[0], "GET", "kv/a?stale", token=MANAGER)[0], "it answers"), 500)
         servers[1].start()
         client = cluster.start("client", CLIENT_IP, retry_join=addresses, acl=secured.deny(default=MANAGER))
         # These requests have an empty token header, so the agent's default token counts.
-        wait(lambda: call(client, "PUT", "kv/a", 1)[0] == 200, "the write is accepted")
+        until(lambda: call(client, "PUT", "kv/a", 1)[0] == 200, "the write is accepted")
         for _ in range(20):
             token = must(client, "PUT", "acl/token", {"Policies": [{"Name": "global-management"}]})["SecretID"]
             self.assertEqual([call(each, "GET", "kv/a?stale", token=token)[0] for each in servers], [200, 200])
@@ -213,4 +208,4 @@ class WhileServersStart(unittest.TestCase):
 
 if __name__ == "__main__":
     namespace.enter()
-    lib.main()
+    support.main()

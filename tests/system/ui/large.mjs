@@ -1,5 +1,5 @@
 // Usage: node large.mjs [WORD]
-// The web interface of the agent AGENT, which has the catalog of tests/large_catalog.py, while instances of
+// The web interface of the agent AGENT, which has the catalog of tests/support/large_catalog.py, while instances of
 // svc-2500 change all the time.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -1,0 +1,86 @@
+"""The program behind scripts/test, which describes its arguments."""
+import os
+import pathlib
+import re
+import sys
+import time
+
+from tests.runner import scheduler, stages
+
+LOGS = pathlib.Path("build-logs")
+LOG_LINES = int(os.environ.get("LOG_LINES", "100"))
+FAILURE = re.compile(r"^(FAIL|ERROR)|Error: |  FAILED  |: Failure$|, in test_|error: ")
+
+
+def read_arguments(arguments):
+    """The stages, and the test files or folders to which they are limited."""
+    paths = [pathlib.Path(each).resolve() for each in arguments if each not in stages.STAGES]
+    names = [each for each in arguments if each in stages.STAGES]
+    for path in paths:
+        folders = [name for name in stages.STAGES if path.is_relative_to(stages.ROOT / "tests" / name)]
+        if not folders or not path.exists():
+            print(f"test: {path}: expected a stage, or a test file or folder of one; see -h", file=sys.stderr)
+            sys.exit(2)
+        names += folders
+    return list(dict.fromkeys(names)) or stages.DEFAULT_STAGES, paths
+
+
+def show(outcome, progress):
+    job = outcome.job
+    print(*outcome.skipped, sep="\n", end="\n" if outcome.skipped else "")
+    times = f"{outcome.ended - outcome.began:.0f} s, {outcome.cpu_seconds:.0f} s of CPU, {progress}"
+    if outcome.failed == 0:
+        print(f"ok    {job.name} ({outcome.passed}), {times}", flush=True)
+    else:
+        print(f"FAIL  {job.name} ({outcome.passed} passed, {outcome.failed} failed), {times}; the end of {outcome.log}:")
+        print(*(f"      {line}" for line in outcome.log.read_text(errors="replace").splitlines()[-LOG_LINES:]), sep="\n", flush=True)
+
+
+def show_times(outcomes, began):
+    """Stages overlap, so each has a start and an end."""
+    groups = {}
+    for outcome in sorted(outcomes, key=lambda each: each.began):
+        job = outcome.job
+        groups.setdefault(job.name if job.stage == "build" else job.stage, []).append(outcome)
+    print(f"\n{'seconds':24}{'start':>7}{'end':>7}{'CPU':>7}")
+    for name, group in {**groups, "total": outcomes}.items():
+        print(f"{name:24}{min(each.began for each in group) - began:7.0f}{max(each.ended for each in group) - began:7.0f}"
+              f"{sum(each.cpu_seconds for each in group):7.0f}")
+    print()
+
+
+def main():
+    # The shell has counted the time of its own setup.
+    began = time.monotonic() - int(os.environ.get("SETUP_SECONDS", "0"))
+    jobs = stages.Plan(*read_arguments(sys.argv[1:])).jobs()
+    slots = int(os.environ.get("TEST_JOBS", "0")) or 4 * (os.cpu_count() or 1)
+    if not stages.own_network():
+        print("tests run one after another, as they cannot have networks of their own here")
+        slots = 1
+    LOGS.mkdir(exist_ok=True)
+    print(f"{len(jobs)} jobs; their logs are in {LOGS}/", flush=True)
+    outcomes = []
+    for outcome in scheduler.run_all(jobs, LOGS, slots):
+        outcomes.append(outcome)
+        show(outcome, f"{len(outcomes)} of {len(jobs)}")
+    show_times(outcomes, began)
+    for outcome in outcomes:
+        if outcome.failed:
+            print(f"FAIL  {outcome.job.name}")
+            for line in list(filter(FAILURE.search, outcome.log.read_text(errors="replace").splitlines()))[:12]:
+                print(f"      {line[:400]}")
+    if len(outcomes) < len(jobs):
+        print(f"{len(jobs) - len(outcomes)} jobs did not run, because what they need has failed")
+    passed = sum(outcome.passed for outcome in outcomes if outcome.job.stage not in ("setup", "build"))
+    failed = sum(outcome.failed for outcome in outcomes)
+    skipped = sum(len(outcome.skipped) for outcome in outcomes)
+    if skipped and os.environ.get("NO_SKIPS"):
+        print(f"{skipped} skipped, which count as failed")
+        failed += skipped
+    else:
+        print(f"{skipped} skipped")
+    print(f"{passed} passed, {failed} failed")
+    return 0 if passed and not failed else 1
+
+
+sys.exit(main())

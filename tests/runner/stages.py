@@ -1,0 +1,186 @@
+"""What each stage of scripts/test runs, and what that needs."""
+import functools
+import os
+import pathlib
+import subprocess
+import sys
+
+from tests.runner.scheduler import Job
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PYTHON = [sys.executable, "-m"]
+# Such a process runs only when no test wants a processor.
+IDLE = ["chrt", "--idle", "0"]
+PACKAGES = ROOT / "build-packages/made"
+# What tests run besides the agent.
+PROGRAMS = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/followers/followers", "client/libpharos-client.a",
+            "examples/grpc-service/orders", "examples/grpc-service/shop", "tests/conformance/catalog_server",
+            "tests/grpc/registrant"]
+RELEASE = ["agent/pharos", "bench/instructions/instructions", "bench/instructions/startup", "tests/sim/sim"]
+# Tests start in this order once their builds are done: those that wait longest for a build come first.
+STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "e2e", "conformance",
+          "static", "lint", "analyze", "asan", "tsan", "fuzz"]
+DEFAULT_STAGES = ["unit", "conformance", "e2e"]
+
+
+@functools.cache
+def own_network():
+    """What a command is put behind to run in a network with nothing but loopback; empty where that is not allowed."""
+    user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
+    prefix = ["unshare", "--net", *user, "sh", "-c", 'PATH=$PATH:/usr/sbin ip link set lo up && exec "$@"', "sh"]
+    try:
+        allowed = subprocess.run(["unshare", "--net", *user, "true"], capture_output=True, check=False).returncode == 0
+    except OSError:
+        allowed = False
+    return prefix if allowed else []
+
+
+class Plan:
+    """Each stage is a method that returns its jobs. Each property is a job that stages share."""
+
+    def __init__(self, stages, paths):
+        self.stages, self.paths = stages, paths
+
+    def jobs(self):
+        """In the order of their priority, each after those that it needs."""
+        ordered = {}
+
+        def add(job):
+            for needed in job.needs:
+                add(needed)
+            ordered.setdefault(job)
+        # The release takes longest to build, and has the most tests waiting for it.
+        if {"system", "instructions"} & set(self.stages):
+            add(self.release)
+        for stage in STAGES:
+            for job in getattr(self, stage)() if stage in self.stages else []:
+                add(job)
+        return list(ordered)
+
+    @functools.cached_property
+    def tools(self):
+        return Job("setup", "setup/packages", ["scripts/setup", "system-packages" if "system" in self.stages else "test"])
+
+    @functools.cached_property
+    def programs(self):
+        command = ["scripts/build", *PROGRAMS]
+        first = Job("build", "build/programs", command)
+        # Installing the tools may have upgraded a header meanwhile.
+        return Job("build", "build/programs-check", command, [first, self.tools])
+
+    def build(self, name, *arguments, needs=()):
+        after_programs = set(self.stages) - {"static", "asan", "tsan", "fuzz"}
+        return Job("build", f"build/{name}", [*IDLE, "scripts/build", *arguments],
+                   [self.programs if after_programs else self.tools, *needs])
+
+    @functools.cached_property
+    def unit_tests(self):
+        return self.build("unit-tests")
+
+    @functools.cached_property
+    def release(self):
+        return self.build("release", "-r", *RELEASE)
+
+    @functools.cached_property
+    def asan_agent(self):
+        return self.build("asan", "-s", "address,undefined", "agent/pharos")
+
+    @functools.cached_property
+    def tsan_agent(self):
+        return self.build("tsan", "-s", "thread", "agent/pharos")
+
+    def files(self, stage, needs, folder=None, slots=1, seconds=400, env=None, suffix=""):
+        """A job for each test file. Large files tend to take long, so they come first."""
+        jobs = []
+        for path in sorted((ROOT / "tests" / (folder or stage)).rglob("*_test.py"), key=lambda path: -path.stat().st_size):
+            if not self.paths or any(path.is_relative_to(each) for each in self.paths):
+                module = path.relative_to(ROOT).with_suffix("")
+                command = [*own_network(), "timeout", os.environ.get("TEST_SECONDS", str(seconds)), *PYTHON, ".".join(module.parts)]
+                name = "/".join([stage, *module.parts[2:]]) + suffix
+                jobs.append(Job(stage, name, command, list(needs), slots, True, dict(env or {})))
+        return jobs
+
+    def static(self):
+        scripts = [str(path) for folder in (".ci", "scripts") for path in sorted((ROOT / folder).iterdir())
+                   if path.is_file() and any(mark in path.read_text().partition("\n")[0] for mark in ("bash", "shellcheck shell"))]
+        checks = {"format": ["scripts/format", "--check"], "ui": ["ui/lint"],
+                  "scripts": ["shellcheck", "-x", "-P", "SCRIPTDIR", *scripts, "debian/service-hook"],
+                  **{name: [f"scripts/check-{name}"] for name in ("includes", "lifetimes", "proto", "python")}}
+        # The build installs the packages of ui/ too, which must not happen twice at once.
+        needs = [self.tools if self.stages == ["static"] else self.programs]
+        return [Job("static", f"static/{name}", command, needs, slots=1) for name, command in checks.items()]
+
+    def lint(self):
+        return [Job("lint", "lint", [*IDLE, "scripts/lint"], [self.unit_tests])]
+
+    def analyze(self):
+        return [Job("analyze", "analyze", [*IDLE, "scripts/lint", "-analyze"], [self.unit_tests])]
+
+    def unit(self):
+        return [Job("unit", "unit", ["scripts/count-tests", "build"], [self.unit_tests], 3, True)]
+
+    def instructions(self):
+        return [Job("instructions", f"instructions/{name}", [*PYTHON, *command], [self.release], 2, True) for name, command in (
+            ("agent", ["bench.agent_instructions", "-check", "build-release/agent/pharos"]),
+            ("growth", ["bench.growth"]), ("queries", ["bench.instructions"]))]
+
+    def conformance(self):
+        if os.geteuid() == 0:
+            over_xdp = self.files("conformance", [self.programs], env={"PHAROS_TEST_XDP": "1"}, suffix="-xdp")
+        else:
+            over_xdp = [Job("conformance", "conformance/xdp", ["printf", r"skipped: conformance over AF_XDP: needs root\n"
+                                                               r"0 passed, 0 failed\n"], slots=1, counts=True)]
+        return self.files("conformance", [self.programs]) + over_xdp
+
+    def e2e(self):
+        # The tests themselves have no network.
+        npm = Job("setup", "setup/npm-clients", [*PYTHON, "tests.support.npm_client"], [self.tools])
+        return self.files("e2e", [self.programs, npm])
+
+    def chaos(self):
+        jobs = self.files("chaos", [self.programs], slots=2)
+        for job in jobs:
+            # Thousands of simulated clusters need an optimized build.
+            if job.name == "chaos/simulation_test":
+                job.needs, job.env = [self.release], {"PHAROS_BUILD": "build-release"}
+        return jobs
+
+    def all_features(self, stage, needs, env=None):
+        return self.files(stage, needs, "everything", 4, int(os.environ.get("PHAROS_FAULT_SECONDS", "120")) + 600, env)
+
+    def everything(self):
+        return self.all_features("everything", [self.programs])
+
+    def races(self):
+        return self.all_features("races", [self.tsan_agent], {"PHAROS": "build-tsan/agent/pharos"})
+
+    def sanitized(self):
+        return self.files("sanitized", [self.asan_agent], slots=2, env={"PHAROS": "build-asan/agent/pharos"})
+
+    def system(self):
+        roots = Job("setup", "setup/machines", ["scripts/setup", "system"], [self.tools], slots=1)
+        browser = Job("setup", "setup/browser", ["npm", "--prefix", "tests/system/ui", "ci", "--silent", "--ignore-scripts"],
+                      [self.tools], slots=1)
+        # Of the release, as users get them.
+        packages = Job("system", "system/packages", ["sh", "-c", 'rm -rf "$0" && scripts/package "$0"', str(PACKAGES)],
+                       [self.release], slots=1)
+        return self.files("system", [roots, browser, packages], slots=2, seconds=900, env={"PACKAGES": str(PACKAGES)})
+
+    def sanitized_unit_tests(self, stage, sanitizers, agent):
+        built = self.build(f"{stage}-tests", "-s", sanitizers, "meson-test-prereq", needs=[agent])
+        return [Job(stage, stage, ["scripts/count-tests", f"build-{stage}"], [built], 3, True)]
+
+    def asan(self):
+        return self.sanitized_unit_tests("asan", "address,undefined", self.asan_agent)
+
+    def tsan(self):
+        return self.sanitized_unit_tests("tsan", "thread", self.tsan_agent)
+
+    def fuzz(self):
+        jobs = []
+        for path in sorted((ROOT / "tests/fuzz").glob("*_fuzz.cc")):
+            name = path.stem.removesuffix("_fuzz")
+            # One at a time, as each builds in the same folder.
+            jobs.append(Job("fuzz", f"fuzz/{name}", ["scripts/fuzz", name, os.environ.get("FUZZ_SECONDS", "10")],
+                            jobs[-1:] or [self.tools]))
+        return jobs
