@@ -88,6 +88,11 @@ curl = dependency('libcurl', version: '>= 7.88', include_type: 'system')
 fstrm = dependency('libfstrm', version: '>= 0.6', include_type: 'system')
 fmt = dependency('fmt', version: '>= 9.1', include_type: 'system')
 grpc = dependency('grpc++', version: '>= 1.51', include_type: 'system')
+if get_option('b_sanitize').contains('thread')
+  grpc = declare_dependency(dependencies: grpc,
+    link_whole: static_library('tsan_annotations', 'tests/tsan_annotations.cc', dependencies: [outside, grpc]),
+    link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'tests/tsan_exports.map')
+endif
 # Debian gives these no .pc files.
 grpc_reflection = cpp.find_library('grpc++_reflection')
 grpc_channelz = cpp.find_library('grpcpp_channelz')

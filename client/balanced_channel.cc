@@ -9,6 +9,7 @@
 #include <condition_variable>
 #include <set>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -117,7 +118,7 @@ BalancedChannel::BalancedChannel(const Agents& agents, std::string service, Watc
                                  const std::shared_ptr<grpc::ChannelCredentials>& credentials)
     : impl_(std::make_unique<Impl>(agents, std::move(service), std::move(options), credentials)) {}
 BalancedChannel::~BalancedChannel() {
-  if (!impl_->is_here()) static_cast<void>(impl_.release());
+  if (!impl_->is_here()) std::ignore = impl_.release();
 }
 bool BalancedChannel::Wait(std::chrono::milliseconds timeout) const {
   return impl_->is_here() && impl_->Wait(timeout);

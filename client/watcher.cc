@@ -6,6 +6,7 @@
 #include <condition_variable>
 #include <map>
 #include <thread>
+#include <tuple>
 #include <utility>
 
 #include "base/mutex.h"
@@ -167,7 +168,7 @@ Watcher::Watcher(const Agents& agents, std::string service, WatcherOptions optio
     : impl_(std::make_unique<Impl>(agents, std::move(service), std::move(options),
                                    std::move(listener))) {}
 Watcher::~Watcher() {
-  if (!impl_->is_here()) static_cast<void>(impl_.release());
+  if (!impl_->is_here()) std::ignore = impl_.release();
 }
 bool Watcher::Wait(std::chrono::milliseconds timeout) const {
   return impl_->is_here() && impl_->Wait(timeout);

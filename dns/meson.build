@@ -89,7 +89,8 @@ dns_lib = static_library('dns',
   'transfer/zone_options.cc',
   'transfer/zone_queries.cc',
   cpp_args: dns_args,
-  override_options: one_unit,
+  # GCC inlines less in a large unit, which adds up to 8 % to the instructions of a query.
+  override_options: cpp.get_id() == 'gcc' ? ['unity=on', 'unity_size=8'] : one_unit,
   include_directories: source_root,
   dependencies: [base, fstrm, openssl, proto, registry])
 dns = declare_dependency(link_with: [fast_path_lib, dns_lib], dependencies: [base, registry])

@@ -20,7 +20,7 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-catalog::v1::Command Parse(const std::string& text) {
+catalog::v1::Command ParseQueryCommand(const std::string& text) {
   catalog::v1::Command command;
   CHECK(google::protobuf::TextFormat::ParseFromString(text, &command));
   return command;
@@ -45,7 +45,9 @@ class PreparedQueryTest : public ::testing::Test {
   }
 
   void Apply(const std::string& text) { ASSERT_EQ(Try(text), absl::OkStatus()) << text; }
-  absl::Status Try(const std::string& text) { return catalog_.Apply(++index_, Parse(text)); }
+  absl::Status Try(const std::string& text) {
+    return catalog_.Apply(++index_, ParseQueryCommand(text));
+  }
   absl::Status Set(const std::string& fields) {
     return Try("set_prepared_query { create: true query { " + fields + " } }");
   }

@@ -25,6 +25,7 @@
 #include <thread>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "base/mutex.h"
 #include "proto/discovery.grpc.pb.h"
@@ -33,6 +34,8 @@ namespace {
 
 namespace v1 = pharos::discovery::v1;
 using Clock = std::chrono::steady_clock;
+using pharos::Mutex;
+using pharos::MutexLock;
 
 // That the leases are of: as in a fleet, where none has all instances.
 constexpr int kServices = 100;
@@ -59,7 +62,7 @@ class Latencies {
   void Print(const std::string& what) {
     const MutexLock lock(mutex_);
     std::sort(all_.begin(), all_.end());
-    const auto at = [this](double share) {
+    const auto at = [this](double share) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
       const auto place = static_cast<size_t>(share * static_cast<double>(all_.size()));
       return all_.empty() ? 0 : all_[std::min(place, all_.size() - 1)];
     };
@@ -213,7 +216,7 @@ int Resume(const Agent& agent, const std::string& address, int connections, size
   std::vector<std::unique_ptr<Lease>> before, after;
   for (size_t i = 0; i < leases; ++i) before.push_back(std::make_unique<Lease>(agent, i, held));
   held.WaitFor(leases, std::chrono::seconds(120));
-  std::cout << "now restart the agent" << std::endl;
+  std::cout << "now restart the agent\n" << std::flush;
   for (const auto& lease : before) lease->WaitUntilDone();
   if (!Agent(address, 1)
            .channel(0)
@@ -238,6 +241,7 @@ int Hold(const Agent& agent, size_t leases) {
   double cpu = agent.Metric("process_cpu_seconds_total");
   Latencies held;
   std::vector<std::unique_ptr<Lease>> all;
+  all.reserve(leases);
   const Clock::time_point begin = Clock::now();
   for (size_t i = 0; i < leases; ++i) all.push_back(std::make_unique<Lease>(agent, i, held));
   const bool complete = held.WaitFor(leases, std::chrono::seconds(120));
@@ -290,6 +294,7 @@ int Watch(const Agent& agent, size_t watchers) {
   Latencies begun, heard, all_heard;
   std::atomic<Clock::time_point> changed = Clock::now();
   std::vector<std::unique_ptr<WatcherStream>> all;
+  all.reserve(watchers);
   for (size_t i = 0; i < watchers; ++i) {
     all.push_back(std::make_unique<WatcherStream>(agent, i, begun, changed, heard));
   }
@@ -328,8 +333,9 @@ int main(int argc, char** argv) {
   files.rlim_cur = files.rlim_max;
   setrlimit(RLIMIT_NOFILE, &files);
   const std::string mode = argv[2];
-  const int count = std::atoi(argv[3]), number = std::atoi(argv[4]);
-  if (count <= 0 || number <= 0) {
+  int count = 0, number = 0;
+  if (!absl::SimpleAtoi(argv[3], &count) || !absl::SimpleAtoi(argv[4], &number) || count <= 0 ||
+      number <= 0) {
     std::cerr << "COUNT and NUMBER are \"" << argv[3] << "\" and \"" << argv[4]
               << "\"; expected numbers from 1 up\n";
     return 2;

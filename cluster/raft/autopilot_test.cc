@@ -20,7 +20,7 @@ AutopilotServer Member(uint64_t id, RaftRole role, absl::Duration last_contact,
   return server;
 }
 
-AutopilotServer Leader() {
+AutopilotServer LeadingServer() {
   AutopilotServer server = Member(1, RaftRole::kVoter, absl::ZeroDuration());
   server.leader = true;
   return server;
@@ -37,46 +37,51 @@ TEST(NextChange, TakesIn_Promotes_AndCleansUp) {
     int expected;
     std::optional<MembershipChange> want;
   } kRows[] = {
-      {"nothing to do", {Leader(), Member(2, RaftRole::kVoter, kLately)}, {}, 0, std::nullopt},
-      {"a candidate is taken in", {Leader()}, {7, 8}, 0, {{Kind::kAdd, 7}}},
+      {"nothing to do",
+       {LeadingServer(), Member(2, RaftRole::kVoter, kLately)},
+       {},
+       0,
+       std::nullopt},
+      {"a candidate is taken in", {LeadingServer()}, {7, 8}, 0, {{Kind::kAdd, 7}}},
       {"a new member follows at once",
-       {Leader(), Member(2, RaftRole::kSpare, kLately)},
+       {LeadingServer(), Member(2, RaftRole::kSpare, kLately)},
        {},
        0,
        {{Kind::kFollow, 2}}},
       {"one that is silent does not",
-       {Leader(), Member(2, RaftRole::kVoter, kLately), Member(3, RaftRole::kVoter, kLately),
+       {LeadingServer(), Member(2, RaftRole::kVoter, kLately), Member(3, RaftRole::kVoter, kLately),
         Member(4, RaftRole::kSpare, kLongAgo)},
        {},
        0,
        {{Kind::kRemove, 4}}},
       {"a follower votes once it was stable",
-       {Leader(), Member(2, RaftRole::kStandby, kLately)},
+       {LeadingServer(), Member(2, RaftRole::kStandby, kLately)},
        {},
        0,
        {{Kind::kVote, 2}}},
       {"and not before",
-       {Leader(), Member(2, RaftRole::kStandby, kLately, absl::Seconds(9))},
+       {LeadingServer(), Member(2, RaftRole::kStandby, kLately, absl::Seconds(9))},
        {},
        0,
        std::nullopt},
       {"unless the servers that were expected are not yet there",
-       {Leader(), Member(2, RaftRole::kStandby, kLately, absl::ZeroDuration())},
+       {LeadingServer(), Member(2, RaftRole::kStandby, kLately, absl::ZeroDuration())},
        {},
        3,
        {{Kind::kVote, 2}}},
       {"one that is far behind does not",
-       {Leader(), Member(2, RaftRole::kStandby, kLately, absl::Minutes(1), 3)},
+       {LeadingServer(), Member(2, RaftRole::kStandby, kLately, absl::Minutes(1), 3)},
        {},
        3,
        std::nullopt},
       {"a dead voter goes while the living are a majority",
-       {Leader(), Member(2, RaftRole::kVoter, kLately), Member(3, RaftRole::kVoter, kLongAgo)},
+       {LeadingServer(), Member(2, RaftRole::kVoter, kLately),
+        Member(3, RaftRole::kVoter, kLongAgo)},
        {},
        0,
        {{Kind::kRemove, 3}}},
       {"and stays when they are none",
-       {Leader(), Member(2, RaftRole::kVoter, kLongAgo)},
+       {LeadingServer(), Member(2, RaftRole::kVoter, kLongAgo)},
        {},
        0,
        std::nullopt},
@@ -95,7 +100,7 @@ TEST(NextChange, TakesIn_Promotes_AndCleansUp) {
 
 TEST(NextChange, KeepsTheDeadWhenToldTo) {
   AutopilotState state;
-  state.servers = {Leader(), Member(2, RaftRole::kVoter, kLately),
+  state.servers = {LeadingServer(), Member(2, RaftRole::kVoter, kLately),
                    Member(3, RaftRole::kVoter, kLongAgo)};
   JudgeHealth({}, 100, state);
   EXPECT_EQ(NextChange({.cleanup_dead_servers = false}, state, {}, 100, 0), std::nullopt);
@@ -117,7 +122,7 @@ TEST(JudgeHealth, CallsAServerUnhealthyThatStaysAFewEntriesBehind) {
 
 TEST(JudgeHealth, CountsWhatMayStillFail) {
   AutopilotState state;
-  state.servers = {Leader(), Member(2, RaftRole::kVoter, kLately),
+  state.servers = {LeadingServer(), Member(2, RaftRole::kVoter, kLately),
                    Member(3, RaftRole::kVoter, kLately)};
   JudgeHealth({}, 100, state);
   EXPECT_TRUE(state.healthy);

@@ -148,7 +148,7 @@ class Workload:
         agent = self._any_agent()
         if agent.awake:
             with contextlib.suppress(OSError):
-                agent.ask(self.random.choice(crowd.NAMES))
+                agent.query(self.random.choice(crowd.NAMES))
 
     def write_large(self):
         """A body above the size at which its permission is checked early, for either datacenter."""

@@ -96,7 +96,7 @@ Address ReadAddress(const std::string& text) {
 }
 
 // What an instance (or, with `service` null, a node) has for questions of a type.
-struct Source {
+struct AddressSource {
   std::string plain, lan_ipv4, lan_ipv6;
 
   const std::string& For(uint16_t type) const {
@@ -112,13 +112,13 @@ std::string Tagged(const Map& tagged, const std::string& name, Text text) {
   return found == tagged.end() ? std::string() : text(found->second);
 }
 
-Source SourceOf(const catalog::v1::Node& node) {
+AddressSource SourceOf(const catalog::v1::Node& node) {
   const auto text = [](const std::string& address) { return address; };
   return {node.address(), Tagged(node.tagged_addresses(), "lan_ipv4", text),
           Tagged(node.tagged_addresses(), "lan_ipv6", text)};
 }
 
-Source SourceOf(const Service& service) {
+AddressSource SourceOf(const Service& service) {
   const auto text = [](const auto& tagged) { return tagged.address(); };
   return {service.address(), Tagged(service.tagged_addresses(), "lan_ipv4", text),
           Tagged(service.tagged_addresses(), "lan_ipv6", text)};
@@ -386,7 +386,7 @@ class Question {
         spelled = ReadAddress(SourceOf(instance.on->node()).For(kSrv));
         break;
       default:
-        const Source own = SourceOf(instance.on->node());
+        const AddressSource own = SourceOf(instance.on->node());
         if (!instance.has_own(kSrv) && own.For(kSrv) == own.plain && !node.empty()) return node;
     }
     std::string hex;

@@ -4,9 +4,9 @@ import json
 import os
 import pathlib
 import re
-import signal
 import subprocess
 import tempfile
+from signal import SIGCONT, SIGKILL, SIGTERM
 
 from tests.support import dns_client, http_client, over_xdp
 from tests.support.paths import PHAROS
@@ -151,9 +151,14 @@ class Agent:
     def kill(self):
         """SIGKILL, if it is meant to run."""
         if self.process is not None:
-            self.stop(signal.SIGKILL)
+            self.stop(SIGKILL)
 
-    def stop(self, how=signal.SIGTERM, seconds=None):
+    def allow_kill(self):
+        """Call it after another program of the test may have sent SIGKILL. Any other end still fails."""
+        if self.process.poll() == -SIGKILL:
+            self._collect(0)
+
+    def stop(self, how=SIGTERM, seconds=None):
         """Ends it and returns its exit status, which must be the documented one."""
         self._expect_running()
         expected = self.expected_statuses(how)
@@ -168,14 +173,14 @@ class Agent:
 
     def ask_to_stop(self, how):
         self.process.send_signal(how)
-        self.process.send_signal(signal.SIGCONT)
+        self.process.send_signal(SIGCONT)
 
     def expected_statuses(self, how):
         """0 if it leaves its cluster first, else 1."""
-        if how == signal.SIGKILL:
-            return [-signal.SIGKILL]
-        is_server = self.mode != "plain" or self.settings.get("server", False)
-        leaves = (self.settings.get("leave_on_terminate", not is_server) if how == signal.SIGTERM
+        if how == SIGKILL:
+            return [-SIGKILL]
+        is_server = self.settings.get("server", self.mode != "plain")
+        leaves = (self.settings.get("leave_on_terminate", not is_server) if how == SIGTERM
                   else not self.settings.get("skip_leave_on_interrupt", is_server))
         return [0 if leaves else 1]
 

@@ -34,7 +34,7 @@ class Cluster:
     def __enter__(self):
         if self._starts:
             try:
-                for agent in self.agents:
+                for agent in self.servers + self.clients:
                     agent.start()
                 self.wait_ready()
                 for client in self.clients:

@@ -3,6 +3,7 @@ processes and network, in namespaces. Needs root, and the root file system of `s
 """
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -39,11 +40,20 @@ class Machine:
             if self.address:
                 self._connect()
         except BaseException:
-            self.__exit__()
+            self._power_off()
             raise
         return self
 
     def __exit__(self, *unused):
+        """Stops the agent first, and fails if it has crashed at any time."""
+        try:
+            journal = self.run("systemctl stop pharos 2>/dev/null; journalctl --sync; journalctl -u pharos", check=False).stdout
+        finally:
+            self._power_off()
+        crash = re.search(r"Main process exited, code=(dumped|killed, status=\d+/(ABRT|BUS|FPE|ILL|SEGV|SYS|TRAP))", journal)
+        assert not crash, f"{self.name}: the agent crashed:\n{journal[:crash.end()][-3000:]}"
+
+    def _power_off(self):
         # With the machine's first process the kernel ends all others of it; boot.sh then cleans up.
         for process in reversed(self._processes()[1:]):
             try:

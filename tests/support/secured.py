@@ -1,4 +1,5 @@
 """Tokens and certificates for the agents of a Cluster."""
+import json
 import pathlib
 import subprocess
 import uuid
@@ -21,14 +22,18 @@ def writes(resource, name):
     return f'{resource} "{name}" {{ policy = "write" }} '
 
 
+def _json(body):
+    return None if body is None else json.dumps(body)
+
+
 def begin(agent, method, path, body=None, token=""):
     """The connection on which a request has been sent."""
-    return agent.http.begin(method, path, body, http_client.token_header(token), seconds=15)
+    return agent.http.begin(method, path, _json(body), http_client.token_header(token), seconds=15)
 
 
 def call(agent, method, path, body=None, token=""):
     """The status, the JSON or text, and the headers."""
-    reply = agent.ask(method, path, body, token)
+    reply = agent.ask(method, path, _json(body), token)
     return reply.status, reply.value, reply.headers
 
 

@@ -41,6 +41,7 @@ def main():
                     "proxy": f"http://{PROXY}/pharos", "secureProxy": f"https://{PROXY}/pharos",
                     "client": f"http://{CLIENT}:8500", "secure": f"https://{CLIENT}:8501"}),
                      "SERVER_PID": str(other.process.pid)})
+        other.allow_kill()
         if run.returncode != 0:
             print(client.log()[-3000:], file=sys.stderr)
     return run.returncode

@@ -34,12 +34,15 @@ def main():
         until(lambda: secured.must(client, "GET", "operator/autopilot/health")["FailureTolerance"], "three vote", 90)
         until(lambda: secured.must(far, "GET", "catalog/nodes"), "the token is replicated", 90)
         with ui_proxy.running(pathlib.Path(cluster.folder), PROXY, CLIENT):
-            return subprocess.run(
+            run = subprocess.run(
                 ["node", HERE / "ui" / "states.mjs", *sys.argv[1:]], check=False,
                 env={**os.environ, "PICTURES": str(support.ROOT / "build-logs" / "ui"), "TOKEN": MANAGER,
                      "AGENT": f"http://{CLIENT}:8500", "PROXY": f"http://{PROXY}/pharos",
                      "SERVER": f"http://{SERVERS[2]}:8500",
-                     "PIDS": json.dumps({agent.name: agent.process.pid for agent in (*servers, far, client)})}).returncode
+                     "PIDS": json.dumps({agent.name: agent.process.pid for agent in (*servers, far, client)})})
+        for agent in (*servers[:2], far, client):
+            agent.allow_kill()
+    return run.returncode
 
 
 namespace.enter()

@@ -22,6 +22,7 @@ def main():
                        "PICTURES": str(support.ROOT / "build-logs" / "ui")}
         run = subprocess.run(["node", str(HERE / "ui" / "pages.mjs"), *sys.argv[1:]],
                              env=environment, check=False)
+        agent.allow_kill()
         if run.returncode != 0:
             print(agent.log()[-2000:], file=sys.stderr)
     sys.exit(run.returncode)

@@ -191,7 +191,7 @@ class AutoEncrypt(TlsTest):
     def test_auto_config_loads_and_says_what_is_missing(self):
         agent = self.cluster.start("app", CLIENT_IP, auto_config={"enabled": True})
         until(lambda: "auto_config" in agent.log() and agent.get("agent/self"), "the log")
-        file = str(agent.folder / "agent.json")
+        file = str(agent.config_path)
         for words in ("validate", file), ("doctor", "-config-file", file):
             self.assertIn("do not send this agent a gossip key, token or certificate",
                           support.unwrapped(agent.cli(*words, one_line=True)[1]))

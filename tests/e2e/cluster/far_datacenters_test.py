@@ -103,6 +103,7 @@ class Datacenters(unittest.TestCase):
             until(lambda: "twin at 127.0.2.2" in away.log() and "away at 127.0.1.2" in twin.log(),
                  "both say so")
             twin.ask("PUT", "agent/leave")
+            self.assertEqual(twin.wait_exit(60), 0)
         with self.subTest("one that is given up in order is forgotten"):
             self.assertEqual(away.ask("PUT", "agent/leave").status, 200)
             for agent in home, new, client:
@@ -110,6 +111,7 @@ class Datacenters(unittest.TestCase):
                 until(lambda agent=agent: agent.dig("web.service.away.consul").status == "NXDOMAIN",
                      f"{agent.name} forgets it")
                 self.assertEqual(agent.datacenters(), ["home"])
+            self.assertEqual(away.wait_exit(60), 0)
 
     def test_what_one_server_does_not_reach_another_is_asked_for(self):
         """Packets of one user are not let through to the servers' port of the other datacenter."""

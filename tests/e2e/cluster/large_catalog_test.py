@@ -115,6 +115,7 @@ class LargeCatalog(unittest.TestCase):
         server.start()
         client.start()
         until(lambda: len(client.addresses("pod-4.web.service.consul")) == 1, "the client catches up")
+        until(server.leader, "the server serves HTTP")
         self.assertEqual(metric(server, "pharos_stream_resumed_total"), 1)
 
     def test_every_change_reaches_followers_that_get_messages_at_intervals(self):

@@ -112,7 +112,7 @@ class FullDisk(unittest.TestCase):
                             refused = status, body
                             break
                     self.assertIsNotNone(refused, "the disk never got full")
-                    self.assertIn(b"full", refused[1])
+                    self.assertIn("full", refused[1])
                     self.assertEqual(server.port_of("web"), 1)
                     self.assertTrue(support.dig(server.ports["dns"], "web.service.consul").answer)
                     ballast.unlink()

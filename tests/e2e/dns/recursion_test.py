@@ -3,8 +3,6 @@ import signal
 import socket
 import subprocess
 import unittest
-import urllib.error
-import urllib.request
 
 from tests import support
 from tests.support import Agent, until, upstream, wire
@@ -178,10 +176,9 @@ class Cache(RecursionTest):
 
     def test_flush_says_what_is_wrong_with_a_name(self):
         agent = self.start_agent()
-        with self.assertRaises(urllib.error.HTTPError) as caught:
-            self.api(agent, "DELETE", "?name=a..b")
-        self.assertEqual(caught.exception.code, 400)
-        self.assertIn("a..b", caught.exception.read().decode())
+        status, text = agent.ask("DELETE", "dns/cache?name=a..b")
+        self.assertEqual(status, 400)
+        self.assertIn("a..b", text)
         self.assertEqual(self.pharos(agent, "flush", "a..b").returncode, 1)
 
     def test_its_bound_changes_on_reload(self):

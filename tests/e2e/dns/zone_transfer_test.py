@@ -164,11 +164,13 @@ class SerialNumbers(unittest.TestCase):
             leader = cluster.wait_leader()
             highest = 0
 
+            fallen = []
+
             def agree():
                 nonlocal highest
                 zones = [secondaries.transfer(each.ports["dns"]) for each in cluster.running()]
                 serials = [serial for _, serial in zones]
-                self.assertGreaterEqual(min(serials), highest)
+                fallen.extend(serial for serial in serials if serial < highest)
                 if max(serials) == highest or any(zone != zones[0] for zone in zones):
                     return False
                 highest = serials[0]
@@ -176,6 +178,7 @@ class SerialNumbers(unittest.TestCase):
 
             def changed(what):
                 until(agree, f"one zone with a serial number above the last: {what}")
+                self.assertEqual(fallen, [], what)
 
             self.assertEqual(leader.catalog_register("web", 1), 200)
             changed("registered")

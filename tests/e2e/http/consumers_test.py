@@ -42,7 +42,7 @@ class Consumers(unittest.TestCase):
             return {path: answer.result() for path, answer in asked.items()}
 
     def assert_says_nothing_of_nothing(self, agent):
-        for path, (status, _, body) in self.answers(agent).items():
+        for path, (status, body) in self.answers(agent).items():
             self.assertEqual((status, body), (500, "No cluster leader"), path)
 
     def test_who_has_heard_no_leader_does_not_say_that_there_is_nothing(self):
@@ -57,7 +57,7 @@ class Consumers(unittest.TestCase):
             self.assert_says_nothing_of_nothing(cluster[0])
             cluster[1].start()
             until(lambda: cluster[0].port_of("web", "stale") == 1, "it is back")
-            for path, (status, _, body) in self.answers(cluster[0]).items():
+            for path, (status, body) in self.answers(cluster[0]).items():
                 self.assertEqual(status, 200, path)
                 self.assertTrue(json.loads(body), path)
 

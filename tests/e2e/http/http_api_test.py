@@ -334,7 +334,7 @@ class Api(support.AgentTest):
                 ("PUT", "/agent/service/register", 308, "/v1/agent/service/register"),
                 ("GET", "catalog//service/foo", 301, "/v1/catalog/service/foo"),
                 ("GET", "/nothing", 404, None)):
-            reply = self.client.ask(method, path, {} if method == "PUT" else None)
+            reply = self.client.ask(method, f"/v1/{path}", {} if method == "PUT" else None)
             self.assertEqual((reply.status, reply.headers.get("location")), (status, location),
                              path)
 
