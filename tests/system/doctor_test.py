@@ -37,7 +37,7 @@ class DoctorTest(unittest.TestCase):
             found.update(self.findings(node)[0])
             return name in found
         try:
-            node.wait_for(look, name, 40)
+            until(look, name, 40, pause=0.05, strict=True)
         except AssertionError as error:
             raise AssertionError(f"{error}; there were {found}") from None
         return found[name]
@@ -95,7 +95,7 @@ class OneMachine(DoctorTest):
                     found = [each for each in self.findings(node)[0].values() if each["Name"] != "clock"]
                     return found and found[0]["Name"] == name and words in found[0]["Mend"]
                 try:
-                    node.wait_for(is_first, name, 40)
+                    until(is_first, name, 40, pause=0.05, strict=True)
                 except AssertionError as error:
                     raise AssertionError(f"{error}; there were {self.findings(node)}") from None
 
