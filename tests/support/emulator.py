@@ -23,7 +23,7 @@ for module in {modules}; do /busybox insmod /$module; done
 /busybox mount -t 9p -o trans=virtio,version=9p2000.L,ro,cache=loose,msize=262144 root /root
 for mount in proc:proc sysfs:sys devtmpfs:dev tmpfs:run; do /busybox mount -t ${{mount%:*}} none /root/${{mount#*:}}; done
 /busybox cp /pharos /root/run/
-export PATH=/usr/sbin:/usr/bin TMPDIR=/run PHAROS=/run/pharos {mark}=yes
+export PATH=/usr/sbin:/usr/bin TMPDIR=/run PHAROS=/run/pharos PYTHONPATH={project} {mark}=yes
 /busybox ip link set lo up
 /busybox chroot /root {command} || true
 /busybox poweroff -f
@@ -50,8 +50,9 @@ def _write_initramfs(path, modules):
         shutil.copy(shutil.which("busybox"), folder)
         shutil.copy(RELEASE, folder / "pharos")
         (folder / "root").mkdir()
-        command = shlex.join(["env", "-C", os.getcwd(), sys.executable, "-B", *sys.orig_argv[1:]])
-        (folder / "init").write_text(_INIT.format(modules=" ".join(files), mark=_MARK, command=command))
+        command = shlex.join([sys.executable, "-B", *sys.orig_argv[1:]])
+        (folder / "init").write_text(_INIT.format(modules=" ".join(files), project=shlex.quote(str(support.ROOT)),
+                                                  mark=_MARK, command=command))
         (folder / "init").chmod(0o755)
         names = "\n".join(os.listdir(folder)).encode()
         pathlib.Path(path).write_bytes(_output("busybox", "cpio", "-o", "-H", "newc", input=names, cwd=folder))
