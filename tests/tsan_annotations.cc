@@ -55,6 +55,24 @@ Result Wait(void* replaced, absl::CondVar* changed, absl::Mutex* mutex, Time... 
   return Invoke<Result>(replaced, changed, mutex, time...);
 }
 
+// Runs a reactor's OnCancel once, and orders it before the end of the call.
+class CancelOnce final : public grpc::internal::ServerReactor {
+ public:
+  CancelOnce(ServerReactor* reactor, void* references)
+      : reactor_(reactor), references_(references) {}
+  bool InternalInlineable() override { return reactor_->InternalInlineable(); }
+  void OnDone() override {}
+  void OnCancel() override {
+    reactor_->OnCancel();
+    __tsan_release(references_);
+    delete this;
+  }
+
+ private:
+  ServerReactor* const reactor_;
+  void* const references_;
+};
+
 }  // namespace
 
 // An operation starts before its tag is returned by a completion queue.
@@ -90,6 +108,11 @@ void grpc::internal::ServerCallbackCall::ScheduleOnDone(bool inline_ondone) {
   static void* const replaced = FindReplaced();
   __tsan_acquire(&callbacks_outstanding_);
   Invoke<void>(replaced, this, inline_ondone);
+}
+
+void grpc::internal::ServerCallbackCall::CallOnCancel(ServerReactor* reactor) {
+  static void* const replaced = FindReplaced();
+  Invoke<void>(replaced, this, new CancelOnce(reactor, &callbacks_outstanding_));
 }
 
 void grpc::Server::UnrefWithPossibleNotify() {

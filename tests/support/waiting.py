@@ -3,7 +3,7 @@ import time
 
 SECONDS = 20
 # What a condition raises while a server is down, or while its answer is not yet the expected one.
-_NOT_YET = (AssertionError, LookupError, OSError, ValueError)
+_NOT_YET = (AssertionError, AttributeError, LookupError, OSError, TypeError, ValueError)
 
 
 def until(condition, what, seconds=SECONDS, pause=0.02, strict=False):
