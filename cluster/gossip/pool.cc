@@ -679,13 +679,13 @@ void Pool::Rejoin(std::vector<std::pair<std::string, std::string>> candidates) {
   if (candidates.empty()) return;
   const auto [name, address] = candidates.back();
   candidates.pop_back();
-  Join({address}, [this, name = name, candidates](int joined, const auto&) {
-    if (joined > 0) {
-      PHAROS_LOG(kInfo, options_.log_component, "Re-joined to previously known node: %s", name);
-    } else {
-      Rejoin(candidates);
-    }
-  });
+  const absl::StatusOr<SocketAddress> parsed = ParseSocketAddress(address, options_.default_port);
+  joins_[serf_->Join(parsed.value_or(SocketAddress()), Now(), name)] =
+      [this, name = name, candidates](const absl::Status& status) {
+        if (!status.ok()) return Rejoin(candidates);
+        PHAROS_LOG(kInfo, options_.log_component, "Re-joined to previously known node: %s", name);
+      };
+  Flush();
 }
 
 void Pool::JoinAgain() {

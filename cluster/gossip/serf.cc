@@ -55,6 +55,9 @@ MemberRecord MakeRecord(const Member& member) {
           .delegate_current = member.versions.delegate_current};
 }
 
+// So soon after a failure or a join, renamed members are looked for.
+constexpr absl::Duration kRenameCheck = absl::Seconds(1);
+
 }  // namespace
 
 absl::Status KeyOutcome::status() const {
@@ -111,7 +114,6 @@ void Serf::OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answ
 absl::Time Serf::next_deadline() const {
   absl::Time next = std::min({swim_->next_deadline(), next_reap_, next_reconnect_});
   for (const auto& [id, query] : queries_) next = std::min(next, query.deadline);
-  for (const auto& [name, when] : prunes_) next = std::min(next, when);
   return next;
 }
 
@@ -122,11 +124,6 @@ void Serf::Tick(absl::Time now) {
     if (now >= query.deadline) ended.push_back(id);
   }
   for (const uint32_t id : ended) EndQuery(id);
-  std::vector<std::string> pruned;
-  for (const auto& [name, when] : prunes_) {
-    if (now >= when) pruned.push_back(name);
-  }
-  for (const std::string& name : pruned) Forget(name);
   if (now >= next_reap_) Reap(now);
   if (now >= next_reconnect_) Reconnect(now);
   // Broadcasts end at the ticks of gossip, so that is often enough.
@@ -220,6 +217,7 @@ void Serf::OnJoin(const SwimNode& node, absl::Time now) {
     if (intent->second.kind == IntentKind::kLeave) member.status = MemberStatus::kLeaving;
     recent_intents_.erase(intent);
   }
+  if (is_new && counters_.failures > 0) next_reap_ = std::min(next_reap_, now + kRenameCheck);
   ++counters_.joins;
   Emit(MemberEvent::Kind::kJoin, member);
 }
@@ -260,6 +258,8 @@ void Serf::OnLeave(const SwimNode& node, absl::Time now) {
   member.gone_since = now;
   ++(left ? counters_.leaves : counters_.failures);
   Emit(left ? MemberEvent::Kind::kLeave : MemberEvent::Kind::kFail, member);
+  if (prunes_.contains(node.name)) return Forget(node.name);
+  if (!left) next_reap_ = std::min(next_reap_, now + kRenameCheck);
 }
 
 // The member stays, as one that left or failed, until it is reaped.
@@ -385,6 +385,7 @@ bool Serf::HandleJoinIntent(const JoinIntent& intent, absl::Time now) {
   member.status_time = intent.time;
   if (member.status == MemberStatus::kLeaving && member.name != options_.name) {
     member.status = MemberStatus::kAlive;
+    prunes_.erase(member.name);
   }
   return true;
 }
@@ -420,7 +421,7 @@ bool Serf::HandleLeaveIntent(const LeaveIntent& intent, absl::Time now) {
     if (IsGone(member)) {
       Forget(intent.node);
     } else {
-      prunes_[intent.node] = now + options_.broadcast_timeout + options_.leave_propagate_delay;
+      prunes_.insert(intent.node);
     }
   }
   return true;
@@ -483,8 +484,8 @@ void Serf::MergeRemoteState(Octets octets, bool join, absl::Time now) {
 
 // Joining and leaving.
 
-uint64_t Serf::Join(const SocketAddress& address, absl::Time now) {
-  const uint64_t exchange = swim_->Join(address, now);
+uint64_t Serf::Join(const SocketAddress& address, absl::Time now, const std::string& name) {
+  const uint64_t exchange = swim_->Join(address, now, name);
   user_joins_.insert(exchange);
   return exchange;
 }
@@ -796,11 +797,21 @@ void Serf::StartKeyOperation(KeyOperation operation, const std::string& key, uin
 void Serf::Reap(absl::Time now) {
   next_reap_ = now + options_.reap_interval;
   std::vector<std::string> reaped;
+  std::multimap<std::string, std::string> failed_by_id;
   for (const auto& [name, member] : members_) {
     if (!IsGone(member)) continue;
     const bool failed = member.status == MemberStatus::kFailed;
     const absl::Duration kept = failed ? options_.reconnect_timeout : options_.tombstone_timeout;
     if (now - member.gone_since > kept) reaped.push_back(name);
+    if (failed) failed_by_id.emplace(member.Tag(options_.id_tag), name);
+  }
+  // A failed member whose ID a living one has was renamed, and will not return.
+  failed_by_id.erase("");
+  for (auto member = members_.begin(); !failed_by_id.empty() && member != members_.end();
+       ++member) {
+    if (IsGone(member->second)) continue;
+    const auto [begin, end] = failed_by_id.equal_range(member->second.Tag(options_.id_tag));
+    for (auto former = begin; former != end; ++former) reaped.push_back(former->second);
   }
   for (const std::string& name : reaped) Forget(name);
   std::erase_if(recent_intents_,
@@ -830,7 +841,7 @@ void Serf::Reconnect(absl::Time now) {
   const auto alive = static_cast<uint32_t>(std::max<size_t>(1, alive_count()));
   if (random_.Below(alive) >= failed.size()) return;
   const Member& member = *failed[random_.Below(static_cast<uint32_t>(failed.size()))];
-  swim_->Join(member.address, now);
+  swim_->Join(member.address, now, member.name);
 }
 
 }  // namespace pharos::gossip

@@ -143,7 +143,7 @@ class Serf final : public SwimDelegate {
 
   // What users ask for.
   // Joins the pool of the node there; SerfOutputs::joins has the end of it.
-  uint64_t Join(const SocketAddress& address, absl::Time now);
+  uint64_t Join(const SocketAddress& address, absl::Time now, const std::string& name = "");
   // Tells the others; has_left() once they know and sockets may close.
   void Leave(absl::Time now);
   bool has_left() const { return leave_ == LeavePhase::kLeft; }
@@ -260,7 +260,7 @@ class Serf final : public SwimDelegate {
   LeavePhase leave_ = LeavePhase::kNone;
   absl::Time leave_deadline_ = absl::InfiniteFuture();
   uint64_t leave_broadcast_ = 0;
-  std::map<std::string, absl::Time> prunes_;          // Leaving members to forget, and when.
+  std::set<std::string> prunes_;  // Leaving members to forget once they are gone.
   std::map<std::string, absl::Time> conflicts_said_;  // By name, when.
   bool asking_for_name_ = false;
   bool is_new_ = true;          // It was in no pool yet, in no earlier life either.

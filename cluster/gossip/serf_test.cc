@@ -201,6 +201,47 @@ TEST(Serf, WhoIsForcedToLeaveButIsThereSaysSo) {
   EXPECT_EQ(net.Status(0, "n2"), MemberStatus::kAlive);
 }
 
+TEST(Serf, PrunesOnlyAMemberThatIsGone) {
+  Net net(4);
+  net.Kill(3);
+  EXPECT_TRUE(net.serf(0).ForceLeave("n2", true, net.now).ok());
+  EXPECT_TRUE(net.serf(0).ForceLeave("n3", true, net.now).ok());
+  net.Flush(0);
+  net.Run(absl::Seconds(30));
+  EXPECT_EQ(net.Status(1, "n2"), MemberStatus::kAlive);
+  EXPECT_EQ(net.Status(1, "n3"), MemberStatus::kNone);
+  net.Kill(2);
+  net.Run(absl::Seconds(20));
+  EXPECT_EQ(net.Status(1, "n2"), MemberStatus::kFailed) << "the refutation canceled the pruning";
+}
+
+TEST(Serf, ForgetsTheFormerNameOfARenamedNode) {
+  for (const absl::Duration down : {absl::ZeroDuration(), absl::Seconds(20)}) {
+    Net net(2);
+    net.Join(net.Add({.name = "before", .tags = {{"id", "x"}}}), 0);
+    net.Run(absl::Seconds(3));
+    net.Kill(2);
+    net.Run(down);
+    net.Join(net.Add({.name = "after", .tags = {{"id", "x"}}}), 0);
+    net.Run(absl::Seconds(22) - down);
+    EXPECT_EQ(net.Status(1, "before"), MemberStatus::kNone);
+    EXPECT_EQ(net.Status(1, "after"), MemberStatus::kAlive);
+  }
+}
+
+TEST(Serf, ReconnectsOnlyToTheNodeThatHadTheAddress) {
+  for (const std::string name : {"n1", "stranger"}) {
+    Net net(2);
+    net.Kill(1);
+    net.Run(absl::Minutes(2));
+    net.node(1).serf =
+        std::make_unique<Serf>(SerfOptions{.name = name, .address = Net::AddressOf(1)}, 7, net.now);
+    net.Run(absl::Minutes(2));
+    EXPECT_EQ(net.serf(0).alive_count(), name == "n1" ? 2u : 1u);
+    EXPECT_EQ(net.serf(1).alive_count(), name == "n1" ? 2u : 1u);
+  }
+}
+
 TEST(Serf, ReapsInTime) {
   Net net(3);
   net.Kill(2);

@@ -721,13 +721,36 @@ uint64_t Swim::AddDial(DialKind kind, const SocketAddress& to, std::string reque
                        absl::Duration timeout) {
   const uint64_t id = next_dial_++;
   dials_[id] = kind;
-  if (kind != DialKind::kPing) ++counters_.exchanges_out;
+  if (kind == DialKind::kExchange || kind == DialKind::kJoin) ++counters_.exchanges_out;
   outputs_.dials.push_back({.id = id, .to = to, .request = std::move(request), .timeout = timeout});
   return id;
 }
 
-uint64_t Swim::Join(const SocketAddress& address, absl::Time) {
-  return AddDial(DialKind::kJoin, address, EncodeState(true), options_.profile.tcp_timeout);
+uint64_t Swim::Join(const SocketAddress& address, absl::Time, const std::string& name) {
+  if (name.empty()) {
+    return AddDial(DialKind::kJoin, address, EncodeState(true), options_.profile.tcp_timeout);
+  }
+  // A node merges the state that it is sent before it says who it is, but refuses another's ping.
+  const uint64_t dial =
+      AddDial(DialKind::kIdentify, address,
+              EncodeMessage(MessageType::kPing, Ping{.sequence = 1, .node = name}),
+              options_.profile.tcp_timeout);
+  identifying_[dial] = address;
+  return dial;
+}
+
+void Swim::OnIdentified(uint64_t dial, Octets answer, absl::Time now) {
+  const SocketAddress address = identifying_.extract(dial).mapped();
+  if (answer.empty() || TypeOf(answer) != MessageType::kAck) {
+    return delegate_.OnExchanged(dial, absl::NotFoundError("the node is not at that address"), now);
+  }
+  // With the same ID, which the caller is waiting for.
+  dials_[dial] = DialKind::kJoin;
+  ++counters_.exchanges_out;
+  outputs_.dials.push_back({.id = dial,
+                            .to = address,
+                            .request = EncodeState(true),
+                            .timeout = options_.profile.tcp_timeout});
 }
 
 std::string Swim::EncodeState(bool join) {
@@ -797,6 +820,7 @@ void Swim::OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answ
   const DialKind kind = found->second;
   dials_.erase(found);
   const Octets message = answer.ok() ? AsOctets(*answer) : Octets();
+  if (kind == DialKind::kIdentify) return OnIdentified(dial, message, now);
   if (kind == DialKind::kPing) {
     if (!probe_ || probe_->dial != dial || message.empty() ||
         TypeOf(message) != MessageType::kAck) {

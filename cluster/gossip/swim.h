@@ -161,7 +161,8 @@ class Swim {
   absl::Time next_deadline() const;
 
   // Exchanges state with a node, which joins its pool; delegate.OnExchanged tells of the end.
-  uint64_t Join(const SocketAddress& address, absl::Time now);
+  // With a `name`, only if that node still has the address: another might be of another cluster.
+  uint64_t Join(const SocketAddress& address, absl::Time now, const std::string& name = "");
   // New metadata of this node.
   void SetMeta(std::string meta, absl::Time now);
   // Says that this node leaves; it does not come back. The id is of BroadcastQueue.
@@ -219,7 +220,7 @@ class Swim {
     bool nack = false;
     absl::Time deadline;
   };
-  enum class DialKind { kPing, kExchange, kJoin };
+  enum class DialKind { kPing, kExchange, kIdentify, kJoin };
   // Suspected nodes by when they are dead; of one time, by name, so that a run can be repeated.
   struct SuspectOrder {
     bool operator()(const std::pair<absl::Time, SwimNode*>& a,
@@ -273,6 +274,7 @@ class Swim {
   void Gossip(absl::Time now);
   void ExchangeState(absl::Time now);
   absl::Duration push_pull_interval() const;
+  void OnIdentified(uint64_t dial, Octets answer, absl::Time now);
   void AddHealth(int delta);
 
   // Exchanges.
@@ -321,6 +323,7 @@ class Swim {
   std::set<std::pair<absl::Time, uint32_t>> relay_deadlines_;
   uint64_t next_dial_ = 1;
   std::map<uint64_t, DialKind> dials_;
+  std::map<uint64_t, SocketAddress> identifying_;  // Where the dials of kIdentify go.
   absl::Time next_probe_, next_gossip_, next_push_pull_, next_meeting_ = absl::InfinitePast();
   std::map<std::pair<std::string, std::string>, uint64_t> accusations_;
 };
