@@ -181,7 +181,16 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
 }
 
 void Agent::WatchListenAddresses() {
-  const auto report = [this, config = loaded_.config] {
+  // Behind NAT, the machine never has the address that it advertises.
+  const bool had_advertised = gossip_ != nullptr && !IsAbsentAddress(loaded_.config.advertise_addr);
+  const auto report = [this, config = loaded_.config, had_advertised] {
+    ReportTrouble("agent", kAdvertisedAddressLost,
+                  had_advertised && IsAbsentAddress(config.advertise_addr)
+                      ? absl::UnavailableError(absl::StrFormat(
+                            "this machine no longer has %s, so other agents cannot reach this one. "
+                            "Check bind_addr and advertise_addr, and restart the agent",
+                            config.advertise_addr.ToString()))
+                      : absl::OkStatus());
     const std::string absent = DescribeAbsentAddresses(config, network_.interfaces());
     ReportTrouble("agent", "A listen address is unavailable",
                   absent.empty() ? absl::OkStatus() : absl::UnavailableError(absent),
@@ -243,15 +252,15 @@ void Agent::OnUserEvent(const gossip::UserEvent& user_event) {
 void Agent::Leave() {
   local_->Leave();
   // First from the servers' cluster, while the pool still knows us as alive.
-  role_->Leave(kLeaveMax);
+  const absl::Status removed = role_->Leave(kLeaveMax);
   if (gossip_ != nullptr) gossip_->Leave();
   left_ = true;
-  std::vector<std::function<void()>> leaves;
+  std::vector<std::function<void(absl::Status)>> leaves;
   {
     const MutexLock lock(mutex_);
     leaves.swap(leaves_);
   }
-  for (const auto& done : leaves) done();
+  for (const auto& done : leaves) done(removed);
 }
 
 absl::Status Agent::failure() {
@@ -452,7 +461,7 @@ std::vector<std::function<void(absl::Status)>> Agent::TakeRestarts() {
   return std::exchange(restarts_, {});
 }
 
-void Agent::RequestLeave(std::function<void()> done) {
+void Agent::RequestLeave(std::function<void(absl::Status)> done) {
   {
     const MutexLock lock(mutex_);
     leaves_.push_back(std::move(done));

@@ -68,7 +68,7 @@ class Agent {
   void HandOver(HandedSockets& sockets) { dns_.HandOver(sockets); }
   // Sends SIGTERM to this process, which then leaves its cluster and ends. Calls `done` between the
   // two. From any thread.
-  void RequestLeave(std::function<void()> done);
+  void RequestLeave(std::function<void(absl::Status)> done);
   bool leave_wanted() const { return leave_wanted_; }
   bool left() const { return left_; }
   // Leaves the servers' cluster and the pools, and waits until that is done.
@@ -132,7 +132,7 @@ class Agent {
   Mutex mutex_;
   std::vector<std::function<void(absl::Status)>> reloads_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::function<void(absl::Status)>> restarts_ ABSL_GUARDED_BY(mutex_);
-  std::vector<std::function<void()>> leaves_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::function<void(absl::Status)>> leaves_ ABSL_GUARDED_BY(mutex_);
   absl::Status failure_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<acl::AccessControl> access_;
   http::CacheMarks cache_marks_;

@@ -89,6 +89,10 @@ std::string JsonEscape(std::string_view text) {
 class LogFileSink : public spdlog::sinks::base_sink<std::mutex> {
  public:
   explicit LogFileSink(std::unique_ptr<LogFile> file) : file_(std::move(file)) {}
+  absl::Status Reopen() {
+    const std::scoped_lock lock(mutex_);
+    return file_->Reopen(absl::Now());
+  }
 
  protected:
   void sink_it_(const spdlog::details::log_msg& message) override {
@@ -214,6 +218,15 @@ absl::Status SetUpLog(const LogOptions& options) {
   logger->flush_on(spdlog::level::trace);
   spdlog::set_default_logger(std::move(logger));
   return absl::OkStatus();
+}
+
+void ReopenLogFile() {
+  const auto sink =
+      std::dynamic_pointer_cast<LogFileSink>(spdlog::default_logger_raw()->sinks().front());
+  if (sink == nullptr) return;
+  if (const absl::Status opened = sink->Reopen(); !opened.ok()) {
+    PHAROS_LOG(kError, "agent", "%s", std::string(opened.message()));
+  }
 }
 
 void FlushLog() {

@@ -31,6 +31,8 @@ bool IsSyslogFacility(std::string_view name);
 // Sets where lines go from now on. Called by main before threads start, and on reload. Until then
 // lines of kInfo and above go to standard output.
 absl::Status SetUpLog(const LogOptions& options);
+// Opens `file` again by its name, for logrotate.
+void ReopenLogFile();
 // Before the process ends or is replaced: gives readers a second each to take the lines that wait.
 void FlushLog();
 // Lines that standard output or syslog did not take in time.

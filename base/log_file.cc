@@ -50,13 +50,14 @@ absl::StatusOr<std::unique_ptr<LogFile>> LogFile::Open(const LogFileOptions& opt
 }
 
 absl::Status LogFile::OpenFile(absl::Time now) {
-  file_.reset(std::fopen(options_.path.c_str(), "ae"));
-  if (file_ == nullptr) {
+  FILE* const opened = std::fopen(options_.path.c_str(), "ae");
+  if (opened == nullptr) {
     const bool disk = errno == ENOSPC || errno == EDQUOT || errno == EROFS || errno == EIO;
     const std::string message = absl::StrFormat("log_file \"%s\" cannot be opened: %s",
                                                 options_.path, std::strerror(errno));
     return disk ? absl::UnavailableError(message) : absl::InvalidArgumentError(message);
   }
+  file_.reset(opened);
   std::error_code unknown;
   const auto octets = fs::file_size(options_.path, unknown);
   octets_ = unknown ? 0 : static_cast<int64_t>(octets);
@@ -64,11 +65,17 @@ absl::Status LogFile::OpenFile(absl::Time now) {
   return absl::OkStatus();
 }
 
+absl::Status LogFile::Reopen(absl::Time now) {
+  const absl::Time begun = begun_;
+  RETURN_IF_ERROR(OpenFile(now));
+  if (octets_ > 0) begun_ = begun;  // Reloads must not put off the rotation by age.
+  return absl::OkStatus();
+}
+
 void LogFile::Write(std::string_view line, absl::Time now) {
   const bool large = options_.octets_max > 0 && octets_ > 0 &&
                      octets_ + static_cast<int64_t>(line.size()) > options_.octets_max;
   if (large || now - begun_ >= options_.age_max) Rotate(now);
-  if (file_ == nullptr) return;
   octets_ += static_cast<int64_t>(std::fwrite(line.data(), 1, line.size(), file_.get()));
   std::fflush(file_.get());
 }
@@ -85,7 +92,10 @@ void LogFile::Rotate(absl::Time now) {
     if (!failed) RemoveOld();
   }
   // Where it could not be put aside it is written on, and tried again after as long.
-  (void)OpenFile(now);
+  if (!OpenFile(now).ok()) {
+    octets_ = 0;
+    begun_ = now;
+  }
 }
 
 void LogFile::RemoveOld() const {

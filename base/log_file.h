@@ -28,6 +28,8 @@ class LogFile {
   // Appends to what is there. The error says which file cannot be opened, and why.
   static absl::StatusOr<std::unique_ptr<LogFile>> Open(const LogFileOptions& options,
                                                        absl::Time now);
+  // For after another program has renamed the file. On an error it keeps the one that it has.
+  absl::Status Reopen(absl::Time now);
   // What cannot be written is lost: there is no other place to say so.
   void Write(std::string_view line, absl::Time now);
 

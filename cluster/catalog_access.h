@@ -38,7 +38,8 @@ struct ConsensusCounters {
   // As they were after the last event of the raft thread.
   std::atomic<uint64_t> term{0}, commit_index{0}, applied_index{0}, last_index{0};
   std::atomic<uint64_t> snapshot_index{0}, voters{0}, failure_tolerance{0};
-  std::atomic<bool> healthy{true};
+  std::atomic<uint64_t> verified_index{0}, messages_invalid{0};
+  std::atomic<bool> healthy{false};
   std::atomic<uint64_t> leader_changes{0}, forwarded{0}, unknown_outcomes{0}, confirm_rounds{0};
   std::atomic<uint64_t> snapshots_taken{0}, snapshots_installed{0}, snapshots_sent{0};
   std::atomic<uint64_t> messages_dropped{0}, disk_full{0}, snapshots_failed{0};
@@ -60,6 +61,7 @@ struct ReplicaCounters {
 // What others may know of this server's part in the cluster.
 struct ConsensusStatus {
   bool is_leader = false;
+  bool is_voter = false;
   peer::v1::Server leader;  // Its raft_id is 0 while there is none.
   uint64_t term = 0, commit_index = 0, applied_index = 0, last_index = 0, snapshot_index = 0;
   RaftState state = RaftState::kFollower;
@@ -70,6 +72,16 @@ struct ConsensusStatus {
   std::string other_clusters;   // Membership::DescribeOtherClusters; only a server knows.
   AutopilotOptions autopilot_options;
   uint64_t autopilot_create_index = 0, autopilot_modify_index = 0;
+};
+
+// Why a server cannot go on with the data that it has.
+struct UnfitServer {
+  enum class Cause : uint8_t {
+    kDiverged,    // From the other servers. It starts with an empty log the next time.
+    kSuperseded,  // The cluster was recovered without it.
+  };
+  Cause cause = Cause::kDiverged;
+  std::string why;
 };
 
 // What may be concluded from what is published.
@@ -149,6 +161,9 @@ class CatalogAccess {
   virtual void WithStatus(View view, std::function<void(ConsensusStatus)> done) = 0;
   // Waits for that; not from the catalog's thread.
   virtual ConsensusStatus status() = 0;
+
+  // If set, the agent must stop using this catalog. From any thread.
+  virtual std::optional<UnfitServer> unfit() const { return std::nullopt; }
 
   // Null: this agent is no server.
   virtual ServerAdmin* admin() { return nullptr; }

@@ -13,6 +13,7 @@
 #include "absl/time/clock.h"
 #include "base/log.h"
 #include "base/monotonic.h"
+#include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
 namespace {
@@ -119,6 +120,10 @@ void Membership::Learn(const std::string& address) {
 
 void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
   const std::string who = absl::StrCat(answer.self().name(), " at ", answer.self().address());
+  if (IsLaterRecovery(answer.cluster_id(), OwnState().cluster_id)) {
+    why_superseded_ = absl::StrFormat("server %s has the recovered catalog. %s", who, kHowToRejoin);
+    return node_.Retire();
+  }
   const PoolView pool = pool_view();
   if (MayBeOneCluster(OwnState().cluster_id, answer.cluster_id()) || !pool.anybody ||
       !pool.has(answer.self())) {
@@ -157,14 +162,12 @@ void Membership::Seek() {
   const Joining::Own own = OwnState();
   for (const Joining::Ask& ask : joining_.Due(NowMs(), own)) {
     Introduce(ask, [this, address = ask.address](const peer::v1::IntroduceResponse& answer) {
-      joining_.OnAnswer(NowMs(), address, answer);
+      joining_.OnAnswer(NowMs(), OwnState(), address, answer);
       NoticeCluster(answer);
       const std::string own_cluster = OwnState().cluster_id;
       if (!MayBeOneCluster(own_cluster, answer.cluster_id())) {
-        PHAROS_LOG(kError, "agent.server",
-                   "The server at %s belongs to another cluster: its cluster ID is %s, the local "
-                   "one is %s",
-                   address, answer.cluster_id(), own_cluster);
+        PHAROS_LOG(kError, "agent.server", "The server at %s belongs to another cluster: %s",
+                   address, DescribeMismatch(own_cluster, answer.cluster_id()));
         return;
       }
       if (answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
@@ -225,19 +228,15 @@ void Membership::WatchPool() {
   const AutopilotState state = node_.autopilot_state();
   const PoolWatch::Step step = pool_watch_.Watch(now, state, pool_view());
   for (const std::string& error : step.errors) PHAROS_LOG(kError, "agent.server", "%s", error);
-  if (!node_.is_ready()) return;
+  if (!node_.is_ready() || step.hand_to == 0) return;
   peer::v1::MembershipRequest request;
-  if (step.hand_to != 0) {
-    request.set_transfer_to(step.hand_to);
-  } else if (const uint64_t replaced = FindReplaced(state); replaced != 0) {
-    PHAROS_LOG(kInfo, "agent.server", "removing lost server that has been replaced: server=%s",
-               node_.FindServer(replaced).value_or(peer::v1::Server()).name());
-    request.set_remove(replaced);
-  } else {
-    return;
-  }
+  request.set_transfer_to(step.hand_to);
   // What cannot be done just now is tried again.
   node_.ChangeMembership(std::move(request), [](const absl::Status&) {});
+}
+
+void Membership::SetDeparted(std::set<std::string> node_ids) {
+  loop_.Post([this, node_ids = std::move(node_ids)] { node_.SetDeparted(node_ids); });
 }
 
 void Membership::Change(peer::v1::MembershipRequest request, StatusDone done) {

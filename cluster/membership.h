@@ -1,11 +1,12 @@
 // Which servers make up the cluster, as one of them sees to it: finds the others, begins a cluster
-// with them, replaces lost ones, and leaves. The decisions are Joining's and PoolWatch's.
+// with them, and leaves. The decisions are Joining's and PoolWatch's.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -58,11 +59,15 @@ class Membership {
   PoolView pool_view() const;
   // Servers in that pool which have a catalog of their own, in words for operators; empty: none.
   std::string DescribeOtherClusters() const;
-  // Call it at least once a second. Deals with servers that are outside the pool or were replaced.
+  // Empty unless another server has said that the cluster was recovered without this one.
+  const std::string& why_superseded() const { return why_superseded_; }
+  // Call it at least once a second. Deals with servers that are outside the pool.
   void WatchPool();
 
   // Asks the server that gossip names at IP:PORT who it is. From any thread.
   void Learn(const std::string& address);
+  // The node IDs of the servers that have left the gossip pool. From any thread.
+  void SetDeparted(std::set<std::string> node_ids);
   // Asks the leader for a change of the servers. From any thread; `done` on the raft thread.
   // Unavailable without a leader, NotFound for a server that is no member.
   void Change(peer::v1::MembershipRequest request, StatusDone done);
@@ -93,6 +98,7 @@ class Membership {
   uint64_t warn_at_ms_ = 0;  // Of WhyNoElection.
   // `NAME at ADDRESS` of such servers, with when each last answered. No more than the pool has.
   std::map<std::string, uint64_t> of_other_clusters_;
+  std::string why_superseded_;
   bool leaving_ = false;
   std::string last_address_;  // Of this server, before the start.
   std::string kept_peers_;    // As they are on disk.

@@ -8,15 +8,11 @@
 namespace pharos::cluster {
 namespace {
 
-// Raft hears from who lives several times a second.
-constexpr absl::Duration kPoolSilence = absl::Seconds(2);
 // Who is missing from the pool may just be joining it.
 constexpr uint64_t kPatienceMs = 10'000;
 constexpr uint64_t kSayMs = 60'000;
-
-bool Lives(const AutopilotServer& server) {
-  return server.leader || server.last_contact < kPoolSilence;
-}
+// Gossip has noticed by then if the server is down.
+constexpr absl::Duration kCutOffAfter = absl::Seconds(15);
 
 const AutopilotServer* Find(const AutopilotState& state, uint64_t id) {
   const auto found = std::find_if(state.servers.begin(), state.servers.end(),
@@ -32,7 +28,7 @@ bool IsOutsider(const AutopilotState& state, const PoolView& pool) {
     if (server.role != RaftRole::kVoter) continue;
     if (server.id == pool.self) {
       ++seen;
-    } else if (Lives(server)) {
+    } else if (!IsSilent(server)) {
       ++(pool.has(server.server) ? seen : unseen);
     }
   }
@@ -41,36 +37,18 @@ bool IsOutsider(const AutopilotState& state, const PoolView& pool) {
 
 void JudgePool(const PoolView& pool, AutopilotState& state) {
   const bool outsider = IsOutsider(state, pool);
-  int voters = 0, healthy_voters = 0;
   for (AutopilotServer& server : state.servers) {
     const bool outside = server.id == pool.self ? outsider : !outsider && !pool.has(server.server);
     if (outside) server.healthy = false;
-    state.healthy = state.healthy && server.healthy;
-    if (server.role != RaftRole::kVoter) continue;
-    ++voters;
-    if (server.healthy) ++healthy_voters;
+    if (state.known && pool.anybody && server.last_contact >= kCutOffAfter &&
+        pool.has(server.server)) {
+      state.faults.push_back(absl::StrFormat(
+          "server %s is alive in the gossip pool but does not answer the leader: check its log "
+          "and the connection to %s",
+          server.server.name(), server.server.address()));
+    }
   }
-  state.failure_tolerance = std::max(0, healthy_voters - (voters / 2 + 1));
-}
-
-uint64_t FindReplaced(const AutopilotState& state) {
-  int voters = 0, living = 0;
-  for (const AutopilotServer& server : state.servers) {
-    if (server.role != RaftRole::kVoter) continue;
-    ++voters;
-    if (Lives(server)) ++living;
-  }
-  if (living <= voters / 2) return 0;
-  for (const AutopilotServer& lost : state.servers) {
-    if (Lives(lost) || lost.server.address().empty()) continue;
-    const bool taken =
-        std::any_of(state.servers.begin(), state.servers.end(), [&](const AutopilotServer& other) {
-          return Lives(other) && other.server.name() == lost.server.name() &&
-                 other.server.address() == lost.server.address();
-        });
-    if (taken) return lost.id;
-  }
-  return 0;
+  SummarizeHealth(state);
 }
 
 uint64_t FindSuccessor(const AutopilotState& state, const PoolView& pool) {
@@ -78,7 +56,7 @@ uint64_t FindSuccessor(const AutopilotState& state, const PoolView& pool) {
   for (const AutopilotServer& server : state.servers) {
     const bool votes = server.role == RaftRole::kVoter && !server.leader && server.id != pool.self;
     // An outsider leads none of those that it sees, but one of the others.
-    if (votes && Lives(server) && pool.has(server.server) != outsider) return server.id;
+    if (votes && !IsSilent(server) && pool.has(server.server) != outsider) return server.id;
   }
   return 0;
 }
@@ -89,7 +67,7 @@ PoolWatch::Step PoolWatch::Watch(uint64_t now_ms, const AutopilotState& state,
   std::map<uint64_t, Missing> missing;
   for (const AutopilotServer& server : state.servers) {
     // Only the leader hears from all; the others hear from it.
-    if (server.id == pool.self || !Lives(server) || pool.has(server.server)) continue;
+    if (server.id == pool.self || IsSilent(server) || pool.has(server.server)) continue;
     const auto before = missing_.find(server.id);
     Missing& of = missing[server.id];
     of = before == missing_.end() ? Missing{.since_ms = now_ms, .said_ms = 0} : before->second;

@@ -23,12 +23,8 @@ struct PoolView {
 // Whether who looks is the one outside: of the servers that live it sees fewer than it does not.
 bool IsOutsider(const AutopilotState& state, const PoolView& pool);
 
-// Who is outside the pool is not healthy.
+// Who is outside the pool is not healthy. One that is inside, but long silent in Raft, is a fault.
 void JudgePool(const PoolView& pool, AutopilotState& state);
-
-// A voter or follower that was lost and whose place another has taken: one of the same name at the
-// same address, which lives. 0: none, or too few of the voters live to remove it.
-uint64_t FindReplaced(const AutopilotState& state);
 
 // Who could lead: a voter that lives and is in the pool of who leads now. 0: none.
 uint64_t FindSuccessor(const AutopilotState& state, const PoolView& pool);

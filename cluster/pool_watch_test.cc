@@ -22,13 +22,15 @@ AutopilotState MakeState(uint64_t count, const std::set<uint64_t>& silent = {}) 
     server.id = id;
     server.role = RaftRole::kVoter;
     server.leader = id == 1;
+    server.last_term = 1;
     server.last_contact = silent.contains(id) ? absl::Seconds(5) : absl::Milliseconds(20);
     server.server.set_raft_id(id);
     server.server.set_name(absl::StrCat("s", id));
     server.server.set_address(absl::StrCat("10.0.0.", id, ":8300"));
     state.servers.push_back(server);
   }
-  JudgeHealth({}, 0, state);
+  state.known = true;
+  JudgeHealth({}, state);
   return state;
 }
 
@@ -75,15 +77,15 @@ TEST(JudgePool, WhoIsOutsideIsNotHealthyWhoeverLooks) {
   }
 }
 
-TEST(FindReplaced, IsWhoseNameAndAddressALivingOneHas) {
-  AutopilotState state = MakeState(4, {3});
-  EXPECT_EQ(FindReplaced(state), 0u);
-  state.servers[3].server.set_name("s3");
-  EXPECT_EQ(FindReplaced(state), 0u) << "a server of that name elsewhere";
-  state.servers[3].server.set_address("10.0.0.3:8300");
-  EXPECT_EQ(FindReplaced(state), 3u);
-  state.servers[1].last_contact = absl::Seconds(5);
-  EXPECT_EQ(FindReplaced(state), 0u) << "those that live are no majority";
+TEST(JudgePool, NamesAServerThatGossipsButIsCutOffFromTheLeader) {
+  AutopilotState state = MakeState(3, {3});
+  JudgePool(MakeView(1, {"s2", "s3"}), state);
+  EXPECT_THAT(state.faults, IsEmpty()) << "gossip may be about to notice";
+  state.servers[2].last_contact = absl::Seconds(20);
+  JudgePool(MakeView(1, {"s2"}), state);
+  EXPECT_THAT(state.faults, IsEmpty()) << "it is down";
+  JudgePool(MakeView(1, {"s2", "s3"}), state);
+  EXPECT_THAT(state.faults, ElementsAre(HasSubstr("the connection to 10.0.0.3:8300")));
 }
 
 TEST(PoolWatch, NamesWhoIsMissingOnceAMinute) {

@@ -67,7 +67,8 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
     : options_(std::move(options)),
       clock_(clock),
       started_ms_(NowMs()),
-      follower_(std::make_unique<CatalogFollower>(options_.datacenter, options_.node_name)),
+      follower_(std::make_unique<CatalogFollower>(options_.datacenter, options_.node_name,
+                                                  options_.own_tokens)),
       choice_(options_.node_name, options_.join,
               started_ms_ + static_cast<uint64_t>(absl::ToInt64Milliseconds(options_.join_after))),
       cut_off_ms_(started_ms_ +
@@ -291,7 +292,10 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
   }
   const bool had_diverged = follower_->has_diverged();
   if (const absl::Status taken = follower_->Take(response); !taken.ok()) {
-    if (!had_diverged && follower_->has_diverged()) return FollowAnew(taken);
+    if (!had_diverged && follower_->has_diverged() && absl::IsDataLoss(taken)) {
+      return FollowAnew(taken);
+    }
+    unreached_[remote_->address] = absl::StrCat("is not followed: ", taken.message());
     PHAROS_LOG(kError, "agent.client", "Cannot apply data from the server at %s: %s",
                remote_->address, std::string(taken.message()));
     choice_.OnFailed(remote_->address, now);
@@ -299,10 +303,11 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
     LeaveServer();
     return Settle();
   }
-  if (had_diverged && !follower_->has_diverged()) kept_index_ = 0;
+  // The same index may now stand for other data.
+  if (follower_->counters().images != replica_counters_.images) kept_index_ = 0;
   // Reading an image takes a while.
   heard_ms_ = NowMs();
-  choice_.OnGood(remote_->address);
+  if (!follower_->awaits_restore()) choice_.OnGood(remote_->address);
   replica_counters_.connected = 1;
   const uint64_t images = follower_->counters().images;
   const bool took_image = replica_counters_.images.exchange(images) < images;
@@ -323,7 +328,7 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
     if (pulse.leader().raft_id() != 0) contact_ms_ = now - std::min(now, ago);
     if (pulse.leader().raft_id() != 0 && ago < kLeaderlessMs) {
       leader_heard_ms_ = led_ms_ = now;
-      unreached_.clear();
+      if (!follower_->awaits_restore()) unreached_.clear();
     } else {
       AddUnreached(kKnowsNoLeader);
     }
@@ -337,7 +342,8 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
   }
   const bool in_step = is_led && has_catalog && !follower_->has_diverged() &&
                        !follower_->pulse().behind() && HasSeen(follower_->pulse().index());
-  has_leader_ = has_catalog && follower_->pulse().leader().raft_id() != 0;
+  has_leader_ =
+      has_catalog && !follower_->awaits_restore() && follower_->pulse().leader().raft_id() != 0;
   if (in_step) {
     replica_counters_.has_catalog = 1;
     confirmed_ms_ = contact_ms_;

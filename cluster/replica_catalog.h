@@ -53,6 +53,7 @@ struct ReplicaOptions {
   // Told the ACL policy of each server that is followed, before anything of its catalog is
   // published. On the replica's thread; may be null.
   std::function<void(acl::Policy)> on_policy;
+  CatalogFollower::OwnTokens own_tokens;  // Called on the replica's thread; may be null.
 };
 
 class ReplicaCatalog : public CatalogAccess, public PathFinder {

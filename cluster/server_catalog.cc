@@ -9,18 +9,23 @@
 #include <latch>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "base/check.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/monotonic.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/follow/freshness_limits.h"
 #include "cluster/peer/certificate_service.h"
+#include "cluster/raft/cluster_id.h"
 #include "cluster/raft/image_file.h"
 #include "cluster/raft/memory_disk.h"
+#include "cluster/raft/recover.h"
 
 namespace pharos::cluster {
 namespace {
@@ -35,6 +40,19 @@ ServerCatalogOptions InMemory(std::string datacenter) {
   ServerCatalogOptions options;
   options.datacenter = std::move(datacenter);
   return options;
+}
+
+peer::v1::Server MakeSelf(const ServerCatalogOptions& options, uint64_t raft_id) {
+  peer::v1::Server self;
+  self.set_raft_id(raft_id);
+  self.set_name(options.node_name);
+  self.set_node_id(options.node_id);
+  self.set_address(options.address);
+  self.set_datacenter(options.datacenter);
+  self.set_version(options.version);
+  self.set_log_version(kLogVersion);
+  self.set_bootstrap_expect(options.bootstrap_expect);
+  return self;
 }
 
 LastContact::LogPosition PositionOf(const RaftEngine& engine) {
@@ -69,6 +87,10 @@ absl::StatusOr<std::unique_ptr<ServerCatalog>> ServerCatalog::Start(ServerCatalo
   std::unique_ptr<DataDirectory> directory;
   if (!options.data_dir.empty()) {
     ASSIGN_OR_RETURN(directory, DataDirectory::Open(options.data_dir, options.node_id));
+  }
+  if (directory != nullptr && directory->is_recovering()) {
+    RETURN_IF_ERROR(ExplainDamage(
+        directory.get(), FinishRecovery(*directory, MakeSelf(options, directory->raft_id()))));
   }
   std::unique_ptr<ServerCatalog> catalog(
       new ServerCatalog(std::move(options), clock, std::move(directory)));
@@ -129,7 +151,9 @@ absl::Status ServerCatalog::StartNode() {
       node_->RunKeyTimers(absl::ToUnixMillis(clock_.Now()));
       node_->Tick();
       Pulse();
-      if (engine_started_) UpdateGauges();
+      if (!engine_started_) return;
+      UpdateGauges();
+      UpdateDirectory();
     });
     if (membership_->MayStartAtOnce()) started = StartEngine(options_.bootstrap);
     if (started.ok()) membership_->StartSeeking();
@@ -139,15 +163,8 @@ absl::Status ServerCatalog::StartNode() {
 
 absl::Status ServerCatalog::MakeNode() {
   RaftNodeOptions options;
-  raft_id_ = directory_ != nullptr ? directory_->raft_id() : (SecureRandomU64() >> 1) | 1;
-  options.self.set_raft_id(raft_id_);
-  options.self.set_name(options_.node_name);
-  options.self.set_node_id(options_.node_id);
-  options.self.set_address(options_.address);
-  options.self.set_datacenter(options_.datacenter);
-  options.self.set_version(options_.version);
-  options.self.set_log_version(kLogVersion);
-  options.self.set_bootstrap_expect(options_.bootstrap_expect);
+  raft_id_ = directory_ != nullptr ? directory_->raft_id() : NewRaftId();
+  options.self = MakeSelf(options_, raft_id_);
   options.engine = {.id = raft_id_,
                     .address = EncodeServerAddress(options.self),
                     .election_timeout_ms = options_.election_timeout_ms,
@@ -166,6 +183,7 @@ absl::Status ServerCatalog::MakeNode() {
                                [this](const std::string& why) { OnFatal(why); });
     if (!disk.ok()) return ExplainDamage(directory_.get(), disk.status());
     disk_ = *std::move(disk);
+    options.peak_size = directory_->peak_size();
     const MutexLock lock(mutex_);
     cluster_id_ = directory_->cluster_id();
   } else {
@@ -510,21 +528,31 @@ void ServerCatalog::OnEarlierEntries(const EarlierEntries& earlier) {
   if (desk_ != nullptr) desk_->OnEarlierEntries(earlier);
 }
 
-void ServerCatalog::SetHealthGauges(const AutopilotState& state) {
-  counters_.healthy = state.known && state.healthy;
-  counters_.failure_tolerance = state.known ? static_cast<uint64_t>(state.failure_tolerance) : 0;
+void ServerCatalog::ReportHealth(const AutopilotState& state) {
+  counters_.healthy = state.healthy;
+  counters_.failure_tolerance = static_cast<uint64_t>(state.failure_tolerance);
+  ReportTrouble("agent.server", "The servers need attention",
+                state.faults.empty() ? absl::OkStatus()
+                                     : absl::UnavailableError(absl::StrJoin(state.faults, "; ")));
 }
 
 // Only the leader hears from all servers.
 void ServerCatalog::AskLeaderForHealth() {
   if (is_leader() || NowMs() - health_asked_ms_ < kPulseMs) return;
   health_asked_ms_ = NowMs();
-  node_->AskAutopilot([this](const AutopilotState& state) { SetHealthGauges(state); });
+  node_->AskAutopilot([this](AutopilotState state) {
+    JudgePool(membership_->pool_view(), state);
+    ReportHealth(state);
+  });
 }
 
 void ServerCatalog::UpdateGauges() {
   AskLeaderForHealth();
   membership_->WatchPool();
+  if (const std::string& why = membership_->why_superseded(); !why.empty()) {
+    const MutexLock lock(mutex_);
+    unfit_ = {.cause = UnfitServer::Cause::kSuperseded, .why = why};
+  }
   WatchContact();
   const RaftEngine& engine = node_->engine();
   counters_.term = engine.term();
@@ -540,7 +568,9 @@ void ServerCatalog::UpdateGauges() {
     if (server.role == RaftRole::kVoter) ++voters;
   }
   counters_.voters = voters;
-  if (autopilot.known) SetHealthGauges(autopilot);
+  if (autopilot.known) ReportHealth(autopilot);
+  counters_.verified_index = node_->divergence().verified_at();
+  counters_.messages_invalid = engine.counters().messages_invalid;
   counters_.forwarded = node_->counters().forwarded;
   counters_.unknown_outcomes = node_->counters().unknown_outcomes;
   counters_.expired_sessions = node_->counters().expired_sessions;
@@ -551,16 +581,19 @@ void ServerCatalog::UpdateGauges() {
   counters_.snapshots_failed = engine.counters().snapshots_failed;
   counters_.log_bytes = engine.log_bytes();
   counters_.disk_full = disk_->full_count();
-  if (directory_ != nullptr && !node_->state_machine().cluster_id().empty() &&
-      (directory_->reached_index() == 0 || engine.snapshot_index() > directory_->reached_index())) {
-    // So that a log of which the end is gone is told apart from one that is young.
-    if (const absl::Status kept = directory_->SetReachedIndex(
-            std::max(engine.snapshot_index(), node_->state_machine().last_index()));
-        !kept.ok()) {
-      PHAROS_LOG(kWarn, "agent.raft", "%s", std::string(kept.message()));
-    }
-  }
   if (client_ != nullptr) counters_.messages_dropped = client_->counters().dropped;
+}
+
+void ServerCatalog::UpdateDirectory() {
+  if (directory_ == nullptr || node_->state_machine().cluster_id().empty()) return;
+  absl::Status kept = directory_->SetPeakSize(node_->peak_size());
+  const uint64_t snapshot_index = node_->engine().snapshot_index();
+  if (directory_->reached_index() == 0 || snapshot_index > directory_->reached_index()) {
+    // So that a log of which the end is gone is told apart from one that is young.
+    kept.Update(
+        directory_->SetReachedIndex(std::max(snapshot_index, node_->state_machine().last_index())));
+  }
+  if (!kept.ok()) PHAROS_LOG(kWarn, "agent.raft", "%s", std::string(kept.message()));
 }
 
 bool ServerCatalog::IsReadable(ReadMode mode) const {
@@ -593,6 +626,7 @@ ConsensusStatus ServerCatalog::MakeStatus() const {
   ConsensusStatus status;
   const RaftEngine& engine = node_->engine();
   status.is_leader = engine.is_leader();
+  status.is_voter = node_->is_voter();
   if (engine.leader() != 0) {
     status.leader = node_->FindServer(engine.leader()).value_or(peer::v1::Server());
     status.leader.set_raft_id(engine.leader());
@@ -689,8 +723,7 @@ absl::Status ServerCatalog::OnPeer(const peer::v1::Server& from, uint64_t to,
     // Holds up a thread of gRPC's, but only once, and before this server takes part in Raft.
     loop_->PostAndWait([&] { known = AdoptCluster(cluster_id); });
   } else if (cluster_id != ours) {
-    known = absl::FailedPreconditionError(absl::StrFormat(
-        "this server belongs to cluster %s, but the peer belongs to %s", ours, cluster_id));
+    known = absl::FailedPreconditionError(DescribeMismatch(ours, cluster_id));
   }
   if (!known.ok()) {
     PHAROS_LOG(kWarn, "agent.server", "Refused a server: server=%s address=%s: %s", from.name(),
@@ -800,6 +833,22 @@ void ServerCatalog::OnClusterId(const std::string& cluster_id) {
 }
 
 std::string ServerCatalog::NewClusterId() { return NewUuid(); }
+
+void ServerCatalog::OnDiverged(uint64_t index) {
+  const std::string why =
+      absl::StrFormat("its data differ from those of the other servers at index %d", index);
+  CHECK(directory_ != nullptr);  // A server in memory has no peers.
+  if (const absl::Status kept = directory_->DiscardLogAtNextOpen(); !kept.ok()) {
+    OnFatal(absl::StrCat(why, ", and ", kept.message()));
+  }
+  const MutexLock lock(mutex_);
+  unfit_ = {.cause = UnfitServer::Cause::kDiverged, .why = why};
+}
+
+std::optional<UnfitServer> ServerCatalog::unfit() const {
+  const MutexLock lock(mutex_);
+  return unfit_;
+}
 
 void ServerCatalog::OnFatal(const std::string& why) {
   PHAROS_LOG(kError, "agent.raft", "Stopping this server immediately to protect the data: %s", why);

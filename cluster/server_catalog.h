@@ -111,6 +111,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   absl::Duration last_contact() const override;
   void WithStatus(View view, std::function<void(ConsensusStatus)> done) override;
   ConsensusStatus status() override;
+  std::optional<UnfitServer> unfit() const override;
   ServerAdmin* admin() override { return admin_.get(); }
   KeyAccess* keys() const override { return keys_.get(); }
   const CatalogStreamCounters* stream_counters() const override {
@@ -148,6 +149,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   void OnRestored(uint64_t index) override;
   void OnEarlierEntries(const EarlierEntries& earlier) override;
   std::string NewClusterId() override;
+  void OnDiverged(uint64_t index) override;
   [[noreturn]] void OnFatal(const std::string& why) override;
 
   // PeerEvents; on gRPC's threads.
@@ -186,7 +188,8 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   // Makes changes of this server's own node visible here while there is no leader to commit them.
   void ApplyOwnChanges();
   void UpdateGauges();
-  void SetHealthGauges(const AutopilotState& state);
+  void UpdateDirectory();
+  void ReportHealth(const AutopilotState& state);
   void AskLeaderForHealth();
   // Tells followers of the catalog how this server stands, about once a second.
   void Pulse();
@@ -194,7 +197,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   const ServerCatalogOptions options_;
   const Clock& clock_;
   std::unique_ptr<DataDirectory> directory_;  // Null: in memory.
-  Mutex mutex_;
+  mutable Mutex mutex_;
   std::atomic<bool> has_leader_{false}, is_leader_{false};
   std::atomic<bool> sees_pool_{true};
   std::atomic<uint64_t> lease_until_ms_{0};   // UINT64_MAX: for as long as it is so.
@@ -207,6 +210,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   std::vector<Received> inbox_ ABSL_GUARDED_BY(mutex_);
   size_t inbox_octets_ ABSL_GUARDED_BY(mutex_) = 0;
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);
+  std::optional<UnfitServer> unfit_ ABSL_GUARDED_BY(mutex_);
   uint64_t raft_id_ = 0;  // Set before other threads run.
 
   // Of the raft thread.

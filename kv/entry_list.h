@@ -26,6 +26,7 @@ class EntryList {
   explicit EntryList(std::vector<EntryRef> sorted);
 
   size_t size() const { return entries_.size(); }
+  const Entries& entries() const { return entries_; }
   size_t bytes() const { return bytes_; }
   const Entry& operator[](size_t position) const { return *entries_[position]; }
   // Null if there is none.

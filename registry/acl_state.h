@@ -78,6 +78,17 @@ class State {
   void ForEachToken(Visit visit) const {
     tokens_.ForEach([&visit](const std::string&, const auto& token) { visit(token->definition); });
   }
+  // Calls visit(key, record_before, record_now) for each record of any kind that differs from the
+  // one in another state. A null pointer means that there is none.
+  template <typename Visit>
+  void ForEachChanged(const State& before, Visit visit) const {
+    const auto pointer_of = [](const auto& record) { return record.get(); };
+    policies_.Diff(before.policies_, pointer_of, visit);
+    roles_.Diff(before.roles_, pointer_of, visit);
+    tokens_.Diff(before.tokens_, pointer_of, visit);
+    auth_methods_.Diff(before.auth_methods_, pointer_of, visit);
+    binding_rules_.Diff(before.binding_rules_, pointer_of, visit);
+  }
   // The accessor ids of the tokens that go with an auth method, sorted.
   std::vector<std::string> TokensOfLogins(std::string_view auth_method) const;
 

@@ -146,6 +146,11 @@ class Snapshot {
   void ForEachChangedConnect(const Snapshot& before, Visit visit) const {
     connect_.Diff(before.connect_, EntryIn, visit);
   }
+  template <typename Visit>
+  void ForEachChangedQuery(const Snapshot& before, Visit visit) const {
+    queries_.Diff(
+        before.queries_, [](const Ref<const PreparedQuery>& query) { return query.get(); }, visit);
+  }
   // By Health.
   const std::array<uint64_t, 3>& instance_counts() const { return instance_counts_; }
   const std::array<uint64_t, 3>& check_counts() const { return check_counts_; }

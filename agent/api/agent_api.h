@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/time/clock.h"
 #include "agent/acl/acl_replication.h"
 #include "agent/config/config.h"
 #include "agent/listen/dns_cache.h"
@@ -73,7 +74,8 @@ struct AgentApi {
   std::function<void(std::function<void(absl::Status)>)> restart;
   // Any thread: stops the agent in good order, after it has left its cluster; calls back, on any
   // thread, between the two.
-  std::function<void(std::function<void()>)> leave;
+  std::function<void(std::function<void(absl::Status)>)> leave;
+  absl::Time started = absl::Now();
 };
 
 // Tokens, policies and roles, as servers have them; and the agent's own tokens.

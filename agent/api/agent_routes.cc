@@ -98,6 +98,7 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
                           ? "never"
                           : absl::StrCat(absl::ToInt64Seconds(absl::Now() - local.last_sync()))},
       {"services", absl::StrCat(local.state().services.size())},
+      {"started", absl::FormatTime(agent.started, absl::UTCTimeZone())},
       {"not_healthy", against}};
   if (agent.access.enabled()) {
     all["agent"]["dns_token_error"] = agent.visible->WhyNothingIsSeen();
@@ -343,8 +344,14 @@ void Reload(http::Api& api, const AgentApi& agent, const Shared& exchange) {
 
 // Answered when the others know, so that whoever asked may take the machine away.
 void Leave(http::Api& api, const AgentApi& agent, const Shared& exchange) {
-  agent.leave([mailbox = api.mailbox(), exchange] {
-    LoopMailbox::Post(mailbox, [exchange] { exchange->Respond(http::EmptyResponse(200)); });
+  agent.leave([mailbox = api.mailbox(), exchange](const absl::Status& removed) {
+    // Without a leader there is no quorum to lose, as when a whole datacenter is shut down.
+    const Response response =
+        absl::IsFailedPrecondition(removed)
+            ? http::TextResponse(500, absl::StrCat("the server is stopping, but is still a voter: ",
+                                                   removed.message()))
+            : http::EmptyResponse(200);
+    LoopMailbox::Post(mailbox, [exchange, response] { exchange->Respond(response); });
   });
 }
 

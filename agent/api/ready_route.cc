@@ -1,4 +1,5 @@
-// /v1/dns/ready: whether DNS answers queries for services, for readiness probes.
+// Readiness probes: /v1/dns/ready for DNS, and /v1/status/ready for the agent's part in its
+// cluster.
 
 #include <memory>
 #include <string>
@@ -6,6 +7,8 @@
 
 #include "agent/api/agent_api.h"
 #include "agent/listen/visible_catalog.h"
+#include "base/trouble.h"
+#include "cluster/raft/disk_traces.h"
 #include "registry/freshness.h"
 
 namespace pharos::agent {
@@ -31,16 +34,45 @@ std::string WhyDnsIsNotReady(const cluster::CatalogAccess& catalog, const AgentA
   return rights == nullptr || rights->has_token ? "" : "the agent's DNS token does not exist";
 }
 
+http::Response ReadyUnless(const std::string& why) {
+  return why.empty() ? http::TextResponse(200, "ready")
+                     : http::TextResponse(503, "not ready: " + why);
+}
+
+// It depends on the other servers only through the leader, so one failure does not fail all probes.
+void AnswerStatusReady(http::Api& api, const AgentApi& agent,
+                       const std::shared_ptr<http::Exchange>& exchange) {
+  for (const auto& [what, why] : Troubles()) {
+    if (what.starts_with(cluster::kRunsAsClient)) return exchange->Respond(ReadyUnless(what));
+  }
+  cluster::CatalogAccess& catalog = api.context().catalog;
+  if (!catalog.has_leader()) return exchange->Respond(ReadyUnless("no leader is known"));
+  const auto respond = [mailbox = api.mailbox(), exchange](const std::string& why) {
+    LoopMailbox::Post(mailbox, [exchange, why] { exchange->Respond(ReadyUnless(why)); });
+  };
+  const auto on_read = [&catalog, respond,
+                        is_server = agent.replica == nullptr](const absl::Status& read) {
+    if (!read.ok()) return respond("the agent has not caught up with the leader");
+    catalog.WithStatus(
+        cluster::CatalogAccess::View::kOwn,
+        [respond, is_server](const cluster::ConsensusStatus& status) {
+          respond(is_server && !status.is_voter ? "this server is not a voter yet" : "");
+        });
+  };
+  catalog.WhenReadable(cluster::ReadMode::kDefault, on_read);
+}
+
 }  // namespace
 
 void AddReadyRoute(http::Api& api, const AgentApi& agent) {
   api.router().Add(
       http::Method::kGet, "/v1/dns/ready", http::Right::None(),
       [&api, &agent](const std::shared_ptr<http::Exchange>& exchange, const std::string&) {
-        const std::string why = WhyDnsIsNotReady(api.context().catalog, agent);
-        exchange->Respond(why.empty() ? http::TextResponse(200, "ready")
-                                      : http::TextResponse(503, "not ready: " + why));
+        exchange->Respond(ReadyUnless(WhyDnsIsNotReady(api.context().catalog, agent)));
       });
+  api.router().Add(http::Method::kGet, "/v1/status/ready", http::Right::None(),
+                   [&api, &agent](const std::shared_ptr<http::Exchange>& exchange,
+                                  const std::string&) { AnswerStatusReady(api, agent, exchange); });
 }
 
 }  // namespace pharos::agent

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "agent/agent.h"
@@ -39,6 +40,7 @@
 #include "base/status_macros.h"
 #include "base/stop_deadline.h"
 #include "base/trouble.h"
+#include "cluster/raft/disk_traces.h"
 
 namespace pharos::agent {
 namespace {
@@ -165,6 +167,8 @@ bool LeavesAt(int signal, const Config& config, const Agent& agent) {
 // What a server's log takes at once, and a little for all else.
 constexpr int64_t kServerRoomOctets = int64_t{10} << 20;
 constexpr absl::Duration kRoomEvery = absl::Seconds(5);
+constexpr absl::Duration kCheckServerEvery = absl::Milliseconds(500);
+constexpr uint64_t kRefetchEveryMs = 3'600'000;
 constexpr absl::Duration kWatchFilesEvery = absl::Milliseconds(500);
 // The log waits for the banner, but a start that takes longer than this shows what it is doing.
 constexpr absl::Duration kLogHeldMax = absl::Seconds(10);
@@ -189,6 +193,9 @@ class AgentRun {
   absl::Status StartAgent(const Agent::Opened& opened = nullptr);
   // OK for a server whose disk takes its log, and for whoever has none.
   absl::Status CheckServerDisk() const;
+  absl::Status StartAsClient(const Agent::Opened& opened);
+  // Starts the agent again, with an empty log or as a client. DNS queries wait meanwhile.
+  absl::Status ReplaceUnfitServer(const cluster::UnfitServer& unfit);
   // What there is to do without a signal.
   absl::Status OnTick();
   absl::Duration TickInterval() const;
@@ -209,6 +216,7 @@ class AgentRun {
   std::unique_ptr<PidFile> pid_file_;
   // Why this server answers as a client does for now; OK if it does not.
   absl::Status disk_;
+  std::optional<uint64_t> diverged_ms_;  // When this server last discarded its log.
 };
 
 // Whether a server can be of use to its node without what it has stored.
@@ -226,13 +234,13 @@ absl::Status AgentRun::StartAgent(const Agent::Opened& opened) {
   // A directory of somebody else's is a mistake that is better found at once.
   if (absl::IsPermissionDenied(disk_)) return disk_;
   ReportTrouble("agent",
-                "This server is running as a client until its Raft log can be written to disk",
+                absl::StrCat(cluster::kRunsAsClient, " until its Raft log can be written to disk"),
                 disk_);
   if (disk_.ok()) {
     absl::StatusOr<std::unique_ptr<Agent>> started = Agent::Start(loaded_, &sockets_, opened);
     const bool damaged =
         config().server && absl::IsDataLoss(started.status()) && HasOthersToAsk(config());
-    ReportTrouble("agent", "This server is running as a client because its data are damaged",
+    ReportTrouble("agent", absl::StrCat(cluster::kRunsAsClient, " because its data are damaged"),
                   damaged ? started.status() : absl::OkStatus());
     if (!damaged) {
       RETURN_IF_ERROR(started.status());
@@ -240,10 +248,38 @@ absl::Status AgentRun::StartAgent(const Agent::Opened& opened) {
       return absl::OkStatus();
     }
   }
+  return StartAsClient(opened);
+}
+
+absl::Status AgentRun::StartAsClient(const Agent::Opened& opened) {
   LoadedConfig as_client = loaded_;
   as_client.config.server = as_client.config.bootstrap = false;
   as_client.config.bootstrap_expect = 0;
   ASSIGN_OR_RETURN(agent_, Agent::Start(std::move(as_client), &sockets_, opened));
+  return absl::OkStatus();
+}
+
+absl::Status AgentRun::ReplaceUnfitServer(const cluster::UnfitServer& unfit) {
+  const bool diverged = unfit.cause == cluster::UnfitServer::Cause::kDiverged;
+  const bool refetches = diverged && (!diverged_ms_ || NowMs() - *diverged_ms_ > kRefetchEveryMs);
+  if (refetches) {
+    diverged_ms_ = NowMs();
+    PHAROS_LOG(kError, "agent.server",
+               "This server has diverged: %s. Fetching the leader's data; the former log is kept "
+               "in raft/log.diverged. Check this machine's disk and memory",
+               unfit.why);
+  } else {
+    ReportTrouble("agent",
+                  absl::StrCat(cluster::kRunsAsClient,
+                               diverged ? " because it has diverged twice within an hour"
+                                        : " because the cluster was recovered without it"),
+                  absl::FailedPreconditionError(unfit.why));
+  }
+  agent_->HandOver(sockets_);
+  agent_.reset();
+  RETURN_IF_ERROR(refetches ? StartAgent() : StartAsClient(nullptr));
+  sockets_ = {};
+  agent_->LogStarted();
   return absl::OkStatus();
 }
 
@@ -276,7 +312,9 @@ absl::Duration AgentRun::TickInterval() const {
   const absl::Duration own =
       disk_.ok() && !manager_.present() ? absl::InfiniteDuration() : kRoomEvery;
   const absl::Duration files = config().auto_reload ? kWatchFilesEvery : absl::InfiniteDuration();
-  return std::min({own, files, manager_.alive_interval()});
+  const absl::Duration server =
+      agent_->config().server ? kCheckServerEvery : absl::InfiniteDuration();
+  return std::min({own, files, server, manager_.alive_interval()});
 }
 
 absl::Status AgentRun::OnTick() {
@@ -291,6 +329,7 @@ absl::Status AgentRun::OnTick() {
     RETURN_IF_ERROR(StartAgent());
     agent_->LogStarted();
   }
+  if (const auto unfit = agent_->catalog().unfit()) RETURN_IF_ERROR(ReplaceUnfitServer(*unfit));
   if (config().auto_reload && files_.TakeChange()) Reload();
   ShowStatus();
   return absl::OkStatus();
@@ -310,6 +349,7 @@ void AgentRun::ShowStatus() {
 
 // Loads what the command line names and puts it in the place of what runs; an error leaves that.
 void AgentRun::Reload() {
+  ReopenLogFile();
   PHAROS_LOG(kInfo, "agent", "Reloading configuration...");
   manager_.Reloading();
   const auto waiting = agent_->TakeReloads();

@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "agent/config/load.h"
+#include "agent/listen/absent_addresses.h"
 #include "base/ip_address.h"
 #include "base/shell_word.h"
 #include "cluster/raft/disk_traces.h"
@@ -303,6 +304,21 @@ void JudgeServers(const Evidence& seen, Findings& findings) {
   }
 }
 
+// One agent cannot tell that the whole cluster has no leader.
+Finding NoLeaderFinding(const Evidence& seen) {
+  if (!seen.server && !seen.catalog_why.empty() &&
+      !seen.catalog_why.starts_with("no server leads")) {
+    return {true, "no-connection",
+            absl::StrCat("This agent cannot follow the servers: ", seen.catalog_why),
+            "Nothing can be registered through this agent. The servers may be healthy.",
+            "journalctl -u pharos -n 20  # and check TLS, tokens and ports.server"};
+  }
+  return {true, "no-leader", "No leader is known here",
+          "Nothing can be registered through this agent until it has contact with a leader.",
+          "pharos operator raft list-peers -stale; journalctl -u pharos -n 20  # also on another "
+          "server, which may have one"};
+}
+
 void JudgeCluster(const Evidence& seen, Findings& findings) {
   if (!seen.other_clusters.empty()) {
     findings.push_back(
@@ -347,9 +363,7 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
                         "Nothing can be registered; DNS answers from the last known catalog.",
                         "pharos members; pharos join ADDRESS  # the address of a server"});
   } else if (seen.leader.empty() && (seen.voters == 0 || seen.voters_alive * 2 > seen.voters)) {
-    findings.push_back({true, "no-leader", "The cluster has no leader",
-                        "Nothing can be registered until a leader is elected.",
-                        "pharos operator raft list-peers -stale; journalctl -u pharos -n 20"});
+    findings.push_back(NoLeaderFinding(seen));
   }
   if (seen.joins_others && seen.advertises_loopback) {
     findings.push_back(
@@ -386,7 +400,10 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
                         "The affected services are excluded from DNS answers.", "pharos status"});
   }
   for (const Evidence::File& trouble : seen.troubles) {
-    if (StopsServer(trouble.path) || trouble.path.starts_with(dns::kXdpTroublePrefix)) continue;
+    if (StopsServer(trouble.path) || trouble.path == kAdvertisedAddressLost ||
+        trouble.path.starts_with(dns::kXdpTroublePrefix)) {
+      continue;
+    }
     const std::string what = absl::StrCat(trouble.path, ": ", trouble.error);
     findings.push_back(
         trouble.path == kRestartNeeded
@@ -491,8 +508,7 @@ void JudgeSecurity(const Evidence& seen, Findings& findings) {
 }  // namespace
 
 bool StopsServer(std::string_view trouble) {
-  return trouble == cluster::kDiskTakesNothing ||
-         trouble.starts_with("This server is running as a client");
+  return trouble == cluster::kDiskTakesNothing || trouble.starts_with(cluster::kRunsAsClient);
 }
 
 std::vector<Finding> Diagnose(const Evidence& seen) {
@@ -501,13 +517,25 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
   JudgeService(seen, down, findings);
   JudgeScripts(seen, findings);
   // Early, as it is the cause of most that follows.
+  bool has_address = true;
   for (const Evidence::File& trouble : seen.troubles) {
+    if (trouble.path == kAdvertisedAddressLost) {
+      has_address = false;
+      findings.push_back({true, "address-lost", absl::StrCat(trouble.path, ": ", trouble.error),
+                          "Other agents mark this node as failed.",
+                          "ip -brief address; pharos reload -restart"});
+    }
     if (!StopsServer(trouble.path)) continue;
     findings.push_back(
         {true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
          "This server cannot store changes. Nothing can be registered unless the "
          "other servers form a quorum.",
-         absl::StrFormat("df -h %s; journalctl -u pharos -n 20", ShellWord(seen.data_dir))});
+         absl::StrContains(trouble.path, "recovered") || absl::StrContains(trouble.path, "damaged")
+             ? absl::StrFormat("systemctl stop pharos && mv %1$s/raft %1$s/raft.old && systemctl "
+                               "start pharos  # only if the other servers have the right data: see "
+                               "the recovery guide",
+                               ShellWord(seen.data_dir))
+             : absl::StrFormat("df -h %s; journalctl -u pharos -n 20", ShellWord(seen.data_dir))});
   }
   if (!down) JudgeBootstrap(seen, findings);
   JudgeMachine(seen, down, findings);
@@ -518,7 +546,7 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
                         "pharos doctor -token-file FILE"});
   } else if (!down) {
     JudgeDns(seen, findings);
-    JudgeCluster(seen, findings);
+    if (has_address) JudgeCluster(seen, findings);  // Otherwise it would blame the others.
     JudgeAgent(seen, findings);
     JudgeZones(seen, findings);
     JudgeXdp(seen, findings);

@@ -133,6 +133,11 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
          seen.troubles = {{"The log goes to standard output", "disk full"}};
        },
        "journalctl"},
+      {"address-lost", true,
+       [](Evidence& seen) {
+         seen.troubles = {{"The advertised address is gone", "10.0.0.4"}};
+       },
+       "ip -brief address"},
       {"restart-needed", false,
        [](Evidence& seen) {
          seen.troubles = {{"Changes to these keys require a restart", "dns_config.xdp"}};
@@ -152,6 +157,18 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
     names.insert(row.name);
   }
   EXPECT_GE(names.size(), 20U);
+}
+
+TEST(Diagnose, DoesNotBlameTheClusterForAClientsConnection) {
+  Evidence seen = Healthy();
+  seen.leader = "";
+  seen.server = false;
+  seen.catalog_why = "no server is reachable: 10.0.0.1:8300 certificate verify failed";
+  const std::vector<Finding> findings = Diagnose(seen);
+  ASSERT_EQ(findings.size(), 2U);
+  EXPECT_EQ(findings[0].name, "no-connection");
+  EXPECT_THAT(findings[0].what, HasSubstr("certificate verify failed"));
+  EXPECT_EQ(findings[1].name, "catalog-stale");
 }
 
 TEST(Diagnose, NamesAMissingBootstrapExpectFirst) {

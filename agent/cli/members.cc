@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "agent/cli/api_command.h"
+#include "agent/cli/rolling.h"
 #include "base/status_macros.h"
 #include "base/url.h"
 
@@ -134,11 +135,17 @@ int RunReload(Arguments arguments, const Streams& streams) {
       "Usage: pharos reload [options]\n\n  Reloads the agent's configuration files.",
       {{"restart", "",
         "Restart the agent in place to apply all settings and any upgraded binary. DNS queries are "
-        "queued during the restart."}},
+        "queued during the restart."},
+       {"wait", "",
+        "With -restart, wait until the agent is back and has caught up with the leader."},
+       kWaitTimeoutFlag},
       "Error reloading", arguments, streams,
       [](const ApiClient& client, const ParsedFlags& parsed,
          std::ostream& out) -> absl::StatusOr<int> {
         const bool restart = parsed.Has("restart");
+        if (!restart && parsed.Has("wait"))
+          return absl::InvalidArgumentError("-wait requires -restart");
+        if (parsed.Has("wait")) return RestartAndWait(client, parsed, out);
         RETURN_IF_ERROR(
             client.Put("agent/reload", restart ? QueryPairs{{"restart", "1"}} : QueryPairs()));
         out << (restart ? "Restart triggered\n" : "Configuration reload triggered\n");

@@ -5,11 +5,13 @@
 #include <string>
 
 #include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
 #include "agent/cli/api_command.h"
+#include "agent/cli/rolling.h"
 #include "base/file.h"
 #include "base/file_owner.h"
 #include "base/status_macros.h"
-#include "cluster/raft/recover.h"
+#include "cluster/raft/data_directory.h"
 
 namespace pharos::agent {
 namespace {
@@ -74,17 +76,18 @@ absl::StatusOr<int> Recover(const ApiClient&, const ParsedFlags& parsed, std::os
   if (!parsed.Has("yes")) {
     return absl::InvalidArgumentError(
         "this makes the server in -data-dir the only server in its cluster. Data held only by the "
-        "other servers is lost, and they must never be started with their old data again. Add -yes "
-        "to confirm");
+        "other servers is lost. Add -yes to confirm");
   }
   ASSIGN_OR_RETURN(std::string node_id, ReadFile(data_dir + "/node-id", kNodeIdOctetsMax));
   while (!node_id.empty() && node_id.back() == '\n') node_id.pop_back();
-  const absl::StatusOr<std::string> done = cluster::RecoverAlone(data_dir, node_id, "");
+  const auto directory = cluster::DataDirectory::Open(data_dir, node_id);
+  const absl::Status begun =
+      directory.ok() ? (*directory)->BeginRecovery(absl::Now()) : directory.status();
   // Also what was written before it failed.
   RETURN_IF_ERROR(GiveToOwnerOf(data_dir));
-  RETURN_IF_ERROR(done.status());
-  out << *done
-      << ". Start this server, then wipe the data directories of the others and join them to it\n";
+  RETURN_IF_ERROR(begun);
+  out << "This server will start as the only server in its cluster. Start it, and keep the data "
+         "of the others until `pharos status` shows that it is healthy\n";
   return kExitOk;
 }
 
@@ -160,6 +163,9 @@ absl::StatusOr<int> ShowState(const ApiClient& client, const ParsedFlags& parsed
                     absl::StrFormat("%d", server.value("LastIndex", uint64_t{0}))});
   }
   PrintTable(rows, out);
+  for (const std::string& problem : value.value("Problems", std::vector<std::string>())) {
+    out << FormatProse({{"Problem:", problem}});
+  }
   return kExitOk;
 }
 
@@ -266,6 +272,15 @@ int RunState(Arguments arguments, const Streams& streams) {
       "Usage: pharos operator autopilot state [options]\n\n  Shows the health of each server.",
       {kFormatFlag}, "Error querying Autopilot state", arguments, streams, ShowState);
 }
+int RunSafeToStop(Arguments arguments, const Streams& streams) {
+  return RunApiCommand(
+      "Usage: pharos operator autopilot safe-to-stop [options]\n\n"
+      "  Waits until all other servers are healthy voters that form a quorum without the\n"
+      "  given one. The exit status is 1 if that does not happen in time.",
+      {{"node", "name", "Name of the server to stop. Default: the queried agent."},
+       kWaitTimeoutFlag},
+      "Not safe to stop", arguments, streams, WaitUntilSafeToStop);
+}
 
 constexpr Command kRaftCommands[] = {
     {"list-peers", "Lists the Raft peers", RunListPeers},
@@ -275,6 +290,7 @@ constexpr Command kRaftCommands[] = {
 };
 constexpr Command kAutopilotCommands[] = {
     {"get-config", "Shows the Autopilot configuration", RunGetConfig},
+    {"safe-to-stop", "Waits until a server can be stopped without losing quorum", RunSafeToStop},
     {"set-config", "Updates the Autopilot configuration", RunSetConfig},
     {"state", "Shows the health of each server", RunState},
 };

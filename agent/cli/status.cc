@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "agent/cli/api_command.h"
 #include "agent/cli/diagnosis.h"
+#include "agent/listen/absent_addresses.h"
 #include "base/status_macros.h"
 #include "registry/check_output.h"
 
@@ -115,7 +116,7 @@ void ShowTroubles(const json& self, std::ostream& out, Reasons& reasons) {
   const json troubles = self.value("Stats", json::object()).value("troubles", json::object());
   for (const auto& [what, why] : troubles.items()) {
     const std::string text = absl::StrCat(what, ": ", why.get<std::string>());
-    if (StopsServer(what)) {
+    if (StopsServer(what) || what == kAdvertisedAddressLost) {
       reasons.push_back(text);
     } else {
       out << FormatProse({{"Warning:", text}});

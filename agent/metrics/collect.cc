@@ -274,6 +274,12 @@ void CollectRaft(const cluster::CatalogAccess& catalog, Families& families) {
         static_cast<double>(counters.log_bytes));
   gauge("pharos_raft_proposal_bytes", "Size of pending proposals in bytes.",
         static_cast<double>(counters.proposal_bytes));
+  gauge("pharos_raft_verified_index",
+        "Last index at which this server's data matched those of a majority.",
+        static_cast<double>(counters.verified_index));
+  counter("pharos_raft_messages_invalid_total",
+          "Incoming Raft messages dropped because they were malformed or contradicted the log.",
+          counters.messages_invalid);
   gauge("pharos_raft_voters", "Voting servers.", static_cast<double>(counters.voters));
   counter("pharos_raft_leader_changes_total", "Leader changes seen by this server.",
           counters.leader_changes);

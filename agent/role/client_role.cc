@@ -20,6 +20,10 @@ absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(const Config& config, co
   options.on_policy = [&access, data_dir = config.data_dir](acl::Policy policy) {
     TakeServersPolicy(policy, data_dir, access);
   };
+  options.own_tokens = [&access]() -> std::vector<std::string> {
+    if (!access.enabled()) return {};
+    return {access.own_token(acl::OwnToken::kAgent), access.own_token(acl::OwnToken::kDns)};
+  };
   ASSIGN_OR_RETURN(auto replica, cluster::ReplicaCatalog::Start(options, clock));
   role->replica_ = replica.get();
   ASSIGN_OR_RETURN(role->remote_, cluster::PartCache::Start(

@@ -28,7 +28,7 @@ class ClientRole : public Role {
   Subscription Answer(const http::ApiContext&, std::function<void(http::Api&)>) override {
     return Subscription();
   }
-  void Leave(absl::Duration) override {}
+  absl::Status Leave(absl::Duration) override { return absl::OkStatus(); }
   void Stop() override;
 
  private:

@@ -56,7 +56,7 @@ class Role {
   virtual Subscription Answer(const http::ApiContext& context,
                               std::function<void(http::Api&)> add_routes) = 0;
   // Takes a server out of its cluster, for at most `timeout`; what fails is said in the log.
-  virtual void Leave(absl::Duration timeout) = 0;
+  virtual absl::Status Leave(absl::Duration timeout) = 0;
   // Takes the keys of a new configuration that concern it, except those of TLS.
   virtual void Reload(const Config&) {}
   // Of all connections to and from other agents.

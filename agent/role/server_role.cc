@@ -6,7 +6,6 @@
 #include "agent/role/cluster_setup.h"
 #include "base/log.h"
 #include "base/status_macros.h"
-#include "cluster/departures.h"
 #include "cluster/unused_cluster.h"
 #include "http/api/forward.h"
 
@@ -115,7 +114,7 @@ void ServerRole::OnServers(const std::vector<PoolServer>& servers) {
     catalog_->membership().Learn(each.address);
   }
   wan_paths_.SetNeighbours(neighbours);
-  cluster::RemoveDeparted(*catalog_, std::move(departed));
+  catalog_->membership().SetDeparted(std::move(departed));
 }
 
 Subscription ServerRole::Begin(const Config& config, LocalAgent& local, Pools* gossip) {
@@ -162,13 +161,15 @@ void ServerRole::Stop() {
   catalog_->Stop();
 }
 
-void ServerRole::Leave(absl::Duration timeout) {
-  if (!in_cluster_) return;
+absl::Status ServerRole::Leave(absl::Duration timeout) {
+  if (!in_cluster_) return absl::OkStatus();
   PHAROS_LOG(kInfo, "agent.server", "server starting leave");
-  if (const absl::Status left = catalog_->membership().Leave(timeout); !left.ok()) {
+  absl::Status left = catalog_->membership().Leave(timeout);
+  if (!left.ok()) {
     PHAROS_LOG(kError, "agent.server", "This server could not leave the cluster: %s",
                std::string(left.message()));
   }
+  return left;
 }
 
 }  // namespace pharos::agent

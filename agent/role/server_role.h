@@ -28,7 +28,7 @@ class ServerRole : public Role {
   Subscription Begin(const Config& config, LocalAgent& local, Pools* gossip) override;
   Subscription Answer(const http::ApiContext& context,
                       std::function<void(http::Api&)> add_routes) override;
-  void Leave(absl::Duration timeout) override;
+  absl::Status Leave(absl::Duration timeout) override;
   void Reload(const Config& config) override;
   void Stop() override;
 

@@ -1,14 +1,29 @@
 #include "cluster/follow/catalog_follower.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
+#include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
+namespace {
 
-CatalogFollower::CatalogFollower(std::string datacenter, std::string node)
-    : datacenter_(std::move(datacenter)), node_(std::move(node)), state_(datacenter_) {}
+bool HasRights(const acl::State& state, const std::string& secret) {
+  const acl::TokenRecord* const token = secret.empty()
+                                            ? state.FindToken(acl::kAnonymousTokenId)
+                                            : state.FindTokenByDigest(acl::DigestOf(secret));
+  return token != nullptr && token->definition.grants().ByteSizeLong() > 0;
+}
+
+}  // namespace
+
+CatalogFollower::CatalogFollower(std::string datacenter, std::string node, OwnTokens own_tokens)
+    : datacenter_(std::move(datacenter)),
+      node_(std::move(node)),
+      own_tokens_(std::move(own_tokens)),
+      state_(datacenter_) {}
 
 peer::v1::FollowRequest CatalogFollower::Begin() {
   std::string().swap(image_);
@@ -16,8 +31,8 @@ peer::v1::FollowRequest CatalogFollower::Begin() {
   request.set_datacenter(datacenter_);
   request.set_node(node_);
   begun_at_ = diverged_ ? 0 : index();
-  if (begun_at_ == 0) return request;
   request.set_cluster_id(state_.cluster_id());
+  if (begun_at_ == 0) return request;
   request.set_at_least(state_.last_index());
   if (!broken_) request.set_index(state_.last_index());
   return request;
@@ -45,6 +60,28 @@ absl::Status CatalogFollower::Diverge() {
                       index()));
 }
 
+absl::Status CatalogFollower::CheckCluster(const std::string& cluster_id, const acl::State& acl) {
+  awaits_restore_ = false;
+  if (!has_catalog_ || cluster_id == state_.cluster_id() ||
+      IsLaterRecovery(cluster_id, state_.cluster_id())) {
+    return absl::OkStatus();
+  }
+  // Servers of earlier versions do not notice this themselves.
+  if (IsLaterRecovery(state_.cluster_id(), cluster_id)) {
+    diverged_ = true;
+    return absl::FailedPreconditionError("the cluster was recovered without this server");
+  }
+  if (own_tokens_ == nullptr) return absl::OkStatus();
+  awaits_restore_ = std::ranges::any_of(own_tokens_(), [&](const std::string& secret) {
+    return HasRights(state_.acl(), secret) && !HasRights(acl, secret);
+  });
+  if (!awaits_restore_) return absl::OkStatus();
+  diverged_ = true;
+  return absl::FailedPreconditionError(
+      "it belongs to a new cluster that lacks this agent's ACL tokens; restore a snapshot "
+      "(docs/guides/recovery.md) or give this agent new tokens");
+}
+
 absl::Status CatalogFollower::CheckFingerprint(uint64_t theirs) {
   const uint64_t ours = state_.fingerprint();
   return ours == 0 || theirs == 0 || ours == theirs ? absl::OkStatus() : Diverge();
@@ -61,7 +98,8 @@ absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response
     counters_.octets += part.data().size();
     if (!part.last()) continue;
     const std::string image = std::exchange(image_, {});
-    RETURN_IF_ERROR(state_.Restore(AsOctets(image)));
+    RETURN_IF_ERROR(
+        state_.Restore(AsOctets(image), "", std::bind_front(&CatalogFollower::CheckCluster, this)));
     ++counters_.images;
     unsaved_.reset();
     has_catalog_ = true;

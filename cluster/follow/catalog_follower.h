@@ -30,7 +30,11 @@ class CatalogFollower {
   // Of changes that wait to be saved. Beyond it, the whole catalog is saved instead.
   static constexpr size_t kUnsavedBytesMax = size_t{16} << 20;
 
-  CatalogFollower(std::string datacenter, std::string node);
+  // The secrets that the agent needs to register its node and to answer DNS; an empty one is the
+  // anonymous token. None if ACLs are off.
+  using OwnTokens = std::function<std::vector<std::string>()>;
+
+  CatalogFollower(std::string datacenter, std::string node, OwnTokens own_tokens = nullptr);
 
   // Until there is a catalog, what is published is empty and its index 0.
   const Published<registry::Snapshot>& published() const { return state_.published(); }
@@ -58,6 +62,9 @@ class CatalogFollower {
   // that, however old. Take finds it out by fingerprints. Returns DataLoss, in words for the log.
   absl::Status Diverge();
   bool has_diverged() const { return diverged_; }
+  // Take has refused the catalog of a new cluster, which lacks this agent's tokens: all servers
+  // were lost, and their data have not been restored yet. The catalog stays as it was.
+  bool awaits_restore() const { return awaits_restore_; }
 
   // The catalog of an image that was kept.
   absl::Status Load(Octets image);
@@ -80,15 +87,18 @@ class CatalogFollower {
 
  private:
   absl::Status TakeParts(const peer::v1::FollowResponse& response);
+  absl::Status CheckCluster(const std::string& cluster_id, const acl::State& acl);
   absl::Status CheckFingerprint(uint64_t theirs);
   absl::Status TakeChange(const peer::v1::Change& change);
   absl::Status Apply(const peer::v1::Change& change);
   void AddUnsaved(const peer::v1::Change& change);
 
   const std::string datacenter_, node_;
+  const OwnTokens own_tokens_;
   StateMachine state_;
   bool has_catalog_ = false;
   bool diverged_ = false;
+  bool awaits_restore_ = false;
   uint64_t begun_at_ = 0;
   bool broken_ = false;  // The whole is needed.
   std::string image_;    // As far as it came.

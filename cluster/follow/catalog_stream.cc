@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "cluster/follow/image_messages.h"
+#include "cluster/raft/cluster_id.h"
 #include "cluster/raft/log_version.h"
 
 namespace pharos::cluster {
@@ -88,6 +90,11 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   follower->connection_ = std::move(connection);
   if (request.pulses_only()) follower->phase_ = Follower::Phase::kPulses;
   const MutexLock lock(mutex_);
+  if (IsLaterRecovery(request.cluster_id(), cluster_id_)) {
+    ++counters_.refused;
+    return absl::FailedPreconditionError(
+        absl::StrCat("the cluster was recovered without this server. ", kHowToRejoin));
+  }
   if (followers_.size() >= kFollowersMax) {
     ++counters_.refused;
     return absl::ResourceExhaustedError(

@@ -129,6 +129,49 @@ std::vector<std::string> ImageOf(Server& server) {
   return ContentsOf(image);
 }
 
+absl::Status TakeImageOf(Server& server, CatalogFollower& follower) {
+  follower.Begin();
+  peer::v1::FollowResponse response;
+  peer::v1::ImagePart& part = *response.add_image();
+  part.set_last(true);
+  for (const std::string& data : server.state.TakeImage(0, 0)()) part.mutable_data()->append(data);
+  return follower.Take(response);
+}
+
+TEST(CatalogStream, AFollowerOfARecoveredClusterNeverGoesBackToTheFormerOne) {
+  Server former("cluster"), recovered("cluster.5000");
+  CatalogFollower follower("dc1", "client-1");
+  EXPECT_TRUE(TakeImageOf(former, follower).ok());
+  EXPECT_TRUE(TakeImageOf(recovered, follower).ok());
+  EXPECT_FALSE(former.stream
+                   .Follow(
+                       follower.Begin(), [] {}, "client")
+                   .ok());
+  EXPECT_FALSE(TakeImageOf(former, follower).ok());
+  EXPECT_EQ(follower.cluster_id(), "cluster.5000");
+}
+
+TEST(CatalogStream, AFollowerKeepsItsCatalogUntilANewClusterKnowsItsTokens) {
+  const std::string secret = "11111111-0000-4000-8000-000000000003";
+  log::v1::Entry entry;
+  acl::v1::SetToken& set = *entry.add_commands()->mutable_acl()->mutable_set_token();
+  set.set_create(true);
+  set.mutable_token()->set_accessor_id("11111111-0000-4000-8000-000000000002");
+  set.mutable_token()->set_secret(secret);
+  set.mutable_token()->mutable_grants()->add_policies(acl::kManagementPolicyId);
+  Server lost("lost"), fresh("fresh");
+  lost.Apply(entry);
+  CatalogFollower follower("dc1", "client-1", [&] { return std::vector<std::string>{secret, ""}; });
+  ASSERT_TRUE(TakeImageOf(lost, follower).ok());
+  EXPECT_FALSE(TakeImageOf(fresh, follower).ok());
+  EXPECT_TRUE(follower.awaits_restore());
+  EXPECT_EQ(follower.cluster_id(), "lost");
+  fresh.Apply(entry);
+  EXPECT_TRUE(TakeImageOf(fresh, follower).ok());
+  EXPECT_FALSE(follower.awaits_restore());
+  EXPECT_EQ(follower.cluster_id(), "fresh");
+}
+
 TEST(CatalogStream, AFollowerHasTheCatalogAndThenEveryChange) {
   Server server;
   server.Apply(RegisterEntry("before", 1));

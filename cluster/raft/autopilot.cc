@@ -3,14 +3,20 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_format.h"
+
 namespace pharos::cluster {
 namespace {
 
 constexpr absl::Duration kBehindMax = absl::Seconds(5);
+// The leader hears from each server several times a second.
+constexpr absl::Duration kSilentAfter = absl::Seconds(2);
 
-bool IsTrailing(const AutopilotOptions& options, const AutopilotServer& server,
-                uint64_t last_index) {
-  return server.last_index + options.max_trailing_logs < last_index;
+const char* WhyUnhealthy(const AutopilotServer& server) {
+  if (server.healthy) return server.role == RaftRole::kVoter ? nullptr : "is not a voter yet";
+  if (IsSilent(server) || server.last_term == 0) return "does not answer the leader";
+  if (server.trails || server.behind_for > kBehindMax) return "has not caught up";
+  return "answers slowly or is outside the gossip pool";
 }
 
 }  // namespace
@@ -55,12 +61,16 @@ peer::v1::AutopilotResult ToProto(const AutopilotState& state) {
     member.set_behind_ms(absl::ToInt64Milliseconds(server.behind_for));
     member.set_stable_ms(absl::ToInt64Milliseconds(server.stable_for));
   }
+  result.mutable_joining()->Assign(state.joining.begin(), state.joining.end());
+  result.mutable_faults()->Assign(state.faults.begin(), state.faults.end());
   return result;
 }
 
 AutopilotState FromProto(const peer::v1::AutopilotResult& result) {
   AutopilotState state;
   state.known = true;
+  state.joining.assign(result.joining().begin(), result.joining().end());
+  state.faults.assign(result.faults().begin(), result.faults().end());
   for (const auto& member : result.members()) {
     AutopilotServer server;
     server.id = member.server().raft_id();
@@ -79,53 +89,46 @@ AutopilotState FromProto(const peer::v1::AutopilotResult& result) {
   return state;
 }
 
-void JudgeHealth(const AutopilotOptions& options, uint64_t leader_last_index,
-                 AutopilotState& state) {
-  int voters = 0, healthy_voters = 0;
-  state.healthy = true;
+bool IsSilent(const AutopilotServer& server) {
+  return !server.leader && server.last_contact >= kSilentAfter;
+}
+
+void JudgeHealth(const AutopilotOptions& options, AutopilotState& state) {
+  const auto leader = std::ranges::find_if(state.servers, &AutopilotServer::leader);
+  const uint64_t last_index = leader == state.servers.end() ? 0 : leader->last_index;
   for (AutopilotServer& server : state.servers) {
-    server.healthy = server.leader || (server.last_contact <= options.last_contact_threshold &&
-                                       server.behind_for <= kBehindMax &&
-                                       !IsTrailing(options, server, leader_last_index));
-    state.healthy = state.healthy && server.healthy;
+    server.trails = server.last_index + options.max_trailing_logs < last_index;
+    server.healthy =
+        state.known && (server.leader || (server.last_term != 0 &&
+                                          server.last_contact <= options.last_contact_threshold &&
+                                          server.behind_for <= kBehindMax && !server.trails));
+  }
+  SummarizeHealth(state);
+}
+
+void SummarizeHealth(AutopilotState& state) {
+  int voters = 0, healthy_voters = 0;
+  for (const AutopilotServer& server : state.servers) {
     if (server.role != RaftRole::kVoter) continue;
     ++voters;
     if (server.healthy) ++healthy_voters;
   }
+  state.healthy = WhyUnhealthy(state).empty();
   state.failure_tolerance = std::max(0, healthy_voters - (voters / 2 + 1));
 }
 
-std::optional<MembershipChange> NextChange(const AutopilotOptions& options,
-                                           const AutopilotState& state,
-                                           const std::vector<uint64_t>& candidates,
-                                           uint64_t leader_last_index, int expected) {
-  using Kind = MembershipChange::Kind;
-  int voters = 0, living_voters = 0;
+std::vector<std::string> WhyUnhealthy(const AutopilotState& state) {
+  if (!state.known) return {"this server has no contact with a leader"};
+  std::vector<std::string> reasons = state.faults;
   for (const AutopilotServer& server : state.servers) {
-    if (server.role != RaftRole::kVoter) continue;
-    ++voters;
-    if (server.leader || server.last_contact < options.dead_after) ++living_voters;
-  }
-  if (!candidates.empty()) return MembershipChange{Kind::kAdd, candidates.front()};
-  for (const AutopilotServer& server : state.servers) {
-    if (server.leader || server.last_contact >= options.dead_after) continue;
-    if (server.role == RaftRole::kSpare) return MembershipChange{Kind::kFollow, server.id};
-    if (server.role != RaftRole::kStandby || IsTrailing(options, server, leader_last_index)) {
-      continue;
-    }
-    const bool stable = server.healthy && server.stable_for >= options.server_stabilization_time;
-    if (stable || voters < expected) return MembershipChange{Kind::kVote, server.id};
-  }
-  if (!options.cleanup_dead_servers) return std::nullopt;
-  for (const AutopilotServer& server : state.servers) {
-    if (server.leader || server.last_contact < options.dead_after) continue;
-    if (server.role != RaftRole::kVoter) return MembershipChange{Kind::kRemove, server.id};
-    // Those that live must be a majority of those that vote now, dead ones counted in.
-    if (living_voters > voters / 2 && voters - 1 >= static_cast<int>(options.min_quorum)) {
-      return MembershipChange{Kind::kRemove, server.id};
+    if (const char* why = WhyUnhealthy(server)) {
+      reasons.push_back(absl::StrFormat("server %s %s", server.server.name(), why));
     }
   }
-  return std::nullopt;
+  for (const std::string& name : state.joining) {
+    reasons.push_back(absl::StrFormat("server %s is waiting to be added", name));
+  }
+  return reasons;
 }
 
 }  // namespace pharos::cluster

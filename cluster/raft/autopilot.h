@@ -1,11 +1,8 @@
-// Which change of the configuration a leader should make next: servers join as such that only
-// follow, vote once they have been stable for a while, and go when they have been dead for long,
-// but never so many that those left are no majority. Pure functions of what the leader sees.
+// The health of the servers, as a pure function of what the leader sees.
 // Source: Consul's autopilot, whose options these are.
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -41,17 +38,19 @@ struct AutopilotServer {
   peer::v1::Server server;
   absl::Duration last_contact;
   uint64_t last_index = 0;
-  uint64_t last_term = 0;
+  uint64_t last_term = 0;  // 0 until it has answered this leader.
   // For how long it has lacked an entry that the leader has. Few entries may be many bytes.
   absl::Duration behind_for;
+  bool trails = false;  // By more than max_trailing_logs.
   bool healthy = false;
-  absl::Time stable_since;  // InfinitePast while it is not healthy.
   absl::Duration stable_for;
 };
 
 struct AutopilotState {
   bool known = false;  // This server leads, and so knows.
   std::vector<AutopilotServer> servers;
+  std::vector<std::string> joining;  // Names of running servers that are not members yet.
+  std::vector<std::string> faults;   // That last until an operator acts, in words.
   bool healthy = false;
   int failure_tolerance = 0;  // Voters that may still fail.
 };
@@ -60,21 +59,14 @@ struct AutopilotState {
 peer::v1::AutopilotResult ToProto(const AutopilotState& state);
 AutopilotState FromProto(const peer::v1::AutopilotResult& result);
 
-struct MembershipChange {
-  enum class Kind { kAdd, kFollow, kVote, kRemove } kind = Kind::kAdd;
-  uint64_t id = 0;
-  friend bool operator==(const MembershipChange&, const MembershipChange&) = default;
-};
+// Whether it has missed so many heartbeats that it is down or cut off.
+bool IsSilent(const AutopilotServer& server);
 
 // Fills in what follows from the members' contacts and indexes.
-void JudgeHealth(const AutopilotOptions& options, uint64_t leader_last_index,
-                 AutopilotState& state);
-
-// `candidates` are servers that were heard of lately and are no members. Up to `expected` voters a
-// server votes as soon as it has caught up.
-std::optional<MembershipChange> NextChange(const AutopilotOptions& options,
-                                           const AutopilotState& state,
-                                           const std::vector<uint64_t>& candidates,
-                                           uint64_t leader_last_index, int expected);
+void JudgeHealth(const AutopilotOptions& options, AutopilotState& state);
+// Derives the health of the cluster from that of its servers.
+void SummarizeHealth(AutopilotState& state);
+// In words for operators; empty if the cluster is healthy.
+std::vector<std::string> WhyUnhealthy(const AutopilotState& state);
 
 }  // namespace pharos::cluster

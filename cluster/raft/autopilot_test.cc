@@ -1,136 +1,72 @@
 #include "cluster/raft/autopilot.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <string_view>
+#include <functional>
 
 namespace pharos::cluster {
 namespace {
 
-using Kind = MembershipChange::Kind;
-
-AutopilotServer Member(uint64_t id, RaftRole role, absl::Duration last_contact,
-                       absl::Duration stable_for = absl::Minutes(1), uint64_t last_index = 100) {
-  AutopilotServer server;
-  server.id = id;
-  server.role = role;
-  server.last_contact = last_contact;
-  server.last_index = last_index;
-  server.stable_for = stable_for;
-  return server;
+AutopilotState ThreeHealthyVoters() {
+  AutopilotState state;
+  state.known = true;
+  for (const char* name : {"a", "b", "c"}) {
+    AutopilotServer& server = state.servers.emplace_back();
+    server.server.set_name(name);
+    server.role = RaftRole::kVoter;
+    server.last_index = 1000;
+    server.last_term = 1;
+  }
+  state.servers[0].leader = true;
+  return state;
 }
 
-AutopilotServer LeadingServer() {
-  AutopilotServer server = Member(1, RaftRole::kVoter, absl::ZeroDuration());
-  server.leader = true;
-  return server;
+TEST(JudgeHealth, ToleratesShortLag) {
+  AutopilotState state = ThreeHealthyVoters();
+  state.servers[2].last_index = 999;
+  state.servers[2].behind_for = absl::Seconds(1);
+  JudgeHealth({}, state);
+  EXPECT_TRUE(state.healthy);
+  EXPECT_EQ(state.failure_tolerance, 1);
 }
 
-constexpr absl::Duration kLately = absl::Milliseconds(20);
-constexpr absl::Duration kLongAgo = absl::Minutes(2);
-
-TEST(NextChange, TakesIn_Promotes_AndCleansUp) {
+TEST(JudgeHealth, SaysWhatIsWrong) {
   const struct {
-    std::string_view shows;
-    std::vector<AutopilotServer> servers;
-    std::vector<uint64_t> candidates;
-    int expected;
-    std::optional<MembershipChange> want;
+    std::function<void(AutopilotState&)> change;
+    std::string why;
+    int tolerance;
   } kRows[] = {
-      {"nothing to do",
-       {LeadingServer(), Member(2, RaftRole::kVoter, kLately)},
-       {},
-       0,
-       std::nullopt},
-      {"a candidate is taken in", {LeadingServer()}, {7, 8}, 0, {{Kind::kAdd, 7}}},
-      {"a new member follows at once",
-       {LeadingServer(), Member(2, RaftRole::kSpare, kLately)},
-       {},
-       0,
-       {{Kind::kFollow, 2}}},
-      {"one that is silent does not",
-       {LeadingServer(), Member(2, RaftRole::kVoter, kLately), Member(3, RaftRole::kVoter, kLately),
-        Member(4, RaftRole::kSpare, kLongAgo)},
-       {},
-       0,
-       {{Kind::kRemove, 4}}},
-      {"a follower votes once it was stable",
-       {LeadingServer(), Member(2, RaftRole::kStandby, kLately)},
-       {},
-       0,
-       {{Kind::kVote, 2}}},
-      {"and not before",
-       {LeadingServer(), Member(2, RaftRole::kStandby, kLately, absl::Seconds(9))},
-       {},
-       0,
-       std::nullopt},
-      {"unless the servers that were expected are not yet there",
-       {LeadingServer(), Member(2, RaftRole::kStandby, kLately, absl::ZeroDuration())},
-       {},
-       3,
-       {{Kind::kVote, 2}}},
-      {"one that is far behind does not",
-       {LeadingServer(), Member(2, RaftRole::kStandby, kLately, absl::Minutes(1), 3)},
-       {},
-       3,
-       std::nullopt},
-      {"a dead voter goes while the living are a majority",
-       {LeadingServer(), Member(2, RaftRole::kVoter, kLately),
-        Member(3, RaftRole::kVoter, kLongAgo)},
-       {},
-       0,
-       {{Kind::kRemove, 3}}},
-      {"and stays when they are none",
-       {LeadingServer(), Member(2, RaftRole::kVoter, kLongAgo)},
-       {},
-       0,
-       std::nullopt},
+      {[](auto& state) { state.servers[2].last_contact = absl::Minutes(2); },
+       "server c does not answer the leader", 0},
+      {[](auto& state) { state.servers[2].last_term = 0; }, "server c does not answer the leader",
+       0},
+      {[](auto& state) { state.servers[2].behind_for = absl::Seconds(6); },
+       "server c has not caught up", 0},
+      {[](auto& state) { state.servers[2].last_index = 3; }, "server c has not caught up", 0},
+      {[](auto& state) { state.servers[2].role = RaftRole::kStandby; },
+       "server c is not a voter yet", 0},
+      {[](auto& state) { state.joining = {"d"}; }, "server d is waiting to be added", 1},
+      {[](auto& state) { state.faults = {"a fault"}; }, "a fault", 1},
   };
   for (const auto& row : kRows) {
-    AutopilotState state;
-    state.servers = row.servers;
-    JudgeHealth({}, 1000, state);
-    for (AutopilotServer& server : state.servers) {
-      if (server.last_index == 100) server.last_index = 1000;
-    }
-    JudgeHealth({}, 1000, state);
-    EXPECT_EQ(NextChange({}, state, row.candidates, 1000, row.expected), row.want) << row.shows;
+    AutopilotState state = ThreeHealthyVoters();
+    row.change(state);
+    state = FromProto(ToProto(state));
+    JudgeHealth({}, state);
+    EXPECT_FALSE(state.healthy) << row.why;
+    EXPECT_THAT(WhyUnhealthy(state), testing::ElementsAre(row.why));
+    EXPECT_EQ(state.failure_tolerance, row.tolerance) << row.why;
   }
 }
 
-TEST(NextChange, KeepsTheDeadWhenToldTo) {
-  AutopilotState state;
-  state.servers = {LeadingServer(), Member(2, RaftRole::kVoter, kLately),
-                   Member(3, RaftRole::kVoter, kLongAgo)};
-  JudgeHealth({}, 100, state);
-  EXPECT_EQ(NextChange({.cleanup_dead_servers = false}, state, {}, 100, 0), std::nullopt);
-  EXPECT_EQ(NextChange({.min_quorum = 3}, state, {}, 100, 0), std::nullopt);
-}
-
-TEST(JudgeHealth, CallsAServerUnhealthyThatStaysAFewEntriesBehind) {
-  AutopilotState state;
-  AutopilotServer& server = state.servers.emplace_back();
-  server.last_index = 99;
-  server.behind_for = absl::Seconds(1);
-  JudgeHealth({}, 100, state);
-  EXPECT_TRUE(state.healthy);
-  server.behind_for = absl::Seconds(6);
-  state = FromProto(ToProto(state));
-  JudgeHealth({}, 100, state);
-  EXPECT_FALSE(state.healthy);
-}
-
-TEST(JudgeHealth, CountsWhatMayStillFail) {
-  AutopilotState state;
-  state.servers = {LeadingServer(), Member(2, RaftRole::kVoter, kLately),
-                   Member(3, RaftRole::kVoter, kLately)};
-  JudgeHealth({}, 100, state);
-  EXPECT_TRUE(state.healthy);
-  EXPECT_EQ(state.failure_tolerance, 1);
-  state.servers[2].last_contact = kLongAgo;
-  JudgeHealth({}, 100, state);
-  EXPECT_FALSE(state.healthy);
-  EXPECT_EQ(state.failure_tolerance, 0);
+TEST(JudgeHealth, IsNeverHealthyWithoutTheLeadersView) {
+  for (AutopilotState state : {AutopilotState(), ThreeHealthyVoters()}) {
+    state.known = false;
+    JudgeHealth({}, state);
+    EXPECT_FALSE(state.healthy);
+    EXPECT_EQ(state.failure_tolerance, 0);
+  }
 }
 
 }  // namespace

@@ -13,9 +13,12 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
 #include "base/file.h"
+#include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
 namespace {
@@ -56,6 +59,8 @@ bool IsEmpty(const std::string& path) {
 
 }  // namespace
 
+uint64_t NewRaftId() { return (SecureRandomU64() >> 1) | 1; }
+
 absl::StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(const std::string& data_dir,
                                                                    const std::string& node_id) {
   std::unique_ptr<DataDirectory> directory(new DataDirectory(data_dir + "/raft", node_id));
@@ -68,6 +73,8 @@ absl::StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(const std::st
   RETURN_IF_ERROR(CreateDirectories(directory->log_path()));
   RETURN_IF_ERROR(directory->Lock());
   RETURN_IF_ERROR(directory->Load());
+  if (directory->pending_ == kDiscard) RETURN_IF_ERROR(directory->DiscardLog());
+  RETURN_IF_ERROR(directory->ReadConsulPeersFile());
   return directory;
 }
 
@@ -94,10 +101,7 @@ absl::Status DataDirectory::Load() {
           "%s has a Raft log but no server.json, so the owner of the log is unknown. %s", path_,
           absl::StrFormat(kStartOver, path_)));
     }
-    // One bit less, as some show it as a signed number.
-    do {
-      raft_id_ = SecureRandomU64() >> 1;
-    } while (raft_id_ == 0);
+    raft_id_ = NewRaftId();
     return Save();
   }
   const absl::StatusOr<json> value = ReadJson(path);
@@ -121,6 +125,8 @@ absl::Status DataDirectory::Load() {
         absl::StrFormat("%s has no raft_id. %s", path, absl::StrFormat(kStartOver, path_)));
   }
   cluster_id_ = TextOf(*value, "cluster_id");
+  pending_ = TextOf(*value, "pending");
+  if (!absl::SimpleAtoi(TextOf(*value, "peak_size"), &peak_size_)) peak_size_ = 0;
   const std::string reached = TextOf(*value, "reached_index");
   if (!reached.empty() && !absl::SimpleAtoi(reached, &reached_index_)) {
     return absl::DataLossError(absl::StrFormat("%s has an invalid reached_index \"%s\". %s", path,
@@ -137,12 +143,71 @@ absl::Status DataDirectory::Load() {
 }
 
 absl::Status DataDirectory::Save() const {
-  const json value = {{"format", kFormat},
-                      {"raft_id", absl::StrCat(raft_id_)},
-                      {"cluster_id", cluster_id_},
-                      {"node_id", node_id_},
-                      {"reached_index", absl::StrCat(reached_index_)}};
+  json value = {{"format", kFormat},
+                {"raft_id", absl::StrCat(raft_id_)},
+                {"cluster_id", cluster_id_},
+                {"node_id", node_id_},
+                {"peak_size", absl::StrCat(peak_size_)},
+                {"reached_index", absl::StrCat(reached_index_)}};
+  if (!pending_.empty()) value["pending"] = pending_;
   return ReplaceFile(path_ + "/server.json", value.dump(2) + "\n");
+}
+
+absl::Status DataDirectory::SetPeakSize(uint32_t size) {
+  return std::exchange(peak_size_, size) == size ? absl::OkStatus() : Save();
+}
+
+absl::Status DataDirectory::SetPending(std::string pending) {
+  pending_ = std::move(pending);
+  return Save();
+}
+
+absl::Status DataDirectory::BeginRecovery(absl::Time now) {
+  if (cluster_id_.empty() || IsEmpty(log_path())) {
+    return absl::FailedPreconditionError(
+        absl::StrFormat("%s was never part of a cluster: there is nothing to recover", path_));
+  }
+  cluster_id_ = RecoveredClusterId(cluster_id_, now);
+  peak_size_ = 0;
+  return SetPending(kRecover);
+}
+
+// Save syncs the directory, and with it the renaming.
+absl::Status DataDirectory::DiscardLog() {
+  const std::string aside = log_path() + ".diverged";
+  std::error_code error;
+  if (!IsEmpty(log_path())) {
+    std::filesystem::remove_all(aside, error);
+    if (!error) std::filesystem::rename(log_path(), aside, error);
+  }
+  if (!error) std::filesystem::remove(last_contact_path(), error);
+  if (error) {
+    return absl::InternalError(
+        absl::StrFormat("cannot move %s to %s: %s", log_path(), aside, error.message()));
+  }
+  RETURN_IF_ERROR(CreateDirectories(log_path()));
+  raft_id_ = NewRaftId();
+  reached_index_ = 0;
+  return SetPending("");
+}
+
+// Consul's operators recover a cluster by writing a list of its servers to this file.
+absl::Status DataDirectory::ReadConsulPeersFile() {
+  const std::string path = path_ + "/peers.json";
+  const json peers = json::parse(ReadFile(path, kFileOctetsMax).value_or("{}"), nullptr, false);
+  if (peers.is_object()) return absl::OkStatus();
+  absl::Status begun = absl::InvalidArgumentError(
+      absl::StrFormat(R"(expected this server alone: [{"id": "%s"}])", node_id_));
+  if (peers.is_array() && peers.size() == 1 && TextOf(peers[0], "id") == node_id_) {
+    begun = BeginRecovery(absl::Now());
+  }
+  if (!begun.ok()) {
+    PHAROS_LOG(kError, "agent.server",
+               "Ignoring %s: %s. To recover from a lost quorum, see docs/guides/recovery.md", path,
+               std::string(begun.message()));
+    return absl::OkStatus();
+  }
+  return SavePeers({});
 }
 
 absl::Status DataDirectory::SetClusterId(const std::string& cluster_id) {

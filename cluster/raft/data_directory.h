@@ -3,11 +3,13 @@
 //
 //   LOCK          held while a process uses the directory
 //   server.json   {"format": 1, "raft_id": "…", "cluster_id": "…", "node_id": "…",
-//                 "reached_index": "…"}
+//                 "reached_index": "…", "peak_size": "…", "pending": "recover" or "discard", if the
+//                 next start has that to do}
 //   peers.json    the servers it knew last, so that it finds them again
 //   last_contact  the log position at the last orderly stop; the file's time is when a leader last
 //                 confirmed the catalog
 //   log/          libraft's log, metadata and snapshots
+//   log.diverged/ the last log that was discarded because it differed from the other servers'
 #pragma once
 
 #include <cstdint>
@@ -17,9 +19,13 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {
+
+// Random, and never 0. It has 63 bits, as some programs show it as a signed number.
+uint64_t NewRaftId();
 
 class DataDirectory {
  public:
@@ -43,16 +49,31 @@ class DataDirectory {
   // The log reached this index once; if it ends before, something of it is gone.
   uint64_t reached_index() const { return reached_index_; }
   absl::Status SetReachedIndex(uint64_t index);
+  // As in MembershipPlanner.
+  uint32_t peak_size() const { return peak_size_; }
+  absl::Status SetPeakSize(uint32_t size);
+  // Gives the cluster a new ID. The log is rewritten at the next start (cluster/raft/recover.h).
+  // FailedPrecondition if there is nothing to recover.
+  absl::Status BeginRecovery(absl::Time now);
+  bool is_recovering() const { return pending_ == kRecover; }
+  absl::Status EndRecovery() { return SetPending(""); }
+  // The next Open moves the log aside, and makes this a new server of the same cluster.
+  absl::Status DiscardLogAtNextOpen() { return SetPending(kDiscard); }
   // Those kept last; none when there are none, or they cannot be read.
   std::vector<peer::v1::Server> LoadPeers() const;
   absl::Status SavePeers(const std::vector<peer::v1::Server>& peers);
 
  private:
+  static constexpr char kRecover[] = "recover", kDiscard[] = "discard";
+
   DataDirectory(std::string path, std::string node_id)
       : path_(std::move(path)), node_id_(std::move(node_id)) {}
   absl::Status Lock();
   absl::Status Load();
   absl::Status Save() const;
+  absl::Status SetPending(std::string pending);
+  absl::Status DiscardLog();
+  absl::Status ReadConsulPeersFile();
 
   const std::string path_;
   const std::string node_id_;
@@ -60,6 +81,8 @@ class DataDirectory {
   uint64_t raft_id_ = 0;
   std::string cluster_id_;
   uint64_t reached_index_ = 0;
+  uint32_t peak_size_ = 0;
+  std::string pending_;
 };
 
 }  // namespace pharos::cluster

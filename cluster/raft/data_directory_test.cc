@@ -50,6 +50,43 @@ TEST_F(DataDirectoryTest, KeepsWhoTheServerIs) {
   EXPECT_TRUE(absl::IsFailedPrecondition((*again)->SetClusterId("c-2")));
 }
 
+TEST_F(DataDirectoryTest, DiscardsItsLogAtTheNextOpenButStaysInItsCluster) {
+  uint64_t raft_id = 0;
+  {
+    const auto directory = Open();
+    raft_id = (*directory)->raft_id();
+    ASSERT_TRUE((*directory)->SetClusterId("c-1").ok());
+    ASSERT_TRUE((*directory)->SetReachedIndex(9).ok());
+    Put("log/segment", "entries");
+    ASSERT_TRUE((*directory)->DiscardLogAtNextOpen().ok());
+  }
+  const uint64_t new_id = (*Open())->raft_id();
+  EXPECT_NE(new_id, raft_id);
+  const auto directory = Open();
+  EXPECT_EQ((*directory)->raft_id(), new_id);
+  EXPECT_EQ((*directory)->cluster_id(), "c-1");
+  EXPECT_EQ((*directory)->reached_index(), 0u);
+  EXPECT_TRUE(std::filesystem::is_empty(path_ + "/raft/log"));
+  EXPECT_TRUE(std::filesystem::exists(path_ + "/raft/log.diverged/segment"));
+}
+
+TEST_F(DataDirectoryTest, RecoversFromConsulsPeersFileOnlyIfItNamesThisServerAlone) {
+  ASSERT_TRUE((*Open())->SetClusterId("c-1").ok());
+  Put("log/segment", "entries");
+  for (const char* ignored : {"", "[]", "[7]", R"(["10.0.0.1:8300"])", R"([{"id": "node-2"}])",
+                              R"([{"id": "node-1"}, {"id": "node-2"}])"}) {
+    Put("peers.json", ignored);
+    EXPECT_FALSE((*Open())->is_recovering()) << ignored;
+  }
+  Put("peers.json", R"([{"id": "node-1", "address": "10.0.0.1:8300"}])");
+  const std::string recovered = (*Open())->cluster_id();
+  EXPECT_NE(recovered, "c-1");
+  EXPECT_TRUE((*Open())->is_recovering()) << "until the log has been rewritten";
+  EXPECT_TRUE((*Open())->EndRecovery().ok());
+  EXPECT_FALSE((*Open())->is_recovering());
+  EXPECT_EQ((*Open())->cluster_id(), recovered);
+}
+
 TEST_F(DataDirectoryTest, IsOfOneProcessAtATime) {
   const auto first = Open();
   ASSERT_TRUE(first.ok());

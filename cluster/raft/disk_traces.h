@@ -11,6 +11,8 @@ namespace pharos::cluster {
 
 // As it is called where what does not work is listed (base/trouble.h).
 inline constexpr char kDiskTakesNothing[] = "Cannot write the Raft log to disk";
+// How the entries there begin that say why a server takes no part in Raft.
+inline constexpr char kRunsAsClient[] = "This server is running as a client";
 
 class DiskTraces {
  public:

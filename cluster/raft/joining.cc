@@ -15,9 +15,9 @@ std::vector<Joining::Ask> Joining::Due(uint64_t now_ms, const Own& own) {
   // A leader adds the servers that had no data, so their last answers say nothing of a later
   // election.
   if (own.leader != 0) {
-    for (auto& [id, heard] : heard_) heard.blank = false;
+    for (auto& [id, heard] : heard_) heard.blank = heard.is_led = false;
   }
-  const uint64_t interval = own.is_member ? kAskMemberMs : kAskMs;
+  const uint64_t interval = own.is_member && own.leader != 0 ? kAskMemberMs : kAskMs;
   if (asked_ && now_ms - asked_ms_ < interval) return {};
   asked_ = true;
   asked_ms_ = now_ms;
@@ -35,7 +35,7 @@ std::vector<Joining::Ask> Joining::Due(uint64_t now_ms, const Own& own) {
   return asks;
 }
 
-void Joining::OnAnswer(uint64_t now_ms, const std::string& address,
+void Joining::OnAnswer(uint64_t now_ms, const Own& own, const std::string& address,
                        const peer::v1::IntroduceResponse& answer) {
   const uint64_t id = answer.self().raft_id();
   if (id == 0 || (heard_.size() >= kHeardMax && !heard_.contains(id))) return;
@@ -47,6 +47,7 @@ void Joining::OnAnswer(uint64_t now_ms, const std::string& address,
   heard.blank = !answer.has_state() && answer.cluster_id().empty();
   heard.in_cluster = answer.has_state() && !answer.cluster_id().empty();
   heard.word = answer.claim_granted();
+  heard.is_led = own.leader == 0 && answer.leader() != 0 && answer.cluster_id() == own.cluster_id;
 }
 
 bool Joining::IsFirst(uint64_t now_ms) const {
@@ -83,6 +84,11 @@ std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
   bool has_begun = own.has_state || !own.cluster_id.empty() || bootstrap_;
   for (const auto& [id, heard] : heard_) {
     if (now_ms - heard.at_ms >= kAskMemberMs + kFreshMs) continue;
+    if (heard.is_led && IsFresh(now_ms, heard)) {
+      return absl::StrFormat(
+          "server %s has a leader, but that does not reach this server: check the connection to %s",
+          heard.server.name(), self_.address());
+    }
     has_begun |= heard.in_cluster;
     if (heard.blank) empty += (empty.empty() ? "" : ", ") + heard.server.name();
   }

@@ -38,7 +38,7 @@ class Joining {
     kBootstrap,  // Begin a cluster.
   };
 
-  static constexpr uint64_t kAskMs = 1'000;         // While it is no member.
+  static constexpr uint64_t kAskMs = 1'000;         // While it is no member, or has no leader.
   static constexpr uint64_t kAskMemberMs = 10'000;  // To learn of others.
   static constexpr uint64_t kFreshMs = 5'000;       // An older answer counts no more.
   static constexpr uint64_t kWordMs = 30'000;       // For so long a word given is kept.
@@ -49,11 +49,11 @@ class Joining {
 
   // Whom to ask now.
   std::vector<Ask> Due(uint64_t now_ms, const Own& own);
-  void OnAnswer(uint64_t now_ms, const std::string& address,
+  void OnAnswer(uint64_t now_ms, const Own& own, const std::string& address,
                 const peer::v1::IntroduceResponse& answer);
   Verdict Decide(uint64_t now_ms, const Own& own) const;
-  // Why the servers that run elect no leader, for operators: too few for a first election, or some
-  // have no data. Else empty.
+  // Why the servers that run elect no leader, for operators: too few for a first election, some
+  // have no data, or only this one lacks a leader. Else empty.
   std::string WhyNoElection(uint64_t now_ms, const Own& own) const;
   // The answer to another server that asks.
   peer::v1::IntroduceResponse Answer(uint64_t now_ms, const Own& own,
@@ -65,7 +65,8 @@ class Joining {
     peer::v1::Server server;
     bool blank = false;
     bool in_cluster = false;
-    bool word = false;  // It gave us its word.
+    bool is_led = false;  // It has a leader of this server's cluster.
+    bool word = false;    // It gave us its word.
   };
   bool IsFresh(uint64_t now_ms, const Heard& heard) const {
     return now_ms - heard.at_ms < kFreshMs;

@@ -17,12 +17,30 @@ peer::v1::Server ServerOf(uint64_t id, int expect) {
   return server;
 }
 
+TEST(Joining, SaysWhenOnlyThisServerHasNoLeader) {
+  Joining joining(ServerOf(1, 3), {}, false);
+  Joining::Own own;
+  own.has_state = true;
+  own.cluster_id = "ours";
+  peer::v1::IntroduceResponse answer;
+  *answer.mutable_self() = ServerOf(2, 3);
+  answer.set_has_state(true);
+  answer.set_leader(3);
+  answer.set_cluster_id("another");
+  joining.OnAnswer(1000, own, answer.self().address(), answer);
+  EXPECT_EQ(joining.WhyNoElection(1000, own), "");
+  answer.set_cluster_id("ours");
+  joining.OnAnswer(1000, own, answer.self().address(), answer);
+  EXPECT_NE(joining.WhyNoElection(1000, own).find("connection to 10.0.0.1:8300"),
+            std::string::npos);
+}
+
 TEST(Joining, DoesNotBlameAServerThatHadNoDataBeforeTheLastLeader) {
   Joining joining(ServerOf(1, 2), {}, false);
   peer::v1::IntroduceResponse blank;
   *blank.mutable_self() = ServerOf(2, 2);
   blank.mutable_self()->set_name("s2");
-  joining.OnAnswer(1000, blank.self().address(), blank);
+  joining.OnAnswer(1000, {}, blank.self().address(), blank);
   Joining::Own own;
   own.has_state = true;
   EXPECT_NE(joining.WhyNoElection(1000, own), "");
@@ -73,7 +91,7 @@ class World {
         *request.mutable_from() = server.own.known[0];
         request.set_cluster_id(server.own.cluster_id);
         request.set_claim(ask.claim);
-        server.joining->OnAnswer(now_ms_, ask.address,
+        server.joining->OnAnswer(now_ms_, server.own, ask.address,
                                  target.joining->Answer(now_ms_, target.own, request));
       }
     }

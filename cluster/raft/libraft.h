@@ -29,4 +29,6 @@ enum { kProgressProbe = 0, kProgressPipeline = 1 };
 int progressState(struct raft* raft, unsigned position);
 raft_index progressNextIndex(struct raft* raft, unsigned position);
 void progressSetNextIndex(struct raft* raft, unsigned position, raft_index next_index);
+// Of its trail.h: the term of an entry, or 0 if the log does not have it.
+raft_term TrailTermOf(const struct raft_trail* trail, raft_index index);
 }

@@ -126,7 +126,10 @@ struct MemoryDisk::Impl {
     return 0;
   }
 
-  static int Start(raft_io*, unsigned, raft_io_tick_cb, raft_io_recv_cb) { return 0; }
+  static int Start(raft_io* io, unsigned, raft_io_tick_cb, raft_io_recv_cb) {
+    Of(io).impl_->started = true;
+    return 0;
+  }
 
   static int Bootstrap(raft_io* io, const raft_configuration* configuration) {
     MemoryDiskContent& content = Of(io).content_;
@@ -135,15 +138,6 @@ struct MemoryDisk::Impl {
     }
     content.term = 1;
     content.entries.push_back({.term = 1, .type = RAFT_CHANGE, .data = Encode(*configuration)});
-    return 0;
-  }
-
-  static int Recover(raft_io* io, const raft_configuration* configuration) {
-    MemoryDiskContent& content = Of(io).content_;
-    const uint64_t term = !content.entries.empty()      ? content.entries.back().term
-                          : content.snapshot != nullptr ? content.snapshot->term
-                                                        : 1;
-    content.entries.push_back({.term = term, .type = RAFT_CHANGE, .data = Encode(*configuration)});
     return 0;
   }
 
@@ -223,6 +217,7 @@ struct MemoryDisk::Impl {
 
   explicit Impl(uint64_t seed) : random(seed) {}
   raft_io io{};
+  bool started = false;  // `io.data` is then libraft's.
   Random random;
 };
 
@@ -243,7 +238,6 @@ MemoryDisk::MemoryDisk(MemoryDiskContent* content, std::function<uint64_t()> now
   io.load = Impl::Load;
   io.start = Impl::Start;
   io.bootstrap = Impl::Bootstrap;
-  io.recover = Impl::Recover;
   io.set_term = Impl::SetTerm;
   io.set_vote = Impl::SetVote;
   io.append = Impl::Append;
@@ -272,7 +266,7 @@ void MemoryDisk::WriteNext() {
   writes_.pop_front();
   write.apply();
   write.tell();
-  LegacyFireCompletedRequests(static_cast<struct raft*>(impl_->io.data));
+  if (impl_->started) LegacyFireCompletedRequests(static_cast<struct raft*>(impl_->io.data));
 }
 
 void MemoryDisk::Crash(size_t count) {

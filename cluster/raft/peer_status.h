@@ -23,4 +23,8 @@ inline absl::Status FromProto(const peer::v1::Status& status) {
   return {static_cast<absl::StatusCode>(status.code()), status.message()};
 }
 
+inline absl::Status Stopping() {
+  return absl::UnavailableError("the agent is stopping; nothing was changed");
+}
+
 }  // namespace pharos::cluster

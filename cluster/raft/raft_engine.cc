@@ -13,6 +13,7 @@
 #include "cluster/raft/disk_traces.h"
 #include "cluster/raft/libraft.h"
 #include "cluster/raft/log_sizes.h"
+#include "cluster/raft/message_checks.h"
 #include "cluster/raft/raft_messages.h"
 #include "cluster/raft/send_window.h"
 
@@ -24,7 +25,8 @@ constexpr unsigned kInflightEntriesMax = 256;
 // Of a snapshot whose end libraft does not hear of. A big catalog may take longer; it is then not
 // sent again, as one is on its way.
 constexpr unsigned kInstallTimeoutMs = 30 * 1000;
-constexpr unsigned kCatchUpRoundMs = 30 * 1000;
+// A promotion holds up all other changes, and is only begun for a server that has caught up.
+constexpr unsigned kCatchUpRoundMs = 5 * 1000;
 // raft_uv gives a snapshot to the disk in buffers of at most 2 GiB.
 constexpr size_t kImageBufferOctets = size_t{64} << 20;
 // So long after it was tried last, a full disk is full no more; it is tried every second.
@@ -804,11 +806,6 @@ absl::Status RaftEngine::Bootstrap(const std::vector<RaftServer>& servers) {
   return StatusOf(raft_bootstrap(&impl_->raft, configuration.get()), raft_errmsg(&impl_->raft));
 }
 
-absl::Status RaftEngine::Recover(const std::vector<RaftServer>& servers) {
-  Configuration configuration(servers);
-  return StatusOf(raft_recover(&impl_->raft, configuration.get()), raft_errmsg(&impl_->raft));
-}
-
 absl::Status RaftEngine::Start() {
   const int code = raft_start(&impl_->raft);
   if (!impl_->restore_error.ok()) return impl_->restore_error;
@@ -840,7 +837,7 @@ void RaftEngine::Tick() {
 void RaftEngine::Receive(uint64_t from, const peer::v1::Raft& message) {
   if (impl_->closing || impl_->recv == nullptr) return;
   std::optional<raft_message> in = MessageFromProto(message, from);
-  if (!in) return;
+  if (!in || !IsAcceptable(impl_->raft, from, message)) return DropInvalid(from);
   // What libraft knows a server by; it keeps a copy where it keeps it at all.
   const std::string address = absl::StrFormat("%d", from);
   in->server_id = from;
@@ -882,6 +879,10 @@ bool RaftEngine::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot&
     ++counters_.snapshots_refused;
     return false;
   }
+  if (!IsAcceptable(impl_->raft, from, info)) {
+    DropInvalid(from);
+    return false;
+  }
   Configuration configuration;
   raft_buffer encoded{.base = const_cast<char*>(info.configuration().data()),
                       .len = info.configuration().size()};
@@ -903,6 +904,14 @@ bool RaftEngine::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot&
   impl_->ReceiveMessage(in);
   if (leader() == from) impl_->heard_leader_ms = NowMs();
   return true;
+}
+
+void RaftEngine::DropInvalid(uint64_t from) {
+  ++counters_.messages_invalid;
+  PHAROS_LOG(kError, "agent.raft",
+             "Dropped a message that is malformed or contradicts this server's committed log: "
+             "raft_id=%d. If this repeats, repair this server (docs/guides/recovery.md)",
+             from);
 }
 
 void RaftEngine::SnapshotSent(uint64_t to) { snapshots_sending_.erase(to); }
@@ -942,7 +951,11 @@ absl::Status Change(std::unique_ptr<RaftEngine::Done>& slot, RaftEngine::Done do
     // libraft may remember a change that it has refused.
     if (finished != nullptr) (*finished)(StatusOf(status, nullptr));
   });
-  if (code != 0) return StatusOf(code, raft_errmsg(&raft));
+  if (code != 0) {
+    // raft_assign keeps a request that it has refused, and aborts at the next one.
+    if (raft.legacy.change == &change) raft.legacy.change = nullptr;
+    return StatusOf(code, raft_errmsg(&raft));
+  }
   slot = std::make_unique<RaftEngine::Done>(std::move(done));
   return absl::OkStatus();
 }

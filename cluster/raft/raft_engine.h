@@ -91,9 +91,6 @@ class RaftEngine {
   // Writes the first configuration of a new cluster: FailedPrecondition when there is one already.
   // Before Start.
   absl::Status Bootstrap(const std::vector<RaftServer>& servers);
-  // Puts another configuration in the place of the last one, whatever a majority thinks. Before
-  // Start, and only for an operator who knows that the others are gone.
-  absl::Status Recover(const std::vector<RaftServer>& servers);
   // Reads what the disk has and begins. DataLoss for what cannot be read.
   absl::Status Start();
   // `closed` is called when nothing of it runs any more.
@@ -149,6 +146,7 @@ class RaftEngine {
   struct Counters {
     uint64_t snapshots_taken = 0, snapshots_installed = 0, snapshots_sent = 0;
     uint64_t snapshots_failed = 0, snapshots_unreadable = 0;
+    uint64_t messages_invalid = 0;     // Dropped: no correct server sends them.
     uint64_t snapshots_refused = 0;    // By ReceiveSnapshot.
     uint64_t rejections_softened = 0;  // Overtaken, or while a snapshot is on its way.
   };
@@ -157,6 +155,8 @@ class RaftEngine {
  private:
   struct Impl;
   friend struct Impl;
+
+  void DropInvalid(uint64_t from);
 
   const RaftEngineOptions options_;
   RaftDisk& disk_;

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/random.h"
 #include "cluster/raft/libraft.h"
 #include "cluster/raft/memory_disk.h"
 
@@ -143,6 +144,7 @@ class EngineHost : public RaftEngineHost {
   std::vector<Snapshot> snapshots;
   std::map<uint64_t, std::string> applied;
   std::string restored;
+  std::string first_configuration;
   std::deque<std::pair<std::function<void()>, std::function<void()>>> elsewhere;
 
  private:
@@ -248,6 +250,139 @@ TEST(RaftEngine, AloneItLeadsAndApplies) {
   ASSERT_EQ(server.applied.size(), 1u);
   EXPECT_EQ(server.applied.begin()->second, "hello");
   EXPECT_EQ(server.applied.begin()->first, server.engine().last_applied());
+}
+
+// libraft would free the entries twice.
+TEST(RaftEngine, DropsEntriesThatContradictWhatIsCommitted) {
+  EngineHost server(1);
+  server.Bootstrap({1, 2, 3});
+  ASSERT_TRUE(server.engine().Start().ok());
+  peer::v1::Raft committed = Append(2, 1, 1, {2, 2});
+  committed.mutable_append_entries()->set_leader_commit(3);
+  server.engine().Receive(2, committed);
+  server.WriteAll();
+  ASSERT_EQ(server.engine().commit_index(), 3u);
+  server.engine().Receive(3, Append(3, 3, 3, {3}));
+  server.engine().Receive(3, Append(3, 2, 2, {3, 3}));
+  EXPECT_EQ(server.engine().counters().messages_invalid, 2u);
+  EXPECT_EQ(server.engine().last_index(), 3u);
+}
+
+// Messages whose numbers lie around those of the engine, so that many of them get far.
+class RandomPeer {
+ public:
+  RandomPeer(EngineHost& server, uint64_t seed) : server_(server), random_(seed) {}
+
+  void Act() {
+    RaftEngine& engine = server_.engine();
+    const uint64_t from = random_.Below(10) == 0 ? random_.Below(6) : 2 + random_.Below(2);
+    switch (random_.Below(12)) {
+      case 0:
+        for (uint32_t i = random_.Below(12); i > 0; --i) server_.Tick();
+        return;
+      case 1:
+        return server_.WriteAll();
+      case 2:
+        return static_cast<void>(server_.Propose("an entry"));
+      case 3:
+        return SendSnapshot(from);
+      default:
+        return engine.Receive(from, Message());
+    }
+  }
+
+ private:
+  bool Coin() { return random_.Below(2) == 0; }
+  uint64_t Near(uint64_t value) {
+    if (random_.Below(40) == 0) return Coin() ? 0 : UINT64_MAX - random_.Below(2);
+    return random_.Below(3) != 0 ? value
+                                 : value + 2 - std::min<uint64_t>(value + 2, random_.Below(6));
+  }
+  uint64_t Term() { return Near(server_.engine().term()); }
+  uint64_t Index() { return Near(server_.engine().last_index()); }
+  std::string Configuration() {
+    std::string bytes = server_.first_configuration;
+    if (Coin())
+      bytes[random_.Below(static_cast<uint32_t>(bytes.size()))] =
+          static_cast<char>(random_.Below(4));
+    if (random_.Below(8) == 0) bytes.resize(size_t{random_.Below(5)} * 8);
+    return bytes;
+  }
+  void SendSnapshot(uint64_t from) {
+    peer::v1::InstallSnapshot info;
+    info.set_term(Term());
+    info.set_last_term(Term());
+    info.set_last_index(Index());
+    info.set_configuration_index(Index());
+    info.set_configuration(Configuration());
+    RaftBuffer data(8);
+    std::fill_n(data.data(), data.size(), uint8_t{0});
+    server_.engine().ReceiveSnapshot(from, info, std::move(data));
+  }
+  peer::v1::Raft Message() {
+    peer::v1::Raft message;
+    switch (random_.Below(6)) {
+      case 0:
+        message = RequestVote(0, Index(), Term());
+        message.mutable_request_vote()->set_pre_vote(Coin());
+        message.mutable_request_vote()->set_disrupt_leader(Coin());
+        break;
+      case 1:
+        message.mutable_request_vote_result()->set_vote_granted(random_.Below(4) != 0);
+        message.mutable_request_vote_result()->set_pre_vote(Coin());
+        message.mutable_request_vote_result()->set_capacity(Coin() ? 0 : 32'768);
+        break;
+      case 2:
+        message.mutable_append_entries_result()->set_rejected(Coin() ? 0 : Index());
+        message.mutable_append_entries_result()->set_last_log_index(Index());
+        break;
+      case 3:
+        message.mutable_timeout_now()->set_last_log_index(Index());
+        message.mutable_timeout_now()->set_last_log_term(Term());
+        break;
+      default:
+        message = Append(0, Index(), Term(), {});
+        AddEntries(*message.mutable_append_entries());
+    }
+    message.set_term(Term());
+    return message;
+  }
+  void AddEntries(peer::v1::AppendEntries& append) {
+    append.set_leader_commit(Index());
+    for (uint32_t count = random_.Below(4); count > 0; --count) {
+      const uint32_t type = random_.Below(3) == 0 ? random_.Below(5) : 1;
+      const std::string data = type == 3 ? Configuration() : "an entry";
+      append.add_terms(Term());
+      append.add_types(type);
+      append.add_octets(static_cast<uint32_t>(data.size()));
+      append.mutable_data()->append(data);
+    }
+  }
+
+  EngineHost& server_;
+  Random random_;
+};
+
+TEST(RaftEngine, SurvivesAnyMessagesOfItsPeers) {
+  uint64_t invalid = 0, applied = 0, led = 0;
+  for (uint64_t seed = 1; seed <= 500; ++seed) {
+    EngineHost server(1);
+    server.Bootstrap({1, 2, 3});
+    server.first_configuration = server.content().entries.front().data;
+    ASSERT_TRUE(server.engine().Start().ok());
+    RandomPeer peer(server, seed);
+    for (int step = 0; step < 300; ++step) {
+      peer.Act();
+      server.engine().Settle();
+      led += server.engine().is_leader() ? 1 : 0;
+    }
+    server.WriteAll();
+    invalid += server.engine().counters().messages_invalid;
+    applied += server.applied.size();
+  }
+  EXPECT_GT(invalid, 0u);
+  EXPECT_GT(applied, 0u);
+  EXPECT_GT(led, 0u);
 }
 
 TEST(RaftEngine, NobodyElseMayPropose) {

@@ -5,9 +5,7 @@
 #include <iterator>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_split.h"
 #include "base/check.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -19,15 +17,6 @@ namespace {
 
 using peer::v1::Message;
 
-// How long a server that was heard of counts as there.
-constexpr uint64_t kAliveMs = 10'000;
-constexpr uint64_t kAutopilotMs = 500;
-// Until a change is tried again for which the disks had no room.
-constexpr uint64_t kFullDisksMs = 10'000;
-// No answer is overtaken by others for so long.
-constexpr uint64_t kLostEntriesMs = 3'000;
-constexpr uint64_t kCommitTimesMs = 60'000;
-constexpr uint64_t kViewMs = 2'000;
 // A leader that asks counts as led by for so much of the election time since a follower's word.
 constexpr uint32_t kLeaseParts = 2;
 constexpr size_t kRoundsMax = 8;
@@ -37,34 +26,19 @@ absl::Status OutcomeUnknown() {
       "the leader was lost before the outcome was known; the change may or may not have been "
       "applied");
 }
-absl::Status Stopping() {
-  return absl::UnavailableError("the agent is stopping; nothing was changed");
-}
 
 }  // namespace
-
-std::string EncodeServerAddress(const peer::v1::Server& server) {
-  return absl::StrCat(server.name(), "\t", server.node_id(), "\t", server.address());
-}
-
-peer::v1::Server DecodeServerAddress(uint64_t raft_id, const std::string& address) {
-  peer::v1::Server server;
-  server.set_raft_id(raft_id);
-  const std::vector<std::string> parts = absl::StrSplit(address, '\t');
-  server.set_name(parts[0]);
-  if (parts.size() > 1) server.set_node_id(parts[1]);
-  if (parts.size() > 2) server.set_address(parts[2]);
-  return server;
-}
 
 RaftNode::RaftNode(const RaftNodeOptions& options, RaftDisk& disk, RaftNodeHost& host)
     : options_(options),
       host_(host),
       state_machine_(options.self.datacenter()),
-      engine_(options.engine, disk, *this) {
+      engine_(options.engine, disk, *this),
+      known_(options.self),
+      divergence_(options.self.raft_id(), [this] { return state_machine_.Checksum(); }) {
   started_ms_ = Now();
   next_request_ = options_.seed;
-  Learn(options_.self, true);
+  planner_.SetPeakSize(options_.peak_size);
 }
 
 RaftNode::~RaftNode() = default;
@@ -121,6 +95,7 @@ void RaftNode::Settle() {
   PumpProposals();
   PumpReads();
   Hint();
+  divergence_.OnState(state_machine_.applied_index(), engine_.last_applied());
   engine_.Settle();
 }
 
@@ -128,7 +103,8 @@ void RaftNode::Tick() {
   if (closing_) return;
   if (engine_.disk().needs_ticks()) engine_.Tick();
   Expire();
-  if (led_term_ != 0 && !OtherVoters().empty()) StartRound();
+  CheckDivergence();
+  if (led_term_ != 0 && engine_.configuration().size() > 1) StartRound();
   // Nothing of earlier terms is committed before something of the leader's own is (Raft, section
   // 5.4.2). libraft puts an empty entry into the log when a server is elected, but not if its disk
   // is full just then; so it is made up for, as often as it takes.
@@ -160,20 +136,15 @@ void RaftNode::RenewSnapshot() {
   replaces_snapshot_ = !ProposeEntry({}, take).ok();
 }
 
-void RaftNode::RecordCommitTime() {
-  if (led_term_ == 0) return committed_ms_.clear();
-  committed_ms_.try_emplace(engine_.commit_index(), Now());
-  // One old record stays, for a server that lacks even that entry.
-  while (committed_ms_.size() > 1 &&
-         Now() - std::next(committed_ms_.begin())->second > kCommitTimesMs) {
-    committed_ms_.erase(committed_ms_.begin());
+void RaftNode::CheckDivergence() {
+  if (is_ready()) {
+    const std::vector<uint64_t> others = OtherVoters();
+    std::set<uint64_t> voters(others.begin(), others.end());
+    voters.insert(engine_.id());
+    divergence_.Lead(Now(), engine_.last_index(), voters);
   }
-}
-
-absl::Duration RaftNode::BehindFor(uint64_t last_index) const {
-  const auto lacked = committed_ms_.upper_bound(last_index);
-  if (lacked == committed_ms_.end()) return absl::ZeroDuration();
-  return absl::Milliseconds(static_cast<int64_t>(Now() - lacked->second));
+  if (divergence_.diverged_at() == 0 || std::exchange(retired_, true)) return;
+  host_.OnDiverged(divergence_.diverged_at());
 }
 
 void RaftNode::NoticeLeadership() {
@@ -270,6 +241,12 @@ void RaftNode::Propose(Proposal proposal, bool from_peer) {
         absl::StrFormat("Server \"%s\" does not support this type of change. Upgrade all servers "
                         "first; nothing was changed",
                         options_.self.name())));
+  }
+  // Applying an entry must give exactly one outcome.
+  if (const auto& entry = proposal.entry;
+      entry && (entry->has_restore() == entry->has_set_autopilot() || !entry->commands().empty() ||
+                !entry->requests().empty())) {
+    return proposal.done(absl::InvalidArgumentError("expected a restore or Autopilot settings"));
   }
   if (proposals_.size() >= kProposalsMax) {
     ++counters_.refused;
@@ -559,6 +536,7 @@ void RaftNode::NoticeLeader() {
 }
 
 void RaftNode::Apply(uint64_t index, Octets octets) {
+  divergence_.OnState(state_machine_.applied_index(), index - 1);
   bool repaired = false;
   const absl::StatusOr<log::v1::Entry> entry = DecodeEntry(octets, &repaired);
   if (!entry.ok()) host_.OnFatal(std::string(entry.status().message()));
@@ -758,6 +736,8 @@ void RaftNode::StartRound() {
     Message message;
     message.mutable_confirm()->set_number(number);
     message.mutable_confirm()->set_term(led_term_);
+    message.mutable_confirm()->set_peak_size(planner_.peak_size());
+    divergence_.FillRequest(*message.mutable_confirm());
     host_.SendTo(server.id, std::move(message));
   }
 }
@@ -771,14 +751,20 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
   const uint64_t ago = Now() - std::min(Now(), heard_leader_ms_);
   result.set_heard_ms_ago(static_cast<uint32_t>(std::min<uint64_t>(ago, UINT32_MAX)));
   result.set_last_index(engine_.last_index());
+  if (follows) {
+    if (confirm.peak_size() != 0) planner_.SetPeakSize(confirm.peak_size());
+    divergence_.OnRequest(confirm);
+    divergence_.FillReport(result);
+  }
   host_.SendTo(from, std::move(message));
 }
 
 void RaftNode::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& result) {
+  if (led_term_ == 0) return;
+  divergence_.OnReport(from, result.checksum());
   const auto found = rounds_.find(result.number());
-  if (found == rounds_.end() || led_term_ == 0) return;
+  if (found == rounds_.end()) return;
   Contact& contact = contacts_[from];
-  contact.heard_ms = Now();
   contact.last_index = result.last_index();
   contact.term = result.term();
   Round& round = found->second;
@@ -808,7 +794,11 @@ void RaftNode::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& res
 
 void RaftNode::Receive(uint64_t from, Message message) {
   if (closing_) return;
-  if (led_term_ != 0) contacts_[from].heard_ms = Now();
+  // Only an answer shows that the connection works in both directions.
+  if (led_term_ != 0 &&
+      (message.has_confirm_result() || message.raft().has_append_entries_result())) {
+    contacts_[from].heard_ms = Now();
+  }
   switch (message.message_case()) {
     case Message::kRaft:
       engine_.Receive(from, message.raft());
@@ -861,34 +851,6 @@ void RaftNode::Receive(uint64_t from, Message message) {
     case Message::MESSAGE_NOT_SET:
       break;  // Of a newer version, which does without an answer.
   }
-}
-
-// A leader never sends again what a server has acknowledged. The next leader knows nothing of that.
-void RaftNode::NoticeLostEntries(uint64_t from, const peer::v1::AppendEntriesResult& result) {
-  uint64_t& since_ms = contacts_[from].denies_since_ms;
-  const uint64_t acknowledged = engine_.match_index(from);
-  if (result.rejected() == 0 || result.last_log_index() >= acknowledged) {
-    since_ms = 0;
-    return;
-  }
-  if (since_ms == 0) since_ms = Now();
-  if (Now() - since_ms < kLostEntriesMs) return;
-  since_ms = Now();
-  const std::vector<AutopilotServer> servers = autopilot_state().servers;
-  const auto next = std::ranges::find_if(servers, [&](const AutopilotServer& server) {
-    return server.role == RaftRole::kVoter && server.healthy && !server.leader &&
-           contacts_[server.id].denies_since_ms == 0;
-  });
-  const bool handed =
-      next != servers.end() && engine_.Transfer(next->id, [](const absl::Status&) {}).ok();
-  PHAROS_LOG(kError, "agent.server",
-             "A server has lost entries that it had acknowledged, possibly because its disk was "
-             "rolled back: server=%s had=%d has=%d. %s",
-             FindServer(from).value_or(peer::v1::Server()).name(), acknowledged,
-             result.last_log_index(),
-             handed ? "Transferring leadership so that the next leader resends them"
-                    : "The leader may have the only copy: save a snapshot from it with -stale "
-                      "before it restarts");
 }
 
 bool RaftNode::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info,
@@ -1047,271 +1009,6 @@ absl::Duration RaftNode::last_contact() const {
   if (engine_.is_leader()) return absl::ZeroDuration();
   const uint64_t since = heard_leader_ms_ == 0 ? started_ms_ : heard_leader_ms_;
   return absl::Milliseconds(static_cast<int64_t>(Now() - std::min(Now(), since)));
-}
-
-// Membership -----------------------------------------------------------------------------------
-
-void RaftNode::Learn(const peer::v1::Server& server, bool alive) {
-  if (server.raft_id() == 0) return;
-  if (!known_.contains(server.raft_id()) && known_.size() >= kKnownServersMax) {
-    if (!alive) return;
-    // Servers that were replaced over the years make room.
-    known_.erase(std::ranges::min_element(known_, {}, [this](const auto& each) {
-      return std::pair(each.first == engine_.id() || members_.contains(each.first),
-                       each.second.alive_ms);
-    }));
-  }
-  Known& known = known_[server.raft_id()];
-  // What is only told of by others does not take the place of what the server said itself.
-  if (alive || known.server.raft_id() == 0) known.server = server;
-  if (alive) known.alive_ms = Now();
-}
-
-std::vector<peer::v1::Server> RaftNode::known_servers() const {
-  std::vector<peer::v1::Server> servers;
-  servers.reserve(known_.size());
-  for (const auto& [id, known] : known_) servers.push_back(known.server);
-  return servers;
-}
-
-std::optional<peer::v1::Server> RaftNode::FindServer(uint64_t raft_id) const {
-  const auto found = known_.find(raft_id);
-  if (found != known_.end()) return found->second.server;
-  for (const RaftServer& server : engine_.configuration()) {
-    if (server.id == raft_id) return DecodeServerAddress(server.id, server.address);
-  }
-  return std::nullopt;
-}
-
-AutopilotOptions RaftNode::autopilot() const {
-  const log::v1::Autopilot& ours = state_machine_.autopilot();
-  if (ours.modify_index() == 0) return options_.autopilot;
-  AutopilotOptions options = FromProto(ours);
-  options.dead_after = options_.autopilot.dead_after;
-  return options;
-}
-
-AutopilotState RaftNode::autopilot_state() const {
-  AutopilotState state;
-  state.known = led_term_ != 0;
-  const uint64_t now = Now();
-  for (const RaftServer& member : engine_.configuration()) {
-    AutopilotServer server;
-    server.id = member.id;
-    server.role = member.role;
-    server.leader = member.id == engine_.leader();
-    server.server = FindServer(member.id).value_or(DecodeServerAddress(member.id, member.address));
-    const auto contact = contacts_.find(member.id);
-    if (member.id == engine_.id()) {
-      server.last_index = engine_.last_index();
-      server.last_term = engine_.term();
-      server.last_contact = last_contact();
-    } else if (contact != contacts_.end()) {
-      server.last_index = std::max(contact->second.last_index, engine_.match_index(member.id));
-      server.last_term = contact->second.term;
-      server.behind_for = BehindFor(server.last_index);
-      server.last_contact =
-          absl::Milliseconds(static_cast<int64_t>(now - std::min(now, contact->second.heard_ms)));
-    } else {
-      server.last_contact = absl::InfiniteDuration();
-    }
-    const auto stable = stable_since_ms_.find(member.id);
-    if (stable != stable_since_ms_.end()) {
-      server.stable_for =
-          absl::Milliseconds(static_cast<int64_t>(now - std::min(now, stable->second)));
-    }
-    state.servers.push_back(std::move(server));
-  }
-  JudgeHealth(autopilot(), engine_.last_index(), state);
-  return state;
-}
-
-void RaftNode::AskAutopilot(std::function<void(AutopilotState)> done) {
-  const uint64_t leader = engine_.leader();
-  if (closing_ || engine_.is_leader() || leader == 0 || views_.size() >= kReadsMax) {
-    return done(autopilot_state());
-  }
-  const uint64_t id = next_request_++;
-  views_.emplace(id, std::pair(std::move(done), Now() + kViewMs));
-  Message message;
-  message.mutable_autopilot()->set_id(id);
-  host_.SendTo(leader, std::move(message));
-}
-
-void RaftNode::OnAutopilotResult(const peer::v1::AutopilotResult& result) {
-  const auto found = views_.find(result.id());
-  if (found == views_.end()) return;
-  const auto done = std::move(found->second.first);
-  views_.erase(found);
-  AutopilotState state = FromProto(result);
-  uint64_t leader_last_index = 0;
-  for (const AutopilotServer& server : state.servers) {
-    if (server.leader) leader_last_index = server.last_index;
-  }
-  JudgeHealth(autopilot(), leader_last_index, state);
-  done(std::move(state));
-}
-
-// On every server, as any may lead next: who was removed is no candidate until it is heard of anew.
-void RaftNode::NoticeRemovals() {
-  std::set<uint64_t> members;
-  for (const RaftServer& server : engine_.configuration()) members.insert(server.id);
-  for (const uint64_t id : std::exchange(members_, members)) {
-    const auto known = known_.find(id);
-    if (!members.contains(id) && known != known_.end()) known->second.alive_ms = 0;
-  }
-}
-
-void RaftNode::RunAutopilot() {
-  const uint64_t now = Now();
-  if (now < autopilot_ms_ + kAutopilotMs) return;
-  NoticeRemovals();
-  if (!is_ready()) return;
-  autopilot_ms_ = now;
-  const AutopilotState state = autopilot_state();
-  for (const AutopilotServer& server : state.servers) {
-    if (!server.healthy) {
-      stable_since_ms_.erase(server.id);
-    } else {
-      stable_since_ms_.try_emplace(server.id, now);
-    }
-  }
-  if (engine_.change_pending() || engine_.transferring()) return;
-  std::vector<uint64_t> candidates;
-  for (const auto& [id, known] : known_) {
-    if (!members_.contains(id) && known.alive_ms != 0 && now - known.alive_ms < kAliveMs) {
-      candidates.push_back(id);
-    }
-  }
-  const std::optional<MembershipChange> change = NextChange(
-      autopilot(), state, candidates, engine_.last_index(), options_.self.bootstrap_expect());
-  if (!change) return;
-  const peer::v1::Server server = FindServer(change->id).value_or(peer::v1::Server());
-  const char* what = "";
-  absl::Status started;
-  // Nothing is tried again at once while the disks are full.
-  const auto wait_for_room = [this](const absl::Status& status) {
-    if (absl::IsResourceExhausted(status)) autopilot_ms_ = Now() + kFullDisksMs;
-  };
-  const auto done = [wait_for_room, name = server.name()](const absl::Status& status) {
-    wait_for_room(status);
-    if (!status.ok()) {
-      PHAROS_LOG(kWarn, "agent.server", "membership change failed: server=%s: %s", name,
-                 std::string(status.message()));
-    }
-  };
-  switch (change->kind) {
-    case MembershipChange::Kind::kAdd:
-      what = "adding server";
-      started = engine_.Add(change->id, EncodeServerAddress(server), done);
-      break;
-    case MembershipChange::Kind::kFollow:
-      what = "starting replication to server";
-      started = engine_.Assign(change->id, RaftRole::kStandby, done);
-      break;
-    case MembershipChange::Kind::kVote:
-      what = "promoting server to voter";
-      started = engine_.Assign(change->id, RaftRole::kVoter, done);
-      break;
-    case MembershipChange::Kind::kRemove:
-      what = "removing dead server";
-      started = engine_.Remove(change->id, done);
-      known_.erase(change->id);
-      break;
-  }
-  wait_for_room(started);
-  contacts_.try_emplace(change->id, Contact{.heard_ms = now, .last_index = 0, .term = 0});
-  PHAROS_LOG(kInfo, "agent.server", "%s: server=%s address=%s%s", what, server.name(),
-             server.address(), started.ok() ? "" : ": " + std::string(started.message()));
-}
-
-bool RaftNode::HasMajorityWithout(uint64_t id) const {
-  int voters = 0, living = 0;
-  for (const AutopilotServer& server : autopilot_state().servers) {
-    if (server.id == id || server.role != RaftRole::kVoter) continue;
-    ++voters;
-    // Until a server has answered this leader, its last contact is the election.
-    const bool answers =
-        server.last_term != 0 &&
-        server.last_contact < absl::Milliseconds(options_.engine.election_timeout_ms);
-    if (server.leader || answers) ++living;
-  }
-  return living > voters / 2;
-}
-
-void RaftNode::DoChange(const peer::v1::MembershipRequest& request, const ReadDone& done) {
-  absl::Status started;
-  switch (request.change_case()) {
-    case peer::v1::MembershipRequest::kAdd:
-      Learn(request.add(), true);
-      return done(absl::OkStatus());  // Autopilot does the rest.
-    case peer::v1::MembershipRequest::kRemove: {
-      const auto configuration = engine_.configuration();
-      const bool member =
-          std::any_of(configuration.begin(), configuration.end(),
-                      [&](const RaftServer& server) { return server.id == request.remove(); });
-      if (!member) {
-        return done(absl::NotFoundError(absl::StrFormat(
-            "id \"%d\" was not found in the Raft configuration", request.remove())));
-      }
-      // It would count at once and never be committed, nor be undone by that server's return.
-      if (!HasMajorityWithout(request.remove())) {
-        return done(
-            absl::FailedPreconditionError("removing that server would leave no quorum of reachable "
-                                          "voters; remove the dead servers first"));
-      }
-      // It stays known: the answer may be for itself.
-      members_.insert(request.remove());
-      started = engine_.Remove(request.remove(), done);
-      break;
-    }
-    case peer::v1::MembershipRequest::kTransferTo:
-      started = engine_.Transfer(request.transfer_to(), done);
-      break;
-    case peer::v1::MembershipRequest::CHANGE_NOT_SET:
-      started =
-          absl::UnimplementedError("this version does not support the requested membership change");
-      break;
-  }
-  if (!started.ok()) done(started);
-}
-
-void RaftNode::ChangeMembership(peer::v1::MembershipRequest request, ReadDone done) {
-  if (closing_) return done(Stopping());
-  if (engine_.is_leader()) return DoChange(request, done);
-  const uint64_t leader = engine_.leader();
-  if (leader == 0) return done(NoLeader());
-  const uint64_t id = next_request_++;
-  request.set_id(id);
-  membership_.emplace(id, std::pair(std::move(done), HoldDeadline()));
-  Message message;
-  *message.mutable_membership() = std::move(request);
-  host_.SendTo(leader, std::move(message));
-}
-
-void RaftNode::TransferLeadership(uint64_t to, ReadDone done) {
-  peer::v1::MembershipRequest request;
-  request.set_transfer_to(to);
-  ChangeMembership(std::move(request), std::move(done));
-}
-
-void RaftNode::OnMembership(uint64_t from, const peer::v1::MembershipRequest& request) {
-  const auto answer = [this, from, id = request.id()](const absl::Status& status) {
-    Message message;
-    message.mutable_membership_result()->set_id(id);
-    *message.mutable_membership_result()->mutable_status() = ToProto(status);
-    host_.SendTo(from, std::move(message));
-  };
-  if (!engine_.is_leader()) return answer(NoLeader());
-  DoChange(request, answer);
-}
-
-void RaftNode::OnMembershipResult(const peer::v1::MembershipResult& result) {
-  const auto found = membership_.find(result.id());
-  if (found == membership_.end()) return;
-  const ReadDone done = std::move(found->second.first);
-  membership_.erase(found);
-  done(FromProto(result.status()));
 }
 
 }  // namespace pharos::cluster

@@ -22,6 +22,9 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "cluster/raft/autopilot.h"
+#include "cluster/raft/divergence_check.h"
+#include "cluster/raft/known_servers.h"
+#include "cluster/raft/membership_planner.h"
 #include "cluster/raft/raft_engine.h"
 #include "cluster/raft/state_machine.h"
 #include "kv/timers.h"
@@ -48,6 +51,7 @@ struct RaftNodeOptions {
   // How long proposals and reads wait for a leader.
   absl::Duration hold = absl::Seconds(7);
   AutopilotOptions autopilot;
+  uint32_t peak_size = 0;  // What peak_size() was when this server last ran.
   // Where ids of requests begin: an answer to an earlier life of this server must fit none.
   uint64_t seed = 1;
   // Off where nobody will ever read one: snapshots then only shorten the log.
@@ -78,6 +82,9 @@ class RaftNodeHost {
   virtual void OnRestored(uint64_t /*index*/) {}
   // After OnRestored at the start: the entries that led to that catalog.
   virtual void OnEarlierEntries(const EarlierEntries& /*earlier*/) {}
+  // A majority of the voters has another state at `index`. This server sends no more Raft
+  // messages; the host is to restart it with an empty log and a new Raft ID.
+  virtual void OnDiverged(uint64_t index) = 0;
   // This server cannot go on without doing harm.
   [[noreturn]] virtual void OnFatal(const std::string& why) = 0;
 };
@@ -91,7 +98,6 @@ class RaftNode : private RaftEngineHost {
   static constexpr size_t kInflightMax = 8;
   static constexpr size_t kProposalsMax = 16384;
   static constexpr size_t kReadsMax = 16384;
-  static constexpr size_t kKnownServersMax = 256;
 
   // OK with the index at which the change is visible on this server. InvalidArgument, NotFound,
   // Aborted: what the catalog says of it. Unavailable, ResourceExhausted: not done. Unknown: nobody
@@ -138,8 +144,10 @@ class RaftNode : private RaftEngineHost {
 
   // Who there is, as others tell: by asking each other, or by gossip. The leader makes members of
   // them. `alive` says whether it was heard of just now.
-  void Learn(const peer::v1::Server& server, bool alive);
-  std::vector<peer::v1::Server> known_servers() const;
+  void Learn(const peer::v1::Server& server, bool alive) { known_.Learn(server, alive, Now()); }
+  std::vector<peer::v1::Server> known_servers() const { return known_.All(); }
+  // The node IDs of the servers that have left the gossip pool. The leader removes them.
+  void SetDeparted(std::set<std::string> node_ids) { departed_ = std::move(node_ids); }
   // This server has left, and its engine is not told so: from now on it sends no Raft messages,
   // which a leader would take for the wish to come back.
   void Retire() { retired_ = true; }
@@ -169,6 +177,9 @@ class RaftNode : private RaftEngineHost {
   const RaftEngine& engine() const { return engine_; }
   const StateMachine& state_machine() const { return state_machine_; }
   StateMachine& state_machine() { return state_machine_; }
+  const DivergenceCheck& divergence() const { return divergence_; }
+  uint32_t peak_size() const { return planner_.peak_size(); }
+  bool is_voter() const { return IsVoter(engine_.id()); }
   const peer::v1::Server& self() const { return options_.self; }
   // 0 on the leader.
   absl::Duration last_contact() const;
@@ -230,8 +241,7 @@ class RaftNode : private RaftEngineHost {
 
   absl::Status ProposeEntry(const log::v1::Entry& entry, RaftEngine::Done done);
   void RenewSnapshot();
-  void RecordCommitTime();
-  absl::Duration BehindFor(uint64_t last_index) const;
+  void CheckDivergence();
   void PublishApplied();
   void AnswerVisible();
   void NoticeLeadership();
@@ -252,10 +262,14 @@ class RaftNode : private RaftEngineHost {
   void FinishRounds();
   void Hint();
   void Expire();
-  void NoticeRemovals();
-  bool HasMajorityWithout(uint64_t id) const;
-  void RunAutopilot();
+
+  // raft_node_members.cc
+  void RecordCommitTime();
+  absl::Duration BehindFor(uint64_t last_index) const;
   void NoticeLostEntries(uint64_t from, const peer::v1::AppendEntriesResult& result);
+  void RunAutopilot();
+  absl::Status StartChange(const MembershipChange& change, const ReadDone& done);
+  absl::Status Remove(uint64_t id, const ReadDone& done);
   void DoChange(const peer::v1::MembershipRequest& request, const ReadDone& done);
 
   // raft_node_keys.cc
@@ -284,6 +298,10 @@ class RaftNode : private RaftEngineHost {
   StateMachine state_machine_;
   EarlierEntries earlier_;  // From loading the log until the snapshot is restored.
   RaftEngine engine_;
+  KnownServers known_;
+  DivergenceCheck divergence_;
+  MembershipPlanner planner_;
+  std::set<std::string> departed_;
   Counters counters_;
   bool closing_ = false;
 
@@ -334,19 +352,9 @@ class RaftNode : private RaftEngineHost {
 
   uint64_t heard_leader_ms_ = 0;
   uint64_t started_ms_ = 0;
-  struct Known {
-    peer::v1::Server server;
-    uint64_t alive_ms = 0;  // 0: never heard of as alive.
-  };
-  std::map<uint64_t, Known> known_;
-  std::set<uint64_t> members_;  // As NoticeRemovals saw them last.
   bool retired_ = false;
   bool replaces_snapshot_ = false;
   uint64_t snapshots_unreadable_ = 0;  // As RenewSnapshot saw the engine's count last.
 };
-
-// A server as its Raft address says it, and back: name, node id and network address.
-std::string EncodeServerAddress(const peer::v1::Server& server);
-peer::v1::Server DecodeServerAddress(uint64_t raft_id, const std::string& address);
 
 }  // namespace pharos::cluster

@@ -124,6 +124,7 @@ class Trio {
     }
     void OnPublished(const registry::Changes&) override {}
     void OnClusterId(const std::string&) override {}
+    void OnDiverged(uint64_t) override { ADD_FAILURE() << "diverged"; }
     std::string NewClusterId() override { return "cluster"; }
     [[noreturn]] void OnFatal(const std::string& why) override {
       ADD_FAILURE() << why;
@@ -238,6 +239,20 @@ TEST(RaftNode, AForwardedCommandOfAnUnknownKindStaysOutOfTheLog) {
   const uint64_t entries = leader.counters().entries;
   peer::v1::Message message;
   message.mutable_write()->add_commands()->set_time_unix_ms(1);
+  leader.Receive(trio.follower(), message);
+  trio.Beat();
+  EXPECT_EQ(leader.counters().entries, entries);
+}
+
+TEST(RaftNode, AForwardedEntryWithoutExactlyOneOutcomeStaysOutOfTheLog) {
+  Trio trio;
+  RaftNode& leader = trio.node(trio.leader());
+  const uint64_t entries = leader.counters().entries;
+  peer::v1::Message message;
+  log::v1::Entry& entry = *message.mutable_write()->mutable_entry();
+  leader.Receive(trio.follower(), message);
+  entry.mutable_restore();
+  entry.mutable_set_autopilot();
   leader.Receive(trio.follower(), message);
   trio.Beat();
   EXPECT_EQ(leader.counters().entries, entries);

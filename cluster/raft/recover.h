@@ -1,17 +1,23 @@
-// What an operator does when a majority of the servers is lost for good.
+// Recovery from the permanent loss of a majority of the servers.
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "absl/status/status.h"
-#include "absl/status/statusor.h"
+#include "cluster/raft/data_directory.h"
+#include "cluster/raft/raft_disk.h"
+#include "proto/peer.pb.h"
 
 namespace pharos::cluster {
 
-// Makes the server that `data_dir` is of the only one of its cluster, with all that it has; the
-// others must never start with what they have again. No process uses `data_dir` meanwhile.
-// FailedPrecondition where there is nothing to recover. Returns what was done, in words.
-absl::StatusOr<std::string> RecoverAlone(const std::string& data_dir, const std::string& node_id,
-                                         const std::string& node_name);
+// Replaces the log with a snapshot of all that it has, committed or not, in which `self` is the
+// only member and the cluster has the new ID. It may be repeated after a crash. No engine may have
+// used `disk`, which is closed when `done` is called.
+void RecoverLog(RaftDisk& disk, const peer::v1::Server& self, const std::string& cluster_id,
+                std::function<void(absl::Status)> done);
+
+// The same for the log in a directory that is_recovering(). Waits until it is done.
+absl::Status FinishRecovery(DataDirectory& directory, const peer::v1::Server& self);
 
 }  // namespace pharos::cluster

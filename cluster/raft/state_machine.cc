@@ -384,7 +384,8 @@ absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(Octets image, uint64_
   return read;
 }
 
-absl::Status StateMachine::Restore(Octets image, const std::string& datacenter) {
+absl::Status StateMachine::Restore(Octets image, const std::string& datacenter,
+                                   const Accept& accept) {
   if (!IsImageFile(image))
     return absl::DataLossError("its snapshot is not a Pharos catalog snapshot");
   ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX));
@@ -393,7 +394,9 @@ absl::Status StateMachine::Restore(Octets image, const std::string& datacenter) 
         absl::StrFormat("it contains the catalog of datacenter \"%s\"; expected \"%s\"",
                         read.header.datacenter(), datacenter));
   }
+  if (accept) RETURN_IF_ERROR(accept(read.info.cluster_id(), read.catalog->head().acl()));
   cluster_id_ = read.info.cluster_id();
+  checksum_ = {};  // It would keep the former state in memory.
   last_index_ = std::max<uint64_t>(read.info.index(), 1);
   fingerprint_ = read.info.fingerprint();
   previous_fingerprint_ = 0;

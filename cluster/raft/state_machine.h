@@ -16,6 +16,7 @@
 #include "base/octets.h"
 #include "base/published.h"
 #include "cluster/raft/log_version.h"
+#include "cluster/raft/state_checksum.h"
 #include "kv/store.h"
 #include "kv/writer.h"
 #include "proto/catalog.pb.h"
@@ -109,8 +110,12 @@ class StateMachine {
   std::function<std::vector<std::string>()> TakeImage(
       uint64_t term, int64_t time_unix_ms, registry::Secrets secrets = registry::Secrets::kPlain);
   // Puts the state of an image in the place of this one. An error leaves it as it was.
-  // Given a datacenter, it refuses the image of another one.
-  absl::Status Restore(Octets image, const std::string& datacenter = "");
+  // Given a datacenter, it refuses the image of another one. `accept` may refuse it, too.
+  using Accept = std::function<absl::Status(const std::string& cluster_id, const acl::State& acl)>;
+  absl::Status Restore(Octets image, const std::string& datacenter = "",
+                       const Accept& accept = nullptr);
+  // Of all that was applied.
+  const acl::State& acl() const { return catalog_->head().acl(); }
   // What an image says of itself, once all of it was found to be whole.
   struct Contents {
     log::v1::ImageInfo info;
@@ -134,6 +139,10 @@ class StateMachine {
   uint64_t previous_fingerprint() const { return previous_fingerprint_; }
   // Of the cluster whose log this is; empty until its first entry was applied.
   const std::string& cluster_id() const { return cluster_id_; }
+  // For a recovery.
+  void SetClusterId(std::string cluster_id) { cluster_id_ = std::move(cluster_id); }
+  // Of all that was applied. It costs as much as has changed since the last call.
+  uint64_t Checksum() { return checksum_.Update(catalog_->head(), keys()); }
   // Its modify_index is 0 until it was set.
   const log::v1::Autopilot& autopilot() const { return autopilot_; }
 
@@ -166,6 +175,7 @@ class StateMachine {
   Published<kv::Store> published_keys_{std::make_unique<const kv::Store>()};
   uint64_t applied_index_ = 0, key_effect_index_ = 0;
   uint32_t log_version_ = 0;
+  StateChecksum checksum_;
 
   struct LocalCopy {
     registry::Catalog catalog;

@@ -15,15 +15,20 @@
 #include "base/check.h"
 #include "base/file.h"
 #include "base/loop.h"
-#include "cluster/raft/no_raft_host.h"
 #include "cluster/raft/raft_disk.h"
 #include "cluster/raft/raft_engine.h"
 
 namespace pharos::cluster {
 namespace {
 
-class Host : public NoRaftHost {
+class Host : public RaftEngineHost {
  public:
+  void SendSnapshot(uint64_t, peer::v1::InstallSnapshot,
+                    std::shared_ptr<const RaftBuffer>) override {}
+  void Apply(uint64_t, Octets) override {}
+  std::function<std::vector<std::string>()> TakeImage() override { return {}; }
+  absl::Status Restore(Octets) override { return absl::OkStatus(); }
+  void RunElsewhere(std::function<void()>, std::function<void()>) override {}
   void Send(uint64_t, peer::v1::Raft message) override {
     if (message.append_entries_result().last_log_index() == awaited) written.set_value();
   }

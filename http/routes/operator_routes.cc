@@ -86,9 +86,19 @@ std::string StableSince(const AutopilotServer& server, absl::Time now) {
   return absl::FormatTime("%Y-%m-%d%ET%H:%M:%SZ", now - server.stable_for, absl::UTCTimeZone());
 }
 
+// Not in Consul.
+void WriteProblems(const ConsensusStatus& status, JsonWriter& json) {
+  if (status.autopilot.healthy) return;
+  json.Key("Problems");
+  json.BeginArray();
+  for (const std::string& problem : cluster::WhyUnhealthy(status.autopilot)) json.String(problem);
+  json.EndArray();
+}
+
 void WriteHealth(const ConsensusStatus& status, absl::Time now, JsonWriter& json) {
   json.BeginObject();
   json.BoolField("Healthy", status.autopilot.healthy);
+  WriteProblems(status, json);
   json.IntField("FailureTolerance", status.autopilot.failure_tolerance);
   json.Key("Servers");
   json.BeginArray();
@@ -116,6 +126,7 @@ void WriteHealth(const ConsensusStatus& status, absl::Time now, JsonWriter& json
 void WriteState(const ConsensusStatus& status, absl::Time now, JsonWriter& json) {
   json.BeginObject();
   json.BoolField("Healthy", status.autopilot.healthy);
+  WriteProblems(status, json);
   json.IntField("FailureTolerance", status.autopilot.failure_tolerance);
   json.IntField("OptimisticFailureTolerance", status.autopilot.failure_tolerance);
   json.Key("Servers");

@@ -1,5 +1,6 @@
 // Runs simulated clusters: `sim [--seed N] [--runs N] [--servers N]`; prints a line for each run
-// that fails, and a summary. Exit status 1 when one failed.
+// that fails, and a summary. Runs with an even seed have an operator.
+// Exit status 1 when one failed.
 #include <cstdio>
 #include <cstring>
 #include <string>
@@ -34,6 +35,8 @@ int main(int argc, char** argv) {
     pharos::sim::ClusterOptions options;
     options.seed = seed + run;
     options.servers = servers != 0 ? static_cast<int>(servers) : static_cast<int>(3 + run % 3 * 2);
+    options.has_operator = options.seed % 2 == 0;
+    if (options.has_operator) options.fault_ms = 60'000;
     const pharos::sim::ClusterReport report = pharos::sim::Cluster(options).Run();
     total.acknowledged += report.acknowledged;
     total.unknown += report.unknown;
@@ -43,11 +46,13 @@ int main(int argc, char** argv) {
     total.cuts += report.cuts;
     total.leaders += report.leaders;
     total.snapshots_installed += report.snapshots_installed;
+    for (const auto& [action, count] : report.actions) total.actions[action] += count;
     if (report.failure.empty()) continue;
     ++failed;
     std::printf("FAILED --seed %llu --servers %d: %s\n",
                 static_cast<unsigned long long>(options.seed), options.servers,
                 report.failure.c_str());
+    std::fflush(stdout);
   }
   std::printf(
       "%llu runs, %llu failed: %llu writes acknowledged, %llu unknown, %llu refused, %llu "
@@ -59,5 +64,8 @@ int main(int argc, char** argv) {
       static_cast<unsigned long long>(total.crashes), static_cast<unsigned long long>(total.cuts),
       static_cast<unsigned long long>(total.leaders),
       static_cast<unsigned long long>(total.snapshots_installed));
+  for (const auto& [action, count] : total.actions) {
+    std::printf("%8llu %s\n", static_cast<unsigned long long>(count), action.c_str());
+  }
   return failed == 0 ? 0 : 1;
 }

@@ -40,6 +40,7 @@ class Agent:
     dig_seconds = 3
     ready_seconds = READY_SECONDS
     stdin = subprocess.DEVNULL
+    may_diverge = False  # Whether its data may be found to differ from another server's.
 
     def __init__(self, config=None, definitions=None, args=(), binary=PHAROS, prefix=(), env=None, mode="dev", folder=None):
         self.binary, self.args, self.prefix, self.env, self.mode = binary, list(args), list(prefix), env, mode
@@ -212,6 +213,8 @@ class Agent:
         log = self._read_log(self._log_offset)
         if report := sanitizer_report(log):
             raise AssertionError(f"{self.name}: {report}")
+        if found := re.search("has diverged|servers hold different data|Dropped a message that is malformed", log):
+            assert self.may_diverge, f"{self.name}: {log[max(0, found.start() - 2000):found.end() + 500]}"
         return process.returncode, log
 
     def _fail(self, what, log):

@@ -55,7 +55,8 @@ def run_procedure(guide, shells, fault=None, steps=None, values=None, may_fail=(
                   seconds=60):
     """Runs every `sh` block in order, and returns their output. A command that fails ends the test.
 
-    shells      A Shell, or a dictionary of them by the targets of the blocks. The target `each` means all.
+    shells      A Shell, or a dictionary of them by the targets of the blocks. A list of shells runs one after the
+                other. Unless it is a key, the target `each` means all.
     fault       Called first, to break what the procedure repairs.
     steps       What the prose tells the reader to do: text -> function to call before the block with that text.
     values      Placeholder -> text, or a function that returns it when its block is due.
@@ -82,7 +83,8 @@ def run_procedure(guide, shells, fault=None, steps=None, values=None, may_fail=(
                 if name in commands:
                     commands = re.sub(rf"\b{re.escape(name)}\b", value() if callable(value) else value, commands)
             succeeds = None if any(text in block.text for text in may_fail) else True
-            for shell in shells.values() if block.target == "each" else [shells[block.target]]:
+            chosen = list(shells.values()) if block.target == "each" and "each" not in shells else shells[block.target]
+            for shell in chosen if isinstance(chosen, list) else [chosen]:
                 output.append(shell.run(commands, succeeds))
         for invariant in invariants:
             until(lambda: invariant() is not False, f"{invariant.__name__} after {guide.name}", seconds, pause=0.2)

@@ -45,6 +45,13 @@ class AgentShell(Shell):
         self.home = agent.folder / "home"
         self.home.mkdir(exist_ok=True)
 
+    def add_command(self, name, script):
+        """A stand-in for a program that this machine lacks."""
+        path = self.home / "bin" / name
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(f"#!/bin/sh -e\n{script}\n")
+        path.chmod(0o755)
+
     def _localize(self, script):
         agent = self.agent
         http = f"{agent.address}:{agent.ports['http']}"
@@ -60,7 +67,7 @@ class AgentShell(Shell):
         systemd = threading.Thread(target=self._serve_systemctl, args=(ours, errors))
         systemd.start()
         systemctl = f'systemctl() {{ echo "$*" >&{theirs.fileno()}; read -r -u {theirs.fileno()}; return "$REPLY"; }}\n'
-        environment = {"PATH": f"{PHAROS.parent}:{os.environ['PATH']}", "HOME": str(self.home), "PHAROS_HTTP_TOKEN": self.token,
+        environment = {"PATH": f"{self.home}/bin:{PHAROS.parent}:{os.environ['PATH']}", "HOME": str(self.home), "PHAROS_HTTP_TOKEN": self.token,
                        "PHAROS_HTTP_ADDR": f"{self.agent.address}:{self.agent.ports['http']}"}
         with ours, theirs:
             try:

@@ -43,7 +43,7 @@ class Guides(unittest.TestCase):
 
     def test_backup_and_restore(self):
         node = self.start()
-        save, *others = block("recovery", "snapshot save").splitlines()
+        save, *others = block("recovery", "snapshot inspect").splitlines()
         self.run_shell(save)
         secured.register(node, "later", "10.0.0.5")
         self.run_shell("\n".join(others))
@@ -77,7 +77,7 @@ class Guides(unittest.TestCase):
         until(lambda: (node.get("operator/autopilot/health") or {}).get("FailureTolerance") == 1, "three healthy voters", 60)
         self.assertRegex(self.run_shell(block("servers", "list-peers\n")), r"(?s)server-3.*Healthy: +true")
         leader = node.get("status/leader")
-        self.run_shell(block("upgrades", "transfer-leader"))
+        self.run_shell("pharos operator raft transfer-leader")
         until(lambda: node.get("status/leader") not in (leader, "", None), "another leader")
         self.run_shell("pharos tls create")
         check = block("upgrades", "openssl").replace("/etc/pharos.d/server.pem", "dc1-server-consul-0.pem")

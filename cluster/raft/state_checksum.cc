@@ -1,0 +1,167 @@
+#include "cluster/raft/state_checksum.h"
+
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
+#include <zlib.h>
+
+#include <string>
+#include <string_view>
+
+#include "registry/node_entry.h"
+
+namespace pharos::cluster {
+namespace {
+
+using google::protobuf::MessageLite;
+
+// The hash of one record's fields. It is the same on every machine.
+class RecordHash {
+ public:
+  template <typename... Fields>
+  static uint64_t Of(const Fields&... fields) {
+    RecordHash hash;
+    (hash.Add(fields), ...);
+    return hash.value_;
+  }
+
+ private:
+  void Add(uint64_t number) {
+    value_ = (value_ ^ number) * 0x9e3779b97f4a7c15;
+    value_ ^= value_ >> 32;
+  }
+  void Add(std::string_view text) {
+    const uint64_t crc = crc32_z(0, reinterpret_cast<const Bytef*>(text.data()), text.size());
+    Add(crc << 32 | static_cast<uint32_t>(text.size()));
+  }
+  void Add(const std::vector<std::string>& texts) {
+    Add(texts.size());
+    for (const std::string& text : texts) Add(text);
+  }
+  void Add(const registry::StringPairs& pairs) {
+    Add(pairs.size());
+    for (const auto& [key, value] : pairs) Add(Of(key, value));
+  }
+  void Add(const MessageLite& message) {
+    std::string bytes;
+    {
+      google::protobuf::io::StringOutputStream stream(&bytes);
+      google::protobuf::io::CodedOutputStream coded(&stream);
+      coded.SetSerializationDeterministic(true);
+      message.SerializeToCodedStream(&coded);
+    }
+    Add(bytes);
+  }
+
+  uint64_t value_ = 1;
+};
+
+uint64_t HashOf(const registry::Node& node) {
+  return RecordHash::Of(node.name, node.id.str(), node.address.str(), node.tagged_addresses.get(),
+                        node.meta.get(), node.modify_index);
+}
+
+uint64_t HashOf(const registry::Service& service) {
+  return RecordHash::Of(service.id.str(), service.name.str(), service.address.str(), service.port,
+                        service.weight_passing, service.weight_warning, service.tags.get(),
+                        service.meta.get(), service.modify_index);
+}
+
+uint64_t HashOf(const registry::HealthCheck& check) {
+  return RecordHash::Of(check.id, static_cast<uint64_t>(check.status), check.service_id.get(),
+                        check.output.get(), check.modify_index);
+}
+
+uint64_t HashOf(const kv::Entry& entry) {
+  const kv::Entry::Fields fields = entry.fields();
+  return RecordHash::Of(fields.key, fields.value, fields.session, fields.flags, fields.lock_index,
+                        fields.modify_index);
+}
+
+uint64_t HashOf(const kv::Session& session) { return RecordHash::Of(session.definition); }
+
+// Built-in policies depend on the version of the program.
+uint64_t HashOf(const acl::PolicyRecord& policy) {
+  if (policy.definition.id().starts_with(acl::kReservedIds)) return 0;
+  return RecordHash::Of(policy.definition, policy.modify_index);
+}
+
+// Other ACL records, prepared queries and gateways.
+template <typename Record>
+uint64_t HashOf(const Record& record) {
+  return RecordHash::Of(record.definition, record.modify_index);
+}
+
+// What the change of one record adds to the sum. A null pointer means that there is none.
+template <typename Record>
+uint64_t Difference(const Record* before, const Record* after, uint64_t owner = 0) {
+  const auto hash = [owner](const Record* record) {
+    return record == nullptr ? 0
+           : owner == 0      ? HashOf(*record)
+                             : RecordHash::Of(owner, HashOf(*record));
+  };
+  return hash(after) - hash(before);
+}
+
+uint64_t NodeDifference(std::string_view name, const registry::NodeEntry* before,
+                        const registry::NodeEntry* after) {
+  const registry::NodeEntry none;
+  const registry::NodeEntry& was = before == nullptr ? none : *before;
+  const registry::NodeEntry& is = after == nullptr ? none : *after;
+  uint64_t sum = was.node == is.node ? 0 : Difference(was.node.get(), is.node.get());
+  const auto add = [&sum, owner = RecordHash::Of(name)](const auto* old, const auto* now) {
+    sum += Difference(old, now, owner);
+  };
+  registry::ForEachChanged(was.services, is.services, add);
+  registry::ForEachChanged(was.checks, is.checks, add);
+  return sum;
+}
+
+uint64_t SumOfGateways(const registry::IngressTable& table) {
+  uint64_t sum = 0;
+  for (const auto& [name, gateway] : table.gateways) sum += HashOf(gateway);
+  return sum;
+}
+
+// `key_of` gives what the lists are sorted by.
+template <typename Record, typename KeyOf>
+uint64_t ListDifference(const registry::PersistentList<registry::Ref<const Record>>& before,
+                        const registry::PersistentList<registry::Ref<const Record>>& after,
+                        KeyOf key_of) {
+  using Element = registry::Ref<const Record>;
+  uint64_t sum = 0;
+  registry::PersistentList<Element>::Diff(
+      before, after,
+      [&](const Element& a, const Element& b) { return key_of(*a).compare(key_of(*b)); },
+      [&sum](const Element* was, const Element* is) {
+        sum +=
+            Difference(was == nullptr ? nullptr : was->get(), is == nullptr ? nullptr : is->get());
+      });
+  return sum;
+}
+
+}  // namespace
+
+uint64_t StateChecksum::Update(const registry::Snapshot& catalog, const kv::Store& keys) {
+  const auto add = [this](const std::string&, const auto* was, const auto* is) {
+    sum_ += Difference(was, is);
+  };
+  catalog.ForEachChangedNode(catalog_,
+                             [this](const std::string& name, const auto* was, const auto* is) {
+                               sum_ += NodeDifference(name, was, is);
+                             });
+  catalog.ForEachChangedQuery(catalog_, add);
+  catalog.acl().ForEachChanged(catalog_.acl(), add);
+  if (&catalog.ingress() != &catalog_.ingress()) {
+    sum_ += SumOfGateways(catalog.ingress()) - SumOfGateways(catalog_.ingress());
+  }
+  sum_ += ListDifference(keys_.keys.entries(), keys.keys.entries(),
+                         [](const kv::Entry& entry) { return entry.key(); });
+  sum_ += ListDifference(keys_.sessions, keys.sessions, [](const kv::Session& session) {
+    return std::string_view(session.definition.id());
+  });
+  catalog_ = catalog;
+  keys_ = keys;
+  return sum_;
+}
+
+}  // namespace pharos::cluster

@@ -1,0 +1,149 @@
+// What must hold in a simulated cluster.
+
+#include <algorithm>
+
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "base/check.h"
+#include "kv/image.h"
+#include "registry/image.h"
+#include "tests/sim/server.h"
+
+namespace pharos::sim {
+namespace {
+
+// Independent of the servers' own checksum.
+std::vector<std::string> RecordsOf(const cluster::StateMachine& state) {
+  std::vector<std::string> records;
+  const Published<registry::Snapshot>::ReadGuard snapshot(state.published());
+  registry::WriteImage(*snapshot, [&records](const std::string& octets) {
+    catalog::v1::ImageChunk chunk;
+    CHECK(chunk.ParseFromString(octets));
+    for (const auto& record : chunk.records()) records.push_back(record.SerializeAsString());
+  });
+  std::ranges::sort(records);
+  kv::WriteImage(state.keys(), "",
+                 [&records](std::string chunk) { records.push_back(std::move(chunk)); });
+  return records;
+}
+
+}  // namespace
+
+Cluster::Server* Cluster::Leader() const {
+  const auto records = records_.find(cluster_id_);
+  if (records == records_.end() || records->second.leader_of_term.empty()) return nullptr;
+  for (Server* server : Wanted()) {
+    if (server->is_up() && server->cluster_id == cluster_id_ && server->node().is_ready() &&
+        server->node().engine().term() == records->second.leader_of_term.rbegin()->first) {
+      return server;
+    }
+  }
+  return nullptr;
+}
+
+std::string Cluster::WhyUnsettled() const {
+  Server* const leader = Leader();
+  if (leader == nullptr) return "there is no leader";
+  const cluster::AutopilotState state = leader->node().autopilot_state();
+  if (!state.healthy) return absl::StrJoin(cluster::WhyUnhealthy(state), "; ");
+  if (leader->node().engine().change_pending()) return "a membership change is pending";
+  const std::vector<Server*> wanted = Wanted();
+  for (Server* server : wanted) {
+    if (!server->is_up() ||
+        std::ranges::count(state.servers, server->id(), &cluster::AutopilotServer::id) == 0) {
+      return absl::StrFormat("server %d is not a member", server->number());
+    }
+    if (server->node().divergence().verified_at() < corrupted_at_) {
+      return absl::StrFormat("the data of server %d are not verified", server->number());
+    }
+  }
+  return state.servers.size() == wanted.size() ? "" : "a former server is still a member";
+}
+
+void Cluster::CheckLeaders() {
+  for (const auto& server : servers_) {
+    if (!server->is_up() || !server->node().engine().is_leader()) continue;
+    const uint64_t term = server->node().engine().term();
+    const auto [at, is_new] =
+        records_[server->cluster_id].leader_of_term.try_emplace(term, server->id());
+    if (is_new) ++report_.leaders;
+    if (at->second != server->id()) {
+      Fail(
+          absl::StrFormat("servers %d and %d both led in term %d", at->second, server->id(), term));
+    }
+  }
+}
+
+void Cluster::CheckMembership() {
+  Server* const leader = Leader();
+  if (leader == nullptr) return;
+  const cluster::AutopilotState state = leader->node().autopilot_state();
+  const auto voters = static_cast<size_t>(std::ranges::count(
+      state.servers, cluster::RaftRole::kVoter, &cluster::AutopilotServer::role));
+  if (voters < voters_min_) {
+    Fail(absl::StrFormat("the cluster shrank to %d voters; expected %d", voters, voters_min_));
+  }
+  if (!state.healthy) return;
+  if (voters < state.servers.size()) Fail("the cluster is called healthy before a server votes");
+  for (const auto& server : servers_) {
+    const bool is_member =
+        std::ranges::count(state.servers, server->id(), &cluster::AutopilotServer::id) > 0;
+    if (is_member && !server->is_up() && now_us_ - server->down_since_us() > 1'000 * kMs) {
+      Fail(absl::StrFormat("the cluster is called healthy while server %d is down",
+                           server->number()));
+    }
+  }
+}
+
+// Raft, section 5.3: an entry of the same index and term is the same everywhere, and so is what
+// stands before it. The latter follows when the entry before it is of the same term everywhere.
+void Cluster::CheckLog(const Server& server) {
+  const cluster::MemoryDiskContent& content = server.content();
+  auto& log_at = records_[server.cluster_id].log_at;
+  uint64_t previous_term = 0;  // Not known.
+  for (size_t i = 0; i < content.entries.size(); ++i) {
+    const cluster::MemoryDiskContent::Entry& entry = content.entries[i];
+    const uint64_t index = content.start_index + i;
+    const Records::LogEntry seen{.hash = std::hash<std::string>()(entry.data),
+                                 .after_term = previous_term};
+    Records::LogEntry& known = log_at.try_emplace({index, entry.term}, seen).first->second;
+    if (known.after_term == 0) known.after_term = seen.after_term;
+    if (known.hash != seen.hash || (seen.after_term != 0 && known.after_term != seen.after_term)) {
+      Fail(absl::StrFormat("the log of server %d has another entry %d of term %d than others",
+                           server.number(), index, entry.term));
+    }
+    previous_term = entry.term;
+  }
+}
+
+void Cluster::FinalCheck() {
+  if (const std::string why = WhyUnsettled(); !why.empty())
+    return Fail("the cluster did not settle: " + why);
+  Server& leader = *Leader();
+  for (Server* server : Wanted()) {
+    const cluster::RaftNode& node = server->node();
+    report_.snapshots_installed += node.engine().counters().snapshots_installed;
+    report_.entries += node.counters().entries;
+    if (node.engine().counters().messages_invalid > 0)
+      Fail("a peer's message was taken for invalid");
+    if (RecordsOf(node.state_machine()) != RecordsOf(leader.node().state_machine())) {
+      Fail(absl::StrFormat("server %d (applied %d) and the leader (applied %d) have different data",
+                           server->number(), node.engine().last_applied(),
+                           leader.node().engine().last_applied()));
+    }
+  }
+  for (int key = 0; key < options_.keys; ++key) {
+    std::vector<Operation> history;
+    for (const Operation& operation : histories_[static_cast<size_t>(key)]) {
+      if (operation.is_write || operation.ended != Operation::kNever) history.push_back(operation);
+    }
+    history.push_back(
+        {.is_write = false, .value = ValueOf(leader, key), .begun = now_us_, .ended = now_us_ + 1});
+    if (!IsLinearizable(history, 0)) {
+      Fail(absl::StrFormat("the %d operations on register %d are not linearizable", history.size(),
+                           key));
+    }
+  }
+}
+
+}  // namespace pharos::sim

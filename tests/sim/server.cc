@@ -1,0 +1,193 @@
+#include "tests/sim/server.h"
+
+#include <algorithm>
+#include <cstdio>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "base/check.h"
+#include "cluster/raft/cluster_id.h"
+#include "cluster/raft/recover.h"
+
+namespace pharos::sim {
+
+Cluster::Server::Server(Cluster& cluster, int number) : cluster_(cluster), number_(number) {
+  self.set_raft_id(++cluster_.last_raft_id_);
+  self.set_name(absl::StrCat("server-", number_));
+  self.set_node_id(absl::StrCat("node-", number_));
+  self.set_address(absl::StrCat("10.0.0.", number_, ":8300"));
+  self.set_datacenter("dc1");
+  self.set_log_version(cluster::kLogVersion);
+  self.set_bootstrap_expect(cluster_.bootstrap_expect_);
+}
+
+Cluster::Server::~Server() {
+  if (node_ != nullptr) Stop(0);
+}
+
+void Cluster::Server::Start() {
+  if (discards_log_) Wipe();
+  ++incarnation_;
+  disk_ = std::make_unique<cluster::MemoryDisk>(
+      &content_, [this] { return cluster_.now_us_ / kMs + clock_ahead_ms_; },
+      [this](std::function<void()> work) {
+        // A disk writes in order.
+        disk_free_us_ = std::max(disk_free_us_, cluster_.now_us_) +
+                        cluster_.random_.Below(slow_disk_ ? 40 * kMs : 5 * kMs);
+        cluster_.At(disk_free_us_ - cluster_.now_us_,
+                    [this, incarnation = incarnation_, work = std::move(work)] {
+                      if (incarnation != incarnation_ || node_ == nullptr) return;
+                      work();
+                      cluster_.CheckLog(*this);
+                      node_->Settle();
+                    });
+      },
+      cluster_.random_.Next());
+  cluster::RaftNodeOptions options;
+  options.self = self;
+  options.engine = {.id = id(),
+                    .address = cluster::EncodeServerAddress(self),
+                    .election_timeout_ms = 500,
+                    .heartbeat_ms = kHeartbeatMs,
+                    .snapshot_entries = 40,
+                    .trailing_entries = 10};
+  options.hold = absl::Seconds(3);
+  options.autopilot.server_stabilization_time = absl::Seconds(1);
+  options.autopilot.dead_after = absl::Milliseconds(kDeadAfterMs);
+  options.peak_size = peak_size_;
+  options.seed = cluster_.random_.Next();
+  cluster::RaftNodeHost& host = *this;
+  node_ = std::make_unique<cluster::RaftNode>(options, *disk_, host);
+  if (id() == 1 && content_.term == 0) CHECK(node_->Bootstrap().ok());
+  CHECK(node_->Start().ok());
+}
+
+void Cluster::Server::Stop(size_t written, bool silently) {
+  is_silent_ = silently;
+  down_since_us_ = cluster_.now_us_;
+  peak_size_ = node_->peak_size();
+  disk_->Crash(written);
+  // What ran elsewhere is over; the engine waits for it.
+  auto node = std::move(node_);
+  node_ = nullptr;
+  bool closed = false;
+  node->Close([&closed] { closed = true; });
+  // What ends may begin another snapshot, which is then given up.
+  for (int i = 0; i < 10 && !closed; ++i) {
+    for (auto& [work, done] : std::exchange(elsewhere_, {})) {
+      work();
+      done();
+    }
+    disk_->Finish();
+  }
+  CHECK(closed);
+  node.reset();
+  disk_.reset();
+}
+
+void Cluster::Server::Wipe() {
+  content_ = {};
+  peak_size_ = 0;
+  discards_log_ = false;
+  self.set_raft_id(++cluster_.last_raft_id_);
+}
+
+void Cluster::Server::Recover() {
+  peak_size_ = 0;
+  cluster_id = cluster::RecoveredClusterId(cluster_id, cluster_.WallTime());
+  cluster::MemoryDisk disk(
+      &content_, [] { return 0; }, [](const std::function<void()>&) {}, 0);
+  absl::Status recovered = absl::UnknownError("not finished");
+  cluster::RecoverLog(disk, self, cluster_id,
+                      [&](const absl::Status& status) { recovered = status; });
+  disk.Finish();
+  if (!recovered.ok()) cluster_.Fail("the recovery failed: " + recovered.ToString());
+}
+
+bool Cluster::Server::Admits(const Server& peer) {
+  if (cluster_id.empty()) cluster_id = peer.cluster_id;
+  return !peer.cluster_id.empty() && cluster_id == peer.cluster_id;
+}
+
+Cluster::Server* Cluster::Server::Find(uint64_t raft_id) const {
+  const std::optional<peer::v1::Server> known = node_->FindServer(raft_id);
+  for (const auto& other : cluster_.servers_) {
+    if (known && other->id() == raft_id && other->self.address() == known->address())
+      return other.get();
+  }
+  return nullptr;
+}
+
+bool Cluster::Server::SendTo(uint64_t to, peer::v1::Message message) {
+  if (!Reaches(to)) return false;
+  cluster_.Deliver(*this, *Find(to), message);
+  return true;
+}
+
+bool Cluster::Server::Reaches(uint64_t to) {
+  // A machine that is down says nothing any more.
+  const Server* const other = node_ == nullptr ? nullptr : Find(to);
+  return other != nullptr && (other->is_up() || other->is_silent_);
+}
+
+void Cluster::Server::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
+                                     std::shared_ptr<const cluster::RaftBuffer> data) {
+  if (node_ == nullptr) return;
+  const uint64_t delay = 10 * kMs + cluster_.random_.Below(400 * kMs);
+  if (Server* const other = Find(to)) {
+    cluster_.Transmit(*this, *other, delay, [from = id(), info, data](cluster::RaftNode& node) {
+      cluster::RaftBuffer copy(data->size());
+      std::copy(data->data(), data->data() + data->size(), copy.data());
+      node.ReceiveSnapshot(from, info, std::move(copy));
+    });
+  }
+  cluster_.At(delay + kMs, [this, to, incarnation = incarnation_] {
+    if (incarnation == incarnation_ && node_ != nullptr) node_->SnapshotSent(to);
+  });
+}
+
+void Cluster::Server::RunElsewhere(std::function<void()> work, std::function<void()> done) {
+  elsewhere_.emplace_back(std::move(work), std::move(done));
+  cluster_.At(cluster_.random_.Below(300 * kMs), [this, incarnation = incarnation_] {
+    if (incarnation != incarnation_ || elsewhere_.empty()) return;
+    auto [job, finished] = std::move(elsewhere_.front());
+    elsewhere_.pop_front();
+    job();
+    finished();
+    node_->Settle();
+  });
+}
+
+void Cluster::Server::OnClusterId(const std::string& id) {
+  if (cluster_id.empty()) cluster_id = id;
+  if (cluster_id != id) {
+    cluster_.Fail(absl::StrFormat("server %d of %s has the log of %s", number_, cluster_id, id));
+  }
+}
+
+void Cluster::Server::OnApplied(uint64_t index, Octets entry) {
+  // While a server that has crashed is cleared away, it may do what nobody sees.
+  if (node_ == nullptr) return;
+  const size_t hash = std::hash<std::string_view>()(AsText(entry));
+  const auto [at, is_new] = cluster_.records_[cluster_id].entry_at.try_emplace(index, hash);
+  if (!is_new && at->second != hash) {
+    cluster_.Fail(absl::StrFormat("server %d applied another entry at index %d", number_, index));
+  }
+}
+
+void Cluster::Server::OnDiverged(uint64_t index) {
+  if (cluster_.corrupted_at_ == 0) {
+    cluster_.Fail(absl::StrFormat("server %d diverged at index %d", number_, index));
+  }
+  ++cluster_.report_.actions["divergences repaired"];
+  discards_log_ = true;
+  cluster_.At(0, [this] { cluster_.Crash(*this); });
+}
+
+void Cluster::Server::OnFatal(const std::string& why) {
+  std::fprintf(stderr, "--seed %llu: server %d stops: %s\n",
+               static_cast<unsigned long long>(cluster_.options_.seed), number_, why.c_str());
+  std::abort();
+}
+
+}  // namespace pharos::sim

@@ -1,0 +1,86 @@
+// One simulated machine. Its disk stays when the server on it crashes.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "cluster/raft/memory_disk.h"
+#include "cluster/raft/raft_node.h"
+#include "tests/sim/cluster.h"
+
+namespace pharos::sim {
+
+inline constexpr uint64_t kMs = 1'000;  // The simulation counts microseconds.
+inline constexpr uint64_t kHeartbeatMs = 100;
+inline constexpr uint64_t kDeadAfterMs = 5'000;
+
+class Cluster::Server : public cluster::RaftNodeHost {
+ public:
+  // It has a name, a node ID and an address that no other has.
+  Server(Cluster& cluster, int number);
+  ~Server() override;
+
+  int number() const { return number_; }
+  uint64_t id() const { return self.raft_id(); }
+  bool is_up() const { return node_ != nullptr; }
+  bool is_silent() const { return is_silent_; }
+  uint64_t down_since_us() const { return down_since_us_; }
+  cluster::RaftNode& node() { return *node_; }
+  uint64_t incarnation() const { return incarnation_; }
+  cluster::MemoryDisk& disk() { return *disk_; }
+  const cluster::MemoryDiskContent& content() const { return content_; }
+  void JumpClock(uint64_t ms) { clock_ahead_ms_ += ms; }
+  void SetSlowDisk(bool slow) { slow_disk_ = slow; }
+
+  void Start();
+  // The machine goes down with `written` of what it was about to write on its disk. Silently, the
+  // others do not notice; else their connections to it end.
+  void Stop(size_t written, bool silently = true);
+  // While it is down: empties the log, which gives it a new Raft ID.
+  void Wipe();
+  // While it is down: `operator raft recover`.
+  void Recover();
+  // The check of a peer's cluster ID. A server without one takes the peer's.
+  bool Admits(const Server& peer);
+
+  peer::v1::Server self;   // Changed only while it is down.
+  std::string cluster_id;  // As in its data directory.
+  bool is_wanted = true;   // It starts again after a crash.
+
+ private:
+  bool SendTo(uint64_t to, peer::v1::Message message) override;
+  bool Reaches(uint64_t to) override;
+  void SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
+                      std::shared_ptr<const cluster::RaftBuffer> data) override;
+  void RunElsewhere(std::function<void()> work, std::function<void()> done) override;
+  void OnPublished(const registry::Changes&) override {}
+  void OnClusterId(const std::string& id) override;
+  std::string NewClusterId() override { return "cluster"; }
+  void OnApplied(uint64_t index, Octets entry) override;
+  void OnDiverged(uint64_t index) override;
+  [[noreturn]] void OnFatal(const std::string& why) override;
+
+  // The machine with that Raft ID, if it is where this server thinks it is; else null.
+  Server* Find(uint64_t raft_id) const;
+
+  Cluster& cluster_;
+  const int number_;
+  uint64_t incarnation_ = 0;
+  uint64_t clock_ahead_ms_ = 1'000;
+  uint64_t disk_free_us_ = 0;
+  uint64_t down_since_us_ = 0;
+  uint32_t peak_size_ = 0;
+  bool slow_disk_ = false;
+  bool is_silent_ = false;
+  bool discards_log_ = false;  // At the next start.
+  cluster::MemoryDiskContent content_;
+  std::unique_ptr<cluster::MemoryDisk> disk_;
+  std::unique_ptr<cluster::RaftNode> node_;
+  std::deque<std::pair<std::function<void()>, std::function<void()>>> elsewhere_;
+};
+
+}  // namespace pharos::sim
