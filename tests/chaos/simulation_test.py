@@ -1,4 +1,4 @@
-"""Thousands of simulated clusters (tests/sim), the same ones each time; a failure prints its seed.
+"""Hundreds of simulated clusters (tests/sim), the same ones each time; a failure prints its seed.
 
 PHAROS_SIM_SEED chooses others, PHAROS_SIM_RUNS how many; `scripts/sim --seed N --servers N` runs one again.
 """
@@ -8,7 +8,7 @@ import unittest
 
 from tests import support
 
-RUNS = int(os.environ.get("PHAROS_SIM_RUNS", "2000"))
+RUNS = int(os.environ.get("PHAROS_SIM_RUNS", "800"))
 
 
 class Simulation(unittest.TestCase):

@@ -138,9 +138,9 @@ class Plan:
         return self.files("e2e", [self.programs, npm])
 
     def chaos(self):
-        jobs = self.files("chaos", [self.programs], slots=2)
+        jobs = self.files("chaos", [self.programs], slots=2, seconds=900)
         for job in jobs:
-            # Thousands of simulated clusters need an optimized build.
+            # Hundreds of simulated clusters need an optimized build.
             if job.name == "chaos/simulation_test":
                 job.needs, job.env = [self.release], {"PHAROS_BUILD": "build-release"}
         return jobs

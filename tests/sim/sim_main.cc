@@ -34,7 +34,8 @@ int main(int argc, char** argv) {
   for (uint64_t run = 0; run < runs; ++run) {
     pharos::sim::ClusterOptions options;
     options.seed = seed + run;
-    options.servers = servers != 0 ? static_cast<int>(servers) : static_cast<int>(3 + run % 3 * 2);
+    options.servers =
+        servers != 0 ? static_cast<int>(servers) : static_cast<int>(3 + options.seed % 3 * 2);
     options.has_operator = options.seed % 2 == 0;
     if (options.has_operator) options.fault_ms = 60'000;
     const pharos::sim::ClusterReport report = pharos::sim::Cluster(options).Run();
