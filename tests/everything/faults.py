@@ -117,7 +117,11 @@ class Faults:
         return self._end_under_load(restart, "is restarted in its process", lambda agent: not agent.is_old)
 
     def fill_disk(self):
-        return self._do(lambda agent: agent.set_disk_full(True), "has a full disk", lambda agent: not agent.disk_full)
+        def fits(agent):
+            # A server exits if its disk fills between its check for free space and the opening of its log.
+            log = agent.log()
+            return not agent.disk_full and log.rfind("agent running!") > log.rfind("Starting Pharos agent")
+        return self._do(lambda agent: agent.set_disk_full(True), "has a full disk", fits)
 
     def rotate_tokens(self):
         """Begins it. Operators go on only when all agents know the new tokens (healed.py)."""
