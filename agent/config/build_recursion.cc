@@ -160,6 +160,13 @@ void BuildRecursion(const Settings& settings, const Machine& machine, Config& co
                                      absl::FormatDuration(dns.recursor_deadline),
                                      absl::FormatDuration(kDeadlineMin)));
   }
+  settings.Read("dns_config.cache_negative_ttl_max", dns.cache_negative_ttl_max);
+  if (dns.cache_negative_ttl_max < absl::ZeroDuration() ||
+      dns.cache_negative_ttl_max > absl::Hours(24)) {
+    settings.Problem("dns_config.cache_negative_ttl_max",
+                     absl::StrFormat("dns_config.cache_negative_ttl_max is %s; expected 0s to 24h",
+                                     absl::FormatDuration(dns.cache_negative_ttl_max)));
+  }
   settings.Read("dns_config.recursor_ca_file", dns.recursor_ca_file);
   settings.Read("dns_config.recursor_ca_path", dns.recursor_ca_path);
   settings.Read("dns_config.loop_detection", dns.loop_detection);

@@ -109,6 +109,7 @@ struct DnsConfig {
   absl::Duration max_stale = absl::Hours(87600);
   int threads = 0;                           // 0: as many as the machine has cores.
   int64_t cache_octets = int64_t{64} << 20;  // Of answers from upstreams, in the whole process.
+  absl::Duration cache_negative_ttl_max = absl::Hours(3);
   int tcp_connections_max = 1024;
   DnsProfile profile = DnsProfile::kConsul;
   std::string nsid;  // What this node says to a question for NSID (RFC 5001); empty: nothing.

@@ -81,6 +81,7 @@ TEST(LoadConfig, FillsInTheDefaults) {
   EXPECT_EQ(config.dns.domain, "consul.");
   EXPECT_EQ(config.dns.udp_answer_limit, 3);
   EXPECT_EQ(config.dns.cache_octets, 64 << 20);
+  EXPECT_EQ(config.dns.cache_negative_ttl_max, absl::Hours(3));
   EXPECT_TRUE(config.leave_on_terminate);
   EXPECT_FALSE(config.skip_leave_on_interrupt);
   EXPECT_THAT(loaded->warnings, IsEmpty());
@@ -112,7 +113,7 @@ TEST(LoadConfig, ReadsEveryKeyThatHasAMember) {
       soa { refresh = 1 retry = 2 expire = 3 min_ttl = 4 }
       only_passing = true enable_truncate = true disable_compression = true
       enable_additional_node_meta_txt = false udp_answer_limit = 5 a_record_limit = 6
-      threads = 7 cache_octets = 8 tcp_connections_max = 9
+      threads = 7 cache_octets = 8 cache_negative_ttl_max = "10s" tcp_connections_max = 9
       tcp_connections_per_client_max = 10 forwards_per_client_max = 11
       rate_limit {
         responses_per_second = 12 errors_per_second = 13 window = 14 slip = 3
@@ -190,6 +191,7 @@ TEST(LoadConfig, ReadsEveryKeyThatHasAMember) {
   EXPECT_EQ(config.dns.a_record_limit, 6);
   EXPECT_EQ(config.dns.threads, 7);
   EXPECT_EQ(config.dns.cache_octets, 8);
+  EXPECT_EQ(config.dns.cache_negative_ttl_max, absl::Seconds(10));
   EXPECT_EQ(config.dns.tcp_connections_max, 9);
   EXPECT_EQ(config.dns.tcp_connections_per_client_max, 10);
   EXPECT_EQ(config.dns.forwards_per_client_max, 11);
@@ -435,6 +437,8 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"a forward zone that is no list", "forward_zones { \"corp.example\" = \"10.0.0.1\" }",
        "-hcl:2:34: 'forward_zones[corp.example]': source data must be an array or slice, got "
        "string"},
+      {"cache_negative_ttl_max", "dns_config { cache_negative_ttl_max = \"25h\" }",
+       "-hcl:2:39: dns_config.cache_negative_ttl_max is 25h; expected 0s to 24h"},
       {"recursor_deadline", "dns_config { recursor_deadline = \"10ms\" }",
        "-hcl:2:34: dns_config.recursor_deadline is 10ms; expected at least 200ms"},
       {"allow_recursion", "dns_config { allow_recursion = [\"10.0.0.0/33\"] }",

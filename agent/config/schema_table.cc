@@ -110,6 +110,7 @@ constexpr Key kKeys[] = {
     {"dns_config.any_datacenter", kBool, kYes, kReload},
     {"dns_config.cache_bytes", kInt, kYes, kReload},
     {"dns_config.cache_max_age", kDuration, kNone, kReload},
+    {"dns_config.cache_negative_ttl_max", kDuration, kYes, kReload},
     {"dns_config.cache_octets", kInt, kYes, kReload},
     {"dns_config.cookie_secret", kTextList, kYes, kReload},
     {"dns_config.cookies", kBool, kYes, kReload},

@@ -133,6 +133,7 @@ dns::ResolverOptions MakeResolverOptions(const Config& config) {
   options.strategy = config.dns.recursor_strategy;
   options.randomize_case = config.dns.recursor_randomize_case;
   options.cache_octets = static_cast<size_t>(config.dns.cache_octets);
+  options.negative_ttl_max = config.dns.cache_negative_ttl_max;
   options.tls = {.ca_file = config.dns.recursor_ca_file,
                  .ca_path = config.dns.recursor_ca_path,
                  .cert_file = {},

@@ -45,7 +45,7 @@ absl::Duration AnswerLifetime(const UpstreamQuestion& question, const UpstreamAn
   const auto soa = std::ranges::find_if(answer.authority, IsSoa);
   if (soa == answer.authority.end()) return absl::ZeroDuration();
   const uint32_t minimum_s = LoadU32(soa->rdata.data() + soa->rdata.size() - 4);
-  return std::min(absl::Seconds(std::min(ttl_s, minimum_s)), kNegativeLifetimeMax);
+  return absl::Seconds(std::min(ttl_s, minimum_s));
 }
 
 AnswerCache::AnswerCache(size_t octets_max)
@@ -249,18 +249,20 @@ size_t AnswerCache::Flush() { return Flush(Name()); }
 
 size_t AnswerCache::Flush(const Name& domain) {
   const size_t flushed =
-      FlushIf([&domain](const Name& qname) { return qname.IsAtOrBelow(domain); });
+      FlushIf([&domain](const Name& qname, RrType) { return qname.IsAtOrBelow(domain); });
   counters_.flushed.Add(flushed);
   return flushed;
 }
 
-size_t AnswerCache::FlushIf(const std::function<bool(const Name& qname)>& condition) {
-  return RemoveIf(
-      [&condition](const CacheEntry& entry) { return condition(*Name::FromWire(entry.qname())); });
+size_t AnswerCache::FlushIf(const std::function<bool(const Name& qname, RrType qtype)>& condition) {
+  return RemoveIf([&condition](const CacheEntry& entry) {
+    return condition(*Name::FromWire(entry.qname()), entry.key().qtype());
+  });
 }
 
 size_t AnswerCache::FlushDenials() {
-  return RemoveIf([](const CacheEntry& entry) { return entry.IsDenial(); });
+  return RemoveIf(
+      [](const CacheEntry& entry) { return entry.IsDenial() || entry.has_alias_end(); });
 }
 
 size_t AnswerCache::RemoveIf(absl::FunctionRef<bool(const CacheEntry&)> condition) {

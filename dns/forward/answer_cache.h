@@ -20,10 +20,8 @@
 
 namespace pharos::dns {
 
-// However long the TTL: a mistake upstream is forgotten in a day, a name not yet there in hours
-// (RFC 2308 section 5 recommends one to three).
+// However long the TTL: a mistake upstream is forgotten in a day.
 inline constexpr absl::Duration kPositiveLifetimeMax = absl::Hours(24);
-inline constexpr absl::Duration kNegativeLifetimeMax = absl::Hours(3);
 // What is not there by the word of an upstream that stands in for another may be there by that
 // one's.
 inline constexpr absl::Duration kStandInDenialMax = absl::Seconds(2);
@@ -126,7 +124,7 @@ class AnswerCache {
   // Forgets everything, or all about a name and those below it; returns how many entries that were.
   size_t Flush();
   size_t Flush(const Name& domain);
-  size_t FlushIf(const std::function<bool(const Name& qname)>& condition);
+  size_t FlushIf(const std::function<bool(const Name& qname, RrType qtype)>& condition);
   // Forgets negative answers and failures.
   size_t FlushDenials();
 

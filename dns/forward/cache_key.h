@@ -23,6 +23,8 @@ struct CacheKey {
                 query.edns && query.edns->dnssec_ok);
   }
 
+  RrType qtype() const { return static_cast<RrType>(rest >> 32); }
+
   Octets qname;       // Wire format, lower case.
   uint64_t rest = 0;  // Type, class, and the flags RD, CD and DO.
   uint64_t hash = 0;

@@ -44,6 +44,15 @@ bool IsDenial(const UpstreamAnswer& answer) {
   return answer.rcode == Rcode::kNxDomain || answer.answer.empty();
 }
 
+// A negative answer is cached, here and by clients, no longer than the TTL of its SOA record
+// (RFC 2308 section 5).
+void LimitNegativeTtl(absl::Duration limit, UpstreamAnswer& answer) {
+  for (Record& record : answer.authority) {
+    if (record.type != RrType::kSoa) continue;
+    record.ttl_s = std::min(record.ttl_s, static_cast<uint32_t>(absl::ToInt64Seconds(limit)));
+  }
+}
+
 // What a server says that knows no EDNS (RFC 6891 section 7), and what others do say.
 bool MayDislikeEdns(const UpstreamAnswer& answer, bool knows_edns) {
   if (answer.rcode == Rcode::kFormErr || answer.rcode == Rcode::kNotImp) return true;
@@ -60,6 +69,7 @@ Forwarder::Forwarder(const ResolverOptions& options, FillRandom fill_random)
       upstream_timeout_(options.upstream_timeout),
       deadline_(options.deadline),
       randomize_case_(options.randomize_case),
+      negative_ttl_max_(options.negative_ttl_max),
       loop_probe_(options.loop_token),
       upstreams_(Seed(fill_random_)),
       cache_(options.cache_octets) {
@@ -69,19 +79,23 @@ Forwarder::Forwarder(const ResolverOptions& options, FillRandom fill_random)
 void Forwarder::Configure(const ResolverOptions& options) {
   upstream_timeout_ = options.upstream_timeout;
   deadline_ = options.deadline;
-  if (randomize_case_ && !options.randomize_case) cache_.FlushDenials();
+  if ((randomize_case_ && !options.randomize_case) ||
+      options.negative_ttl_max < negative_ttl_max_) {
+    cache_.FlushDenials();
+  }
   randomize_case_ = options.randomize_case;
+  negative_ttl_max_ = options.negative_ttl_max;
   loop_probe_ = LoopProbe(options.loop_token);
   const UpstreamList before = upstreams_;
   upstreams_.Set(options.upstreams, options.forward_zones, options.strategy);
-  const auto is_outdated = [&](const Name& qname) {
+  const auto is_outdated = [&](const Name& qname, RrType /*qtype*/) {
     return !before.AsksTheSame(upstreams_, qname);
   };
   cache_.ForgetOutage();
   cache_.FlushIf(is_outdated);
   for (Flight& flight : flights_) {
     if (flight.purpose != Purpose::kAnswer || flight.outdated) continue;
-    if (!is_outdated(flight.question.qname)) continue;
+    if (!is_outdated(flight.question.qname, flight.question.qtype)) continue;
     flight.outdated = true;
     by_question_.erase({flight.question, flight.question_hash});
   }
@@ -786,6 +800,7 @@ void Forwarder::GiveStale(FlightAt flight, absl::Time now, ForwarderOutput& out)
 void Forwarder::Succeed(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
   CountTimeouts(*flight, now);
   UpstreamAnswer& answer = *each.answer;
+  LimitNegativeTtl(negative_ttl_max_, answer);
   // Those ahead of it may have another answer once they are there again.
   const bool stands_in = !upstreams_.equal() && &each != flight->tries.data();
   // The cache ignores case. A recursor that does not may know the name in another spelling.

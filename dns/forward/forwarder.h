@@ -73,6 +73,8 @@ struct ResolverOptions {
   // are sent as the client spelled them.
   bool randomize_case = true;
   size_t cache_octets = size_t{16} << 20;
+  // RFC 2308 section 5 recommends one to three hours.
+  absl::Duration negative_ttl_max = absl::Hours(3);
   TlsSettings tls;         // Whom upstreams by TLS are trusted by.
   std::string loop_token;  // As LoopProbe takes it.
   IsOwnUpstream
@@ -327,6 +329,7 @@ class Forwarder {
   FillRandom fill_random_;
   absl::Duration upstream_timeout_, deadline_;
   bool randomize_case_;
+  absl::Duration negative_ttl_max_;
   LoopProbe loop_probe_;
   UpstreamList upstreams_;
   AnswerCache cache_;

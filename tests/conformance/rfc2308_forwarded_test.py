@@ -54,7 +54,7 @@ class Forwarded(unittest.TestCase):
 
     def test_section_5_a_long_ttl_is_cut_to_three_hours(self):
         self.server.negative_ttl = 7 * 86400
-        self.agent.dig(NONE)
+        self.assertEqual(self.agent.dig(NONE).authority[0].ttl, 3 * 3600)
         self.assertLessEqual(self.agent.dig(NONE).authority[0].ttl, 3 * 3600)
 
     def test_section_2_1_1_an_alias_to_nowhere_is_a_name_error(self):

@@ -188,6 +188,17 @@ class Cache(RecursionTest):
         self.reload(agent, self.config(server, cache_octets=0),
                     lambda: self.api(agent)["Entries"] == 0)
 
+    def test_the_limit_on_negative_answers_changes_on_reload(self):
+        server = self.start_upstream()
+        agent = self.start_agent(server, cache_negative_ttl_max="20s")
+        self.assertEqual(agent.dig("new.example.com").authority[0].ttl, 20)
+        agent.dig(WWW)
+        self.reload(agent, self.config(server, cache_negative_ttl_max="0s"),
+                    lambda: self.api(agent)["Entries"] == 1)
+        self.assertEqual(agent.dig("new.example.com").authority[0].ttl, 0)
+        server.add("new.example.com", "A", wire.record("new.example.com", "A", 60, bytes([192, 0, 2, 9])))
+        self.assertEqual(agent.dig("new.example.com").rdata(), ["192.0.2.9"])
+
 
 class Circles(RecursionTest):
     def looping(self, agent):
