@@ -29,7 +29,7 @@ void CollectXdpInterface(const dns::XdpStatus& status, Families& families) {
   count("pharos_dns_xdp_responses_total", "Responses sent through AF_XDP.", status.responses,
         interface);
   count("pharos_dns_xdp_large_responses_total",
-        "Responses sent through a socket because they exceed the frame or the MTU.",
+        "Responses sent through a socket because they may exceed the frame or the path MTU.",
         status.large_responses, interface);
   count("pharos_dns_xdp_send_failed_total", "Responses that the interface dropped.",
         status.send_failed, interface);

@@ -16,7 +16,7 @@ constexpr size_t kIpv4Bytes = 20, kIpv6Bytes = 40, kUdpBytes = 8;
 constexpr size_t kIpv4SourceAt = 12, kIpv6SourceAt = 8;
 constexpr uint16_t kEtherTypeIpv4 = 0x0800, kEtherTypeIpv6 = 0x86dd;
 constexpr uint16_t kDoNotFragment = 0x4000;
-constexpr uint8_t kHopLimit = 64;
+constexpr size_t kHopLimitAt = 1;  // In the IP header, where the program has put it.
 
 template <typename T>
 T LoadRaw(const uint8_t* at) {
@@ -54,7 +54,8 @@ uint16_t ChecksumOf(uint64_t sum) {
 uint64_t TurnIpv4Header(uint8_t* ip, uint16_t udp_bytes) {
   const uint64_t addresses = SumBytes(ip + kIpv4SourceAt, 8);
   const std::array<uint16_t, 5> words = {0x4500, static_cast<uint16_t>(kIpv4Bytes + udp_bytes), 0,
-                                         kDoNotFragment, kHopLimit << 8 | IPPROTO_UDP};
+                                         kDoNotFragment,
+                                         static_cast<uint16_t>(ip[kHopLimitAt] << 8 | IPPROTO_UDP)};
   uint64_t sum = addresses;
   for (size_t i = 0; i < words.size(); ++i) {
     StoreU16(ip + 2 * i, words[i]);
@@ -67,10 +68,10 @@ uint64_t TurnIpv4Header(uint8_t* ip, uint16_t udp_bytes) {
 
 uint64_t TurnIpv6Header(uint8_t* ip, uint16_t udp_bytes) {
   const uint64_t addresses = SumBytes(ip + kIpv6SourceAt, 32);
+  ip[7] = ip[kHopLimitAt];
   StoreU32(ip, 6U << 28);
   StoreU16(ip + 4, udp_bytes);
   ip[6] = IPPROTO_UDP;
-  ip[7] = kHopLimit;
   SwapWithNext<16>(ip + kIpv6SourceAt);
   return addresses;
 }

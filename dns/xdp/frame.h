@@ -18,7 +18,7 @@ class QueryFrame {
   bool Read(MutableOctets buffer, size_t length);
 
   Octets message() const { return buffer_.subspan(header_bytes_, message_bytes_); }
-  // The length of the longest response that fits both the buffer and the route's MTU.
+  // The length of the longest response that fits both the buffer and the next hop's MTU.
   size_t capacity() const { return capacity_; }
   SocketAddress client() const;
   SocketAddress local() const;

@@ -11,18 +11,18 @@
 namespace pharos::dns {
 namespace {
 
-// From 10.0.0.1:4000 to 10.0.0.2:53, with the MTU 1500 and two bytes of padding.
+// From 10.0.0.1:4000 to 10.0.0.2:53, with the MTU 1500, the hop limit 65 and two bytes of padding.
 constexpr char kIpv4Query[] =
     "020000000002020000000001"
     "05dc"
-    "4500001f00000000401166cc0a0000010a000002"
+    "4541001f00000000401166cc0a0000010a000002"
     "0fa00035000b0000"
     "616263"
     "ffff";
 constexpr char kIpv6Query[] =
     "020000000002020000000001"
     "0500"
-    "60000000000b1140"
+    "60ff0000000b1140"
     "fd000001000000000000000000000001"
     "fd000001000000000000000000000002"
     "0fa00035000b0000"
@@ -92,11 +92,11 @@ TEST(QueryFrame, RefusesAFrameShorterThanItsHeadersSay) {
 TEST(QueryFrame, WritesTheResponseWithItsChecksums) {
   EXPECT_EQ(Respond(kIpv4Query, "hello world"),
             "0200000000010200000000020800"
-            "4500002700004000401126c40a0000020a000001"
+            "4500002700004000411125c40a0000020a000001"
             "00350fa000134a2268656c6c6f20776f726c64");
   EXPECT_EQ(Respond(kIpv6Query, "hello world"),
             "02000000000102000000000286dd"
-            "6000000000131140fd000001000000000000000000000002fd000001000000000000000000000001"
+            "60000000001311fffd000001000000000000000000000002fd000001000000000000000000000001"
             "00350fa00013641e68656c6c6f20776f726c64");
 }
 

@@ -3,6 +3,7 @@
 #include <uv.h>
 
 #include <algorithm>
+#include <deque>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
@@ -14,6 +15,7 @@
 #include "base/uv_handle.h"
 #include "dns/xdp/interface.h"
 #include "dns/xdp/netlink.h"
+#include "dns/xdp/problems.h"
 
 namespace pharos::dns {
 namespace {
@@ -21,7 +23,7 @@ namespace {
 // Notifications come in bursts.
 constexpr absl::Duration kSettleTime = absl::Milliseconds(20);
 constexpr absl::Duration kBusyQueueInterval = absl::Milliseconds(50);
-// Nothing announces a new number of queues, or a new address of the server.
+// Nothing announces a new number of queues, a changed sysctl, or a new address of the server.
 constexpr absl::Duration kUpdateInterval = absl::Seconds(1);
 
 absl::StatusOr<std::vector<OwnedAddress>> ReadOwnedAddresses(Netlink& netlink) {
@@ -46,7 +48,7 @@ class RunningXdp : public XdpFrontEnd {
     loop_.PostAndWait([this] {
       interfaces_.clear();
       timer_.reset();
-      poll_.Close();
+      polls_.clear();
     });
     loop_.Stop();
   }
@@ -61,16 +63,19 @@ class RunningXdp : public XdpFrontEnd {
         return;
       }
       netlink_ = *std::move(netlink);
+      ReadPolicies();
       for (const std::string& name : options_.interfaces) {
         interfaces_.push_back(std::make_unique<XdpInterface>(
-            name, options_.mode, interfaces_.size(), loop_, *netlink_, server));
+            name, options_.mode, interfaces_.size(), loop_, *netlink_, policies_, server));
       }
       timer_ = std::make_unique<LoopTimer>(loop_.uv());
-      const auto init = [this](uv_poll_t* poll) {
-        return uv_poll_init(loop_.uv(), poll, netlink_->changes_descriptor());
-      };
-      CHECK(poll_.Open(this, init) == 0);
-      WaitForChanges();
+      for (const int descriptor : netlink_->ChangesDescriptors()) {
+        const auto init = [&](uv_poll_t* poll) {
+          return uv_poll_init(loop_.uv(), poll, descriptor);
+        };
+        CHECK(polls_.emplace_back().Open(this, init) == 0);
+        WaitForChanges(polls_.back().get());
+      }
       Update();
     });
   }
@@ -85,17 +90,25 @@ class RunningXdp : public XdpFrontEnd {
   }
 
  private:
-  void WaitForChanges() {
-    CHECK(uv_poll_start(poll_.get(), UV_READABLE, [](uv_poll_t* poll, int error, int) {
-            auto& self = *static_cast<RunningXdp*>(poll->data);
-            self.OnChanges();
+  static void WaitForChanges(uv_poll_t* socket) {
+    CHECK(uv_poll_start(socket, UV_READABLE, [](uv_poll_t* poll, int error, int) {
+            static_cast<RunningXdp*>(poll->data)->OnChanges();
             // An overflow of the socket is an error, after which libuv has stopped polling.
-            if (error != 0) self.WaitForChanges();
+            if (error != 0) WaitForChanges(poll);
           }) == 0);
   }
 
-  void OnChanges() {
-    const NetworkChanges changes = netlink_->TakeChanges();
+  // After a failure every client is passed to the kernel.
+  void ReadPolicies() {
+    absl::StatusOr<std::vector<KernelPolicy>> policies = netlink_->ListPolicies();
+    knows_policies_ = policies.ok();
+    policies_ = policies.ok() ? *std::move(policies) : UnknownPolicies(policies.status());
+  }
+
+  void OnChanges() { Apply(netlink_->TakeChanges()); }
+
+  void Apply(const NetworkChanges& changes) {
+    if (changes.policies) ReadPolicies();
     for (const auto& interface : interfaces_) interface->OnChanges(changes);
     if (changes.links && !std::exchange(addresses_changed_, true)) {
       timer_->Once(kSettleTime, [this] { Update(); });
@@ -103,6 +116,7 @@ class RunningXdp : public XdpFrontEnd {
   }
 
   void Update() {
+    if (!knows_policies_) Apply({.policies = true, .neighbors = {}});
     if (addresses_changed_) {
       // After a failure no address is taken, as any of them may have moved to another machine.
       absl::StatusOr<std::vector<OwnedAddress>> addresses = ReadOwnedAddresses(*netlink_);
@@ -118,9 +132,11 @@ class RunningXdp : public XdpFrontEnd {
   Loop loop_{"xdp"};
   XdpProblem not_started_ = {"the agent is still starting", "pharos status"};
   std::unique_ptr<Netlink> netlink_;
+  std::vector<KernelPolicy> policies_;
+  bool knows_policies_ = false;
   std::vector<std::unique_ptr<XdpInterface>> interfaces_;
   std::unique_ptr<LoopTimer> timer_;
-  UvHandle<uv_poll_t> poll_;
+  std::deque<UvHandle<uv_poll_t>> polls_;
   std::vector<OwnedAddress> addresses_;
   bool addresses_changed_ = true;
 };

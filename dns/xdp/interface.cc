@@ -22,6 +22,8 @@ namespace {
 constexpr uint64_t kRetryDelayMinMs = 500, kRetryDelayMaxMs = 60'000;
 // After attaching, a busy queue is expected for this long, and is not reported.
 constexpr uint64_t kBusyQueuePatienceMs = 5000;
+// Each attempt on a queue that still does not send loses its queries for seconds.
+constexpr uint64_t kStalledQueuePauseMs = 600'000;
 
 uint64_t LockedMemoryLimit() {
   rlimit limit{};
@@ -33,12 +35,14 @@ uint64_t LockedMemoryLimit() {
 }  // namespace
 
 XdpInterface::XdpInterface(std::string name, XdpMode mode, size_t first_thread, Loop& loop,
-                           Netlink& netlink, Server& server)
+                           Netlink& netlink, const std::vector<KernelPolicy>& policies,
+                           Server& server)
     : name_(std::move(name)),
       mode_(mode),
       first_thread_(first_thread),
       loop_(loop),
       netlink_(netlink),
+      policies_(policies),
       server_(server) {}
 
 XdpInterface::~XdpInterface() { Detach(); }
@@ -60,7 +64,11 @@ std::optional<XdpProblem> XdpInterface::Reconcile(std::span<const OwnedAddress> 
   const Link link = found.value_or(Link());
   std::optional<XdpProblem> unfit = found.ok() ? CheckXdpLink(name_, link) : NoSuchInterface(name_);
   if (unfit || HasLostAttachment(link)) Detach();
-  if (std::exchange(link_, link) != link) retry_at_ms_ = retry_delay_ms_ = 0;
+  UnbindStalledQueues();
+  if (std::exchange(link_, link) != link) {
+    retry_at_ms_ = retry_delay_ms_ = 0;
+    for (Queue& queue : queues_) queue.stalled_until_ms = 0;
+  }
   if (unfit) return unfit;
   if (auto missing = CheckXdpCapabilities(EffectiveCapabilities())) return missing;
 
@@ -95,7 +103,10 @@ std::optional<XdpProblem> XdpInterface::Reconcile(std::span<const OwnedAddress> 
       endpoints_ = endpoints;
     }
   }
-  return idle ? idle : failure_;
+  if (idle) return idle;
+  if (failure_) return failure_;
+  if (auto problem = CheckXdpPolicies(policies_, endpoints_)) return problem;
+  return CheckXdpQueues(name_, link_);
 }
 
 bool XdpInterface::HasLostAttachment(const Link& link) {
@@ -108,8 +119,8 @@ bool XdpInterface::HasLostAttachment(const Link& link) {
 
 std::optional<XdpProblem> XdpInterface::CheckLockedMemory() const {
   const uint64_t limit = LockedMemoryLimit();
-  if (limit >= link_.queues * XdpRings::kLockedBytes) return std::nullopt;
-  return NotEnoughLockedMemory(link_.queues, XdpRings::kLockedBytes, limit);
+  if (limit >= link_.usable_queues() * XdpRings::kLockedBytes) return std::nullopt;
+  return NotEnoughLockedMemory(link_.usable_queues(), XdpRings::kLockedBytes, limit);
 }
 
 std::optional<XdpProblem> XdpInterface::Attach() {
@@ -122,7 +133,7 @@ std::optional<XdpProblem> XdpInterface::Attach() {
     absl::StatusOr<std::unique_ptr<XdpProgram>> loaded = XdpProgram::Load();
     if (!loaded.ok()) return CannotLoad(loaded.status());
     program_ = *std::move(loaded);
-    next_hops_ = std::make_unique<NextHops>(loop_.uv(), netlink_, *program_);
+    next_hops_ = std::make_unique<NextHops>(loop_.uv(), netlink_, policies_, *program_);
   }
   const absl::Status attached = program_->Attach(link_.index, mode_ == XdpMode::kGeneric);
   if (!attached.ok()) return CannotAttach(name_, link_, attached);
@@ -130,12 +141,13 @@ std::optional<XdpProblem> XdpInterface::Attach() {
   // Attaching may have added queues.
   if (const absl::StatusOr<Link> link = netlink_.GetLink(name_); link.ok()) {
     link_.queues = link->queues;
+    link_.transmit_queues = link->transmit_queues;
   }
   return std::nullopt;
 }
 
 std::optional<XdpProblem> XdpInterface::BindQueues() {
-  const uint32_t count = std::min<uint32_t>(link_.queues, kXdpQueuesMax);
+  const uint32_t count = std::min<uint32_t>(link_.usable_queues(), kXdpQueuesMax);
   for (uint32_t i = count; i < queues_.size(); ++i) Unbind(i);
   while (queues_.size() < count) queues_.emplace_back();
   std::optional<XdpProblem> first_problem;
@@ -149,11 +161,13 @@ std::optional<XdpProblem> XdpInterface::BindQueues() {
 std::optional<XdpProblem> XdpInterface::Bind(uint32_t index) {
   Queue& queue = queues_[index];
   if (queue.reader != nullptr) return std::nullopt;
+  if (NowMs() < queue.stalled_until_ms) return QueueStalled(name_, index);
   const bool is_early = NowMs() - attached_ms_ < kBusyQueuePatienceMs;
   if (queue.rings == nullptr) {
     absl::StatusOr<std::unique_ptr<XdpRings>> rings = XdpRings::Create();
     if (absl::IsResourceExhausted(rings.status()) && LockedMemoryLimit() != RLIM_INFINITY) {
-      return NotEnoughLockedMemory(link_.queues, XdpRings::kLockedBytes, LockedMemoryLimit());
+      return NotEnoughLockedMemory(link_.usable_queues(), XdpRings::kLockedBytes,
+                                   LockedMemoryLimit());
     }
     if (!rings.ok()) return CannotLoad(rings.status());
     queue.rings = *std::move(rings);
@@ -170,6 +184,15 @@ std::optional<XdpProblem> XdpInterface::Bind(uint32_t index) {
     return CannotLoad(set);
   }
   return std::nullopt;
+}
+
+void XdpInterface::UnbindStalledQueues() {
+  for (uint32_t i = 0; i < queues_.size(); ++i) {
+    if (queues_[i].reader == nullptr || !queues_[i].reader->is_stalled()) continue;
+    Unbind(i);
+    queues_[i].stalled_until_ms = NowMs() + kStalledQueuePauseMs;
+    retry_at_ms_ = 0;  // So that BindQueues reports it now.
+  }
 }
 
 void XdpInterface::Unbind(uint32_t index) {
@@ -193,8 +216,16 @@ uint32_t XdpInterface::CountBound() const {
       std::ranges::count_if(queues_, [](const Queue& queue) { return queue.reader != nullptr; }));
 }
 
+bool XdpInterface::HasEndpointToServe() const {
+  return std::ranges::any_of(endpoints_, [this](const SocketAddress& endpoint) {
+    return std::ranges::none_of(policies_, [&](const KernelPolicy& policy) {
+      return !policy.clients && policy.Covers(endpoint);
+    });
+  });
+}
+
 std::string XdpInterface::ModeInUse() const {
-  if (CountBound() == 0 || endpoints_.empty() || !link_.is_up) return kXdpFallback;
+  if (CountBound() == 0 || !HasEndpointToServe() || !link_.is_up) return kXdpFallback;
   if (mode_ == XdpMode::kGeneric) return kXdpGeneric;
   const auto copies = [](const Queue& queue) {
     return queue.reader != nullptr && !queue.rings->IsZeroCopy();

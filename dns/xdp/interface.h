@@ -31,10 +31,10 @@ struct OwnedAddress {
 
 class XdpInterface {
  public:
-  // Borrows `loop`, `netlink` and `server`. Queue N is served by DNS thread `first_thread` + N,
-  // modulo their number.
+  // Borrows `loop`, `netlink`, `policies` and `server`. Queue N is served by DNS thread
+  // `first_thread` + N, modulo their number.
   XdpInterface(std::string name, XdpMode mode, size_t first_thread, Loop& loop, Netlink& netlink,
-               Server& server);
+               const std::vector<KernelPolicy>& policies, Server& server);
   ~XdpInterface();
   XdpInterface(const XdpInterface&) = delete;
   XdpInterface& operator=(const XdpInterface&) = delete;
@@ -52,6 +52,7 @@ class XdpInterface {
     std::unique_ptr<XdpRings> rings;
     std::unique_ptr<XdpQueue> reader;  // Null unless the rings are bound.
     XdpQueueCounters counters;
+    uint64_t stalled_until_ms = 0;  // It is not bound before then.
   };
 
   std::optional<XdpProblem> Reconcile(std::span<const OwnedAddress> addresses);
@@ -59,10 +60,12 @@ class XdpInterface {
   std::optional<XdpProblem> CheckLockedMemory() const;
   std::optional<XdpProblem> BindQueues();
   std::optional<XdpProblem> Bind(uint32_t index);
+  void UnbindStalledQueues();
   void Unbind(uint32_t index);
   void Detach();
   bool HasLostAttachment(const Link& link);
   uint32_t CountBound() const;
+  bool HasEndpointToServe() const;
   std::string ModeInUse() const;
   void Report(const std::optional<XdpProblem>& problem);
 
@@ -71,6 +74,7 @@ class XdpInterface {
   const size_t first_thread_;
   Loop& loop_;
   Netlink& netlink_;
+  const std::vector<KernelPolicy>& policies_;
   Server& server_;
   Link link_;
   std::vector<SocketAddress> endpoints_;  // Those that the program has.

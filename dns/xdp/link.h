@@ -1,8 +1,10 @@
 // What the kernel says about network interfaces, their addresses and their routes.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "base/ip_address.h"
@@ -11,7 +13,19 @@ namespace pharos::dns {
 
 using MacAddress = std::array<uint8_t, 6>;
 
+// What a UDP socket's packets get unless their route says otherwise.
+struct IpDefaults {
+  uint32_t mtu = 0;
+  uint8_t hop_limit = 0;      // 0: unknown.
+  bool may_fragment = false;  // Routers may: the IPv4 flag "don't fragment" is not set.
+
+  friend bool operator==(const IpDefaults&, const IpDefaults&) = default;
+};
+
 struct Link {
+  // An AF_XDP socket can be bound to a queue that only receives, but never sends from it.
+  uint32_t usable_queues() const { return std::min(queues, transmit_queues); }
+
   int index = 0;
   std::string kind = {};         // Such as `veth` or `bond`; empty for a card.
   std::string master_kind = {};  // Of the interface that this one is a member of.
@@ -19,11 +33,14 @@ struct Link {
   bool is_ethernet = false;
   bool is_loopback = false;
   bool is_up = false;
+  bool has_carrier = false;
   uint32_t mtu = 0;
+  IpDefaults ipv4 = {}, ipv6 = {};
   MacAddress mac = {};
   uint32_t xdp_program = 0;  // The ID of the attached program; 0: none.
   uint32_t queues = 1;       // Receive queues in use.
-  uint32_t queues_max = 0;   // 0: the driver does not say.
+  uint32_t transmit_queues = 1;
+  uint32_t queues_max = 0;  // 0: the driver does not say.
 
   friend bool operator==(const Link&, const Link&) = default;
 };
@@ -37,8 +54,10 @@ struct LinkAddress {
 // A unicast route without encapsulation.
 struct Route {
   int link_index = 0;
-  IpAddress next_hop;  // The gateway, or else the destination.
-  uint32_t mtu = 0;    // 0: that of the link.
+  std::optional<IpAddress> gateway;
+  uint32_t mtu = 0;  // 0: that of the link.
+  bool is_mtu_locked = false;
+  uint8_t hop_limit = 0;  // 0: that of the link.
 };
 
 struct Neighbor {

@@ -1,10 +1,13 @@
 #include "dns/xdp/netlink.h"
 
 #include <linux/ethtool.h>
+#include <linux/fib_rules.h>
 #include <linux/if.h>
 #include <linux/if_arp.h>
+#include <linux/ipv6.h>
 #include <linux/rtnetlink.h>
 #include <linux/sockios.h>
+#include <linux/xfrm.h>
 #include <netlink/attr.h>
 #include <netlink/msg.h>
 #include <netlink/netlink.h>
@@ -16,6 +19,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
+#include "base/socket.h"
 #include "base/status_macros.h"
 
 namespace pharos::dns {
@@ -25,6 +29,7 @@ constexpr int kChangesBufferBytes = 1 << 20;
 constexpr int kChangesPerCall = 1024;
 constexpr uint16_t kUsableNeighborStates =
     NUD_PERMANENT | NUD_NOARP | NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE;
+constexpr int kRuleSourcePortMask = 28;  // FRA_SPORT_MASK of Linux 6.15.
 
 using NetlinkMessage = std::unique_ptr<nl_msg, void (*)(nl_msg*)>;
 
@@ -72,9 +77,17 @@ Octets BytesOf(const nlattr* attribute) {
           static_cast<size_t>(nla_len(attribute))};
 }
 
-uint32_t NumberOf(const nlattr* attribute) {
-  return BytesOf(attribute).size() == sizeof(uint32_t) ? nla_get_u32(attribute) : 0;
+template <typename T>
+T ValueOf(const nlattr* attribute, size_t index = 0) {
+  T value{};
+  const Octets bytes = BytesOf(attribute);
+  if (bytes.size() >= (index + 1) * sizeof value) {
+    std::memcpy(&value, &bytes[index * sizeof value], sizeof value);
+  }
+  return value;
 }
+
+uint32_t NumberOf(const nlattr* attribute) { return ValueOf<uint32_t>(attribute); }
 
 std::string TextOf(const nlattr* attribute) {
   const std::string_view text = AsText(BytesOf(attribute));
@@ -96,6 +109,8 @@ std::optional<IpAddress> AddressOf(Octets bytes) {
 
 Link ReadLink(const NetlinkReply<ifinfomsg>& reply) {
   const nlattr* const info = reply.Find(IFLA_LINKINFO);
+  const nlattr* const ipv6 =
+      FindNested(FindNested(reply.Find(IFLA_AF_SPEC), AF_INET6), IFLA_INET6_CONF);
   return {.index = reply.header.ifi_index,
           .kind = TextOf(FindNested(info, IFLA_INFO_KIND)),
           .master_kind = TextOf(FindNested(info, IFLA_INFO_SLAVE_KIND)),
@@ -103,7 +118,10 @@ Link ReadLink(const NetlinkReply<ifinfomsg>& reply) {
           .is_ethernet = reply.header.ifi_type == ARPHRD_ETHER,
           .is_loopback = (reply.header.ifi_flags & IFF_LOOPBACK) != 0,
           .is_up = (reply.header.ifi_flags & IFF_UP) != 0,
+          .has_carrier = (reply.header.ifi_flags & IFF_LOWER_UP) != 0,
           .mtu = NumberOf(reply.Find(IFLA_MTU)),
+          .ipv6 = {.mtu = ValueOf<uint32_t>(ipv6, DEVCONF_MTU6),
+                   .hop_limit = static_cast<uint8_t>(ValueOf<uint32_t>(ipv6, DEVCONF_HOPLIMIT))},
           .mac = ArrayOf<6>(BytesOf(reply.Find(IFLA_ADDRESS))),
           .xdp_program = NumberOf(FindNested(reply.Find(IFLA_XDP), IFLA_XDP_PROG_ID))};
 }
@@ -117,7 +135,101 @@ void CountQueues(int any_socket, const std::string& name, Link& link) {
   request.ifr_data = &channels;
   if (ioctl(any_socket, SIOCETHTOOL, &request) != 0) return;
   link.queues = std::max(channels.rx_count + channels.combined_count, 1U);
+  link.transmit_queues = std::max(channels.tx_count + channels.combined_count, 1U);
   link.queues_max = std::max(channels.max_rx, channels.max_combined);
+}
+
+// A new socket shows net.ipv4.ip_default_ttl and net.ipv4.ip_no_pmtu_disc.
+IpDefaults ReadIpv4Defaults(uint32_t mtu) {
+  const Socket probe(socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  const auto read = [&](int option) {
+    int value = 0;
+    socklen_t size = sizeof value;
+    return getsockopt(probe.fd(), IPPROTO_IP, option, &value, &size) == 0 ? value : 0;
+  };
+  return {.mtu = mtu,
+          .hop_limit = static_cast<uint8_t>(read(IP_TTL)),
+          .may_fragment = read(IP_MTU_DISCOVER) == IP_PMTUDISC_DONT};
+}
+
+std::optional<Cidr> ReadPrefix(Octets address, size_t bits) {
+  const std::optional<IpAddress> ip = AddressOf(address);
+  return ip && bits > 0 ? PrefixOf(*ip, bits) : std::nullopt;
+}
+
+// Names a selector that FindRoute cannot evaluate for a response; null if the rule has none. The
+// firewall may set the mark and the TOS, and next hops are not stored by the client's port.
+const char* FindUnsupportedSelector(const NetlinkReply<fib_rule_hdr>& rule) {
+  if (rule.Find(FRA_FWMARK) != nullptr || rule.Find(FRA_FWMASK) != nullptr) return "fwmark";
+  if (rule.Find(FRA_DPORT_RANGE) != nullptr) return "dport";
+  if (rule.header.tos != 0) return "tos";
+  int rest = nlmsg_attrlen(rule.message, sizeof rule.header);
+  for (const nlattr* attribute = nlmsg_attrdata(rule.message, sizeof rule.header);
+       nla_ok(attribute, rest); attribute = nla_next(attribute, &rest)) {
+    // The lookup has the same user and interfaces as the socket, which covers the older selectors.
+    const int type = nla_type(attribute);
+    if (type > FRA_DPORT_RANGE && type != kRuleSourcePortMask) {
+      return "dscp, flowlabel or an unknown selector";
+    }
+  }
+  return nullptr;
+}
+
+std::optional<KernelPolicy> ReadRule(const NetlinkReply<fib_rule_hdr>& rule) {
+  const bool is_v4 = rule.header.family == AF_INET;
+  const char* const selector = FindUnsupportedSelector(rule);
+  if ((!is_v4 && rule.header.family != AF_INET6) || selector == nullptr) return std::nullopt;
+  KernelPolicy policy{
+      .is_v4 = is_v4,
+      .description = absl::StrCat("IPv", is_v4 ? 4 : 6, " routing rule ",
+                                  NumberOf(rule.Find(FRA_PRIORITY)), " depends on ", selector),
+      .show_command = is_v4 ? "ip -4 rule" : "ip -6 rule"};
+  if ((rule.header.flags & FIB_RULE_INVERT) != 0) return policy;
+  // A response comes from `lo`, and from a socket that is not bound to an interface.
+  const std::string input = TextOf(rule.Find(FRA_IIFNAME));
+  const auto protocol = ValueOf<uint8_t>(rule.Find(FRA_IP_PROTO));
+  if ((!input.empty() && input != "lo") || rule.Find(FRA_OIFNAME) != nullptr ||
+      (protocol != 0 && protocol != IPPROTO_UDP)) {
+    return std::nullopt;
+  }
+  policy.local = ReadPrefix(BytesOf(rule.Find(FRA_SRC)), rule.header.src_len);
+  policy.clients = ReadPrefix(BytesOf(rule.Find(FRA_DST)), rule.header.dst_len);
+  const auto ports = ValueOf<fib_rule_port_range>(rule.Find(FRA_SPORT_RANGE));
+  const auto mask = ValueOf<uint16_t>(rule.Find(kRuleSourcePortMask));
+  if (ports.end != 0 && (mask == 0 || mask == UINT16_MAX)) {
+    policy.first_port = ports.start;
+    policy.last_port = ports.end;
+  }
+  return policy;
+}
+
+// Inbound policies count too: the kernel drops a query that should have been encrypted.
+std::optional<KernelPolicy> ReadIpsecPolicy(const NetlinkReply<xfrm_userpolicy_info>& reply) {
+  const xfrm_selector& selector = reply.header.sel;
+  const bool is_v4 = selector.family == AF_INET;
+  const bool is_out = reply.header.dir == XFRM_POLICY_OUT;
+  const bool is_bypass =
+      reply.header.action == XFRM_POLICY_ALLOW && reply.Find(XFRMA_TMPL) == nullptr;
+  // One with an interface ID applies only to what is routed through that interface.
+  if ((!is_out && reply.header.dir != XFRM_POLICY_IN) || is_bypass ||
+      reply.Find(XFRMA_IF_ID) != nullptr ||
+      (selector.proto != 0 && selector.proto != IPPROTO_UDP)) {
+    return std::nullopt;
+  }
+  const auto prefix = [&](const xfrm_address_t& address, size_t bits) {
+    return ReadPrefix({reinterpret_cast<const uint8_t*>(&address), is_v4 ? 4U : 16U}, bits);
+  };
+  KernelPolicy policy{
+      .is_v4 = is_v4,
+      .local = prefix(selector.saddr, selector.prefixlen_s),
+      .clients = prefix(selector.daddr, selector.prefixlen_d),
+      .description = absl::StrCat("IPsec policy ", reply.header.index, " covers DNS"),
+      .show_command = "ip -stats xfrm policy"};
+  if (!is_out) std::swap(policy.local, policy.clients);
+  if ((is_out ? selector.sport_mask : selector.dport_mask) == UINT16_MAX) {
+    policy.first_port = policy.last_port = ntohs(is_out ? selector.sport : selector.dport);
+  }
+  return policy;
 }
 
 std::optional<Neighbor> ReadNeighbor(const NetlinkReply<ndmsg>& reply) {
@@ -160,34 +272,62 @@ int ReceiveWith(nl_sock* socket, const std::function<void(nlmsghdr*)>& read) {
 
 absl::Status NetlinkError(int error) {
   const std::string message = absl::StrCat("netlink: ", nl_geterror(error));
+  if (error == -NLE_PROTO_MISMATCH) return absl::UnimplementedError(message);
   return error == -NLE_NODEV ? absl::NotFoundError(message) : absl::UnavailableError(message);
+}
+
+absl::Status AskOn(nl_sock* socket, nl_msg* request, const std::function<void(nlmsghdr*)>& read) {
+  int result = nl_send_auto(socket, request);
+  if (result >= 0) result = ReceiveWith(socket, read);
+  return result < 0 ? NetlinkError(result) : absl::OkStatus();
+}
+
+// Returns false if notifications were lost.
+bool ReceiveChanges(nl_sock* socket, const std::function<void(nlmsghdr*)>& read) {
+  bool is_complete = true;
+  for (int i = 0; i < kChangesPerCall; ++i) {
+    const int error = ReceiveWith(socket, read);
+    if (error == -NLE_AGAIN) break;
+    if (error < 0) is_complete = false;
+  }
+  return is_complete;
 }
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Netlink>> Netlink::Open() {
-  NetlinkSocket requests(nl_socket_alloc(), nl_socket_free);
-  NetlinkSocket changes(nl_socket_alloc(), nl_socket_free);
-  for (nl_sock* const socket : {requests.get(), changes.get()}) {
+absl::StatusOr<Netlink::Channel> Netlink::OpenChannel(int protocol,
+                                                      std::initializer_list<int> groups) {
+  Channel channel{{nl_socket_alloc(), nl_socket_free}, {nl_socket_alloc(), nl_socket_free}};
+  nl_sock* const changes = channel.changes.get();
+  for (nl_sock* const socket : {channel.requests.get(), changes}) {
     CHECK(socket != nullptr);
     nl_socket_disable_auto_ack(socket);
     nl_socket_disable_seq_check(socket);
-    if (const int error = nl_connect(socket, NETLINK_ROUTE); error < 0) return NetlinkError(error);
+    if (const int error = nl_connect(socket, protocol); error < 0) return NetlinkError(error);
   }
-  nl_socket_set_buffer_size(changes.get(), kChangesBufferBytes, 0);
-  int error =
-      nl_socket_add_memberships(changes.get(), RTNLGRP_LINK, RTNLGRP_NEIGH, RTNLGRP_NEXTHOP,
-                                RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV4_RULE,
-                                RTNLGRP_IPV6_IFADDR, RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV6_RULE, 0);
-  if (error == 0) error = nl_socket_set_nonblocking(changes.get());
-  if (error < 0) return NetlinkError(error);
-  return std::unique_ptr<Netlink>(new Netlink(std::move(requests), std::move(changes)));
+  nl_socket_set_buffer_size(changes, kChangesBufferBytes, 0);
+  for (const int group : groups) {
+    if (const int error = nl_socket_add_membership(changes, group); error < 0) {
+      return NetlinkError(error);
+    }
+  }
+  if (const int error = nl_socket_set_nonblocking(changes); error < 0) return NetlinkError(error);
+  return channel;
+}
+
+absl::StatusOr<std::unique_ptr<Netlink>> Netlink::Open() {
+  ASSIGN_OR_RETURN(
+      Channel routing,
+      OpenChannel(NETLINK_ROUTE, {RTNLGRP_LINK, RTNLGRP_NEIGH, RTNLGRP_NEXTHOP, RTNLGRP_IPV4_IFADDR,
+                                  RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_IFADDR,
+                                  RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV6_RULE}));
+  // The second needs CAP_NET_ADMIN, whose lack is reported for each interface.
+  return std::unique_ptr<Netlink>(
+      new Netlink(std::move(routing), OpenChannel(NETLINK_XFRM, {XFRMNLGRP_POLICY})));
 }
 
 absl::Status Netlink::Ask(nl_msg* request, const Reader& read) {
-  int result = nl_send_auto(requests_.get(), request);
-  if (result >= 0) result = ReceiveWith(requests_.get(), read);
-  return result < 0 ? NetlinkError(result) : absl::OkStatus();
+  return AskOn(routing_.requests.get(), request, read);
 }
 
 absl::StatusOr<Link> Netlink::AskForLink(int index, const std::string& name) {
@@ -207,7 +347,8 @@ absl::StatusOr<Link> Netlink::GetLink(int index) { return AskForLink(index, "");
 
 absl::StatusOr<Link> Netlink::GetLink(const std::string& name) {
   ASSIGN_OR_RETURN(Link link, AskForLink(0, name));
-  CountQueues(nl_socket_get_fd(requests_.get()), name, link);
+  CountQueues(nl_socket_get_fd(routing_.requests.get()), name, link);
+  link.ipv4 = ReadIpv4Defaults(link.mtu);
   return link;
 }
 
@@ -225,6 +366,22 @@ absl::StatusOr<std::vector<LinkAddress>> Netlink::ListAddresses() {
   };
   RETURN_IF_ERROR(Ask(NewRequest(RTM_GETADDR, NLM_F_DUMP, ifaddrmsg{}).get(), read));
   return addresses;
+}
+
+absl::StatusOr<std::vector<KernelPolicy>> Netlink::ListPolicies() {
+  std::vector<KernelPolicy> policies;
+  const auto add = [&](std::optional<KernelPolicy> policy) {
+    if (policy) policies.push_back(*std::move(policy));
+  };
+  RETURN_IF_ERROR(Ask(NewRequest(RTM_GETRULE, NLM_F_DUMP, fib_rule_hdr{}).get(),
+                      [&](nlmsghdr* reply) { add(ReadRule(NetlinkReply<fib_rule_hdr>(reply))); }));
+  if (absl::IsUnimplemented(ipsec_.status())) return policies;
+  if (!ipsec_.ok()) return ipsec_.status();
+  RETURN_IF_ERROR(AskOn(
+      ipsec_->requests.get(),
+      NewRequest(XFRM_MSG_GETPOLICY, NLM_F_DUMP, xfrm_userpolicy_id{}).get(),
+      [&](nlmsghdr* reply) { add(ReadIpsecPolicy(NetlinkReply<xfrm_userpolicy_info>(reply))); }));
+  return policies;
 }
 
 std::optional<Route> Netlink::FindRoute(const SocketAddress& from, const IpAddress& to) {
@@ -247,9 +404,12 @@ std::optional<Route> Netlink::FindRoute(const SocketAddress& from, const IpAddre
     const Octets via = BytesOf(reply.Find(RTA_VIA));
     const Octets gateway =
         via.size() > sizeof(rtvia) ? via.subspan(sizeof(rtvia)) : BytesOf(reply.Find(RTA_GATEWAY));
+    const nlattr* const metrics = reply.Find(RTA_METRICS);
     route = {.link_index = static_cast<int>(NumberOf(reply.Find(RTA_OIF))),
-             .next_hop = AddressOf(gateway).value_or(to),
-             .mtu = NumberOf(FindNested(reply.Find(RTA_METRICS), RTAX_MTU))};
+             .gateway = AddressOf(gateway),
+             .mtu = NumberOf(FindNested(metrics, RTAX_MTU)),
+             .is_mtu_locked = (NumberOf(FindNested(metrics, RTAX_LOCK)) >> RTAX_MTU & 1) != 0,
+             .hop_limit = static_cast<uint8_t>(NumberOf(FindNested(metrics, RTAX_HOPLIMIT)))};
   };
   return Ask(request.get(), read).ok() ? route : std::nullopt;
 }
@@ -268,7 +428,11 @@ absl::Status Netlink::UseNeighbor(const Neighbor& neighbor) {
   return Ask(request.get(), [](nlmsghdr*) {});
 }
 
-int Netlink::changes_descriptor() const { return nl_socket_get_fd(changes_.get()); }
+std::vector<int> Netlink::ChangesDescriptors() const {
+  std::vector<int> descriptors = {nl_socket_get_fd(routing_.changes.get())};
+  if (ipsec_.ok()) descriptors.push_back(nl_socket_get_fd(ipsec_->changes.get()));
+  return descriptors;
+}
 
 NetworkChanges Netlink::TakeChanges() {
   NetworkChanges changes;
@@ -288,15 +452,19 @@ NetworkChanges Netlink::TakeChanges() {
       case RTM_DELADDR:
         changes.links = true;
         break;
+      case RTM_NEWRULE:
+      case RTM_DELRULE:
+        changes.policies = true;
+        break;
       default:
         changes.routes = true;
     }
   };
-  for (int i = 0; i < kChangesPerCall; ++i) {
-    const int error = ReceiveWith(changes_.get(), read);
-    if (error == -NLE_AGAIN) break;
-    if (error < 0) changes.links = changes.routes = true;  // Notifications were lost.
+  if (!ReceiveChanges(routing_.changes.get(), read)) {
+    changes.links = changes.routes = changes.policies = true;
   }
+  const Reader read_ipsec = [&](nlmsghdr*) { changes.policies = true; };
+  if (ipsec_.ok() && !ReceiveChanges(ipsec_->changes.get(), read_ipsec)) changes.policies = true;
   return changes;
 }
 

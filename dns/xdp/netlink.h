@@ -1,8 +1,9 @@
-// Asks the kernel about links, addresses, routes and neighbors, and hears of their changes. One
-// thread.
+// Asks the kernel about links, addresses, routes, policies and neighbors, and hears of their
+// changes. One thread.
 #pragma once
 
 #include <functional>
+#include <initializer_list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -12,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "base/ip_address.h"
 #include "dns/xdp/link.h"
+#include "dns/xdp/policy.h"
 
 struct nl_msg;
 struct nl_sock;
@@ -22,6 +24,7 @@ namespace pharos::dns {
 struct NetworkChanges {
   bool links = false;               // Or their addresses.
   bool routes = false;              // Or anything else that may change the result of a lookup.
+  bool policies = false;            // Routing rules or IPsec policies.
   std::vector<Neighbor> neighbors;  // Those that were reported with a usable MAC address.
 };
 
@@ -29,11 +32,12 @@ class Netlink {
  public:
   static absl::StatusOr<std::unique_ptr<Netlink>> Open();
 
-  // NotFound if there is no such interface. Only the first counts the queues.
+  // NotFound if there is no such interface. Only the first has the queues and IPv4 defaults.
   absl::StatusOr<Link> GetLink(const std::string& name);
   absl::StatusOr<Link> GetLink(int index);
   // Without loopback, link-local and tentative ones.
   absl::StatusOr<std::vector<LinkAddress>> ListAddresses();
+  absl::StatusOr<std::vector<KernelPolicy>> ListPolicies();
   // The route of a UDP datagram, with the routing rules applied. Null unless it is a Route.
   std::optional<Route> FindRoute(const SocketAddress& from, const IpAddress& to);
   // Null while its MAC address is not known.
@@ -41,20 +45,26 @@ class Netlink {
   // Makes the kernel verify a stale neighbor, as it does when it sends a packet there itself.
   absl::Status UseNeighbor(const Neighbor& neighbor);
 
-  // Readable when TakeChanges has something to return.
-  int changes_descriptor() const;
+  // One of them is readable when TakeChanges has something to return.
+  std::vector<int> ChangesDescriptors() const;
   NetworkChanges TakeChanges();
 
  private:
   using NetlinkSocket = std::unique_ptr<nl_sock, void (*)(nl_sock*)>;
   using Reader = std::function<void(nlmsghdr*)>;
 
-  Netlink(NetlinkSocket requests, NetlinkSocket changes)
-      : requests_(std::move(requests)), changes_(std::move(changes)) {}
+  struct Channel {
+    NetlinkSocket requests, changes;
+  };
+
+  static absl::StatusOr<Channel> OpenChannel(int protocol, std::initializer_list<int> groups);
+  Netlink(Channel routing, absl::StatusOr<Channel> ipsec)
+      : routing_(std::move(routing)), ipsec_(std::move(ipsec)) {}
   absl::StatusOr<Link> AskForLink(int index, const std::string& name);
   absl::Status Ask(nl_msg* request, const Reader& read);
 
-  NetlinkSocket requests_, changes_;
+  Channel routing_;
+  absl::StatusOr<Channel> ipsec_;  // Unimplemented if the kernel has no IPsec.
 };
 
 }  // namespace pharos::dns

@@ -17,6 +17,20 @@ constexpr absl::Duration kLookupPause = absl::Milliseconds(2);
 constexpr uint64_t kRefreshNs = 5'000'000'000;
 // The response that the socket sends meanwhile makes the kernel resolve the neighbor.
 constexpr uint64_t kUnresolvedRetryNs = 50'000'000;
+// The least that a path carries (RFC 8200), and the least that Linux learns from ICMP (min_pmtu).
+constexpr uint32_t kIpv6PathMtuMin = 1280, kIpv4PathMtuMin = 552;
+constexpr uint16_t kNoResponseFits = 1;
+
+// Longer responses leave through the socket. Behind a router the path MTU may shrink at any time,
+// and only the socket follows that at once.
+uint16_t LongestPacket(const Route& route, const IpDefaults& defaults, bool is_v4) {
+  // Packets that routers may fragment need an ID, which only the kernel can assign.
+  if (is_v4 && (defaults.may_fragment || route.is_mtu_locked)) return kNoResponseFits;
+  uint32_t mtu = std::min<uint32_t>(defaults.mtu, UINT16_MAX);
+  if (route.mtu != 0) mtu = std::min(mtu, route.mtu);
+  if (route.gateway) mtu = std::min(mtu, is_v4 ? kIpv4PathMtuMin : kIpv6PathMtuMin);
+  return static_cast<uint16_t>(mtu);
+}
 
 IpAddress AddressInKey(const __u8 (&bytes)[16], uint16_t ip_version) {
   return ip_version == 4 ? IpAddress::V4({bytes[0], bytes[1], bytes[2], bytes[3]})
@@ -30,8 +44,9 @@ bool IsLinkLocalV6(const IpAddress& ip) {
 
 }  // namespace
 
-NextHops::NextHops(uv_loop_t* loop, Netlink& netlink, XdpProgram& program)
-    : netlink_(netlink), program_(program), pause_(loop) {
+NextHops::NextHops(uv_loop_t* loop, Netlink& netlink, const std::vector<KernelPolicy>& policies,
+                   XdpProgram& program)
+    : netlink_(netlink), policies_(policies), program_(program), pause_(loop) {
   const int requests = program.lookups_descriptor();
   CHECK(poll_.Open(this, [&](uv_poll_t* poll) { return uv_poll_init(loop, poll, requests); }) == 0);
   WaitForRequests();
@@ -40,8 +55,8 @@ NextHops::NextHops(uv_loop_t* loop, Netlink& netlink, XdpProgram& program)
 void NextHops::SetLink(const Link& link) {
   const Link old = std::exchange(link_, link);
   // IPv4 routes that go down with a link are not announced.
-  if (link.index != old.index || link.mtu != old.mtu || link.mac != old.mac ||
-      link.is_up != old.is_up) {
+  if (link.index != old.index || link.ipv4 != old.ipv4 || link.ipv6 != old.ipv6 ||
+      link.mac != old.mac || link.is_up != old.is_up) {
     Invalidate();
   }
 }
@@ -52,7 +67,8 @@ void NextHops::OnChanges(const NetworkChanges& changes) {
     return neighbor.link_index == link_.index && known != neighbors_.end() &&
            known->second != neighbor.mac;
   };
-  if (changes.routes || std::ranges::any_of(changes.neighbors, has_moved)) Invalidate();
+  if (changes.routes || changes.policies || std::ranges::any_of(changes.neighbors, has_moved))
+    Invalidate();
 }
 
 void NextHops::Invalidate() {
@@ -87,13 +103,20 @@ XdpNextHop NextHops::LookUp(const XdpLookup& request) {
   XdpNextHop hop{};
   hop.generation = generation_;
   hop.look_up_at_ns = now_ns + kRefreshNs;
+  if (std::ranges::any_of(policies_,
+                          [&](const KernelPolicy& policy) { return policy.Covers(from, to); })) {
+    hop.pass_reason = kXdpPassPolicy;
+    return hop;
+  }
+  const IpDefaults& defaults = to.is_v4() ? link_.ipv4 : link_.ipv6;
   const std::optional<Route> route =
       to.IsUnspecified() || IsLinkLocalV6(to) ? std::nullopt : netlink_.FindRoute(from, to);
-  if (!route || route->link_index != link_.index) {
+  if (!route || route->link_index != link_.index || defaults.hop_limit == 0) {
     hop.pass_reason = kXdpPassRoute;
     return hop;
   }
-  const std::optional<Neighbor> neighbor = netlink_.FindNeighbor(link_.index, route->next_hop);
+  const std::optional<Neighbor> neighbor =
+      netlink_.FindNeighbor(link_.index, route->gateway.value_or(to));
   if (!neighbor) {
     hop.pass_reason = kXdpPassNextHop;
     hop.look_up_at_ns = now_ns + kUnresolvedRetryNs;
@@ -105,8 +128,8 @@ XdpNextHop NextHops::LookUp(const XdpLookup& request) {
   neighbors_.emplace(neighbor->ip, neighbor->mac);
   std::ranges::copy(neighbor->mac, hop.mac);
   hop.was_sender = std::ranges::equal(hop.mac, request.sender) ? 1 : 0;
-  const uint32_t mtu = route->mtu == 0 ? link_.mtu : std::min(route->mtu, link_.mtu);
-  hop.mtu = static_cast<uint16_t>(std::min<uint32_t>(mtu, UINT16_MAX));
+  hop.hop_limit = route->hop_limit != 0 ? route->hop_limit : defaults.hop_limit;
+  hop.mtu = LongestPacket(*route, defaults, to.is_v4());
   return hop;
 }
 

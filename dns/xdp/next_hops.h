@@ -6,6 +6,7 @@
 #include <uv.h>
 
 #include <cstdint>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "base/ip_address.h"
@@ -19,8 +20,9 @@ namespace pharos::dns {
 
 class NextHops {
  public:
-  // Borrows all three.
-  NextHops(uv_loop_t* loop, Netlink& netlink, XdpProgram& program);
+  // Borrows all four. OnChanges tells when `policies` has changed.
+  NextHops(uv_loop_t* loop, Netlink& netlink, const std::vector<KernelPolicy>& policies,
+           XdpProgram& program);
   NextHops(const NextHops&) = delete;
   NextHops& operator=(const NextHops&) = delete;
 
@@ -37,6 +39,7 @@ class NextHops {
   void Invalidate();
 
   Netlink& netlink_;
+  const std::vector<KernelPolicy>& policies_;
   XdpProgram& program_;
   UvHandle<uv_poll_t> poll_;
   LoopTimer pause_;

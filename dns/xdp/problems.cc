@@ -2,6 +2,7 @@
 
 #include <linux/capability.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <utility>
@@ -58,11 +59,49 @@ std::optional<XdpProblem> CheckXdpLink(const std::string& name, const Link& link
                           link.master_kind, ", so responses are not routed through it");
   } else if (link.kind == "vlan") {
     reason = "is a VLAN interface, which is not supported";
+  } else if (link.kind == "macvlan" || link.kind == "macvtap" || link.kind == "ipvlan" ||
+             link.kind == "ipvtap") {
+    reason = absl::StrCat("is of type ", link.kind, ", whose packets may bypass XDP");
   } else {
     return std::nullopt;
   }
   return XdpProblem{absl::StrCat(name, " ", reason),
                     absl::StrCat(ShowLink(name), "  # then correct dns_config.xdp")};
+}
+
+std::optional<XdpProblem> CheckXdpQueues(const std::string& name, const Link& link) {
+  if (link.usable_queues() == link.queues) return std::nullopt;
+  return XdpProblem{
+      absl::StrFormat("only %d of the %d receive queues of %s have a transmit queue",
+                      link.usable_queues(), link.queues, name),
+      absl::StrFormat("ethtool -l %s  # then set equal rx and tx counts with ethtool -L",
+                      ShellWord(name))};
+}
+
+std::optional<XdpProblem> CheckXdpPolicies(std::span<const KernelPolicy> policies,
+                                           std::span<const SocketAddress> endpoints) {
+  for (const KernelPolicy& policy : policies) {
+    const auto is_covered = [&](const SocketAddress& endpoint) { return policy.Covers(endpoint); };
+    // This machine's own queries never reach AF_XDP.
+    const auto is_client = [&](const SocketAddress& own) { return policy.IsOnlyFor(own.ip); };
+    if (std::ranges::none_of(endpoints, is_covered) || std::ranges::any_of(endpoints, is_client)) {
+      continue;
+    }
+    return XdpProblem{
+        absl::StrCat(policy.description,
+                     ", so the queries that may be affected are passed to the kernel"),
+        policy.show_command};
+  }
+  return std::nullopt;
+}
+
+std::vector<KernelPolicy> UnknownPolicies(const absl::Status& error) {
+  std::vector<KernelPolicy> policies(
+      2, {.description = absl::StrCat("routing rules or IPsec policies cannot be read (",
+                                      error.message(), ")"),
+          .show_command = "ip rule && ip xfrm policy"});
+  policies[1].is_v4 = false;
+  return policies;
 }
 
 XdpProblem NoSuchInterface(const std::string& name) {
@@ -91,6 +130,12 @@ XdpProblem NotEnoughLockedMemory(uint32_t queues, uint64_t queue_bytes, uint64_t
                       "grant CAP_IPC_LOCK",
                       queues * queue_bytes >> 10, queue_bytes >> 10, queues, limit_bytes >> 10),
       kInstallDropIn};
+}
+
+XdpProblem QueueStalled(const std::string& name, uint32_t queue) {
+  return {
+      absl::StrFormat("the transmit ring of queue %d of %s does not drain", queue, name),
+      absl::StrFormat("ethtool -S %s  # and try dns_config.xdp_mode = \"copy\"", ShellWord(name))};
 }
 
 XdpProblem CannotLoad(const absl::Status& error) {

@@ -15,6 +15,8 @@ TEST(XdpProblems, InterfacesThatCannotWorkAreRefusedWithTheReason) {
       {{.master_kind = "team", .has_master = true, .is_ethernet = true}, "is a member of a bond; "},
       {{.has_master = true, .is_ethernet = true}, "is a member of another interface"},
       {{.kind = "vlan", .is_ethernet = true}, "is a VLAN interface"},
+      {{.kind = "macvlan", .is_ethernet = true}, "is of type macvlan"},
+      {{.kind = "ipvlan", .is_ethernet = true}, "is of type ipvlan"},
       {{.kind = "wireguard"}, "is not an Ethernet interface"},
   };
   for (const auto& [link, reason] : rows) {

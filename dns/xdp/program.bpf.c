@@ -2,8 +2,8 @@
 // only if the agent can answer it there, and passes every other packet to the kernel unchanged. It
 // drops nothing.
 //
-// A redirected frame has the MAC address of the next hop in place of its source address, and the
-// MTU of the route in place of its EtherType.
+// A redirected frame has the MAC address of the next hop in place of its source address, the MTU
+// in place of its EtherType, and the hop limit of the response in the second byte of its IP header.
 //
 // Without CAP_PERFMON the verifier is strict, and most so in older kernels, which
 // tests/system/xdp_drivers_test.py runs:
@@ -179,16 +179,17 @@ static __always_inline int Take(struct xdp_md* context, const struct XdpSettings
   struct ethhdr* ethernet = (void*)(long)context->data;
   const void* end = (void*)(long)context->data_end;
   const __u32 queue = context->rx_queue_index;
-  if ((const void*)(ethernet + 1) > end) return kXdpPassOther;
+  __u8* ip = (__u8*)(ethernet + 1);
+  if ((const void*)(ip + 2) > end) return kXdpPassOther;
   if (!IsSameMac(ethernet->h_dest, own->mac)) return kXdpPassOther;
   __builtin_memset(&work->client, 0, sizeof work->client);
   int reason;
   switch (bpf_ntohs(ethernet->h_proto)) {
     case ETH_P_IP:
-      reason = CheckIpv4((const void*)(ethernet + 1), end, &work->client);
+      reason = CheckIpv4((const void*)ip, end, &work->client);
       break;
     case ETH_P_IPV6:
-      reason = CheckIpv6((const void*)(ethernet + 1), end, &work->client);
+      reason = CheckIpv6((const void*)ip, end, &work->client);
       break;
     case ETH_P_8021Q:
     case ETH_P_8021AD:
@@ -211,10 +212,11 @@ static __always_inline int Take(struct xdp_md* context, const struct XdpSettings
     hop->look_up_at_ns = now + kLookupTimeoutNs;
     RequestLookup(work, ethernet->h_source, 0);
   }
-  if (hop->mtu == 0) return hop->pass_reason == kXdpPassRoute ? kXdpPassRoute : kXdpPassNextHop;
+  if (hop->mtu == 0) return hop->pass_reason < kTaken ? hop->pass_reason : kXdpPassNextHop;
   if (bpf_redirect_map(&sockets, queue, XDP_PASS) != XDP_REDIRECT) return kXdpPassQueue;
   __builtin_memcpy(ethernet->h_source, hop->mac, ETH_ALEN);
   ethernet->h_proto = bpf_htons(hop->mtu);
+  ip[1] = hop->hop_limit;
   return kTaken;
 }
 

@@ -22,6 +22,7 @@ enum XdpPassReason {
   kXdpPassQueue,
   kXdpPassNextHop,
   kXdpPassRoute,
+  kXdpPassPolicy,
   kXdpPassReasons,
 };
 
@@ -48,8 +49,9 @@ struct XdpLookup {
 struct XdpNextHop {
   __u64 look_up_at_ns;  // CLOCK_MONOTONIC. The first query after this asks for a new lookup.
   __u32 generation;     // The entry is outdated unless this equals that of XdpSettings.
-  __u16 pass_reason;    // Why the client's queries are passed, if `mtu` is 0.
-  __u16 mtu;
+  __u8 pass_reason;     // Why the client's queries are passed, if `mtu` is 0.
+  __u8 hop_limit;
+  __u16 mtu;  // The longest IP packet that may bypass the socket. IPv4 sets "don't fragment".
   __u8 mac[6];
   // The query that caused the lookup came from `mac`. If one comes from elsewhere, the next hop may
   // just have changed its address.

@@ -75,6 +75,8 @@ void XdpQueue::FlushLater(uint64_t delay_ms) {
   flush_timer_.Once(absl::Milliseconds(static_cast<int64_t>(delay_ms)), [this, delay_ms] {
     const uint32_t before = rings_.in_flight();
     counters_.send_failed.Add(rings_.Flush());
+    const bool has_sent = std::exchange(completed_, rings_.completed()) != rings_.completed();
+    stalled_ms_ = has_sent || !rings_.HasBacklog() ? 0 : stalled_ms_ + delay_ms;
     FlushLater(rings_.in_flight() < before ? 1 : std::min(2 * delay_ms, kFlushDelayMaxMs));
   });
 }

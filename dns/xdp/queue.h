@@ -1,11 +1,12 @@
 // Feeds the queries of one receive queue to a DNS thread's handler, in batches, as UdpListener does
 // those of a socket. A response that is not ready at once, or does not fit, leaves through the
-// thread's UDP socket for the same address. All calls on that thread.
+// thread's UDP socket for the same address. All calls on that thread, except where noted.
 #pragma once
 
 #include <uv.h>
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <span>
 #include <utility>
@@ -36,7 +37,11 @@ class XdpQueue {
   XdpQueue(const XdpQueue&) = delete;
   XdpQueue& operator=(const XdpQueue&) = delete;
 
+  // Whether responses are waiting and none has been sent for seconds. From any thread.
+  bool is_stalled() const { return stalled_ms_.load(std::memory_order_relaxed) >= kStallMs; }
+
  private:
+  static constexpr uint64_t kStallMs = 2000;
   static constexpr size_t kBatch = UdpListener::kBatch;
 
   void Serve();
@@ -59,6 +64,9 @@ class XdpQueue {
   bool is_busy_ = true;
   LoopTimer flush_timer_;
   uint64_t flush_delay_ms_ = 0;  // That the timer was last set to.
+  uint32_t completed_ = 0;       // When the timer last fired.
+  // A sum of the timer's delays, so that a suspended process does not count as a stall.
+  std::atomic<uint64_t> stalled_ms_ = 0;
   Overload overload_;
   std::vector<std::pair<SocketAddress, Listener*>> recent_sockets_;
   std::array<QueryFrame, kBatch> frames_;

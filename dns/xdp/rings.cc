@@ -103,6 +103,11 @@ uint32_t XdpRings::CountWaiting() const {
   return __atomic_load_n(receive_.producer, __ATOMIC_RELAXED) - receive_.cached_cons;
 }
 
+bool XdpRings::HasBacklog() const {
+  return __atomic_load_n(transmit_.consumer, __ATOMIC_RELAXED) != *transmit_.producer ||
+         in_flight_ > kFrames / 2;
+}
+
 void XdpRings::Send(const xdp_desc& frame) {
   uint32_t at = 0;
   CHECK(xsk_ring_prod__reserve(&transmit_, 1, &at) == 1);
@@ -138,6 +143,7 @@ uint32_t XdpRings::Flush() {
   for (uint32_t i = 0; i < count; ++i) Recycle(*xsk_ring_cons__comp_addr(&completion_, first + i));
   xsk_ring_cons__release(&completion_, count);
   in_flight_ -= count;
+  completed_ += count;
   xsk_ring_prod__submit(&fill_, std::exchange(to_fill_, 0));
   if (xsk_ring_prod__needs_wakeup(&fill_) != 0) {
     recvfrom(descriptor(), nullptr, 0, MSG_DONTWAIT, nullptr, nullptr);

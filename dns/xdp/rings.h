@@ -65,6 +65,11 @@ class XdpRings {
   // Frames that were given to Send and have not come back. No event tells when they do, so Flush
   // must be called again.
   uint32_t in_flight() const { return in_flight_; }
+  // How many have come back, modulo 2^32.
+  uint32_t completed() const { return completed_; }
+  // Whether the kernel has yet to take frames from the transmit ring, or holds most of them. A
+  // driver may hold the last few that it has sent for any time.
+  bool HasBacklog() const;
 
  private:
   XdpRings() = default;
@@ -76,7 +81,7 @@ class XdpRings {
   xsk_ring_prod fill_{}, transmit_{};
   xsk_ring_cons receive_{}, completion_{};
   uint32_t to_fill_ = 0, to_transmit_ = 0;  // Reserved in these rings and not yet submitted.
-  uint32_t in_flight_ = 0;
+  uint32_t in_flight_ = 0, completed_ = 0;
 };
 
 }  // namespace pharos::dns

@@ -25,6 +25,7 @@ inline constexpr std::array<XdpReasonText, kXdpPassReasons> kXdpReasonTexts = {{
     {"queue", "on a queue without a socket"},
     {"next_hop", "from a client whose next hop was not known yet"},
     {"route", "from a client whose route does not use this interface"},
+    {"policy", "from a client that an IPsec policy or an unsupported routing rule may apply to"},
 }};
 
 // The values of XdpStatus::mode.
@@ -66,7 +67,7 @@ struct XdpStatus {
   uint64_t frame_bytes = 0;  // Locked in memory.
   uint64_t queries = 0;
   uint64_t responses = 0;        // Sent through AF_XDP.
-  uint64_t large_responses = 0;  // Sent through a socket, as they exceed the frame or the MTU.
+  uint64_t large_responses = 0;  // Sent through a socket, as they may exceed the frame or path MTU.
   uint64_t send_failed = 0;
   uint64_t route_lookups = 0;
   std::array<uint64_t, kXdpPassReasons> passed = {};
