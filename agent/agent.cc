@@ -157,6 +157,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
       .taps = dns_.taps(),
       .zones = dns_.zones(),
       .xdp = dns_.xdp(),
+      .kernel_cache = dns_.kernel_cache(),
       .parts = &role_->remote().counters(),
       .logins = role_->replica() == nullptr ? &verifiers_.counters() : nullptr};
   if (gossip_ != nullptr) sources.pools = [this] { return gossip_->figures(); };

@@ -14,6 +14,8 @@ class Cidr {
   static std::optional<Cidr> Parse(std::string_view text);
 
   bool Contains(const IpAddress& address) const;
+  const IpAddress& address() const { return address_; }
+  int bits() const { return bits_; }
 
   friend bool operator==(const Cidr&, const Cidr&) = default;
 

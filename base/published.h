@@ -6,8 +6,12 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <utility>
+
+#include "base/mutex.h"
+#include "base/subscription.h"
 
 namespace pharos {
 
@@ -109,9 +113,24 @@ class Published {
   // The writer's thread: makes `next` current. Readers that come now see it. The value before is
   // destroyed here or in a later call of Publish or Reclaim, on this thread.
   void Publish(std::unique_ptr<const T> next) {
-    TypedCell* old = current_.exchange(new TypedCell(std::move(next)), std::memory_order_acq_rel);
+    TypedCell* const cell = new TypedCell(std::move(next));
+    TypedCell* const old = current_.load(std::memory_order_relaxed);
+    {
+      const MutexLock lock(publishing_);
+      replacing_.Emit(*old->value, *cell->value);
+      current_.exchange(cell, std::memory_order_acq_rel);
+    }
     retirement_.Retire(old);
     retirement_.Reclaim();
+  }
+  // From any thread. Calls `listener` at once with the current value twice, and from then on, on
+  // the writer's thread, before each replacement.
+  Subscription BeforeReplacing(
+      std::function<void(const T& current, const T& next)> listener) const {
+    const MutexLock lock(publishing_);
+    const T& current = *current_.load(std::memory_order_acquire)->value;
+    listener(current, current);
+    return replacing_.Add(std::move(listener));
   }
   // The writer's thread: frees what no reader can hold any more.
   void Reclaim() { retirement_.Reclaim(); }
@@ -121,6 +140,8 @@ class Published {
  private:
   std::atomic<TypedCell*> current_;
   published_internal::Retirement retirement_;
+  mutable Mutex publishing_;
+  mutable Signal<const T&, const T&> replacing_;
 };
 
 }  // namespace pharos

@@ -301,11 +301,8 @@ def following_agent(build: pathlib.Path, pin: Sequence[str],
             yield server, ports
 
 
-@contextlib.contextmanager
-def forwarding_unbound(build: pathlib.Path, pin: Sequence[str], upstream: Running) -> Iterator[Running]:
-    [port] = support.free_ports(1)
-    with folder() as place:
-        (place / "unbound.conf").write_text(f"""server:
+def write_forwarding_unbound_config(place: pathlib.Path, port: int, upstream_port: int) -> None:
+    (place / "unbound.conf").write_text(f"""server:
   interface: 127.0.0.1@{port}
   access-control: 127.0.0.0/8 allow
   num-threads: 1
@@ -322,10 +319,17 @@ def forwarding_unbound(build: pathlib.Path, pin: Sequence[str], upstream: Runnin
   module-config: "iterator"
 forward-zone:
   name: "."
-  forward-addr: 127.0.0.1@{upstream.port}
+  forward-addr: 127.0.0.1@{upstream_port}
 remote-control:
   control-enable: no
 """)
+
+
+@contextlib.contextmanager
+def forwarding_unbound(build: pathlib.Path, pin: Sequence[str], upstream: Running) -> Iterator[Running]:
+    [port] = support.free_ports(1)
+    with folder() as place:
+        write_forwarding_unbound_config(place, port, upstream.port)
         command: Command = [*pin, "/usr/sbin/unbound", "-d", "-c", place / "unbound.conf"]
         with run(command, port, place / "log") as server:
             yield server

@@ -101,7 +101,7 @@ std::function<void()> AgentDesk::OnHttp(
 absl::StatusOr<std::unique_ptr<PartWatcher>> AgentDesk::OnWatch(
     const peer::v1::WatchRequest& request, bool only_direct, std::function<void()> ready) {
   if (request.datacenter() == server_.datacenter) {
-    if (server_.freshness != registry::Freshness::kFresh) {
+    if (server_.freshness.load() != registry::Freshness::kFresh) {
       return absl::UnavailableError("this server has not caught up with a leader");
     }
     return parts_.Watch(registry::Topic(request.topic()), std::move(ready));

@@ -413,7 +413,7 @@ void ReplicaCatalog::SetFreshness() {
     freshness = expects_news ? Freshness::kCatchingUp : Freshness::kStale;
     if (clock_.Now() - fresh_at_ > options_.max_stale) freshness = Freshness::kExpired;
   }
-  const Freshness before = freshness_.exchange(freshness, std::memory_order_relaxed);
+  const Freshness before = freshness_.Set(freshness);
   if (before == freshness || (IsStale(before) && IsStale(freshness))) return;
   if (freshness == Freshness::kFresh) {
     PHAROS_LOG(kInfo, "agent.client", "The catalog is up to date again");

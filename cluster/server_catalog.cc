@@ -413,7 +413,8 @@ bool ServerCatalog::IsLed() const {
 }
 
 void ServerCatalog::ApplyOwnChanges() {
-  if (IsLed() || freshness_ == registry::Freshness::kAbsent) return own_changes_.DropWaiting();
+  if (IsLed() || freshness_.load() == registry::Freshness::kAbsent)
+    return own_changes_.DropWaiting();
   StateMachine& state = node_->state_machine();
   // An election takes less, and the changes are then committed as usual.
   if (state.has_unpublished() || (caught_up_ && node_->last_contact() < kOwnChangesAfter)) return;
@@ -450,7 +451,7 @@ registry::Freshness ServerCatalog::FreshnessWhileBehind() const {
 }
 
 void ServerCatalog::OnFresh() {
-  if (freshness_.exchange(registry::Freshness::kFresh) == registry::Freshness::kFresh) return;
+  if (freshness_.Set(registry::Freshness::kFresh) == registry::Freshness::kFresh) return;
   caught_up_ = true;
   confirmed_.Set(clock_.Now());
   recorded_ms_ = pulsed_ms_ = 0;  // Both are due at the next tick.
@@ -459,7 +460,7 @@ void ServerCatalog::OnFresh() {
 }
 
 void ServerCatalog::WatchContact() {
-  if (freshness_ != registry::Freshness::kFresh) return;
+  if (freshness_.load() != registry::Freshness::kFresh) return;
   const absl::Duration silence = node_->last_contact();
   confirmed_.Set(clock_.Now() - silence);
   if (silence > kStaleAfter || NowMs() - recorded_ms_ >= kRecordContactMs) {
@@ -468,7 +469,7 @@ void ServerCatalog::WatchContact() {
   }
   if (silence <= kStaleAfter) return;
   // Others may have gone on without this server.
-  freshness_ = FreshnessWhileBehind();
+  freshness_.Set(FreshnessWhileBehind());
   if (desk_ != nullptr) desk_->SetStaleSince(node_->heard_leader_ms());
   PHAROS_LOG(kWarn, "agent.server", "The catalog is stale: no leader for %s",
              absl::FormatDuration(kStaleAfter));
@@ -477,7 +478,7 @@ void ServerCatalog::WatchContact() {
 void ServerCatalog::CatchUp() {
   if (IsReadable(ReadMode::kDefault)) return OnFresh();
   const registry::Freshness freshness = FreshnessWhileBehind();
-  if (freshness_.exchange(freshness) != freshness && freshness == registry::Freshness::kExpired) {
+  if (freshness_.Set(freshness) != freshness && freshness == registry::Freshness::kExpired) {
     PHAROS_LOG(kWarn, "agent.server",
                "DNS has stopped answering from the catalog: no leader has confirmed it for more "
                "than %s (dns_config.max_stale)",

@@ -100,9 +100,13 @@ if get_option('xdp')
   libxdp = dependency('libxdp', version: '>= 1.3', include_type: 'system')
   libnl = dependency('libnl-3.0', version: '>= 3.7', include_type: 'system')
   compile_bpf = [find_program('../scripts/compile-bpf'), find_program('clang-14', 'clang-19', 'clang')]
+  bpf_headers = files('bpf/cache.bpf.h', 'bpf/cache_types.h', 'bpf/flow.h', 'bpf/packet.bpf.h')
   xdp_program = custom_target('xdp_program',
-    input: 'xdp/program.bpf.c', output: 'xdp_program_object.h', depend_files: 'xdp/program_types.h',
+    input: 'xdp/program.bpf.c', output: 'xdp_program_object.h', depend_files: [bpf_headers, 'xdp/program_types.h'],
     command: [compile_bpf, '@INPUT@', 'kXdpProgramObject', '@OUTPUT@'])
+  kernel_cache_program = custom_target('kernel_cache_program',
+    input: 'kernel_cache/program.bpf.c', output: 'kernel_cache_program_object.h', depend_files: bpf_headers,
+    command: [compile_bpf, '@INPUT@', 'kKernelCacheProgramObject', '@OUTPUT@'])
   xdp_libraries = [libxdp, libbpf, libnl]
   xdp_sources = [
     'xdp/queue.cc',
@@ -115,8 +119,13 @@ if get_option('xdp')
     'xdp/problems.cc',
     'xdp/netlink.cc',
     'xdp/program.cc',
+    'xdp/network_watcher.cc',
+    'bpf/object.cc',
     xdp_program]
+  kernel_cache_sources = ['kernel_cache/attachments.cc', 'kernel_cache/kernel_cache.cc', 'kernel_cache/program.cc',
+    kernel_cache_program]
 else
+  kernel_cache_sources = ['kernel_cache/left_out.cc']
   xdp_libraries = []
   xdp_sources = ['xdp/left_out.cc', 'xdp/frame.cc', 'xdp/endpoints.cc', 'xdp/problems.cc']
 endif
@@ -125,7 +134,16 @@ xdp_lib = static_library('xdp_front_end', xdp_sources,
   override_options: one_unit,
   include_directories: source_root,
   dependencies: [dns, xdp_libraries])
-xdp = declare_dependency(link_with: xdp_lib, dependencies: dns)
+kernel_cache_lib = static_library('kernel_cache', kernel_cache_sources,
+  'kernel_cache/entry.cc',
+  'kernel_cache/filler.cc',
+  'kernel_cache/table.cc',
+  'kernel_cache/unusable.cc',
+  override_options: one_unit,
+  include_directories: source_root,
+  link_with: xdp_lib,
+  dependencies: [dns, xdp_libraries])
+xdp = declare_dependency(link_with: [kernel_cache_lib, xdp_lib], dependencies: dns)
 
 dns_test = executable('dns_test',
   'answer/alias_test.cc',

@@ -80,6 +80,8 @@ class Worker : public ThreadHandler {
   // Null when nothing is limited.
   const RateLimiter* rate_limiter() const { return finisher_.rate_limiter(); }
   const WorkerCounters& counters() const { return counters_; }
+  // On the worker's thread, to count what was answered in its place.
+  WorkerCounters& mutable_counters() { return counters_; }
 
  private:
   // These return what Handle returns.

@@ -3,6 +3,10 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
+#include <utility>
+
+#include "base/subscription.h"
 
 namespace pharos::registry {
 
@@ -20,7 +24,28 @@ constexpr bool IsStale(Freshness freshness) {
   return freshness == Freshness::kStale || freshness == Freshness::kCatchingUp;
 }
 
-// One thread writes, any may read; nothing else is ordered by it.
-using SharedFreshness = std::atomic<Freshness>;
+// One thread writes, any may read.
+class SharedFreshness {
+ public:
+  explicit SharedFreshness(Freshness first) : value_(first) {}
+
+  Freshness load(std::memory_order order = std::memory_order_seq_cst) const {
+    return value_.load(order);
+  }
+  // Returns the previous value.
+  Freshness Set(Freshness next) {
+    const Freshness before = value_.exchange(next);
+    if (before != next) changed_.Emit();
+    return before;
+  }
+  // Calls `listener` on the writer's thread after each change. From any thread.
+  Subscription OnChange(std::function<void()> listener) const {
+    return changed_.Add(std::move(listener));
+  }
+
+ private:
+  std::atomic<Freshness> value_;
+  mutable Signal<> changed_;
+};
 
 }  // namespace pharos::registry

@@ -19,6 +19,7 @@
 #include "agent/api/agent_api.h"
 #include "agent/api/catalog_state.h"
 #include "agent/api/debug_config.h"
+#include "agent/listen/kernel_cache_texts.h"
 #include "agent/listen/unresolved_hosts.h"
 #include "agent/listen/visible_catalog.h"
 #include "agent/listen/xdp_texts.h"
@@ -116,6 +117,9 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
     for (const dns::XdpStatus& status : agent.xdp->Status()) {
       all[kXdpSectionPrefix + status.interface] = XdpTextsOf(status);
     }
+  }
+  if (const auto kernel_cache = agent.dns_cache.KernelStatus()) {
+    all[kKernelCacheSection] = KernelCacheTextsOf(*kernel_cache);
   }
   all["build"] = {{"prerelease", ""}, {"revision", ""}, {"version", std::string(kApiVersion)}};
   all["catalog"] = {{"state", catalog.word}};

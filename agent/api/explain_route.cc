@@ -31,6 +31,7 @@
 #include "dns/answer/answer.h"
 #include "dns/answer/explanation.h"
 #include "dns/answer/name_question.h"
+#include "dns/forward/upstream_message.h"
 #include "dns/pending_queries.h"
 #include "dns/querylog/query_log_line.h"
 #include "dns/wire/query.h"
@@ -334,6 +335,16 @@ void TellDatacenters(const Job& job, dns::Explanation& explanation) {
   }
 }
 
+// The query as a stub resolver sends it: with its EDNS size, if any, and without options.
+std::vector<uint8_t> PlainMessageOf(const dns::Query& query) {
+  const dns::UpstreamQuery plain{
+      .question = dns::QuestionOf(query), .spelled = query.qname, .edns = query.edns.has_value()};
+  std::vector<uint8_t> message(dns::kUpstreamQueryOctetsMax);
+  message.resize(dns::WriteUpstreamQuery(plain, message));
+  if (query.edns) StoreU16(&message[message.size() - 8], query.edns->udp_octets);
+  return message;
+}
+
 absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& agent,
                                   const dns::AnswerConfig& config, const Job& job,
                                   JsonWriter json) {
@@ -407,6 +418,10 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
     return sees_agent ? DownText(name, agent.config.dns, job.upstreams) : std::string();
   };
   TellOutcome(handled, asked, query, config, down_of, explanation);
+  if (sees_agent && asked.transport == Transport::kUdp) {
+    const std::string kernel = agent.dns_cache.ExplainKernel(PlainMessageOf(query));
+    if (!kernel.empty()) explanation.Add("kernel", absl::StrCat("the kernel cache ", kernel));
+  }
   if (handled.outcome == dns::Outcome::kResolve) {
     // Shown as it is without what the recursors would add.
     dns::AnswerContext alone = used;

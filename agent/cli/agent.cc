@@ -447,7 +447,10 @@ absl::Status Run(const ParsedFlags& parsed, bool& left) {
   ASSIGN_OR_RETURN(const ConfigRequest request, MakeConfigRequest(parsed));
   ConfigFileWatch files(request.paths);
   ASSIGN_OR_RETURN(LoadedConfig loaded, LoadConfig(request, ReadMachine()));
-  if (!loaded.config.dns.xdp.interfaces.empty()) KeepCapabilitiesFromChildren();
+  const DnsConfig& dns = loaded.config.dns;
+  if (!dns.xdp.interfaces.empty() || !dns.kernel_cache.interfaces.empty()) {
+    KeepCapabilitiesFromChildren();
+  }
   // Started by hand, as root, it leaves nothing that the service could not read.
   const absl::Cleanup give_files = [data_dir = loaded.config.data_dir] {
     if (data_dir.empty()) return;

@@ -401,7 +401,8 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
   }
   for (const Evidence::File& trouble : seen.troubles) {
     if (StopsServer(trouble.path) || trouble.path == kAdvertisedAddressLost ||
-        trouble.path.starts_with(dns::kXdpTroublePrefix)) {
+        trouble.path.starts_with(dns::kXdpTroublePrefix) ||
+        trouble.path.starts_with(dns::kKernelCacheTroublePrefix)) {
       continue;
     }
     const std::string what = absl::StrCat(trouble.path, ": ", trouble.error);
@@ -489,6 +490,35 @@ void JudgeXdp(const Evidence& seen, Findings& findings) {
   }
 }
 
+void JudgeKernelCache(const dns::KernelCacheStatus& status, Findings& findings) {
+  std::vector<std::string> in_use;
+  for (const dns::KernelCacheInterface& interface : status.interfaces) {
+    if (interface.problem.reason.empty()) {
+      in_use.push_back(
+          interface.attached == 1
+              ? interface.name
+              : absl::StrFormat("%s (%d interfaces)", interface.name, interface.attached));
+      continue;
+    }
+    findings.push_back({false, "kernel-cache-unused",
+                        absl::StrFormat("The kernel cache is not in use on %s: %s", interface.name,
+                                        interface.problem.reason),
+                        "The sockets answer those queries, which takes longer.",
+                        interface.problem.fix});
+  }
+  if (in_use.empty()) return;
+  findings.push_back(
+      {.name = "kernel-cache",
+       .what = absl::StrFormat("The kernel cache has answered %d queries on %s", status.answers,
+                               absl::StrJoin(in_use, ", ")),
+       .means = absl::StrFormat("These queries bypass the firewall's input rules. Left to the "
+                                "agent: %d not cached yet, %d that cannot be cached, %d from "
+                                "clients outside allow_recursion.",
+                                status.missed, status.uncacheable, status.no_recursion),
+       .mend = "pharos explain NAME  # says whether the kernel answers a name",
+       .is_note = true});
+}
+
 void JudgeSecurity(const Evidence& seen, Findings& findings) {
   if (!seen.permission_error.empty()) {
     findings.push_back(
@@ -550,6 +580,7 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
     JudgeAgent(seen, findings);
     JudgeZones(seen, findings);
     JudgeXdp(seen, findings);
+    JudgeKernelCache(seen.kernel_cache, findings);
   }
   JudgeSecurity(seen, findings);
   std::stable_partition(findings.begin(), findings.end(),

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "agent/cli/service_unit.h"
+#include "dns/kernel_cache/status.h"
 #include "dns/xdp/status.h"
 
 namespace pharos::agent {
@@ -93,6 +94,7 @@ struct Evidence {
   // Each with its key (dns/transfer/zone_problem.h) and its text.
   std::vector<File> zone_problems;
   std::vector<dns::XdpStatus> xdp;
+  dns::KernelCacheStatus kernel_cache;
   // What the agent itself says that it cannot do, each with the reason.
   std::vector<File> troubles;
 };

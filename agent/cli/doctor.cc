@@ -34,6 +34,7 @@
 #include "agent/listen/absent_addresses.h"
 #include "agent/listen/certificates.h"
 #include "agent/listen/dns_setup.h"
+#include "agent/listen/kernel_cache_texts.h"
 #include "agent/listen/xdp_texts.h"
 #include "agent/start_check.h"
 #include "base/file.h"
@@ -398,6 +399,8 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
     seen.zone_problems.push_back({.path = key, .error = text.get<std::string>()});
   }
   for (const auto& [section, texts] : statistics.items()) {
+    if (section == kKernelCacheSection)
+      seen.kernel_cache = KernelCacheStatusOf(texts.get<XdpTexts>());
     if (!section.starts_with(kXdpSectionPrefix)) continue;
     seen.xdp.push_back(XdpStatusOf(texts.get<XdpTexts>()));
   }

@@ -195,6 +195,7 @@ void BuildDns(const Settings& settings, const Machine& machine, Config& config) 
   BuildProfile(settings, dns);
   BuildEdns(settings, config);
   BuildXdp(settings, config);
+  BuildKernelCache(settings, config);
   BuildDomains(settings, config);
   BuildZone(settings, config);  // Read again by who needs it.
   BuildRecursion(settings, machine, config);

@@ -24,25 +24,42 @@ bool IsInterfaceName(const std::string& name) {
          std::ranges::all_of(name, allowed) && !IpAddress::Parse(name);
 }
 
-}  // namespace
-
-void BuildXdp(const Settings& settings, Config& config) {
-  dns::XdpOptions& options = config.dns.xdp;
-  std::vector<std::string> names;
-  settings.Read("dns_config.xdp", names);
+// With `allows_prefix`, a name may end in `*`.
+std::vector<std::string> ReadInterfaces(const Settings& settings, const Config& config,
+                                        const char* key, bool allows_prefix) {
+  std::vector<std::string> names, interfaces;
+  settings.Read(key, names);
   for (const std::string& name : names) {
-    if (!IsInterfaceName(name)) {
-      settings.Problem("dns_config.xdp",
-                       absl::StrFormat("dns_config.xdp has \"%s\"; expected the name of a network "
-                                       "interface, such as \"eth0\"",
-                                       absl::CHexEscape(name)));
-    } else if (std::ranges::find(options.interfaces, name) == options.interfaces.end()) {
-      options.interfaces.push_back(name);
+    const bool is_prefix = allows_prefix && name.ends_with('*');
+    if (!IsInterfaceName(is_prefix ? name.substr(0, name.size() - 1) : name)) {
+      settings.Problem(
+          key,
+          absl::StrFormat("%s has \"%s\"; expected the name of a network interface, such as %s",
+                          key, absl::CHexEscape(name),
+                          allows_prefix ? R"("lo", "docker0" or "cali*")" : R"("eth0")"));
+    } else if (std::ranges::find(interfaces, name) == interfaces.end()) {
+      interfaces.push_back(name);
     }
   }
   if (!names.empty() && config.ports.AllDns().empty()) {
-    settings.Problem("dns_config.xdp", "dns_config.xdp is set, but ports.dns is off");
+    settings.Problem(key, absl::StrFormat("%s is set, but ports.dns is off", key));
   }
+  return interfaces;
+}
+
+}  // namespace
+
+void BuildKernelCache(const Settings& settings, Config& config) {
+  using Options = dns::KernelCacheOptions;
+  Options& options = config.dns.kernel_cache;
+  options.interfaces = ReadInterfaces(settings, config, "dns_config.kernel_cache", true);
+  settings.ReadInt("dns_config.kernel_cache_bytes", Options::kBytesMin, Options::kBytesMax,
+                   options.bytes);
+}
+
+void BuildXdp(const Settings& settings, Config& config) {
+  dns::XdpOptions& options = config.dns.xdp;
+  options.interfaces = ReadInterfaces(settings, config, "dns_config.xdp", false);
   std::string mode = "auto";
   settings.Read("dns_config.xdp_mode", mode);
   if (mode == "copy") {

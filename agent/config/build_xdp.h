@@ -1,4 +1,4 @@
-// Reads `dns_config.xdp` and `dns_config.xdp_mode`.
+// Reads the settings that attach BPF programs to interfaces: AF_XDP and the kernel cache.
 #pragma once
 
 #include "agent/config/config.h"
@@ -7,6 +7,7 @@
 namespace pharos::agent {
 
 // After the ports. Does not look at the machine: an interface may appear later.
+void BuildKernelCache(const Settings& settings, Config& config);
 void BuildXdp(const Settings& settings, Config& config);
 
 }  // namespace pharos::agent

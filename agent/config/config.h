@@ -16,6 +16,7 @@
 #include "base/tls_settings.h"
 #include "cluster/gossip/profile.h"
 #include "dns/forward/forward_zone.h"
+#include "dns/kernel_cache/options.h"
 #include "dns/querylog/observer_options.h"
 #include "dns/rate_limit.h"
 #include "dns/wire/cookie.h"
@@ -121,6 +122,7 @@ struct DnsConfig {
   int forwards_per_client_max = 256;              // Of each thread.
   dns::RateLimitOptions rate_limit;
   dns::XdpOptions xdp;
+  dns::KernelCacheOptions kernel_cache;
   dns::DnstapOptions dnstap;
   dns::QueryLogOptions query_log;
 };

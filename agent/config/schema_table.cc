@@ -119,6 +119,8 @@ constexpr Key kKeys[] = {
     {"dns_config.enable_additional_node_meta_txt", kBool, kYes, kReload},
     {"dns_config.enable_truncate", kBool, kYes, kReload},
     {"dns_config.forwards_per_client_max", kInt, kYes, kReload},
+    {"dns_config.kernel_cache", kTextList, kYes, kRestart},
+    {"dns_config.kernel_cache_bytes", kInt, kYes, kRestart},
     {"dns_config.locality", kText, kYes, kReload},
     {"dns_config.loop_detection", kBool, kYes, kReload},
     {"dns_config.max_stale", kDuration, kYes, kRestart},

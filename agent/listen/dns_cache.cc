@@ -57,14 +57,17 @@ void WriteUpstream(const dns::UpstreamHealth& health, absl::Time now, JsonWriter
 
 }  // namespace
 
-Subscription DnsCache::Serve(dns::Server& dns, dns::SharedResolver& resolver) {
+Subscription DnsCache::Serve(dns::Server& dns, dns::SharedResolver& resolver,
+                             dns::KernelCache* kernel) {
   const MutexLock lock(mutex_);
   dns_ = &dns;
   resolver_ = &resolver;
+  kernel_ = kernel;
   return Subscription([this] {
     const MutexLock ending(mutex_);
     dns_ = nullptr;
     resolver_ = nullptr;
+    kernel_ = nullptr;
   });
 }
 
@@ -72,6 +75,7 @@ std::string DnsCache::Stats(JsonWriter json) {
   json.BeginObject();
   const MutexLock lock(mutex_);
   if (dns_ != nullptr) {
+    if (kernel_ != nullptr) kernel_->UpdateWorkerCounters();
     Uses uses;
     dns_->ForEachThread([&uses](dns::ThreadHandler& handler, int) {
       auto& worker = static_cast<dns::Worker&>(handler);
@@ -104,6 +108,16 @@ size_t DnsCache::Flush(const std::optional<dns::Name>& domain) {
     flushed = domain ? resolver.cache().Flush(*domain) : resolver.cache().Flush();
   });
   return flushed;
+}
+
+std::optional<dns::KernelCacheStatus> DnsCache::KernelStatus() {
+  const MutexLock lock(mutex_);
+  return kernel_ == nullptr ? std::nullopt : std::optional(kernel_->Status());
+}
+
+std::string DnsCache::ExplainKernel(Octets query) {
+  const MutexLock lock(mutex_);
+  return kernel_ == nullptr ? "" : kernel_->Explain(query);
 }
 
 }  // namespace pharos::agent

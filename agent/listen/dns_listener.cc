@@ -18,6 +18,12 @@ constexpr absl::Duration kLookEvery = absl::Milliseconds(10);
 
 dns::Worker& WorkerOf(dns::ThreadHandler& handler) { return static_cast<dns::Worker&>(handler); }
 
+std::string FindObserver(const Config& config) {
+  if (MakeWorkerOptions(config).rate_limit.IsOn()) return "dns_config.rate_limit";
+  if (!config.dns.dnstap.socket.empty()) return "dnstap";
+  return config.dns.query_log.file.empty() ? "" : "query_log";
+}
+
 }  // namespace
 
 // What a reload changes, made but not in use yet.
@@ -68,6 +74,7 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   taps_->Change(std::move(taps), config.dns, [] {});  // There are no workers yet.
   resolver_ = std::make_unique<dns::SharedResolver>(network.resolver, options.threads);
   for (int i = 0; i < options.threads; ++i) names_.push_back(sources_->add_names());
+  if (!config.dns.kernel_cache.interfaces.empty()) names_.push_back(sources_->add_names());
   unresolved_hosts_ = std::make_unique<UnresolvedHosts>(sources_->network.loop(), sources_->catalog,
                                                         [this] { return answer_config(); });
   if (!config.dns.xdp.interfaces.empty()) xdp_ = dns::XdpFrontEnd::Create(config.dns.xdp);
@@ -85,6 +92,7 @@ absl::Status DnsListener::Serve(const Config& config) {
   const auto take = [this, starting](const VisibleCatalog::Source& next) {
     const MutexLock started(*starting);
     if (server_ == nullptr) return;
+    if (kernel_cache_ != nullptr) kernel_cache_->SetCatalog(KernelCatalogOf(next));
     server_->ForEachThread([&next](dns::ThreadHandler& handler, int) {
       WorkerOf(handler).SetCatalog(*next.catalog, *next.freshness);
       WorkerOf(handler).SetRights(next.rights);
@@ -96,10 +104,35 @@ absl::Status DnsListener::Serve(const Config& config) {
   ASSIGN_OR_RETURN(server_, dns::Server::Start(options, [&](Loop& loop, int thread) {
                      return MakeWorker(config, source, loop, thread);
                    }));
-  shown_cache_ = cache_.Serve(*server_, *resolver_);
+  observer_ = FindObserver(config);
+  if (!config.dns.kernel_cache.interfaces.empty()) {
+    kernel_cache_ =
+        dns::KernelCache::Start(config.dns.kernel_cache, {.server = *server_,
+                                                          .resolver = *resolver_,
+                                                          .clock = sources_->clock,
+                                                          .names = names_.back(),
+                                                          .catalog = KernelCatalogOf(source),
+                                                          .config = {answer_config(), observer_}});
+  }
+  shown_cache_ = cache_.Serve(*server_, *resolver_, kernel_cache_.get());
   FollowNetwork();
-  if (xdp_ != nullptr) xdp_->Start(*server_);
+  if (xdp_ == nullptr) return absl::OkStatus();
+  xdp_->Start(*server_, [this, options = config.dns.kernel_cache](const std::string& name) {
+    return options.Includes(name) ? kernel_cache_->maps() : nullptr;
+  });
   return absl::OkStatus();
+}
+
+dns::KernelCatalog DnsListener::KernelCatalogOf(const VisibleCatalog::Source& source) const {
+  return {
+      .catalog = source.catalog, .freshness = source.freshness, .is_whole = !sources_->on_demand};
+}
+
+void DnsListener::UseAnswerConfig(const std::shared_ptr<const dns::AnswerConfig>& answers) {
+  SetAnswerConfig(answers);
+  if (kernel_cache_ != nullptr) kernel_cache_->SetConfig({answers, observer_});
+  server_->ForEachThread(
+      [&answers](dns::ThreadHandler& handler, int) { WorkerOf(handler).SetConfig(answers); });
 }
 
 void DnsListener::FollowNetwork() {
@@ -110,10 +143,7 @@ void DnsListener::FollowNetwork() {
            [this](const std::vector<Cidr>& networks) {
              const auto answers = std::make_shared<dns::AnswerConfig>(*answer_config());
              answers->may_recurse = networks;
-             SetAnswerConfig(answers);
-             server_->ForEachThread([&answers](dns::ThreadHandler& handler, int) {
-               WorkerOf(handler).SetConfig(answers);
-             });
+             UseAnswerConfig(answers);
            },
        .listen = [this](const SocketAddress& address) { return server_->AddAddress(address); }});
 }
@@ -124,7 +154,7 @@ VisibleCatalog::Source DnsListener::ShownSource() const {
 
 void DnsListener::WaitForCatalog() const {
   const absl::Time until = absl::Now() + kQuestionsWaitMax;
-  while (*ShownSource().freshness != registry::Freshness::kFresh && absl::Now() < until) {
+  while (ShownSource().freshness->load() != registry::Freshness::kFresh && absl::Now() < until) {
     absl::SleepFor(kLookEvery);
   }
 }
@@ -135,6 +165,7 @@ void DnsListener::Stop() {
   unresolved_hosts_.reset();
   network_.reset();
   xdp_.reset();
+  kernel_cache_.reset();
   server_.reset();
   zones_.reset();
   resolver_.reset();
@@ -211,13 +242,12 @@ void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) 
   wants_zone_ = prepared.zone.enabled();
   if (zones_ != nullptr) zones_->Set(prepared.zone, prepared.answers);
   const auto answers = std::make_shared<const dns::AnswerConfig>(std::move(prepared.answers));
-  SetAnswerConfig(answers);
+  observer_ = FindObserver(prepared.config);
   // First, as what it forgets must not be given again.
   resolver_->Reconfigure(network.resolver);
-  server_->ForEachThread([&](dns::ThreadHandler& handler, int) {
-    WorkerOf(handler).SetConfig(answers);
-    WorkerOf(handler).SetOptions(prepared.worker);
-  });
+  UseAnswerConfig(answers);
+  server_->ForEachThread(
+      [&](dns::ThreadHandler& handler, int) { WorkerOf(handler).SetOptions(prepared.worker); });
   taps_->Change(std::move(prepared.taps), prepared.config.dns, [this] {
     server_->ForEachThread([this](dns::ThreadHandler& handler, int thread) {
       WorkerOf(handler).SetObservers(taps_->MakeObservers(thread));

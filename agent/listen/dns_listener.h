@@ -27,6 +27,7 @@
 #include "cluster/follow/part_cache.h"
 #include "dns/answer/answer_config.h"
 #include "dns/forward/shared_resolver.h"
+#include "dns/kernel_cache/kernel_cache.h"
 #include "dns/transport/server.h"
 #include "dns/worker.h"
 #include "dns/xdp/front_end.h"
@@ -92,7 +93,9 @@ class DnsListener {
   dns::SharedResolver* resolver() const { return resolver_.get(); }
   const QueryTaps* taps() const { return taps_.get(); }
   const ZonePublisher* zones() const { return zones_.get(); }
-  dns::XdpFrontEnd* xdp() const { return xdp_.get(); }  // Null unless it is configured.
+  // Null unless they are configured; the second also before Serve.
+  dns::XdpFrontEnd* xdp() const { return xdp_.get(); }
+  dns::KernelCache* kernel_cache() const { return kernel_cache_.get(); }
 
  private:
   struct Prepared;
@@ -107,6 +110,9 @@ class DnsListener {
                                           const VisibleCatalog::Source& source, Loop& loop,
                                           int thread);
   dns::RemoteSource MakeRemoteSource(Loop& loop);
+  dns::KernelCatalog KernelCatalogOf(const VisibleCatalog::Source& source) const;
+  // Makes the kernel cache and the workers answer by this configuration.
+  void UseAnswerConfig(const std::shared_ptr<const dns::AnswerConfig>& answers);
   void FollowNetwork();
   void Take(Prepared& prepared, const DnsNetwork::Settings& network);
 
@@ -118,13 +124,15 @@ class DnsListener {
   std::unique_ptr<Sources> sources_;
   HandedSockets sockets_;  // From Open until Serve.
   std::atomic<bool> wants_zone_{false};
+  std::string observer_;    // As in dns::KernelCacheConfig. After Serve, on the thread `network`.
   bool restarted_ = false;  // Queries that a previous process left may be waiting.
-  std::vector<std::shared_ptr<dns::NameSample>> names_;  // By thread.
+  std::vector<std::shared_ptr<dns::NameSample>> names_;  // By thread; then the kernel cache's.
   // Each uses those before it, and ends before them.
   std::unique_ptr<QueryTaps> taps_;
   std::unique_ptr<dns::SharedResolver> resolver_;
   std::unique_ptr<ZonePublisher> zones_;
   std::unique_ptr<dns::Server> server_;
+  std::unique_ptr<dns::KernelCache> kernel_cache_;
   std::unique_ptr<dns::XdpFrontEnd> xdp_;
   std::unique_ptr<DnsNetwork> network_;
   std::unique_ptr<UnresolvedHosts> unresolved_hosts_;

@@ -130,10 +130,11 @@ void VisibleCatalog::Look() {
   // Without a token it is as if nothing were known: whoever asks is told to ask another agent.
   const Freshness freshness = has_token_ ? whole_.freshness->load() : Freshness::kAbsent;
   // Changes may still be queued for this thread. They are needed before a name is denied.
-  const bool begins_to_deny = freshness == Freshness::kFresh && freshness_ != Freshness::kFresh &&
-                              freshness_ != Freshness::kStale;
+  const Freshness before = freshness_.load();
+  const bool begins_to_deny =
+      freshness == Freshness::kFresh && before != Freshness::kFresh && before != Freshness::kStale;
   if (changed || begins_to_deny) Update();
-  freshness_ = freshness;
+  freshness_.Set(freshness);
   if (changed && !has_token_ && !knows_tokens) {
     PHAROS_LOG(kInfo, "agent.dns",
                "DNS is waiting for its token: this agent has not received any ACL tokens yet");

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "agent/metrics/collect.h"
+#include "agent/metrics/kernel_cache_metrics.h"
 #include "agent/metrics/key_metrics.h"
 #include "agent/metrics/login_metrics.h"
 #include "agent/metrics/xdp_metrics.h"
@@ -47,6 +48,10 @@ Families Metrics::Collect() {
   const CatalogCounts catalog = CollectCatalog(catalog_, now, families);
   {
     const MutexLock lock(mutex_);
+    if (sources_.kernel_cache != nullptr) {
+      sources_.kernel_cache->UpdateWorkerCounters();
+      CollectKernelCache(sources_.kernel_cache->Status(), families);
+    }
     if (sources_.dns != nullptr) CollectDns(*sources_.dns, *sources_.resolver, families);
     CollectTaps(sources_.taps == nullptr ? TapCounts() : sources_.taps->counts(), families);
     if (sources_.zones != nullptr) CollectZones(*sources_.zones, families);

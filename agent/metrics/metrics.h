@@ -19,6 +19,7 @@
 #include "base/subscription.h"
 #include "cluster/catalog_access.h"
 #include "dns/forward/shared_resolver.h"
+#include "dns/kernel_cache/kernel_cache.h"
 #include "dns/transport/server.h"
 #include "dns/xdp/front_end.h"
 #include "http/server/server.h"
@@ -52,6 +53,7 @@ class Metrics {
     const QueryTaps* taps = nullptr;
     const ZonePublisher* zones = nullptr;
     dns::XdpFrontEnd* xdp = nullptr;
+    dns::KernelCache* kernel_cache = nullptr;
     const cluster::PartCacheCounters* parts = nullptr;
     const LoginCounters* logins = nullptr;  // On servers.
     // What the pools counted last.

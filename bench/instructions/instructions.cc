@@ -114,7 +114,7 @@ int Run(const Kind& kind, size_t batch, int rounds, bool with_acl) {
   options.enabled = true;
   const acl::AccessControl access(options);
   const std::atomic<bool> has_token = true;
-  const registry::SharedFreshness fresh = registry::Freshness::kFresh;
+  const registry::SharedFreshness fresh(registry::Freshness::kFresh);
   const QuestionRights rights{access, clock, has_token, published, fresh};
   if (with_acl) worker.SetRights(&rights);
   ReplyPath path;

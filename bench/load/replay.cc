@@ -72,7 +72,12 @@ class Replayer {
       const auto may_send = [&] {
         return now < end && (options_.count == 0 || outcome_.sent < options_.count);
       };
-      while (may_send() && in_flight_ < options_.window && next_ - oldest_ < ports_.size()) {
+      const double due = options_.rate * std::chrono::duration<double>(now - start).count();
+      const auto is_due = [&] {
+        return options_.rate == 0 || static_cast<double>(outcome_.sent) <= due;
+      };
+      while (may_send() && is_due() && in_flight_ < options_.window &&
+             next_ - oldest_ < ports_.size()) {
         RETURN_IF_ERROR(SendNext());
       }
       sending = may_send();

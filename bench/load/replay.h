@@ -21,7 +21,8 @@ using Group = std::vector<Question>;
 absl::StatusOr<std::vector<Group>> ReadGroups(std::istream& input);
 
 // Repeats the groups from `options.sockets` ports, with `options.window` queries in flight over all
-// of them, until `options.duration` or `options.count` is reached. Errors are those of Run.
+// of them and at most `options.rate` a second, until `options.duration` or `options.count` is
+// reached. Errors are those of Run.
 absl::StatusOr<Outcome> Replay(const Options& options, const std::vector<Group>& groups);
 
 }  // namespace pharos::load

@@ -595,8 +595,7 @@ void PartCache::Publish() {
     found->second = {.snapshot = of.snapshot, .parts = of.uses, .freshness = of.freshness};
   }
   if (options_.own) {
-    own_freshness_.store(next->datacenters[options_.datacenter].freshness,
-                         std::memory_order_relaxed);
+    own_freshness_.Set(next->datacenters[options_.datacenter].freshness);
   }
   published_.Publish(std::move(next));
 }

@@ -186,7 +186,7 @@ TEST_F(QuestionRightsTest, TheTokenIsBlamedOnlyOnceTheCatalogIsKnown) {
   has_token_ = false;
   for (const Freshness freshness :
        {Freshness::kAbsent, Freshness::kCatchingUp, Freshness::kFresh, Freshness::kStale}) {
-    fresh_ = freshness;
+    fresh_.Set(freshness);
     EXPECT_EQ(Ask("web.service.consul"), "SERVFAIL");
     EXPECT_EQ(last_reply_.find("token") != std::string::npos,
               freshness == Freshness::kFresh || freshness == Freshness::kStale);

@@ -218,6 +218,7 @@ void AnswerCache::Remove(CacheEntry* entry) {
   }
   // Who is at the entry still finds the way on from it.
   place->store(entry->next.load(std::memory_order_relaxed), std::memory_order_release);
+  removed_.Emit(entry->hash);
   trash_.Add(CacheEntry::Owned(entry));
 }
 

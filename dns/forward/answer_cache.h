@@ -15,6 +15,7 @@
 #include "base/counter.h"
 #include "base/prefetch.h"
 #include "base/rcu.h"
+#include "base/subscription.h"
 #include "dns/forward/cache_entry.h"
 #include "dns/forward/resolver.h"
 
@@ -128,6 +129,12 @@ class AnswerCache {
   // Forgets negative answers and failures.
   size_t FlushDenials();
 
+  // Calls `listener` with the hash of an entry's key, on the writer's thread, once readers can no
+  // longer find that entry. From any thread.
+  Subscription OnRemoved(std::function<void(uint64_t hash)> listener) const {
+    return removed_.Add(std::move(listener));
+  }
+
   void SetOctetsMax(size_t octets_max);
   size_t octets_max() const { return octets_max_; }
   size_t octets() const { return octets_; }
@@ -188,6 +195,7 @@ class AnswerCache {
   std::atomic<uint32_t> outage_{0};       // Counts them.
   RcuTrash<CacheEntry::Owned> trash_;
   CacheCounters counters_;
+  mutable Signal<uint64_t> removed_;
 };
 
 // How long `answer` may be kept: 0 if not at all.

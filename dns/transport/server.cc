@@ -167,6 +167,17 @@ Server::~Server() {
   }
 }
 
+std::vector<int> Server::ListUdpSockets() const {
+  std::vector<int> sockets;
+  const MutexLock lock(mutex_);
+  for (const std::unique_ptr<Thread>& thread : threads_) {
+    for (const auto& listener : thread->listeners) {
+      if (!IsStream(listener->transport())) sockets.push_back(listener->descriptor());
+    }
+  }
+  return sockets;
+}
+
 void Server::HandOver(HandedSockets& sockets) {
   const MutexLock lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {

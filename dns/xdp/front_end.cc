@@ -3,18 +3,16 @@
 #include <uv.h>
 
 #include <algorithm>
-#include <deque>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
-#include "base/check.h"
 #include "base/loop.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
-#include "base/uv_handle.h"
 #include "dns/xdp/interface.h"
 #include "dns/xdp/netlink.h"
+#include "dns/xdp/network_watcher.h"
 #include "dns/xdp/problems.h"
 
 namespace pharos::dns {
@@ -48,13 +46,13 @@ class RunningXdp : public XdpFrontEnd {
     loop_.PostAndWait([this] {
       interfaces_.clear();
       timer_.reset();
-      polls_.clear();
+      watcher_.reset();
     });
     loop_.Stop();
   }
 
-  void Start(Server& server) override {
-    loop_.Post([this, &server] {
+  void Start(Server& server, const CacheOfInterface& cache_of) override {
+    loop_.Post([this, &server, cache_of] {
       absl::StatusOr<std::unique_ptr<Netlink>> netlink = Netlink::Open();
       if (!netlink.ok()) {
         not_started_.reason = std::string(netlink.status().message());
@@ -65,17 +63,13 @@ class RunningXdp : public XdpFrontEnd {
       netlink_ = *std::move(netlink);
       ReadPolicies();
       for (const std::string& name : options_.interfaces) {
-        interfaces_.push_back(std::make_unique<XdpInterface>(
-            name, options_.mode, interfaces_.size(), loop_, *netlink_, policies_, server));
+        interfaces_.push_back(std::make_unique<XdpInterface>(name, options_.mode,
+                                                             interfaces_.size(), loop_, *netlink_,
+                                                             policies_, server, cache_of(name)));
       }
       timer_ = std::make_unique<LoopTimer>(loop_.uv());
-      for (const int descriptor : netlink_->ChangesDescriptors()) {
-        const auto init = [&](uv_poll_t* poll) {
-          return uv_poll_init(loop_.uv(), poll, descriptor);
-        };
-        CHECK(polls_.emplace_back().Open(this, init) == 0);
-        WaitForChanges(polls_.back().get());
-      }
+      watcher_ = std::make_unique<NetworkWatcher>(
+          loop_.uv(), *netlink_, [this](const NetworkChanges& changes) { Apply(changes); });
       Update();
     });
   }
@@ -90,22 +84,12 @@ class RunningXdp : public XdpFrontEnd {
   }
 
  private:
-  static void WaitForChanges(uv_poll_t* socket) {
-    CHECK(uv_poll_start(socket, UV_READABLE, [](uv_poll_t* poll, int error, int) {
-            static_cast<RunningXdp*>(poll->data)->OnChanges();
-            // An overflow of the socket is an error, after which libuv has stopped polling.
-            if (error != 0) WaitForChanges(poll);
-          }) == 0);
-  }
-
   // After a failure every client is passed to the kernel.
   void ReadPolicies() {
     absl::StatusOr<std::vector<KernelPolicy>> policies = netlink_->ListPolicies();
     knows_policies_ = policies.ok();
     policies_ = policies.ok() ? *std::move(policies) : UnknownPolicies(policies.status());
   }
-
-  void OnChanges() { Apply(netlink_->TakeChanges()); }
 
   void Apply(const NetworkChanges& changes) {
     if (changes.policies) ReadPolicies();
@@ -136,7 +120,7 @@ class RunningXdp : public XdpFrontEnd {
   bool knows_policies_ = false;
   std::vector<std::unique_ptr<XdpInterface>> interfaces_;
   std::unique_ptr<LoopTimer> timer_;
-  std::deque<UvHandle<uv_poll_t>> polls_;
+  std::unique_ptr<NetworkWatcher> watcher_;
   std::vector<OwnedAddress> addresses_;
   bool addresses_changed_ = true;
 };

@@ -2,7 +2,9 @@
 // docs/decisions/0037-af-xdp.md has the design.
 #pragma once
 
+#include <functional>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "dns/transport/server.h"
@@ -11,16 +13,21 @@
 
 namespace pharos::dns {
 
+class BpfObject;
+
 class XdpFrontEnd {
  public:
+  // The maps of the kernel cache if it is to answer on this interface, or null.
+  using CacheOfInterface = std::function<const BpfObject*(const std::string& name)>;
+
   // Attaches nothing yet. In a build without AF_XDP, the status of each interface says so.
   static std::unique_ptr<XdpFrontEnd> Create(const XdpOptions& options);
   // Detaches everything.
   virtual ~XdpFrontEnd() = default;
 
   // Returns at once, as attaching may take seconds, and the sockets answer meanwhile. Once.
-  // `server` outlives this.
-  virtual void Start(Server& server) = 0;
+  // `server` and the cache outlive this.
+  virtual void Start(Server& server, const CacheOfInterface& cache_of) = 0;
   // From any thread but the DNS threads. One element for each configured interface. Waits for
   // an attempt that is under way.
   virtual std::vector<XdpStatus> Status() = 0;

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/capabilities.h"
+#include "base/check.h"
 #include "base/log.h"
 #include "base/monotonic.h"
 #include "base/shell_word.h"
@@ -36,14 +37,15 @@ uint64_t LockedMemoryLimit() {
 
 XdpInterface::XdpInterface(std::string name, XdpMode mode, size_t first_thread, Loop& loop,
                            Netlink& netlink, const std::vector<KernelPolicy>& policies,
-                           Server& server)
+                           Server& server, const BpfObject* cache)
     : name_(std::move(name)),
       mode_(mode),
       first_thread_(first_thread),
       loop_(loop),
       netlink_(netlink),
       policies_(policies),
-      server_(server) {}
+      server_(server),
+      cache_(cache) {}
 
 XdpInterface::~XdpInterface() { Detach(); }
 
@@ -94,6 +96,11 @@ std::optional<XdpProblem> XdpInterface::Reconcile(std::span<const OwnedAddress> 
   }
   if (program_ != nullptr) {
     next_hops_->SetLink(link_);
+    // A veth silently drops what XDP_TX sends unless its peer has an XDP program too.
+    const bool may_transmit =
+        cache_ != nullptr &&
+        (mode_ == XdpMode::kGeneric || link_.kind != "veth" || netlink_.PeerHasXdp(link_));
+    CHECK(program_->SetMayTransmit(may_transmit).ok());  // An array, which is never full.
     if (endpoints != endpoints_) {
       endpoints_.clear();
       if (const absl::Status set = program_->SetEndpoints(endpoints); !set.ok()) {
@@ -130,7 +137,7 @@ std::optional<XdpProblem> XdpInterface::Attach() {
   }
   if (auto problem = CheckLockedMemory()) return problem;
   if (program_ == nullptr) {
-    absl::StatusOr<std::unique_ptr<XdpProgram>> loaded = XdpProgram::Load();
+    absl::StatusOr<std::unique_ptr<XdpProgram>> loaded = XdpProgram::Load(cache_);
     if (!loaded.ok()) return CannotLoad(loaded.status());
     program_ = *std::move(loaded);
     next_hops_ = std::make_unique<NextHops>(loop_.uv(), netlink_, policies_, *program_);

@@ -31,10 +31,10 @@ struct OwnedAddress {
 
 class XdpInterface {
  public:
-  // Borrows `loop`, `netlink`, `policies` and `server`. Queue N is served by DNS thread
-  // `first_thread` + N, modulo their number.
+  // Borrows `loop`, `netlink`, `policies`, `server` and `cache`, which may be null. Queue N is
+  // served by DNS thread `first_thread` + N, modulo their number.
   XdpInterface(std::string name, XdpMode mode, size_t first_thread, Loop& loop, Netlink& netlink,
-               const std::vector<KernelPolicy>& policies, Server& server);
+               const std::vector<KernelPolicy>& policies, Server& server, const BpfObject* cache);
   ~XdpInterface();
   XdpInterface(const XdpInterface&) = delete;
   XdpInterface& operator=(const XdpInterface&) = delete;
@@ -76,6 +76,7 @@ class XdpInterface {
   Netlink& netlink_;
   const std::vector<KernelPolicy>& policies_;
   Server& server_;
+  const BpfObject* const cache_;
   Link link_;
   std::vector<SocketAddress> endpoints_;  // Those that the program has.
   // Loaded once, so that its counters outlive an attachment.

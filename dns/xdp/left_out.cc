@@ -14,7 +14,7 @@ class LeftOutXdp : public XdpFrontEnd {
  public:
   explicit LeftOutXdp(XdpOptions options) : options_(std::move(options)) {}
 
-  void Start(Server&) override {
+  void Start(Server&, const CacheOfInterface&) override {
     ReportTrouble("dns.xdp", absl::StrCat(kXdpTroublePrefix, "has fallen back to sockets"),
                   absl::UnimplementedError(kLeftOut), LogLevel::kWarn);
   }

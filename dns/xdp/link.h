@@ -27,9 +27,13 @@ struct Link {
   uint32_t usable_queues() const { return std::min(queues, transmit_queues); }
 
   int index = 0;
+  std::string name = {};
   std::string kind = {};         // Such as `veth` or `bond`; empty for a card.
   std::string master_kind = {};  // Of the interface that this one is a member of.
   bool has_master = false;
+  int master_index = 0;
+  int peer_index = 0;
+  std::optional<uint32_t> peer_namespace = {};  // Its ID, if the peer is in another.
   bool is_ethernet = false;
   bool is_loopback = false;
   bool is_up = false;
@@ -38,7 +42,8 @@ struct Link {
   IpDefaults ipv4 = {}, ipv6 = {};
   MacAddress mac = {};
   uint32_t xdp_program = 0;  // The ID of the attached program; 0: none.
-  uint32_t queues = 1;       // Receive queues in use.
+  bool has_native_xdp = false;
+  uint32_t queues = 1;  // Receive queues in use.
   uint32_t transmit_queues = 1;
   uint32_t queues_max = 0;  // 0: the driver does not say.
 

@@ -5,6 +5,7 @@
 #include <linux/if.h>
 #include <linux/if_arp.h>
 #include <linux/ipv6.h>
+#include <linux/netfilter/nfnetlink.h>
 #include <linux/rtnetlink.h>
 #include <linux/sockios.h>
 #include <linux/xfrm.h>
@@ -111,10 +112,17 @@ Link ReadLink(const NetlinkReply<ifinfomsg>& reply) {
   const nlattr* const info = reply.Find(IFLA_LINKINFO);
   const nlattr* const ipv6 =
       FindNested(FindNested(reply.Find(IFLA_AF_SPEC), AF_INET6), IFLA_INET6_CONF);
+  const nlattr* const peer_namespace = reply.Find(IFLA_LINK_NETNSID);
+  const Octets xdp_mode = BytesOf(FindNested(reply.Find(IFLA_XDP), IFLA_XDP_ATTACHED));
   return {.index = reply.header.ifi_index,
+          .name = TextOf(reply.Find(IFLA_IFNAME)),
           .kind = TextOf(FindNested(info, IFLA_INFO_KIND)),
           .master_kind = TextOf(FindNested(info, IFLA_INFO_SLAVE_KIND)),
           .has_master = NumberOf(reply.Find(IFLA_MASTER)) != 0,
+          .master_index = static_cast<int>(NumberOf(reply.Find(IFLA_MASTER))),
+          .peer_index = static_cast<int>(NumberOf(reply.Find(IFLA_LINK))),
+          .peer_namespace =
+              peer_namespace == nullptr ? std::nullopt : std::optional(NumberOf(peer_namespace)),
           .is_ethernet = reply.header.ifi_type == ARPHRD_ETHER,
           .is_loopback = (reply.header.ifi_flags & IFF_LOOPBACK) != 0,
           .is_up = (reply.header.ifi_flags & IFF_UP) != 0,
@@ -123,7 +131,8 @@ Link ReadLink(const NetlinkReply<ifinfomsg>& reply) {
           .ipv6 = {.mtu = ValueOf<uint32_t>(ipv6, DEVCONF_MTU6),
                    .hop_limit = static_cast<uint8_t>(ValueOf<uint32_t>(ipv6, DEVCONF_HOPLIMIT))},
           .mac = ArrayOf<6>(BytesOf(reply.Find(IFLA_ADDRESS))),
-          .xdp_program = NumberOf(FindNested(reply.Find(IFLA_XDP), IFLA_XDP_PROG_ID))};
+          .xdp_program = NumberOf(FindNested(reply.Find(IFLA_XDP), IFLA_XDP_PROG_ID)),
+          .has_native_xdp = !xdp_mode.empty() && xdp_mode[0] == XDP_ATTACHED_DRV};
 }
 
 // A driver that does not report its channels has one queue.
@@ -248,6 +257,15 @@ std::optional<Neighbor> ReadNeighbor(const NetlinkReply<ndmsg>& reply) {
                   .is_stale = reply.header.ndm_state == NUD_STALE && !is_claimed};
 }
 
+NetlinkMessage LinkRequest(int index, int flags) {
+  ifinfomsg header{};
+  header.ifi_index = index;
+  NetlinkMessage request = NewRequest(RTM_GETLINK, flags, header);
+  const uint32_t mask = RTEXT_FILTER_SKIP_STATS;
+  PutAttribute(request, IFLA_EXT_MASK, &mask, sizeof mask);
+  return request;
+}
+
 NetlinkMessage NeighborRequest(int type, int flags, int link_index, const IpAddress& ip,
                                uint8_t neighbor_flags) {
   ndmsg header{};
@@ -330,23 +348,35 @@ absl::Status Netlink::Ask(nl_msg* request, const Reader& read) {
   return AskOn(routing_.requests.get(), request, read);
 }
 
-absl::StatusOr<Link> Netlink::AskForLink(int index, const std::string& name) {
-  ifinfomsg header{};
-  header.ifi_index = index;
-  const NetlinkMessage request = NewRequest(RTM_GETLINK, 0, header);
-  if (index == 0) PutAttribute(request, IFLA_IFNAME, name.c_str(), name.size() + 1);
-  const uint32_t mask = RTEXT_FILTER_SKIP_STATS;
-  PutAttribute(request, IFLA_EXT_MASK, &mask, sizeof mask);
+absl::StatusOr<Link> Netlink::AskForLink(nl_msg* request) {
   Link link;
-  RETURN_IF_ERROR(Ask(request.get(),
-                      [&](nlmsghdr* reply) { link = ReadLink(NetlinkReply<ifinfomsg>(reply)); }));
+  RETURN_IF_ERROR(
+      Ask(request, [&](nlmsghdr* reply) { link = ReadLink(NetlinkReply<ifinfomsg>(reply)); }));
   return link;
 }
 
-absl::StatusOr<Link> Netlink::GetLink(int index) { return AskForLink(index, ""); }
+absl::StatusOr<Link> Netlink::GetLink(int index) { return AskForLink(LinkRequest(index, 0).get()); }
+
+absl::StatusOr<std::vector<Link>> Netlink::ListLinks() {
+  std::vector<Link> links;
+  RETURN_IF_ERROR(Ask(LinkRequest(0, NLM_F_DUMP).get(), [&](nlmsghdr* reply) {
+    links.push_back(ReadLink(NetlinkReply<ifinfomsg>(reply)));
+  }));
+  return links;
+}
+
+bool Netlink::PeerHasXdp(const Link& veth) {
+  const NetlinkMessage request = LinkRequest(veth.peer_index, 0);
+  if (veth.peer_namespace) {
+    PutAttribute(request, IFLA_TARGET_NETNSID, &*veth.peer_namespace, sizeof(uint32_t));
+  }
+  return AskForLink(request.get()).value_or(Link()).has_native_xdp;
+}
 
 absl::StatusOr<Link> Netlink::GetLink(const std::string& name) {
-  ASSIGN_OR_RETURN(Link link, AskForLink(0, name));
+  const NetlinkMessage request = LinkRequest(0, 0);
+  PutAttribute(request, IFLA_IFNAME, name.c_str(), name.size() + 1);
+  ASSIGN_OR_RETURN(Link link, AskForLink(request.get()));
   CountQueues(nl_socket_get_fd(routing_.requests.get()), name, link);
   link.ipv4 = ReadIpv4Defaults(link.mtu);
   return link;
@@ -428,9 +458,12 @@ absl::Status Netlink::UseNeighbor(const Neighbor& neighbor) {
   return Ask(request.get(), [](nlmsghdr*) {});
 }
 
+void Netlink::WatchFirewall() { firewall_ = OpenChannel(NETLINK_NETFILTER, {NFNLGRP_NFTABLES}); }
+
 std::vector<int> Netlink::ChangesDescriptors() const {
   std::vector<int> descriptors = {nl_socket_get_fd(routing_.changes.get())};
   if (ipsec_.ok()) descriptors.push_back(nl_socket_get_fd(ipsec_->changes.get()));
+  if (firewall_.ok()) descriptors.push_back(nl_socket_get_fd(firewall_->changes.get()));
   return descriptors;
 }
 
@@ -465,6 +498,10 @@ NetworkChanges Netlink::TakeChanges() {
   }
   const Reader read_ipsec = [&](nlmsghdr*) { changes.policies = true; };
   if (ipsec_.ok() && !ReceiveChanges(ipsec_->changes.get(), read_ipsec)) changes.policies = true;
+  const Reader read_firewall = [&](nlmsghdr*) { changes.firewall = true; };
+  if (firewall_.ok() && !ReceiveChanges(firewall_->changes.get(), read_firewall)) {
+    changes.firewall = true;
+  }
   return changes;
 }
 

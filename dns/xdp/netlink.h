@@ -25,6 +25,7 @@ struct NetworkChanges {
   bool links = false;               // Or their addresses.
   bool routes = false;              // Or anything else that may change the result of a lookup.
   bool policies = false;            // Routing rules or IPsec policies.
+  bool firewall = false;            // Rules or sets of nftables.
   std::vector<Neighbor> neighbors;  // Those that were reported with a usable MAC address.
 };
 
@@ -35,6 +36,9 @@ class Netlink {
   // NotFound if there is no such interface. Only the first has the queues and IPv4 defaults.
   absl::StatusOr<Link> GetLink(const std::string& name);
   absl::StatusOr<Link> GetLink(int index);
+  absl::StatusOr<std::vector<Link>> ListLinks();
+  // Whether the other end has an XDP program in its driver. False if that cannot be found out.
+  bool PeerHasXdp(const Link& veth);
   // Without loopback, link-local and tentative ones.
   absl::StatusOr<std::vector<LinkAddress>> ListAddresses();
   absl::StatusOr<std::vector<KernelPolicy>> ListPolicies();
@@ -45,6 +49,8 @@ class Netlink {
   // Makes the kernel verify a stale neighbor, as it does when it sends a packet there itself.
   absl::Status UseNeighbor(const Neighbor& neighbor);
 
+  // Before ChangesDescriptors. Without effect in a kernel that has no nftables.
+  void WatchFirewall();
   // One of them is readable when TakeChanges has something to return.
   std::vector<int> ChangesDescriptors() const;
   NetworkChanges TakeChanges();
@@ -60,11 +66,12 @@ class Netlink {
   static absl::StatusOr<Channel> OpenChannel(int protocol, std::initializer_list<int> groups);
   Netlink(Channel routing, absl::StatusOr<Channel> ipsec)
       : routing_(std::move(routing)), ipsec_(std::move(ipsec)) {}
-  absl::StatusOr<Link> AskForLink(int index, const std::string& name);
+  absl::StatusOr<Link> AskForLink(nl_msg* request);
   absl::Status Ask(nl_msg* request, const Reader& read);
 
   Channel routing_;
   absl::StatusOr<Channel> ipsec_;  // Unimplemented if the kernel has no IPsec.
+  absl::StatusOr<Channel> firewall_;
 };
 
 }  // namespace pharos::dns

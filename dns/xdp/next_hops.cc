@@ -94,8 +94,8 @@ void NextHops::OnRequests() {
 }
 
 XdpNextHop NextHops::LookUp(const XdpLookup& request) {
-  const XdpClient& client = request.client;
-  const XdpEndpoint& endpoint = client.endpoint;
+  const BpfFlow& client = request.client;
+  const BpfEndpoint& endpoint = client.endpoint;
   const SocketAddress from{.ip = AddressInKey(endpoint.address, endpoint.ip_version),
                            .port = ntohs(endpoint.port)};
   const IpAddress to = AddressInKey(client.address, endpoint.ip_version);

@@ -22,26 +22,36 @@ constexpr char kInstallDropIn[] =
     "mkdir -p /etc/systemd/system/pharos.service.d && ln -sf /usr/share/pharos/xdp.conf "
     "/etc/systemd/system/pharos.service.d/ && systemctl daemon-reload && systemctl restart pharos";
 constexpr uint32_t kUsualMtu = 1500;
+constexpr uint64_t kBpfCapabilities = uint64_t{1} << CAP_BPF | uint64_t{1} << CAP_NET_ADMIN;
 
 std::string ShowLink(const std::string& name) {
   return absl::StrCat("ip -details link show ", ShellWord(name));
 }
 
-}  // namespace
-
-std::optional<XdpProblem> CheckXdpCapabilities(uint64_t effective) {
+// `also` follows the names of those that are missing.
+std::optional<XdpProblem> CheckCapabilities(uint64_t effective, uint64_t needed, const char* also) {
   if ((effective >> CAP_SYS_ADMIN & 1) != 0) effective |= uint64_t{1} << CAP_BPF;
   std::vector<std::string> missing;
   for (const auto& [bit, name] : {std::pair{CAP_BPF, "CAP_BPF"},
                                   {CAP_NET_ADMIN, "CAP_NET_ADMIN"},
                                   {CAP_NET_RAW, "CAP_NET_RAW"}}) {
-    if ((effective >> bit & 1) == 0) missing.emplace_back(name);
+    if (((needed & ~effective) >> bit & 1) != 0) missing.emplace_back(name);
   }
   if (missing.empty()) return std::nullopt;
-  const bool may_lock = (effective >> CAP_IPC_LOCK & 1) != 0;
-  return XdpProblem{absl::StrCat("the agent lacks ", absl::StrJoin(missing, ", "),
-                                 may_lock ? "" : "; it usually also needs CAP_IPC_LOCK"),
+  return XdpProblem{absl::StrCat("the agent lacks ", absl::StrJoin(missing, ", "), also),
                     kInstallDropIn};
+}
+
+}  // namespace
+
+std::optional<XdpProblem> CheckBpfCapabilities(uint64_t effective) {
+  return CheckCapabilities(effective, kBpfCapabilities, "");
+}
+
+std::optional<XdpProblem> CheckXdpCapabilities(uint64_t effective) {
+  const bool may_lock = (effective >> CAP_IPC_LOCK & 1) != 0;
+  return CheckCapabilities(effective, kBpfCapabilities | uint64_t{1} << CAP_NET_RAW,
+                           may_lock ? "" : "; it usually also needs CAP_IPC_LOCK");
 }
 
 std::optional<XdpProblem> CheckXdpLink(const std::string& name, const Link& link) {

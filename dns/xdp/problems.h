@@ -14,7 +14,8 @@
 
 namespace pharos::dns {
 
-// `effective` has a bit for each capability of the process.
+// `effective` has a bit for each capability of the process. The first is for the kernel cache.
+std::optional<XdpProblem> CheckBpfCapabilities(uint64_t effective);
 std::optional<XdpProblem> CheckXdpCapabilities(uint64_t effective);
 // Whether the program may be on this interface, whatever else is attached to it.
 std::optional<XdpProblem> CheckXdpLink(const std::string& name, const Link& link);

@@ -1,55 +1,37 @@
 // Runs in the kernel for each packet that an interface receives. It redirects a packet to AF_XDP
 // only if the agent can answer it there, and passes every other packet to the kernel unchanged. It
-// drops nothing.
+// drops nothing that it has not begun to answer.
 //
 // A redirected frame has the MAC address of the next hop in place of its source address, the MTU
 // in place of its EtherType, and the hop limit of the response in the second byte of its IP header.
 //
-// Without CAP_PERFMON the verifier is strict, and most so in older kernels, which
-// tests/system/xdp_drivers_test.py runs:
-//   - Offsets into a packet must be constant.
-//   - It also follows branches that cannot be taken. So loops must be unrolled, and a pointer that
-//     is known to be null must not be tested.
-//   - Part of a stack word cannot be overwritten, so structures are kept in the map `scratch`.
-#include <linux/bpf.h>
-#include <linux/if_ether.h>
-#include <linux/in.h>
-#include <linux/in6.h>
-#include <linux/ip.h>
-#include <linux/ipv6.h>
-#include <linux/udp.h>
-// These need the types above.
-#include <bpf/bpf_endian.h>
-#include <bpf/bpf_helpers.h>
-
+// The second program also answers from the kernel cache. dns/bpf/packet.bpf.h has the verifier's
+// rules.
+#include "dns/bpf/cache.bpf.h"
+#include "dns/bpf/packet.bpf.h"
 #include "dns/xdp/program_types.h"
 
 enum {
-  kDnsHeaderBytes = 12,
   kChunkBytes = 16,
   kChunksMax = (sizeof(struct udphdr) + kXdpQueryBytesMax) / kChunkBytes,
-  kFragmentBits = 0x3fff,  // "More fragments" and the offset.
   kLookupTimeoutNs = 1000000000,
   kTaken = kXdpPassReasons,  // In place of a reason: the checks so far have passed.
+  kAnswered,                 // The frame is now the response.
+  kLost,                     // The frame could not be made the response.
 };
 
 struct Scratch {
-  struct XdpClient client;
+  struct BpfFlow client;
   __u32 reason;
+  __u32 udp_at;  // In the frame.
+  struct udphdr udp;
   struct XdpNextHop pending;
 };
 
-#define MAP(name, map_type, key_type, value_type, entries) \
-  struct {                                                 \
-    __uint(type, map_type);                                \
-    __type(key, key_type);                                 \
-    __type(value, value_type);                             \
-    __uint(max_entries, entries);                          \
-  } name SEC(".maps")
-
 MAP(settings, BPF_MAP_TYPE_ARRAY, __u32, struct XdpSettings, 1);
-MAP(endpoints, BPF_MAP_TYPE_HASH, struct XdpEndpoint, __u32, kXdpEndpointsMax);
-MAP(next_hops, BPF_MAP_TYPE_LRU_HASH, struct XdpClient, struct XdpNextHop, kXdpClientsMax);
+// An entry with port 0 marks the address as ours.
+MAP(endpoints, BPF_MAP_TYPE_HASH, struct BpfEndpoint, __u32, kXdpEndpointsMax);
+MAP(next_hops, BPF_MAP_TYPE_LRU_HASH, struct BpfFlow, struct XdpNextHop, kXdpClientsMax);
 MAP(sockets, BPF_MAP_TYPE_XSKMAP, __u32, __u32, kXdpQueuesMax);
 MAP(passed, BPF_MAP_TYPE_PERCPU_ARRAY, __u32, __u64, kXdpPassReasons);
 MAP(scratch, BPF_MAP_TYPE_PERCPU_ARRAY, __u32, struct Scratch, 1);
@@ -59,18 +41,6 @@ struct {
   __uint(type, BPF_MAP_TYPE_RINGBUF);
   __uint(max_entries, kXdpLookupQueueBytes);
 } lookups SEC(".maps");
-
-static __always_inline int IsValidSum(__u64 sum) {
-  sum = (sum & 0xffffffff) + (sum >> 32);
-  for (int i = 0; i < 3; ++i) sum = (sum & 0xffff) + (sum >> 16);
-  return sum == 0xffff;
-}
-
-static __always_inline __u64 SumWords(const void* bytes, int count) {
-  __u64 sum = 0;
-  for (int i = 0; i < count; ++i) sum += ((const __u32*)bytes)[i];
-  return sum;
-}
 
 // Adds `length` bytes, up to those of the longest datagram. Returns 0 if the packet ends earlier.
 static __always_inline int AddBytes(const __u8* at, __u64 length, const void* end, __u64* sum) {
@@ -97,19 +67,19 @@ static __always_inline int AddBytes(const __u8* at, __u64 length, const void* en
   return 1;
 }
 
-static __always_inline int IsSameMac(const void* a, const void* b) {
-  const __u16 *x = a, *y = b;
-  return x[0] == y[0] && x[1] == y[1] && x[2] == y[2];
-}
-
 // For a packet whose ports cannot be read: `reason` if it is for one of our addresses.
-static __always_inline int IfOurs(const struct XdpClient* client, int reason) {
+static __always_inline int IfOurs(const struct BpfFlow* client, int reason) {
   return bpf_map_lookup_elem(&endpoints, &client->endpoint) ? reason : kXdpPassOther;
 }
 
 // `length` is what the IP header gives the datagram. Ethernet may pad the frame beyond it.
-static __always_inline int CheckUdp(const struct udphdr* udp, const void* end, __u32 length,
-                                    struct XdpClient* client) {
+static __always_inline int CheckUdp(enum IpContent content, const struct udphdr* udp,
+                                    const void* end, __u32 length, struct Scratch* work) {
+  struct BpfFlow* const client = &work->client;
+  if (content == kIpOther) return kXdpPassOther;
+  if (content == kIpFragment) return IfOurs(client, kXdpPassFragment);
+  if (content == kIpOptions) return IfOurs(client, kXdpPassIpOptions);
+  if (content == kIpBadChecksum) return IfOurs(client, kXdpPassChecksum);
   if ((const void*)(udp + 1) > end || udp->dest == 0 || udp->source == 0) return kXdpPassOther;
   client->endpoint.port = udp->dest;
   if (!bpf_map_lookup_elem(&endpoints, &client->endpoint)) return kXdpPassOther;
@@ -117,49 +87,62 @@ static __always_inline int CheckUdp(const struct udphdr* udp, const void* end, _
       length > sizeof *udp + kXdpQueryBytesMax) {
     return kXdpPassLength;
   }
-  const int has_checksum = udp->check != 0;
-  __u64 sum = SumWords(client->address, 4) + SumWords(client->endpoint.address, 4) + udp->len +
-              bpf_htons(IPPROTO_UDP);
+  work->udp = *udp;
+  __u64 sum = SumPseudoHeader(client, udp->len);
   if (!AddBytes((const __u8*)udp, length, end, &sum)) return kXdpPassLength;
   // A virtual interface may deliver an unfinished checksum, which only the kernel can recognize.
-  if (has_checksum ? !IsValidSum(sum) : client->endpoint.ip_version == 6) return kXdpPassChecksum;
-  return kTaken;
+  const int is_valid = work->udp.check != 0 ? IsValidSum(sum) : client->endpoint.ip_version == 4;
+  return is_valid ? kTaken : kXdpPassChecksum;
 }
 
-static __always_inline int CheckIpv4(const struct iphdr* ip, const void* end,
-                                     struct XdpClient* client) {
-  if ((const void*)(ip + 1) > end || ip->version != 4 || ip->protocol != IPPROTO_UDP) {
-    return kXdpPassOther;
-  }
-  *(__u32*)client->address = ip->saddr;
-  *(__u32*)client->endpoint.address = ip->daddr;
-  client->endpoint.ip_version = 4;
-  if (ip->frag_off & bpf_htons(kFragmentBits)) return IfOurs(client, kXdpPassFragment);
-  if (ip->ihl != sizeof *ip / 4) return IfOurs(client, kXdpPassIpOptions);
-  if (!IsValidSum(SumWords(ip, sizeof *ip / 4))) return IfOurs(client, kXdpPassChecksum);
-  return CheckUdp((const void*)(ip + 1), end, bpf_ntohs(ip->tot_len) - sizeof *ip, client);
+static __always_inline int CheckIpv4(const struct iphdr* ip, const void* end, struct Scratch* work) {
+  if ((const void*)(ip + 1) > end) return kXdpPassOther;
+  work->udp_at = ETH_HLEN + sizeof *ip;
+  return CheckUdp(ReadIpv4(ip, &work->client), (const void*)(ip + 1), end,
+                  bpf_ntohs(ip->tot_len) - sizeof *ip, work);
 }
 
 static __always_inline int CheckIpv6(const struct ipv6hdr* ip, const void* end,
-                                     struct XdpClient* client) {
-  if ((const void*)(ip + 1) > end || ip->version != 6) return kXdpPassOther;
-  for (int i = 0; i < 4; ++i) {
-    ((__u32*)client->address)[i] = ip->saddr.in6_u.u6_addr32[i];
-    ((__u32*)client->endpoint.address)[i] = ip->daddr.in6_u.u6_addr32[i];
+                                     struct Scratch* work) {
+  if ((const void*)(ip + 1) > end) return kXdpPassOther;
+  work->udp_at = ETH_HLEN + sizeof *ip;
+  return CheckUdp(ReadIpv6(ip, &work->client), (const void*)(ip + 1), end,
+                  bpf_ntohs(ip->payload_len), work);
+}
+
+// Returns kTaken if the frame is unchanged.
+static __always_inline int Answer(struct xdp_md* context, const struct XdpSettings* own,
+                                  const struct XdpNextHop* hop, struct Scratch* query) {
+  const __u32 udp_bytes = bpf_ntohs(query->udp.len);
+  if (!own->may_transmit || !IsCacheableSize(udp_bytes)) return kTaken;
+  const __u32 first = 0;
+  struct CacheShared* shared = bpf_map_lookup_elem(&cache_shared, &first);
+  if (!shared) return kTaken;
+  struct CacheWork* work = bpf_map_lookup_elem(&cache_work, &first);
+  if (!work) return kTaken;
+  if (!IsCacheLeased(shared, work)) return kTaken;
+  const __u64 bytes = BeginQuery(work, udp_bytes, query->udp.source);
+  if (bpf_xdp_load_bytes(context, query->udp_at + sizeof query->udp, work->asked.query, bytes) != 0 ||
+      !AnswerFromCache(shared, work, &query->client)) {
+    return kTaken;
   }
-  client->endpoint.ip_version = 6;
-  switch (ip->nexthdr) {
-    case IPPROTO_UDP:
-      return CheckUdp((const void*)(ip + 1), end, bpf_ntohs(ip->payload_len), client);
-    case IPPROTO_FRAGMENT:
-      return IfOurs(client, kXdpPassFragment);
-    case IPPROTO_HOPOPTS:
-    case IPPROTO_ROUTING:
-    case IPPROTO_DSTOPTS:
-      return IfOurs(client, kXdpPassIpOptions);
-    default:
-      return kXdpPassOther;
+  const __u64 sum = WriteHeaders(&query->client, hop->hop_limit, work);
+  const __u16 checksum = ~FoldSum(sum + SumPseudoHeader(&query->client, work->frame.udp.len));
+  work->frame.udp.check = checksum != 0 ? checksum : 0xffff;  // 0 would mean "none" (RFC 768).
+  const int growth = ETH_HLEN + ResponseBytes(work) - bpf_xdp_get_buff_len(context);
+  if (ResponseBytes(work) > hop->mtu || bpf_xdp_adjust_tail(context, growth) != 0) return kTaken;
+  struct ethhdr* ethernet = (void*)(long)context->data;
+  if ((void*)(ethernet + 1) > (void*)(long)context->data_end) return kLost;
+  for (int i = 0; i < ETH_ALEN / 2; ++i) {
+    ((__u16*)ethernet->h_dest)[i] = ((const __u16*)hop->mac)[i];
+    ((__u16*)ethernet->h_source)[i] = ((const __u16*)own->mac)[i];
   }
+  if (bpf_xdp_store_bytes(context, ETH_HLEN, ResponsePacket(work), ResponseBytes(work)) != 0) {
+    CountInCache(work, kCacheSendFailed);
+    return kLost;
+  }
+  CountInCache(work, work->counter);
+  return kAnswered;
 }
 
 // Asks the agent for the next hop of `work->client`. The map grows only as fast as the agent takes
@@ -175,21 +158,19 @@ static __always_inline void RequestLookup(struct Scratch* work, const __u8* send
 }
 
 static __always_inline int Take(struct xdp_md* context, const struct XdpSettings* own,
-                                struct Scratch* work) {
+                                struct Scratch* work, int has_cache) {
   struct ethhdr* ethernet = (void*)(long)context->data;
   const void* end = (void*)(long)context->data_end;
-  const __u32 queue = context->rx_queue_index;
   __u8* ip = (__u8*)(ethernet + 1);
   if ((const void*)(ip + 2) > end) return kXdpPassOther;
   if (!IsSameMac(ethernet->h_dest, own->mac)) return kXdpPassOther;
-  __builtin_memset(&work->client, 0, sizeof work->client);
   int reason;
   switch (bpf_ntohs(ethernet->h_proto)) {
     case ETH_P_IP:
-      reason = CheckIpv4((const void*)ip, end, &work->client);
+      reason = CheckIpv4((const void*)ip, end, work);
       break;
     case ETH_P_IPV6:
-      reason = CheckIpv6((const void*)ip, end, &work->client);
+      reason = CheckIpv6((const void*)ip, end, work);
       break;
     case ETH_P_8021Q:
     case ETH_P_8021AD:
@@ -213,24 +194,40 @@ static __always_inline int Take(struct xdp_md* context, const struct XdpSettings
     RequestLookup(work, ethernet->h_source, 0);
   }
   if (hop->mtu == 0) return hop->pass_reason < kTaken ? hop->pass_reason : kXdpPassNextHop;
-  if (bpf_redirect_map(&sockets, queue, XDP_PASS) != XDP_REDIRECT) return kXdpPassQueue;
+  if (has_cache) {
+    reason = Answer(context, own, hop, work);
+    if (reason != kTaken) return reason;
+    // The verifier has forgotten the frame.
+    ethernet = (void*)(long)context->data;
+    ip = (__u8*)(ethernet + 1);
+    if ((const void*)(ip + 2) > (void*)(long)context->data_end) return kXdpPassOther;
+  }
+  if (bpf_redirect_map(&sockets, context->rx_queue_index, XDP_PASS) != XDP_REDIRECT) {
+    return kXdpPassQueue;
+  }
   __builtin_memcpy(ethernet->h_source, hop->mac, ETH_ALEN);
   ethernet->h_proto = bpf_htons(hop->mtu);
   ip[1] = hop->hop_limit;
   return kTaken;
 }
 
-SEC("xdp") int pharos_dns(struct xdp_md* context) {
+static __always_inline int Run(struct xdp_md* context, int has_cache) {
   const __u32 first = 0;
   const struct XdpSettings* own = bpf_map_lookup_elem(&settings, &first);
   if (!own) return XDP_PASS;
   struct Scratch* work = bpf_map_lookup_elem(&scratch, &first);
   if (!work) return XDP_PASS;
-  work->reason = Take(context, own, work);
+  work->reason = Take(context, own, work, has_cache);
   if (work->reason == kTaken) return XDP_REDIRECT;
+  if (has_cache && work->reason == kAnswered) return XDP_TX;
+  if (has_cache && work->reason == kLost) return XDP_DROP;
   __u64* count = bpf_map_lookup_elem(&passed, &work->reason);
   if (count) ++*count;
   return XDP_PASS;
 }
+
+SEC("xdp") int pharos_dns(struct xdp_md* context) { return Run(context, 0); }
+// Needs Linux 5.18.
+SEC("xdp") int pharos_cached(struct xdp_md* context) { return Run(context, 1); }
 
 char program_license[] SEC("license") = "Apache-2.0";

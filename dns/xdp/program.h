@@ -12,11 +12,9 @@
 #include "absl/status/statusor.h"
 #include "base/ip_address.h"
 #include "base/socket.h"
+#include "dns/bpf/object.h"
 #include "dns/xdp/link.h"
 #include "dns/xdp/program_types.h"
-
-struct bpf_object;
-struct ring_buffer;
 
 namespace pharos::dns {
 
@@ -25,9 +23,9 @@ std::string ReadXdpProgramName(uint32_t id);
 
 class XdpProgram {
  public:
-  // The error quotes the kernel.
-  static absl::StatusOr<std::unique_ptr<XdpProgram>> Load();
-  ~XdpProgram();
+  // With `cache`, which is loaded, it also answers from those maps if the kernel is new enough. The
+  // error quotes the kernel.
+  static absl::StatusOr<std::unique_ptr<XdpProgram>> Load(const BpfObject* cache);
   XdpProgram(const XdpProgram&) = delete;
   XdpProgram& operator=(const XdpProgram&) = delete;
 
@@ -39,11 +37,13 @@ class XdpProgram {
   uint32_t id() const { return id_; }
 
   absl::Status SetSettings(uint32_t generation, const MacAddress& mac);
+  // Whether the program may answer by XDP_TX.
+  absl::Status SetMayTransmit(bool may_transmit);
   // Replaces all endpoints.
   absl::Status SetEndpoints(std::span<const SocketAddress> endpoints);
   // The kernel forgets a socket when it is closed.
   absl::Status SetSocket(uint32_t queue, int descriptor);
-  absl::Status SetNextHop(const XdpClient& client, const XdpNextHop& hop);
+  absl::Status SetNextHop(const BpfFlow& client, const XdpNextHop& hop);
 
   // Readable while lookups are requested.
   int lookups_descriptor() const;
@@ -54,16 +54,15 @@ class XdpProgram {
 
  private:
   XdpProgram() = default;
-  int Map(const char* name) const;
+  int Map(const char* name) const { return object_->Map(name); }
+  absl::Status WriteSettings();
 
-  bpf_object* object_ = nullptr;
+  std::unique_ptr<BpfObject> object_;
   int program_ = -1;  // Owned by object_.
   uint32_t id_ = 0;
   Socket link_;
-  ring_buffer* lookups_ = nullptr;
-  std::vector<XdpLookup> taken_;  // During TakeLookups.
-  size_t taken_max_ = 0;
-  std::vector<XdpEndpoint> endpoints_;  // Sorted.
+  XdpSettings settings_{};
+  std::vector<BpfEndpoint> endpoints_;  // Sorted.
 };
 
 }  // namespace pharos::dns

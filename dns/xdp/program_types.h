@@ -3,6 +3,8 @@
 
 #include <linux/types.h>
 
+#include "dns/bpf/flow.h"
+
 enum {
   kXdpQueryBytesMax = 512,  // A longer DNS message is passed to the kernel.
   kXdpQueuesMax = 1024,
@@ -26,22 +28,9 @@ enum XdpPassReason {
   kXdpPassReasons,
 };
 
-// An address and a port that DNS listens on. With port 0 it marks the address as ours.
-struct XdpEndpoint {
-  __u8 address[16];  // IPv4 in the first four bytes; the rest is zero.
-  __be16 port;
-  __u16 ip_version;  // 4 or 6.
-};
-
-// A client and the endpoint that it queries, which together select the route of the response.
-struct XdpClient {
-  __u8 address[16];
-  struct XdpEndpoint endpoint;
-};
-
 // A request to look up the next hop of a client.
 struct XdpLookup {
-  struct XdpClient client;
+  struct BpfFlow client;
   __u8 sender[6];  // The source MAC address of its query.
 };
 
@@ -60,5 +49,6 @@ struct XdpNextHop {
 
 struct XdpSettings {
   __u32 generation;
-  __u8 mac[6];  // Of the interface.
+  __u8 mac[6];         // Of the interface.
+  __u16 may_transmit;  // XDP_TX reaches the clients.
 };

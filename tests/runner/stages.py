@@ -126,11 +126,13 @@ class Plan:
 
     def conformance(self):
         if os.geteuid() == 0:
-            over_xdp = self.files("conformance", [self.programs], env={"PHAROS_TEST_XDP": "1"}, suffix="-xdp")
+            over_bpf = [*self.files("conformance", [self.programs], env={"PHAROS_TEST_XDP": "1"}, suffix="-xdp"),
+                        *self.files("conformance", [self.programs], env={"PHAROS_TEST_KERNEL_CACHE": "1"}, suffix="-kernel")]
         else:
-            over_xdp = [Job("conformance", "conformance/xdp", ["printf", r"skipped: conformance over AF_XDP: needs root\n"
-                                                               r"0 passed, 0 failed\n"], slots=1, counts=True)]
-        return self.files("conformance", [self.programs]) + over_xdp
+            over_bpf = [Job("conformance", "conformance/bpf",
+                            ["printf", r"skipped: conformance over AF_XDP and the kernel cache: needs root\n0 passed, 0 failed\n"],
+                            slots=1, counts=True)]
+        return self.files("conformance", [self.programs]) + over_bpf
 
     def e2e(self):
         # The tests themselves have no network.

@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 from signal import SIGCONT, SIGKILL, SIGTERM
 
-from tests.support import dns_client, http_client, over_xdp
+from tests.support import dns_client, http_client, over_kernel_cache, over_xdp
 from tests.support.paths import PHAROS
 from tests.support.ports import free_ports
 from tests.support.waiting import until
@@ -52,6 +52,8 @@ class Agent:
         self.settings = dict(config) if mode == "plain" else self._over_defaults(config or {})
         self._xdp = over_xdp.Attachment(self.settings) if over_xdp.ON else None
         self._xdp_began = False
+        if over_kernel_cache.ON:
+            over_kernel_cache.turn_on(self.settings)
         self.ports = dict(self.settings.get("ports", {}))
         self.name = self.settings.get("node_name", "the agent")
         self.address = "127.0.0.1"  # Where clients reach it.
@@ -124,6 +126,9 @@ class Agent:
             if self._xdp:
                 self._xdp.begin()
                 self._xdp_began = True
+            if over_kernel_cache.ON:
+                until(lambda: over_kernel_cache.state(self.http), "the kernel cache has started")
+                dns_client.answers(self.dns_port)  # The response admits this client.
             on_failure.pop_all()
         return self
 

@@ -2,7 +2,7 @@
 import sys
 import unittest
 
-from tests.support import over_xdp
+from tests.support import over_kernel_cache, over_xdp
 from tests.support.agent import Agent
 
 
@@ -46,5 +46,7 @@ def main():
         print(f"skipped: {test.id()}: {reason}")
     if over_xdp.ON:
         print(over_xdp.summary())
+    if over_kernel_cache.ON:
+        print(over_kernel_cache.summary())
     print(f"{passed} passed, {failed} failed")
     sys.exit(0 if failed == 0 and passed + len(result.skipped) > 0 else 1)

@@ -3,7 +3,7 @@ import subprocess
 import unittest
 
 from tests import support
-from tests.support import Agent, over_xdp
+from tests.support import Agent, over_kernel_cache, over_xdp
 
 CATALOG = support.ROOT / "tests" / "conformance" / "catalog.txtpb"
 
@@ -24,7 +24,7 @@ class CatalogServer(Agent):
 
     def __init__(self, config=None, commands=""):
         dns_port, http_port = support.free_ports(2)
-        ports = {"dns": dns_port, "http": http_port if over_xdp.ON else -1,
+        ports = {"dns": dns_port, "http": http_port if over_xdp.ON or over_kernel_cache.ON else -1,
                  **dict.fromkeys(("grpc", "serf_lan", "serf_wan", "server"), -1)}
         super().__init__({"node_name": "agent-1", "bind_addr": "127.0.0.1", **(config or {}), "ports": ports},
                          binary=support.BUILD / "tests/conformance/catalog_server", mode="plain")

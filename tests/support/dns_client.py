@@ -3,7 +3,7 @@ import collections
 import re
 import subprocess
 
-from tests.support import over_xdp, wire
+from tests.support import over_kernel_cache, over_xdp, wire
 from tests.support.ports import source_port
 
 DNS_HOST = over_xdp.HOST
@@ -73,8 +73,9 @@ def dig(port, name, type="A", *options, server=DNS_HOST, seconds=3, prefix=()):
     source = [] if {"-b", "+tcp"} & set(options) else ["-b", f"{'::' if ':' in server else '0.0.0.0'}#{source_port()}"]
     command = [*prefix, "dig", "-r", f"@{server}", "-p", str(port), *source, f"+time={seconds}", "+tries=1",
                "+noall", "+comments", "+question", "+answer", "+authority", "+additional",
-               *options, "-q", name, "-t", type]
-    run = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+               *(["+nocookie"] if over_kernel_cache.ON else []), *options, "-q", name, "-t", type]
+    run = over_kernel_cache.repeated(port, lambda: subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                                                  text=True, check=False))
     if "status:" not in run.stdout:
         raise NoReply(f"no reply to {' '.join(command)}:\n{run.stdout}")
     return Reply(run.stdout)

@@ -58,10 +58,14 @@ def _write_initramfs(path, modules):
         pathlib.Path(path).write_bytes(_output("busybox", "cpio", "-o", "-H", "newc", input=names, cwd=folder))
 
 
+def is_guest():
+    return bool(os.environ.get(_MARK))
+
+
 def enter(cables, modules):
     """Starts the calling script again in the guest, and exits with its result. Each of `cables` lists the QEMU
     devices that it connects."""
-    if os.environ.get(_MARK):
+    if is_guest():
         return
     if os.uname().machine != "x86_64":
         print(f"skipped: {sys.argv[0]}: needs x86-64\n0 passed, 0 failed")

@@ -3,7 +3,7 @@ import contextlib
 import socket
 import struct
 
-from tests.support import over_xdp
+from tests.support import over_kernel_cache, over_xdp
 
 TYPES = {"A": 1, "NS": 2, "CNAME": 5, "SOA": 6, "PTR": 12, "MX": 15, "TXT": 16, "AAAA": 28,
          "SRV": 33, "OPT": 41, "ANY": 255}
@@ -127,8 +127,7 @@ def udp(port, host=over_xdp.HOST):
 def ask(port, message):
     """One reply by UDP; raises TimeoutError without one."""
     with udp(port) as asker:
-        asker.send(message)
-        return asker.recv(65535)
+        return over_kernel_cache.repeated(port, lambda: (asker.send(message), asker.recv(65535))[1])
 
 
 def is_ignored(port, message):

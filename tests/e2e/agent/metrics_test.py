@@ -73,7 +73,7 @@ class Metrics(support.AgentTest):
         """The metrics of an agent in client mode, which knows of no server."""
         ports = dict(zip(("dns", "http", "server"), support.free_ports(3)))
         with Cluster() as cluster:
-            client = cluster.add_on_ports(0, ports, [], 0, {"server": False, "dns_config": {"xdp": ["none0"]}}).start()
+            client = cluster.add_on_ports(0, ports, [], 0, {"server": False, "dns_config": {"xdp": ["none0"], "kernel_cache": ["none0"]}}).start()
             until(lambda: answers(client), "the API", strict=True)
             return parse(client.ask("GET", METRICS).text)
 

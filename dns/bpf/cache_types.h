@@ -1,0 +1,107 @@
+// The memory of the kernel cache, which the agent writes and cache.bpf.h reads. Valid as C and as
+// C++. docs/decisions/0040-kernel-cache.md has the design.
+#pragma once
+
+#include <linux/types.h>
+
+enum {
+  kCacheQueryBytesMax = 128,
+  kCacheReplyBytesMax = 512,  // Every client accepts this, and every path carries it.
+  kCachePoolBytesMax = 1024,
+  kCacheTtlsMax = 16,
+  kCacheVariantsMax = 6,
+  kCacheChunkBytes = 32,  // The parts of an entry are padded with zeros to a multiple of this.
+  kCacheSegmentBytes = 1 << 16,
+  kCacheSegmentSlack = 1 << 13,  // The verifier cannot know that an entry ends within its segment.
+  kCacheBucketWays = 4,
+  kCacheTagBits = 16,
+  kCacheVersions = 1 << 16,
+  kCacheSeenQueries = 1 << 16,
+  kCacheCounters = 64,
+  kCacheNetworksMax = 4096,
+  kCacheReportQueueBytes = 1 << 18,
+};
+
+// Times are of CLOCK_MONOTONIC.
+struct CacheShared {
+  __u64 lease_end_ns;     // Nothing is answered after this.
+  __u64 epoch;            // Entries of another epoch are outdated.
+  __u64 oldest_position;  // Entries before it may have been overwritten.
+  __u64 hash_seed;
+  __u32 bucket_mask;
+  __u32 segments;
+  __be32 serial;         // Of our SOA record.
+  __u32 clients_epoch;   // What the tc programs learned in another one is outdated.
+  __s32 samples_left;    // So many more answers are reported, for the sample of names.
+  __s32 new_names_left;  // So many more misses are reported although their query is new.
+  __u64 wants_wakeup;    // The next miss that is reported wakes the agent, and clears this.
+  // An entry is outdated once the element for its service or name exceeds its own version.
+  __u64 versions[kCacheVersions];
+  __u32 seen[kCacheSeenQueries];  // Hashes of queries that missed.
+};
+
+// Each way is a position, shifted left by kCacheTagBits, with the top bits of the hash. Positions
+// count chunks since the start of the agent, so they never repeat.
+struct CacheBucket {
+  __u64 ways[kCacheBucketWays];
+};
+
+struct CacheSegment {
+  __u8 bytes[kCacheSegmentBytes + kCacheSegmentSlack];
+};
+
+// Followed by the query with ID 0, the variants of the reply, and the pool of addresses. Offsets
+// are into a reply; 0 means that there is no such field.
+struct CacheHead {
+  __u64 epoch;
+  __u64 version;
+  __u64 stored_ns;  // The TTLs count down from here.
+  __u64 expires_ns;
+  __u16 version_index;
+  __u16 query_bytes;
+  __u16 reply_bytes;  // 0: the socket has to answer this query.
+  __u16 serial_at;
+  // `address_count` consecutive A or AAAA records get different addresses from the pool, at random.
+  __u16 address_at;
+  __u16 pool_count;
+  __u8 address_count;
+  __u8 address_bytes;
+  __u8 variants;  // They are equally likely.
+  __u8 counter;
+  __u8 ttl_count;
+  __u8 is_external;
+  __u8 hits_to_report;  // The program counts it down.
+  __u8 padding[13];
+  __u16 ttl_at[kCacheTtlsMax];
+};
+
+struct CacheNetwork {
+  __u32 prefix_bits;  // Includes the 32 bits of `ip_version`.
+  __u32 ip_version;
+  __u8 address[16];
+};
+
+enum CacheReportKind {
+  kCacheNewMiss,
+  kCacheRepeatedMiss,
+  kCacheHit,         // Of an entry that asked for it.
+  kCacheSampledHit,  // The same, and for the sample of names.
+};
+
+struct CacheReport {
+  __u64 query[kCacheQueryBytesMax / 8];  // With ID 0, and padded with zeros.
+  __u64 hash;
+  __u16 query_bytes;
+  __u8 kind;
+  __u8 rcode;  // Of a hit.
+  __u32 padding;
+};
+
+// The counters from here on are not those of entries.
+enum CacheCounter {
+  kCacheMissed = kCacheCounters - 8,
+  kCacheUncacheable,
+  kCacheNoRecursion,
+  kCacheReportsDropped,
+  kCacheSendFailed,
+};

@@ -1,0 +1,62 @@
+#include "dns/kernel_cache/program.h"
+
+#include <bpf/bpf.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "base/random.h"
+#include "base/status_macros.h"
+#include "dns/kernel_cache_program_object.h"
+
+namespace pharos::dns {
+
+absl::StatusOr<std::unique_ptr<KernelProgram>> KernelProgram::Load(size_t bytes) {
+  std::unique_ptr<KernelProgram> program(new KernelProgram);
+  ASSIGN_OR_RETURN(program->object_, BpfObject::Open(kKernelCacheProgramObject));
+  BpfObject& object = *program->object_;
+  const KernelTable::Size size = KernelTable::Size::For(bytes);
+  object.SetEntries("cache_buckets", size.buckets);
+  object.SetEntries("cache_segments", size.segments);
+  RETURN_IF_ERROR(object.Load());
+  RETURN_IF_ERROR(object.OpenRing("cache_reports"));
+  ASSIGN_OR_RETURN(const auto shared, object.MapIntoMemory<CacheShared>("cache_shared"));
+  ASSIGN_OR_RETURN(const auto buckets, object.MapIntoMemory<CacheBucket>("cache_buckets"));
+  ASSIGN_OR_RETURN(const auto segments, object.MapIntoMemory<CacheSegment>("cache_segments"));
+  program->table_.emplace(shared.front(), buckets, segments, SecureRandomU64());
+  return program;
+}
+
+absl::Status KernelProgram::AddSockets(std::span<const int> descriptors) {
+  for (const int descriptor : descriptors) {
+    uint64_t cookie = 0;
+    sockaddr_in6 address{};  // The port of IPv4 is at the same place.
+    socklen_t cookie_size = sizeof cookie, address_size = sizeof address;
+    if (getsockopt(descriptor, SOL_SOCKET, SO_COOKIE, &cookie, &cookie_size) != 0 ||
+        getsockname(descriptor, reinterpret_cast<sockaddr*>(&address), &address_size) != 0) {
+      return absl::ErrnoToStatus(errno, "cannot identify a DNS socket");
+    }
+    RETURN_IF_ERROR(UpdateBpfMap(object_->Map("own_sockets"), &cookie, &address.sin6_port));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status KernelProgram::SetRecursionNetworks(const std::optional<std::vector<Cidr>>& networks) {
+  const int map = object_->Map("cache_networks");
+  for (const CacheNetwork& old : networks_) bpf_map_delete_elem(map, &old);
+  networks_.clear();
+  if (!networks) networks_.push_back({});
+  for (const Cidr& network : networks.value_or(std::vector<Cidr>())) {
+    CacheNetwork& key = networks_.emplace_back();
+    key.prefix_bits = 8 * sizeof key.ip_version + static_cast<uint32_t>(network.bits());
+    key.ip_version = network.address().is_v4() ? 4 : 6;
+    std::ranges::copy(network.address().octets(), key.address);
+  }
+  const uint32_t unused = 0;
+  for (const CacheNetwork& key : networks_) RETURN_IF_ERROR(UpdateBpfMap(map, &key, &unused));
+  return absl::OkStatus();
+}
+
+}  // namespace pharos::dns

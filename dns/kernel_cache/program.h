@@ -1,0 +1,50 @@
+// The loaded tc programs of the kernel cache (program.bpf.c) with their maps. One thread.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "base/cidr.h"
+#include "dns/bpf/cache_types.h"
+#include "dns/bpf/object.h"
+#include "dns/kernel_cache/table.h"
+
+namespace pharos::dns {
+
+class KernelProgram {
+ public:
+  // The error quotes the kernel.
+  static absl::StatusOr<std::unique_ptr<KernelProgram>> Load(size_t bytes);
+
+  const BpfObject& object() const { return *object_; }
+  KernelTable& table() { return *table_; }
+
+  // The server's UDP sockets, whose responses admit clients. They are never taken away.
+  absl::Status AddSockets(std::span<const int> descriptors);
+  // Who may ask for external names; nullopt: everybody. Nobody may while it is changed.
+  absl::Status SetRecursionNetworks(const std::optional<std::vector<Cidr>>& networks);
+
+  // Readable while there are reports.
+  int reports_descriptor() const { return object_->Map("cache_reports"); }
+  std::vector<CacheReport> TakeReports(size_t count_max) {
+    return object_->TakeFromRing<CacheReport>(count_max);
+  }
+  // `counter` is that of an entry, or a CacheCounter.
+  uint64_t Count(uint32_t counter) const {
+    return SumOverCpus(object_->Map("cache_counters"), counter);
+  }
+
+ private:
+  KernelProgram() = default;
+
+  std::unique_ptr<BpfObject> object_;
+  std::optional<KernelTable> table_;
+  std::vector<CacheNetwork> networks_;
+};
+
+}  // namespace pharos::dns

@@ -1,0 +1,177 @@
+"""The kernel cache with containers, NAT, firewalls and XDP."""
+import itertools
+import socket
+
+from tests import support
+from tests.support import namespace, until, veth, wire
+from tests.support.kernel_cache import QUERY, KernelCacheTest, addresses_in
+from tests.support.xdp_agents import ETH_P_ALL, as_nobody
+
+_NUMBERS = itertools.count()
+ANYWHERE = {"dns": "0.0.0.0 ::"}
+
+
+class NetworkTest(KernelCacheTest):
+    def connect(self, prefix="eth"):
+        """A container at the other end of a new interface."""
+        container, number = self.enterContext(veth.Network()), next(_NUMBERS)
+        container.connect(f"{prefix}{number}", number)
+        self.addCleanup(veth.sh, f"ip link del {prefix}{number}")
+        return container, f"{prefix}{number}", number
+
+    def nft(self, chains):
+        self.addCleanup(veth.sh, "nft flush ruleset")
+        veth.sh(f"nft 'table inet test {{ {chains}; }}'")
+
+    def is_answered(self, **where):
+        with self.udp(**where) as asker:
+            asker.settimeout(0.5)
+            asker.send(QUERY)
+            try:
+                return bool(asker.recv(4096))
+            except OSError:
+                return False
+
+
+class Loopback(NetworkTest):
+    def test_behind_a_redirect_and_a_stateful_firewall(self):
+        agent = self.start(addresses={"dns": "127.0.0.1 ::1"})
+        self.nft(f"""chain out {{ type nat hook output priority -100; udp dport 53 redirect to :{agent.dns_port}; }}
+                     chain in {{ type filter hook input priority 0; policy drop; ct state established accept;
+                                 meta l4proto tcp accept; udp dport {agent.dns_port} accept; }}""")
+        for server in "127.0.0.1", "127.0.0.53", "::1":
+            with self.subTest(server=server):
+                self.assertEqual(addresses_in(self.wait_for_hit(server=server, port=53)), ["192.0.2.7"])
+                self.wait_for_hit(server=server.replace("53", "1"))
+        # musl does not connect its socket, and compares the source of the response.
+        with socket.socket(type=socket.SOCK_DGRAM) as asker:
+            asker.settimeout(wire.SECONDS)
+            before = self.count()
+            until(lambda: self.assertEqual((asker.sendto(QUERY, ("127.0.0.53", 53)), asker.recvfrom(4096)[1])[1], ("127.0.0.53", 53))
+                  or self.count() > before, "the kernel answers", strict=True)
+
+    def test_only_addresses_that_dns_listens_on_are_answered(self):
+        _, link, number = self.connect()
+        own = veth.server_address(number)
+        self.start(addresses={"dns": f"127.0.0.1 {own} {veth.server_address(number, 6)}"})
+        for server in "127.0.0.1", own, veth.server_address(number, 6):
+            self.wait_for_hit(server=server)
+        for where in {"server": "127.0.0.2"}, {"server": "::1"}, {"port": 53}:
+            self.assertRaises(ConnectionRefusedError, self.ask, **where)
+        with socket.socket(type=socket.SOCK_DGRAM) as asker:
+            asker.settimeout(wire.SECONDS)
+            asker.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, link.encode())
+            asker.sendto(QUERY, (own, self.agent.dns_port))
+            self.assertEqual(addresses_in(asker.recv(4096)), ["192.0.2.7"])
+
+    def test_a_client_that_the_firewall_blocks_gets_nothing(self):
+        agent = self.start()
+        for source in "127.0.0.1", "127.0.0.7":
+            self.wait_for_hit(source=source)
+        self.nft(f"chain in {{ type filter hook input priority 0; ip saddr 127.0.0.7 udp dport {agent.dns_port} drop; }}")
+        until(lambda: not self.is_answered(source="127.0.0.7"), "the rule applies")
+        self.wait_for_hit()
+        self.assertFalse(self.is_answered(source="127.0.0.7"))
+
+    def test_two_agents_answer_for_themselves(self):
+        first = self.start()
+        self.wait_for_hit()
+        self.start().register("web", "192.0.2.8", ID="web-0")
+        self.assertEqual(addresses_in(self.wait_for_hit()), ["192.0.2.8"])
+        self.agent.stop()
+        self.agent = first
+        self.assertEqual(addresses_in(self.wait_for_hit()), ["192.0.2.7"])
+
+
+class Containers(NetworkTest):
+    def test_with_finished_and_unfinished_checksums(self):
+        container, link, number = self.connect()
+        self.start([link], addresses=ANYWHERE)
+        # Without receive offload, the container verifies each checksum that is not left unfinished.
+        container.sh(f"ethtool -K {link} rx off")
+        for theirs, ours, version in itertools.product(["off", "on"], ["off", "on"], [4, 6]):
+            with self.subTest(theirs=theirs, ours=ours, version=version):
+                container.sh(f"ethtool -K {link} tx {theirs}")
+                veth.sh(f"ethtool -K {link} tx {ours}")
+                reply = self.wait_for_hit(server=veth.server_address(number, version), network=container)
+                self.assertEqual(addresses_in(reply), ["192.0.2.7"])
+
+    def test_frames_that_it_must_not_answer(self):
+        container, link, number = self.connect()
+        self.start([link], addresses=ANYWHERE)
+        self.wait_for_hit(server=veth.server_address(number), network=container)
+        head = veth.ethernet(veth.server_mac(number), veth.client_mac(number), veth.IPV4)
+        ends = (veth.client_address(number), 4000), (veth.server_address(number), self.agent.dns_port)
+        good = head + veth.packet(*ends, QUERY)
+        flipped = lambda at: good[:at] + bytes([good[at] ^ 2]) + good[at + 1:]
+        with container.inside():
+            raw = self.enterContext(socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ETH_P_ALL)))
+        raw.bind((link, 0))
+        before = self.count()
+        for frame in (flipped(5), flipped(11), flipped(24), flipped(40), flipped(42), good[:-1],
+                      head + veth.packet(*ends, QUERY, b"\1\1\1\0"), good[:12] + b"\x81\0\0\5" + good[12:],
+                      head + veth.packet(("10.77.0.1", 4000), ends[1], QUERY)):
+            raw.send(frame)
+        self.assertEqual(self.count(), before)
+        until(lambda: raw.send(good) and self.count() > before, "the unchanged frame is answered")
+
+    def test_on_a_bridge_with_a_redirect_and_a_port_that_is_added_later(self):
+        veth.sh("ip link add docker0 up type bridge\nip address add 172.17.0.1/24 dev docker0\n"
+                "sysctl -qw net.bridge.bridge-nf-call-iptables=1 || true")
+        self.addCleanup(veth.sh, "ip link del docker0")
+        agent = self.start(["docker0"], addresses=ANYWHERE)
+        self.nft(f"chain in {{ type nat hook prerouting priority -100; udp dport 53 dnat ip to 172.17.0.1:{agent.dns_port}; }}")
+        container, link, _ = self.connect()
+        veth.sh(f"ip address flush {link}\nip link set {link} master docker0")
+        container.sh(f"ip address add 172.17.0.2/24 dev {link}\nip route add default via 172.17.0.1")
+        until(lambda: self.is_answered(server="172.17.0.1", network=container), "the bridge forwards")
+        for where in {"server": "172.17.0.1"}, {"server": "172.17.0.1", "port": 53}, {"server": "10.96.0.10", "port": 53}:
+            with self.subTest(**where):
+                self.assertEqual(addresses_in(self.wait_for_hit(network=container, **where)), ["192.0.2.7"])
+        self.assertEqual(self.state()["attached_docker0"], "1")
+
+    def test_a_query_that_nat_sends_elsewhere_is_not_answered(self):
+        container, link, number = self.connect("cali")
+        agent = self.start(["cali*"], addresses=ANYWHERE)
+        where = {"server": veth.server_address(number), "network": container}
+        self.wait_for_hit(**where)
+        self.nft(f"chain in {{ type nat hook prerouting priority -100; iifname {link} udp dport {agent.dns_port} redirect to :9; }}")
+        until(lambda: not self.is_answered(**where), "the rule applies")
+        self.assertFalse(any(self.is_answered(**where) for _ in range(3)))
+
+
+class Xdp(NetworkTest):
+    def start_with_xdp(self, mode):
+        self.container, self.link, self.number = self.connect()
+        self.start([self.link], {"xdp": [self.link], "xdp_mode": mode, "threads": 1}, addresses=ANYWHERE,
+                   prefix=as_nobody("bpf", "net_admin", "net_raw", "ipc_lock"))
+
+    def taken(self):
+        return int(self.agent.get("agent/self")["Stats"][f"xdp_{self.link}"]["queries"])
+
+    def wait_for_xdp_hit(self, version):
+        """Once AF_XDP takes a client's queries, the tc program sees none of them."""
+        where = {"server": veth.server_address(self.number, version), "network": self.container}
+        before = self.taken()
+        until(lambda: self.ask(wire.query("consul", "SOA"), **where) and self.taken() > before, "AF_XDP answers")
+        self.assertEqual(addresses_in(self.wait_for_hit(**where)), ["192.0.2.7"])
+
+    def test_it_answers_in_generic_mode(self):
+        self.start_with_xdp("generic")
+        for version in 4, 6:
+            self.wait_for_xdp_hit(version)
+
+    def test_a_veth_needs_a_program_at_its_other_end(self):
+        self.start_with_xdp("auto")
+        where = {"server": veth.server_address(self.number), "network": self.container}
+        until(lambda: self.ask(wire.query("consul", "SOA"), **where) and self.taken() > 0, "AF_XDP answers")
+        self.assert_never_hit(**where)
+        with self.container.inside():
+            self.enterContext(support.Agent({"addresses": ANYWHERE, "dns_config": {"xdp": [self.link]}}))
+        for version in 4, 6:
+            self.wait_for_xdp_hit(version)
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    support.main()
