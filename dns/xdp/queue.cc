@@ -75,10 +75,18 @@ void XdpQueue::FlushLater(uint64_t delay_ms) {
   flush_timer_.Once(absl::Milliseconds(static_cast<int64_t>(delay_ms)), [this, delay_ms] {
     const uint32_t before = rings_.in_flight();
     counters_.send_failed.Add(rings_.Flush());
-    const bool has_sent = std::exchange(completed_, rings_.completed()) != rings_.completed();
-    stalled_ms_ = has_sent || !rings_.HasBacklog() ? 0 : stalled_ms_ + delay_ms;
+    CheckProgress();
     FlushLater(rings_.in_flight() < before ? 1 : std::min(2 * delay_ms, kFlushDelayMaxMs));
   });
+}
+
+void XdpQueue::CheckProgress() {
+  const uint64_t now_ms = uv_now(poll_.get()->loop);
+  // The limit keeps the time that the process was suspended from counting as a stall.
+  const uint64_t elapsed_ms =
+      std::min(now_ms - std::exchange(checked_ms_, now_ms), kFlushDelayMaxMs);
+  const bool has_sent = std::exchange(completed_, rings_.completed()) != rings_.completed();
+  stalled_ms_ = has_sent || !rings_.HasBacklog() ? 0 : stalled_ms_ + elapsed_ms;
 }
 
 [[gnu::flatten]] void XdpQueue::HandleBatch(std::span<xdp_desc> received,

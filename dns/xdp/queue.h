@@ -55,6 +55,7 @@ class XdpQueue {
   // The socket that would have received a query for `local`; null if there is none.
   Listener* FindSocket(const SocketAddress& local);
   void FlushLater(uint64_t delay_ms);
+  void CheckProgress();
 
   const Server::Thread& thread_;
   XdpRings& rings_;
@@ -64,8 +65,8 @@ class XdpQueue {
   bool is_busy_ = true;
   LoopTimer flush_timer_;
   uint64_t flush_delay_ms_ = 0;  // That the timer was last set to.
-  uint32_t completed_ = 0;       // When the timer last fired.
-  // A sum of the timer's delays, so that a suspended process does not count as a stall.
+  uint64_t checked_ms_ = 0;      // When CheckProgress last ran.
+  uint32_t completed_ = 0;       // At that time.
   std::atomic<uint64_t> stalled_ms_ = 0;
   Overload overload_;
   std::vector<std::pair<SocketAddress, Listener*>> recent_sockets_;
