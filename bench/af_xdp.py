@@ -1,8 +1,8 @@
-"""Usage: python3 -m bench.af_xdp [-seconds S] [-rounds R] [-build FOLDER]
+"""Usage: python3 -m bench.af_xdp [-seconds S] [-rounds R] [-build FOLDER] [-only cache]
 
 Measures answers a second over veth, with the `forwarder` mix from 2,000 source ports: a bare AF_XDP echo,
-and the agent and Knot DNS, each with AF_XDP and with sockets. Then overload, a flood under the rate limit,
-and TCP beside AF_XDP. Needs root and two cores. bench/README.md has the method.
+and the agent and Knot DNS, each with AF_XDP and with sockets. Also the CPU time of the kernel cache with XDP_TX,
+overload, a flood under the rate limit, and TCP beside AF_XDP. Needs root and two cores. bench/README.md has the method.
 """
 import argparse
 import contextlib
@@ -27,7 +27,7 @@ FIRST_PORT, RECORD_BYTES = 10000, 256
 CATALOG = (traffic.NAMES, traffic.INSTANCES)
 SERVER_PIN, GENERATOR_PIN = measure.pin(0), measure.pin(1)
 # Offered load, as a multiple of the capacity.
-SATURATED, OVERLOADED = 1.15, 2.15
+BELOW_CAPACITY, SATURATED, OVERLOADED = 0.8, 1.15, 2.15
 UNLIMITED = 1e8
 # Threads of this class do not preempt each other, so a whole burst is sent before it is received.
 BATCH = ["chrt", "--batch"]
@@ -36,6 +36,7 @@ DROP_IN = ["setpriv", "--bounding-set=-all,+bpf,+net_admin,+net_raw,+ipc_lock"]
 RATE_LIMIT = {"responses_per_second": 100}
 FLOOD_PER_QUIET = 99
 ECHO, XDP, SOCKETS, KNOT, KNOT_XDP = "echo, AF_XDP", "Pharos, AF_XDP", "Pharos, sockets", "Knot, sockets", "Knot, AF_XDP"
+CACHE = "Pharos, XDP_TX"
 GOALS = {ECHO: 0.85, SOCKETS: 1.5, KNOT: 2.0}
 
 
@@ -46,6 +47,7 @@ class Target:
     port: int = 53
     http_port: int = 0
     has_cookies: bool = True
+    pid: int = 0
 
     @property
     def link(self) -> str:
@@ -97,19 +99,20 @@ class Bench:
         self.stack.callback(process.kill)
         if process.stdout is None or not process.stdout.readline():
             sys.exit("the echo did not start")
-        target.has_cookies = False
+        target.has_cookies, target.pid = False, process.pid
         return self.receive_in_batches(target)
 
-    def start_agent(self, xdp: bool, limited: bool = False) -> Target:
+    def start_agent(self, xdp: bool, limited: bool = False, cache: bool = False) -> Target:
         target, place = self.connect()
         config, ports = rivals.write_agent_config(
             place, addresses={"dns": f"127.0.0.1 {target.address}"},
-            dns_config={"threads": 1, "xdp": [target.link] if xdp else [], "rate_limit": RATE_LIMIT if limited else {}})
+            dns_config={"threads": 1, "xdp": [target.link] if xdp else [], "rate_limit": RATE_LIMIT if limited else {},
+                        "kernel_cache": [target.link] if cache else []})
         target.port, target.http_port = ports["dns"], ports["http"]
         command: rivals.Command = [*SERVER_PIN, *DROP_IN, self.build / "bench/catalog_agent/catalog_agent", config,
                                    *map(str, CATALOG)]
         log = place / "log"
-        self.stack.enter_context(rivals.run(command, target.port, log, ready=lambda: "ready" in log.read_text()))
+        target.pid = self.stack.enter_context(rivals.run(command, target.port, log, ready=lambda: "ready" in log.read_text())).pid
         return self.receive_in_batches(target)
 
     def start_knot(self, xdp: bool) -> Target | None:
@@ -148,12 +151,13 @@ class Bench:
                 file.write((bytes([len(frame), group]) + frame).ljust(RECORD_BYTES, b"\0"))
         return path
 
-    def send(self, target: Target, records: pathlib.Path, rate: float) -> list[Counts]:
+    def send(self, target: Target, records: pathlib.Path, rate: float, seconds: float = 0) -> list[Counts]:
+        seconds = seconds or self.seconds
         with self.clients.inside():
             output = subprocess.run(
                 [*GENERATOR_PIN, *BATCH, "0", self.build / "bench/xdp/generator", target.link, records, str(rate),
-                 str(self.seconds)], check=True, text=True, stdout=subprocess.PIPE).stdout
-        rows = [[int(word) / self.seconds for word in line.split()] for line in output.splitlines()]
+                 str(seconds)], check=True, text=True, stdout=subprocess.PIPE).stdout
+        rows = [[int(word) / seconds for word in line.split()] for line in output.splitlines()]
         return [Counts(row[0], row[1:]) for row in rows]
 
 
@@ -211,6 +215,31 @@ def measure_throughput(bench: Bench, targets: dict[str, Target], rounds: int) ->
               f"{'' if name == XDP else ratio}{f', goal {GOALS[name]}' if name in GOALS else ''}")
 
 
+def cpu_seconds(target: Target) -> float:
+    """Of the server, of the thread that receives on its interface, and of deferred softirqs. Other softirqs run in these."""
+    kernel_threads = veth.sh(f"pgrep '^(napi/{target.link}-|ksoftirqd/)'").split()
+    return sum(measure.cpu_seconds(int(pid)) for pid in [target.pid, *kernel_threads])
+
+
+def measure_cache(bench: Bench, targets: dict[str, Target], rounds: int) -> None:
+    """At a rate that all of them answer. A run takes a second, as XDP_TX begins a moment after the generator has attached."""
+    whole = forwarder_mix()
+    print(f"Nanoseconds of CPU time for each answer, with all softirq time, in {rounds} rounds; and relative to the echo.")
+    for title, mix in ("without cookies", [each for each in whole if not each[1].cookie]), ("the whole mix", whole):
+        records = {name: bench.write_records(target, mix) for name, target in targets.items()}
+        rate = BELOW_CAPACITY * bench.send(targets[XDP], records[XDP], UNLIMITED)[0].answers
+        costs: dict[str, list[float]] = {name: [] for name in targets}
+        for _ in range(rounds):
+            for name, target in targets.items():
+                before = cpu_seconds(target)
+                counts = bench.send(target, records[name], rate, seconds=1)[0]
+                check_outcomes(name, counts, mix)
+                costs[name].append(1e9 * (cpu_seconds(target) - before) / counts.answers)
+        for name, own in costs.items():
+            ratio = spread([ours / echo for ours, echo in zip(own, costs[ECHO])], ".2f")
+            print(f"  {title:16} {name:16} {spread(own, ',.0f'):26} {'' if name == ECHO else ratio}{', goal below 1' * (name == CACHE)}")
+
+
 @contextlib.contextmanager
 def third_of_the_core() -> Iterator[None]:
     """Two busy loops take the rest, so that the generator can send twice what the server answers."""
@@ -257,6 +286,7 @@ def main() -> None:
     parser.add_argument("-seconds", type=float, default=0.3)
     parser.add_argument("-rounds", type=int, default=41)
     parser.add_argument("-build", default="build-release")
+    parser.add_argument("-only", choices=["cache"])
     options = parser.parse_args()
     if os.geteuid() != 0 or not GENERATOR_PIN:
         sys.exit("this benchmark needs root and two cores")
@@ -270,6 +300,10 @@ def main() -> None:
         started = {ECHO: bench.start_echo(), XDP: bench.start_agent(xdp=True), SOCKETS: bench.start_agent(xdp=False),
                    KNOT: bench.start_knot(xdp=False), KNOT_XDP: bench.start_knot(xdp=True)}
         targets = {name: target for name, target in started.items() if target is not None}
+        measure_cache(bench, {ECHO: targets[ECHO], XDP: targets[XDP], CACHE: bench.start_agent(xdp=True, cache=True)},
+                      max(options.rounds // 4, 2))
+        if options.only:
+            return
         measure_throughput(bench, targets, options.rounds)
         print(f"Overload of {SOCKETS}:")
         measure_overload(bench, targets[SOCKETS], bench.start_agent(xdp=False, limited=True), options.rounds)

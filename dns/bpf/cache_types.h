@@ -4,6 +4,8 @@
 
 #include <linux/types.h>
 
+#include "dns/bpf/flow.h"
+
 enum {
   kCacheQueryBytesMax = 128,
   kCacheReplyBytesMax = 512,  // Every client accepts this, and every path carries it.
@@ -73,6 +75,12 @@ struct CacheHead {
   __u8 hits_to_report;  // The program counts it down.
   __u8 padding[13];
   __u16 ttl_at[kCacheTtlsMax];
+};
+
+struct CacheSocket {
+  // For a wildcard, the loopback address, to which NAT redirects local packets.
+  struct BpfEndpoint endpoint;
+  __u32 is_wildcard;
 };
 
 struct CacheNetwork {

@@ -5,7 +5,7 @@
 
 // An address and a port that DNS listens on.
 struct BpfEndpoint {
-  __u8 address[16];  // IPv4 in the first four bytes; the rest is zero.
+  __u8 address[16] __attribute__((aligned(4)));  // IPv4 in the first four bytes; the rest is zero.
   __be16 port;
   __u16 ip_version;  // 4 or 6.
 };

@@ -2,8 +2,10 @@
 
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
+#include <netinet/in.h>
 #include <sys/mman.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdio>
@@ -45,6 +47,14 @@ bpf_program* FindProgram(const bpf_object* object, const char* name) {
 }  // namespace
 
 std::string TakeKernelMessage() { return std::exchange(kernel_message, {}); }
+
+BpfEndpoint EndpointOf(const SocketAddress& address) {
+  BpfEndpoint endpoint{};
+  std::ranges::copy(address.ip.octets(), endpoint.address);
+  endpoint.port = htons(address.port);
+  endpoint.ip_version = address.ip.is_v4() ? 4 : 6;
+  return endpoint;
+}
 
 absl::Status UpdateBpfMap(int map, const void* key, const void* value) {
   const int error = -bpf_map_update_elem(map, key, value, BPF_ANY);

@@ -12,7 +12,9 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "base/ip_address.h"
 #include "base/octets.h"
+#include "dns/bpf/flow.h"
 
 struct bpf_object;
 struct ring_buffer;
@@ -21,6 +23,8 @@ namespace pharos::dns {
 
 // What the kernel has said about the last failed netlink request of libbpf on this thread.
 std::string TakeKernelMessage();
+
+BpfEndpoint EndpointOf(const SocketAddress& address);
 
 absl::Status UpdateBpfMap(int map, const void* key, const void* value);
 // The sum of one element of a per-CPU array of 64-bit numbers.

@@ -7,6 +7,7 @@
 //     is known to be null must not be tested.
 //   - Part of a stack word cannot be overwritten, so structures are kept in per-CPU maps.
 //   - A variable offset into a map value needs the same bounds on every path, so it is masked.
+//   - Each pointer that is spilled to the stack is followed by a slow speculation barrier.
 #pragma once
 
 #include <linux/bpf.h>
@@ -56,7 +57,10 @@ static __always_inline __u64 Masked(__u64 value, __u64 mask) {
 static __always_inline __u64 SumWords(const void* bytes, int count) {
   __u64 sum = 0;
 #pragma clang loop unroll(full)
-  for (int i = 0; i < count; ++i) sum += ((const __u32*)bytes)[i];
+  for (int i = 0; i < count; ++i) {
+    sum += ((const __u32*)bytes)[i];
+    barrier_var(sum);  // Or else all words are loaded first, and other registers spilled.
+  }
   return sum;
 }
 

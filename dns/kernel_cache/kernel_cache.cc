@@ -202,7 +202,7 @@ class CacheOnLoop {
       attachments_.ForgetBroken();
       UpdateLinks();
     }
-    if (const std::vector<int> sockets = sources_.server.ListUdpSockets();
+    if (const std::vector<Server::UdpSocket> sockets = sources_.server.ListUdpSockets();
         sockets.size() != std::exchange(sockets_, sockets.size())) {
       ReportTrouble("dns.kernel", "Some DNS addresses are not answered by the kernel cache",
                     program_.AddSockets(sockets), LogLevel::kWarn);

@@ -44,8 +44,8 @@ struct Packet {
   __u64 sum;
 };
 
-// The port of each UDP socket of the agent, by its cookie.
-MAP(own_sockets, BPF_MAP_TYPE_HASH, __u64, __be16, kCacheSocketsMax);
+// The agent's UDP sockets, by their cookies.
+MAP(own_sockets, BPF_MAP_TYPE_HASH, __u64, struct CacheSocket, kCacheSocketsMax);
 MAP(clients, BPF_MAP_TYPE_LRU_HASH, struct ClientKey, struct Client, kCacheClientsMax);
 MAP(packets, BPF_MAP_TYPE_PERCPU_ARRAY, __u32, struct Packet, 1);
 
@@ -88,16 +88,20 @@ static __always_inline int ReadPacket(const struct __sk_buff* skb, struct Packet
 static __always_inline int LearnClient(struct __sk_buff* skb, const struct CacheShared* shared,
                                        struct Packet* packet) {
   packet->cookie = bpf_get_socket_cookie(skb);
-  const __be16* own_port = bpf_map_lookup_elem(&own_sockets, &packet->cookie);
-  if (!own_port) return 0;
+  const struct CacheSocket* own = bpf_map_lookup_elem(&own_sockets, &packet->cookie);
+  if (!own) return 0;
   struct BpfFlow* const flow = &packet->key.flow;
   for (int i = 0; i < 4; ++i) {
     const __u32 source = ((const __u32*)flow->address)[i];
     ((__u32*)flow->address)[i] = ((const __u32*)flow->endpoint.address)[i];
     ((__u32*)flow->endpoint.address)[i] = source;
   }
+  flow->endpoint.port = packet->udp.source;
   // On loopback we see queries after NAT, and on other interfaces before it.
-  flow->endpoint.port = skb->ifindex == kLoopbackIndex ? *own_port : packet->udp.source;
+  if (skb->ifindex == kLoopbackIndex &&
+      (!own->is_wildcard || own->endpoint.port != packet->udp.source)) {
+    flow->endpoint = own->endpoint;
+  }
   for (int i = 0; i < kMacWords; ++i) packet->client.macs[i] = packet->macs[i];
   packet->client.expires_ns = bpf_ktime_get_coarse_ns() + kCacheClientSeconds * 1000000000ULL;
   packet->client.epoch = RELOAD(shared->clients_epoch);
@@ -184,6 +188,11 @@ static __always_inline int Answer(struct __sk_buff* skb, struct CacheShared* sha
   return bpf_redirect(skb->ifindex, is_loopback ? BPF_F_INGRESS : 0);
 }
 
+static __always_inline int HasLinkLocalAddress(const struct BpfFlow* flow) {
+  return flow->endpoint.ip_version == 6 &&
+         (flow->address[0] == 0xfe || flow->endpoint.address[0] == 0xfe);
+}
+
 enum Hook { kIngress, kEgress, kLoopbackEgress };
 
 static __always_inline int Run(struct __sk_buff* skb, enum Hook hook) {
@@ -197,10 +206,12 @@ static __always_inline int Run(struct __sk_buff* skb, enum Hook hook) {
   if (hook != kIngress && LearnClient(skb, shared, packet)) return kNextProgram;
   if (hook == kEgress) return kNextProgram;
   if (hook == kLoopbackEgress) {
-    // Such a socket would not accept a response that is routed through loopback.
+    // A response that is routed through loopback does not reach a socket of another interface.
     const struct bpf_sock* sender = skb->sk;
     if (!sender) return kNextProgram;
-    if (sender->bound_dev_if > kLoopbackIndex) return kNextProgram;
+    if (sender->bound_dev_if > kLoopbackIndex || HasLinkLocalAddress(&packet->key.flow)) {
+      return kNextProgram;
+    }
   }
   return Answer(skb, shared, packet, hook == kLoopbackEgress);
 }

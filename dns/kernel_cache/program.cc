@@ -1,7 +1,6 @@
 #include "dns/kernel_cache/program.h"
 
 #include <bpf/bpf.h>
-#include <netinet/in.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -29,16 +28,19 @@ absl::StatusOr<std::unique_ptr<KernelProgram>> KernelProgram::Load(size_t bytes)
   return program;
 }
 
-absl::Status KernelProgram::AddSockets(std::span<const int> descriptors) {
-  for (const int descriptor : descriptors) {
+absl::Status KernelProgram::AddSockets(std::span<const Server::UdpSocket> sockets) {
+  for (const auto& [descriptor, address] : sockets) {
     uint64_t cookie = 0;
-    sockaddr_in6 address{};  // The port of IPv4 is at the same place.
-    socklen_t cookie_size = sizeof cookie, address_size = sizeof address;
-    if (getsockopt(descriptor, SOL_SOCKET, SO_COOKIE, &cookie, &cookie_size) != 0 ||
-        getsockname(descriptor, reinterpret_cast<sockaddr*>(&address), &address_size) != 0) {
+    socklen_t size = sizeof cookie;
+    if (getsockopt(descriptor, SOL_SOCKET, SO_COOKIE, &cookie, &size) != 0) {
       return absl::ErrnoToStatus(errno, "cannot identify a DNS socket");
     }
-    RETURN_IF_ERROR(UpdateBpfMap(object_->Map("own_sockets"), &cookie, &address.sin6_port));
+    const bool is_wildcard = address.ip.IsUnspecified();
+    const IpAddress ip =
+        is_wildcard ? *IpAddress::Parse(address.ip.is_v4() ? "127.0.0.1" : "::1") : address.ip;
+    const CacheSocket own{.endpoint = EndpointOf({.ip = ip, .port = address.port}),
+                          .is_wildcard = is_wildcard ? 1U : 0U};
+    RETURN_IF_ERROR(UpdateBpfMap(object_->Map("own_sockets"), &cookie, &own));
   }
   return absl::OkStatus();
 }

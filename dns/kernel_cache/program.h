@@ -13,6 +13,7 @@
 #include "dns/bpf/cache_types.h"
 #include "dns/bpf/object.h"
 #include "dns/kernel_cache/table.h"
+#include "dns/transport/server.h"
 
 namespace pharos::dns {
 
@@ -25,7 +26,7 @@ class KernelProgram {
   KernelTable& table() { return *table_; }
 
   // The server's UDP sockets, whose responses admit clients. They are never taken away.
-  absl::Status AddSockets(std::span<const int> descriptors);
+  absl::Status AddSockets(std::span<const Server::UdpSocket> sockets);
   // Who may ask for external names; nullopt: everybody. Nobody may while it is changed.
   absl::Status SetRecursionNetworks(const std::optional<std::vector<Cidr>>& networks);
 

@@ -167,12 +167,13 @@ Server::~Server() {
   }
 }
 
-std::vector<int> Server::ListUdpSockets() const {
-  std::vector<int> sockets;
+std::vector<Server::UdpSocket> Server::ListUdpSockets() const {
+  std::vector<UdpSocket> sockets;
   const MutexLock lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {
     for (const auto& listener : thread->listeners) {
-      if (!IsStream(listener->transport())) sockets.push_back(listener->descriptor());
+      if (IsStream(listener->transport())) continue;
+      sockets.push_back({listener->descriptor(), listener->LocalAddress()});
     }
   }
   return sockets;

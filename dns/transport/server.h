@@ -56,8 +56,12 @@ class Server {
   // Serves there too. From any thread but the server's. Errors are those of Start.
   absl::Status AddAddress(const SocketAddress& address);
 
-  // The descriptors of its UDP sockets. From any thread but the server's.
-  std::vector<int> ListUdpSockets() const;
+  struct UdpSocket {
+    int descriptor;
+    SocketAddress address;
+  };
+  // From any thread but the server's.
+  std::vector<UdpSocket> ListUdpSockets() const;
 
   // Keeps its sockets open for a process to come. From any one thread.
   void HandOver(HandedSockets& sockets);

@@ -45,12 +45,8 @@ bool EndpointIsBefore(const BpfEndpoint& a, const BpfEndpoint& b) {
 std::vector<BpfEndpoint> KeysOf(std::span<const SocketAddress> endpoints) {
   std::vector<BpfEndpoint> keys;
   for (const SocketAddress& endpoint : endpoints) {
-    BpfEndpoint key{};
-    std::ranges::copy(endpoint.ip.octets(), key.address);
-    key.ip_version = endpoint.ip.is_v4() ? 4 : 6;
-    keys.push_back(key);
-    key.port = htons(endpoint.port);
-    keys.push_back(key);
+    keys.push_back(EndpointOf({.ip = endpoint.ip, .port = 0}));
+    keys.push_back(EndpointOf(endpoint));
   }
   std::ranges::sort(keys, EndpointIsBefore);
   return keys;

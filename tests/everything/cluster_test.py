@@ -100,7 +100,10 @@ class EverythingOn(unittest.TestCase):
             for outcome in ("key write", "acknowledged"), ("key read", "answered"), ("lock", "granted"):
                 self.assertTrue(MIXED or key_users.counts[outcome], outcome)
             for agent in fleet.agents:
-                self.assertTrue((agent.folder / "queries").stat().st_size, f"the query log of {agent.name}")
+                if agent.has_kernel_cache:
+                    self.assertIn("The kernel cache answers repeated UDP queries on asks", agent.log())
+                else:
+                    self.assertTrue((agent.folder / "queries").stat().st_size, f"the query log of {agent.name}")
 
     @staticmethod
     def keep_logs(fleet):

@@ -58,6 +58,7 @@ class FleetAgent(Agent):
         self.is_server, self.on_demand = number < SERVERS, number == SERVERS + 1
         # These depend on what earlier versions lack, at the agent and at its servers.
         self.follows_policy = self.auto_encrypt = self.on_demand and dc == 2 and not MIXED
+        self.has_kernel_cache = number in (1, SERVERS) and not MIXED
         self.peer, self.address = f"10.91.{dc}.{number + 1}", f"10.99.{dc}.{number + 1}"
         self.data = self.folder / "data"
         self.data.mkdir()
@@ -99,6 +100,9 @@ class FleetAgent(Agent):
             "recursors": [TESTER], "dns_config": {"rate_limit": {"responses_per_second": 5000, "exempt": []}},
             "query_log": {"file": str(self.folder / "queries"), "sample": 0.1},
         }
+        if self.has_kernel_cache:  # The rate limit and the query log would stop it.
+            config["dns_config"] = {"kernel_cache": ["lo", "asks"]}
+            del config["query_log"]
         if self.is_server:
             config["bootstrap_expect"] = SERVERS
             config.update(auto_encrypt={"allow_tls": True}, connect={"ca_config": {"leaf_cert_ttl": "30s"}})

@@ -50,6 +50,16 @@ class Loopback(NetworkTest):
             until(lambda: self.assertEqual((asker.sendto(QUERY, ("127.0.0.53", 53)), asker.recvfrom(4096)[1])[1], ("127.0.0.53", 53))
                   or self.count() > before, "the kernel answers", strict=True)
 
+    def test_behind_nat_that_changes_the_address(self):
+        _, _, number = self.connect()
+        own, cluster_ip = veth.server_address(number), veth.client_address(number)
+        for listen, target in (f"127.0.0.1 {own}", f"dnat ip to {own}"), ("0.0.0.0", "redirect to "):
+            with self.subTest(target=target):
+                agent = self.start(addresses={"dns": listen})
+                self.nft(f"chain out {{ type nat hook output priority -100; udp dport 53 {target}:{agent.dns_port}; }}")
+                self.assertEqual(addresses_in(self.wait_for_hit(server=cluster_ip, port=53)), ["192.0.2.7"])
+                veth.sh("nft flush ruleset")
+
     def test_only_addresses_that_dns_listens_on_are_answered(self):
         _, link, number = self.connect()
         own = veth.server_address(number)
@@ -63,6 +73,17 @@ class Loopback(NetworkTest):
             asker.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, link.encode())
             asker.sendto(QUERY, (own, self.agent.dns_port))
             self.assertEqual(addresses_in(asker.recv(4096)), ["192.0.2.7"])
+
+    def test_a_link_local_address_is_left_to_the_socket(self):
+        _, link, _ = self.connect()
+        veth.sh(f"ip address add fe80::53/64 dev {link} nodad")
+        self.start(addresses=ANYWHERE)
+        self.wait_for_hit()
+        with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as asker:
+            asker.settimeout(wire.SECONDS)
+            for _ in range(3):
+                asker.sendto(QUERY, ("fe80::53", self.agent.dns_port, 0, socket.if_nametoindex(link)))
+                self.assertEqual(addresses_in(asker.recv(4096)), ["192.0.2.7"])
 
     def test_a_client_that_the_firewall_blocks_gets_nothing(self):
         agent = self.start()
