@@ -75,7 +75,7 @@ class Recursors(catalog.CatalogTest):
         self.upstream.rcode = wire.SERVFAIL
         reply = ask(self.server.dns_port, query("plain.example.com", edns=opt()))
         self.assertEqual((wire.rcode(reply), options(reply)), (wire.SERVFAIL, {}))
-        self.assertIn("EDE: ", str(self.dig("plain.example.com")))
+        self.assertIn("EDE: ", str(self.dig("plain.example.com", "A", "+cookie")))
         config = {**self.config, "dns_config": {"profile": "standard"}}
         with catalog.CatalogServer(config) as server:
             reply = ask(server.dns_port, query("plain.example.com", edns=opt()))
