@@ -4,6 +4,7 @@
 #include <atomic>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "agent/listen/notify_sender.h"
@@ -13,6 +14,7 @@
 #include "base/loop_mailbox.h"
 #include "base/random.h"
 #include "base/subscription.h"
+#include "registry/acl/sees.h"
 #include "registry/filtered_catalog.h"
 
 namespace pharos::agent {
@@ -143,11 +145,15 @@ class ZonePublisher::OnLoop {
     const auto pin =
         std::make_shared<Catalog::Pin>(Catalog::ReadGuard(sources_.catalog.published()));
     const std::shared_ptr<const registry::Snapshot> snapshot(pin, &**pin);
-    const bool settings_changed = UpdateSettings(*snapshot, now);
+    dns::QueryViewers viewers = FindViewers(*snapshot, now);
+    // A token can expire while the catalog, and so the serial number, stays the same.
+    const bool permissions_changed =
+        snapshot->index() == source_.whole->index() && viewers != source_.viewers;
+    const bool settings_changed = UpdateSettings(*snapshot, permissions_changed, now);
     dns::ZoneChange change;
     if (settings_changed || snapshot->identity() != source_.whole->identity()) {
       last_version_ = now;
-      SetSource(snapshot);
+      SetSource(snapshot, std::move(viewers));
       AdvanceHistories(settings_changed);
       if (content_ != nullptr) change = content_->Update(source_);
     }
@@ -162,10 +168,38 @@ class ZonePublisher::OnLoop {
     notify_->SendDue();
   }
 
-  bool UpdateSettings(const registry::Snapshot& snapshot, absl::Time now) {
+  dns::QueryViewers FindViewers(const registry::Snapshot& snapshot, absl::Time now) {
+    dns::QueryViewers viewers;
+    const dns::QuestionRights* const rights =
+        sources_.visible == nullptr ? nullptr : sources_.visible->source().rights;
+    if (rights == nullptr) return viewers;
+    const uint64_t version = rights->access.version();
+    const bool same_acls = std::exchange(access_version_, version) == version &&
+                           snapshot.acl().index() == source_.whole->acl().index();
+    std::set<std::string> secrets;
+    snapshot.ForEachQuery([&secrets](const registry::PreparedQuery& query) {
+      if (!query.definition.token().empty()) secrets.insert(query.definition.token());
+    });
+    for (const std::string& secret : secrets) {
+      const auto last = source_.viewers.find(secret);
+      // Each failed lookup counts as a request with an unknown token.
+      const bool still_missing =
+          same_acls && last != source_.viewers.end() && last->second == acl::Authorizer::Nothing();
+      auto viewer =
+          still_missing
+              ? last->second
+              : rights->access.Resolve(snapshot, secret, now).value_or(acl::Authorizer::Nothing());
+      if (!acl::SeesAll(*viewer)) viewers.emplace(secret, std::move(viewer));
+    }
+    return viewers;
+  }
+
+  bool UpdateSettings(const registry::Snapshot& snapshot, bool permissions_changed,
+                      absl::Time now) {
     ZoneSettings::Current current{.digest = config_.settings_digest,
                                   .datacenters = {},
-                                  .catalog_changed_unix_s = snapshot.changed_unix_s()};
+                                  .catalog_changed_unix_s = snapshot.changed_unix_s(),
+                                  .permissions_changed = permissions_changed};
     {
       const Published<registry::RemoteCatalogs>::ReadGuard remote(sources_.remote);
       for (const auto& [name, known] : remote->datacenters) current.datacenters.insert(name);
@@ -175,7 +209,8 @@ class ZonePublisher::OnLoop {
     return shared_->settings.Update(current, now);
   }
 
-  void SetSource(const std::shared_ptr<const registry::Snapshot>& snapshot) {
+  void SetSource(const std::shared_ptr<const registry::Snapshot>& snapshot,
+                 dns::QueryViewers viewers) {
     if (filtered_ != nullptr) {
       if (const absl::Status copied = filtered_->Update(*source_.whole, *snapshot); !copied.ok()) {
         PHAROS_LOG(kError, "agent.zone", "Cannot apply a catalog change to the zone: %s",
@@ -184,7 +219,8 @@ class ZonePublisher::OnLoop {
     }
     source_ = {.whole = snapshot,
                .published = filtered_ == nullptr ? snapshot : filtered_->MakeSnapshot(),
-               .datacenters = shared_->settings.datacenters()};
+               .datacenters = shared_->settings.datacenters(),
+               .viewers = std::move(viewers)};
   }
 
   void AdvanceHistories(bool settings_changed) {
@@ -250,6 +286,7 @@ class ZonePublisher::OnLoop {
   std::unique_ptr<LoopTimer> timer_;
   absl::Time last_version_ = absl::InfinitePast();
   bool has_whole_catalog_ = false;
+  uint64_t access_version_ = 0;  // At the last call of FindViewers.
   std::string why_no_zone_;
   std::map<std::string, std::string> logged_;  // Texts of problems, by key.
 

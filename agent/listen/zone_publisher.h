@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "agent/config/build_zone.h"
+#include "agent/listen/visible_catalog.h"
 #include "agent/listen/zone_settings.h"
 #include "base/clock.h"
 #include "base/ip_address.h"
@@ -49,6 +50,7 @@ class ZonePublisher {
     std::vector<SocketAddress> listening;  // Where DNS is answered, which secondaries know us by.
     // Any thread: whether queries see the whole catalog. While they do not, there is no zone.
     std::function<bool()> sees_everything;
+    const VisibleCatalog* visible = nullptr;  // For the tokens of prepared queries; null: no ACLs.
   };
 
   ZonePublisher(Sources sources, const std::string& data_dir);

@@ -36,6 +36,7 @@ ZoneSettings::ZoneSettings(const std::string& data_dir)
 bool ZoneSettings::Update(const Current& current, absl::Time now) {
   const bool is_first = !digest_;
   bool changed = std::exchange(digest_, current.digest).value_or(current.digest) != current.digest;
+  changed |= current.permissions_changed;
   for (const std::string& name : current.datacenters) {
     changed |= datacenters_.insert_or_assign(name, now).second;
   }

@@ -101,6 +101,7 @@ ZoneChange ZoneContent::Update(const ZoneSource& source) {
   const auto before = std::exchange(snapshot_, source.published);
   const bool datacenters_changed =
       std::exchange(datacenters_, source.datacenters) != source.datacenters;
+  const bool viewers_changed = std::exchange(viewers_, source.viewers) != source.viewers;
   snapshot_->ForEachChangedNode(*before, [this](const std::string& name, auto* was, auto* is) {
     if (!HasNode(is)) return Remove(KeyOf(Kind::kNode, name));
     if (!HasNode(was) || was->node != is->node) Set(KeyOf(Kind::kNode, name), MakeNode(name));
@@ -112,7 +113,7 @@ ZoneChange ZoneContent::Update(const ZoneSource& source) {
     UpdateService(NameForm::kConnect, name, was, is);
   });
   UpdateIngress(*before);
-  UpdateQueries(*before, datacenters_changed);
+  UpdateQueries(*before, datacenters_changed || viewers_changed);
   Set(KeyOf(Kind::kZone, ""), MakeApex(*source.whole));
   UpdateAddresses();
   UpdatePages();
@@ -383,7 +384,8 @@ void ZoneContent::AddNames(const Owners& owners, std::initializer_list<RrType> t
                            ZonePart& part) {
   std::vector<std::string> all = LabelsOf(owners);
   if (all.empty()) return;
-  const std::shared_ptr<const ZoneRecords> records = Ask(*snapshot_, all.front(), types);
+  const std::shared_ptr<const ZoneRecords> records =
+      Ask(*snapshot_, all.front(), types, owners.meaning.viewer);
   if (records->empty()) return;
   NoteAddresses(*records, part);
   for (std::string& labels : all) part.names.push_back({std::move(labels), records});
@@ -439,11 +441,12 @@ bool ZoneContent::Means(const std::string& labels, const Meaning& meaning,
 
 std::shared_ptr<const ZoneRecords> ZoneContent::Ask(const registry::Snapshot& snapshot,
                                                     const std::string& labels,
-                                                    std::initializer_list<RrType> types) {
+                                                    std::initializer_list<RrType> types,
+                                                    const acl::Authorizer* viewer) {
   auto records = std::make_shared<ZoneRecords>();
   const std::string wire = WireName(labels);
   const Name name = *Name::FromWire(AsOctets(wire));
-  for (const RrType type : types) AskOne(snapshot, name, type, *records);
+  for (const RrType type : types) AskOne(snapshot, name, type, viewer, *records);
   std::ranges::sort(*records);
   records->erase(std::unique(records->begin(), records->end()), records->end());
   KeepCnameAlone(*records);
@@ -452,7 +455,7 @@ std::shared_ptr<const ZoneRecords> ZoneContent::Ask(const registry::Snapshot& sn
 }
 
 void ZoneContent::AskOne(const registry::Snapshot& snapshot, const Name& name, RrType type,
-                         ZoneRecords& records) {
+                         const acl::Authorizer* viewer, ZoneRecords& records) {
   std::array<uint8_t, kNameOctetsMax + 4> question;
   ByteWriter out(question);
   out.Append(name.wire());
@@ -470,7 +473,8 @@ void ZoneContent::AskOne(const registry::Snapshot& snapshot, const Name& name, R
                               .random = random,
                               .scratch = scratch_,
                               .external = kNothingResolved,
-                              .may_resolve = false};
+                              .may_resolve = false,
+                              .viewer = viewer};
   Handled handled = AnswerInFull(query, context, reply_);
   const auto is_cut = [this] { return (LoadU16(&reply_[2]) & kFlagTc) != 0; };
   while (handled.outcome == Outcome::kReply && is_cut() && reply_.size() < kReplyOctetsMax) {

@@ -24,6 +24,7 @@
 #include "dns/transfer/zone_options.h"
 #include "dns/transfer/zone_record.h"
 #include "dns/wire/types.h"
+#include "registry/acl/authorizer.h"
 #include "registry/snapshot.h"
 
 namespace pharos::dns {
@@ -51,11 +52,15 @@ struct ZoneChange {
   size_t octets() const;
 };
 
+// The permissions of prepared queries' tokens, by secret. A token that is not listed hides nothing.
+using QueryViewers = std::map<std::string, std::shared_ptr<const acl::Authorizer>>;
+
 // What a version of the zone is made from.
 struct ZoneSource {
   std::shared_ptr<const registry::Snapshot> whole;
   std::shared_ptr<const registry::Snapshot> published = whole;  // After ZoneOptions::Publishes.
   std::set<std::string> datacenters = {};                       // The others, in lower case.
+  QueryViewers viewers = {};
 };
 
 class ZoneContent {
@@ -90,6 +95,7 @@ class ZoneContent {
   struct Meaning {
     NameForm form;
     std::string_view name, tag;
+    const acl::Authorizer* viewer = nullptr;  // Of a prepared query; null: it sees everything.
   };
 
   // The instances that a name stands for. Borrows from a snapshot, or from `owner`.
@@ -122,7 +128,7 @@ class ZoneContent {
   bool CanDelegate(const std::string& datacenter) const;
 
   // zone_queries.cc
-  void UpdateQueries(const registry::Snapshot& before, bool datacenters_changed);
+  void UpdateQueries(const registry::Snapshot& before, bool inputs_changed);
   void UpdateQuery(const std::string& name);
   // Null if the zone has no query of this name. Valid until the next use of the answerer.
   const PreparedChoice* FindListedQuery(const std::string& name);
@@ -130,16 +136,17 @@ class ZoneContent {
   bool HasSrvForm(const std::string& query) const;
   // `selection` is that of a query without healthy instances here; null for any other.
   void SetFailover(const Meaning& meaning, const Selection* selection);
-  ZoneRecords FailoverRecords(const Selection& selection) const;
+  ZoneRecords FailoverRecords(const Selection& selection, bool sees_all) const;
   // The name, in wire format, that selects the same in that datacenter; empty if there is none.
   std::string AliasFor(const Selection& selection, const std::string& datacenter) const;
 
   // The records that clients get for a name, of all these types; those of the name alone.
   std::shared_ptr<const ZoneRecords> Ask(const registry::Snapshot& snapshot,
                                          const std::string& labels,
-                                         std::initializer_list<RrType> types);
+                                         std::initializer_list<RrType> types,
+                                         const acl::Authorizer* viewer = nullptr);
   void AskOne(const registry::Snapshot& snapshot, const Name& name, RrType type,
-              ZoneRecords& records);
+              const acl::Authorizer* viewer, ZoneRecords& records);
   // Adds the names: they all have the records of the first.
   void AddNames(const Owners& owners, std::initializer_list<RrType> types, ZonePart& part);
   bool Means(const std::string& labels, const Meaning& meaning, std::string_view datacenter) const;
@@ -173,6 +180,7 @@ class ZoneContent {
   const ZoneOptions options_;
   const AnswerConfig config_;
   std::set<std::string> datacenters_;
+  QueryViewers viewers_;
   std::shared_ptr<const registry::Snapshot> snapshot_;
   std::vector<uint8_t> reply_;
   Counter choice_bytes_;

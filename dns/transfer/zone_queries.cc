@@ -4,12 +4,13 @@
 #include <utility>
 
 #include "dns/transfer/zone_content.h"
+#include "registry/acl/sees.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
 
 namespace pharos::dns {
 
-void ZoneContent::UpdateQueries(const registry::Snapshot& before, bool datacenters_changed) {
+void ZoneContent::UpdateQueries(const registry::Snapshot& before, bool inputs_changed) {
   std::set<std::string> plain;
   std::map<std::string, uint64_t> templates;
   snapshot_->ForEachQuery([&](const registry::PreparedQuery& query) {
@@ -23,7 +24,7 @@ void ZoneContent::UpdateQueries(const registry::Snapshot& before, bool datacente
   });
   std::set<std::string> names = std::exchange(plain_queries_, plain);
   names.merge(plain);
-  const bool redo_all = std::exchange(templates_, templates) != templates || datacenters_changed;
+  const bool redo_all = std::exchange(templates_, templates) != templates || inputs_changed;
   if (redo_all) {
     for (auto& [name, state] : queries_) {
       state.query_identity = 0;
@@ -57,7 +58,7 @@ bool ZoneContent::HasSrvForm(const std::string& query) const {
 }
 
 void ZoneContent::UpdateQuery(const std::string& name) {
-  const Meaning meaning{NameForm::kPreparedQuery, name, {}};
+  Meaning meaning{NameForm::kPreparedQuery, name, {}};
   const PreparedChoice* const choice = FindListedQuery(name);
   QueryState now{.has_srv_form = HasSrvForm(name)};
   const auto known = queries_.find(name);
@@ -70,6 +71,10 @@ void ZoneContent::UpdateQuery(const std::string& name) {
   if (choice == nullptr) return;
   QueryState& state = queries_[name];
   const Selection& selection = choice->resolved.definition().service();
+  if (const auto viewer = viewers_.find(choice->resolved.definition().token());
+      viewer != viewers_.end()) {
+    meaning.viewer = viewer->second.get();
+  }
   bool has_instances = false;
   if (choice->service != nullptr) {
     now.query_identity = choice->resolved.query->identity.value();
@@ -80,7 +85,7 @@ void ZoneContent::UpdateQuery(const std::string& name) {
     }
     if (choice->service->is_large()) {
       LargeChoice large =
-          ChooseInLargeService(*snapshot_, *choice, name, nullptr, &choices_.subsets());
+          ChooseInLargeService(*snapshot_, *choice, name, meaning.viewer, &choices_.subsets());
       const uint32_t ttl_s =
           choice->resolved.query->dns_ttl_s.value_or(config_.service_ttls.Get(selection.service()));
       has_instances = large.records != nullptr && large.records->everyone.Count(large.include) > 0;
@@ -88,7 +93,11 @@ void ZoneContent::UpdateQuery(const std::string& name) {
     } else {
       // The answerer does the filtering.
       now.instances.records = &choice->service->all;
-      has_instances = registry::SelectsAny(*snapshot_, selection);
+      has_instances = std::ranges::any_of(registry::SelectInstances(*snapshot_, selection),
+                                          [&meaning](const registry::Instance* instance) {
+                                            return meaning.viewer == nullptr ||
+                                                   acl::Sees(*meaning.viewer, *instance);
+                                          });
     }
   }
   const bool is_published =
@@ -101,7 +110,8 @@ void ZoneContent::UpdateQuery(const std::string& name) {
 
 void ZoneContent::SetFailover(const Meaning& meaning, const Selection* selection) {
   const std::string key = KeyOf(Kind::kFailover, meaning.name);
-  const ZoneRecords records = selection == nullptr ? ZoneRecords() : FailoverRecords(*selection);
+  const ZoneRecords records =
+      selection == nullptr ? ZoneRecords() : FailoverRecords(*selection, meaning.viewer == nullptr);
   referring_queries_.erase(key);
   if (records.empty()) return Remove(key);
   if (records.front().type == RrType::kNs) referring_queries_.insert(key);
@@ -115,7 +125,7 @@ void ZoneContent::SetFailover(const Meaning& meaning, const Selection* selection
 
 // Only an agent knows which datacenter has healthy instances now. So the query is an alias if there
 // is one candidate and a name that selects the same instances, and otherwise a referral.
-ZoneRecords ZoneContent::FailoverRecords(const Selection& selection) const {
+ZoneRecords ZoneContent::FailoverRecords(const Selection& selection, bool sees_all) const {
   std::set<std::string> candidates;
   if (selection.failover().nearest_n() > 0) candidates = datacenters_;
   for (const std::string& given : selection.failover().datacenters()) {
@@ -123,7 +133,9 @@ ZoneRecords ZoneContent::FailoverRecords(const Selection& selection) const {
     if (datacenters_.contains(name)) candidates.insert(name);
   }
   if (candidates.empty()) return {};
-  const std::string alias = candidates.size() == 1 ? AliasFor(selection, *candidates.begin()) : "";
+  // The name of a service would bypass the query's token.
+  const std::string alias =
+      candidates.size() == 1 && sees_all ? AliasFor(selection, *candidates.begin()) : "";
   if (!alias.empty()) return {{RrType::kCname, options_.ttls.min_s, alias}};
   return options_.is_whole_zone ? Referral(options_.ttls.min_s) : ZoneRecords();
 }

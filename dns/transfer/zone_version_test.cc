@@ -40,6 +40,7 @@ class ZoneTest : public AnswerTest {
   ZoneSource Newest() const {
     ZoneSource source{{std::shared_ptr<void>(), snapshots_.back().get()}};
     source.datacenters = datacenters_;
+    source.viewers = viewers_;
     if (!options_.has_filter()) return source;
     registry::FilteredCatalog filtered(
         "dc1", {.node = [](auto& /*node*/) { return true; },
@@ -140,6 +141,7 @@ class ZoneTest : public AnswerTest {
   Name zone_ = *Name::FromText("consul.");
   ZoneOptions options_;
   std::set<std::string> datacenters_;
+  QueryViewers viewers_;
   std::shared_ptr<ZoneStore> store_ = std::make_shared<ZoneStore>();
   std::shared_ptr<TransferConfig> transfer_ = std::make_shared<TransferConfig>(
       TransferConfig{.allow = {*Cidr::Parse("192.0.2.0/24")}, .keys = {}, .store = store_});
@@ -372,6 +374,60 @@ TEST_F(ZoneTest, AQueryWithoutInstancesLeadsToWhereItFailsOver) {
   Advance();
   Patch(zone, Transfer(RrType::kIxfr, serial));
   EXPECT_EQ(zone, failed_over);
+}
+
+TEST_F(ZoneTest, AQueryShowsOnlyWhatItsTokenMayRead) {
+  datacenters_ = {"dc2"};
+  std::string text = R"(
+      commands { set_prepared_query { create: true query { id: "1" name: "own" token: "t"
+          service { service: "db" failover { datacenters: "dc2" } } } } }
+      commands { set_prepared_query { create: true query { id: "2" name: "large" token: "t"
+          service { service: "big" } } } }
+      commands { set_prepared_query { create: true query { id: "3" name: "geo-" token: "t"
+          template { type: "name_prefix_match" } service { service: "${name.suffix}" } } } }
+      commands { register { node { name: "live" address: "10.7.0.1" }
+                            services { name: "db" } services { name: "big" } } }
+      commands { register { node { name: "test" address: "10.7.0.2" } services { name: "db" } } })";
+  for (size_t i = 0; i < 2 * registry::kSmallServiceMax; ++i) {
+    text += absl::StrFormat(
+        R"(commands { register { node { name: "test-%d" address: "10.8.%d.%d" } services { name: "big" } } })",
+        i, i / 256, i % 256);
+  }
+  LoadText(text);
+  Lines zone = Rebuild();
+  const Lines unrestricted = zone;
+  int64_t changed_unix_s = snapshots_.back()->changed_unix_s();
+  // Returns the addresses and referrals of the queries, after an incremental transfer.
+  const auto restrict_to = [&](QueryViewers viewers) {
+    viewers_ = std::move(viewers);
+    const uint32_t serial = store_->serial();
+    store_->Publish({history_->Advance(Newest(), ++changed_unix_s)});
+    Patch(zone, Transfer(RrType::kIxfr, serial));
+    EXPECT_EQ(zone, WithoutSoa(Transfer(RrType::kAxfr)));
+    Lines found;
+    for (const std::string& line : zone) {
+      for (const char* name : {"own", "large", "geo-db", "geo-big"}) {
+        if (line.starts_with(std::string(name) + ".query.consul.") &&
+            line.find(" SRV ") == std::string::npos)
+          found.insert(line);
+      }
+    }
+    return found;
+  };
+  const auto live_only = std::make_shared<const acl::Authorizer>(
+      *acl::ParseRules(R"(service_prefix "" { policy = "read" } node "live" { policy = "read" })"),
+      acl::Authorizer::Otherwise::kDeny, "");
+  EXPECT_EQ(
+      restrict_to({{"t", live_only}}),
+      (Lines{"own.query.consul. 0 IN A 10.7.0.1", "large.query.consul. 0 IN A 10.7.0.1",
+             "geo-db.query.consul. 0 IN A 10.7.0.1", "geo-big.query.consul. 0 IN A 10.7.0.1"}));
+  EXPECT_THAT(
+      zone, Not(Contains(testing::ContainsRegex("(own|large|geo-db|geo-big).*query.*SRV.*test"))));
+  EXPECT_EQ(restrict_to({{"t", acl::Authorizer::Nothing()}}),
+            Lines{"own.query.consul. 0 IN NS ns.consul."})
+      << "an alias would show what the token may not read";
+  restrict_to({});
+  EXPECT_EQ(zone, unrestricted);
 }
 
 TEST_F(ZoneTest, ListsATemplateForEachService) {
