@@ -3,6 +3,7 @@
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/reverse_name.h"
+#include "dns/forward/forward_zone.h"
 #include "dns/rebind.h"
 #include "dns/reply_finisher.h"
 
@@ -48,7 +49,9 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
   }
   read.lower.AssignLower(query.qname);
   if (ready_.Match(read.lower, read.service)) return ReadQuery::kService;
-  if (cache_ == nullptr || IsInZones(*config_, read.lower)) return ReadQuery::kOther;
+  // The general path may change the response code of a cached DS answer.
+  if (cache_ == nullptr || query.qtype == kTypeDs || IsInZones(*config_, read.lower))
+    return ReadQuery::kOther;
   read.key = CacheKey::Of(query, read.lower);
   return ReadQuery::kExternal;
 }
@@ -83,7 +86,27 @@ size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOc
   if (read.kind == ReadQuery::kOther) return 0;
   if (read.query.edns && !AcceptEdns(context, *read.query.edns)) return 0;
   if (read.kind == ReadQuery::kExternal) return AnswerFromCache(read, context, reply);
-  return ReadyAnswers::Answer(read.query, read.service, context, reply);
+  const size_t octets = ReadyAnswers::Answer(read.query, read.service, context, reply);
+  return octets > 0 ? octets : AnswerHostName(read, context, reply);
+}
+
+[[gnu::noinline]] size_t FastPath::AnswerHostName(ReadQuery& read, const AnswerContext& context,
+                                                  MutableOctets reply) {
+  if (cache_ == nullptr) return 0;
+  UpstreamQuestion question{.qname = {}, .qtype = read.query.qtype};
+  const CacheEntry* entry = nullptr;
+  const auto find = [&](const Name& host) {
+    question.qname.AssignLower(host);
+    if (!cache_now_) cache_now_ = cache_reader_->Now();
+    entry = cache_->FindFresh(CacheKey::Of(question, question.qname), *cache_now_);
+    return entry == nullptr ? Octets() : entry->plain_reply();
+  };
+  const size_t octets =
+      ReadyAnswers::AnswerHostName(read.query, read.service, context, find, reply);
+  if (octets == 0) return 0;
+  read.kind = ReadQuery::kHostName;
+  if (AnswerCache::NoteHit(*entry)) cache_reader_->WantRenewal(question);
+  return octets;
 }
 
 [[gnu::noinline]] size_t FastPath::AnswerFromCache(const ReadQuery& read,

@@ -29,6 +29,7 @@ struct ReadQuery {
     kOther,     // For the general path.
     kService,   // `service` is set.
     kExternal,  // `key` is set.
+    kHostName,  // Was kService; FastPath::Answer has used the answer cache for its reply.
   } kind = kOther;
   ParseResult parsed = ParseResult::kDrop;
   ServiceLookup service;
@@ -61,6 +62,7 @@ class FastPath {
 
  private:
   ReadQuery::Kind Classify(ReadQuery& read) const;
+  size_t AnswerHostName(ReadQuery& read, const AnswerContext& context, MutableOctets reply);
   size_t AnswerFromCache(const ReadQuery& read, const AnswerContext& context, MutableOctets reply);
 
   CacheReader* const cache_reader_;

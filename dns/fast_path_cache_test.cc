@@ -49,6 +49,16 @@ std::unique_ptr<const registry::Snapshot> OneNode() {
   catalog::v1::Command command;
   command.mutable_register_()->mutable_node()->set_name("alpha");
   command.mutable_register_()->mutable_node()->set_address("10.0.0.1");
+  const auto add = [&command](const std::string& name, const std::string& address) {
+    auto& service = *command.mutable_register_()->add_services();
+    service.set_id(name + address);
+    service.set_name(name);
+    service.set_address(address);
+  };
+  add("hosted", "Www.example");
+  add("two", "www.example");
+  add("two", "other.example");
+  add("inside", "alpha.node.consul");
   CHECK(catalog.Apply(1, command).ok());
   return catalog.MakeSnapshot();
 }
@@ -110,6 +120,7 @@ class FastCacheTest : public testing::Test {
     }
     EXPECT_EQ(general->counters().fast_path.value(), 0u);
     EXPECT_EQ(fast->counters().forwarded.value(), general->counters().forwarded.value());
+    EXPECT_EQ(fast->counters().resolved.value(), general->counters().resolved.value());
     return static_cast<double>(fast->counters().fast_path.value()) /
            static_cast<double>(requests.size());
   }
@@ -213,6 +224,70 @@ TEST_F(FastCacheTest, AppliesEveryRuleOfTheGeneralPath) {
   config_ = usual;
   config_.cookies.required = true;
   EXPECT_LT(Compare("www.example.", RrType::kA), 1);
+}
+
+TEST_F(FastCacheTest, AHostNameAsAddressIsResolvedFromTheCache) {
+  UpstreamAnswer filtered = Reply(Rcode::kNoError, {"www.example. 60 IN A 0.0.0.0"});
+  filtered.extended_error = {InfoCode::kBlocked};
+  Lines many;
+  many.reserve(60);
+  for (int i = 0; i < 60; ++i)
+    many.push_back(absl::StrFormat("www.example. 60 IN A 192.0.2.%d", i));
+  const struct {
+    const char* shows;
+    RrType type;
+    UpstreamAnswer answer;
+    bool is_fast;
+  } rows[] = {
+      {"one address", RrType::kA, Reply(Rcode::kNoError, {"www.example. 60 IN A 192.0.2.1"}), true},
+      {"addresses behind aliases", RrType::kAaaa,
+       Reply(Rcode::kNoError,
+             {"www.example. 300 IN CNAME Edge.www.example.",
+              "edge.www.example. 70 IN CNAME web.other.", "web.other. 60 IN AAAA 2001:db8::1",
+              "web.other. 70 IN AAAA 2001:db8::2", "web.other. 80 IN AAAA 2001:db8::3"},
+             {"other. 900 IN NS ns.other."}, {"ns.other. 900 IN AAAA 2001:db8::9"}),
+       true},
+      {"no data", RrType::kAaaa, Reply(Rcode::kNoError, {}, kSoaLines), true},
+      {"no data behind an alias", RrType::kAaaa,
+       Reply(Rcode::kNoError, {"www.example. 300 IN CNAME web.example."}, kSoaLines), true},
+      {"more than fit in 512 bytes", RrType::kA, Reply(Rcode::kNoError, many), true},
+      {"no name", RrType::kA, Reply(Rcode::kNxDomain, {}, kSoaLines), false},
+      {"an extended error", RrType::kA, filtered, false},
+      {"an alias back into our zone", RrType::kA,
+       Reply(Rcode::kNoError, {"www.example. 60 IN CNAME alpha.node.consul."}, kSoaLines), false},
+      {"another type among the addresses", RrType::kA,
+       Reply(Rcode::kNoError, {"www.example. 60 IN A 192.0.2.1", "www.example. 60 IN TXT \"abc\""}),
+       false},
+  };
+  config_.service_ttls = ServiceTtls({{"*", 7}});
+  for (const auto& row : rows) {
+    SCOPED_TRACE(row.shows);
+    cache_.Insert({.qname = *Name::FromText("www.example."), .qtype = row.type}, row.answer,
+                  clock_.Now());
+    for (const Transport transport : {Transport::kUdp, Transport::kTcp}) {
+      path_.transport = transport;
+      config_.standard = !config_.standard;
+      for (const char* name : {"hosted.service.consul.", "Two.service.dc1.Consul."}) {
+        EXPECT_EQ(Compare(name, row.type) > 0, row.is_fast) << name;
+      }
+    }
+  }
+}
+
+TEST_F(FastCacheTest, AHostNameNeedsAFreshEntryAndSomebodyToForwardTo) {
+  cache_.Insert({.qname = *Name::FromText("www.example.")},
+                Reply(Rcode::kNoError, {"www.example. 60 IN A 192.0.2.1"}), clock_.Now());
+  const std::unique_ptr<Worker> worker = MakeWorker(true);
+  for (int i = 0; i < 10; ++i) Ask(*worker, Shapes("hosted.service.consul.", RrType::kA).front());
+  EXPECT_EQ(worker->counters().fast_cache_hits.value(), 10u);
+  EXPECT_EQ(static_cast<CacheOnly&>(worker->resolver()).renewals, 1);
+  EXPECT_EQ(Compare("hosted.service.consul.", RrType::kSrv), 0);
+  EXPECT_EQ(Compare("inside.service.consul.", RrType::kA), 0);
+  config_.only_forward_zones = true;
+  EXPECT_EQ(Compare("hosted.service.consul.", RrType::kA), 0);
+  config_.only_forward_zones = false;
+  clock_.Advance(absl::Seconds(60));
+  EXPECT_EQ(Compare("hosted.service.consul.", RrType::kA), 0);
 }
 
 TEST_F(FastCacheTest, APopularAnswerIsReportedOnceAndAFlushIsSeenAtOnce) {

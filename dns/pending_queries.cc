@@ -7,6 +7,7 @@
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/reverse_name.h"
+#include "dns/forward/forward_zone.h"
 #include "dns/forward/forwarded_reply.h"
 #include "dns/rebind.h"
 #include "dns/wire/reply_writer.h"
@@ -20,6 +21,12 @@ UpstreamAnswer MakeWithheld() {
   withheld.rcode = Rcode::kNoError;
   withheld.extended_error = {InfoCode::kBlocked, "external name has a private address"};
   return withheld;
+}
+
+// Whether the name is the apex of one of our zones or of a forward zone.
+bool IsApex(const AnswerConfig& config, const Name& name) {
+  return IsInZones(config, name) ||
+         config.forward_zones.Find(name) != config.forward_zones.Find(name.Parent());
 }
 
 }  // namespace
@@ -135,7 +142,9 @@ void PendingQueries::OnForwarded(const std::shared_ptr<Waiting>& waiting,
       return Deliver(waiting, WriteForwarded(*waiting, answer));
     }
     waiting->chain = std::make_unique<UpstreamAnswer>(answer);
-  } else if (answer.rcode == Rcode::kNoError || answer.rcode == Rcode::kNxDomain) {
+  } else if (answer.rcode == Rcode::kNoError || answer.rcode == Rcode::kNxDomain ||
+             waiting->chain->rcode == Rcode::kNxDomain || !waiting->chain->authority.empty()) {
+    // A failure replaces only a denial, which came from a server that does not know the target.
     JoinAnswers(answer, *waiting->chain);
   }
   FollowAliases(waiting);
@@ -166,6 +175,7 @@ void PendingQueries::FollowAliases(const std::shared_ptr<Waiting>& waiting) {
     waiting->chain_end = *next;
     if (own.handled.outcome != Outcome::kReply) break;
     JoinAnswers(own.answer, chain);
+    chain.truncated = chain.truncated || own.cut;
   }
   Deliver(waiting, WriteForwarded(*waiting, chain));
 }
@@ -204,6 +214,15 @@ size_t PendingQueries::WriteForwarded(const Waiting& waiting, const UpstreamAnsw
                                sources_.config().compression);
   }
   if (answer.rcode == Rcode::kNxDomain) {
+    // The parent of a private zone denies its name, which a resolver would apply to all names below
+    // it (RFC 8020). The zone exists, and only has no DS record.
+    if (waiting.query.qtype == kTypeDs && IsApex(sources_.config(), waiting.query.qname)) {
+      UpstreamAnswer no_data = answer;
+      no_data.rcode = Rcode::kNoError;
+      no_data.authentic_data = false;
+      return WriteForwardedReply(waiting.query, no_data, octets_max, target,
+                                 sources_.config().compression);
+    }
     if (const size_t octets = AnswerAboveOurs(waiting, target); octets > 0) return octets;
   }
   return WriteForwardedReply(waiting.query, answer, octets_max, target,

@@ -86,9 +86,9 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
   if (octets == 0) return ServeGeneral(read, context, path, reply);
   CountQuery(query, context);
   counters_.fast_path.Add();
-  const bool cached = read.kind == ReadQuery::kExternal;
+  const bool cached = read.kind != ReadQuery::kService;
   if (cached) {
-    counters_.forwarded.Add();
+    (read.kind == ReadQuery::kExternal ? counters_.forwarded : counters_.resolved).Add();
     counters_.fast_cache_hits.Add();
     if (query.qtype == RrType::kPtr) counters_.reverse_forwarded.Add();
   }

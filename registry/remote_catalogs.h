@@ -1,6 +1,7 @@
 // What this agent knows of datacenters: of each, the parts of its catalog that were asked for.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <map>
@@ -31,6 +32,15 @@ struct RemoteCatalogs {
     std::shared_ptr<const Snapshot> snapshot;  // Null until some part is there.
     std::shared_ptr<const PartUses> parts;     // Those that are in it; null as well.
     Freshness freshness = Freshness::kFresh;
+
+    // kExpired if the whole datacenter is; otherwise kAbsent if the part is not there.
+    Freshness FreshnessOf(const Topic& part) const {
+      if (freshness == Freshness::kExpired) return freshness;
+      if (parts == nullptr) return Freshness::kAbsent;
+      const auto found = parts->find(part);
+      if (found == parts->end()) return Freshness::kAbsent;
+      return std::max(freshness, found->second->freshness.load(std::memory_order_relaxed));
+    }
   };
   // In lower case; those that are known to exist. This agent's own is among them only where it has
   // no more of that than parts.

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "dns/answer/alias.h"
 #include "dns/answer/answerer.h"
+#include "dns/forward/forward_zone.h"
 #include "dns/forward/special_names.h"
 
 namespace pharos::dns {
@@ -46,6 +48,9 @@ Handled Answerer::Answer() {
     }
     return Refuse(Rcode::kRefused, {InfoCode::kNotSupported, "zone transfer not offered"});
   }
+  if (query_.qtype == kTypeDs && ForwardsToParent()) {
+    return {.outcome = Outcome::kForward, .reply_octets = 0, .needed = {}};
+  }
   if (context_.rights != nullptr && (question_.form == NameForm::kPreparedQuery ||
                                      context_.freshness == registry::Freshness::kAbsent)) {
     if (std::optional<Handled> answered = AnswerByRights()) return *std::move(answered);
@@ -60,6 +65,15 @@ Handled Answerer::Answer() {
                   {InfoCode::kNoReachableAuthority, "servers unreachable for too long"});
   }
   return AnswerZone();
+}
+
+bool Answerer::ForwardsToParent() const {
+  if (question_.form != NameForm::kApex || !query_.recursion_desired || !context_.may_resolve) {
+    return false;
+  }
+  const Name parent = query_.qname.Parent();
+  return !IsInZones(config_, parent) && config_.CanForward(parent) &&
+         config_.MayRecurse(context_.client);
 }
 
 AnswerContext WithSnapshot(const AnswerContext& context, const registry::Snapshot& snapshot) {
@@ -266,11 +280,19 @@ Handled Answerer::AnswerOtherDatacenter() {
       return Negative(Rcode::kNoError);
     }
   }
-  // Who has no server to ask cannot say that there is no such datacenter.
-  const bool may_ask = context_.freshness == registry::Freshness::kFresh;
-  if (may_ask && context_.others->catalogs.complete) return Negative(Rcode::kNxDomain);
-  return Refuse(Rcode::kServFail,
-                {InfoCode::kNoReachableAuthority, "no server available to list datacenters"});
+  return DenyDatacenter();
+}
+
+bool Answerer::KnowsAllDatacenters() const {
+  if (context_.others == nullptr) return true;
+  // Without a server to ask, the list may be outdated.
+  const AnswerContext& home = context_.home != nullptr ? *context_.home : context_;
+  return context_.others->catalogs.complete && home.freshness == registry::Freshness::kFresh;
+}
+
+Handled Answerer::DenyDatacenter() {
+  if (KnowsAllDatacenters()) return Negative(Rcode::kNxDomain);
+  return Fail({InfoCode::kNoReachableAuthority, "no server available to list datacenters"});
 }
 
 Handled Answerer::AnswerAnyDatacenter() {
@@ -279,24 +301,19 @@ Handled Answerer::AnswerAnyDatacenter() {
   Handled own = Answerer(query_, here, reply_).Answer();
   if (own.outcome != Outcome::kElsewhere) return own;
   const registry::Topic part = PartOf(question_);
-  // Who has no server to ask cannot know of all.
-  bool all_known =
-      context_.others->catalogs.complete && context_.freshness == registry::Freshness::kFresh;
+  bool all_known = KnowsAllDatacenters();
   const std::vector<std::string>& nearest = context_.others->catalogs.nearest;
   for (size_t i = 0; i < nearest.size(); ++i) {
     const std::string& name = nearest[i];
     const auto* const known = context_.others->catalogs.Find(name);
     if (known == nullptr) continue;
-    const bool there = known->parts != nullptr && known->parts->contains(part);
-    if (known->freshness == registry::Freshness::kExpired ||
-        (!there && IsUnavailable(name, part))) {
-      all_known = false;
-      continue;
-    }
-    if (!there) {
+    const registry::Freshness freshness = known->FreshnessOf(part);
+    if (freshness == registry::Freshness::kAbsent && !IsUnavailable(name, part)) {
       needed_part_ = std::make_unique<NeededPart>(NeededPart{name, part});
       return NeedsPartOr(std::span(nearest).subspan(i + 1));
     }
+    all_known = all_known && freshness == registry::Freshness::kFresh;
+    if (!IsServed(freshness)) continue;
     Handled answered = AnswerFrom(name, *known, nullptr);
     if (answered.outcome == Outcome::kElsewhere) continue;
     if (explains())
@@ -304,8 +321,7 @@ Handled Answerer::AnswerAnyDatacenter() {
     return answered;
   }
   if (all_known) return Negative(Rcode::kNxDomain);
-  return Refuse(Rcode::kServFail,
-                {InfoCode::kNoReachableAuthority, "a candidate datacenter is unreachable"});
+  return Fail(kCandidateUnreachable);
 }
 
 std::optional<Handled> Answerer::LookForPart() {
@@ -316,8 +332,7 @@ std::optional<Handled> Answerer::LookForPart() {
                   {InfoCode::kNoReachableAuthority, "data expired; no server reachable"});
   }
   if (!IsUnavailable(config_.datacenter, part)) return NeedsPart();
-  return Refuse(Rcode::kServFail,
-                {InfoCode::kNoReachableAuthority, "the datacenter is unreachable"});
+  return Refuse(Rcode::kServFail, kUnreachable);
 }
 
 Handled Answerer::AnswerZone() {
@@ -336,7 +351,8 @@ Handled Answerer::AnswerZone() {
     case NameForm::kNameServer:
       return AnswerNameServer();
     case NameForm::kEmptyNonTerminal:
-      if (query_.qtype == RrType::kSoa && config_.IsTransferred(query_.qname)) {
+      if (query_.qtype == RrType::kSoa && (config_.IsTransferred(query_.qname) ||
+                                           (question_.keyword_offset == 0 && HasSoaAtKeyword()))) {
         AddSoa(Section::kAnswer);
         return Positive();
       }
@@ -354,7 +370,8 @@ Handled Answerer::AnswerZone() {
     case NameForm::kAddress:
       return AnswerSpelledAddress();
     default:
-      return Negative(NoErrorIf(IsOtherDatacenter(question_.name)));
+      if (question_.name.empty()) return Negative(Rcode::kNxDomain);
+      return IsOtherDatacenter(question_.name) ? Negative(Rcode::kNoError) : DenyDatacenter();
   }
 }
 
@@ -384,8 +401,7 @@ Handled Answerer::AnswerReverse() {
   // Their records name the main domain: a reverse name does not say which was meant.
   question_.zone = &config_.zones.front();
   registry::AddressHolders holders;
-  const bool believed =
-      context_.freshness == registry::Freshness::kFresh || IsStale(context_.freshness);
+  const bool believed = IsServed(context_.freshness);
   if (believed && reverse.kind == ReverseName::kAddress && query_.qclass == RrClass::kIn) {
     holders = snapshot_.FindAddress(reverse.address);
   }
@@ -441,15 +457,27 @@ Handled Answerer::Positive() {
 
 Handled Answerer::Negative(Rcode rcode) {
   // NXDOMAIN is final: clients try no other server, and resolvers cache it.
-  if (rcode == Rcode::kNxDomain &&
-      std::max(context_.freshness, part_freshness_) == registry::Freshness::kCatchingUp) {
-    // A new reply, because this one already carries the error "Stale Answer".
-    Answerer refusal(query_, context_, reply_, limits_);
-    refusal.question_.zone = question_.zone;
-    return refusal.Refuse(Rcode::kServFail, {InfoCode::kNotReady});
+  if (rcode == Rcode::kNxDomain) {
+    if (const std::optional<ExtendedError> doubt = DoubtAboutDenial()) return Fail(*doubt);
   }
   AddSoa(Section::kAuthority);
   return FinishWith(rcode);
+}
+
+std::optional<ExtendedError> Answerer::DoubtAboutDenial() const {
+  const registry::Freshness freshness = std::max(context_.freshness, part_freshness_);
+  if (freshness == registry::Freshness::kCatchingUp) return ExtendedError{InfoCode::kNotReady};
+  if (freshness == registry::Freshness::kFresh || context_.home == nullptr ||
+      context_.home->config.datacenter == config_.datacenter) {
+    return std::nullopt;
+  }
+  return kUnreachable;
+}
+
+Handled Answerer::Fail(const ExtendedError& why) {
+  Answerer failure(query_, context_, reply_, limits_);
+  failure.question_.zone = question_.zone;
+  return failure.Refuse(Rcode::kServFail, why);
 }
 
 Handled Answerer::FinishWith(Rcode rcode) {

@@ -25,6 +25,16 @@
 
 namespace pharos::dns {
 
+inline constexpr ExtendedError kUnreachable = {InfoCode::kNoReachableAuthority,
+                                               "the datacenter is unreachable"};
+inline constexpr ExtendedError kCandidateUnreachable = {InfoCode::kNoReachableAuthority,
+                                                        "a candidate datacenter is unreachable"};
+
+// Whether answers may be made from data of this freshness.
+constexpr bool IsServed(registry::Freshness freshness) {
+  return freshness == registry::Freshness::kFresh || IsStale(freshness);
+}
+
 class Answerer {
  public:
   Answerer(const Query& query, const AnswerContext& context, MutableOctets reply);
@@ -37,10 +47,19 @@ class Answerer {
   // answer.cc: which form is asked, and what is the same for all of them.
   Handled AnswerZone();
   Handled AnswerReverse();
+  // For a DS query: whether it is for the zone's apex, and recursion is available for the parent.
+  bool ForwardsToParent() const;
   Handled Positive();
   Handled Negative(Rcode rcode);
   // Without records; `why` is for people who look into it.
   Handled Refuse(Rcode rcode, const ExtendedError& why);
+  // SERVFAIL, discarding the records and the extended error that the reply has so far.
+  Handled Fail(const ExtendedError& why);
+  // Why a name that is missing in this catalog may exist all the same; nullopt: it can be denied.
+  std::optional<ExtendedError> DoubtAboutDenial() const;
+  // For a name in a datacenter that is not in the list.
+  Handled DenyDatacenter();
+  bool KnowsAllDatacenters() const;
   Handled FinishWith(Rcode rcode);
   bool KnowsDatacenter() const;
   Handled NeedsPart();
@@ -101,6 +120,7 @@ class Answerer {
   static bool IsSpelledAddress(std::string_view digits);
   NameParts ZoneOwner() const { return ZoneInQuestion(query_, *question_.zone); }
   NameParts NearestZoneCut() const;
+  bool HasSoaAtKeyword() const;
   void AddSoa(Section section);
   void AddReverseSoa(const ReverseName& reverse);
   void AddReverseTarget(const registry::AddressHolders& holders);
@@ -143,8 +163,8 @@ class Answerer {
   Handled AnswerInstances();
   // There are some, and none of them is healthy.
   Handled DenyFailing(const Candidates& candidates);
-  // Where the query's service has instances in another datacenter, the answer from there; nullopt
-  // when none has, or none is to be asked.
+  // Where the query's service has instances in another datacenter, the answer from there; SERVFAIL
+  // if one that may have some could not be asked; nullopt when none has, or none is to be asked.
   std::optional<Handled> FailOver();
   // The datacenters to be asked for it, the first first.
   using QueryFailover = catalog::v1::PreparedQuery::Failover;
@@ -166,13 +186,14 @@ class Answerer {
                                    Section section, uint32_t ttl_s);
   std::optional<Octets> FollowInstances(const Candidates& candidates, const NameParts& owner,
                                         RrType type, Section section, uint32_t ttl_s);
-  std::optional<Name> FollowOutside(const Name& target, RrType type, Section section,
-                                    std::optional<uint32_t> ttl_s);
+  std::optional<Name> FollowOutside(const Name& target, uint16_t target_offset, RrType type,
+                                    Section section, std::optional<uint32_t> ttl_s);
   // Whether the catalog that this answer is made from does not say what the name stands for.
   bool IsElsewhere(const NameQuestion& target);
-  void FollowElsewhere(const Name& target, RrType type, Section section,
+  void FollowElsewhere(const Name& target, uint16_t target_offset, RrType type, Section section,
                        std::optional<uint32_t> ttl_s);
-  bool AddFollowed(std::span<const Record* const> records, RrType type, Section section,
+  bool AddFollowed(const Name& target, uint16_t target_offset,
+                   std::span<const Record* const> records, RrType type, Section section,
                    std::optional<uint32_t> ttl_s);
   // Has the recursors asked, unless they are already, or about too many names.
   void Need(const UpstreamQuestion& question);
@@ -181,6 +202,8 @@ class Answerer {
   // nothing, there is the SOA record (RFC 6604 section 3, RFC 2308 section 2).
   void EndChain(const NameQuestion& target, Rcode rcode);
   void EndChainWith(const UpstreamAnswer& answer);
+  // SERVFAIL in both profiles: the name at the end may have records, but cannot be looked up.
+  void FailChain();
   Rcode RcodeAtEnd(const NameQuestion& name, const std::optional<Candidates>& candidates) const;
   NameParts TargetParts(Octets wire) const;
 

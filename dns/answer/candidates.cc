@@ -91,31 +91,49 @@ std::optional<Handled> Answerer::FailOver() {
   const registry::Topic part = PartOfSelection(selection);
   const AnswerContext* const home = context_.home;
   const std::vector<std::string> order = FailOverOrder(selection.failover());
+  // Whether each datacenter so far is known to have no instances.
+  const size_t others = catalogs.nearest.size();
+  bool all_known =
+      KnowsAllDatacenters() || std::cmp_less_equal(selection.failover().nearest_n(), others);
+  // A datacenter's instances may all be hidden from the viewer.
+  const auto unless_denied = [&](Handled handled) {
+    const bool denied = handled.outcome == Outcome::kReply &&
+                        static_cast<Rcode>(reply_[3] & 0x0f) == Rcode::kNxDomain;
+    return denied && !all_known ? Fail(kCandidateUnreachable) : std::move(handled);
+  };
   for (size_t i = 0; i < order.size(); ++i) {
     const std::string& name = order[i];
+    if (name == config_.datacenter) continue;
     if (home != nullptr && home->parts == nullptr && name == home->config.datacenter) {
-      const bool believed =
-          home->freshness == registry::Freshness::kFresh || IsStale(home->freshness);
-      if (!believed || !registry::SelectsAny(home->snapshot, selection)) continue;
+      if (!IsServed(home->freshness) || !registry::SelectsAny(home->snapshot, selection)) {
+        all_known = all_known && home->freshness == registry::Freshness::kFresh;
+        continue;
+      }
       if (explains())
         Tell("failover", "answered by datacenter \"" + name + "\" (the local datacenter)");
       AnswerContext here = *home;
       here.query_snapshot = &snapshot_;
-      return Answerer(query_, here, reply_).Answer();
+      return unless_denied(Answerer(query_, here, reply_).Answer());
     }
     const auto* const known = catalogs.Find(name);
-    if (known == nullptr || known->freshness == registry::Freshness::kExpired) continue;
-    const bool there = known->parts != nullptr && known->parts->contains(part);
-    if (!there) {
-      if (IsUnavailable(name, part)) continue;
+    if (known == nullptr) {
+      all_known = all_known && KnowsAllDatacenters();
+      continue;
+    }
+    const registry::Freshness freshness = known->FreshnessOf(part);
+    if (freshness == registry::Freshness::kAbsent && !IsUnavailable(name, part)) {
       needed_part_ = std::make_unique<NeededPart>(NeededPart{name, part});
       return NeedsPartOr(std::span(order).subspan(i + 1));
     }
-    if (!registry::SelectsAny(*known->snapshot, selection)) continue;
+    if (!IsServed(freshness) || !registry::SelectsAny(*known->snapshot, selection)) {
+      all_known = all_known && freshness == registry::Freshness::kFresh;
+      continue;
+    }
     if (explains()) Tell("failover", "answered by datacenter \"" + name + "\"");
-    return AnswerFrom(name, *known, &snapshot_);
+    return unless_denied(AnswerFrom(name, *known, &snapshot_));
   }
-  return std::nullopt;
+  if (all_known) return std::nullopt;
+  return Fail(kCandidateUnreachable);
 }
 
 bool Answerer::IsSeen(const Instance& instance) const {

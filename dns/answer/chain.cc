@@ -13,6 +13,8 @@ namespace {
 constexpr size_t kNamesMax = 8;
 // Nor is it of use to go to and fro between datacenters.
 constexpr int kDatacentersMax = 4;
+constexpr ExtendedError kTargetUnknown = {InfoCode::kNoReachableAuthority,
+                                          "the CNAME target cannot be looked up"};
 
 // Which type is asked of a target: records of the type of the question, and for ANY what any client
 // can use (RFC 8482 section 4.3 lets us choose).
@@ -62,19 +64,28 @@ void Answerer::Follow(Name target, uint16_t target_offset, RrType type, Section 
     NameQuestion question;
     ParseNameQuestion(target, type, config_, question);
     if (question.zone == nullptr) {
-      const std::optional<Name> back = FollowOutside(target, type, section, ttl_s);
+      const std::optional<Name> back = FollowOutside(target, target_offset, type, section, ttl_s);
       if (!back) return;
       target = *back;
       target_offset = 0;
       continue;
     }
-    if (IsElsewhere(question)) return FollowElsewhere(target, type, section, ttl_s);
+    if (IsElsewhere(question)) return FollowElsewhere(target, target_offset, type, section, ttl_s);
 
     const NameParts owner{{}, target.wire(), 0, target_offset};
     std::optional<Candidates> candidates;
     if (NamesInstances(question.form)) {
       Found found = FindCandidates(question);
-      if (needed_part_ != nullptr) return;
+      // A query without instances here may fail over.
+      const bool none = !found.candidates || found.candidates->AllFail();
+      if (none && question.form == NameForm::kPreparedQuery && context_.others != nullptr) {
+        return FollowElsewhere(target, target_offset, type, section, ttl_s);
+      }
+      if (needed_part_ != nullptr) {
+        const bool lost = IsUnavailable(needed_part_->datacenter, needed_part_->part);
+        if (lost && section == Section::kAnswer) FailChain();
+        return;
+      }
       if (!found.candidates) {
         if (section == Section::kAnswer) EndChain(question, found.otherwise);
         return;
@@ -177,8 +188,8 @@ std::optional<Octets> Answerer::FollowInstances(const Candidates& candidates,
 
 // A name that is not ours: what the recursors said of it, or a question for them. What they say of
 // names of ours is left out: if that is where the chain leads, the name is returned.
-std::optional<Name> Answerer::FollowOutside(const Name& target, RrType type, Section section,
-                                            std::optional<uint32_t> ttl_s) {
+std::optional<Name> Answerer::FollowOutside(const Name& target, uint16_t target_offset, RrType type,
+                                            Section section, std::optional<uint32_t> ttl_s) {
   if (!config_.CanForward(target)) return std::nullopt;
   const UpstreamQuestion question{.qname = target, .qtype = TypeToFollow(type)};
   const auto known = std::ranges::find_if(context_.external, [&question](const auto& external) {
@@ -190,6 +201,11 @@ std::optional<Name> Answerer::FollowOutside(const Name& target, RrType type, Sec
   }
   const UpstreamAnswer& answer = known->answer;
   if (answer.extended_error) writer_.SetError(*answer.ErrorToTell());
+  if (answer.truncated) {
+    // Part of an RRset needs TC, which is only for the answer section (RFC 2181 section 9).
+    if (section != Section::kAnswer) return std::nullopt;
+    cut_partial_ = true;
+  }
   std::optional<Name> back;
   std::vector<const Record*> records;
   for (const Record& record : answer.answer) {
@@ -206,7 +222,7 @@ std::optional<Name> Answerer::FollowOutside(const Name& target, RrType type, Sec
   });
   const auto count = static_cast<uint32_t>(records.end() - addresses);
   if (count > 1) std::rotate(addresses, addresses + context_.random.Below(count), records.end());
-  if (!AddFollowed(records, type, section, ttl_s)) return std::nullopt;
+  if (!AddFollowed(target, target_offset, records, type, section, ttl_s)) return std::nullopt;
   if (section == Section::kAnswer && !back && answer.rcode == Rcode::kNxDomain) {
     EndChainWith(answer);
   }
@@ -241,8 +257,8 @@ bool Answerer::IsElsewhere(const NameQuestion& target) {
 
 // A name of ours that this catalog says nothing of: as the agent answers it when it is asked for by
 // itself.
-void Answerer::FollowElsewhere(const Name& target, RrType type, Section section,
-                               std::optional<uint32_t> ttl_s) {
+void Answerer::FollowElsewhere(const Name& target, uint16_t target_offset, RrType type,
+                               Section section, std::optional<uint32_t> ttl_s) {
   if (context_.depth >= kDatacentersMax || ++followed_ > kExternalNamesMax) return;
   AnswerContext context = context_.home != nullptr ? *context_.home : context_;
   context.depth = context_.depth + 1;
@@ -264,18 +280,22 @@ void Answerer::FollowElsewhere(const Name& target, RrType type, Section section,
     if (record.owner == query_.qname) break;  // A loop stops at its first repeat.
     records.push_back(&record);
   }
-  if (!AddFollowed(records, type, section, ttl_s)) return;
+  if (!AddFollowed(target, target_offset, records, type, section, ttl_s)) return;
+  if (section != Section::kAnswer) return;
+  if (answer.rcode == Rcode::kServFail) return FailChain();
   // There is an SOA record where it ends with nothing.
-  if (section == Section::kAnswer && !answer.authority.empty()) {
-    EndChainWith(answer);
-  }
+  if (!answer.authority.empty()) EndChainWith(answer);
 }
 
 // Adds what a name leads to, of the type that is followed; false if not all of it has room.
-bool Answerer::AddFollowed(std::span<const Record* const> records, RrType type, Section section,
+bool Answerer::AddFollowed(const Name& target, uint16_t target_offset,
+                           std::span<const Record* const> records, RrType type, Section section,
                            std::optional<uint32_t> ttl_s) {
   const Record* last = nullptr;
   ReplyWriter::Mark rrset = writer_.mark();
+  // The last CNAME target, which the following owners point at.
+  Name written = target;
+  uint16_t written_offset = target_offset;
   for (const Record* const each : records) {
     const Record& record = *each;
     const bool address = record.type == RrType::kA || record.type == RrType::kAaaa;
@@ -286,18 +306,33 @@ bool Answerer::AddFollowed(std::span<const Record* const> records, RrType type, 
         last != nullptr && last->type == record.type && last->owner == record.owner;
     if (!same_rrset) rrset = writer_.mark();
     last = &record;
-    if (!writer_.AddRecord(section, record.type, {{}, record.owner.wire(), 0},
-                           ttl_s.value_or(record.ttl_s), record.rdata)) {
+    const NameParts owner{
+        {}, record.owner.wire(), 0, record.owner == written ? written_offset : uint16_t{0}};
+    const uint32_t record_ttl_s = ttl_s.value_or(record.ttl_s);
+    const std::optional<Name> next =
+        record.type == RrType::kCname ? Name::FromWire(record.rdata) : std::nullopt;
+    if (!(next
+              ? writer_.AddNameRecord(section, record.type, owner, record_ttl_s, {{}, next->wire()})
+              : writer_.AddRecord(section, record.type, owner, record_ttl_s, record.rdata))) {
       // RFC 2181 section 9: an RRset is whole, or TC is set, or in additional it is not there.
       if (section == Section::kAdditional) writer_.Rewind(rrset);
       cut_partial_ = cut_partial_ || section == Section::kAnswer;
       return false;
     }
+    if (!next) continue;
+    written = *next;
+    written_offset = writer_.last_target_offset();
   }
   return true;
 }
 
+void Answerer::FailChain() {
+  chain_end_ = Rcode::kServFail;
+  writer_.SetError(kTargetUnknown);
+}
+
 void Answerer::EndChain(const NameQuestion& target, Rcode rcode) {
+  if (rcode == Rcode::kNxDomain && DoubtAboutDenial()) return FailChain();
   if (!config_.standard || cut_partial_) return;
   chain_end_ = rcode;
   const bool added = AddSoaRecord(writer_, Section::kAuthority, {{}, target.zone->name.wire()},

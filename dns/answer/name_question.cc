@@ -116,8 +116,11 @@ void ReadParts(NameForm form, const Labels& labels, size_t count, NameQuestion& 
       question.name = labels.Get(count - 1);
       return;
     case NameForm::kAddress:
-      question.name = labels.Get(0);
-      if (count != 1) question.form = NameForm::kNone;
+      if (count == 1) {
+        question.name = labels.Get(0);
+      } else {
+        question.form = NameForm::kNone;
+      }
       return;
     default:
       question.name = labels.Join(0, count);
@@ -170,6 +173,7 @@ NameForm FormWithoutKeyword(const Labels& labels, size_t count, const AnswerConf
     return;
   }
   question.zone_offset = static_cast<uint8_t>(qname.size() - question.zone->name.size());
+  question.keyword_offset = question.zone_offset;
   const size_t count = labels.count - question.zone->name.CountLabels();
 
   // Keywords are looked for from the right, so that a node or a service may be named like one.
@@ -191,6 +195,7 @@ NameForm FormWithoutKeyword(const Labels& labels, size_t count, const AnswerConf
         !(form == NameForm::kService && ReadPort(labels, i + 1, count, question))) {
       return;
     }
+    if (parts == i) question.keyword_offset = labels.at[i].offset;
     if (parts == 0) {
       question.form = NameForm::kEmptyNonTerminal;
     } else {

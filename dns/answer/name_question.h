@@ -50,6 +50,8 @@ struct NameQuestion {
   // The zone the name is in (null outside), and where in the QNAME's wire form it begins.
   const Zone* zone = nullptr;
   uint8_t zone_offset = 0;
+  // Where the label `service`, `node`, `query` or the like begins; zone_offset if there is none.
+  uint8_t keyword_offset = 0;
 
   // The QNAME in lower case with dots between its labels, without a final dot.
   std::array<char, kNameOctetsMax> lower;

@@ -319,6 +319,84 @@ TEST_F(Parts, OfDatacentersThatAreTriedInTurnAllAreAskedForAtOnce) {
   EXPECT_THAT(handled.next_parts, ElementsAre(NeededPart{"dc4", Topic::Service("web")}));
 }
 
+TEST_F(Parts, AQueryIsDeniedOnlyIfEveryDatacenterWasAsked) {
+  const std::string name = "web-anywhere.query.consul.";
+  const Topic web = Topic::Service("web");
+  const auto status = [&] { return Ask(name).Status(); };
+  for (const int nearest_n : {0, 3}) {
+    SCOPED_TRACE(nearest_n);
+    const auto listed =
+        nearest_n == 0 ? std::vector<std::string>{"dc1", "dc2", "dc9"} : std::vector<std::string>();
+    own_ = Of("dc1", "", {}, QueryWithFailover(listed, nearest_n)).snapshot;
+    catalogs_ = {};
+    Know("dc2", Of("dc2", "", {web}));
+    EXPECT_THAT(status(), StartsWith("NXDOMAIN"));
+    catalogs_.complete = false;
+    EXPECT_THAT(status(), StartsWith("SERVFAIL")) << "there may be more datacenters";
+    catalogs_.complete = true;
+    freshness_ = Freshness::kStale;
+    EXPECT_THAT(status(), StartsWith("SERVFAIL")) << "no server lists them";
+    freshness_ = Freshness::kFresh;
+    RemoteCatalogs::Datacenter& other = catalogs_.datacenters["dc2"];
+    for (const Freshness freshness : {Freshness::kStale, Freshness::kExpired}) {
+      other = Of("dc2", "", {web});
+      other.parts->at(web)->freshness = freshness;
+      EXPECT_THAT(status(), StartsWith("SERVFAIL"));
+      other = Of("dc2", "", {web});
+      other.freshness = freshness;
+      EXPECT_THAT(status(), StartsWith("SERVFAIL"));
+    }
+    other = {};
+    unavailable_ = {{"dc2", web}};
+    EXPECT_THAT(status(), StartsWith("SERVFAIL"));
+    unavailable_.clear();
+  }
+}
+
+TEST_F(Parts, StaleDataOfAnotherDatacenterIsServedButDeniesNothing) {
+  config_.any_datacenter = true;
+  own_ = Of("dc1", "", {}).snapshot;
+  Know("dc2", Of("dc2", "10.2.0.1", {Topic::Service("web"), Topic::Service("none")}));
+  for (const auto& [part, use] : *catalogs_.datacenters["dc2"].parts)
+    use->freshness = Freshness::kStale;
+  for (const std::string suffix : {".service.dc2.consul.", ".service.any.consul."}) {
+    EXPECT_EQ(Ask("web" + suffix).answer.size(), 1u) << suffix;
+    EXPECT_THAT(Ask("none" + suffix).Status(), StartsWith("SERVFAIL")) << suffix;
+  }
+}
+
+TEST_F(Parts, ADatacenterIsNotDeniedWhileTheListIsIncomplete) {
+  catalogs_.complete = false;
+  for (const char* name : {"dc3.consul.", "dc3.dc.consul.", "service.dc3.consul."}) {
+    EXPECT_THAT(Ask(name).Status(), StartsWith("SERVFAIL")) << name;
+  }
+}
+
+TEST_F(Parts, AnAliasIntoAnUnreachableDatacenterFails) {
+  const std::string name = "web.service.consul.";
+  Know("dc2", {});
+  own_ = Of("dc1", "web.service.dc2.consul", {}).snapshot;
+  unavailable_ = {{"dc2", Topic::Service("web")}};
+  for (const bool standard : {false, true}) {
+    config_.standard = standard;
+    EXPECT_THAT(Ask(name).Status(), StartsWith("SERVFAIL"));
+    EXPECT_THAT(Ask(name, RrType::kSrv).Status(), StartsWith("NOERROR"));
+  }
+}
+
+TEST_F(Parts, AnAliasToAQueryFailsOverWithIt) {
+  auto query = QueryWithFailover({"dc2"}, 0);
+  query[0].mutable_set_prepared_query()->mutable_query()->mutable_service()->set_service("unused");
+  own_ = Of("dc1", "web-anywhere.query.consul", {}, query).snapshot;
+  Know("dc2", Of("dc2", "", {Topic::Service("unused")}));
+  EXPECT_THAT(Ask("web.service.consul.").answer,
+              ElementsAre("web-anywhere.query.consul. 0 IN A 10.0.0.1",
+                          "web.service.consul. 0 IN CNAME web-anywhere.query.consul."));
+  catalogs_.datacenters["dc2"] = {};
+  unavailable_ = {{"dc2", Topic::Service("unused")}};
+  EXPECT_THAT(Ask("web.service.consul.").Status(), StartsWith("SERVFAIL"));
+}
+
 TEST_F(Parts, AnyDatacenterIsTheNearestThatHasInstances) {
   EXPECT_THAT(Ask("web.service.any.consul.").Status(), StartsWith("NXDOMAIN"))
       << "it is off unless it is turned on";

@@ -5,6 +5,7 @@
 #include <cstring>
 #include <optional>
 
+#include "dns/answer/alias.h"
 #include "dns/answer/answer_limits.h"
 #include "dns/answer/instance_choice.h"
 #include "dns/answer/name_question.h"
@@ -68,16 +69,68 @@ bool ReadNameAndTag(std::string_view labels, ServiceLookup& lookup) {
   return part ? std::max(*part, context.freshness) : Freshness::kAbsent;
 }
 
+// kAbsent if there is no catalog.
+Freshness FreshnessOf(const ServiceLookup& lookup, const AnswerContext& context) {
+  if (context.parts != nullptr) return FreshnessOfPart(lookup, context);
+  return context.snapshot.index() == 0 ? Freshness::kAbsent : context.freshness;
+}
+
+// Adds the answer section of `cached`, the stored reply about `host`, which is the target of the
+// writer's last record. False unless that is a chain of CNAMEs outside our zones followed by
+// addresses of the query's type, and all of it fits.
+bool AddCachedChain(Octets cached, Name host, const AnswerContext& context, uint32_t ttl_s,
+                    Random random, ReplyWriter& writer) {
+  constexpr size_t kRdlengthOffset = 8;
+  size_t count = LoadU16(&cached[6]);
+  size_t at = kHeaderOctets + host.size() + 4;
+  Name owner;
+  for (; count > 0; --count) {
+    const std::optional<size_t> fixed = ReadName(cached, at, owner);
+    if (!fixed || !(owner == host)) return false;
+    if (static_cast<RrType>(LoadU16(&cached[*fixed])) != RrType::kCname) break;
+    const size_t rdata = *fixed + kRecordFixedOctets;
+    if (!ReadName(cached, rdata, host) || IsInZones(context.config, host) ||
+        !writer.AddNameRecord(Section::kAnswer, RrType::kCname,
+                              {{}, owner.wire(), 0, writer.last_target_offset()}, ttl_s,
+                              {{}, host.wire()})) {
+      return false;
+    }
+    at = rdata + LoadU16(&cached[*fixed + kRdlengthOffset]);
+  }
+  if (count == 0) return true;
+  // The records of the RRset differ only in their TTL and address, and their owner is a pointer.
+  const RrType type = writer.query().qtype;
+  const size_t address_size = type == RrType::kA ? 4 : 16;
+  const size_t record_size = kPointerOctets + kRecordFixedOctets + address_size;
+  if (cached.size() - at < count * record_size || cached[at] <= kLabelOctetsMax) return false;
+  const uint16_t pointer = LoadU16(&cached[at]);
+  size_t next = count > 1 ? random.Below(static_cast<uint32_t>(count)) : 0;
+  for (size_t i = 0; i < count; ++i) {
+    const Octets record = cached.subspan(at + next * record_size, record_size);
+    const bool in_rrset = LoadU16(&record[0]) == pointer &&
+                          static_cast<RrType>(LoadU16(&record[2])) == type &&
+                          LoadU16(&record[kPointerOctets + kRdlengthOffset]) == address_size;
+    if (!in_rrset ||
+        !writer.AddAddress(Section::kAnswer, {{}, host.wire(), 0, writer.last_target_offset()},
+                           record.last(address_size), ttl_s)) {
+      return false;
+    }
+    if (++next == count) next = 0;
+  }
+  return true;
+}
+
 // Each of the following writes a whole reply and returns its length.
 
 // `why` is the extended error, or null.
-[[gnu::noinline]] size_t WriteNegative(const Query& query, const Zone& zone,
+[[gnu::noinline]] size_t WriteNegative(const Query& query, const ServiceLookup& lookup,
                                        const AnswerContext& context, Rcode rcode,
                                        const ExtendedError* why, MutableOctets reply) {
   ReplyWriter writer(query, reply, ReplyLimits::For(query, context.transport).octets_max, true);
   if (why != nullptr) writer.SetError(*why);
-  const bool whole =
-      AddSoaRecord(writer, Section::kAuthority, ZoneInQuestion(query, zone), zone, context);
+  const NameParts owner = context.config.standard ? writer.QnameSuffix(lookup.keyword_offset)
+                                                  : ZoneInQuestion(query, *lookup.zone);
+  const bool whole = AddSoaRecord(writer, Section::kAuthority, owner, *lookup.zone, context);
   return writer.Finish(rcode, AuthoritativeFlags(context.config, !whole));
 }
 
@@ -125,7 +178,7 @@ size_t WriteAddresses(const Query& query, const AnswerContext& context, size_t a
 size_t WriteFew(const Query& query, const ServiceLookup& lookup, const AnswerContext& context,
                 const ExtendedError* why, MutableOctets reply) {
   if (query.qtype == RrType::kAaaa) {
-    return WriteNegative(query, *lookup.zone, context, Rcode::kNoError, why, reply);
+    return WriteNegative(query, lookup, context, Rcode::kNoError, why, reply);
   }
   const registry::FewAddresses few = *lookup.few;
   std::array<uint32_t, 3> order = {0, 1, 2};
@@ -162,7 +215,7 @@ size_t WriteSrv(const Query& query, const ServiceLookup& lookup, const AnswerCon
   const registry::ReadyRecords* ready = lookup.entry->ready.get();
   SrvRecords records(context, limits, *lookup.zone, candidates, writer);
   if (!records.Choose(ready != nullptr && ready->has_srv() ? ready : nullptr)) {
-    return WriteNegative(query, *lookup.zone, context, Rcode::kNoError, why, reply);
+    return WriteNegative(query, lookup, context, Rcode::kNoError, why, reply);
   }
   records.Write([](Octets, uint16_t) {});
   const bool truncated =
@@ -179,7 +232,7 @@ size_t WriteSrv(const Query& query, const ServiceLookup& lookup, const AnswerCon
     FailingText text;
     std::optional<ExtendedError> failing;
     if (query.edns && why == nullptr) failing = DescribeFailing(candidates, text);
-    return WriteNegative(query, *lookup.zone, context, Rcode::kNxDomain, failing ? &*failing : why,
+    return WriteNegative(query, lookup, context, Rcode::kNxDomain, failing ? &*failing : why,
                          reply);
   }
   const size_t v6 = query.qtype == RrType::kAaaa ? records.aaaa.Count(candidates.include) : 0;
@@ -191,7 +244,7 @@ size_t WriteSrv(const Query& query, const ServiceLookup& lookup, const AnswerCon
   }
   if (records.names.Count(candidates.include) > 0) return 0;
   if (query.qtype == RrType::kSrv) return WriteSrv(query, lookup, context, candidates, why, reply);
-  return WriteNegative(query, *lookup.zone, context, Rcode::kNoError, why, reply);
+  return WriteNegative(query, lookup, context, Rcode::kNoError, why, reply);
 }
 
 }  // namespace
@@ -237,7 +290,8 @@ bool ReadyAnswers::Match(const Name& lower, ServiceLookup& lookup) const {
     // A suffix begins with `service`, so it is long enough.
     if (!EndsWith(wire, suffix.wire)) continue;
     lookup.zone = suffix.zone;
-    return ReadNameAndTag(AsText(wire.first(wire.size() - suffix.wire.size())), lookup);
+    lookup.keyword_offset = wire.size() - suffix.wire.size();
+    return ReadNameAndTag(AsText(wire.first(lookup.keyword_offset)), lookup);
   }
   return false;
 }
@@ -246,18 +300,17 @@ bool ReadyAnswers::Match(const Name& lower, ServiceLookup& lookup) const {
                                              const AnswerContext& context, MutableOctets reply) {
   const RrType type = query.qtype;
   if (type >= RrType::kIxfr && type <= RrType::kAny) return 0;
-  if (context.parts == nullptr && context.snapshot.index() == 0) return 0;
-  const Freshness freshness =
-      context.parts == nullptr ? context.freshness : FreshnessOfPart(lookup, context);
+  const Freshness freshness = FreshnessOf(lookup, context);
   if (freshness != Freshness::kFresh && freshness != Freshness::kStale) return 0;
   const ExtendedError* const why = freshness == Freshness::kStale ? &kStaleCatalog : nullptr;
   if (lookup.name.empty()) {
-    return WriteNegative(query, *lookup.zone, context, Rcode::kNoError, why, reply);
+    if (type == RrType::kSoa && context.config.standard) return 0;
+    return WriteNegative(query, lookup, context, Rcode::kNoError, why, reply);
   }
   if (lookup.few != nullptr) return WriteFew(query, lookup, context, why, reply);
   const Found found = FindInService(context, lookup.entry, lookup.name, lookup.tag);
   if (!found.candidates) {
-    return WriteNegative(query, *lookup.zone, context, found.otherwise, why, reply);
+    return WriteNegative(query, lookup, context, found.otherwise, why, reply);
   }
   const Candidates& candidates = *found.candidates;
   const registry::Selection& v4 = candidates.records->a;
@@ -269,6 +322,47 @@ bool ReadyAnswers::Match(const Name& lower, ServiceLookup& lookup) const {
       query, context, available, candidates.ttl_s, why, reply,
       [&](size_t count) { return PickInstances(context, candidates, v4, count); },
       [ready](uint32_t position) { return ready->v4(position); });
+}
+
+size_t ReadyAnswers::AnswerHostName(const Query& query, const ServiceLookup& lookup,
+                                    const AnswerContext& context,
+                                    absl::FunctionRef<Octets(const Name& host)> find,
+                                    MutableOctets reply) {
+  const RrType type = query.qtype;
+  const bool wants_addresses = type == RrType::kA || type == RrType::kAaaa;
+  if (!wants_addresses || !query.recursion_desired || lookup.entry == nullptr) return 0;
+  const Freshness freshness = FreshnessOf(lookup, context);
+  if (freshness != Freshness::kFresh && freshness != Freshness::kStale) return 0;
+  const Found found = FindInService(context, lookup.entry, lookup.name, lookup.tag);
+  if (!found.candidates) return 0;
+  const Candidates& candidates = *found.candidates;
+  if (SelectionFor(*candidates.records, type)->Count(candidates.include) > 0) return 0;
+
+  const Random before = context.random;
+  const auto decline = [&] {
+    context.random = before;
+    return size_t{0};
+  };
+  std::optional<Name> host;
+  TakeNamedInstance(context, candidates, [&](const registry::Instance& instance) {
+    if (KindFor(instance.dns, type) != registry::AddressKind::kName) return false;
+    host = Name::FromWire(AsOctets(instance.dns.name_wire));
+    return true;
+  });
+  const AnswerConfig& config = context.config;
+  if (!host || IsInZones(config, *host) || !config.CanForward(*host)) return decline();
+  const Octets cached = find(*host);
+  if (cached.empty()) return decline();
+
+  ReplyWriter writer(query, reply, ReplyLimits::For(query, context.transport).octets_max, true);
+  if (freshness == Freshness::kStale) writer.SetError(kStaleCatalog);
+  // The general path also rotates the addresses with a copy of the generator.
+  if (!writer.AddNameRecord(Section::kAnswer, RrType::kCname, writer.QnameOwner(), candidates.ttl_s,
+                            {{}, host->wire()}) ||
+      !AddCachedChain(cached, *host, context, candidates.ttl_s, context.random, writer)) {
+    return decline();
+  }
+  return writer.Finish(Rcode::kNoError, AuthoritativeFlags(config, false));
 }
 
 }  // namespace pharos::dns

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "base/octets.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/answer_config.h"
@@ -47,6 +48,7 @@ struct ServiceLookup {
   }
 
   const Zone* zone = nullptr;
+  size_t keyword_offset = 0;  // Of the label `service` in the QNAME.
   // In lower case. An empty name stands for `service.<zone>` or `_tcp.service.<zone>`, which have
   // no records but have names below them. An empty tag matches all instances.
   std::string_view name, tag;
@@ -71,6 +73,15 @@ class ReadyAnswers {
   // missing or expired.
   static size_t Answer(const Query& query, const ServiceLookup& lookup,
                        const AnswerContext& context, MutableOctets reply);
+
+  // As Answer, for an A or AAAA query that gets a CNAME to an instance's external host name. `find`
+  // returns the cached reply for that name and the query's type (CacheEntry::plain_reply), or
+  // nothing; it is called at most once. Returns 0, and draws no random number, for any other query
+  // and for a reply that does not fit.
+  static size_t AnswerHostName(const Query& query, const ServiceLookup& lookup,
+                               const AnswerContext& context,
+                               absl::FunctionRef<Octets(const Name& host)> find,
+                               MutableOctets reply);
 
  private:
   // The end of names of services: `service[.<dc>[.dc]].<zone>` in wire form.

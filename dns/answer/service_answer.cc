@@ -19,8 +19,7 @@ Handled Answerer::AnswerInstances() {
   if (filters && question_.form != NameForm::kPreparedQuery) KeepSeen(found);
   if (needed_part_ != nullptr) {
     if (!IsUnavailable(needed_part_->datacenter, needed_part_->part)) return NeedsPart();
-    return Refuse(Rcode::kServFail,
-                  {InfoCode::kNoReachableAuthority, "the datacenter is unreachable"});
+    return Refuse(Rcode::kServFail, kUnreachable);
   }
   const bool none = !found.candidates || found.candidates->AllFail();
   if (none && context_.is_any)

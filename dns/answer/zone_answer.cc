@@ -80,8 +80,17 @@ NameParts Answerer::NearestZoneCut() const {
   return is_cut ? writer_.QnameOwner() : ZoneOwner();
 }
 
+// A resolver that forwards only `service.<zone>` rejects an SOA record from above that name.
+bool Answerer::HasSoaAtKeyword() const {
+  return config_.standard && question_.keyword_offset < question_.zone_offset &&
+         (KnowsDatacenter() || IsOtherDatacenter(question_.datacenter));
+}
+
 void Answerer::AddSoa(Section section) {
-  const NameParts owner = config_.transfer == nullptr ? ZoneOwner() : NearestZoneCut();
+  NameParts owner = config_.transfer == nullptr ? ZoneOwner() : NearestZoneCut();
+  if (HasSoaAtKeyword() && owner.suffix.size() < query_.qname.size() - question_.keyword_offset) {
+    owner = writer_.QnameSuffix(question_.keyword_offset);
+  }
   if (!AddSoaRecord(writer_, section, owner, *question_.zone, context_)) cut_partial_ = true;
 }
 

@@ -45,6 +45,11 @@ class CacheEntry {
   // What FindAliasEnd found in the answer.
   bool has_alias_end() const { return alias_octets_ != 0; }
   AliasEnd alias_end() const;
+  // The stored reply if it is NOERROR without an extended error; otherwise empty. Its TTLs are
+  // those of the time when it was stored.
+  Octets plain_reply() const {
+    return rcode_ == Rcode::kNoError && !has_error_ ? message() : Octets();
+  }
   // Whether `test` is true of the RDATA of any A or AAAA record.
   bool AnyAddress(absl::FunctionRef<bool(Octets address)> test) const;
 

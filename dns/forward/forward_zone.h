@@ -6,8 +6,12 @@
 
 #include "dns/forward/upstream.h"
 #include "dns/wire/name.h"
+#include "dns/wire/types.h"
 
 namespace pharos::dns {
+
+// The DS RRset of a zone's apex is in the parent zone (RFC 4035 section 3.1.4.1).
+inline constexpr RrType kTypeDs = RrType{43};
 
 enum class RecursorStrategy : uint8_t {
   kSequential,  // In the order configured, which also says who is believed.

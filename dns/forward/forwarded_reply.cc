@@ -32,7 +32,7 @@ class ForwardedReply {
 
   void SetError(const ExtendedError& error) { opt_.SetError(error); }
 
-  // Writes as many whole RRsets of a section as fit; false if not all did.
+  // Writes as much of a section as fits; false if not all of it did.
   [[gnu::always_inline]] bool AddSection(size_t section, const std::vector<Record>& records) {
     for (std::span<const Record> rest = records; !rest.empty();) {
       const std::span<const Record> rrset = FirstRrset(rest);
@@ -52,13 +52,16 @@ class ForwardedReply {
  private:
   bool AddRrset(size_t section, std::span<const Record> records) {
     const size_t start = writer_.offset();
-    const size_t first = IsAddress(records[0]) ? turn_ % records.size() : 0;
+    const bool addresses = IsAddress(records[0]);
+    const size_t first = addresses ? turn_ % records.size() : 0;
     for (size_t i = first; i < first + records.size(); ++i) {
+      const size_t before = writer_.offset();
       AddRecord(records[i < records.size() ? i : i - records.size()]);
-    }
-    if (!writer_.ok() || writer_.remaining() < opt_.octets()) {
-      writer_.Rewind(start);
-      compressor_.Rewind(start);
+      if (writer_.ok() && writer_.remaining() >= opt_.octets()) continue;
+      const bool keeps_part = addresses && section == 0;
+      writer_.Rewind(keeps_part ? before : start);
+      compressor_.Rewind(writer_.offset());
+      if (keeps_part) counts_[section] = static_cast<uint16_t>(counts_[section] + i - first);
       return false;
     }
     counts_[section] = static_cast<uint16_t>(counts_[section] + records.size());

@@ -28,7 +28,8 @@ inline bool IsAddress(const Record& record) {
 // who takes the first is to be led to each of them.
 //
 // What does not fit is left out at a boundary of RRsets (RFC 2181 section 9): additional records
-// first, and silently; a cut answer, or a negative one without its SOA, has TC. Never allocates.
+// first, and silently; a cut answer, or a negative one without its SOA, has TC. A cut answer keeps
+// the addresses that fit, for clients that cannot retry over TCP. Never allocates.
 size_t WriteForwardedReply(const Query& query, const UpstreamAnswer& answer, size_t octets_max,
                            MutableOctets reply, bool compression = true, uint32_t turn = 0);
 

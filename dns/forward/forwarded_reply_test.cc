@@ -145,13 +145,13 @@ TEST_F(ForwardedReplyTest, IsCutBetweenRrsets) {
         "c.example. 9 IN A 192.0.2.1"},
        "NOERROR QR RD RA",
        {1, 0, 1}},
-      {"an answer RRset that does not fit leaves none of it, and TC",
+      {"an answer RRset that does not fit keeps the addresses that do, and TC",
        Rcode::kNoError,
        addresses("www.example.", 40),
        {"example. 9 IN NS ns.example."},
        {},
        "NOERROR QR TC RD RA",
-       {0, 0, 0}},
+       {30, 0, 0}},
       {"RRsets before it stay",
        Rcode::kNoError,
        {"www.example. 9 IN CNAME w.example.",
@@ -181,6 +181,21 @@ TEST_F(ForwardedReplyTest, IsCutBetweenRrsets) {
     EXPECT_EQ((std::array{judged.answer.size(), judged.authority.size(), judged.additional.size()}),
               row.want_counts)
         << row.shows;
+  }
+}
+
+TEST_F(ForwardedReplyTest, ACutAnswerHasTheAddressesThatFitBehindItsAliases) {
+  Ask("www.example.", RrType::kAaaa, 1232);
+  Add(answer_.answer, {"www.example. 9 IN CNAME web.example."});
+  for (int i = 0; i < 60; ++i) {
+    Add(answer_.answer, {absl::StrFormat("web.example. 9 IN AAAA 2001:db8::%d", i + 1)});
+  }
+  for (size_t octets_max = kPlainUdpOctetsMax; octets_max <= 1232; ++octets_max) {
+    const Judged judged = Write(octets_max);
+    EXPECT_EQ(judged.Status(), "NOERROR QR TC RD RA");
+    EXPECT_TRUE(judged.has_edns);
+    // Header, question, CNAME and OPT take 58 bytes, and each address 28.
+    EXPECT_EQ(judged.answer.size(), 1 + (octets_max - 58) / 28);
   }
 }
 

@@ -88,8 +88,8 @@ void Forwarder::Configure(const ResolverOptions& options) {
   loop_probe_ = LoopProbe(options.loop_token);
   const UpstreamList before = upstreams_;
   upstreams_.Set(options.upstreams, options.forward_zones, options.strategy);
-  const auto is_outdated = [&](const Name& qname, RrType /*qtype*/) {
-    return !before.AsksTheSame(upstreams_, qname);
+  const auto is_outdated = [&](const Name& qname, RrType qtype) {
+    return !before.AsksTheSame(upstreams_, qname, qtype);
   };
   cache_.ForgetOutage();
   cache_.FlushIf(is_outdated);
@@ -199,10 +199,10 @@ Forwarder::FlightAt Forwarder::AddFlight(const UpstreamQuestion& question, Purpo
 
 void Forwarder::Start(const QuestionKey& key, Waiter waiter, absl::Time now, ForwarderOutput& out) {
   const UpstreamQuestion& question = *key.question;
-  if (UpstreamHandle looping = upstreams_.TakeLoopProbe(question.qname, now)) {
+  if (UpstreamHandle looping = upstreams_.TakeLoopProbe(question.qname, question.qtype, now)) {
     StartLoopProbe(looping, LoopProbe::AnyDomain(), now, out);
   }
-  UpstreamPlan plan = upstreams_.Plan(question.qname, now);
+  UpstreamPlan plan = upstreams_.Plan(question.qname, question.qtype, now);
   if (plan.empty()) return AnswerAlone(question, std::move(waiter), now, out);
   const FlightAt flight = AddFlight(question, Purpose::kAnswer, std::move(plan), waiter.until);
   flight->ends = waiter.until + kLateAnswers;
@@ -219,7 +219,7 @@ void Forwarder::Start(const QuestionKey& key, Waiter waiter, absl::Time now, For
 void Forwarder::AnswerAlone(const UpstreamQuestion& question, Waiter waiter, absl::Time now,
                             ForwarderOutput& out) {
   if (waiter.done == nullptr) return;
-  if (upstreams_.IsOursAlone(question.qname, now)) {
+  if (upstreams_.IsOursAlone(question.qname, question.qtype, now)) {
     return DeliverTo(std::move(waiter.done), MakeDenial(question.qname, false, 0), out);
   }
   UpstreamAnswer answer;
@@ -284,7 +284,7 @@ void Forwarder::AskAgain(FlightAt flight, Try& each, absl::Time now, ForwarderOu
     each.again_at = now + kTlsPatience;
     return;
   }
-  if (each.exchange->transport == Transport::kTcp) return OnNoTcp(each, now, out);
+  if (each.exchange->transport == Transport::kTcp) return OnNoTcp(flight, each, now, out);
   // The same id and letter case again: a forger gains nothing, and either reply counts. Where it is
   // not known whether EDNS is what it does not answer, once without.
   const bool keeps_edns =
@@ -554,7 +554,8 @@ void Forwarder::StartExchange(FlightAt flight, Try& each, Transport transport, a
   } else if (transport == Transport::kTcp) {
     counters_.tcp.Add();
     const absl::Duration brief = std::min(upstream.Usual() * 2, upstream_timeout_);
-    each.again_at = now + (upstream.LacksTcp(now) ? brief : upstream_timeout_);
+    each.again_at =
+        now + (upstream.LacksTcp(now) || each.edns_suspected ? brief : upstream_timeout_);
   } else {
     each.again_at = now + upstream.Usual();
   }
@@ -621,13 +622,10 @@ void Forwarder::OnReply(uint64_t exchange, const SocketAddress& source, MutableO
     StartExchange(flight, each, Transport::kUdp, now, out);
     Advance(flight, now, out);
   } else if (kind == ReplyKind::kTruncated) {
-    OnTruncated(flight, each, message, now, out);
+    OnTruncated(flight, each, std::move(answer), now, out);
+  } else if (kind == ReplyKind::kMalformed) {
+    OnMalformed(flight, each, std::move(answer), now, out);
   } else {
-    if (kind == ReplyKind::kMalformed) {
-      counters_.malformed.Add();
-      answer.rcode = Rcode::kServFail;
-      answer.extended_error = {InfoCode::kOther, "malformed recursor response"};
-    }
     if (has_client_spelling && IsGood(answer.rcode)) OnCaseDifference(*upstream, now);
     OnAnswer(flight, each, std::move(answer), traits.edns, now, out);
   }
@@ -660,22 +658,43 @@ void Forwarder::OnMismatch(FlightAt flight, Try& each, absl::Time now, Forwarder
   Advance(flight, now, out);
 }
 
-void Forwarder::OnTruncated(FlightAt flight, Try& each, MutableOctets message, absl::Time now,
+void Forwarder::OnTruncated(FlightAt flight, Try& each, UpstreamAnswer&& part, absl::Time now,
                             ForwarderOutput& out) {
-  auto part = std::make_unique<UpstreamAnswer>();
-  // The last record may be cut, too; then there is none of them.
-  ReadUpstreamReply(each.exchange->query, Transport::kTcp, message, *part);
-  part->rcode = Rcode::kNoError;
-  part->truncated = true;
-  flight->truncated = std::move(part);
+  KeepTruncated(*flight, std::move(part));
   // A truncated reply has records, so it overrules a denial that was being checked.
   if (std::exchange(each.checked, nullptr) != nullptr) OnCaseDifference(*each.upstream, now);
   StartExchange(flight, each, Transport::kTcp, now, out);
   Advance(flight, now, out);
 }
 
-void Forwarder::OnNoTcp(Try& each, absl::Time now, ForwarderOutput& out) {
+void Forwarder::OnMalformed(FlightAt flight, Try& each, UpstreamAnswer&& part, absl::Time now,
+                            ForwarderOutput& out) {
+  counters_.malformed.Add();
+  UpstreamAnswer failure;
+  failure.extended_error = {InfoCode::kOther, "malformed recursor response"};
+  if (each.exchange->transport == Transport::kTcp || flight->purpose != Purpose::kAnswer) {
+    return OnAnswer(flight, each, std::move(failure), false, now, out);
+  }
+  if (!part.answer.empty()) KeepTruncated(*flight, std::move(part));
+  if (flight->failure == nullptr) {
+    flight->failure = std::make_unique<UpstreamAnswer>(std::move(failure));
+  }
+  each.edns_suspected = each.exchange->query.edns && !each.upstream->KnowsEdns();
+  StartExchange(flight, each, Transport::kTcp, now, out);
+  Advance(flight, now, out);
+}
+
+void Forwarder::KeepTruncated(Flight& flight, UpstreamAnswer&& part) {
+  if (flight.truncated != nullptr && flight.truncated->answer.size() > part.answer.size()) return;
+  flight.truncated = std::make_unique<UpstreamAnswer>(std::move(part));
+}
+
+void Forwarder::OnNoTcp(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
   each.upstream->NoteTcpFailure(now);
+  if (std::exchange(each.edns_suspected, false)) {
+    each.without_edns = true;
+    return StartExchange(flight, each, Transport::kUdp, now, out);
+  }
   EndExchange(each, out);
   each.state = Try::kUseless;
 }
@@ -755,7 +774,7 @@ void Forwarder::OnFailure(uint64_t exchange, absl::Time now, ForwarderOutput& ou
     return Advance(flight, now, out);
   }
   if (each.exchange->transport == Transport::kTcp && !upstream->upstream().tls) {
-    OnNoTcp(each, now, out);
+    OnNoTcp(flight, each, now, out);
     return Advance(flight, now, out);
   }
   EndExchange(each, out);
@@ -825,12 +844,13 @@ void Forwarder::CountTimeouts(const Flight& flight, absl::Time now) {
 }
 
 UpstreamAnswer Forwarder::MakeFailure(const Flight& flight, absl::Time now) {
-  if (upstreams_.IsOursAlone(flight.question.qname, now)) {
+  if (upstreams_.IsOursAlone(flight.question.qname, flight.question.qtype, now)) {
     return MakeDenial(flight.question.qname, false, 0);
   }
-  if (flight.truncated != nullptr) return *flight.truncated;
+  if (flight.truncated != nullptr && !flight.truncated->answer.empty()) return *flight.truncated;
   UpstreamAnswer answer;
   if (cache_.FindStale(flight.question, now, answer)) return answer;
+  if (flight.truncated != nullptr) return *flight.truncated;
   if (flight.failure == nullptr) {
     answer.extended_error = {InfoCode::kNoReachableAuthority, "no recursor answered"};
   } else if (flight.failure->extended_error) {

@@ -198,7 +198,9 @@ class Forwarder {
       kUseless,   // It answered that it cannot, or in no way that can be read.
       kAnswered,  // `answer` is there.
     } state = kNotAsked;
-    bool without_edns = false;                     // As it answered badly with EDNS.
+    bool without_edns = false;  // As it answered badly with EDNS.
+    // Its UDP reply was unreadable. If TCP fails too, it is asked over UDP without EDNS.
+    bool edns_suspected = false;
     bool lost_case = false;                        // It did once.
     absl::Time since = absl::InfiniteFuture();     // When it was first asked.
     absl::Time again_at = absl::InfiniteFuture();  // When something is to be done about it.
@@ -306,10 +308,15 @@ class Forwarder {
   void Settle(Flight& flight, Try& each, UpstreamAnswer&& answer, absl::Time now,
               ForwarderOutput& out);
   void OnCaseDifference(UpstreamHealth& upstream, absl::Time now);
-  void OnTruncated(FlightAt flight, Try& each, MutableOctets message, absl::Time now,
+  // `part` has the records that could be read.
+  void OnTruncated(FlightAt flight, Try& each, UpstreamAnswer&& part, absl::Time now,
                    ForwarderOutput& out);
+  void OnMalformed(FlightAt flight, Try& each, UpstreamAnswer&& part, absl::Time now,
+                   ForwarderOutput& out);
+  // Stores the largest incomplete answer, for the case that no complete one arrives.
+  static void KeepTruncated(Flight& flight, UpstreamAnswer&& part);
   void OnMismatch(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
-  void OnNoTcp(Try& each, absl::Time now, ForwarderOutput& out);
+  void OnNoTcp(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
   // True: it was down.
   bool NoteReply(const Try& each, absl::Time now);
 

@@ -36,21 +36,28 @@ void UpstreamList::Set(std::span<const Upstream> recursors, std::span<const Forw
   all_ = std::move(all);
 }
 
-const UpstreamList::Group& UpstreamList::GroupOf(const Name& qname) const {
-  const Zone* zone = zones_.Find(qname);
-  return zone != nullptr ? zone->group : recursors_;
+const UpstreamList::Group& UpstreamList::GroupOf(const Name& qname, RrType qtype) const {
+  const auto group_of = [this](const Name& name) -> const Group& {
+    const Zone* zone = zones_.Find(name);
+    return zone != nullptr ? zone->group : recursors_;
+  };
+  if (qtype == kTypeDs) {
+    const Group& of_parent = group_of(qname.Parent());
+    if (!of_parent.empty()) return of_parent;
+  }
+  return group_of(qname);
 }
 
-bool UpstreamList::AsksTheSame(const UpstreamList& other, const Name& qname) const {
-  return std::ranges::equal(GroupOf(qname), other.GroupOf(qname),
+bool UpstreamList::AsksTheSame(const UpstreamList& other, const Name& qname, RrType qtype) const {
+  return std::ranges::equal(GroupOf(qname, qtype), other.GroupOf(qname, qtype),
                             [](const UpstreamHandle& a, const UpstreamHandle& b) {
                               return a->upstream() == b->upstream();
                             });
 }
 
-UpstreamPlan UpstreamList::Plan(const Name& qname, absl::Time now) {
+UpstreamPlan UpstreamList::Plan(const Name& qname, RrType qtype, absl::Time now) {
   UpstreamPlan plan;
-  for (const UpstreamHandle& upstream : GroupOf(qname)) {
+  for (const UpstreamHandle& upstream : GroupOf(qname, qtype)) {
     if (!upstream->looping() && !upstream->LoopsFor(qname, now)) plan.push_back(upstream);
   }
   if (strategy_ == RecursorStrategy::kRandom) {
@@ -61,8 +68,8 @@ UpstreamPlan UpstreamList::Plan(const Name& qname, absl::Time now) {
   return plan;
 }
 
-bool UpstreamList::IsOursAlone(const Name& qname, absl::Time now) const {
-  const Group& group = GroupOf(qname);
+bool UpstreamList::IsOursAlone(const Name& qname, RrType qtype, absl::Time now) const {
+  const Group& group = GroupOf(qname, qtype);
   if (group.empty()) {
     const Zone* zone = zones_.Find(qname);
     return zone != nullptr && !zone->awaits_file;
@@ -71,15 +78,8 @@ bool UpstreamList::IsOursAlone(const Name& qname, absl::Time now) const {
       group, [&](const UpstreamHandle& upstream) { return upstream->LoopsFor(qname, now); });
 }
 
-UpstreamHandle UpstreamList::TakeProbe(const Name& qname, absl::Time now) {
-  for (const UpstreamHandle& upstream : GroupOf(qname)) {
-    if (!upstream->looping() && upstream->TakeProbe(now)) return upstream;
-  }
-  return nullptr;
-}
-
-UpstreamHandle UpstreamList::TakeLoopProbe(const Name& qname, absl::Time now) {
-  for (const UpstreamHandle& upstream : GroupOf(qname)) {
+UpstreamHandle UpstreamList::TakeLoopProbe(const Name& qname, RrType qtype, absl::Time now) {
+  for (const UpstreamHandle& upstream : GroupOf(qname, qtype)) {
     if (upstream->looping() && upstream->TakeLoopProbe(now)) return upstream;
   }
   return nullptr;

@@ -31,7 +31,7 @@ class UpstreamList {
   // Whether one answer is as good as another's: they are in no order.
   bool equal() const { return strategy_ == RecursorStrategy::kRandom; }
   // Whether both lists would ask the same servers in the same order about a name.
-  bool AsksTheSame(const UpstreamList& other, const Name& qname) const;
+  bool AsksTheSame(const UpstreamList& other, const Name& qname, RrType qtype) const;
 
   // Replaces the list. Of those that stay, what is known stays too.
   void Set(std::span<const Upstream> recursors, std::span<const ForwardZone> zones,
@@ -41,15 +41,13 @@ class UpstreamList {
 
   // All who may be asked about a name, in the order in which they are believed, without those that
   // lead back to us.
-  UpstreamPlan Plan(const Name& qname, absl::Time now);
+  UpstreamPlan Plan(const Name& qname, RrType qtype, absl::Time now);
   // Whether no plan has anybody because nobody else knows the name: its zone was given no servers,
   // or those there are ask us about it.
-  bool IsOursAlone(const Name& qname, absl::Time now) const;
-  // Of those who may be asked about a name, the one that is down and to be tried again now; null if
-  // there is none.
-  UpstreamHandle TakeProbe(const Name& qname, absl::Time now);
-  // The same, the one that led back to us and may no longer.
-  UpstreamHandle TakeLoopProbe(const Name& qname, absl::Time now);
+  bool IsOursAlone(const Name& qname, RrType qtype, absl::Time now) const;
+  // Of those who may be asked about a name, the one that led back to us and is to be probed again
+  // now; null if there is none.
+  UpstreamHandle TakeLoopProbe(const Name& qname, RrType qtype, absl::Time now);
 
   // Each once, though several zones have it.
   std::span<const UpstreamHandle> all() const { return all_; }
@@ -60,7 +58,8 @@ class UpstreamList {
     Group group;
     bool awaits_file = false;
   };
-  const Group& GroupOf(const Name& qname) const;
+  // A DS query goes to the servers of the parent name, if there are any.
+  const Group& GroupOf(const Name& qname, RrType qtype) const;
 
   std::vector<UpstreamHandle> all_;
   Group recursors_;

@@ -1,6 +1,7 @@
 #include "dns/forward/upstream_message.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "base/check.h"
 #include "dns/wire/rdata.h"
@@ -38,6 +39,19 @@ std::optional<size_t> MatchQuestion(const UpstreamQuery& query, Octets message, 
       LoadU16(&message[past_name]) == static_cast<uint16_t>(query.question.qtype) &&
       LoadU16(&message[past_name + 2]) == static_cast<uint16_t>(query.question.qclass);
   return same ? std::optional(past_name + 4) : std::nullopt;
+}
+
+// For a message that MatchQuestion rejects: whether it is still a reply to `query` as far as it
+// goes, because it was cut before the end of its question or has a wrong question count.
+bool IsDamagedReply(const UpstreamQuery& query, Octets message) {
+  if (message.size() < 2 || LoadU16(message.data()) != query.id) return false;
+  // QR and the opcode.
+  if (message.size() > 2 && (message[2] & 0xf8) != kFlagQr >> 8) return false;
+  std::array<uint8_t, kUpstreamQueryOctetsMax> sent;
+  WriteUpstreamQuery(query, sent);
+  const size_t end = std::min(message.size(), kHeaderOctets + query.spelled.size() + 4);
+  return end <= kHeaderOctets ||
+         std::equal(message.data() + kHeaderOctets, message.data() + end, &sent[kHeaderOctets]);
 }
 
 // Takes the first extended error of an OPT record's options.
@@ -86,6 +100,15 @@ class RecordReader {
     }
     return true;
   }
+  // Whether a record follows those that the header counts. Padding is tolerated, and so is an OPT
+  // record unless another record was read in its place.
+  bool HasUncountedRecord() {
+    if (offset_ == message_.size()) return false;
+    Record record;
+    if (!Read(record)) return false;
+    if (record.type == RrType::kOpt) return !has_opt_ && LoadU16(&message_[10]) > 0;
+    return record.rr_class == RrClass::kIn;
+  }
   uint8_t extended_rcode() const { return extended_rcode_; }
   bool has_opt() const { return has_opt_; }
 
@@ -125,6 +148,12 @@ std::optional<Name> Substitute(const Name& name, const Name& from, const Name& t
   return Name::FromWire(wire);
 }
 
+// The type of the RRset that a record is in or signs (RFC 4034 section 3.1.1).
+RrType RrsetType(const Record& record) {
+  const bool signs = record.type == kTypeRrsig && record.rdata.size() >= 2;
+  return signs ? static_cast<RrType>(LoadU16(record.rdata.data())) : record.type;
+}
+
 // The names an answer is about, in the order they are reached.
 class Chain {
  public:
@@ -142,14 +171,12 @@ class Chain {
       return true;
     }
     const bool above = name.size() > record.owner.size() && name.IsAtOrBelow(record.owner);
-    if (!above || (record.type != kTypeDname && record.type != kTypeRrsig)) return false;
+    if (!above || RrsetType(record) != kTypeDname) return false;
     if (record.type == kTypeDname) {
       const std::optional<Name> target = Name::FromWire(record.rdata);
       if (target) Add(Substitute(name, record.owner, *target));
-      return true;
     }
-    // A signature over a DNAME goes with it: its RDATA begins with the type it covers.
-    return record.rdata.size() >= 2 && LoadU16(record.rdata.data()) == uint16_t{39};
+    return true;
   }
   size_t size() const { return names_.size(); }
 
@@ -176,7 +203,10 @@ bool ReadRecords(Octets message, size_t offset, UpstreamAnswer& answer, ReplyTra
       !reader.ReadSection(LoadU16(&message[10]), true, answer, answer.additional)) {
     return false;
   }
-  if (traits != nullptr) traits->edns = reader.has_opt();
+  if (traits != nullptr) {
+    traits->edns = reader.has_opt();
+    traits->uncounted_record = reader.HasUncountedRecord();
+  }
   const uint16_t rcode = LoadU16(&message[2]) & 0x0f;
   answer.rcode = static_cast<Rcode>(rcode | reader.extended_rcode() << 4);
   return true;
@@ -214,45 +244,65 @@ size_t WriteUpstreamQuery(const UpstreamQuery& query, MutableOctets message) {
 
 ReplyKind ReadUpstreamReply(const UpstreamQuery& query, Transport transport, MutableOctets message,
                             UpstreamAnswer& answer, ReplyTraits* traits) {
+  const bool udp = transport == Transport::kUdp;
   Name qname;
   const std::optional<size_t> records_offset = MatchQuestion(query, message, qname);
-  if (!records_offset) return ReplyKind::kMismatch;
-  const uint16_t flags = LoadU16(&message[2]);
-  if (transport == Transport::kUdp) {
-    const bool same = query.any_case || AsText(qname.wire()) == AsText(query.spelled.wire());
-    if (!same) return ReplyKind::kWrongCase;
-    if ((flags & kFlagTc) != 0) return ReplyKind::kTruncated;
+  if (!records_offset) {
+    return udp && IsDamagedReply(query, message) ? ReplyKind::kMalformed : ReplyKind::kMismatch;
+  }
+  if (udp && !query.any_case && AsText(qname.wire()) != AsText(query.spelled.wire())) {
+    return ReplyKind::kWrongCase;
   }
   if (*records_offset > kHeaderOctets) {
     PutBytes(&message[kHeaderOctets], query.question.qname.wire());
   }
-  if (!ReadRecords(message, *records_offset, answer, traits)) {
-    answer = UpstreamAnswer();
-    return ReplyKind::kMalformed;
+  ReplyTraits found;
+  const bool whole =
+      ReadRecords(message, *records_offset, answer, &found) && !(udp && found.uncounted_record);
+  if (traits != nullptr) *traits = found;
+  KeepChain(query.question.qname, answer.answer);
+  const uint16_t flags = LoadU16(&message[2]);
+  const bool truncated = udp && (flags & kFlagTc) != 0;
+  if (truncated || !whole) {
+    UpstreamAnswer part;
+    part.rcode = Rcode::kNoError;
+    part.truncated = true;
+    part.answer = std::move(answer.answer);
+    answer = std::move(part);
+    return truncated ? ReplyKind::kTruncated : ReplyKind::kMalformed;
   }
   answer.authoritative = (flags & kFlagAa) != 0;
   answer.authentic_data = (flags & kFlagAd) != 0;
-  KeepChain(query.question.qname, answer.answer);
   return ReplyKind::kAnswer;
 }
 
 void KeepChain(const Name& qname, std::vector<Record>& answer) {
-  const auto is_of_qname = [&qname](const Record& record) { return record.owner == qname; };
-  if (std::ranges::all_of(answer, is_of_qname)) return;
+  const auto is_of_first_rrset = [&](const Record& record) {
+    return record.type == answer.front().type && record.owner == qname;
+  };
+  if (std::ranges::all_of(answer, is_of_first_rrset)) return;
   Chain chain(qname);
-  std::vector<bool> kept(answer.size());
+  std::vector<bool> taken(answer.size());
+  std::vector<size_t> order;
   for (size_t position = 0; position < chain.size(); ++position) {
+    const auto first = static_cast<ptrdiff_t>(order.size());
     for (size_t i = 0; i < answer.size(); ++i) {
-      if (chain.Follow(position, answer[i])) kept[i] = true;
+      if (!chain.Follow(position, answer[i]) || taken[i]) continue;
+      taken[i] = true;
+      order.push_back(i);
     }
+    // A DNAME's owner is above the name, and therefore shorter.
+    const auto rank = [&answer](size_t i) {
+      const Record& record = answer[i];
+      return std::tuple(record.owner.size(), RrsetType(record), record.type == kTypeRrsig, i);
+    };
+    std::sort(order.begin() + first, order.end(),
+              [&rank](size_t a, size_t b) { return rank(a) < rank(b); });
   }
-  size_t count = 0;
-  for (size_t i = 0; i < answer.size(); ++i) {
-    if (!kept[i]) continue;
-    if (count != i) answer[count] = std::move(answer[i]);
-    ++count;
-  }
-  answer.erase(answer.begin() + static_cast<ptrdiff_t>(count), answer.end());
+  std::vector<Record> ordered;
+  ordered.reserve(order.size());
+  for (const size_t i : order) ordered.push_back(std::move(answer[i]));
+  answer = std::move(ordered);
 }
 
 }  // namespace pharos::dns

@@ -58,12 +58,12 @@ enum class ReplyKind : uint8_t {
   kTruncated,  // Ours, with TC: ask again over TCP.
   kWrongCase,  // As asked but for letter case: forged, or from an upstream that does not keep case.
   kMismatch,   // No reply to this query: not a reply at all, or id, opcode or question differ.
-  kMalformed,  // Ours, and cannot be read.
+  kMalformed,  // Ours, and cannot be read. Over UDP: ask again over TCP.
 };
 
-// Whether a reply has an OPT record, as those have that know EDNS.
 struct ReplyTraits {
-  bool edns = false;
+  bool edns = false;              // It has an OPT record, as those have that know EDNS.
+  bool uncounted_record = false;  // It has more records than its header says.
 };
 
 // Reads what came back for `query` into `answer`, which is empty. Over TCP (where nobody off the
@@ -73,6 +73,9 @@ struct ReplyTraits {
 // section 4), OPT is taken off and its extended rcode combined, and records of the answer section
 // that are not in the chain from the QNAME are dropped. Our letter case is not seen in it: the
 // QNAME in `message` is overwritten with the question's, so that names compressed onto it follow.
+//
+// With kTruncated and kMalformed, `answer` is marked as truncated and has the records of the answer
+// section that could be read.
 //
 // The first extended error of the reply (RFC 8914) is the answer's. `traits` may be null.
 ReplyKind ReadUpstreamReply(const UpstreamQuery& query, Transport transport, MutableOctets message,
@@ -84,7 +87,9 @@ bool ReadRecords(Octets message, size_t offset, UpstreamAnswer& answer,
                  ReplyTraits* traits = nullptr);
 
 // Drops records of `answer` (the answer section of a reply about `qname`) whose owner is neither
-// the QNAME nor reached from it by the section's CNAME and DNAME records.
+// the QNAME nor reached from it by the section's CNAME and DNAME records. Sorts the rest for
+// clients that read a reply once, in order: each alias comes before its target, and each RRset is
+// contiguous and followed by its signatures.
 void KeepChain(const Name& qname, std::vector<Record>& answer);
 
 }  // namespace pharos::dns

@@ -170,13 +170,14 @@ TEST_F(UpstreamReplyTest, OnlyTheReplyToOurQueryCounts) {
       {"a query", 2, 0x01, ReplyKind::kMismatch, ReplyKind::kMismatch},
       {"opcode NOTIFY", 2, 0xa1, ReplyKind::kMismatch, ReplyKind::kMismatch},
       {"TC", 2, 0x83, ReplyKind::kTruncated, ReplyKind::kAnswer},
-      {"no question", 5, 0, ReplyKind::kMismatch, ReplyKind::kMismatch},
-      {"two questions", 5, 2, ReplyKind::kMismatch, ReplyKind::kMismatch},
+      {"no question", 5, 0, ReplyKind::kMalformed, ReplyKind::kMismatch},
+      {"two questions", 5, 2, ReplyKind::kMalformed, ReplyKind::kMismatch},
       {"another letter case", 13, 'W', ReplyKind::kWrongCase, ReplyKind::kAnswer},
       {"another name", 13, 'x', ReplyKind::kMismatch, ReplyKind::kMismatch},
       {"another type", type_at + 1, 28, ReplyKind::kMismatch, ReplyKind::kMismatch},
       {"another class", type_at + 3, 3, ReplyKind::kMismatch, ReplyKind::kMismatch},
       {"a record that is not there", 7, 2, ReplyKind::kMalformed, ReplyKind::kMalformed},
+      {"a record that is not counted", 7, 0, ReplyKind::kMalformed, ReplyKind::kAnswer},
       {"more records than we take", 6, 0xff, ReplyKind::kMalformed, ReplyKind::kMalformed},
   };
   ASSERT_EQ(query_.spelled.ToText()[0], 'w');
@@ -188,15 +189,34 @@ TEST_F(UpstreamReplyTest, OnlyTheReplyToOurQueryCounts) {
   }
   for (size_t octets = 0; octets < good.size(); ++octets) {
     const std::vector<uint8_t> cut(good.begin(), good.begin() + static_cast<ptrdiff_t>(octets));
-    EXPECT_EQ(Read(cut), octets < type_at + 4 ? ReplyKind::kMismatch : ReplyKind::kMalformed)
-        << octets;
+    EXPECT_EQ(Read(cut), octets < 2 ? ReplyKind::kMismatch : ReplyKind::kMalformed) << octets;
   }
+}
+
+TEST_F(UpstreamReplyTest, ACutReplyYieldsItsWholeRecords) {
+  for (const int tc : {0, int{kFlagTc}}) {
+    std::vector<uint8_t> message =
+        MakeReply(Write(query_),
+                  {.flags = static_cast<uint16_t>(kFlagQr | tc),
+                   .answer = {"www.example. 9 IN A 192.0.2.1", "www.example. 9 IN A 192.0.2.2"}});
+    message.pop_back();
+    EXPECT_EQ(Read(message), tc != 0 ? ReplyKind::kTruncated : ReplyKind::kMalformed);
+    EXPECT_TRUE(answer_.truncated);
+    EXPECT_EQ(answer_.answer.size(), 1u);
+  }
+}
+
+TEST_F(UpstreamReplyTest, PaddingAfterTheLastRecordIsTolerated) {
+  std::vector<uint8_t> message =
+      MakeReply(Write(query_), {.answer = {"www.example. 9 IN A 192.0.2.1"}});
+  message.resize(kPlainUdpOctetsMax);
+  EXPECT_EQ(Read(message), ReplyKind::kAnswer);
 }
 
 TEST_F(UpstreamReplyTest, AnErrorMayComeWithoutQuestion) {
   EXPECT_EQ(Read({0xbe, 0xef, 0x80, 0x01, 0, 0, 0, 0, 0, 0, 0, 0}), ReplyKind::kAnswer);
   EXPECT_EQ(answer_.rcode, Rcode::kFormErr);
-  EXPECT_EQ(Read({0xbe, 0xef, 0x80, 0x00, 0, 0, 0, 0, 0, 0, 0, 0}), ReplyKind::kMismatch);
+  EXPECT_EQ(Read({0xbe, 0xef, 0x80, 0x00, 0, 0, 0, 0, 0, 0, 0, 0}), ReplyKind::kMalformed);
 }
 
 TEST_F(UpstreamReplyTest, ExtendedRcodeIsCombined) {
@@ -233,7 +253,7 @@ TEST(KeepChain, KeepsWhatTheQuestionLeadsTo) {
       {"a chain in any order",
        {"c.example. 1 IN A 192.0.2.1", "b.example. 1 IN CNAME c.example.",
         "www.example. 1 IN CNAME b.example."},
-       {"c.example. 1 1", "b.example. 5 1", "www.example. 5 1"}},
+       {"www.example. 5 1", "b.example. 5 1", "c.example. 1 1"}},
       {"a loop ends",
        {"www.example. 1 IN CNAME b.example.", "b.example. 1 IN CNAME www.example."},
        {"www.example. 5 1", "b.example. 5 1"}},
@@ -252,6 +272,31 @@ TEST(KeepChain, KeepsWhatTheQuestionLeadsTo) {
     KeepChain(*Name::FromText("www.example."), records);
     EXPECT_EQ(Names(records), row.want) << row.shows;
   }
+}
+
+TEST(KeepChain, SortsEveryOrderIntoAliasesBeforeTargetsAndSignaturesAfterRrsets) {
+  const auto signature = [](const Record& signed_record) {
+    Record record = signed_record;
+    record.type = RrType{46};
+    record.rdata = {0, static_cast<uint8_t>(signed_record.type)};
+    return record;
+  };
+  const Record dname = MakeRecord("example. 1 IN DNAME example.org.");
+  const Record address = MakeRecord("www.example.org. 1 IN A 192.0.2.1");
+  const std::vector<Record> sorted = {dname,
+                                      signature(dname),
+                                      MakeRecord("www.example. 1 IN CNAME www.example.org."),
+                                      address,
+                                      MakeRecord("www.example.org. 1 IN A 192.0.2.2"),
+                                      signature(address)};
+  std::vector<size_t> order = {0, 1, 2, 3, 4, 5};
+  do {
+    std::vector<Record> records;
+    records.reserve(order.size());
+    for (const size_t i : order) records.push_back(sorted[i]);
+    KeepChain(*Name::FromText("www.example."), records);
+    ASSERT_EQ(Names(records), Names(sorted));
+  } while (std::next_permutation(order.begin(), order.end()));
 }
 
 TEST(KeepChain, BoundsTheChain) {

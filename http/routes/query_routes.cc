@@ -234,11 +234,18 @@ struct FailOver {
   catalog::v1::PreparedQuery::Selection selection;
   std::vector<std::string> order;  // Of datacenters.
   size_t at = 0;
+  // Why a datacenter may have instances although none were found; OK if all have said so.
+  absl::Status doubt;
 };
+
+absl::Status NoInstancesKnown(const std::string& why) {
+  return absl::UnavailableError("No instances found, and " + why);
+}
 
 // Asks the next one. On the API's thread.
 void AskNext(Api& api, const std::shared_ptr<FailOver>& job) {
   if (job->at == job->order.size()) {
+    if (!job->doubt.ok()) return job->exchange->Respond(ErrorResponse(job->doubt));
     return api.watchers().Answer(job->exchange, job->options, job->reading);
   }
   const std::string datacenter = job->order[job->at++];
@@ -249,8 +256,15 @@ void AskNext(Api& api, const std::shared_ptr<FailOver>& job) {
         LoopMailbox::Post(mailbox, [&api, &remote, job, datacenter, ok = there.ok()] {
           const Published<registry::RemoteCatalogs>::ReadGuard catalogs(remote.published());
           const auto* const known = catalogs->Find(datacenter);
-          const bool has_any = ok && known != nullptr && known->snapshot != nullptr &&
-                               known->freshness != registry::Freshness::kExpired &&
+          using registry::Freshness;
+          const Freshness freshness = ok && known != nullptr && known->snapshot != nullptr
+                                          ? known->FreshnessOf(job->part)
+                                          : Freshness::kAbsent;
+          if (freshness != Freshness::kFresh) {
+            job->doubt = NoInstancesKnown("datacenter \"" + datacenter + "\" is unreachable");
+          }
+          const bool has_any = freshness != Freshness::kAbsent &&
+                               freshness != Freshness::kExpired &&
                                !registry::SelectInstances(*known->snapshot, job->selection).empty();
           if (!has_any) return AskNext(api, job);
           JsonWriter json = api.MakeJson(job->exchange->request());
@@ -289,6 +303,7 @@ std::shared_ptr<FailOver> MakeFailOver(Api& api, const std::string& name_or_id, 
     if (static_cast<int>(job->order.size()) >= rules.nearest_n()) break;
     job->order.push_back(name);
   }
+  bool lacks_some = static_cast<int>(job->order.size()) < rules.nearest_n();
   // Those that nobody knows are passed over, and do not count.
   const auto has = [](const std::vector<std::string>& names, const std::string& name) {
     return std::find(names.begin(), names.end(), name) != names.end();
@@ -296,6 +311,10 @@ std::shared_ptr<FailOver> MakeFailOver(Api& api, const std::string& name_or_id, 
   for (const std::string& given : rules.datacenters()) {
     const std::string name = registry::LowerCase(given);
     if (name != own && has(known, name) && !has(job->order, name)) job->order.push_back(name);
+    lacks_some = lacks_some || (name != own && !has(known, name));
+  }
+  if (lacks_some && !api.context().remote->is_complete()) {
+    job->doubt = NoInstancesKnown("not all datacenters are known yet");
   }
   const std::string service = registry::LowerCase(job->selection.service());
   job->part = job->selection.connect() ? Topic::Connect(service) : Topic::Service(service);
