@@ -96,7 +96,7 @@ ROWS = {
     "prepared query": query_row("query-{}.query.consul", FEW, "A", 3, recorded=True),
     "prepared query, tag": query_row("tagged-{}.query.consul", FEW, "A", 3, recorded=True),
     "prepared query, template": query_row("geo-svc-{}.query.consul", FEW, "A", 3, recorded=True),
-    "address is a host name, cached": query_row("hosted-{}.service.consul", FEW, "A", 2),
+    "address is a host name, cached": query_row("hosted-{}.service.consul", FEW, "A", 2, recorded=True),
     OTHER_DATACENTER: query_row("svc-{}.service.dc2.consul", FEW, "A", 3),
     "external, cached, 10 names": query_row(EXTERNAL, 10, "A", 1),
     "external, cached, 10 names, cookie": query_row(EXTERNAL, 10, "A", 1, cookie=True),

@@ -16,6 +16,7 @@
 #include "base/subscription.h"
 #include "registry/acl/sees.h"
 #include "registry/filtered_catalog.h"
+#include "registry/serial.h"
 
 namespace pharos::agent {
 namespace {
@@ -146,9 +147,10 @@ class ZonePublisher::OnLoop {
         std::make_shared<Catalog::Pin>(Catalog::ReadGuard(sources_.catalog.published()));
     const std::shared_ptr<const registry::Snapshot> snapshot(pin, &**pin);
     dns::QueryViewers viewers = FindViewers(*snapshot, now);
-    // A token can expire while the catalog, and so the serial number, stays the same.
+    // Neither a change of ACLs nor a token's expiry raises the index in the serial number.
     const bool permissions_changed =
-        snapshot->index() == source_.whole->index() && viewers != source_.viewers;
+        viewers != source_.viewers &&
+        registry::SerialOf(*snapshot, 0) == registry::SerialOf(*source_.whole, 0);
     const bool settings_changed = UpdateSettings(*snapshot, permissions_changed, now);
     dns::ZoneChange change;
     if (settings_changed || snapshot->identity() != source_.whole->identity()) {

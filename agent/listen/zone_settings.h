@@ -32,7 +32,7 @@ class ZoneSettings {
     std::set<std::string> datacenters;
     bool knows_all_datacenters = true;
     int64_t catalog_changed_unix_s = 0;
-    bool permissions_changed = false;  // Of a prepared query's token, without a catalog change.
+    bool permissions_changed = false;  // Of a prepared query's token.
   };
   // Returns true if changed_unix_s() has grown; secondaries then need the whole zone. A failure to
   // write goes to the log.

@@ -46,6 +46,13 @@ class Standard(catalog.CatalogTest):
             reply = self.dig("three.service.consul", qtype, "+ignore", "+noedns")
             self.assertEqual((len(reply.answer), "tc" in reply.flags), (3, False), reply)
 
+    def test_the_soa_of_a_negative_answer_is_within_a_forwarded_subdomain(self):
+        for qname, owner in (("web.service.consul", "service.consul."), ("none.service.dc1.consul", "service.dc1.consul."),
+                             ("a.b.none.service.consul", "service.consul."), ("none.node.consul", "node.consul."),
+                             ("none.query.consul", "query.consul."), ("none.consul", "consul.")):
+            self.assertEqual([record.owner for record in self.dig(qname, "MX").authority], [owner], qname)
+        self.assertEqual([record.owner for record in self.dig("service.consul", "SOA").answer], ["service.consul."])
+
     def test_dig_gets_the_whole_over_tcp(self):
         for qname, count in (MANY, 300), (HUGE, 1050):
             for qtype in "A", "SRV":

@@ -6,7 +6,7 @@ import struct
 from tests.support import over_xdp
 
 TYPES = {"A": 1, "NS": 2, "CNAME": 5, "SOA": 6, "PTR": 12, "MX": 15, "TXT": 16, "AAAA": 28,
-         "SRV": 33, "OPT": 41, "ANY": 255}
+         "SRV": 33, "OPT": 41, "DS": 43, "ANY": 255}
 QR, AA, TC, RD, RA, AD, CD = 0x8000, 0x0400, 0x0200, 0x0100, 0x0080, 0x0020, 0x0010
 NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED = range(6)
 # Codes of EDNS options.

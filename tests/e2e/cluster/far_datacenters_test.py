@@ -76,6 +76,12 @@ class Datacenters(unittest.TestCase):
         # One wait is 2 s; two are more than clients have patience for.
         self.assertLess(min(counts[1:]), 1.5, counts)
         self.assertEqual(home.dig("x.service.one.consul").status, "SERVFAIL")
+        for name, datacenters, dns_status, http_status in (("known", ["last", "none"], "NXDOMAIN", 200),
+                                                           ("unknown", ["one", "last"], "SERVFAIL", 500)):
+            self.assertEqual(home.ask("POST", "query", {"Name": name, "Service": {
+                "Service": "absent", "Failover": {"Datacenters": datacenters}}}).status, 200)
+            self.assertEqual(home.dig(f"{name}.query.consul").status, dns_status)
+            self.assertEqual(home.ask("GET", f"query/{name}/execute").status, http_status)
 
     def test_servers_come_datacenters_go(self):
         home = self.server("home-1", "127.0.0.2", "home")

@@ -1,4 +1,4 @@
-"""Recursors that lose a TCP query or mind letter case, and what clients get of cached replies."""
+"""Recursors that lose a TCP query, damage replies or mind letter case, and what clients get of cached replies."""
 import subprocess
 import unittest
 
@@ -31,6 +31,21 @@ class CaseSensitive(upstream.Upstream):
                 message[12:12 + len(qname) + 4] + soa)
 
 
+class Damaging(upstream.Upstream):
+    """Has 40 addresses for each name, and passes its UDP replies through `damage`."""
+
+    def __init__(self, names, damage, has_tcp=True):
+        super().__init__()
+        self.damage, self.has_tcp = damage, has_tcp
+        self.truncate = True  # Tells _reply which queries came over UDP.
+        for name in names:
+            self.add(name, "A", *(a(name, last) for last in range(1, 41)))
+
+    def _reply(self, message, truncate):
+        whole = super()._reply(message, False)
+        return self.damage(whole) if truncate else whole if self.has_tcp else None
+
+
 class OddRecursors(unittest.TestCase):
     def start(self, server, definitions=None, **dns_config):
         self.enterContext(server)
@@ -51,6 +66,36 @@ class OddRecursors(unittest.TestCase):
         server._reply = reply
         self.assertEqual(agent.dig("next.example").rdata(), ["192.0.2.1"])
         self.assertNotIn("no TCP", self.lacks(agent))
+
+    def test_an_unreadable_reply_is_retried_over_tcp(self):
+        damages = {"in-the-header": lambda reply: reply[:7], "in-the-question": lambda reply: reply[:16],
+                   "in-a-record": lambda reply: reply[:512],
+                   "too-many": lambda reply: reply[:7] + b"\x50" + reply[8:],
+                   "too-few": lambda reply: reply[:7] + b"\0" + reply[8:],
+                   "no-question": lambda reply: reply[:5] + b"\0" + reply[6:]}
+        server = Damaging([f"{name}.example" for name in damages], None)
+        agent = self.start(server)
+        for name, server.damage in damages.items():
+            self.assertEqual(len(agent.dig(f"{name}.example", "A", "+tcp").answer), 40, name)
+        self.assertEqual(self.lacks(agent), [])
+
+    def test_without_tcp_the_whole_records_of_a_cut_reply_are_passed_on(self):
+        for flag in 0, wire.TC >> 8:
+            with self.subTest(flag=flag):
+                server = Damaging(["db.example"], lambda reply, flag=flag: reply[:2] + bytes([reply[2] | flag]) + reply[3:512],
+                                  has_tcp=False)
+                agent = self.start(server, {"db.hcl": 'service { name = "db" address = "db.example" }'},
+                                   recursor_timeout="200ms")
+                for name in "db.example", "db.service.consul":
+                    reply = agent.dig(name, "A", "+noedns", "+ignore")
+                    self.assertEqual((len(reply.rdata(type="A")), "tc" in reply.flags), (18, True), reply)
+
+    def test_a_truncated_reply_has_the_addresses_that_fit(self):
+        server = Damaging(["db.example"], lambda reply: reply)
+        agent = self.start(server, {"db.hcl": 'service { name = "db" address = "db.example" }'})
+        for name, count in [("db.example", 30), ("db.service.consul", 28)] * 2:
+            reply = agent.dig(name, "A", "+noedns", "+ignore")
+            self.assertEqual((len(reply.rdata(type="A")), "tc" in reply.flags), (count, True), reply)
 
     def test_a_case_sensitive_recursor_is_detected(self):
         names = ["database.internal.example", "MyBackend.internal.example", "third.internal.example"]

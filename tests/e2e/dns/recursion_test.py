@@ -56,6 +56,14 @@ class ForwardZones(RecursionTest):
         self.assertEqual((recursor.asked(CORP), recursor.asked("new.corp.example"),
                           recursor.asked(ptr)), (0, 0, 0))
 
+    def test_an_alias_into_a_failing_zone_is_not_denied(self):
+        recursor, corp = self.start_upstream(), self.start_upstream()
+        recursor.add("alias.example.com", "A", wire.record("alias.example.com", "CNAME", 60, wire.name(CORP)),
+                     rcode=wire.NXDOMAIN)
+        corp.rcode = wire.SERVFAIL
+        agent = self.start_agent(recursor, zones={"corp.example": [corp.address]})
+        self.assertEqual(agent.dig("alias.example.com").status, "SERVFAIL")
+
     def test_alone_they_are_all_that_is_forwarded(self):
         corp = self.start_upstream("10.0.0.7")
         agent = self.start_agent(zones={"corp.example": [corp.address]})

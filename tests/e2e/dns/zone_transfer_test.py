@@ -5,7 +5,7 @@ import signal
 import unittest
 
 from tests import support
-from tests.support import Cluster, namespace, secondaries, until
+from tests.support import Agent, Cluster, namespace, secondaries, until
 from tests.support.secondaries import KEY_TEXT
 
 namespace.enter()
@@ -153,6 +153,42 @@ class WithKey(Secondaries):
             secondaries.transfer(self.server.ports["dns"])
         with self.assertRaises(AssertionError):
             secondaries.transfer(self.server.ports["dns"], options=["-y", "xfr:d3Jvbmc="])
+
+
+class QueryTokens(unittest.TestCase):
+    MANAGER = "5ec5ec5e-0000-4000-8000-0000000000aa"
+
+    def call(self, method, path, body=None):
+        status, said = self.server.ask(method, path, body, token=self.MANAGER)
+        self.assertEqual(status, 200, said)
+        return json.loads(said)
+
+    def wait_for(self, name, addresses):
+        """Returns the serial number of the zone that lists just these addresses for the query."""
+        def serial():
+            records, number = secondaries.transfer(self.server.ports["dns"])
+            listed = {rdata for owner, _, rtype, rdata in records if (owner, rtype) == (f"{name}.query.consul.", "A")}
+            return listed == addresses and number
+        return until(serial, f"the zone has {addresses} for {name}", SOON_SECONDS)
+
+    def test_the_zone_follows_the_token_of_a_query(self):
+        self.server = self.enterContext(Agent({
+            "acl": {"enabled": True, "default_policy": "deny",
+                    "tokens": {"initial_management": self.MANAGER, "default": self.MANAGER}},
+            "dns_config": {"zone_transfer": {"allow": ["127.0.0.0/8"]}}}))
+        until(lambda: self.server.dig("consul", "AXFR").answer, "there is a zone")
+        for node, address in ("one", "10.0.0.1"), ("two", "10.0.0.2"):
+            self.call("PUT", "catalog/register", {"Node": node, "Address": address, "Service": {"Service": "db"}})
+        rules = 'service "db" { policy = "read" } node "%s" { policy = "read" }'
+        policy = self.call("PUT", "acl/policy", {"Name": "db", "Rules": rules % "one"})
+        token = self.call("PUT", "acl/token", {"Policies": [{"Name": "db"}]})
+        self.call("POST", "query", {"Name": "db", "Token": token["SecretID"], "Service": {"Service": "db"}})
+        serials = [self.wait_for("db", {"10.0.0.1"})]
+        self.call("PUT", f"acl/policy/{policy['ID']}", {"Name": "db", "Rules": rules % "two"})
+        serials.append(self.wait_for("db", {"10.0.0.2"}))
+        self.call("DELETE", f"acl/token/{token['AccessorID']}")
+        serials.append(self.wait_for("db", set()))
+        self.assertEqual(serials, sorted(set(serials)))
 
 
 class SerialNumbers(unittest.TestCase):
