@@ -93,7 +93,7 @@ absl::Status XdpProgram::Attach(int link_index, bool generic) {
 
 absl::Status XdpProgram::SetSettings(uint32_t generation, const MacAddress& mac) {
   settings_.generation = generation;
-  std::ranges::copy(mac, settings_.mac);
+  std::memcpy(settings_.mac, mac.data(), mac.size());
   return WriteSettings();
 }
 
