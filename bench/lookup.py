@@ -79,7 +79,7 @@ class Bench:
         (self.place / "resolved.conf").write_text("[Resolve]\nDNS=127.0.0.1:8600\nCacheFromLocalhost=yes\nLLMNR=no\n"
                                                   "MulticastDNS=no\nDNSSEC=no\nDNSStubListenerExtra=127.0.0.1\n")
         return self.cache(["unshare", "--mount", "sh", "-ec", f"""cd {DEBIAN}
-            mount -t tmpfs none run; mount -t proc none proc; mount --rbind /dev dev
+            mount -t tmpfs none run; mkdir run/systemd; mount -t proc none proc; mount --rbind /dev dev
             mount --bind {self.place}/resolved.conf etc/systemd/resolved.conf
             exec chroot . /lib/systemd/systemd-resolved"""])
 

@@ -418,7 +418,9 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
     return sees_agent ? DownText(name, agent.config.dns, job.upstreams) : std::string();
   };
   TellOutcome(handled, asked, query, config, down_of, explanation);
-  if (sees_agent && asked.transport == Transport::kUdp) {
+  const bool is_refused = handled.outcome == dns::Outcome::kReply &&
+                          static_cast<dns::Rcode>(reply[3] & 0x0f) == dns::Rcode::kRefused;
+  if (sees_agent && asked.transport == Transport::kUdp && !is_refused) {
     const std::string kernel = agent.dns_cache.ExplainKernel(PlainMessageOf(query));
     if (!kernel.empty()) explanation.Add("kernel", absl::StrCat("the kernel cache ", kernel));
   }

@@ -14,8 +14,8 @@ namespace pharos::dns {
 
 struct KernelEntry {
   CacheHead head{};
-  std::vector<std::vector<uint8_t>> replies;  // The variants. None: the socket has to answer.
-  std::vector<uint8_t> pool;
+  std::vector<std::vector<uint8_t>> replies = {};  // The variants. None: the socket has to answer.
+  std::vector<uint8_t> pool = {};
   std::string_view why_not = {};  // If there are no replies: a clause, with static storage.
 };
 

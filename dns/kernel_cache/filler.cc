@@ -107,6 +107,8 @@ std::optional<KernelEntry> KernelFiller::MakeEntry(Octets query, uint64_t now_ns
                  kHeaderOctets + read.query.question.size() + (edns ? kOptBaseOctets : 0) ||
              (edns && edns->version > 0)) {
     entry = {.why_not = "the query has EDNS options or a signature"};
+  } else if (AsText(read.lower.wire()).ends_with(std::string_view("\4arpa\0", 6))) {
+    entry = {.why_not = "it is a reverse name"};
   } else if (read.kind == ReadQuery::kService) {
     entry = MakeForService(read, context);
     entry->head.version_index = KernelTable::VersionIndexOfService(read.service.name);
@@ -196,12 +198,11 @@ std::optional<KernelEntry> KernelFiller::MakeForExternal(const ReadQuery& read,
   KernelEntry entry;
   if (cached->stands_in) {
     entry.why_not = "the answer is from a recursor that stands in for another";
-  } else if (AsText(read.lower.wire()).ends_with(std::string_view("\4arpa\0", 6)) ||
-             !context.config.CanForward(read.lower) ||
+  } else if (!context.config.CanForward(read.lower) ||
              MayBeRebinding(context.config, read.lower, *cached) ||
              (cached->has_alias_end() &&
               IsOpenAlias(context.config, read.lower, cached->alias_end()))) {
-    entry.why_not = "the response is not just the recursor's answer";
+    entry.why_not = "the agent has to check or extend the recursor's answer";
   } else if (const size_t bytes =
                  cached->WriteReply(read.query, cached->stored,
                                     ReplyOctetsMax(read.query, Transport::kUdp), 0, reply_);

@@ -151,8 +151,10 @@ class CacheOnLoop {
     std::vector<std::string> names;
     std::string problem;
     for (const KernelCacheInterface& interface : Interfaces()) {
-      if (interface.problem.reason.empty()) names.push_back(interface.name);
-      problem = interface.problem.reason;
+      const bool is_usable = interface.problem.reason.empty();
+      if (is_usable && interface.attached > 0) names.push_back(interface.name);
+      problem = is_usable ? absl::StrCat("no interface matches ", interface.name)
+                          : interface.problem.reason;
     }
     if (names.empty()) return absl::StrCat("is not in use: ", problem);
     if (query.size() > kCacheQueryBytesMax)
@@ -167,8 +169,14 @@ class CacheOnLoop {
  private:
   std::vector<KernelCacheInterface> Interfaces() const {
     std::vector<KernelCacheInterface> interfaces = attachments_.interfaces();
+    const bool is_local_only =
+        std::ranges::all_of(sources_.server.addresses(),
+                            [](const SocketAddress& each) { return each.ip.IsLoopback(); });
     for (KernelCacheInterface& interface : interfaces) {
-      if (!failure_.ok()) {
+      if (is_local_only && interface.name != "lo" && interface.problem.reason.empty()) {
+        interface.problem = {"DNS listens only on loopback, which containers cannot reach",
+                             "pharos reload -restart  # after setting addresses.dns"};
+      } else if (!failure_.ok()) {
         interface.problem = {std::string(failure_.message()), "journalctl -u pharos -n 20"};
       } else if (!observer_.empty()) {
         interface.problem = {
