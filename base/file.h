@@ -3,6 +3,7 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -23,6 +24,19 @@ absl::Status ReplaceFileLoosely(const std::string& path, std::string_view conten
 
 // Removes the file, durably; one that is not there is no error.
 absl::Status RemoveFile(const std::string& path);
+
+// Makes the creation, renaming or removal of the file durable.
+absl::Status SyncDirectoryOf(const std::string& path);
+
+// The names in it, sorted.
+absl::StatusOr<std::vector<std::string>> ListDirectory(const std::string& path);
+
+// `path` is for the error.
+absl::Status WriteAll(int file, std::string_view content, const std::string& path);
+
+// "cannot DOING PATH: REASON": NotFound, PermissionDenied, ResourceExhausted for a full disk, or
+// else Unavailable.
+absl::Status FileError(std::string_view doing, const std::string& path, int error);
 
 // Creates `path` and its missing parents (0700).
 absl::Status CreateDirectories(const std::string& path);

@@ -58,6 +58,11 @@ bool IsImageFile(Octets file) {
   return file.size() >= kHeaderOctets && AsText(file.first(kMagic.size())) == kMagic;
 }
 
+absl::Status VerifyImageFile(const Blob& file) {
+  ASSIGN_OR_RETURN(const std::string bytes, file.Read(0, file.size()));
+  return ReadImageFile(AsOctets(bytes), [](std::string_view) { return absl::OkStatus(); });
+}
+
 absl::Status ReadImageFile(Octets file, const std::function<absl::Status(std::string_view)>& take) {
   if (!IsImageFile(file)) {
     return absl::FailedPreconditionError("not a Pharos catalog snapshot");

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "base/blob.h"
 #include "base/octets.h"
 
 namespace pharos::cluster {
@@ -21,6 +22,9 @@ inline constexpr uint32_t kImageVersion = 2;
 inline constexpr std::string_view kKeysBlock("\0kv", 3);
 // A longer block is none of ours.
 inline constexpr uint32_t kImageBlockOctetsMax = uint32_t{256} << 20;
+
+// Appends an image to an empty blob. It may run on any thread, once.
+using ImageMaker = std::function<absl::Status(Blob&)>;
 
 class ImageFileWriter {
  public:
@@ -41,5 +45,8 @@ bool IsImageFile(Octets file);
 // Calls `take` with each block once its CRC-32 has been found right, and returns the first error:
 // `take`'s, FailedPrecondition for another format or version, DataLoss for damage.
 absl::Status ReadImageFile(Octets file, const std::function<absl::Status(std::string_view)>& take);
+
+// Verifies the format and all checksums.
+absl::Status VerifyImageFile(const Blob& file);
 
 }  // namespace pharos::cluster

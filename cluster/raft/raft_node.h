@@ -165,6 +165,11 @@ class RaftNode : private RaftEngineHost {
   // The work of making an image of all that was applied, for another thread.
   std::function<std::vector<std::string>()> MakeImage(
       int64_t time_unix_ms, registry::Secrets secrets = registry::Secrets::kPlain);
+  ImageMaker StreamImage(int64_t time_unix_ms,
+                         registry::Secrets secrets = registry::Secrets::kPlain) {
+    PublishApplied();  // The image is of what is published.
+    return state_machine_.StreamImage(engine_.term(), time_unix_ms, secrets);
+  }
   bool is_snapshot_under_way() const { return engine_.is_taking_snapshot(); }
   bool snapshot_pending() const { return engine_.snapshot_index() < engine_.last_applied(); }
 

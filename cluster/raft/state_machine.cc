@@ -364,6 +364,19 @@ std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
   };
 }
 
+ImageMaker StateMachine::StreamImage(uint64_t term, int64_t time_unix_ms,
+                                     registry::Secrets secrets) {
+  return [make = TakeImage(term, time_unix_ms, secrets)](Blob& image) {
+    for (const std::string& part : make()) RETURN_IF_ERROR(image.Append(part));
+    return absl::OkStatus();
+  };
+}
+
+absl::Status StateMachine::Restore(const Blob& image) {
+  ASSIGN_OR_RETURN(const std::string bytes, image.Read(0, image.size()));
+  return Restore(AsOctets(bytes));
+}
+
 absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(Octets image, uint64_t index_max) {
   ReadImage read;
   registry::ImageReader reader(index_max);

@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "base/octets.h"
 #include "base/published.h"
+#include "cluster/raft/image_file.h"
 #include "cluster/raft/log_version.h"
 #include "cluster/raft/state_checksum.h"
 #include "kv/store.h"
@@ -109,11 +110,17 @@ class StateMachine {
   // a function that may run on another thread, and once. Keys go only with plain secrets.
   std::function<std::vector<std::string>()> TakeImage(
       uint64_t term, int64_t time_unix_ms, registry::Secrets secrets = registry::Secrets::kPlain);
+  // The same, appended to a blob as it is made.
+  ImageMaker StreamImage(uint64_t term, int64_t time_unix_ms,
+                         registry::Secrets secrets = registry::Secrets::kPlain);
+  // Where the parts of a backup that is being restored are kept; empty: in memory.
+  void SetTemporaryDirectory(std::string directory) { temporary_directory_ = std::move(directory); }
   // Puts the state of an image in the place of this one. An error leaves it as it was.
   // Given a datacenter, it refuses the image of another one. `accept` may refuse it, too.
   using Accept = std::function<absl::Status(const std::string& cluster_id, const acl::State& acl)>;
   absl::Status Restore(Octets image, const std::string& datacenter = "",
                        const Accept& accept = nullptr);
+  absl::Status Restore(const Blob& image);
   // Of all that was applied.
   const acl::State& acl() const { return catalog_->head().acl(); }
   // What an image says of itself, once all of it was found to be whole.
@@ -169,6 +176,7 @@ class StateMachine {
   std::string cluster_id_;
   log::v1::Autopilot autopilot_;
   std::vector<log::v1::RestorePart> restore_;  // Parts that came so far.
+  std::string temporary_directory_;
   bool unpublished_ = false;
   Published<registry::Snapshot> published_;
   kv::Writer keys_;
