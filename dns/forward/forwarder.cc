@@ -624,7 +624,7 @@ void Forwarder::OnReply(uint64_t exchange, const SocketAddress& source, MutableO
   } else if (kind == ReplyKind::kTruncated) {
     OnTruncated(flight, each, std::move(answer), now, out);
   } else if (kind == ReplyKind::kMalformed) {
-    OnMalformed(flight, each, std::move(answer), now, out);
+    OnMalformed(flight, each, now, out);
   } else {
     if (has_client_spelling && IsGood(answer.rcode)) OnCaseDifference(*upstream, now);
     OnAnswer(flight, each, std::move(answer), traits.edns, now, out);
@@ -660,33 +660,28 @@ void Forwarder::OnMismatch(FlightAt flight, Try& each, absl::Time now, Forwarder
 
 void Forwarder::OnTruncated(FlightAt flight, Try& each, UpstreamAnswer&& part, absl::Time now,
                             ForwarderOutput& out) {
-  KeepTruncated(*flight, std::move(part));
+  if (flight->truncated == nullptr || flight->truncated->answer.size() <= part.answer.size()) {
+    flight->truncated = std::make_unique<UpstreamAnswer>(std::move(part));
+  }
   // A truncated reply has records, so it overrules a denial that was being checked.
   if (std::exchange(each.checked, nullptr) != nullptr) OnCaseDifference(*each.upstream, now);
   StartExchange(flight, each, Transport::kTcp, now, out);
   Advance(flight, now, out);
 }
 
-void Forwarder::OnMalformed(FlightAt flight, Try& each, UpstreamAnswer&& part, absl::Time now,
-                            ForwarderOutput& out) {
+void Forwarder::OnMalformed(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
   counters_.malformed.Add();
   UpstreamAnswer failure;
   failure.extended_error = {InfoCode::kOther, "malformed recursor response"};
   if (each.exchange->transport == Transport::kTcp || flight->purpose != Purpose::kAnswer) {
     return OnAnswer(flight, each, std::move(failure), false, now, out);
   }
-  if (!part.answer.empty()) KeepTruncated(*flight, std::move(part));
   if (flight->failure == nullptr) {
     flight->failure = std::make_unique<UpstreamAnswer>(std::move(failure));
   }
   each.edns_suspected = each.exchange->query.edns && !each.upstream->KnowsEdns();
   StartExchange(flight, each, Transport::kTcp, now, out);
   Advance(flight, now, out);
-}
-
-void Forwarder::KeepTruncated(Flight& flight, UpstreamAnswer&& part) {
-  if (flight.truncated != nullptr && flight.truncated->answer.size() > part.answer.size()) return;
-  flight.truncated = std::make_unique<UpstreamAnswer>(std::move(part));
 }
 
 void Forwarder::OnNoTcp(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {

@@ -157,6 +157,8 @@ class Forwarder {
   // Everything under way ends with SERVFAIL.
   void Abandon(ForwarderOutput& out);
 
+  // False once the exchange has ended, which can be before its query was sent.
+  bool IsOpen(uint64_t exchange) const { return by_exchange_.contains(exchange); }
   size_t in_flight() const { return flights_.size(); }
   const ForwarderCounters& counters() const { return counters_; }
   const CacheCounters& cache_counters() const { return cache_.counters(); }
@@ -311,10 +313,7 @@ class Forwarder {
   // `part` has the records that could be read.
   void OnTruncated(FlightAt flight, Try& each, UpstreamAnswer&& part, absl::Time now,
                    ForwarderOutput& out);
-  void OnMalformed(FlightAt flight, Try& each, UpstreamAnswer&& part, absl::Time now,
-                   ForwarderOutput& out);
-  // Stores the largest incomplete answer, for the case that no complete one arrives.
-  static void KeepTruncated(Flight& flight, UpstreamAnswer&& part);
+  void OnMalformed(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
   void OnMismatch(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
   void OnNoTcp(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
   // True: it was down.

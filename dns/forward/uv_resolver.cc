@@ -80,6 +80,8 @@ void UvResolver::Perform(ForwarderOutput& out) {
   for (size_t sent = 0; sent < out.sends.size(); ++sent) {
     // A send that fails adds to the output: what it ends, and what is tried instead.
     for (; closed < out.closes.size(); ++closed) EndExchange(out.closes[closed]);
+    // Nothing would close the socket of an exchange that has already ended.
+    if (!forwarder_.IsOpen(out.sends[sent].exchange)) continue;
     if (!SendTo(out.sends[sent])) forwarder_.OnFailure(out.sends[sent].exchange, Now(), out);
   }
   for (; closed < out.closes.size(); ++closed) EndExchange(out.closes[closed]);

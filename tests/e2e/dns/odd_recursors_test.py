@@ -79,16 +79,14 @@ class OddRecursors(unittest.TestCase):
             self.assertEqual(len(agent.dig(f"{name}.example", "A", "+tcp").answer), 40, name)
         self.assertEqual(self.lacks(agent), [])
 
-    def test_without_tcp_the_whole_records_of_a_cut_reply_are_passed_on(self):
-        for flag in 0, wire.TC >> 8:
-            with self.subTest(flag=flag):
-                server = Damaging(["db.example"], lambda reply, flag=flag: reply[:2] + bytes([reply[2] | flag]) + reply[3:512],
-                                  has_tcp=False)
-                agent = self.start(server, {"db.hcl": 'service { name = "db" address = "db.example" }'},
-                                   recursor_timeout="200ms")
-                for name in "db.example", "db.service.consul":
-                    reply = agent.dig(name, "A", "+noedns", "+ignore")
-                    self.assertEqual((len(reply.rdata(type="A")), "tc" in reply.flags), (18, True), reply)
+    def test_without_tcp_the_whole_records_of_a_truncated_reply_are_passed_on(self):
+        server = Damaging(["db.example"], lambda reply: reply[:2] + bytes([reply[2] | wire.TC >> 8]) + reply[3:512],
+                          has_tcp=False)
+        agent = self.start(server, {"db.hcl": 'service { name = "db" address = "db.example" }'},
+                           recursor_timeout="200ms")
+        for name in "db.example", "db.service.consul":
+            reply = agent.dig(name, "A", "+noedns", "+ignore")
+            self.assertEqual((len(reply.rdata(type="A")), "tc" in reply.flags), (18, True), reply)
 
     def test_a_truncated_reply_has_the_addresses_that_fit(self):
         server = Damaging(["db.example"], lambda reply: reply)
