@@ -64,7 +64,8 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
                                    [visible, whole = sources_->whole.catalog] {
                                      return visible == nullptr ||
                                             visible->source().catalog == whole;
-                                   }},
+                                   },
+                               .visible = visible},
         config.data_dir);
     zones_->Set(ZoneConfigOf(loaded), answers);
   }
