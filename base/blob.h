@@ -1,5 +1,5 @@
-// A sequence of bytes that may be too large for memory, such as a snapshot. It is written once, from
-// start to end, and then read at any offset.
+// A sequence of bytes that may be too large for memory, such as a snapshot. It is written once,
+// from start to end, and then read at any offset.
 #pragma once
 
 #include <cstdint>
