@@ -76,7 +76,7 @@ TcAttachment::~TcAttachment() {
 // routes our own responses runs first.
 template <typename Call>
 int TcAttachment::WithFilter(Direction direction, Call call) const {
-  bpf_tc_hook hook{};
+  bpf_tc_hook hook{};  // NOLINT(bugprone-invalid-enum-default-initialization): set below.
   hook.sz = sizeof hook;
   hook.ifindex = link_index_;
   hook.attach_point = direction == kIngress ? BPF_TC_INGRESS : BPF_TC_EGRESS;

@@ -30,7 +30,7 @@ constexpr uint64_t kLeaseNs = 800'000'000;
 // The pause bounds the work that a flood can cause.
 constexpr size_t kReportsPerTurn = 256;
 constexpr absl::Duration kReportPause = absl::Milliseconds(1);
-constexpr int32_t kNewNamesPerTick = 4096;
+constexpr uint64_t kNewNamesPerTick = 4096, kLargeEntryBytes = 512;
 // Notifications come in bursts.
 constexpr absl::Duration kLinkSettleTime = absl::Milliseconds(20);
 
@@ -217,8 +217,10 @@ class CacheOnLoop {
     }
     if (ticks_ % kTicksPerMinute == 0) written_before_minute_ = table_.bytes_written();
     // Names that are asked only once may replace half of the cache in a minute.
-    const bool has_room = table_.bytes_written() - written_before_minute_ < table_.capacity() / 2;
-    table_.SetNewNamesLeft(has_room ? kNewNamesPerTick : 0);
+    const uint64_t half = table_.capacity() / 2;
+    const uint64_t room = half - std::min(half, table_.bytes_written() - written_before_minute_);
+    table_.SetNewNamesLeft(
+        static_cast<int32_t>(std::min(kNewNamesPerTick, room / kLargeEntryBytes)));
     if (ticks_ % kTicksPerSecond == 0 && sources_.names != nullptr) {
       table_.SetSamplesLeft(NameSample::kPerSecond);
     }

@@ -65,7 +65,7 @@ absl::StatusOr<std::unique_ptr<XdpProgram>> XdpProgram::Load(const BpfObject* ca
   BpfObject& object = *program->object_;
   object.SkipProgram(cache == nullptr ? kCachedProgram : kPlainProgram);
   RETURN_IF_ERROR(object.ShareMaps("cache_", cache));
-  if (const absl::Status loaded = object.Load(); !loaded.ok()) {
+  if (absl::Status loaded = object.Load(); !loaded.ok()) {
     if (cache == nullptr) return loaded;
     PHAROS_LOG(kInfo, "dns.xdp", "XDP does not use the kernel cache, which needs Linux 5.18: %s",
                std::string(loaded.message()));
