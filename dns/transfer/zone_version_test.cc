@@ -415,7 +415,8 @@ TEST_F(ZoneTest, AQueryShowsOnlyWhatItsTokenMayRead) {
     return found;
   };
   const auto live_only = std::make_shared<const acl::Authorizer>(
-      *acl::ParseRules(R"(service_prefix "" { policy = "read" } node "live" { policy = "read" })"),
+      std::vector<acl::Rule>{{acl::Resource::kService, true, "", acl::Level::kRead},
+                             {acl::Resource::kNode, false, "live", acl::Level::kRead}},
       acl::Authorizer::Otherwise::kDeny, "");
   EXPECT_EQ(
       restrict_to({{"t", live_only}}),
