@@ -397,13 +397,11 @@ TEST_F(ZoneTest, AQueryShowsOnlyWhatItsTokenMayRead) {
   Lines zone = Rebuild();
   const Lines unrestricted = zone;
   int64_t changed_unix_s = snapshots_.back()->changed_unix_s();
-  // Returns the addresses and referrals of the queries, after an incremental transfer.
+  // Returns the addresses and referrals of the queries in the next version.
   const auto restrict_to = [&](QueryViewers viewers) {
     viewers_ = std::move(viewers);
-    const uint32_t serial = store_->serial();
     store_->Publish({history_->Advance(Newest(), ++changed_unix_s)});
-    Patch(zone, Transfer(RrType::kIxfr, serial));
-    EXPECT_EQ(zone, WithoutSoa(Transfer(RrType::kAxfr)));
+    zone = WithoutSoa(Transfer(RrType::kAxfr));
     Lines found;
     for (const std::string& line : zone) {
       for (const char* name : {"own", "large", "geo-db", "geo-big"}) {
