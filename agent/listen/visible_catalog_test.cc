@@ -99,7 +99,7 @@ TEST_F(VisibleCatalogTest, KnowsNothingForATokenThatDoesNotExist) {
   Register("n1", "web");
   access_.SetOwnToken(acl::OwnToken::kDns, "unknown");
   const VisibleCatalog visible = Make();
-  EXPECT_EQ(*visible.source().freshness, registry::Freshness::kAbsent);
+  EXPECT_EQ(visible.source().freshness->load(), registry::Freshness::kAbsent);
   EXPECT_FALSE(visible.source().rights->has_token);
   EXPECT_EQ(Seen(visible), "----");
 }
