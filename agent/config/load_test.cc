@@ -494,7 +494,8 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "-hcl:2:20: dns_config.xdp has \"10.0.0.1\"; expected the name of a network interface, such "
        "as \"eth0\""},
       {"a pattern without a prefix", "dns_config { kernel_cache = [\"*\"] }",
-       "-hcl:2:29: dns_config.kernel_cache has \"*\"; expected the name of a network interface"},
+       "-hcl:2:29: dns_config.kernel_cache has \"*\"; expected the name of a network interface"
+       R"(, such as "lo", "docker0" or "cali*")"},
       {"AF_XDP without DNS", "dns_config { xdp = [\"eth0\"] } ports { dns = -1 }",
        "-hcl:2:20: dns_config.xdp is set, but ports.dns is off"},
       {"xdp_mode", "dns_config { xdp_mode = \"fast\" }",
