@@ -13,19 +13,20 @@ constexpr size_t kRestorePartOctets = size_t{1} << 20;
 
 }  // namespace
 
-void ServerAdmin::TakeBackup(std::function<void(absl::StatusOr<Backup>)> done) {
-  TakeImage(registry::Secrets::kPlain, std::move(done));
-}
-
-void ServerAdmin::TakeImage(registry::Secrets secrets,
-                            std::function<void(absl::StatusOr<Backup>)> done) {
+void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done) {
   loop_.Post([this, secrets, done = std::move(done)] {
-    auto make = node_.MakeImage(absl::ToUnixMillis(clock_.Now()), secrets);
+    auto make = node_.StreamImage(absl::ToUnixMillis(clock_.Now()), secrets);
     const StateMachine& state = node_.state_machine();
     const uint64_t index =
         secrets == registry::Secrets::kPlain ? state.applied_index() : state.last_index();
     backup_loop_.Post([make = std::move(make), index, version = state.log_version(), done] {
-      done(Backup{.index = index, .parts = make(), .log_version = version});
+      Blob image;
+      if (const absl::Status made = make(image); !made.ok()) return done(made);
+      Backup backup{.index = index, .parts = {}, .log_version = version};
+      for (uint64_t at = 0; at < image.size(); at += CatalogStream::kMessageOctetsMax) {
+        backup.parts.push_back(*image.Read(at, CatalogStream::kMessageOctetsMax));
+      }
+      done(std::move(backup));
     });
   });
 }

@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "base/loop.h"
+#include "cluster/follow/catalog_stream.h"
 #include "cluster/membership.h"
 #include "cluster/raft/autopilot.h"
 #include "cluster/raft/raft_node.h"
@@ -23,11 +24,7 @@ class ServerAdmin {
  public:
   using StatusDone = std::function<void(absl::Status)>;
   // The whole catalog, as the parts of an image (cluster/raft/image_file.h).
-  struct Backup {
-    uint64_t index = 0;
-    std::vector<std::string> parts;
-    uint32_t log_version = 0;  // As in its ImageInfo.
-  };
+  using Backup = CatalogStream::Image;
 
   // Borrows all four; `loop` is the raft thread's. Starts the thread `backup`.
   ServerAdmin(Loop& loop, RaftNode& node, Membership& membership, const Clock& clock)
@@ -35,9 +32,14 @@ class ServerAdmin {
   // Ends the thread `backup`. Call it while the raft thread still runs.
   void Stop() { backup_loop_.Stop(); }
 
-  // With the secrets of tokens, and with as much of them as `secrets` says.
-  void TakeBackup(std::function<void(absl::StatusOr<Backup>)> done);
-  void TakeImage(registry::Secrets secrets, std::function<void(absl::StatusOr<Backup>)> done);
+  // With keys and the secrets of tokens.
+  void TakeBackup(CatalogStream::ImageDone done) {
+    Take(registry::Secrets::kPlain, std::move(done));
+  }
+  // Without them, for client agents.
+  void TakeImage(CatalogStream::ImageDone done) {
+    Take(registry::Secrets::kDigests, std::move(done));
+  }
   // Replaces the catalog on all servers. If the image is damaged or foreign: DataLoss or
   // FailedPrecondition, and nothing changes.
   void RestoreBackup(std::string image, StatusDone done);
@@ -49,6 +51,7 @@ class ServerAdmin {
  private:
   using Done = std::function<void(absl::StatusOr<uint64_t>)>;
 
+  void Take(registry::Secrets secrets, CatalogStream::ImageDone done);
   void ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_version = 1);
   void RestorePart(std::shared_ptr<const std::string> image, uint32_t log_version, std::string id,
                    size_t offset, StatusDone done);

@@ -193,6 +193,7 @@ absl::Status ServerCatalog::MakeNode() {
   }
   RaftNodeHost& host = *this;
   node_ = std::make_unique<RaftNode>(options, *disk_, host);
+  node_->state_machine().SetTemporaryDirectory(options_.data_dir);
   published_ = &node_->state_machine().published();
   keys_ = std::make_unique<KeyAccess>(node_->state_machine().published_keys(), proposals_);
   if (!options_.listen.empty() && !options_.alone) RETURN_IF_ERROR(MakeClient());
@@ -237,16 +238,7 @@ std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
       .catalog = *this,
       .freshness = freshness_,
       .policy = options_.access == nullptr ? acl::Policy::kOff : options_.access->policy(),
-      .make_image =
-          [this](CatalogStream::ImageDone done) {
-            admin_->TakeImage(registry::Secrets::kDigests,
-                              [done = std::move(done)](absl::StatusOr<ServerAdmin::Backup> backup) {
-                                if (!backup.ok()) return done(backup.status());
-                                done(CatalogStream::Image{.index = backup->index,
-                                                          .parts = std::move(backup->parts),
-                                                          .log_version = backup->log_version});
-                              });
-          },
+      .make_image = [this](CatalogStream::ImageDone done) { admin_->TakeImage(std::move(done)); },
       .read_index =
           [this](ReadMode mode, const std::function<void(absl::StatusOr<uint64_t>)>& done) {
             const auto answer = [this, done](const absl::Status& status) {

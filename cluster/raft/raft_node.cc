@@ -898,14 +898,9 @@ void RaftNode::SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
 
 std::function<std::vector<std::string>()> RaftNode::TakeImage() {
   if (!options_.makes_images) return [] { return std::vector<std::string>(); };
-  return MakeImage(0);
-}
-
-std::function<std::vector<std::string>()> RaftNode::MakeImage(int64_t time_unix_ms,
-                                                              registry::Secrets secrets) {
   // The image is of what is published, and those who wait for that must be told of it.
   PublishApplied();
-  return state_machine_.TakeImage(engine_.term(), time_unix_ms, secrets);
+  return state_machine_.TakeImage(engine_.term(), 0);
 }
 
 void RaftNode::OnEarlierEntries(std::span<const StoredEntry> entries) {

@@ -163,8 +163,6 @@ class RaftNode : private RaftEngineHost {
   // Takes a new snapshot even if nothing has changed, as the one on the disk is damaged.
   void ReplaceSnapshot() { replaces_snapshot_ = true; }
   // The work of making an image of all that was applied, for another thread.
-  std::function<std::vector<std::string>()> MakeImage(
-      int64_t time_unix_ms, registry::Secrets secrets = registry::Secrets::kPlain);
   ImageMaker StreamImage(int64_t time_unix_ms,
                          registry::Secrets secrets = registry::Secrets::kPlain) {
     PublishApplied();  // The image is of what is published.

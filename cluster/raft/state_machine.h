@@ -115,6 +115,8 @@ class StateMachine {
                          registry::Secrets secrets = registry::Secrets::kPlain);
   // Where the parts of a backup that is being restored are kept; empty: in memory.
   void SetTemporaryDirectory(std::string directory) { temporary_directory_ = std::move(directory); }
+  // Between the first and the last part of a backup. Raft snapshots should wait meanwhile.
+  bool is_restoring() const { return !restore_.empty(); }
   // Puts the state of an image in the place of this one. An error leaves it as it was.
   // Given a datacenter, it refuses the image of another one. `accept` may refuse it, too.
   using Accept = std::function<absl::Status(const std::string& cluster_id, const acl::State& acl)>;
