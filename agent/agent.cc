@@ -12,6 +12,7 @@
 #include "absl/time/clock.h"
 #include "agent/acl/own_tokens.h"
 #include "agent/config/build_acl.h"
+#include "agent/data_dir.h"
 #include "agent/listen/absent_addresses.h"
 #include "agent/listen/grpc_setup.h"
 #include "agent/listen/http_setup.h"
@@ -96,8 +97,9 @@ Agent::~Agent() {
 absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   const Config& config = loaded_.config;
   rpc::TakeGrpcLog();
+  PrepareDataDir(config.data_dir);
   RETURN_IF_ERROR(CheckCanStart(config));
-  ASSIGN_OR_RETURN(node_id_, LoadNodeId(config.node_id, config.data_dir, config.node_name));
+  node_id_ = LoadNodeId(config.node_id, config.data_dir, config.node_name);
   acl::AccessOptions access = MakeAccessOptions(config);
   access.follows_servers = IsClient(config);
   access_ = std::make_unique<acl::AccessControl>(std::move(access));

@@ -2,13 +2,13 @@
 
 #include <openssl/sha.h>
 
-#include <algorithm>
 #include <array>
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/data_file.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/random.h"
@@ -49,15 +49,13 @@ std::string IdOfMachine(const std::string& node_name) {
   return id;
 }
 
-// Whether a file was cut or emptied by a crash: it holds nothing that a person has written.
-bool IsDamaged(std::string_view text) {
-  constexpr std::string_view kAnyId = "00000000-0000-0000-0000-000000000000";
-  // The beginning of an id, without the line end that an editor would add.
-  if (text.size() < kAnyId.size() && IsUuid(std::string(text).append(kAnyId.substr(text.size()))))
-    return true;
-  return std::none_of(text.begin(), text.end(), [](char c) {
-    return absl::ascii_isprint(static_cast<unsigned char>(c)) && c != ' ';
-  });
+DataFile NodeIdFile(const std::string& data_dir) {
+  const auto is_valid = [](std::string_view text) {
+    return IsUuid(std::string(absl::StripAsciiWhitespace(std::string(text))));
+  };
+  return {data_dir,
+          "node-id",
+          {.bytes_max = kNodeIdFileBytesMax, .is_valid = is_valid, .editable = true}};
 }
 
 // A server's log knows whose it is; empty if there is none that says so.
@@ -72,44 +70,38 @@ std::string IdOfLog(const std::string& data_dir) {
   return IsUuid(id) ? id : std::string();
 }
 
-absl::Status Keep(const std::string& data_dir, const std::string& path, const std::string& id) {
-  const absl::Status made = CreateDirectories(data_dir);
-  return made.ok() ? ReplaceFile(path, id + "\n") : made;
-}
-
 }  // namespace
 
-absl::StatusOr<std::string> LoadNodeId(const std::string& given, const std::string& data_dir,
-                                       const std::string& node_name) {
-  if (data_dir.empty()) return given.empty() ? NewUuid() : given;
-  const std::string path = data_dir + "/node-id";
-  std::string id = given;
-  absl::StatusOr<std::string> kept = ReadFile(path, kNodeIdFileBytesMax);
-  if (kept.ok()) {
-    std::string text(absl::StripAsciiWhitespace(*kept));
-    if (id.empty() && IsDamaged(*kept)) {
-      id = IdOfLog(data_dir);
-      const bool known = !id.empty();
-      if (!known) id = NewUuid();
-      PHAROS_LOG(kWarn, "agent", "%s was corrupt and now contains %s, %s", path, id,
-                 known ? "recovered from the local Raft log" : "a new ID");
-    }
-    if (id.empty() && !IsUuid(text)) {
-      return absl::DataLossError(
-          absl::StrFormat("%s contains \"%s\"; expected this node's UUID. Restore it, or remove "
-                          "the file to generate a new one",
-                          path, text.substr(0, 64)));
-    }
-    if (id.empty() || id == text) return text;
-  }
-  if (absl::IsInvalidArgument(kept.status())) return kept.status();
-  const bool none = absl::IsNotFound(kept.status());
-  // One that this process has had already, while the disk took nothing, stays.
-  if (id.empty() && none) id = Troubles().contains(kNotKept) ? IdOfMachine(node_name) : NewUuid();
-  const absl::Status status = kept.ok() || none ? Keep(data_dir, path, id) : kept.status();
-  if (!status.ok() && given.empty()) id = IdOfMachine(node_name);
-  ReportTrouble("agent", kNotKept, status);
+absl::StatusOr<std::string> ReadNodeId(const std::string& data_dir) {
+  const absl::StatusOr<std::string> stored = NodeIdFile(data_dir).Read();
+  if (stored.ok()) return std::string(absl::StripAsciiWhitespace(*stored));
+  std::string id = IdOfLog(data_dir);
+  if (id.empty()) return stored.status();
+  PHAROS_LOG(kWarn, "agent", "%s; recovered the node ID from the local Raft log: id=%s",
+             stored.status().message(), id);
   return id;
+}
+
+std::string LoadNodeId(const std::string& given, const std::string& data_dir,
+                       const std::string& node_name) {
+  if (data_dir.empty()) return given.empty() ? NewUuid() : given;
+  absl::StatusOr<std::string> id = given.empty() ? ReadNodeId(data_dir) : given;
+  const bool is_damaged = absl::IsDataLoss(id.status()) || absl::IsInvalidArgument(id.status());
+  if (is_damaged) {
+    PHAROS_LOG(kWarn, "agent", "%s; expected this node's UUID. Generating a new one",
+               id.status().message());
+  }
+  const bool is_new = is_damaged || absl::IsNotFound(id.status());
+  // One that this process has had already, while the disk took nothing, stays.
+  if (is_new) id = Troubles().contains(kNotKept) ? IdOfMachine(node_name) : NewUuid();
+  absl::Status saved = id.status();
+  if (id.ok()) {
+    const DataFile file = NodeIdFile(data_dir);
+    const std::string before = is_new ? "" : file.Read().value_or("");
+    if (absl::StripAsciiWhitespace(before) != *id) saved = file.Write(*id + "\n");
+  }
+  ReportTrouble("agent", kNotKept, saved);
+  return id.ok() && (saved.ok() || !is_new) ? *id : IdOfMachine(node_name);
 }
 
 }  // namespace pharos::agent

@@ -7,11 +7,13 @@
 
 namespace pharos::agent {
 
-// `given` if it is not empty, else what the file `node-id` in `data_dir` holds, else a new UUID;
-// kept in that file. Without a data_dir (as in -dev) nothing is kept. Where the disk cannot be read
-// or written, it is made of the machine's id and `node_name`, so that it is the same the next time.
-// The error is for a file that holds something else, and names it.
-absl::StatusOr<std::string> LoadNodeId(const std::string& given, const std::string& data_dir,
-                                       const std::string& node_name);
+// `given` if it is not empty, else what ReadNodeId returns, else a new UUID; stored in the file
+// `node-id`. Without a data_dir (as in -dev) nothing is stored. Where the disk cannot be read or
+// written, it is derived from the machine's ID and `node_name`, so that it is the same next time.
+std::string LoadNodeId(const std::string& given, const std::string& data_dir,
+                       const std::string& node_name);
+
+// The ID in the file `node-id` or, if that is missing or damaged, the one in a server's Raft data.
+absl::StatusOr<std::string> ReadNodeId(const std::string& data_dir);
 
 }  // namespace pharos::agent

@@ -20,10 +20,8 @@ using testing::MatchesRegex;
 constexpr char kGiven[] = "f7a1b1e2-0c4d-4b5e-9a3f-000000000001";
 constexpr char kUuid[] = "[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}";
 
-// The id, or why there is none.
 std::string Load(const std::string& given, const std::string& data_dir) {
-  const absl::StatusOr<std::string> id = LoadNodeId(given, data_dir, "node");
-  return id.ok() ? *id : id.status().ToString();
+  return LoadNodeId(given, data_dir, "node");
 }
 
 class LoadNodeIdTest : public testing::Test {
@@ -78,30 +76,11 @@ TEST_F(LoadNodeIdTest, WithoutDataDirIsNewEachTime) {
   EXPECT_NE(Load("", ""), first);
 }
 
-TEST_F(LoadNodeIdTest, RefusesAFileThatHoldsNoUuidAndLeavesIt) {
-  const struct {
-    std::string file, shown;
-  } kRows[] = {
-      {"node-7\n", "\"node-7\""},
-      {"f7a1b1e2-0c4d-4b5e-9a3f-00000000000\n", "\"f7a1b1e2-0c4d-4b5e-9a3f-00000000000\""},
-      {"f7a1b1e2-0c4d-4b5e-9a3f-00000000000g\n", "\"f7a1b1e2-0c4d-4b5e-9a3f-00000000000g\""},
-      {"f7a1b1e200c4d-4b5e-9a3f-000000000001\n", "\"f7a1b1e200c4d-4b5e-9a3f-000000000001\""},
-      {std::string(200, 'x'), '"' + std::string(64, 'x') + '"'},
-  };
-  for (const auto& row : kRows) {
-    Keep(row.file);
-    EXPECT_EQ(
-        LoadNodeId("", data_dir_, "node").status(),
-        absl::DataLossError(
-            data_dir_ + "/node-id contains " + row.shown +
-            "; expected this node's UUID. Restore it, or remove the file to generate a new one"));
-    EXPECT_EQ(Kept(), row.file);
-  }
-}
-
-TEST_F(LoadNodeIdTest, ReplacesWhatACrashHasLeft) {
+TEST_F(LoadNodeIdTest, ReplacesAFileThatHoldsNoUuid) {
   for (const std::string& left :
-       {std::string(), std::string(37, '\0'), std::string("\n"), std::string("f7a1b1e2-0c")}) {
+       {std::string(), std::string(37, '\0'), std::string("\n"), std::string("f7a1b1e2-0c"),
+        std::string("f7a1b1e2-0c4d-4b5e-9a3f-00000000000g\n"), std::string(257, 'x')}) {
+    std::filesystem::remove_all(data_dir_);
     Keep(left);
     const std::string id = Load("", data_dir_);
     EXPECT_THAT(id, MatchesRegex(kUuid));
@@ -109,18 +88,23 @@ TEST_F(LoadNodeIdTest, ReplacesWhatACrashHasLeft) {
   }
 }
 
-TEST_F(LoadNodeIdTest, IsStillThatOfTheServersLogAfterACrash) {
+TEST_F(LoadNodeIdTest, IsThatOfTheServersLogIfTheFileIsEmptyOrMissing) {
   Keep("");
   std::filesystem::create_directories(data_dir_ + "/raft");
   std::ofstream(data_dir_ + "/raft/server.json")
       << R"({"format":1,"node_id":")" << kGiven << R"("})";
   EXPECT_EQ(Load("", data_dir_), kGiven);
+  std::filesystem::remove(data_dir_ + "/node-id");
+  EXPECT_EQ(Load("", data_dir_), kGiven);
+  EXPECT_EQ(Kept(), std::string(kGiven) + "\n");
 }
 
-TEST_F(LoadNodeIdTest, ErrorsNameTheFile) {
-  Keep(std::string(257, 'x'));
-  EXPECT_THAT(std::string(LoadNodeId("", data_dir_, "node").status().message()),
-              HasSubstr(data_dir_ + "/node-id"));
+TEST_F(LoadNodeIdTest, AnOperatorCanReplaceOrRemoveTheFile) {
+  Load("", data_dir_);
+  Keep(kGiven);
+  EXPECT_EQ(Load("", data_dir_), kGiven);
+  std::filesystem::remove(data_dir_ + "/node-id");
+  EXPECT_NE(Load("", data_dir_), kGiven);
 }
 
 TEST_F(LoadNodeIdTest, IsTheSameAgainWhereItCannotBeKept) {
@@ -130,7 +114,7 @@ TEST_F(LoadNodeIdTest, IsTheSameAgainWhereItCannotBeKept) {
   const std::string first = Load("", below_a_file);
   EXPECT_THAT(first, MatchesRegex(kUuid));
   EXPECT_EQ(Load("", below_a_file), first);
-  EXPECT_NE(*LoadNodeId("", below_a_file, "another"), first);
+  EXPECT_NE(LoadNodeId("", below_a_file, "another"), first);
   EXPECT_EQ(Load(kGiven, below_a_file), kGiven);
   EXPECT_THAT(Troubles(),
               testing::Contains(testing::Pair("Cannot save the node ID", HasSubstr(below_a_file))));

@@ -347,6 +347,14 @@ bool IsProxyCertificate(std::string_view pem) {
          (X509_get_extension_flags(certificate.get()) & EXFLAG_PROXY) != 0;
 }
 
+bool HoldsChainAndKey(std::string_view pem) {
+  const Certificate certificate = ReadCertificate(pem);
+  const Key key(
+      PEM_read_bio_PrivateKey(Reading(pem).get(), nullptr, nullptr, const_cast<char*>("")));
+  return certificate != nullptr && key != nullptr &&
+         X509_check_private_key(certificate.get(), key.get()) == 1;
+}
+
 bool CanBeServer(std::string_view pem, const std::string& host) {
   const Certificate certificate = ReadCertificate(pem);
   if (certificate == nullptr || IsProxyCertificate(pem)) return false;

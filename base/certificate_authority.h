@@ -67,6 +67,8 @@ absl::StatusOr<std::string> IssueCertificate(const CertificateAndKey& issuer,
 // IssueCertificate. An empty `host` stands for any.
 bool CanBeServer(std::string_view pem, const std::string& host);
 bool IsProxyCertificate(std::string_view pem);
+// Whether `pem` has a certificate, and the private key of the first one.
+bool HoldsChainAndKey(std::string_view pem);
 
 // For what IssueCertificate has made: halfway between then and the first end of a certificate in
 // `pem`. The infinite past if there is none.

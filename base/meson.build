@@ -1,6 +1,7 @@
 base_lib = static_library('base',
   'certificate_authority.cc',
   'cidr.cc',
+  'data_file.cc',
   'descriptors.cc',
   'disk_room.cc',
   'blob.cc',
@@ -41,12 +42,13 @@ base_lib = static_library('base',
   'capabilities.cc',
   override_options: one_unit,
   include_directories: source_root,
-  dependencies: absl + [fmt, openssl, spdlog, libuv, urcu, threads])
+  dependencies: absl + [fmt, openssl, spdlog, libuv, urcu, threads, zlib])
 base = declare_dependency(link_with: base_lib, include_directories: source_root,
   dependencies: absl + [libuv, openssl, urcu, threads])
 
 base_test = executable('base_test',
   'cidr_test.cc',
+  'data_file_test.cc',
   'go_duration_test.cc',
   'handed_sockets_test.cc',
   'ip_address_test.cc',

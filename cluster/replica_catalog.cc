@@ -86,7 +86,7 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
 absl::Status ReplicaCatalog::Open() {
   RETURN_IF_ERROR(CheckPeerTls(options_.tls));
   if (!options_.data_dir.empty() && !options_.pulses_only) {
-    files_ = std::make_unique<ReplicaFiles>(options_.data_dir + "/replica");
+    files_ = std::make_unique<ReplicaFiles>(options_.data_dir);
   }
   loop_->PostAndWait([this] {
     if (files_ != nullptr) LoadKept();

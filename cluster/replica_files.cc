@@ -38,17 +38,17 @@ absl::Status AppendDurably(const std::string& path, std::string_view data) {
 
 }  // namespace
 
-ReplicaFiles::ReplicaFiles(std::string directory)
-    : directory_(std::move(directory)),
-      image_path_(directory_ + "/catalog"),
-      changes_path_(directory_ + "/changes") {}
+ReplicaFiles::ReplicaFiles(const std::string& data_dir)
+    : image_file_(data_dir, "replica/catalog",
+                  {.bytes_max = CatalogFollower::kImageOctetsMax, .repairable = false}),
+      image_path_(image_file_.path()),
+      changes_path_(data_dir + "/replica/changes") {}
 
 absl::StatusOr<std::optional<absl::Time>> ReplicaFiles::Load(CatalogFollower& follower) {
   const std::optional<absl::Time> image_time = ReadStamp(image_path_);
   if (!image_time) return std::nullopt;
   {
-    ASSIGN_OR_RETURN(const std::string image,
-                     ReadFile(image_path_, CatalogFollower::kImageOctetsMax));
+    ASSIGN_OR_RETURN(const std::string image, image_file_.Read());
     RETURN_IF_ERROR(follower.Load(AsOctets(image)));
     image_bytes_ = image.size();
   }
@@ -99,8 +99,7 @@ absl::Status ReplicaFiles::Append(std::string_view changes, absl::Time current_a
 
 absl::Status ReplicaFiles::WriteImage(std::string_view image, absl::Time current_at) {
   intact_ = false;
-  RETURN_IF_ERROR(CreateDirectories(directory_));
-  RETURN_IF_ERROR(ReplaceFile(image_path_, image));
+  RETURN_IF_ERROR(image_file_.Write(image));
   WriteStamp(image_path_, current_at);
   if (ReadStamp(changes_path_)) RETURN_IF_ERROR(RemoveFile(changes_path_));
   intact_ = true;

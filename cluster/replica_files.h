@@ -13,6 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "base/data_file.h"
 #include "cluster/follow/catalog_follower.h"
 
 namespace pharos::cluster {
@@ -23,7 +24,7 @@ class ReplicaFiles {
   // A smaller image is always rewritten.
   static constexpr size_t kSmallImageBytes = size_t{32} << 10;
 
-  explicit ReplicaFiles(std::string directory);
+  explicit ReplicaFiles(const std::string& data_dir);
 
   const std::string& image_path() const { return image_path_; }
   size_t bytes() const { return image_bytes_ + change_bytes_; }
@@ -42,7 +43,8 @@ class ReplicaFiles {
   // False unless all of them were applied.
   bool LoadChanges(CatalogFollower& follower);
 
-  const std::string directory_, image_path_, changes_path_;
+  const DataFile image_file_;
+  const std::string image_path_, changes_path_;
   size_t image_bytes_ = 0, change_bytes_ = 0;
   bool intact_ = false;  // The files hold exactly what was last loaded or saved.
 };

@@ -61,7 +61,7 @@ class ReplicaFilesTest : public testing::Test {
   }
 
   const std::string directory_ = testing::TempDir() + "replica-" + std::to_string(getpid());
-  const std::string changes_path_ = directory_ + "/changes";
+  const std::string changes_path_ = directory_ + "/replica/changes";
   Random random_{1};
   StateMachine server_{"dc1"};
   CatalogFollower follower_{"dc1", "client"};
@@ -103,6 +103,7 @@ TEST_F(ReplicaFilesTest, ADamagedRecordEndsTheChangesAndTheirTimeIsNotBelieved) 
 TEST_F(ReplicaFilesTest, ChangesOfAnotherImageAreIgnored) {
   SaveChanges(2, At(10));
   ChangeOnServer(1);
+  ASSERT_TRUE(DiscardCopies(directory_).ok());
   ASSERT_TRUE(ReplaceFile(files_.image_path(), ServerImage()).ok());
   const Loaded loaded = Restart();
   EXPECT_EQ(loaded.index, server_.last_index());

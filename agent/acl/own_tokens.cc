@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "base/file.h"
+#include "base/data_file.h"
 #include "base/log.h"
 #include "base/mutex.h"
 
@@ -37,7 +37,20 @@ constexpr Kind kKinds[] = {
 
 constexpr size_t kTokensOctetsMax = 64 << 10;
 
-std::string PathIn(const std::string& data_dir) { return data_dir + "/acl-tokens.json"; }
+DataFile TokensFile(const Config& config) {
+  const auto is_valid = [](std::string_view text) {
+    return nlohmann::json::parse(text, nullptr, false).is_object();
+  };
+  return {config.acl.keep_tokens ? config.data_dir : "",
+          "acl-tokens.json",
+          {.bytes_max = kTokensOctetsMax, .is_valid = is_valid, .editable = true}};
+}
+
+// Requests and reloads come on several threads.
+Mutex& TokensFileMutex() {
+  static Mutex mutex;
+  return mutex;
+}
 
 using Tokens = std::map<OwnToken, std::string>;
 
@@ -54,20 +67,15 @@ Tokens TokensOf(const AclConfig& acl) {
           {OwnToken::kConfigFileServiceRegistration, acl.file_registration_token}};
 }
 
-bool StoresTokens(const Config& config) {
-  return config.acl.keep_tokens && !config.data_dir.empty();
-}
-
 Tokens ReadStoredTokens(const Config& config) {
-  if (!StoresTokens(config)) return {};
-  const absl::StatusOr<std::string> text = ReadFile(PathIn(config.data_dir), kTokensOctetsMax);
+  const absl::StatusOr<std::string> text = TokensFile(config).Read();
   if (absl::IsNotFound(text.status())) return {};
   const nlohmann::json kept =
       text.ok() ? nlohmann::json::parse(*text, nullptr, false) : nlohmann::json();
   if (!kept.is_object()) {
     PHAROS_LOG(kError, "agent",
                "Cannot read the tokens in %s; using the tokens from the configuration",
-               PathIn(config.data_dir));
+               TokensFile(config).path());
     return {};
   }
   Tokens stored;
@@ -83,14 +91,14 @@ absl::Status StoreTokens(const Config& config, const Tokens& tokens) {
   for (const auto& [token, secret] : tokens) {
     if (!secret.empty()) kept[NameOf(token)] = secret;
   }
-  return ReplaceFile(PathIn(config.data_dir), kept.dump(1) + "\n");
+  return TokensFile(config).Write(kept.dump(1) + "\n");
 }
 
 void WarnOfStoredToken(const Config& config, OwnToken token) {
   PHAROS_LOG(
       kWarn, "agent",
       "acl.tokens.%s is ignored: the token set through the API, stored in %s, takes precedence",
-      NameOf(token), PathIn(config.data_dir));
+      NameOf(token), TokensFile(config).path());
 }
 
 }  // namespace
@@ -132,6 +140,7 @@ void TakeOwnTokens(const Config& config, acl::AccessControl& access) {
 }
 
 void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessControl& access) {
+  const MutexLock lock(TokensFileMutex());
   const Tokens stored = ReadStoredTokens(next), old = TokensOf(before.acl);
   for (const auto& [token, secret] : TokensOf(next.acl)) {
     if (secret == old.at(token)) continue;
@@ -144,10 +153,7 @@ void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessContro
 }
 
 absl::Status KeepOwnToken(const Config& config, OwnToken which, const std::string& secret) {
-  if (!StoresTokens(config)) return absl::OkStatus();
-  // Requests come on several threads.
-  static Mutex file_mutex;
-  const MutexLock lock(file_mutex);
+  const MutexLock lock(TokensFileMutex());
   Tokens stored = ReadStoredTokens(config);
   stored[which] = secret;
   return StoreTokens(config, stored);

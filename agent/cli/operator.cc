@@ -8,7 +8,8 @@
 #include "absl/time/clock.h"
 #include "agent/cli/api_command.h"
 #include "agent/cli/rolling.h"
-#include "base/file.h"
+#include "agent/data_dir.h"
+#include "agent/node_id.h"
 #include "base/file_owner.h"
 #include "base/status_macros.h"
 #include "cluster/raft/data_directory.h"
@@ -17,8 +18,6 @@ namespace pharos::agent {
 namespace {
 
 using nlohmann::json;
-
-constexpr size_t kNodeIdOctetsMax = 256;
 
 absl::StatusOr<int> ListPeers(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
   ASSIGN_OR_RETURN(const ApiReply reply, client.Get("operator/raft/configuration"));
@@ -78,8 +77,8 @@ absl::StatusOr<int> Recover(const ApiClient&, const ParsedFlags& parsed, std::os
         "this makes the server in -data-dir the only server in its cluster. Data held only by the "
         "other servers is lost. Add -yes to confirm");
   }
-  ASSIGN_OR_RETURN(std::string node_id, ReadFile(data_dir + "/node-id", kNodeIdOctetsMax));
-  while (!node_id.empty() && node_id.back() == '\n') node_id.pop_back();
+  PrepareDataDir(data_dir);
+  ASSIGN_OR_RETURN(const std::string node_id, ReadNodeId(data_dir));
   const auto directory = cluster::DataDirectory::Open(data_dir, node_id);
   const absl::Status begun =
       directory.ok() ? (*directory)->BeginRecovery(absl::Now()) : directory.status();

@@ -8,23 +8,17 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "base/file.h"
 #include "base/log.h"
 
 namespace pharos::agent {
-namespace {
-
-constexpr size_t kZoneSettingsBytesMax = size_t{1} << 20;
-
-}  // namespace
 
 // The file's lines are the digest, the time, and each datacenter. Version 0.1 wrote only the first.
 ZoneSettings::ZoneSettings(const std::string& data_dir)
-    : path_(data_dir.empty() ? "" : data_dir + "/zone-settings") {
-  if (path_.empty()) return;
-  const absl::StatusOr<std::string> stored = ReadFile(path_, kZoneSettingsBytesMax);
-  if (!stored.ok()) return;
-  const std::vector<std::string> lines = absl::StrSplit(*stored, '\n', absl::SkipEmpty());
+    : file_(data_dir, "zone-settings", {.restore_if_missing = true}) {
+  const absl::StatusOr<std::string> stored = file_.Read();
+  if (absl::IsNotFound(stored.status())) return;
+  const std::vector<std::string> lines =
+      absl::StrSplit(stored.value_or(""), '\n', absl::SkipEmpty());
   uint32_t changed_unix_s = 0;
   const bool has_time = lines.size() > 1 && absl::SimpleAtoi(lines[1], &changed_unix_s);
   digest_ = has_time ? lines[0] : "";
@@ -63,10 +57,8 @@ std::set<std::string> ZoneSettings::datacenters() const {
 }
 
 void ZoneSettings::Store() const {
-  if (path_.empty()) return;
-  const absl::Status stored =
-      ReplaceFile(path_, absl::StrCat(*digest_, "\n", changed_unix_s_, "\n",
-                                      absl::StrJoin(datacenters(), "\n"), "\n"));
+  const absl::Status stored = file_.Write(absl::StrCat(*digest_, "\n", changed_unix_s_, "\n",
+                                                       absl::StrJoin(datacenters(), "\n"), "\n"));
   if (stored.ok()) return;
   PHAROS_LOG(kWarn, "agent.zone",
              "Secondaries may miss settings that change at the next restart: %s",

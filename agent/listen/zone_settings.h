@@ -12,6 +12,7 @@
 #include <string>
 
 #include "absl/time/time.h"
+#include "base/data_file.h"
 
 namespace pharos::agent {
 
@@ -45,7 +46,7 @@ class ZoneSettings {
  private:
   void Store() const;
 
-  const std::string path_;
+  const DataFile file_;
   std::optional<std::string> digest_;              // nullopt: no zone has been made yet.
   std::map<std::string, absl::Time> datacenters_;  // With the time that each was last known.
   int64_t changed_unix_s_ = 0;

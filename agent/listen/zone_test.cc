@@ -67,6 +67,7 @@ TEST_F(ZoneSettingsTest, AChangeRaisesTheSerialTwiceAndARestartDoesNot) {
 
 TEST_F(ZoneSettingsTest, AnOlderOrDamagedFileCountsAsAChange) {
   for (const char* stored : {"0.1.0 0123456789abcdef\n", "mixed\n", "", "a\n-1\n", "a\nx\ndc2\n"}) {
+    ASSERT_TRUE(DiscardCopies(folder_).ok());
     ASSERT_TRUE(ReplaceFile(folder_ + "/zone-settings", stored).ok());
     ZoneSettings settings(folder_);
     EXPECT_TRUE(settings.Update(current_, start_)) << stored;

@@ -198,8 +198,8 @@ void LocalAgent::Open() {
     ForgetOldMaintenance();
   });
   leases_ = std::make_unique<Leases>(*this, store_, *loop_, SecureRandomU64());
-  LoadKeptServices();
   LoadKeptMaintenance();
+  LoadKeptServices();
   leases_->Restore();
   subscription_ = catalog_.Subscribe([this, name = registry::LowerCase(node_name())](
                                          const registry::Changes& changes) {
@@ -324,7 +324,8 @@ void LocalAgent::LoadKeptServices() {
 void LocalAgent::LoadKeptChecks() {
   CheckIds ids;
   for (const auto& [id, check] : state_.checks) ids.Take(id, check.definition.service_id);
-  for (const KeptRegistration& kept : store_.Load(Kept::kCheck)) {
+  std::set<std::string> damaged;
+  for (const KeptRegistration& kept : store_.Load(Kept::kCheck, &damaged)) {
     absl::StatusOr<CheckDefinition> check = ParseCheckBody(kept.body, remote_scripts_);
     const bool has_service =
         check.ok() && (check->service_id.empty() || state_.FindService(check->service_id));
@@ -342,19 +343,61 @@ void LocalAgent::LoadKeptChecks() {
     ids.KeepApart(*check);
     AddCheck(*check, Source::kApi);
   }
+  for (const std::string& name : damaged) ReplaceDamagedCheck(name);
   ResumeMaintenance();
 }
 
-void LocalAgent::LoadKeptMaintenance() {
-  for (const KeptRegistration& kept : store_.Load(Kept::kMaintenance)) {
-    if (!kept.id.empty()) {
-      past_maintenance_[kept.id] = {kept.body, clock_.Now()};
-      continue;
+// The replacement is a critical TTL check. Only the catalog can tell which check the file held; if
+// it cannot, the replacement applies to the whole node.
+void LocalAgent::ReplaceDamagedCheck(const std::string& file_name) {
+  CheckDefinition check;
+  check.id = "damaged-check:" + file_name.substr(0, 8);
+  check.name = "Damaged check";
+  check.notes = "The stored definition of this check was damaged. Register it again";
+  check.ttl = absl::Minutes(1);
+  {
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
+    if (const auto* const node = snapshot->FindNode(registry::LowerCase(node_name()))) {
+      for (const auto& known : node->checks) {
+        if (Store::FileName(std::string(known->id)) != file_name) continue;
+        check.id = std::string(known->id);
+        check.service_id = std::string(known->service_id);
+      }
     }
-    AddMaintenance("", kept.body);
-    // Ahead of any instance that leases restore.
-    PushCheck(state_.checks[MaintenanceCheckId("")], [](const absl::Status&) {});
   }
+  const bool has_owner = check.service_id.empty() || state_.FindService(check.service_id);
+  if (!has_owner || state_.checks.contains(check.id)) return;
+  PHAROS_LOG(kError, "agent",
+             "Check \"%s\" replaces a damaged one and is critical. Register the check again, or "
+             "deregister this one",
+             check.id);
+  absl::Status stored = store_.Put(Kept::kCheck, check.id, http::CheckDefinitionJson(check));
+  if (stored.ok() && Store::FileName(check.id) != file_name) {
+    stored = store_.File(Kept::kCheck, file_name).Remove();
+  }
+  LogLeft("Damaged check", file_name, stored);
+  AddCheck(check, Source::kApi);
+}
+
+void LocalAgent::ReplaceDamagedMaintenance(const std::string& service_id) {
+  if (damaged_maintenance_.empty() || damaged_maintenance_.erase(Store::FileName(service_id)) == 0)
+    return;
+  const std::string reason = "The stored reason for this maintenance was damaged";
+  // If this fails, the damaged file has the same effect at the next start.
+  store_.Put(Kept::kMaintenance, service_id, reason).IgnoreError();
+  past_maintenance_[service_id] = {reason, clock_.Now()};
+}
+
+void LocalAgent::LoadKeptMaintenance() {
+  for (const KeptRegistration& kept : store_.Load(Kept::kMaintenance, &damaged_maintenance_)) {
+    past_maintenance_[kept.id] = {kept.body, clock_.Now()};
+  }
+  ReplaceDamagedMaintenance("");
+  const auto of_node = past_maintenance_.extract("");
+  if (of_node.empty()) return;
+  AddMaintenance("", of_node.mapped().reason);
+  // Ahead of any instance that leases restore.
+  PushCheck(state_.checks[MaintenanceCheckId("")], [](const absl::Status&) {});
 }
 
 // The catalog on disk lacks what changed while no leader was reached. The first sync is a second
@@ -412,6 +455,7 @@ absl::Status LocalAgent::TakeCheckIds(ServiceDefinition& service) const {
 void LocalAgent::AddService(ServiceDefinition definition, Source source) {
   FillTaggedAddresses(definition);
   const std::string id = definition.id;
+  ReplaceDamagedMaintenance(id);
   if (source != Source::kLease) TakeFromLease(id);
   if (source != Source::kLease && has_kept_checks_) ForgetMaintenance(id);
   service_waits_.OnChange(id);

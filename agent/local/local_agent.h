@@ -150,6 +150,9 @@ class LocalAgent {
   void LoadKeptChecks();
   // Maintenance is restored in two steps: before leases are, and once all services are known.
   void LoadKeptMaintenance();
+  // These two replace a file that is damaged beyond repair, so that no instance returns to DNS.
+  void ReplaceDamagedCheck(const std::string& file_name);
+  void ReplaceDamagedMaintenance(const std::string& service_id);
   void ResumeMaintenance();
   // How long a report of health may wait for the catalog, if it has to be repeated within `ttl`.
   absl::Duration ReportWait(absl::Duration ttl) const;
@@ -221,7 +224,8 @@ class LocalAgent {
   static constexpr absl::Duration kMaintenanceKept = absl::Minutes(10);
   static constexpr size_t kMaintenanceKeptMax = 1024;
   std::map<std::string, PastMaintenance> past_maintenance_;  // By the id of what is not held now.
-  bool has_kept_checks_ = false;                             // Those kept on disk have been loaded.
+  std::set<std::string> damaged_maintenance_;  // File names that no service has matched yet.
+  bool has_kept_checks_ = false;               // Those kept on disk have been loaded.
   std::atomic<int> alias_checks_ = 0;  // Read by the raft thread, for which nothing depends on it.
   Subscription subscription_, caught_up_;
   std::unique_ptr<Loop> loop_;

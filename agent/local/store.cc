@@ -4,17 +4,14 @@
 
 #include <algorithm>
 #include <array>
-#include <filesystem>
 #include <nlohmann/json.hpp>
 #include <utility>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
-#include "base/file.h"
 #include "base/json_writer.h"
 #include "base/log.h"
-#include "base/status_macros.h"
 #include "base/trouble.h"
 #include "http/json/shapes.h"
 
@@ -24,7 +21,6 @@ namespace {
 using nlohmann::json;
 
 constexpr size_t kStoredFileBytesMax = size_t{64} << 20;
-constexpr const char* kTtlFolder = "/checks/state";
 
 registry::Health HealthOf(const std::string& name) {
   if (name == "passing") return registry::Health::kPassing;
@@ -42,7 +38,7 @@ std::string Encode(const std::string& id, std::string_view body) {
   return writer.Take();
 }
 
-std::optional<KeptRegistration> Decode(const std::string& text) {
+std::optional<KeptRegistration> Decode(std::string_view text) {
   const json value = json::parse(text, nullptr, false);
   if (!value.is_object() || !value.contains("ID") || !value["ID"].is_string() ||
       !value.contains("Body") || !value["Body"].is_string()) {
@@ -51,81 +47,84 @@ std::optional<KeptRegistration> Decode(const std::string& text) {
   return KeptRegistration{value["ID"].get<std::string>(), value["Body"].get<std::string>()};
 }
 
-}  // namespace
+bool IsTtlState(std::string_view text) {
+  json value = json::parse(text, nullptr, false);
+  return value.is_object() && value["CheckID"].is_string() && value["Status"].is_string() &&
+         value["Output"].is_string() && value["ExpiresUnixMs"].is_number_integer();
+}
 
-std::string Store::FolderOf(Kept kept) const {
+std::string FolderOf(Kept kept) {
   switch (kept) {
     case Kept::kService:
-      return data_dir_ + "/services";
+      return "services";
     case Kept::kCheck:
-      return data_dir_ + "/checks";
+      return "checks";
     case Kept::kLease:
-      return data_dir_ + "/leases";
+      return "leases";
     case Kept::kMaintenance:
       break;
   }
-  return data_dir_ + "/maintenance";
+  return "maintenance";
 }
 
+}  // namespace
+
 // An id may hold any octets and be long, so a file is named for its hash.
-std::string Store::PathOf(const std::string& folder, const std::string& id) const {
+std::string Store::FileName(const std::string& id) {
   std::array<unsigned char, SHA256_DIGEST_LENGTH> digest;
   SHA256(reinterpret_cast<const unsigned char*>(id.data()), id.size(), digest.data());
   const absl::string_view octets(reinterpret_cast<const char*>(digest.data()), digest.size());
-  return absl::StrCat(folder, "/", absl::BytesToHexString(octets), ".json");
+  return absl::StrCat(absl::BytesToHexString(octets), ".json");
+}
+
+DataFile Store::File(Kept kept, const std::string& name) const {
+  return {data_dir_,
+          absl::StrCat(FolderOf(kept), "/", name),
+          {.bytes_max = kStoredFileBytesMax,
+           .is_valid = [](std::string_view text) { return Decode(text).has_value(); },
+           .durable = kept != Kept::kLease,
+           // Losing one of these would return an instance to DNS.
+           .restore_if_missing = kept == Kept::kCheck || kept == Kept::kMaintenance}};
+}
+
+DataFile Store::TtlFile(const std::string& id) const {
+  return {data_dir_,
+          "checks/state/" + FileName(id),
+          {.bytes_max = kStoredFileBytesMax,
+           .is_valid = IsTtlState,
+           .durable = false,
+           .restore_if_missing = true}};
 }
 
 absl::Status Store::Put(Kept kept, const std::string& id, std::string_view body) {
-  if (data_dir_.empty()) return absl::OkStatus();
-  const std::string folder = FolderOf(kept);
-  if (kept == Kept::kLease) {
-    const std::string path = PathOf(folder, id);
-    absl::Status put = ReplaceFileLoosely(path, Encode(id, body));
-    if (!absl::IsNotFound(put)) return put;
-    RETURN_IF_ERROR(CreateDirectories(folder));
-    return ReplaceFileLoosely(path, Encode(id, body));
+  absl::Status put = File(kept, FileName(id)).Write(Encode(id, body));
+  if (kept != Kept::kLease) {
+    ReportTrouble("agent", "The last registration was rejected because it could not be stored",
+                  put);
   }
-  absl::Status put = CreateDirectories(folder);
-  if (put.ok()) put = ReplaceFile(PathOf(folder, id), Encode(id, body));
-  ReportTrouble("agent", "The last registration was rejected because it could not be stored", put);
   return put;
 }
 
 absl::Status Store::Remove(Kept kept, const std::string& id) {
-  if (data_dir_.empty()) return absl::OkStatus();
-  const std::string folder = FolderOf(kept);
-  std::error_code none;
-  if (kept == Kept::kLease) {
-    std::filesystem::remove(PathOf(folder, id), none);
-    return absl::OkStatus();
-  }
-  if (!std::filesystem::exists(folder)) return absl::OkStatus();
-  return RemoveFile(PathOf(folder, id));
+  return File(kept, FileName(id)).Remove();
 }
 
 std::optional<KeptRegistration> Store::Find(Kept kept, const std::string& id) const {
-  if (data_dir_.empty()) return std::nullopt;
-  const absl::StatusOr<std::string> text =
-      ReadFile(PathOf(FolderOf(kept), id), kStoredFileBytesMax);
-  return text.ok() ? Decode(*text) : std::nullopt;
+  return Decode(File(kept, FileName(id)).Read().value_or(""));
 }
 
-std::vector<KeptRegistration> Store::Load(Kept kept) const {
+std::vector<KeptRegistration> Store::Load(Kept kept, std::set<std::string>* damaged) const {
   std::vector<KeptRegistration> found;
-  std::error_code none;
-  if (data_dir_.empty()) return found;
-  for (const auto& file : std::filesystem::directory_iterator(FolderOf(kept), none)) {
-    const std::string path = file.path().string();
-    if (!path.ends_with(".json")) continue;
-    const absl::StatusOr<std::string> text = ReadFile(path, kStoredFileBytesMax);
-    std::optional<KeptRegistration> kept_registration = text.ok() ? Decode(*text) : std::nullopt;
-    if (kept_registration) {
-      found.push_back(*std::move(kept_registration));
-    } else {
+  for (const std::string& name : ListDataFiles(data_dir_, FolderOf(kept))) {
+    if (!name.ends_with(".json")) continue;
+    const absl::StatusOr<std::string> text = File(kept, name).Read();
+    if (std::optional<KeptRegistration> registration = Decode(text.value_or(""))) {
+      found.push_back(*std::move(registration));
+    } else if (!absl::IsNotFound(text.status())) {
       PHAROS_LOG(kError, "agent",
-                 "Cannot read %s, skipping its registration: %s. Expected a file written by this "
-                 "agent; remove it or register again",
-                 path, text.ok() ? "unrecognized format" : std::string(text.status().message()));
+                 "Cannot load a stored registration: %s. Register it again, or remove the file",
+                 text.status().message());
+      if (damaged != nullptr) damaged->insert(name);
     }
   }
   std::sort(found.begin(), found.end(),
@@ -135,7 +134,6 @@ std::vector<KeptRegistration> Store::Load(Kept kept) const {
 
 void Store::PutTtl(const std::string& id, const KeptTtl& ttl) {
   if (data_dir_.empty()) return;
-  const std::string folder = data_dir_ + kTtlFolder;
   JsonWriter writer;
   writer.BeginObject();
   writer.Field("CheckID", id);
@@ -143,8 +141,7 @@ void Store::PutTtl(const std::string& id, const KeptTtl& ttl) {
   writer.Field("Output", ttl.output);
   writer.IntField("ExpiresUnixMs", absl::ToUnixMillis(ttl.deadline));
   writer.EndObject();
-  absl::Status put = ReplaceFileLoosely(PathOf(folder, id), writer.Take());
-  if (absl::IsNotFound(put) && CreateDirectories(folder).ok()) return PutTtl(id, ttl);
+  const absl::Status put = TtlFile(id).Write(writer.Take());
   const bool failed_before = std::exchange(ttl_fails_, !put.ok());
   if (put.ok() || failed_before) return;
   PHAROS_LOG(kError, "agent", "Cannot save TTL check states, so they will be lost on restart: %s",
@@ -152,14 +149,11 @@ void Store::PutTtl(const std::string& id, const KeptTtl& ttl) {
 }
 
 void Store::RemoveTtl(const std::string& id) {
-  std::error_code none;
-  if (!data_dir_.empty()) std::filesystem::remove(PathOf(data_dir_ + kTtlFolder, id), none);
+  TtlFile(id).Remove().IgnoreError();  // The state expires with its TTL.
 }
 
 std::optional<KeptTtl> Store::LoadTtl(const std::string& id) const {
-  if (data_dir_.empty()) return std::nullopt;
-  const absl::StatusOr<std::string> text =
-      ReadFile(PathOf(data_dir_ + kTtlFolder, id), kStoredFileBytesMax);
+  const absl::StatusOr<std::string> text = TtlFile(id).Read();
   if (!text.ok()) return std::nullopt;
   const json value = json::parse(*text, nullptr, false);
   if (!value.is_object() || value.value("CheckID", "") != id) return std::nullopt;

@@ -3,12 +3,14 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "base/data_file.h"
 #include "registry/types.h"
 
 namespace pharos::agent {
@@ -38,8 +40,12 @@ class Store {
   absl::Status Remove(Kept kept, const std::string& id);
   // nullopt: none is kept, or it cannot be read.
   std::optional<KeptRegistration> Find(Kept kept, const std::string& id) const;
-  // Everything of a kind, by id. What cannot be read is left where it is, and said in the log.
-  std::vector<KeptRegistration> Load(Kept kept) const;
+  // Everything of a kind, by id. Files that are damaged beyond repair are logged and left where
+  // they are, and their names are added to `damaged`.
+  std::vector<KeptRegistration> Load(Kept kept, std::set<std::string>* damaged = nullptr) const;
+  // The name is a hash of the ID, so it still identifies a damaged file.
+  static std::string FileName(const std::string& id);
+  DataFile File(Kept kept, const std::string& name) const;
 
   // Survives the process, but perhaps not the machine: a check is told again within its TTL.
   void PutTtl(const std::string& id, const KeptTtl& ttl);
@@ -48,8 +54,7 @@ class Store {
   std::optional<KeptTtl> LoadTtl(const std::string& id) const;
 
  private:
-  std::string FolderOf(Kept kept) const;
-  std::string PathOf(const std::string& folder, const std::string& id) const;
+  DataFile TtlFile(const std::string& id) const;
 
   std::string data_dir_;
   bool ttl_fails_ = false;  // Which the log has been told.

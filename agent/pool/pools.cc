@@ -13,6 +13,8 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "cluster/gossip/coordinate.h"
+#include "cluster/gossip/keyring_file.h"
+#include "cluster/gossip/snapshot_file.h"
 #include "cluster/gossip_tags.h"
 
 namespace pharos::agent {
@@ -73,11 +75,8 @@ PoolOptions MakeOptions(const Config& config, const PoolConfig& pool, const std:
   };
   options.retry_interval = pool.retry_interval;
   options.retry_max = pool.retry_max;
-  if (!config.data_dir.empty()) {
-    const std::string base = absl::StrCat(config.data_dir, "/serf/", file);
-    options.snapshot_path = base + ".snapshot";
-    if (config.gossip.keep_keys) options.keyring_path = base + ".keyring";
-  }
+  options.snapshot_file = gossip::MemberListFile(config.data_dir, file);
+  if (config.gossip.keep_keys) options.keyring_file = gossip::KeyringFile(config.data_dir, file);
   return options;
 }
 

@@ -47,6 +47,7 @@ void ClientRole::StartRenewal(const Config& config, std::vector<std::string> joi
                               const acl::AccessControl& access) {
   cluster::CertificateRenewal::Options options = {
       .tls = tls(),
+      .file = cluster::IssuedCertificateFile(config.data_dir),
       .node = config.node_name,
       .dns_names = config.cluster.auto_encrypt.dns_san,
       .ip_addresses = config.cluster.auto_encrypt.ip_san,

@@ -6,7 +6,6 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
-#include "base/file.h"
 #include "base/log.h"
 #include "base/monotonic.h"
 #include "base/status_macros.h"
@@ -83,9 +82,9 @@ absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(PartCacheOptions opt
                                                             PathFinder& paths, const Clock& clock) {
   RETURN_IF_ERROR(CheckPeerTls(options.tls));
   std::unique_ptr<PartCache> catalog(new PartCache(std::move(options), paths, clock));
-  if (const std::string& folder = catalog->options_.data_dir; !folder.empty()) {
-    catalog->kept_path_ = folder + "/replica/parts";
-  }
+  catalog->kept_file_ = {catalog->options_.data_dir,
+                         "replica/parts",
+                         {.bytes_max = kKeptOctetsMax, .repairable = false}};
   catalog->loop_->PostAndWait([&] {
     catalog->LoadKept();
     catalog->ticker_ = std::make_unique<LoopTimer>(catalog->loop_->uv());
@@ -624,13 +623,12 @@ void PartCache::ApplyLocally(catalog::v1::Command command) {
 // The copy on disk --------------------------------------------------------------------------------
 
 void PartCache::LoadKept() {
-  const absl::StatusOr<std::string> file =
-      kept_path_.empty() ? absl::NotFoundError("") : ReadFile(kept_path_, kKeptOctetsMax);
-  if (file.ok()) {
-    const auto kept = DecodeKeptParts(AsOctets(*file));
+  const absl::StatusOr<std::string> file = kept_file_.Read();
+  if (!absl::IsNotFound(file.status())) {
+    const auto kept = file.ok() ? DecodeKeptParts(AsOctets(*file)) : file.status();
     if (!kept.ok()) {
-      PHAROS_LOG(kWarn, "agent.remote", "Ignoring the cached catalog entries in %s: %s", kept_path_,
-                 std::string(kept.status().message()));
+      PHAROS_LOG(kWarn, "agent.remote", "Ignoring the cached catalog entries in %s: %s",
+                 kept_file_.path(), std::string(kept.status().message()));
     } else {
       for (const peer::v1::KeptPart& each : *kept) TakeKept(each);
       PHAROS_LOG(kInfo, "agent.remote", "Loaded cached catalog entries: count=%d", part_count_);
@@ -668,7 +666,7 @@ void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
 }
 
 void PartCache::Keep(bool last) {
-  if (kept_path_.empty() || keeping_ || (part_count_ == 0 && !unkept_)) return;
+  if (!kept_file_.is_stored() || keeping_ || (part_count_ == 0 && !unkept_)) return;
   const uint64_t now = NowMs();
   // After a crash, parts count as being as old as the file. A short `max_stale` would notice.
   const bool is_urgent = unkept_ || options_.max_stale < absl::Milliseconds(10 * kStampMs);
@@ -690,8 +688,7 @@ void PartCache::Keep(bool last) {
   unkept_ = false;
   kept_ms_ = now;
   keep_loop_->Post([this, parts = std::move(parts)] {
-    absl::Status kept = CreateDirectories(options_.data_dir + "/replica");
-    if (kept.ok()) kept = ReplaceFile(kept_path_, EncodeKeptParts(parts));
+    const absl::Status kept = kept_file_.Write(EncodeKeptParts(parts));
     ReportTrouble("agent.remote", "Cannot save cached catalog entries", kept);
     ++(kept.ok() ? counters_.kept : counters_.keep_failures);
     loop_->Post([this] { keeping_ = false; });

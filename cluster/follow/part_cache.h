@@ -17,6 +17,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/clock.h"
+#include "base/data_file.h"
 #include "base/loop.h"
 #include "base/mutex.h"
 #include "base/published.h"
@@ -246,7 +247,7 @@ class PartCache {
   bool unkept_ = false;  // Something has changed since it was last written.
   bool keeping_ = false;
   uint64_t kept_ms_ = 0;
-  std::string kept_path_;
+  DataFile kept_file_;
   uint64_t streams_ = 0;
   bool closing_ = false;
   // Datacenters, the nearest first, and since when nobody has told of them; 0: somebody does.

@@ -22,9 +22,9 @@ std::string NewFolder() {
 }
 
 TEST(SnapshotFile, RemembersWhoWasAlive) {
-  const std::string path = NewFolder() + "/local.snapshot";
+  const DataFile stored = MemberListFile(NewFolder(), "local");
   {
-    auto file = *SnapshotFile::Open(path, false);
+    auto file = SnapshotFile::Open(stored, false);
     file->SetAlive("a", "10.0.0.1:7946");
     file->SetAlive("b with blanks", "[::1]:7946");
     file->SetAlive("c", "10.0.0.3:7946");
@@ -32,7 +32,7 @@ TEST(SnapshotFile, RemembersWhoWasAlive) {
     file->SetClocks(7, 8, 9);
     EXPECT_TRUE(file->Flush().ok());
   }
-  const auto again = *SnapshotFile::Open(path, false);
+  const auto again = SnapshotFile::Open(stored, false);
   EXPECT_THAT(again->memory().alive,
               ElementsAre(Pair("a", "10.0.0.1:7946"), Pair("b with blanks", "[::1]:7946")));
   EXPECT_EQ(again->memory().clock, 7u);
@@ -41,28 +41,26 @@ TEST(SnapshotFile, RemembersWhoWasAlive) {
 }
 
 TEST(SnapshotFile, ForgetsWhereTheNodeLeft) {
-  const std::string path = NewFolder() + "/local.snapshot";
+  const DataFile stored = MemberListFile(NewFolder(), "local");
   {
-    auto file = *SnapshotFile::Open(path, false);
+    auto file = SnapshotFile::Open(stored, false);
     file->SetAlive("a", "10.0.0.1:7946");
     file->SetLeft();
     EXPECT_TRUE(file->Flush().ok());
   }
-  const std::string text = *ReadFile(path, 1 << 20);
+  const std::string text = *stored.Read();
   EXPECT_THAT(ParsePoolMemory(text, false).alive, IsEmpty());
   EXPECT_THAT(ParsePoolMemory(text, true).alive, ElementsAre(Pair("a", "10.0.0.1:7946")));
 }
 
-TEST(SnapshotFile, IsWrittenAnewBeforeItGrows) {
-  const std::string path = NewFolder() + "/local.snapshot";
-  auto file = *SnapshotFile::Open(path, false);
-  for (int i = 0; i < 20'000; ++i) {
-    file->SetAlive("a", i % 2 == 0 ? "10.0.0.1:7946" : "10.0.0.2:7946");
-    ASSERT_TRUE(file->Flush().ok());
+TEST(SnapshotFile, TellsWhetherAnOlderVersionWroteIt) {
+  const DataFile stored = MemberListFile(NewFolder(), "local");
+  SnapshotFile::Open(stored, false);
+  EXPECT_FALSE(IsOfOlderVersion(stored));
+  for (const std::string text : {"", "clock: 0\n", "alive: a 10.0.0.1:7946\nclock: 0\n"}) {
+    ASSERT_TRUE(ReplaceFile(stored.path(), text).ok());
+    EXPECT_EQ(IsOfOlderVersion(stored), !text.empty()) << text;
   }
-  struct stat status {};
-  ASSERT_EQ(stat(path.c_str(), &status), 0);
-  EXPECT_LT(status.st_size, 129 << 10);
 }
 
 TEST(ParsePoolMemory, PassesOverWhatIsMalformed) {
@@ -74,37 +72,39 @@ TEST(ParsePoolMemory, PassesOverWhatIsMalformed) {
 }
 
 TEST(KeyringFile, KeepsTheOrderAndIsPrivate) {
-  const std::string path = NewFolder() + "/serf/local.keyring";
+  const std::string folder = NewFolder();
+  const DataFile stored = KeyringFile(folder, "local"), missing = KeyringFile(folder, "remote");
   const std::string a(16, 'a'), b(32, 'b'), c(24, 'c');
-  ASSERT_TRUE(SaveKeyring(path, Keyring({b, a})).ok());
+  ASSERT_TRUE(SaveKeyring(stored, Keyring({b, a})).ok());
   const struct {
     const char* shows;
-    std::string file, configured;
+    DataFile file;
+    std::string configured;
     std::vector<std::string> want;
     bool passes_over;
   } kRows[] = {
-      {"the file alone", path, "", {b, a}, false},
-      {"the same primary key", path, FormatKey(b), {b, a}, false},
-      {"one that is primary no more", path, FormatKey(a), {b, a}, true},
-      {"one that was removed", path, FormatKey(c), {b, a}, true},
-      {"no file yet", path + ".new", FormatKey(a), {a}, false},
-      {"a key that never fitted is not kept", path + ".new", FormatKey(c), {c}, false},
-      {"no file at all", "", FormatKey(a), {a}, false},
+      {"the file alone", stored, "", {b, a}, false},
+      {"the same primary key", stored, FormatKey(b), {b, a}, false},
+      {"one that is primary no more", stored, FormatKey(a), {b, a}, true},
+      {"one that was removed", stored, FormatKey(c), {b, a}, true},
+      {"no file yet", missing, FormatKey(a), {a}, false},
+      {"a key that never fitted is not kept", missing, FormatKey(c), {c}, false},
+      {"no file at all", {}, FormatKey(a), {a}, false},
   };
   for (const auto& row : kRows) {
     const absl::StatusOr<LoadedKeyring> loaded = LoadKeyring(row.file, row.configured);
     ASSERT_TRUE(loaded.ok()) << row.shows;
     EXPECT_EQ(loaded->keyring.keys(), row.want) << row.shows;
     EXPECT_EQ(loaded->passes_over_configured, row.passes_over) << row.shows;
-    EXPECT_EQ(loaded->kept, row.file == path) << row.shows;
+    EXPECT_EQ(loaded->kept, row.file.path() == stored.path()) << row.shows;
   }
-  EXPECT_FALSE(LoadKeyring(path, "c2hvcnQ=").ok());
+  EXPECT_FALSE(LoadKeyring(stored, "c2hvcnQ=").ok());
   struct stat status {};
-  ASSERT_EQ(stat(path.c_str(), &status), 0);
+  ASSERT_EQ(stat(stored.path().c_str(), &status), 0);
   EXPECT_EQ(status.st_mode & 0777, 0600u);
-  ASSERT_TRUE(ReplaceFile(path, "[\"c2hvcnQ=\"]").ok());
-  EXPECT_THAT(std::string(LoadKeyring(path, "").status().message()),
-              testing::HasSubstr("it is 5 bytes long"));
+  ASSERT_TRUE(ReplaceFile(missing.path(), "[\"c2hvcnQ=\"]").ok());
+  EXPECT_THAT(std::string(LoadKeyring(missing, "").status().message()),
+              testing::HasSubstr("keys of 16, 24 or 32 bytes"));
 }
 
 TEST(ParseJoinAddress, TakesWhatPeopleWrite) {

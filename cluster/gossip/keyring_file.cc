@@ -1,10 +1,9 @@
 #include "cluster/gossip/keyring_file.h"
 
 #include <nlohmann/json.hpp>
+#include <optional>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
-#include "base/file.h"
 #include "base/json_writer.h"
 #include "base/status_macros.h"
 
@@ -13,32 +12,37 @@ namespace {
 
 constexpr size_t kFileOctetsMax = 64 << 10;
 
-absl::Status BadFile(const std::string& path, std::string_view why) {
-  return absl::InvalidArgumentError(absl::StrFormat(
-      "%s: %s; expected a JSON list of base64 keys. Fix or remove the file", path, why));
+std::optional<Keyring> ParseKeyring(std::string_view text) {
+  const auto list = nlohmann::json::parse(text, nullptr, false);
+  if (!list.is_array()) return std::nullopt;
+  Keyring keyring;
+  for (const auto& key : list) {
+    const absl::StatusOr<std::string> parsed =
+        ParseKey(key.is_string() ? key.get<std::string>() : "");
+    if (!parsed.ok() || !keyring.Install(*parsed).ok()) return std::nullopt;
+  }
+  return keyring;
 }
 
 }  // namespace
 
-absl::StatusOr<LoadedKeyring> LoadKeyring(const std::string& path, const std::string& configured) {
-  LoadedKeyring loaded;
-  if (!path.empty()) {
-    const absl::StatusOr<std::string> text = ReadFile(path, kFileOctetsMax);
-    if (!text.ok() && !absl::IsNotFound(text.status())) return text.status();
-    loaded.kept = text.ok();
-    if (loaded.kept) {
-      const auto list = nlohmann::json::parse(*text, nullptr, false);
-      if (!list.is_array()) return BadFile(path, "not a list");
-      for (const auto& key : list) {
-        if (!key.is_string()) return BadFile(path, "a key is not a string");
-        const absl::StatusOr<std::string> parsed = ParseKey(key.get<std::string>());
-        if (!parsed.ok())
-          return BadFile(path,
-                         absl::StrCat("invalid key: ", std::string(parsed.status().message())));
-        RETURN_IF_ERROR(loaded.keyring.Install(*parsed));
-      }
-    }
+DataFile KeyringFile(const std::string& data_dir, const std::string& pool) {
+  const auto is_valid = [](std::string_view text) { return ParseKeyring(text).has_value(); };
+  return {data_dir,
+          absl::StrCat("serf/", pool, ".keyring"),
+          {.bytes_max = kFileOctetsMax, .is_valid = is_valid, .editable = true}};
+}
+
+absl::StatusOr<LoadedKeyring> LoadKeyring(const DataFile& file, const std::string& configured) {
+  const absl::StatusOr<std::string> text = file.Read();
+  if (absl::IsDataLoss(text.status())) {
+    return absl::DataLossError(absl::StrCat(
+        text.status().message(),
+        "; expected a JSON list of base64 keys of 16, 24 or 32 bytes. Fix or remove the file"));
   }
+  if (!text.ok() && !absl::IsNotFound(text.status())) return text.status();
+  LoadedKeyring loaded{.keyring = ParseKeyring(text.value_or("")).value_or(Keyring()),
+                       .kept = text.ok()};
   if (configured.empty()) return loaded;
   ASSIGN_OR_RETURN(std::string key, ParseKey(configured));
   if (loaded.kept) {
@@ -50,14 +54,12 @@ absl::StatusOr<LoadedKeyring> LoadKeyring(const std::string& path, const std::st
   return loaded;
 }
 
-absl::Status SaveKeyring(const std::string& path, const Keyring& keyring) {
+absl::Status SaveKeyring(const DataFile& file, const Keyring& keyring) {
   JsonWriter json;
   json.BeginArray();
   for (const std::string& key : keyring.keys()) json.String(FormatKey(key));
   json.EndArray();
-  const size_t slash = path.rfind('/');
-  if (slash != std::string::npos) RETURN_IF_ERROR(CreateDirectories(path.substr(0, slash)));
-  return ReplaceFile(path, json.Take() + "\n", 0600);
+  return file.Write(json.Take() + "\n");
 }
 
 }  // namespace pharos::gossip

@@ -6,9 +6,13 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "base/data_file.h"
 #include "cluster/gossip/keyring.h"
 
 namespace pharos::gossip {
+
+// `pool` is "local" or "remote".
+DataFile KeyringFile(const std::string& data_dir, const std::string& pool);
 
 struct LoadedKeyring {
   Keyring keyring;
@@ -21,9 +25,9 @@ struct LoadedKeyring {
 // there it alone counts, so that no key comes back that was removed: so it is not for here to
 // write it, but for who has found that the key fits. The error names the file and what is wrong,
 // and shows no key.
-absl::StatusOr<LoadedKeyring> LoadKeyring(const std::string& path, const std::string& configured);
+absl::StatusOr<LoadedKeyring> LoadKeyring(const DataFile& file, const std::string& configured);
 
 // Replaces the file, for its owner's eyes only.
-absl::Status SaveKeyring(const std::string& path, const Keyring& keyring);
+absl::Status SaveKeyring(const DataFile& file, const Keyring& keyring);
 
 }  // namespace pharos::gossip

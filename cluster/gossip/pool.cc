@@ -49,10 +49,10 @@ const char* EventName(MemberEvent::Kind kind) {
 
 // Those kept, or, where their file is damaged, that of the configuration.
 absl::StatusOr<LoadedKeyring> LoadKeys(const PoolOptions& options) {
-  absl::StatusOr<LoadedKeyring> loaded = LoadKeyring(options.keyring_path, options.encrypt_key);
-  if (!absl::IsInvalidArgument(loaded.status()) || options.keyring_path.empty()) return loaded;
+  absl::StatusOr<LoadedKeyring> loaded = LoadKeyring(options.keyring_file, options.encrypt_key);
+  if (loaded.ok()) return loaded;
   const absl::Status why = loaded.status();
-  ASSIGN_OR_RETURN(LoadedKeyring configured, LoadKeyring("", options.encrypt_key));
+  ASSIGN_OR_RETURN(LoadedKeyring configured, LoadKeyring({}, options.encrypt_key));
   if (configured.keyring.empty()) {
     // One that nobody has: without any, this agent would say in clear what was secret.
     std::array<uint8_t, 32> key{};
@@ -120,11 +120,10 @@ absl::Status Pool::Open() {
                "and has a different primary key. If the key was rotated, update the configuration, "
                "because a rebuilt agent has no other key to join with. If the keyring is wrong, "
                "remove the file and restart",
-               options_.keyring_path);
+               options_.keyring_file.path());
   }
-  if (!options_.snapshot_path.empty()) {
-    ASSIGN_OR_RETURN(snapshot_,
-                     SnapshotFile::Open(options_.snapshot_path, options_.rejoin_after_leave));
+  if (options_.snapshot_file.is_stored()) {
+    snapshot_ = SnapshotFile::Open(options_.snapshot_file, options_.rejoin_after_leave);
   }
   security_ = {.keyring = &keyring_,
                .label = {},
@@ -189,8 +188,8 @@ void Pool::StartSerf() {
   options_.advertise = serf.address;
   serf.keyring = &keyring_;
   serf.save_keys = [this](const Keyring& keyring) {
-    if (options_.keyring_path.empty()) return absl::OkStatus();
-    absl::Status saved = SaveKeyring(options_.keyring_path, keyring);
+    if (!options_.keyring_file.is_stored()) return absl::OkStatus();
+    absl::Status saved = SaveKeyring(options_.keyring_file, keyring);
     keyring_kept_ = keyring_kept_ || saved.ok();
     return saved;
   };
@@ -463,10 +462,11 @@ void Pool::HandleEvents(SerfOutputs& outputs) {
 }
 
 void Pool::KeepKeyring() {
-  if (keyring_kept_ || keyring_.empty() || options_.keyring_path.empty()) return;
-  const absl::Status saved = SaveKeyring(options_.keyring_path, keyring_);
+  if (keyring_kept_ || keyring_.empty() || !options_.keyring_file.is_stored()) return;
+  const absl::Status saved = SaveKeyring(options_.keyring_file, keyring_);
   ReportTrouble(options_.log_component,
-                absl::StrCat("Cannot save the gossip key to ", options_.keyring_path), saved);
+                absl::StrCat("Cannot save the gossip key to ", options_.keyring_file.path()),
+                saved);
   keyring_kept_ = saved.ok();
 }
 
@@ -508,9 +508,10 @@ void Pool::FlushSnapshot() {
   if (!serf_->leaving()) {
     snapshot_->SetClocks(serf_->clock(), serf_->event_clock(), serf_->query_clock());
   }
-  ReportTrouble(options_.log_component,
-                absl::StrCat("The member list in ", options_.snapshot_path, " cannot be saved"),
-                snapshot_->Flush());
+  ReportTrouble(
+      options_.log_component,
+      absl::StrCat("The member list in ", options_.snapshot_file.path(), " cannot be saved"),
+      snapshot_->Flush());
 }
 
 void Pool::Run(const std::function<void(Serf& serf, absl::Time now)>& work) {

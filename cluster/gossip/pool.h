@@ -16,6 +16,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/cidr.h"
+#include "base/data_file.h"
 #include "base/host_lookup.h"
 #include "base/loop.h"
 #include "base/socket.h"
@@ -35,9 +36,9 @@ struct PoolOptions {
   SerfOptions serf;
   std::vector<Cidr> allowed;  // Whose nodes may be here; empty: everybody's.
   std::string encrypt_key;    // Base64; empty: none but those of the file.
-  std::string keyring_path;   // Empty: keys are kept in memory.
+  DataFile keyring_file;      // By default, keys are kept in memory.
   bool verify_incoming = true, verify_outgoing = true;
-  std::string snapshot_path;  // Empty: nothing is remembered.
+  DataFile snapshot_file;  // By default, nothing is remembered.
   bool rejoin_after_leave = false;
   uint16_t default_port = 8301;  // Of addresses to join without one.
   // Addresses as Join takes them, or what `discover` knows. `start_join` is tried once,

@@ -1,28 +1,18 @@
 #include "cluster/gossip/snapshot_file.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
-#include <algorithm>
-#include <cerrno>
 #include <optional>
-#include <system_error>
+#include <utility>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "base/file.h"
-#include "base/socket.h"
-#include "base/status_macros.h"
 
 namespace pharos::gossip {
 namespace {
 
 constexpr size_t kSnapshotBytesMax = 64 << 20;
-constexpr size_t kRewriteOctets = 128 << 10;
-constexpr size_t kOctetsOfMember = 128;
-// The size of a file that is not what it was to be when it was opened.
-constexpr size_t kUnwritten = size_t{1} << 62;
+// Older versions skip this line and do not write it.
+constexpr char kFirstLine[] = "# Pharos member list\n";
 
 // What is behind `prefix` in a line that begins with it.
 std::optional<std::string_view> Behind(std::string_view line, std::string_view prefix) {
@@ -67,73 +57,53 @@ PoolMemory ParsePoolMemory(std::string_view text, bool rejoin_after_leave) {
   return memory;
 }
 
-absl::StatusOr<std::unique_ptr<SnapshotFile>> SnapshotFile::Open(std::string path,
-                                                                 bool rejoin_after_leave) {
-  std::unique_ptr<SnapshotFile> file(new SnapshotFile(std::move(path)));
-  absl::StatusOr<std::string> text = ReadFile(file->path_, kSnapshotBytesMax);
-  if (text.ok()) file->memory_ = ParsePoolMemory(*text, rejoin_after_leave);
-  // What cannot be written now is written anew by Flush, which also says why it cannot.
-  if (!file->Rewrite().ok()) file->file_octets_ = kUnwritten;
-  return file;
+DataFile MemberListFile(const std::string& data_dir, const std::string& pool) {
+  return {data_dir,
+          absl::StrCat("serf/", pool, ".snapshot"),
+          {.bytes_max = kSnapshotBytesMax, .durable = false}};
+}
+
+bool IsOfOlderVersion(const DataFile& file) {
+  const std::string text = ReadFile(file.path(), kSnapshotBytesMax).value_or("");
+  return text.starts_with("alive: ") || text.starts_with("clock: ");
+}
+
+std::unique_ptr<SnapshotFile> SnapshotFile::Open(DataFile file, bool rejoin_after_leave) {
+  std::unique_ptr<SnapshotFile> opened(new SnapshotFile(std::move(file)));
+  opened->memory_ = ParsePoolMemory(opened->file_.Read().value_or(""), rejoin_after_leave);
+  opened->Flush().IgnoreError();  // The next call tries again, and its error is reported.
+  return opened;
 }
 
 void SnapshotFile::SetAlive(const std::string& name, const std::string& address) {
   // A name with a line break in it would be read as two lines.
   if (name.find('\n') != std::string::npos) return;
-  std::string& known = memory_.alive[name];
-  if (known == address) return;
-  known = address;
-  absl::StrAppend(&pending_, "alive: ", name, " ", address, "\n");
+  is_changed_ |= std::exchange(memory_.alive[name], address) != address;
 }
 
 void SnapshotFile::SetGone(const std::string& name) {
-  if (memory_.alive.erase(name) > 0) absl::StrAppend(&pending_, "not-alive: ", name, "\n");
+  is_changed_ |= memory_.alive.erase(name) > 0;
 }
 
 void SnapshotFile::SetClocks(LamportTime clock, LamportTime event_clock, LamportTime query_clock) {
-  if (clock != memory_.clock) absl::StrAppend(&pending_, "clock: ", clock, "\n");
-  if (event_clock != memory_.event_clock) {
-    absl::StrAppend(&pending_, "event-clock: ", event_clock, "\n");
-  }
-  if (query_clock != memory_.query_clock) {
-    absl::StrAppend(&pending_, "query-clock: ", query_clock, "\n");
-  }
-  memory_.clock = clock;
-  memory_.event_clock = event_clock;
-  memory_.query_clock = query_clock;
+  is_changed_ |= std::exchange(memory_.clock, clock) != clock;
+  is_changed_ |= std::exchange(memory_.event_clock, event_clock) != event_clock;
+  is_changed_ |= std::exchange(memory_.query_clock, query_clock) != query_clock;
 }
 
-void SnapshotFile::SetLeft() { pending_ += "leave\n"; }
+void SnapshotFile::SetLeft() { has_left_ = is_changed_ = true; }
 
 absl::Status SnapshotFile::Flush() {
-  if (pending_.empty() && file_octets_ != kUnwritten) return absl::OkStatus();
-  const size_t octets_max = std::max(kRewriteOctets, 2 * kOctetsOfMember * memory_.alive.size());
-  const bool left = pending_.ends_with("leave\n");
-  if (file_octets_ + pending_.size() > octets_max && !left) return Rewrite();
-  const Socket file(open(path_.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600));
-  const ssize_t written = file.fd() < 0 ? -1 : write(file.fd(), pending_.data(), pending_.size());
-  if (written != static_cast<ssize_t>(pending_.size())) {
-    return absl::UnavailableError(
-        absl::StrFormat("cannot write %s: %s", path_, std::generic_category().message(errno)));
-  }
-  file_octets_ += pending_.size();
-  pending_.clear();
-  return absl::OkStatus();
-}
-
-absl::Status SnapshotFile::Rewrite() {
-  std::string text;
+  if (!is_changed_) return absl::OkStatus();
+  std::string text = kFirstLine;
   for (const auto& [name, address] : memory_.alive) {
     absl::StrAppend(&text, "alive: ", name, " ", address, "\n");
   }
   absl::StrAppend(&text, "clock: ", memory_.clock, "\nevent-clock: ", memory_.event_clock,
-                  "\nquery-clock: ", memory_.query_clock, "\n");
-  const size_t slash = path_.rfind('/');
-  if (slash != std::string::npos) RETURN_IF_ERROR(CreateDirectories(path_.substr(0, slash)));
-  RETURN_IF_ERROR(ReplaceFileLoosely(path_, text));
-  file_octets_ = text.size();
-  pending_.clear();
-  return absl::OkStatus();
+                  "\nquery-clock: ", memory_.query_clock, "\n", has_left_ ? "leave\n" : "");
+  absl::Status written = file_.Write(text);
+  is_changed_ = !written.ok();
+  return written;
 }
 
 }  // namespace pharos::gossip

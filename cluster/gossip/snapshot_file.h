@@ -1,15 +1,14 @@
 // What a node remembers of its pool over a restart: who was alive, and the Lamport clocks, as Serf
-// writes it: lines that are appended, and now and then a file written anew.
+// writes it.
 #pragma once
 
-#include <cstdio>
 #include <map>
 #include <memory>
 #include <string>
 #include <string_view>
 
 #include "absl/status/status.h"
-#include "absl/status/statusor.h"
+#include "base/data_file.h"
 #include "cluster/gossip/serf_messages.h"
 
 namespace pharos::gossip {
@@ -23,12 +22,16 @@ struct PoolMemory {
 // before the node left counts as well.
 PoolMemory ParsePoolMemory(std::string_view text, bool rejoin_after_leave);
 
+// `pool` is "local" or "remote".
+DataFile MemberListFile(const std::string& data_dir, const std::string& pool);
+// Whether the file was last written by a version that keeps no copies (base/data_file.h).
+bool IsOfOlderVersion(const DataFile& file);
+
 // One thread. Errors of the disk cost the memory, not the pool; they are returned to be logged.
 class SnapshotFile {
  public:
-  // Reads the file if there is one, and goes on with it. The error says what cannot be read.
-  static absl::StatusOr<std::unique_ptr<SnapshotFile>> Open(std::string path,
-                                                            bool rejoin_after_leave);
+  // Reads the file if it can, and writes it again.
+  static std::unique_ptr<SnapshotFile> Open(DataFile file, bool rejoin_after_leave);
 
   const PoolMemory& memory() const { return memory_; }
 
@@ -41,13 +44,12 @@ class SnapshotFile {
   absl::Status Flush();
 
  private:
-  explicit SnapshotFile(std::string path) : path_(std::move(path)) {}
-  absl::Status Rewrite();
+  explicit SnapshotFile(DataFile file) : file_(std::move(file)) {}
 
-  std::string path_;
+  const DataFile file_;
   PoolMemory memory_;
-  std::string pending_;
-  size_t file_octets_ = 0;
+  bool has_left_ = false;
+  bool is_changed_ = true;
 };
 
 }  // namespace pharos::gossip

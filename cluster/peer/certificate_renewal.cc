@@ -3,14 +3,12 @@
 #include <grpcpp/grpcpp.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "base/certificate_authority.h"
-#include "base/file.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
@@ -26,17 +24,17 @@ constexpr absl::Duration kRenewalBackoffMax = absl::Seconds(8);
 constexpr absl::Duration kIssueTimeout = absl::Seconds(4);
 // Servers that cannot be followed for so long may have another CA by now.
 constexpr absl::Duration kRefusedAfter = absl::Seconds(5);
-constexpr size_t kChainBytesMax = size_t{1} << 20;
 
 }  // namespace
 
+DataFile IssuedCertificateFile(const std::string& data_dir) {
+  return {data_dir, "auto-encrypt.pem", {.is_valid = HoldsChainAndKey}};
+}
+
 CertificateRenewal::CertificateRenewal(Options options)
-    : options_(std::move(options)),
-      path_(options_.tls.source->settings().cert_file),
-      accepted_at_(absl::Now()),
-      backoff_(kRenewalTick) {
+    : options_(std::move(options)), accepted_at_(absl::Now()), backoff_(kRenewalTick) {
   loop_.PostAndWait([this] {
-    if (const auto stored = ReadFile(path_, kChainBytesMax); stored.ok()) Take(*stored);
+    if (const auto stored = options_.file.Read(); stored.ok()) Take(*stored);
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
     timer_->Every(kRenewalTick, [this] { Tick(); });
   });
@@ -124,9 +122,8 @@ absl::Status CertificateRenewal::RenewAt(const std::string& address) {
                 absl::IsUnavailable(issued) ? LastCause(issued) : std::string(issued.message()),
                 may_be_off ? "; the servers need auto_encrypt.allow_tls" : "")};
   }
-  RETURN_IF_ERROR(CreateDirectories(std::filesystem::path(path_).parent_path()));
   // One file, so that the certificate and its key change together.
-  RETURN_IF_ERROR(ReplaceFile(path_, response.chain() + keys.private_key));
+  RETURN_IF_ERROR(options_.file.Write(response.chain() + keys.private_key));
   options_.tls.source->ReadAgain();
   Take(response.chain());
   PHAROS_LOG(kInfo, "agent.tls", "Received a certificate from a server: address=%s renewal=%s",

@@ -11,16 +11,21 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "base/data_file.h"
 #include "base/loop.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_tls.h"
 
 namespace pharos::cluster {
 
+// The certificate chain and its key, as PEM.
+DataFile IssuedCertificateFile(const std::string& data_dir);
+
 class CertificateRenewal {
  public:
   struct Options {
     PeerTls tls;
+    DataFile file;  // The `cert_file` of `tls`.
     std::string node;
     std::vector<std::string> dns_names, ip_addresses;
     bool serves = false;            // HTTPS or gRPC shows the certificate, too.
@@ -43,7 +48,6 @@ class CertificateRenewal {
   void Take(const std::string& chain);
 
   const Options options_;
-  const std::string path_;
   std::set<std::string> servers_;
   size_t attempts_ = 0;
   bool has_renewed_ =

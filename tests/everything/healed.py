@@ -7,7 +7,7 @@ import time
 import grpc
 
 from tests import support
-from tests.support import until
+from tests.support import secured, until
 from . import credentials, crowd
 from .fleet import CLIENTS, MIXED, PORTS, SERVERS, addresses_of_mine, say
 
@@ -92,8 +92,7 @@ class Healed:
     def is_closed(self, agent):
         assert agent.get("catalog/services?stale", token="") == {}, f"{agent.name} shows services without a token"
         if not agent.is_server:
-            assert not any(credentials.MANAGER.encode() in path.read_bytes() for path in agent.data.rglob("*") if path.is_file()), \
-                f"{agent.name} stores the management token"
+            assert not secured.stores(agent, credentials.MANAGER), f"{agent.name} stores the management token"
             return
         # Only a server may send Raft's messages, and only one of this datacenter.
         for dc, kind in (agent.dc, "client"), (3 - agent.dc, "server"):

@@ -1,4 +1,5 @@
 """Tokens and certificates for the agents of a Cluster."""
+import contextlib
 import json
 import pathlib
 import subprocess
@@ -82,7 +83,11 @@ def reload(agent, **config):
 
 def stores(agent, secret):
     """Whether the secret is in a file of its data directory."""
-    return any(secret.encode() in path.read_bytes() for path in (agent.folder / "data").rglob("*") if path.is_file())
+    for path in (agent.folder / "data").rglob("*"):
+        with contextlib.suppress(FileNotFoundError):  # The agent may be replacing it.
+            if path.is_file() and secret.encode() in path.read_bytes():
+                return True
+    return False
 
 
 class Authority:
