@@ -78,9 +78,10 @@ def enter(cables, modules):
     with tempfile.NamedTemporaryFile() as initramfs:
         _write_initramfs(initramfs.name, _list_modules(image.name.removeprefix("vmlinuz-"),
                                                        ["virtio_pci", "9pnet_virtio", "9p", *modules]))
+        # The guest's clock counts instructions, so that a busy host does not make its deadlines pass.
         console = _output(
             "qemu-system-x86_64", "-accel", "tcg", "-machine", "q35", "-cpu", "max", "-m", "1G", "-nodefaults", "-no-reboot",
-            "-display", "none", "-serial", "stdio", "-kernel", image, "-initrd", initramfs.name,
+            "-icount", "shift=1", "-display", "none", "-serial", "stdio", "-kernel", image, "-initrd", initramfs.name,
             "-append", "console=ttyS0 loglevel=0 panic=-1", *cards,
             "-virtfs", "local,path=/,mount_tag=root,security_model=none,multidevs=remap,readonly=on",
             stdin=subprocess.DEVNULL, text=True, errors="replace")
