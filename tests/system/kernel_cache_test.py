@@ -7,6 +7,7 @@ import subprocess
 
 from tests import support
 from tests.support import emulator, namespace, until, veth, wire
+from tests.support.guide import Guide
 from tests.support.kernel_cache import WEB, KernelCacheTest
 from tests.support.xdp_agents import as_nobody
 
@@ -52,16 +53,15 @@ class Resolvers(KernelCacheTest):
 
     def count_filters(self):
         return sum(veth.sh(f"tc filter show dev {link} {hook}").count("direct-action")
-                   for link in ("lo", "eth0") for hook in ("ingress", "egress"))
+                   for link in ("lo", "port0") for hook in ("ingress", "egress"))
 
     def test_behind_a_redirect_also_after_the_agent_is_frozen_or_killed(self):
         container = self.enterContext(veth.Network())
-        container.connect("eth0")
+        container.connect("port0")
         veth.sh("""ip link add docker0 up type bridge; ip address add 172.17.0.1/24 dev docker0
-                   ip address flush eth0; ip link set eth0 master docker0
-                   nft 'table ip nat { chain out { type nat hook output priority -100; udp dport 53 redirect to :8600; };
-                                       chain in { type nat hook prerouting priority -100; udp dport 53 redirect to :8600; }; }'""")
-        container.sh("ip address add 172.17.0.2/24 dev eth0")
+                   ip address flush port0; ip link set port0 master docker0""")
+        veth.sh(Guide("kernel-cache").block("nft"))
+        container.sh("ip address add 172.17.0.2/24 dev port0")
         for name in "resolv.conf", "nsswitch.conf":
             namespace.put_over(f"/etc/{name}", FOLDER / name)
         settings = {"addresses": {"dns": "0.0.0.0"}, "ports": {"dns": 8600}}
