@@ -4,7 +4,6 @@
 #include "dns/answer/handler.h"
 #include "dns/answer/reverse_name.h"
 #include "dns/forward/forward_zone.h"
-#include "dns/rebind.h"
 #include "dns/reply_finisher.h"
 
 namespace pharos::dns {
@@ -12,8 +11,7 @@ namespace {
 
 // Under `arpa`, the catalog may know the name, or a name below it.
 bool CatalogMayKnow(const Name& lower, const AnswerContext& context) {
-  constexpr std::string_view kArpa("\4arpa\0", 6);
-  if (!AsText(lower.wire()).ends_with(kArpa)) return false;
+  if (!EndsWithArpa(lower)) return false;
   const ReverseName reverse = ReadReverseName(lower);
   if (reverse.kind == ReverseName::kPart) return true;
   return reverse.kind == ReverseName::kAddress &&
@@ -116,9 +114,8 @@ size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOc
   const CacheEntry* const entry = cache_->FindFresh(read.key, *cache_now_);
   if (entry == nullptr) return 0;
   const AnswerConfig& config = context.config;
-  if (!config.CanForward(read.lower) || !config.MayRecurse(context.client) ||
-      CatalogMayKnow(read.lower, context) || MayBeRebinding(config, read.lower, *entry) ||
-      (entry->has_alias_end() && IsOpenAlias(config, read.lower, entry->alias_end()))) {
+  if (!IsPlainAnswer(config, read.lower, *entry) || !config.MayRecurse(context.client) ||
+      CatalogMayKnow(read.lower, context)) {
     return 0;
   }
   Random random = context.random;

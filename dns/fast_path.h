@@ -11,10 +11,12 @@
 
 #include "absl/time/time.h"
 #include "base/octets.h"
+#include "dns/answer/alias.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/ready_answer.h"
 #include "dns/forward/answer_cache.h"
 #include "dns/forward/cache_key.h"
+#include "dns/rebind.h"
 #include "dns/wire/query.h"
 
 namespace pharos::dns {
@@ -37,6 +39,12 @@ struct ReadQuery {
   Query query;
   Name lower;  // The QNAME in lower case.
 };
+
+// Whether the cached answer for an external name needs no check, and no records added to it.
+inline bool IsPlainAnswer(const AnswerConfig& config, const Name& lower, const CacheEntry& entry) {
+  return config.CanForward(lower) && !MayBeRebinding(config, lower, entry) &&
+         !(entry.has_alias_end() && IsOpenAlias(config, lower, entry.alias_end()));
+}
 
 // One thread. All look-ups and answers are within one batch of AnswerSources.
 class FastPath {

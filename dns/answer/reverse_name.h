@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string_view>
 
 #include "base/ip_address.h"
 #include "dns/wire/name.h"
@@ -27,6 +28,11 @@ struct ReverseName {
 };
 
 ReverseName ReadReverseName(const Name& qname);
+
+// A quick test that is true for every reverse name in lower case.
+inline bool EndsWithArpa(const Name& lower) {
+  return AsText(lower.wire()).ends_with(std::string_view("\4arpa\0", 6));
+}
 
 // Whether the name is above that of an address in the catalog, so that it exists whatever others
 // say (RFC 8020 section 2). Never false for one that is, but may be true for a network so near to

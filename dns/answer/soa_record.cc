@@ -9,10 +9,7 @@ namespace pharos::dns {
 namespace {
 
 uint32_t SoaSerial(const AnswerContext& context) {
-  // The time of the last change: it stands still while nothing changes, and only grows.
-  if (context.config.transfer == nullptr) {
-    return static_cast<uint32_t>(std::max<int64_t>(context.snapshot.changed_unix_s(), 1));
-  }
+  if (context.config.transfer == nullptr) return CatalogSerial(context.snapshot);
   // That of the zone which is transferred, once there is one: a secondary compares them.
   const uint32_t published = context.config.transfer_serial();
   return published != 0 ? published : static_cast<uint32_t>(registry::SerialOf(context.snapshot));
@@ -26,6 +23,10 @@ bool SameBytes(const uint8_t* at, Octets bytes) {
 }
 
 }  // namespace
+
+uint32_t CatalogSerial(const registry::Snapshot& snapshot) {
+  return static_cast<uint32_t>(std::max<int64_t>(snapshot.changed_unix_s(), 1));
+}
 
 NameParts ZoneInQuestion(const Query& query, const Zone& zone) {
   const Octets name = zone.name.wire();

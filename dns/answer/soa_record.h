@@ -6,6 +6,9 @@
 
 namespace pharos::dns {
 
+// The serial number while zone transfers are off: the time of the catalog's last change.
+uint32_t CatalogSerial(const registry::Snapshot& snapshot);
+
 // The zone's name as an owner, for a query whose QNAME is in the zone.
 NameParts ZoneInQuestion(const Query& query, const Zone& zone);
 

@@ -5,10 +5,9 @@
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
-#include "dns/answer/alias.h"
 #include "dns/answer/instance_choice.h"
+#include "dns/answer/reverse_name.h"
 #include "dns/answer/soa_record.h"
-#include "dns/rebind.h"
 #include "dns/reply_finisher.h"
 
 namespace pharos::dns {
@@ -87,7 +86,7 @@ void KernelFiller::OutdateChanges(const registry::Snapshot& before,
   next.ForEachChangedService(before, [&](const std::string& name, auto* /*was*/, auto* /*is*/) {
     table_.SetVersion(KernelTable::VersionIndexOfService(name), next.identity());
   });
-  table_.SetSerial(static_cast<uint32_t>(std::max<int64_t>(next.changed_unix_s(), 1)));
+  table_.SetSerial(CatalogSerial(next));
 }
 
 std::optional<KernelEntry> KernelFiller::MakeEntry(Octets query, uint64_t now_ns) {
@@ -107,7 +106,7 @@ std::optional<KernelEntry> KernelFiller::MakeEntry(Octets query, uint64_t now_ns
                  kHeaderOctets + read.query.question.size() + (edns ? kOptBaseOctets : 0) ||
              (edns && edns->version > 0)) {
     entry = {.why_not = "the query has EDNS options or a signature"};
-  } else if (AsText(read.lower.wire()).ends_with(std::string_view("\4arpa\0", 6))) {
+  } else if (EndsWithArpa(read.lower)) {
     entry = {.why_not = "it is a reverse name"};
   } else if (read.kind == ReadQuery::kService) {
     entry = MakeForService(read, context);
@@ -198,10 +197,7 @@ std::optional<KernelEntry> KernelFiller::MakeForExternal(const ReadQuery& read,
   KernelEntry entry;
   if (cached->stands_in) {
     entry.why_not = "the answer is from a recursor that stands in for another";
-  } else if (!context.config.CanForward(read.lower) ||
-             MayBeRebinding(context.config, read.lower, *cached) ||
-             (cached->has_alias_end() &&
-              IsOpenAlias(context.config, read.lower, cached->alias_end()))) {
+  } else if (!IsPlainAnswer(context.config, read.lower, *cached)) {
     entry.why_not = "the agent has to check or extend the recursor's answer";
   } else if (const size_t bytes =
                  cached->WriteReply(read.query, cached->stored,
