@@ -119,7 +119,11 @@ absl::Status DnsListener::Serve(const Config& config) {
   FollowNetwork();
   if (xdp_ == nullptr) return absl::OkStatus();
   xdp_->Start(*server_, [this, options = config.dns.kernel_cache](const std::string& name) {
-    return options.Includes(name) ? kernel_cache_->maps() : nullptr;
+    if (!options.Includes(name)) return dns::XdpCache();
+    return dns::XdpCache{.maps = kernel_cache_->maps(),
+                         .report = [&cache = *kernel_cache_, name](const dns::XdpProblem& problem) {
+                           cache.SetXdpProblem(name, problem);
+                         }};
   });
   return absl::OkStatus();
 }

@@ -3,6 +3,7 @@
 #include <uv.h>
 
 #include <array>
+#include <map>
 #include <numeric>
 #include <utility>
 
@@ -107,6 +108,11 @@ class CacheOnLoop {
     ReportProblems();
   }
 
+  void SetXdpProblem(const std::string& interface, const XdpProblem& problem) {
+    xdp_problems_[interface] = problem;
+    ReportProblems();
+  }
+
   void UpdateWorkerCounters() {
     std::array<uint64_t, AnswerKind::kCount> added{};
     for (uint32_t i = 0; i < added.size(); ++i) {
@@ -169,14 +175,13 @@ class CacheOnLoop {
  private:
   std::vector<KernelCacheInterface> Interfaces() const {
     std::vector<KernelCacheInterface> interfaces = attachments_.interfaces();
-    const bool is_local_only =
-        std::ranges::all_of(sources_.server.addresses(),
-                            [](const SocketAddress& each) { return each.ip.IsLoopback(); });
     for (KernelCacheInterface& interface : interfaces) {
-      if (is_local_only && interface.name != "lo" && interface.problem.reason.empty()) {
-        interface.problem = {"DNS listens only on loopback, which containers cannot reach",
-                             "pharos reload -restart  # after setting addresses.dns"};
-      } else if (!failure_.ok()) {
+      for (const auto& [name, problem] : xdp_problems_) {
+        if (!problem.reason.empty() && KernelCacheOptions::Matches(interface.name, name)) {
+          interface.problem = problem;
+        }
+      }
+      if (!failure_.ok()) {
         interface.problem = {std::string(failure_.message()), "journalctl -u pharos -n 20"};
       } else if (!observer_.empty()) {
         interface.problem = {
@@ -300,6 +305,7 @@ class CacheOnLoop {
   LoopTimer tick_, pause_, link_timer_;
   std::string observer_;
   absl::Status failure_;
+  std::map<std::string, XdpProblem> xdp_problems_;  // By interface.
   absl::flat_hash_set<std::string> announced_;
   bool links_changed_ = false;
   uint64_t ticks_ = 0, written_before_minute_ = 0, stored_ = 0;
@@ -328,6 +334,9 @@ class RunningCache : public KernelCache {
   }
   void SetConfig(const KernelCacheConfig& config) override {
     loop_.PostAndWait([&] { on_loop_->SetConfig(config); });
+  }
+  void SetXdpProblem(const std::string& interface, const XdpProblem& problem) override {
+    loop_.PostAndWait([&] { on_loop_->SetXdpProblem(interface, problem); });
   }
   void UpdateWorkerCounters() override {
     loop_.PostAndWait([this] { on_loop_->UpdateWorkerCounters(); });

@@ -54,6 +54,8 @@ class KernelCache {
   virtual std::string Explain(Octets query) = 0;
   // For the XDP program. Null if the cache is not in use.
   virtual const BpfObject* maps() const { return nullptr; }
+  // Why XDP keeps an interface's queries from the cache; an empty reason if it no longer does.
+  virtual void SetXdpProblem(const std::string& /*interface*/, const XdpProblem& /*problem*/) {}
 
  protected:
   // A cache that answers nothing, and reports why.

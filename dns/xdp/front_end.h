@@ -15,10 +15,16 @@ namespace pharos::dns {
 
 class BpfObject;
 
+// The kernel cache, for one interface.
+struct XdpCache {
+  const BpfObject* maps = nullptr;  // Null: it is not to answer there.
+  // Is told why AF_XDP takes queries that the cache should answer; an empty reason when that ends.
+  std::function<void(const XdpProblem&)> report = nullptr;
+};
+
 class XdpFrontEnd {
  public:
-  // The maps of the kernel cache if it is to answer on this interface, or null.
-  using CacheOfInterface = std::function<const BpfObject*(const std::string& name)>;
+  using CacheOfInterface = std::function<XdpCache(const std::string& name)>;
 
   // Attaches nothing yet. In a build without AF_XDP, the status of each interface says so.
   static std::unique_ptr<XdpFrontEnd> Create(const XdpOptions& options);

@@ -37,7 +37,7 @@ uint64_t LockedMemoryLimit() {
 
 XdpInterface::XdpInterface(std::string name, XdpMode mode, size_t first_thread, Loop& loop,
                            Netlink& netlink, const std::vector<KernelPolicy>& policies,
-                           Server& server, const BpfObject* cache)
+                           Server& server, XdpCache cache)
     : name_(std::move(name)),
       mode_(mode),
       first_thread_(first_thread),
@@ -45,13 +45,30 @@ XdpInterface::XdpInterface(std::string name, XdpMode mode, size_t first_thread, 
       netlink_(netlink),
       policies_(policies),
       server_(server),
-      cache_(cache) {}
+      cache_(std::move(cache)) {}
 
 XdpInterface::~XdpInterface() { Detach(); }
 
 void XdpInterface::Update(std::span<const OwnedAddress> addresses) {
   waiting_for_queue_ = false;
   Report(Reconcile(addresses));
+  if (cache_.maps != nullptr && program_ != nullptr) UpdateCacheUse();
+}
+
+void XdpInterface::UpdateCacheUse() {
+  XdpProblem problem;
+  if (!program_->has_cache()) {
+    problem = XdpCannotUseCache(name_);
+  } else if (mode_ != XdpMode::kGeneric && link_.kind == "veth" && !netlink_.PeerHasXdp(link_)) {
+    problem = PeerDropsXdpTx(name_);
+  }
+  CHECK(program_->SetMayTransmit(problem.reason.empty()).ok());  // An array, which is never full.
+  // Queries that are passed on, such as all from a veth with offload, still reach the tc program.
+  const bool takes_queries = std::ranges::any_of(queues_, [](const Queue& queue) {
+    return queue.reader != nullptr && queue.counters.queries.value() > 0;
+  });
+  if (!takes_queries) problem = {};
+  if (std::exchange(cache_problem_, problem.reason) != problem.reason) cache_.report(problem);
 }
 
 void XdpInterface::OnChanges(const NetworkChanges& changes) {
@@ -96,11 +113,6 @@ std::optional<XdpProblem> XdpInterface::Reconcile(std::span<const OwnedAddress> 
   }
   if (program_ != nullptr) {
     next_hops_->SetLink(link_);
-    // A veth silently drops what XDP_TX sends unless its peer has an XDP program too.
-    const bool may_transmit =
-        cache_ != nullptr &&
-        (mode_ == XdpMode::kGeneric || link_.kind != "veth" || netlink_.PeerHasXdp(link_));
-    CHECK(program_->SetMayTransmit(may_transmit).ok());  // An array, which is never full.
     if (endpoints != endpoints_) {
       endpoints_.clear();
       if (const absl::Status set = program_->SetEndpoints(endpoints); !set.ok()) {
@@ -137,7 +149,7 @@ std::optional<XdpProblem> XdpInterface::Attach() {
   }
   if (auto problem = CheckLockedMemory()) return problem;
   if (program_ == nullptr) {
-    absl::StatusOr<std::unique_ptr<XdpProgram>> loaded = XdpProgram::Load(cache_);
+    absl::StatusOr<std::unique_ptr<XdpProgram>> loaded = XdpProgram::Load(cache_.maps);
     if (!loaded.ok()) return CannotLoad(loaded.status());
     program_ = *std::move(loaded);
     next_hops_ = std::make_unique<NextHops>(loop_.uv(), netlink_, policies_, *program_);

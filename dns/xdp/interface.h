@@ -13,6 +13,7 @@
 
 #include "base/loop.h"
 #include "dns/transport/server.h"
+#include "dns/xdp/front_end.h"
 #include "dns/xdp/netlink.h"
 #include "dns/xdp/next_hops.h"
 #include "dns/xdp/options.h"
@@ -31,10 +32,10 @@ struct OwnedAddress {
 
 class XdpInterface {
  public:
-  // Borrows `loop`, `netlink`, `policies`, `server` and `cache`, which may be null. Queue N is
+  // Borrows `loop`, `netlink`, `policies`, `server` and the maps of `cache`. Queue N is
   // served by DNS thread `first_thread` + N, modulo their number.
   XdpInterface(std::string name, XdpMode mode, size_t first_thread, Loop& loop, Netlink& netlink,
-               const std::vector<KernelPolicy>& policies, Server& server, const BpfObject* cache);
+               const std::vector<KernelPolicy>& policies, Server& server, XdpCache cache);
   ~XdpInterface();
   XdpInterface(const XdpInterface&) = delete;
   XdpInterface& operator=(const XdpInterface&) = delete;
@@ -61,6 +62,7 @@ class XdpInterface {
   std::optional<XdpProblem> BindQueues();
   std::optional<XdpProblem> Bind(uint32_t index);
   void UnbindStalledQueues();
+  void UpdateCacheUse();
   void Unbind(uint32_t index);
   void Detach();
   bool HasLostAttachment(const Link& link);
@@ -76,7 +78,7 @@ class XdpInterface {
   Netlink& netlink_;
   const std::vector<KernelPolicy>& policies_;
   Server& server_;
-  const BpfObject* const cache_;
+  const XdpCache cache_;
   Link link_;
   std::vector<SocketAddress> endpoints_;  // Those that the program has.
   // Loaded once, so that its counters outlive an attachment.
@@ -90,6 +92,7 @@ class XdpInterface {
   uint64_t attached_ms_ = 0;
   bool waiting_for_queue_ = false;
   XdpProblem problem_;
+  std::string cache_problem_;  // The reason that the cache was last told.
   std::string logged_mode_ = kXdpFallback;
 };
 

@@ -148,6 +148,20 @@ XdpProblem QueueStalled(const std::string& name, uint32_t queue) {
       absl::StrFormat("ethtool -S %s  # and try dns_config.xdp_mode = \"copy\"", ShellWord(name))};
 }
 
+XdpProblem XdpCannotUseCache(const std::string& name) {
+  return {absl::StrFormat("AF_XDP takes the queries on %s, and the kernel refuses the XDP program "
+                          "with the cache; expected Linux 5.18 or later",
+                          name),
+          "uname -r  # then remove the interface from dns_config.xdp or dns_config.kernel_cache"};
+}
+
+XdpProblem PeerDropsXdpTx(const std::string& name) {
+  return {absl::StrFormat("AF_XDP takes the queries on %s, whose other end has no XDP program and "
+                          "would drop responses from the cache",
+                          name),
+          absl::StrCat(ShowLink(name), "  # then remove it from dns_config.xdp")};
+}
+
 XdpProblem CannotLoad(const absl::Status& error) {
   return {absl::StrCat(error.message(),
                        "; expected Linux 5.11 or later, and a sandbox that allows bpf and AF_XDP"),

@@ -34,6 +34,9 @@ XdpProblem OtherProgramAttached(const std::string& name, uint32_t id,
                                 const std::string& program_name);
 XdpProblem NotEnoughLockedMemory(uint32_t queues, uint64_t queue_bytes, uint64_t limit_bytes);
 XdpProblem QueueStalled(const std::string& name, uint32_t queue);
+// Why the kernel cache cannot answer the queries that AF_XDP takes.
+XdpProblem XdpCannotUseCache(const std::string& name);
+XdpProblem PeerDropsXdpTx(const std::string& name);
 // Each takes the error of the step that failed.
 XdpProblem CannotLoad(const absl::Status& error);
 XdpProblem CannotAttach(const std::string& name, const Link& link, const absl::Status& error);

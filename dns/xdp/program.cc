@@ -10,7 +10,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "base/log.h"
 #include "base/status_macros.h"
 #include "dns/xdp_program_object.h"
 
@@ -67,10 +66,9 @@ absl::StatusOr<std::unique_ptr<XdpProgram>> XdpProgram::Load(const BpfObject* ca
   RETURN_IF_ERROR(object.ShareMaps("cache_", cache));
   if (absl::Status loaded = object.Load(); !loaded.ok()) {
     if (cache == nullptr) return loaded;
-    PHAROS_LOG(kInfo, "dns.xdp", "XDP does not use the kernel cache, which needs Linux 5.18: %s",
-               std::string(loaded.message()));
     return Load(nullptr);
   }
+  program->has_cache_ = cache != nullptr;
   program->program_ = object.Program(cache == nullptr ? kPlainProgram : kCachedProgram);
   program->id_ = ReadProgramInfo(program->program_).id;
   RETURN_IF_ERROR(object.OpenRing("lookups"));

@@ -35,6 +35,7 @@ class XdpProgram {
   void Detach() { link_ = Socket(); }
   bool is_attached() const { return link_.fd() >= 0; }
   uint32_t id() const { return id_; }
+  bool has_cache() const { return has_cache_; }
 
   absl::Status SetSettings(uint32_t generation, const MacAddress& mac);
   // Whether the program may answer by XDP_TX.
@@ -60,6 +61,7 @@ class XdpProgram {
   std::unique_ptr<BpfObject> object_;
   int program_ = -1;  // Owned by object_.
   uint32_t id_ = 0;
+  bool has_cache_ = false;
   Socket link_;
   XdpSettings settings_{};
   std::vector<BpfEndpoint> endpoints_;  // Sorted.

@@ -1,9 +1,11 @@
 """The kernel cache with containers, NAT, firewalls and XDP."""
 import itertools
+import re
 import socket
 
 from tests import support
-from tests.support import namespace, until, veth, wire
+from tests.support import namespace, until, upstream, veth, wire
+from tests.support.guide import Guide
 from tests.support.kernel_cache import QUERY, KernelCacheTest, addresses_in
 from tests.support.xdp_agents import ETH_P_ALL, as_nobody
 
@@ -105,6 +107,17 @@ class Loopback(NetworkTest):
 
 
 class Containers(NetworkTest):
+    def add_docker0(self):
+        veth.sh("ip link add docker0 up type bridge\nip address add 172.17.0.1/24 dev docker0\n"
+                "sysctl -qw net.bridge.bridge-nf-call-iptables=1 || true")
+        self.addCleanup(veth.sh, "ip link del docker0")
+
+    def connect_to_docker0(self):
+        container, link, _ = self.connect()
+        veth.sh(f"ip address flush {link}\nip link set {link} master docker0")
+        container.sh(f"ip address add 172.17.0.2/24 dev {link}\nip route add default via 172.17.0.1")
+        return container
+
     def test_with_finished_and_unfinished_checksums(self):
         container, link, number = self.connect()
         self.start([link], addresses=ANYWHERE)
@@ -137,19 +150,40 @@ class Containers(NetworkTest):
         until(lambda: raw.send(good) and self.count() > before, "the unchanged frame is answered")
 
     def test_on_a_bridge_with_a_redirect_and_a_port_that_is_added_later(self):
-        veth.sh("ip link add docker0 up type bridge\nip address add 172.17.0.1/24 dev docker0\n"
-                "sysctl -qw net.bridge.bridge-nf-call-iptables=1 || true")
-        self.addCleanup(veth.sh, "ip link del docker0")
+        self.add_docker0()
         agent = self.start(["docker0"], addresses=ANYWHERE)
         self.nft(f"chain in {{ type nat hook prerouting priority -100; udp dport 53 dnat ip to 172.17.0.1:{agent.dns_port}; }}")
-        container, link, _ = self.connect()
-        veth.sh(f"ip address flush {link}\nip link set {link} master docker0")
-        container.sh(f"ip address add 172.17.0.2/24 dev {link}\nip route add default via 172.17.0.1")
+        container = self.connect_to_docker0()
         until(lambda: self.is_answered(server="172.17.0.1", network=container), "the bridge forwards")
         for where in {"server": "172.17.0.1"}, {"server": "172.17.0.1", "port": 53}, {"server": "10.96.0.10", "port": 53}:
             with self.subTest(**where):
                 self.assertEqual(addresses_in(self.wait_for_hit(network=container, **where)), ["192.0.2.7"])
         self.assertEqual(self.state()["attached_docker0"], "1")
+
+    def test_behind_nat_to_an_agent_that_listens_only_on_loopback(self):
+        container, link, number = self.connect()
+        agent = self.start([link], addresses={"dns": "127.0.0.1"})
+        veth.sh(f"sysctl -qw net.ipv4.conf.{link}.route_localnet=1")
+        self.nft(f"chain in {{ type nat hook prerouting priority -100; udp dport 53 dnat ip to 127.0.0.1:{agent.dns_port}; }}")
+        reply = self.wait_for_hit(server=veth.server_address(number), port=53, network=container)
+        self.assertEqual((addresses_in(reply), list(self.doctor())), (["192.0.2.7"], ["kernel-cache"]))
+
+    def test_the_guides_redirect_serves_this_machine_and_a_container_and_spares_the_recursors(self):
+        self.add_docker0()
+        container = self.connect_to_docker0()
+        guide = Guide("kernel-cache")
+        self.addCleanup(veth.sh, "nft flush ruleset")
+        veth.sh(guide.block("nft"))
+        recursor = self.enterContext(upstream.Upstream(host="127.0.0.2", port=53))
+        recursor.add("www.example.com", "A", wire.record("www.example.com", "A", 100, socket.inet_aton("192.0.2.80")))
+        [addresses] = re.findall(r'dns = "(.*)"', guide.block("addresses", "hcl"))
+        self.start(["lo", "docker0"], addresses={"dns": addresses}, ports={"dns": 8600}, recursors=["127.0.0.2"])
+        until(lambda: self.is_answered(server="172.17.0.1", network=container), "the bridge forwards")
+        for where in {"server": "127.0.0.1"}, {"server": "172.17.0.1"}, {"server": "172.17.0.1", "network": container}:
+            with self.subTest(**where):
+                self.assertEqual(addresses_in(self.wait_for_hit(port=53, **where)), ["192.0.2.7"])
+                self.assertEqual(addresses_in(self.wait_for_hit(wire.query("www.example.com"), port=53, **where)), ["192.0.2.80"])
+        self.assertEqual(container.sh("dig +short +tcp @172.17.0.1 web.service.consul"), "192.0.2.7\n")
 
     def test_a_query_that_nat_sends_elsewhere_is_not_answered(self):
         container, link, number = self.connect("cali")
@@ -187,10 +221,13 @@ class Xdp(NetworkTest):
         where = {"server": veth.server_address(self.number), "network": self.container}
         until(lambda: self.ask(wire.query("consul", "SOA"), **where) and self.taken() > 0, "AF_XDP answers")
         self.assert_never_hit(**where)
+        until(lambda: "kernel-cache" not in self.doctor(), "the cache is not called in use")
+        self.assertIn("other end has no XDP program", self.doctor()["kernel-cache-unused"]["What"])
         with self.container.inside():
             self.enterContext(support.Agent({"addresses": ANYWHERE, "dns_config": {"xdp": [self.link]}}))
         for version in 4, 6:
             self.wait_for_xdp_hit(version)
+        until(lambda: list(self.doctor()) == ["kernel-cache"], "the cache is in use")
 
 
 if __name__ == "__main__":
