@@ -124,14 +124,20 @@ std::string DownText(const dns::Name& name, const DnsConfig& config, const Upstr
          absl::StrJoin(down, ", ");
 }
 
+// The name that selects the upstreams. A DS query goes to those of the parent, if it has any.
+dns::Name NameForUpstreams(const dns::Query& query, const dns::AnswerConfig& config) {
+  const bool asks_parent = query.qtype == dns::kTypeDs && config.CanForward(query.qname.Parent());
+  return asks_parent ? query.qname.Parent() : query.qname;
+}
+
 // What becomes of a question that is not ours.
-std::string ForwardingText(const Asked& asked, const dns::Query& query,
+std::string ForwardingText(const Asked& asked, const dns::Name& name,
                            const dns::AnswerConfig& config, const std::string& down) {
   if (!config.MayRecurse(asked.client)) {
     return absl::StrFormat("REFUSED: %s is not in dns_config.allow_recursion",
                            asked.client.ToString());
   }
-  const std::string_view whom = config.forward_zones.Find(query.qname) != nullptr
+  const std::string_view whom = config.forward_zones.Find(name) != nullptr
                                     ? "forwarded to the servers of its forward zone"
                                     : "forwarded to the recursors";
   return absl::StrFormat("%s, unless the answer is cached%s", whom, down);
@@ -143,7 +149,8 @@ void TellOutcome(const dns::Handled& handled, const Asked& asked, const dns::Que
                  const dns::AnswerConfig& config, const DownOf& down_of,
                  dns::Explanation& explanation) {
   if (handled.outcome == dns::Outcome::kForward) {
-    explanation.Add("reply", ForwardingText(asked, query, config, down_of(query.qname)));
+    const dns::Name name = NameForUpstreams(query, config);
+    explanation.Add("reply", ForwardingText(asked, name, config, down_of(name)));
   }
   for (const dns::UpstreamQuestion& needed : handled.needed) {
     explanation.Add("chain",
@@ -418,8 +425,10 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
     return sees_agent ? DownText(name, agent.config.dns, job.upstreams) : std::string();
   };
   TellOutcome(handled, asked, query, config, down_of, explanation);
-  const bool is_refused = handled.outcome == dns::Outcome::kReply &&
-                          static_cast<dns::Rcode>(reply[3] & 0x0f) == dns::Rcode::kRefused;
+  const bool is_refused =
+      handled.outcome == dns::Outcome::kReply
+          ? static_cast<dns::Rcode>(reply[3] & 0x0f) == dns::Rcode::kRefused
+          : handled.outcome == dns::Outcome::kForward && !config.MayRecurse(asked.client);
   if (sees_agent && asked.transport == Transport::kUdp && !is_refused) {
     const std::string kernel = agent.dns_cache.ExplainKernel(PlainMessageOf(query));
     if (!kernel.empty()) explanation.Add("kernel", absl::StrCat("the kernel cache ", kernel));

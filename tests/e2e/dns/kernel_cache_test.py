@@ -157,6 +157,20 @@ class External(KernelCacheTest):
         self.assertEqual(wire.Head(self.ask(self.query, source="127.0.0.9")).rcode, wire.REFUSED)
         self.assertEqual(self.count("no_recursion"), 1)
 
+    def test_explain_says_whether_the_kernel_answers(self):
+        self.serve(100, "192.0.2.1")
+        agent = self.start(recursors=[self.recursor.address])
+
+        def explain(parameters):
+            return [step["Text"] for step in agent.get(f"dns/explain?name={parameters}")["Steps"] if step["Topic"] == "kernel"]
+        self.assertEqual(explain(WWW), ["the kernel cache can answer it once the recursor's answer is cached"])
+        self.wait_for_hit(self.query)
+        self.assertEqual(explain(f"{WWW}&edns=0"), ["the kernel cache answers it on lo when it is repeated"])
+        for parameters, why in (("agent-1.node.consul", "neither a service"), ("1.2.0.192.in-addr.arpa&type=PTR", "a reverse name"),
+                                (f"{WEB}&type=ANY", "the type is ANY")):
+            self.assertRegex(explain(parameters)[0], f"does not answer it: .*{why}")
+        self.assertEqual([explain(f"{WEB}&transport=tcp"), explain(f"{WWW}&client=198.51.100.1")], [[], []])
+
     def test_the_agents_counters_include_its_answers(self):
         self.serve(100, "192.0.2.1")
         agent = self.start(recursors=[self.recursor.address])

@@ -52,6 +52,17 @@ class ParentZone(unittest.TestCase):
                     self.assertEqual(self.key_tag(agent, "corp.example"), 2)
         self.assertEqual(recursor.asked("consul"), 0)
 
+    def test_explain_names_the_servers_that_are_asked(self):
+        recursor, corp = self.server(1), self.server(2)
+        zones = {"forward_zones": {"corp.example": [corp.address]}}
+        both, zone_only = (self.enterContext(Agent(config)) for config in ({"recursors": [recursor.address], **zones}, zones))
+        own = "the servers of its forward zone"
+        for agent, name, qtype, servers in ((both, "corp.example", "DS", "the recursors"), (both, "consul", "DS", "the recursors"),
+                                            (both, "corp.example", "A", own), (both, "a.corp.example", "DS", own),
+                                            (zone_only, "corp.example", "DS", own)):
+            with self.subTest(name=name, type=qtype, servers=servers):
+                self.assertIn(f"forwarded to {servers},", str(agent.get(f"dns/explain?name={name}&type={qtype}")["Steps"]))
+
     def test_a_reload_evicts_the_answer_of_the_former_parent(self):
         before, after, corp = (self.server(key_tag, "corp.example") for key_tag in (1, 2, 3))
         agent = self.enterContext(Agent({"recursors": [before.address], "forward_zones": {"corp.example": [corp.address]}}))
