@@ -429,6 +429,42 @@ TEST_F(ZoneTest, AQueryShowsOnlyWhatItsTokenMayRead) {
   EXPECT_EQ(zone, unrestricted);
 }
 
+TEST_F(ZoneTest, AnIncrementalTransferFollowsTheTokenOfAQuery) {
+  LoadText(R"(
+      commands { set_prepared_query { create: true query { id: "1" name: "own" token: "t"
+          service { service: "db" } } } }
+      commands { register { node { name: "one" address: "10.7.0.1" } services { name: "db" } } }
+      commands { register { node { name: "two" address: "10.7.0.2" } services { name: "db" } } })");
+  Lines zone = Rebuild();
+  int64_t changed_unix_s = snapshots_.back()->changed_unix_s();
+  const auto only = [](const std::string& node) {
+    return std::make_shared<const acl::Authorizer>(
+        std::vector<acl::Rule>{{acl::Resource::kService, true, "", acl::Level::kRead},
+                               {acl::Resource::kNode, false, node, acl::Level::kRead}},
+        acl::Authorizer::Otherwise::kDeny, "");
+  };
+  const struct {
+    std::string_view shows;
+    QueryViewers viewers;
+    size_t first, second;  // Address records of each node.
+  } kRows[] = {{"the token is restricted", {{"t", only("one")}}, 1, 0},
+               {"its policy changes", {{"t", only("two")}}, 0, 1},
+               {"it is deleted", {{"t", acl::Authorizer::Nothing()}}, 0, 0},
+               {"it may read everything", {}, 1, 1}};
+  for (const auto& row : kRows) {
+    SCOPED_TRACE(row.shows);
+    viewers_ = row.viewers;
+    const uint32_t serial = store_->serial();
+    store_->Publish({history_->Advance(Newest(), ++changed_unix_s)});
+    const std::vector<std::string> changes = Transfer(RrType::kIxfr, serial);
+    ASSERT_THAT(changes.at(1), HasSubstr(" SOA ")) << "expected an incremental transfer";
+    Patch(zone, changes);
+    EXPECT_EQ(zone, WithoutSoa(Transfer(RrType::kAxfr)));
+    EXPECT_EQ(zone.count("own.query.consul. 0 IN A 10.7.0.1"), row.first);
+    EXPECT_EQ(zone.count("own.query.consul. 0 IN A 10.7.0.2"), row.second);
+  }
+}
+
 TEST_F(ZoneTest, ListsATemplateForEachService) {
   Lines zone = Rebuild();
   const auto change = [&](const std::string& text) {
