@@ -122,7 +122,7 @@ void Writer::ApplyTransaction(const v1::Request& request, const Context& context
         store_.keys.Find(operation.key())->CopyTo(*result.add_records()->mutable_entry(), false);
       }
     } else {
-      if (!trial) trial.emplace(context.catalog);
+      if (!trial) trial = context.catalog.MakeTrial();
       failed = CheckCatalogWrite(trial->head(), operation);
       commands.push_back(CommandFor(operation));
       commands.back().set_time_unix_ms(request.time_unix_ms());

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
 
+#include <ctime>
 #include <map>
 
 #include "absl/strings/str_cat.h"
@@ -135,6 +136,27 @@ TEST_F(WriterTest, ATransactionThatFailsChangesNothing) {
               IsEmpty());
   EXPECT_EQ(catalog_changes_.size(), 2U);
   EXPECT_EQ(Get("a/l").session, "") << "its session depended on the check";
+}
+
+// As during a replay of the log, when nothing is published.
+TEST_F(WriterTest, ATransactionDoesNotCopyUnpublishedChanges) {
+  for (int i = 0; i < 2000; ++i) {
+    Change(absl::StrCat("register { node { name: 'n", i,
+                        "' address: '10.0.0.1' } services { name: 's", i, "' } }"));
+  }
+  const auto cpu_time = [this] {
+    const std::clock_t start = std::clock();
+    for (int i = 0; i < 100; ++i) {
+      EXPECT_THAT(
+          Txn({"SET target: TARGET_NODE record { node { name: 'm' address: '10.0.0.2' } }"}),
+          IsEmpty());
+    }
+    return std::clock() - start;
+  };
+  const std::clock_t unpublished = cpu_time();
+  catalog_.MakeSnapshot();
+  catalog_.MakeSnapshot();  // Empties the list of published changes, too.
+  EXPECT_LT(unpublished, 5 * cpu_time() + CLOCKS_PER_SEC / 20);
 }
 
 TEST_F(WriterTest, ADeleteWithoutAnIdLeavesTheNode) {

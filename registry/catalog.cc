@@ -163,6 +163,13 @@ absl::Status Catalog::Apply(uint64_t index, const catalog::v1::Command& command)
   return absl::OkStatus();
 }
 
+Catalog Catalog::MakeTrial() const {
+  Catalog trial(head_.datacenter_);
+  trial.selections_ = selections_;
+  trial.head_ = head_;
+  return trial;
+}
+
 void Catalog::Unpublished::Append(Unpublished later) {
   const auto append = [](ServiceChanges& from, ServiceChanges& to) {
     for (auto& [name, change] : from) {

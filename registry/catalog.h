@@ -34,6 +34,9 @@ class Catalog {
   std::unique_ptr<const Snapshot> MakeSnapshot();
   // Between snapshots: its nodes and prepared queries are up to date, its services by name are not.
   const Snapshot& head() const { return head_; }
+  // A copy on which to try commands, in constant time. It lacks the unpublished changes, which
+  // during a replay of the log are as large as the catalog, so only its head() may be used.
+  Catalog MakeTrial() const;
   // What changed between the last two calls of MakeSnapshot.
   const Changes& changes() const { return changes_; }
 
