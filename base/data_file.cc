@@ -83,7 +83,7 @@ absl::StatusOr<std::string> DataFile::Read() const {
       return file;
     }
   }
-  const absl::Status fault =
+  absl::Status fault =
       file.ok() || is_missing
           ? absl::DataLossError(absl::StrCat(path(), is_missing ? " is missing" : " is damaged"))
           : file.status();
@@ -133,7 +133,8 @@ std::vector<std::string> ListDataFiles(const std::string& directory, const std::
   if (directory.empty()) return {};
   std::set<std::string> names;
   for (const std::string& root : {directory, directory + kCopiesFolder}) {
-    const absl::StatusOr<std::vector<std::string>> listed = ListDirectory(root + "/" + folder);
+    const absl::StatusOr<std::vector<std::string>> listed =
+        ListDirectory(absl::StrCat(root, "/", folder));
     if (listed.ok()) {
       names.insert(listed->begin(), listed->end());
     } else if (!absl::IsNotFound(listed.status())) {
