@@ -9,7 +9,7 @@
 #include <fstream>
 #include <thread>
 
-#include "absl/strings/match.h"
+#include "base/cgroup.h"
 
 namespace pharos {
 namespace {
@@ -29,19 +29,9 @@ std::optional<int> ReadQuota(const std::filesystem::path& group) {
 
 std::optional<int> CgroupCores(const std::string& root) {
   std::optional<int> lowest;
-  std::ifstream groups(root + "/proc/self/cgroup");
-  std::string id, controllers, path;
-  while (std::getline(groups, id, ':') && std::getline(groups, controllers, ':') &&
-         std::getline(groups, path)) {
-    if (!controllers.empty() && !absl::StrContains("," + controllers + ",", ",cpu,")) continue;
-    // In a container, the mount's root may be the process's own group, whatever the path says.
-    const std::filesystem::path mount =
-        root + (controllers.empty() ? "/sys/fs/cgroup" : "/sys/fs/cgroup/cpu");
-    for (auto group = std::filesystem::path(path).relative_path();; group = group.parent_path()) {
-      const std::optional<int> cores = ReadQuota(mount / group);
-      if (cores && (!lowest || *cores < *lowest)) lowest = cores;
-      if (group.empty()) break;
-    }
+  for (const std::string& group : CgroupFolders("cpu", root)) {
+    const std::optional<int> cores = ReadQuota(group);
+    if (cores && (!lowest || *cores < *lowest)) lowest = cores;
   }
   return lowest;
 }

@@ -44,6 +44,7 @@ struct ConsensusCounters {
   std::atomic<uint64_t> snapshots_taken{0}, snapshots_installed{0}, snapshots_sent{0};
   std::atomic<uint64_t> messages_dropped{0}, disk_full{0}, snapshots_failed{0};
   std::atomic<uint64_t> log_bytes{0}, proposal_bytes{0}, expired_sessions{0};
+  std::atomic<uint64_t> state_bytes{0}, state_bytes_max{0}, state_refused{0};
   // From a proposal until it is visible: of all, and of those that register or deregister.
   DurationHistogram commit, registration, deregistration;
 };

@@ -194,6 +194,7 @@ absl::Status ServerCatalog::MakeNode() {
   RaftNodeHost& host = *this;
   node_ = std::make_unique<RaftNode>(options, *disk_, host);
   node_->state_machine().SetTemporaryDirectory(options_.data_dir);
+  node_->state_limit().SetOwn(state_limit_watch_.OwnBytesMax());
   published_ = &node_->state_machine().published();
   keys_ = std::make_unique<KeyAccess>(node_->state_machine().published_keys(), proposals_);
   if (!options_.listen.empty() && !options_.alone) RETURN_IF_ERROR(MakeClient());
@@ -572,6 +573,11 @@ void ServerCatalog::UpdateGauges() {
   counters_.snapshots_installed = engine.counters().snapshots_installed;
   counters_.snapshots_sent = engine.counters().snapshots_sent;
   counters_.snapshots_failed = engine.counters().snapshots_failed;
+  state_limit_watch_.Tick(*node_);
+  const StateLimit& limit = node_->state_limit();
+  counters_.state_bytes = limit.bytes();
+  counters_.state_bytes_max = limit.bytes_max();
+  counters_.state_refused = limit.refused();
   counters_.log_bytes = engine.log_bytes();
   counters_.disk_full = disk_->full_count();
   if (client_ != nullptr) counters_.messages_dropped = client_->counters().dropped;

@@ -32,6 +32,7 @@
 #include "cluster/raft/raft_node.h"
 #include "cluster/raft/state_machine.h"
 #include "cluster/server_admin.h"
+#include "cluster/state_limit_watch.h"
 #include "proto/catalog.pb.h"
 #include "registry/acl/access_control.h"
 #include "registry/freshness.h"
@@ -73,6 +74,7 @@ struct ServerCatalogOptions {
   uint64_t inflight_bytes = RaftEngineOptions().inflight_bytes;
   uint64_t queue_bytes = kDefaultQueueBytes;
   uint64_t incoming_snapshot_bytes = kDefaultIncomingSnapshotBytes;
+  uint64_t state_bytes_max = 0;  // 0: derived from the memory.
   AutopilotOptions autopilot;
   // Who may change what. Borrowed; null: everybody everything.
   const acl::AccessControl* access = nullptr;
@@ -195,6 +197,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   void Pulse();
 
   const ServerCatalogOptions options_;
+  StateLimitWatch state_limit_watch_{options_.state_bytes_max};
   const Clock& clock_;
   std::unique_ptr<DataDirectory> directory_;  // Null: in memory.
   mutable Mutex mutex_;

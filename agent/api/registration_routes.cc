@@ -9,6 +9,7 @@
 #include "agent/local/body.h"
 #include "agent/local/permissions.h"
 #include "agent/local/sidecars.h"
+#include "cluster/raft/state_full.h"
 #include "http/server/errors.h"
 
 namespace pharos::agent {
@@ -41,6 +42,7 @@ http::Response InternalError(const absl::Status& error) {
   const int status = absl::IsInvalidArgument(error)    ? 400
                      : absl::IsPermissionDenied(error) ? 403
                      : absl::IsAlreadyExists(error)    ? 409
+                     : cluster::IsStateFull(error)     ? 429
                                                        : 500;
   return http::TextResponse(status, std::string(error.message()));
 }

@@ -15,6 +15,7 @@
 #include "base/ip_address.h"
 #include "base/shell_word.h"
 #include "cluster/raft/disk_traces.h"
+#include "cluster/state_limit_watch.h"
 #include "dns/transfer/zone_problem.h"
 
 namespace pharos::agent {
@@ -406,6 +407,13 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
       continue;
     }
     const std::string what = absl::StrCat(trouble.path, ": ", trouble.error);
+    if (trouble.path == cluster::kStateNearlyFull) {
+      findings.push_back({false, "state-size", what,
+                          "At the limit, new keys, sessions and services are refused. Delete some, "
+                          "or give the servers more memory or a higher limit.",
+                          "pharos snapshot save state.snap && pharos snapshot inspect state.snap"});
+      continue;
+    }
     findings.push_back(
         trouble.path == kRestartNeeded
             ? Finding{false, "restart-needed", what, "The agent still uses their old values.",

@@ -138,6 +138,11 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
          seen.troubles = {{"The advertised address is gone", "10.0.0.4"}};
        },
        "ip -brief address"},
+      {"state-size", false,
+       [](Evidence& seen) {
+         seen.troubles = {{"The servers' state is nearly full", "85%"}};
+       },
+       "pharos snapshot inspect"},
       {"restart-needed", false,
        [](Evidence& seen) {
          seen.troubles = {{"Changes to these keys require a restart", "dns_config.xdp"}};

@@ -44,6 +44,7 @@ void BuildCluster(const Settings& settings, Config& config) {
   settings.ReadInt("raft_snapshot_bytes", kOctetsLeast, kOctetsMost, cluster.snapshot_bytes);
   settings.ReadInt("raft_trailing_bytes", kOctetsLeast, kOctetsMost, cluster.trailing_bytes);
   settings.ReadInt("raft_inflight_bytes", kInflightBytesLeast, kOctetsMost, cluster.inflight_bytes);
+  settings.ReadInt("limits.state_max_bytes", int64_t{0}, INT64_MAX, cluster.state_bytes_max);
   settings.ReadInt("raft_queue_bytes", kOctetsLeast, kOctetsMost, cluster.queue_bytes);
   settings.ReadInt("raft_incoming_snapshot_bytes", kOctetsLeast, kOctetsMost,
                    cluster.incoming_snapshot_bytes);

@@ -241,6 +241,7 @@ struct ClusterConfig {
   int64_t trailing_bytes = int64_t{32} << 20;
   int64_t inflight_bytes = int64_t{1} << 20;  // Of entries on their way to one follower.
   int64_t queue_bytes = int64_t{64} << 20;    // Of each queue of changes.
+  int64_t state_bytes_max = 0;                // 0: derived from the memory.
   int64_t incoming_snapshot_bytes = int64_t{16} << 30;
   AutopilotConfig autopilot;
   CatalogReplica replica = CatalogReplica::kFull;

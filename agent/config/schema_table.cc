@@ -243,6 +243,7 @@ constexpr Key kKeys[] = {
     {"limits.rpc_max_burst", kInt, kNone, kReload},
     {"limits.rpc_max_conns_per_client", kInt, kYes, kRestart},
     {"limits.rpc_rate", kFloat, kNone, kReload},
+    {"limits.state_max_bytes", kInt, kYes, kRestart},
     {"limits.txn_max_req_len", kInt, kYes, kRestart},
     {"locality.region", kText, kYes, kRestart},
     {"locality.zone", kText, kYes, kRestart},

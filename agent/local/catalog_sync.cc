@@ -8,6 +8,8 @@
 #include "base/log.h"
 #include "cluster/node_claims.h"
 #include "cluster/raft/log_version.h"
+#include "cluster/raft/state_full.h"
+#include "cluster/raft/state_size.h"
 #include "registry/records.h"
 #include "registry/remote_catalogs.h"
 
@@ -18,16 +20,20 @@ namespace {
 constexpr absl::Duration kSyncInterval = absl::Minutes(1);
 constexpr absl::Duration kRetryMin = absl::Seconds(1);
 constexpr absl::Duration kRetryMax = absl::Minutes(1);
+// Requests wait for the comparison that follows a refusal for lack of room, so it does not back
+// off.
+constexpr absl::Duration kSyncAfterRefusal = absl::Milliseconds(100);
 // Gossip takes a fraction of this. An agent that stays outside of the pool logs why.
 constexpr absl::Duration kResolvableWithin = absl::Seconds(3);
+
+bool Registers(const catalog::v1::Command& command) {
+  return command.has_register_() || std::ranges::any_of(command.batch().commands(), Registers);
+}
 
 // Who removes something puts a registration of its own node beside it, by which the leader knows
 // whether that is for it to remove (cluster/node_claims.h).
 void SayWhoAsks(const catalog::v1::Node& self, catalog::v1::Command& command) {
-  if (command.has_register_()) return;
-  const auto& commands = command.batch().commands();
-  const auto registers = [](const catalog::v1::Command& single) { return single.has_register_(); };
-  if (std::any_of(commands.begin(), commands.end(), registers)) return;
+  if (Registers(command)) return;
   if (!command.has_batch()) {
     catalog::v1::Command single;
     single.Swap(&command);
@@ -70,7 +76,8 @@ CatalogSync::CatalogSync(const Parts& parts, std::shared_ptr<LoopMailbox> mailbo
       backoff_(kRetryMin),
       sync_timer_(parts.loop.uv()),
       repair_timer_(parts.loop.uv()),
-      look_timer_(parts.loop.uv()) {}
+      look_timer_(parts.loop.uv()),
+      refusal_timer_(parts.loop.uv()) {}
 
 void CatalogSync::Leave() {
   leaving_ = true;
@@ -80,6 +87,12 @@ void CatalogSync::Leave() {
 }
 
 void CatalogSync::Propose(catalog::v1::Command command, Done done, std::string synced) {
+  if (!Registers(command)) {
+    // A removal is refused only because the catalog lacks this node, and so has nothing to remove.
+    done = [done = std::move(done)](const absl::Status& status) {
+      done(cluster::IsStateFull(status) ? absl::OkStatus() : status);
+    };
+  }
   SayWhoAsks(parts_.node.node(), command);
   const uint64_t number = ++proposed_;
   parts_.tokens.LeaveOutRefused(node_name(), command);
@@ -99,14 +112,15 @@ void CatalogSync::Propose(catalog::v1::Command command, Done done, std::string s
 
 void CatalogSync::OnProposed(uint64_t number, const absl::Status& status, const std::string& synced,
                              const Done& done) {
+  const bool is_full = cluster::IsStateFull(status);
   if (status.ok()) {
     if (!synced.empty()) WriteLog(LogLevel::kInfo, "agent", synced);
   } else {
     if (absl::IsFailedPrecondition(status))
       older_servers_until_ = parts_.clock.Now() + kSyncInterval;
     if (IsRefusal(status)) {
-      PHAROS_LOG(kError, "agent", "The catalog rejected a change, retrying: %s",
-                 std::string(status.message()));
+      PHAROS_LOG(kError, "agent", "The catalog rejected a change%s: %s",
+                 is_full ? "" : ", retrying", std::string(status.message()));
     } else {
       PHAROS_LOG(kWarn, "agent", "No server acknowledged a change, retrying: %s",
                  std::string(status.message()));
@@ -116,9 +130,15 @@ void CatalogSync::OnProposed(uint64_t number, const absl::Status& status, const 
     out_of_step_ = true;
     SyncIn(backoff_);
   }
+  if (is_full && !std::exchange(is_refusal_due_, true)) {
+    refusal_timer_.Once(kSyncAfterRefusal, [this] {
+      is_refusal_due_ = false;
+      Sync([](const absl::Status&) {});
+    });
+  }
   answered_ = std::max(answered_, number);
   // InvalidArgument is the author's to mend; all else is ours to try again.
-  done(absl::IsInvalidArgument(status) ? status : absl::OkStatus());
+  done(absl::IsInvalidArgument(status) || is_full ? status : absl::OkStatus());
   while (!waiting_for_answer_.empty() && waiting_for_answer_.front().first <= answered_) {
     const TimedWaits::Id wait = waiting_for_answer_.front().second;
     waiting_for_answer_.pop_front();
@@ -242,7 +262,8 @@ void CatalogSync::RepairOverwritten() {
 }
 
 void CatalogSync::RepairLoss() {
-  if (!is_quiet() || leaving_) return;
+  // While the state is full, comparisons are repeated anyway.
+  if (!is_quiet() || leaving_ || is_state_full_) return;
   const Loss loss = FindLoss();
   if (loss == Loss::kNone) return;
   // Without the node at once, but ever more slowly where somebody takes it away again and again.
@@ -279,8 +300,7 @@ void CatalogSync::Sync(Done done) {
       });
 }
 
-void CatalogSync::Compare(Done done) {
-  replaced_ = false;
+std::optional<catalog::v1::Command> CatalogSync::MakeCorrection(bool may_grow) {
   std::optional<catalog::v1::Command> command;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
@@ -289,9 +309,29 @@ void CatalogSync::Compare(Done done) {
     catalog::v1::Register wanted = MakeRegistration(parts_.node, parts_.state);
     if (entry != nullptr) KeepWaitingOutputs(*entry, parts_.state, wanted);
     command = MakeSync(entry, wanted);
+    if (command && !may_grow) {
+      if (entry == nullptr) return std::nullopt;
+      cluster::DropGrowth(*command->mutable_batch(), *entry);
+    }
   }
   if (command) parts_.tokens.LeaveOutRefused(node_name(), *command);
   if (command && parts_.clock.Now() < older_servers_until_) cluster::RewriteForOlder(*command);
+  return command;
+}
+
+void CatalogSync::SyncWithoutGrowth() {
+  std::optional<catalog::v1::Command> command = leaving_ ? std::nullopt : MakeCorrection(false);
+  if (!command) return FoundInStep();
+  parts_.catalog.Propose(*std::move(command), parts_.tokens.MakeAuthor(),
+                         [this, mailbox = mailbox_](const absl::StatusOr<uint64_t>& outcome) {
+                           // Otherwise the next comparison tries again.
+                           if (outcome.ok()) LoopMailbox::Post(mailbox, [this] { FoundInStep(); });
+                         });
+}
+
+void CatalogSync::Compare(Done done) {
+  replaced_ = false;
+  std::optional<catalog::v1::Command> command = MakeCorrection(true);
   std::vector<std::string> synced = command ? SyncedLines(*command) : std::vector<std::string>();
   const auto finish = [this, synced = std::move(synced),
                        done = std::move(done)](const absl::Status& status) {
@@ -309,6 +349,8 @@ void CatalogSync::Compare(Done done) {
 
 void CatalogSync::OnCompared(const absl::Status& status, const std::vector<std::string>& synced) {
   --syncs_;
+  is_state_full_ = cluster::IsStateFull(status);
+  if (is_state_full_) SyncWithoutGrowth();
   if (!status.ok()) {
     if (absl::IsFailedPrecondition(status))
       older_servers_until_ = parts_.clock.Now() + kSyncInterval;

@@ -49,7 +49,8 @@ class CatalogSync {
 
   // Proposes a change, behind all that was proposed before. A failure is said in the log, and a
   // full comparison follows; `done` hears of it only where the change itself is wrong
-  // (InvalidArgument). `synced` is a line of the log for when a server has acknowledged it.
+  // (InvalidArgument), or is a registration that does not fit (cluster::IsStateFull).
+  // `synced` is a line of the log for when a server has acknowledged it.
   void Propose(catalog::v1::Command command, Done done, std::string synced = "");
   // Calls `then` once all that was proposed so far has its outcome, at the latest after `limit`.
   void AfterProposed(absl::Duration limit, std::function<void()> then);
@@ -76,7 +77,8 @@ class CatalogSync {
   // Tells the catalog nothing any more, as this node goes from it.
   void Leave();
   bool leaving() const { return leaving_; }
-  // Calls `done` with the catalog's index once it has all that was registered here so far.
+  // Calls `done` with the catalog's index once it has all that was registered here so far, except
+  // for what does not fit into the servers' state.
   void WhenInStep(Indexed done);
 
   uint64_t failures() const { return failures_; }
@@ -94,6 +96,10 @@ class CatalogSync {
   // With what the catalog has of this node at hand.
   void Compare(Done done);
   void OnCompared(const absl::Status& status, const std::vector<std::string>& synced);
+  // The command that makes the catalog have what is wanted; nullopt if it does.
+  std::optional<catalog::v1::Command> MakeCorrection(bool may_grow);
+  // A service that does not fit must not hold back the health and the removal of others.
+  void SyncWithoutGrowth();
   void FoundInStep();
   bool IsResolvable(const std::string& service_id);
   void AnswerResolvable();
@@ -119,6 +125,8 @@ class CatalogSync {
   bool joining_ = true;  // The node has not been seen alive since the agent last connected.
   // A change was lost on its way to the catalog, and no comparison has made up for it yet.
   bool out_of_step_ = false;
+  bool is_state_full_ = false;   // The last comparison that was answered did not fit.
+  bool is_refusal_due_ = false;  // `refusal_timer_` runs.
   std::vector<Indexed> waiting_for_step_;
   int syncs_ = 0;           // Comparisons whose outcome is awaited.
   bool repairing_ = false;  // One is about to begin, for what the catalog lacks.
@@ -134,7 +142,7 @@ class CatalogSync {
   absl::Time last_ = absl::InfinitePast();
   uint64_t failures_ = 0;
   std::string error_;
-  LoopTimer sync_timer_, repair_timer_, look_timer_;
+  LoopTimer sync_timer_, repair_timer_, look_timer_, refusal_timer_;
 };
 
 // The answer to changes while the node is leaving.

@@ -8,6 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "cluster/raft/state_full.h"
 #include "registry/records.h"
 #include "rpc/errors.h"
 #include "rpc/instances.h"
@@ -265,13 +266,15 @@ void Leases::Open(HoldOpen request, Registrar::Taken taken, Registrar::OpenDone 
   opened.response.set_node_address(agent_.node().address());
   auto answer = [this, opened,
                  done = std::move(done)](const absl::StatusOr<uint64_t>& index) mutable {
-    if (!index.ok()) {
+    // A resumed lease goes on in a full state, or its running instances would leave DNS.
+    if (!index.ok() && !(opened.response.resumed() && cluster::IsStateFull(index.status()))) {
       // The catalog would not have it, so there is nothing to hold.
-      const Lease* refused = FindSession(opened.session);
-      if (refused != nullptr) Erase(refused->id);
+      if (const Lease* refused = FindSession(opened.session)) {
+        agent_.ChangeHeld({}, Erase(refused->id), [](const absl::StatusOr<uint64_t>&) {});
+      }
       return done(index.status());
     }
-    opened.response.set_index(*index);
+    opened.response.set_index(index.value_or(agent_.catalog_index()));
     done(opened);
   };
   agent_.ChangeHeld(std::move(set), removed, std::move(answer));
@@ -318,8 +321,14 @@ void Leases::Register(Lease& lease, InstanceSpec instance, Registrar::Done done)
   Put(lease, key, std::move(instance));
   KeepChange(lease);
   agent_.ChangeHeld({std::move(held)}, removed,
-                    [this, key, done = std::move(done)](const absl::StatusOr<uint64_t>& index) {
-                      if (!index.ok()) Forget(key);
+                    [this, id, is_new, session = lease.session,
+                     done = std::move(done)](const absl::StatusOr<uint64_t>& index) {
+                      if (!cluster::IsStateFull(index.status())) {
+                        if (!index.ok()) Forget(Key(id));
+                      } else if (Lease* const holder = FindSession(session);
+                                 holder != nullptr && is_new) {
+                        Deregister(*holder, id, [](const absl::StatusOr<uint64_t>&) {});
+                      }
                       done(index);
                     });
 }

@@ -22,6 +22,7 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
+#include "cluster/raft/state_full.h"
 #include "http/json/check_body.h"
 #include "http/json/shapes.h"
 #include "registry/check_output.h"
@@ -646,6 +647,7 @@ void LocalAgent::RegisterService(ServiceDefinition definition, std::string_view 
     // What was said of the one before says nothing of this one.
     *batch.add_commands() = DeregisterOf(node_name(), "", LeaseCheckId(id));
   }
+  const bool is_new = state_.FindService(id) == nullptr;
   AddService(std::move(definition), Source::kApi);
 
   catalog::v1::Register& change = *batch.add_commands()->mutable_register_();
@@ -653,7 +655,8 @@ void LocalAgent::RegisterService(ServiceDefinition definition, std::string_view 
   *change.add_services() = MakeServiceRecord(state_.services[id].definition);
   for (const LocalCheck* check : state_.ChecksOf(id))
     *change.add_checks() = MakeCheckRecord(*check);
-  const auto acknowledge = [this, id, done = std::move(done)](const absl::Status& status) {
+  const auto acknowledge = [this, id, is_new, done = std::move(done)](const absl::Status& status) {
+    if (is_new && cluster::IsStateFull(status)) DeregisterService(id, [](const absl::Status&) {});
     if (!status.ok()) return done(status);
     sync_->WhenResolvable(id, [done] { done(absl::OkStatus()); });
   };
@@ -707,8 +710,14 @@ void LocalAgent::RegisterCheck(const CheckDefinition& definition, std::string_vi
   if (const absl::Status put = store_.Put(Kept::kCheck, id, body); !put.ok()) {
     return done(NotKept(CheckText(id), put));
   }
+  const bool is_new = state_.FindCheckLike(id) == nullptr;
   AddCheck(definition, Source::kApi);
-  PushCheck(state_.checks[id], std::move(done));
+  PushCheck(state_.checks[id],
+            [this, id, is_new, done = std::move(done)](const absl::Status& status) {
+              if (is_new && cluster::IsStateFull(status))
+                DeregisterCheck(id, [](const absl::Status&) {});
+              done(status);
+            });
 }
 
 void LocalAgent::DeregisterCheck(const std::string& id, Done done) {
@@ -835,7 +844,9 @@ void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string
   held_changes_.Add(std::move(commands), [this, ids = std::move(ids),
                                           done = std::move(done)](const absl::Status& status) {
     if (status.ok()) return ids.empty() ? WhenInStep(done) : WhenServed(ids.back(), done);
-    for (const std::string& id : ids) RemoveService(id);
+    if (!cluster::IsStateFull(status)) {
+      for (const std::string& id : ids) RemoveService(id);
+    }
     done(status);
   });
 }

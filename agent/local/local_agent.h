@@ -126,7 +126,8 @@ class LocalAgent {
     registry::Health health = registry::Health::kPassing;
     std::string output;
   };
-  // Sets and removes such instances, all at once or (InvalidArgument) not at all.
+  // Sets and removes such instances, all at once or (InvalidArgument) not at all. If the servers'
+  // state is full, `done` gets that error, but the agent keeps the change and retries it.
   void ChangeHeld(std::vector<Held> set, const std::vector<std::string>& removed, Indexed done);
   // Sets the health of such an instance. As UpdateTtl, it waits for the catalog only briefly.
   void ReportHeld(Held held, Indexed done);

@@ -272,6 +272,13 @@ void CollectRaft(const cluster::CatalogAccess& catalog, Families& families) {
         static_cast<double>(counters.snapshot_index));
   gauge("pharos_raft_log_bytes", "Size of the log entries in memory in bytes.",
         static_cast<double>(counters.log_bytes));
+  gauge("pharos_state_bytes", "Estimated memory of the catalog, ACLs, keys and sessions in bytes.",
+        static_cast<double>(counters.state_bytes));
+  gauge("pharos_state_max_bytes", "Limit of the state in bytes: the lowest of all servers.",
+        static_cast<double>(counters.state_bytes_max));
+  counter("pharos_state_refused_writes_total",
+          "Writes that this server refused as the leader because the state was full.",
+          counters.state_refused);
   gauge("pharos_raft_proposal_bytes", "Size of pending proposals in bytes.",
         static_cast<double>(counters.proposal_bytes));
   gauge("pharos_raft_verified_index",

@@ -142,6 +142,7 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
   options.trailing_bytes = static_cast<uint64_t>(config.cluster.trailing_bytes);
   options.inflight_bytes = static_cast<uint64_t>(config.cluster.inflight_bytes);
   options.queue_bytes = static_cast<uint64_t>(config.cluster.queue_bytes);
+  options.state_bytes_max = static_cast<uint64_t>(config.cluster.state_bytes_max);
   options.incoming_snapshot_bytes = static_cast<uint64_t>(config.cluster.incoming_snapshot_bytes);
   options.connections_per_client_max =
       static_cast<size_t>(std::max(config.cluster.connections_per_client_max, 0));

@@ -104,6 +104,7 @@ void RaftNode::Tick() {
   if (engine_.disk().needs_ticks()) engine_.Tick();
   Expire();
   CheckDivergence();
+  if (led_term_ != 0) state_limit_.SetServers(engine_.configuration(), engine_.id());
   if (led_term_ != 0 && engine_.configuration().size() > 1) StartRound();
   // Nothing of earlier terms is committed before something of the leader's own is (Raft, section
   // 5.4.2). libraft puts an empty entry into the log when a server is elected, but not if its disk
@@ -360,9 +361,22 @@ void RaftNode::RefuseUnreadable(Batch& batch, std::optional<uint64_t> leader) {
   });
 }
 
+// A restore is not limited, as the backup may be all that is left.
+void RaftNode::RefuseGrowth(Batch& batch) {
+  std::erase_if(batch, [this](const Waiting& waiting) {
+    const Proposal& proposal = waiting.proposal;
+    const absl::Status admitted =
+        state_limit_.Admit(proposal.command, proposal.keys ? &proposal.keys->request : nullptr,
+                           engine_.last_applied(), engine_.last_index());
+    if (!admitted.ok()) proposal.done(admitted);
+    return !admitted.ok();
+  });
+}
+
 void RaftNode::ProposeBatch(Batch batch) {
   AnswerRenewals(batch);
   RefuseUnreadable(batch, std::nullopt);
+  RefuseGrowth(batch);
   if (batch.empty()) return;
   // A lock-delay that has passed must not last until the next tick: Patroni's is 1 ms.
   if (const KeyCall* call = batch.front().proposal.keys.get();
@@ -737,6 +751,7 @@ void RaftNode::StartRound() {
     message.mutable_confirm()->set_number(number);
     message.mutable_confirm()->set_term(led_term_);
     message.mutable_confirm()->set_peak_size(planner_.peak_size());
+    message.mutable_confirm()->set_state_max_bytes(state_limit_.bytes_max());
     divergence_.FillRequest(*message.mutable_confirm());
     host_.SendTo(server.id, std::move(message));
   }
@@ -751,7 +766,9 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
   const uint64_t ago = Now() - std::min(Now(), heard_leader_ms_);
   result.set_heard_ms_ago(static_cast<uint32_t>(std::min<uint64_t>(ago, UINT32_MAX)));
   result.set_last_index(engine_.last_index());
+  result.set_state_max_bytes(state_limit_.own_bytes_max());
   if (follows) {
+    state_limit_.OnLeaderLimit(confirm.state_max_bytes());
     if (confirm.peak_size() != 0) planner_.SetPeakSize(confirm.peak_size());
     divergence_.OnRequest(confirm);
     divergence_.FillReport(result);
@@ -762,6 +779,7 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
 void RaftNode::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& result) {
   if (led_term_ == 0) return;
   divergence_.OnReport(from, result.checksum());
+  state_limit_.OnFollowerLimit(from, result.state_max_bytes());
   const auto found = rounds_.find(result.number());
   if (found == rounds_.end()) return;
   Contact& contact = contacts_[from];

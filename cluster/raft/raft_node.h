@@ -26,6 +26,7 @@
 #include "cluster/raft/known_servers.h"
 #include "cluster/raft/membership_planner.h"
 #include "cluster/raft/raft_engine.h"
+#include "cluster/raft/state_limit.h"
 #include "cluster/raft/state_machine.h"
 #include "kv/timers.h"
 #include "proto/peer.pb.h"
@@ -181,6 +182,7 @@ class RaftNode : private RaftEngineHost {
   const StateMachine& state_machine() const { return state_machine_; }
   StateMachine& state_machine() { return state_machine_; }
   const DivergenceCheck& divergence() const { return divergence_; }
+  StateLimit& state_limit() { return state_limit_; }
   uint32_t peak_size() const { return planner_.peak_size(); }
   bool is_voter() const { return IsVoter(engine_.id()); }
   const peer::v1::Server& self() const { return options_.self; }
@@ -255,6 +257,7 @@ class RaftNode : private RaftEngineHost {
   void ProposeBatch(Batch batch);
   absl::Status CheckReadBy(uint64_t id, uint32_t log_version) const;
   void RefuseUnreadable(Batch& batch, std::optional<uint64_t> leader);
+  void RefuseGrowth(Batch& batch);
   // False: it could not be sent, and waits again.
   bool ForwardBatch(uint64_t leader, Batch batch);
   Batch TakeBatch();
@@ -299,6 +302,7 @@ class RaftNode : private RaftEngineHost {
   RaftNodeOptions options_;
   RaftNodeHost& host_;
   StateMachine state_machine_;
+  StateLimit state_limit_{state_machine_};
   EarlierEntries earlier_;  // From loading the log until the snapshot is restored.
   RaftEngine engine_;
   KnownServers known_;

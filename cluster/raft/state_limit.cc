@@ -1,0 +1,74 @@
+#include "cluster/raft/state_limit.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_format.h"
+#include "cluster/raft/state_full.h"
+
+namespace pharos::cluster {
+
+uint64_t StateLimit::bytes_max() const {
+  uint64_t lowest = std::min(own_bytes_max_, told_bytes_max_);
+  for (const auto& [server, bytes] : followers_bytes_max_) lowest = std::min(lowest, bytes);
+  return lowest;
+}
+
+void StateLimit::OnFollowerLimit(uint64_t server, uint64_t bytes) {
+  followers_bytes_max_[server] = bytes == 0 ? kNone : bytes;
+}
+
+void StateLimit::OnLeaderLimit(uint64_t bytes) {
+  told_bytes_max_ = bytes == 0 ? kNone : bytes;
+  followers_bytes_max_.clear();
+}
+
+void StateLimit::SetServers(const std::vector<RaftServer>& servers, uint64_t self) {
+  std::erase_if(followers_bytes_max_, [&](const auto& reported) {
+    return std::ranges::find(servers, reported.first, &RaftServer::id) == servers.end();
+  });
+  const auto is_known = [&](const RaftServer& server) {
+    return server.id == self || followers_bytes_max_.contains(server.id);
+  };
+  if (std::ranges::all_of(servers, is_known)) told_bytes_max_ = kNone;
+}
+
+// If the whole log is applied, whatever is still pending never got into it.
+void StateLimit::Measure(uint64_t applied, uint64_t last_index) {
+  Recount(applied == last_index ? UINT64_MAX : applied);
+}
+
+void StateLimit::Recount(uint64_t settled_index) {
+  const Published<registry::Snapshot>::ReadGuard catalog(state_.published());
+  catalog_bytes_ = catalog_size_.Update(*catalog);
+  if (state_.has_unpublished()) return;
+  while (!pending_.empty() && pending_.begin()->first <= settled_index) {
+    pending_bytes_ -= pending_.extract(pending_.begin()).mapped();
+  }
+}
+
+absl::Status StateLimit::Admit(const catalog::v1::Command& command, const kv::v1::Request* request,
+                               uint64_t applied, uint64_t last_index) {
+  const uint64_t limit = bytes_max();
+  if (limit == kNone) return absl::OkStatus();
+  uint64_t growth = 0;
+  {
+    const Published<registry::Snapshot>::ReadGuard catalog(state_.published());
+    growth = request != nullptr ? GrowthBytes(*request, *catalog, state_.keys())
+                                : GrowthBytes(command, *catalog);
+  }
+  if (growth == 0) return absl::OkStatus();
+  const auto fits = [&] { return bytes() + pending_bytes_ + growth <= limit; };
+  if (!fits()) Recount(applied);  // Something may just have been deleted.
+  if (!fits()) {
+    ++refused_;
+    return absl::ResourceExhaustedError(absl::StrFormat(
+        "%s: it takes %d of %d bytes (limits.state_max_bytes), and this write needs %d more. "
+        "Delete keys or services, or give the servers more memory or a higher limit",
+        kStateFull, bytes() + pending_bytes_, limit, growth));
+  }
+  pending_[last_index + 1] += growth;
+  pending_bytes_ += growth;
+  return absl::OkStatus();
+}
+
+}  // namespace pharos::cluster

@@ -1,0 +1,63 @@
+// The limit on the size of the replicated state (decision 0042). The leader refuses growth before
+// it proposes it, so applying the log never depends on the limit. Confined to the raft thread.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "cluster/raft/raft_engine.h"
+#include "cluster/raft/state_machine.h"
+#include "cluster/raft/state_size.h"
+
+namespace pharos::cluster {
+
+class StateLimit {
+ public:
+  static constexpr uint64_t kNone = UINT64_MAX;
+
+  explicit StateLimit(const StateMachine& state) : state_(state) {}
+
+  // What this server can hold.
+  void SetOwn(uint64_t bytes) { own_bytes_max_ = bytes; }
+  uint64_t own_bytes_max() const { return own_bytes_max_; }
+  // The lowest limit of all servers, as far as this one knows.
+  uint64_t bytes_max() const;
+  // The catalog's part is as of the last call of Measure.
+  uint64_t bytes() const { return catalog_bytes_ + KeyStoreBytes(state_.keys()); }
+  uint64_t refused() const { return refused_; }
+
+  // From a follower's ConfirmResult, and from the leader's Confirm. Older versions send 0.
+  void OnFollowerLimit(uint64_t server, uint64_t bytes);
+  void OnLeaderLimit(uint64_t bytes);
+  // On the leader, whose ID is `self`.
+  void SetServers(const std::vector<RaftServer>& servers, uint64_t self);
+
+  // To be called regularly, with the last log index that was applied and the last one of the log.
+  void Measure(uint64_t applied, uint64_t last_index);
+  // For a write that would go into the log after `last_index`; `request` is null for a command.
+  // ResourceExhausted if it adds more than there is room for.
+  absl::Status Admit(const catalog::v1::Command& command, const kv::v1::Request* request,
+                     uint64_t applied, uint64_t last_index);
+
+ private:
+  // Writes up to `settled_index` were applied or have failed.
+  void Recount(uint64_t settled_index);
+
+  const StateMachine& state_;
+  CatalogSize catalog_size_;
+  uint64_t catalog_bytes_ = 0;
+  uint64_t refused_ = 0;
+
+  uint64_t own_bytes_max_ = kNone;
+  // What the last leader said. A new leader uses it until all its followers have reported.
+  uint64_t told_bytes_max_ = kNone;
+  std::map<uint64_t, uint64_t> followers_bytes_max_;
+
+  // Growth that was admitted and may not be in bytes() yet, by log index, and its sum.
+  std::map<uint64_t, uint64_t> pending_;
+  uint64_t pending_bytes_ = 0;
+};
+
+}  // namespace pharos::cluster

@@ -1,0 +1,149 @@
+#include "cluster/raft/state_limit.h"
+
+#include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
+#include <gtest/gtest.h>
+
+#include "cluster/raft/state_full.h"
+#include "cluster/state_limit_watch.h"
+
+namespace pharos::cluster {
+namespace {
+
+class StateLimitTest : public testing::Test {
+ protected:
+  static constexpr char kWeb[] = R"(commands { register {
+      node { name: "a" address: "10.0.0.1" meta { key: "k" value: "v" } }
+      services { name: "web" tags: "x" meta { key: "k" value: "v" } }
+      checks { id: "c" name: "c" service_id: "web" } } })";
+  static constexpr char kNewKey[] =
+      R"(requests { transaction { operations { verb: VERB_SET key: "new" } } })";
+
+  static log::v1::Entry Parse(const std::string& text) {
+    log::v1::Entry entry;
+    EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &entry)) << text;
+    return entry;
+  }
+  // Returns the size afterwards.
+  uint64_t Apply(const std::string& text) {
+    EXPECT_TRUE(machine_.Apply(++index_, Parse(text)).ok());
+    machine_.Publish();
+    limit_.Measure(index_, index_);
+    return limit_.bytes();
+  }
+  absl::Status Admit(const std::string& text) {
+    const log::v1::Entry entry = Parse(text);
+    return entry.requests().empty() ? limit_.Admit(entry.commands(0), nullptr, index_, index_)
+                                    : limit_.Admit({}, &entry.requests(0), index_, index_);
+  }
+
+  StateMachine machine_{"dc1"};
+  StateLimit limit_{machine_};
+  uint64_t index_ = 1;
+};
+
+TEST_F(StateLimitTest, RefusesOnlyGrowthWhenFull) {
+  Apply(kWeb);
+  Apply(R"(requests { transaction { operations { verb: VERB_SET key: "k" value: "12" } } })");
+  limit_.SetOwn(1);
+  const auto on_node = [](const std::string& text) {
+    return R"(commands { register { node { name: "A" } )" + text + " } }";
+  };
+  const auto operation = [](const std::string& text) {
+    return "requests { transaction { operations { " + text + " } } }";
+  };
+  const struct {
+    const char* shows;
+    std::string entry;
+    bool is_admitted;
+  } kRows[] = {
+      {"the same registration", kWeb, true},
+      {"a health change", on_node(R"(checks { id: "c" output: "a longer output" })"), true},
+      {"maintenance", on_node(R"(checks { id: "_service_maintenance:web" })"), true},
+      {"a failed node", on_node(R"(checks { id: "serfHealth" })"), true},
+      {"a new address", on_node(R"(services { name: "web" address: "10.100.100.100" })"), true},
+      {"a deregistration", R"(commands { deregister { node: "a" } })", true},
+      {"a new node", R"(commands { register { node { name: "b" } } })", false},
+      {"a new service", on_node(R"(services { name: "db" })"), false},
+      {"a new check", on_node(R"(checks { id: "d" })"), false},
+      {"a batch", "commands { batch { " + on_node(R"(checks { id: "d" })") + " } }", false},
+      {"a new token", "commands { acl { set_token { create: true } } }", false},
+      {"a changed policy", "commands { acl { set_policy { } } }", true},
+      {"a new query", "commands { set_prepared_query { create: true } }", false},
+      {"a new key", kNewKey, false},
+      {"a longer value", operation(R"(verb: VERB_SET key: "k" value: "123")"), false},
+      {"a lock", operation(R"(verb: VERB_LOCK key: "k" value: "34" session: "s")"), true},
+      {"a delete", operation(R"(verb: VERB_DELETE_TREE key: "")"), true},
+      {"a node in a transaction",
+       operation(R"(verb: VERB_SET target: TARGET_NODE record { node { name: "b" } })"), false},
+      {"a new session", "requests { create_session { } }", false},
+      {"the end of a session", R"(requests { end_sessions { ids: "s" } })", true},
+  };
+  for (const auto& row : kRows) {
+    EXPECT_EQ(Admit(row.entry).code(),
+              row.is_admitted ? absl::StatusCode::kOk : absl::StatusCode::kResourceExhausted)
+        << row.shows;
+  }
+}
+
+TEST_F(StateLimitTest, DropGrowthLeavesWhatAFullStateAccepts) {
+  Apply(kWeb);
+  limit_.SetOwn(1);
+  const auto batch = [](const std::string& records) {
+    return Parse(R"(commands { batch { commands { deregister { node: "a" check_id: "old" } }
+        commands { register { node { name: "a" } )" +
+                 records + " } } } }")
+        .commands(0);
+  };
+  const std::string accepted =
+      R"(services { name: "web" port: 81 } checks { id: "c" service_id: "web" })";
+  catalog::v1::Command command = batch(accepted + R"(services { name: "db" } checks { id: "new" }
+      checks { id: "_service_maintenance:db" service_id: "db" })");
+  EXPECT_TRUE(IsStateFull(limit_.Admit(command, nullptr, index_, index_)));
+  const Published<registry::Snapshot>::ReadGuard catalog(machine_.published());
+  DropGrowth(*command.mutable_batch(), *catalog->FindNode("a"));
+  EXPECT_EQ(command.DebugString(), batch(accepted).DebugString());
+  EXPECT_TRUE(limit_.Admit(command, nullptr, index_, index_).ok());
+}
+
+TEST_F(StateLimitTest, DeletingEverythingReturnsToTheEmptySize) {
+  const uint64_t empty = Apply("");
+  const uint64_t with_service = Apply(kWeb);
+  EXPECT_GT(with_service, empty);
+  EXPECT_GT(Apply(kNewKey), with_service);
+  Apply(R"(requests { transaction { operations { verb: VERB_DELETE key: "new" } } })");
+  EXPECT_EQ(Apply(R"(commands { deregister { node: "a" } })"), empty);
+}
+
+TEST_F(StateLimitTest, CountsWritesInFlightUntilTheyAreApplied) {
+  limit_.SetOwn(Apply("") + 150);
+  EXPECT_TRUE(Admit(kNewKey).ok());
+  EXPECT_THAT(std::string(Admit(kNewKey).message()), testing::HasSubstr("limits.state_max_bytes"));
+  limit_.Measure(index_, index_);  // The first write never got into the log.
+  EXPECT_TRUE(Admit(kNewKey).ok());
+  EXPECT_EQ(limit_.refused(), 1U);
+}
+
+TEST_F(StateLimitTest, TheSmallestServerCountsUntilItIsRemoved) {
+  std::vector<RaftServer> servers(3);
+  for (size_t i = 0; i < servers.size(); ++i) servers[i].id = i + 1;
+  limit_.SetOwn(300);
+  limit_.OnLeaderLimit(100);
+  limit_.OnFollowerLimit(2, 0);
+  limit_.SetServers(servers, 1);
+  EXPECT_EQ(limit_.bytes_max(), 100U) << "server 3 has not reported to this leader";
+  limit_.OnFollowerLimit(3, 200);
+  limit_.SetServers(servers, 1);
+  EXPECT_EQ(limit_.bytes_max(), 200U);
+  servers.pop_back();
+  limit_.SetServers(servers, 1);
+  EXPECT_EQ(limit_.bytes_max(), 300U);
+}
+
+TEST(DefaultStateBytesMax, LeavesRoomForTheProgram) {
+  EXPECT_EQ(DefaultStateBytesMax(uint64_t{700} << 20) >> 20, 381U);
+  EXPECT_EQ(DefaultStateBytesMax(uint64_t{32} << 20) >> 20, 8U);
+}
+
+}  // namespace
+}  // namespace pharos::cluster

@@ -1,0 +1,32 @@
+// Connects a server's StateLimit to its surroundings: it follows the memory that the process may
+// use, and warns when the state is nearly full. On the raft thread.
+#pragma once
+
+#include <cstdint>
+
+namespace pharos::cluster {
+
+class RaftNode;
+
+// The fault that is reported (base/trouble.h) from 80% of the limit on.
+inline constexpr char kStateNearlyFull[] = "The servers' state is nearly full";
+
+// The rest of the memory is for the program, queues, caches, the log and snapshots.
+uint64_t DefaultStateBytesMax(uint64_t usable_memory_bytes);
+
+class StateLimitWatch {
+ public:
+  // `configured_bytes` is limits.state_max_bytes; 0 derives the limit from the memory.
+  explicit StateLimitWatch(uint64_t configured_bytes) : configured_bytes_(configured_bytes) {}
+
+  uint64_t OwnBytesMax() const;
+  // To be called regularly.
+  void Tick(RaftNode& node);
+
+ private:
+  const uint64_t configured_bytes_;
+  uint64_t read_memory_at_ms_ = 0;
+  bool is_warning_ = false;
+};
+
+}  // namespace pharos::cluster
