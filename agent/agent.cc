@@ -329,7 +329,8 @@ http::ApiContext Agent::MakeApiContext() {
           },
       .remote = &remote,
       .coordinates = [this] { return gossip_ == nullptr ? nullptr : gossip_->coordinates(); },
-      .keys = MakeKeyOptions(config)};
+      .keys = MakeKeyOptions(config),
+      .spool_directory = config.data_dir};
 }
 
 void Agent::AddCatalogRoutes(http::Api& api) const {

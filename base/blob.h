@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -12,6 +13,13 @@
 
 namespace pharos {
 
+// Receives the next piece of a sequence of bytes.
+using ByteSink = std::function<absl::Status(std::string_view)>;
+// Passes all pieces to the sink, and stops at the first error: its own or the sink's.
+using ByteSource = std::function<absl::Status(const ByteSink&)>;
+// Borrows the bytes.
+ByteSource SourceOf(std::string_view bytes);
+
 // Any thread may read it once it is written. Errors are those of base/file.h.
 class Blob {
  public:
@@ -20,6 +28,13 @@ class Blob {
   // An empty one in a file of `directory`, which is removed with it. In memory if `directory` is
   // empty.
   static absl::StatusOr<std::shared_ptr<Blob>> Temporary(const std::string& directory);
+  // The same in the file `path`, which is overwritten.
+  static absl::StatusOr<std::shared_ptr<Blob>> TemporaryAt(const std::string& path);
+  // An empty one for data in transit, in a nameless file of `directory`. It never fills the disk:
+  // what cannot be written there stays in memory, up to 2 GiB (ResourceExhausted beyond).
+  static std::shared_ptr<Blob> Spool(const std::string& directory);
+  // The size of all spools of this process.
+  static uint64_t spooled_bytes();
   // Removes the temporary files that a crash has left.
   static void RemoveTemporaries(const std::string& directory);
   // For reading. It stays readable when the file is removed.
@@ -37,15 +52,23 @@ class Blob {
   uint64_t size() const { return size_; }
   // Empty if it is in memory.
   const std::string& path() const { return path_; }
+  // The part of size() that is not in a file.
+  size_t memory_bytes() const { return bytes_.size(); }
   // `size` bytes, or fewer at the end. DataLoss if the file has become shorter.
   absl::StatusOr<std::string> Read(uint64_t offset, size_t size) const;
+  // Both borrow this blob.
+  ByteSource source() const;
+  ByteSink sink();
 
  private:
-  std::string bytes_;
+  absl::Status AppendToSpool(std::string_view bytes);
+
+  std::string bytes_;  // What follows the bytes in the file.
   uint64_t size_;
   std::string path_;
   int file_ = -1;
   bool is_temporary_ = false;
+  bool is_spool_ = false;
 };
 
 }  // namespace pharos

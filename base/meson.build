@@ -49,6 +49,7 @@ base = declare_dependency(link_with: base_lib, include_directories: source_root,
   dependencies: absl + [libuv, openssl, urcu, threads])
 
 base_test = executable('base_test',
+  'blob_test.cc',
   'cidr_test.cc',
   'data_file_test.cc',
   'go_duration_test.cc',

@@ -1,17 +1,36 @@
 #include "cluster/server_admin.h"
 
+#include <malloc.h>
+
 #include <algorithm>
 #include <utility>
 
+#include "base/log.h"
 #include "base/random.h"
+#include "base/status_macros.h"
 #include "cluster/raft/restored_image.h"
 
 namespace pharos::cluster {
 namespace {
 
 constexpr size_t kRestorePartOctets = size_t{1} << 20;
+constexpr int kStalledSecondsMax = 30;
 
 }  // namespace
+
+ServerAdmin::ServerAdmin(Loop& loop, RaftNode& node, Membership& membership, const Clock& clock)
+    : loop_(loop),
+      node_(node),
+      membership_(membership),
+      clock_(clock),
+      stall_timer_(std::make_unique<LoopTimer>(loop.uv())) {
+  stall_timer_->Every(absl::Seconds(1), [this] { CancelStalledRestore(); });
+}
+
+void ServerAdmin::Stop() {
+  backup_loop_.Stop();
+  loop_.PostAndWait([this] { stall_timer_.reset(); });
+}
 
 void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done) {
   loop_.Post([this, secrets, done = std::move(done)] {
@@ -19,45 +38,63 @@ void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done)
     const StateMachine& state = node_.state_machine();
     const uint64_t index =
         secrets == registry::Secrets::kPlain ? state.applied_index() : state.last_index();
-    backup_loop_.Post([make = std::move(make), index, version = state.log_version(), done] {
-      Blob image;
-      if (const absl::Status made = make(image); !made.ok()) return done(made);
-      Backup backup{.index = index, .parts = {}, .log_version = version};
-      for (uint64_t at = 0; at < image.size(); at += CatalogStream::kMessageOctetsMax) {
-        backup.parts.push_back(*image.Read(at, CatalogStream::kMessageOctetsMax));
-      }
-      done(std::move(backup));
+    backup_loop_.Post([make = std::move(make), index, version = state.log_version(),
+                       directory = state.temporary_directory(), done]() mutable {
+      const std::shared_ptr<Blob> image = Blob::Spool(directory);
+      // The maker keeps its version of the state in memory.
+      const absl::Status made = std::exchange(make, nullptr)(*image);
+      if (!made.ok()) return done(made);
+      done(Backup{.index = index, .bytes = image, .log_version = version});
     });
   });
 }
 
-void ServerAdmin::RestoreBackup(std::string image, StatusDone done) {
-  auto shared = std::make_shared<const std::string>(std::move(image));
-  backup_loop_.Post([this, shared, done = std::move(done)] {
-    const auto checked = StateMachine::Check(AsOctets(*shared));
-    if (!checked.ok()) return done(checked.status());
-    Published<registry::Snapshot>::Pin present;
-    {
-      const Published<registry::Snapshot>::ReadGuard guard(node_.state_machine().published());
-      present = Published<registry::Snapshot>::Pin(guard);
-    }
-    absl::StatusOr<std::string> raised =
-        RaiseSerial(*shared, *present, absl::ToUnixSeconds(clock_.Now()));
-    if (!raised.ok()) return done(raised.status());
-    RestorePart(std::make_shared<const std::string>(*std::move(raised)), checked->log_version,
-                NewUuid(), 0, done);
+void ServerAdmin::RestoreBackup(ByteSource image, StatusDone done) {
+  backup_loop_.Post([this, image = std::move(image), done = std::move(done)] {
+    const std::shared_ptr<Blob> prepared = Blob::Spool(node_.state_machine().temporary_directory());
+    const absl::StatusOr<uint32_t> log_version = PrepareRestore(image, *prepared);
+    malloc_trim(0);  // The raft thread cannot reuse what the check has freed on this one.
+    if (!log_version.ok()) return done(log_version.status());
+    RestorePart(prepared, *log_version, NewUuid(), 0, done);
   });
 }
 
+absl::StatusOr<uint32_t> ServerAdmin::PrepareRestore(const ByteSource& image,
+                                                     Blob& prepared) const {
+  const Published<registry::Snapshot>::Pin present{
+      Published<registry::Snapshot>::ReadGuard(node_.state_machine().published())};
+  RETURN_IF_ERROR(RaiseSerial(image, *present, absl::ToUnixSeconds(clock_.Now()), prepared.sink()));
+  ASSIGN_OR_RETURN(const StateMachine::Contents contents, StateMachine::Check(prepared.source()));
+  return std::max(contents.log_version,
+                  prepared.size() > kOlderRestoreBytesMax ? kLargeRestoreLogVersion : 1);
+}
+
+// Its sender has stopped or lost the leader. Its parts would hold up Raft snapshots forever.
+void ServerAdmin::CancelStalledRestore() {
+  const uint64_t bytes = node_.state_machine().restoring_bytes();
+  const bool stalled = std::exchange(restoring_bytes_, bytes) == bytes && bytes > 0;
+  stalled_seconds_ = stalled && node_.engine().leader() != 0 ? stalled_seconds_ + 1 : 0;
+  // A follower acts later, in case the leader runs a version that never cancels.
+  if (stalled_seconds_ < (node_.is_ready() ? 1 : 2) * kStalledSecondsMax) return;
+  stalled_seconds_ = 0;
+  PHAROS_LOG(kWarn, "agent.server", "Cancelling an unfinished snapshot restore: bytes=%d", bytes);
+  // In every version, the first part of another restore discards them.
+  log::v1::Entry entry;
+  entry.mutable_restore()->set_id(NewUuid());
+  ProposeEntry(std::move(entry), [](const absl::StatusOr<uint64_t>&) {});
+}
+
 // One part after the other; the last makes the whole effective.
-void ServerAdmin::RestorePart(std::shared_ptr<const std::string> image, uint32_t log_version,
-                              std::string id, size_t offset, StatusDone done) {
+void ServerAdmin::RestorePart(std::shared_ptr<const Blob> image, uint32_t log_version,
+                              std::string id, uint64_t offset, StatusDone done) {
+  absl::StatusOr<std::string> data = image->Read(offset, kRestorePartOctets);
+  if (!data.ok()) return done(data.status());
   log::v1::Entry entry;
   log::v1::RestorePart& part = *entry.mutable_restore();
-  const size_t octets = std::min(kRestorePartOctets, image->size() - offset);
+  const size_t octets = data->size();
   part.set_id(id);
   part.set_number(static_cast<uint32_t>(offset / kRestorePartOctets));
-  part.set_data(image->data() + offset, octets);
+  part.set_data(*std::move(data));
   part.set_last(offset + octets == image->size());
   const bool last = part.last();
   ProposeEntry(

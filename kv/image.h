@@ -2,9 +2,11 @@
 // snapshots and backups.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,6 +22,34 @@ namespace pharos::kv {
 void WriteImage(const Store& store, std::string_view prefix,
                 const std::function<void(std::string)>& take);
 
+struct ImageSummary {
+  struct Size {
+    size_t count = 0, bytes = 0;
+  };
+  bool is_in_use = false;
+  Size keys, tombstones, sessions;
+  std::vector<PrefixSize> largest_prefixes;  // Up to ten, those with the most keys first.
+};
+
+// Finds every error that ImageReader would, without storing the keys. Errors are DataLoss.
+class ImageChecker {
+ public:
+  // Returns the parsed chunk.
+  absl::StatusOr<v1::ImageChunk> Add(std::string_view chunk);
+  absl::StatusOr<ImageSummary> Finish();
+
+ private:
+  void CountKey(const v1::Entry& key);
+  void EndPrefix();
+
+  std::optional<v1::ImageHeader> header_;
+  std::array<std::optional<std::string>, 4> last_keys_;  // Of each list of entries.
+  std::set<std::string> sessions_, lock_holders_;
+  uint64_t records_ = 0;
+  PrefixSize prefix_;  // Of the last key in a folder.
+  ImageSummary summary_;
+};
+
 // On the thread that will own the store. Errors are DataLoss.
 class ImageReader {
  public:
@@ -27,9 +57,9 @@ class ImageReader {
   absl::StatusOr<Store> Finish();
 
  private:
-  absl::Status AddSession(const v1::Session& given);
+  void AddSession(const v1::Session& given);
 
-  std::optional<v1::ImageHeader> header_;
+  ImageChecker checker_;
   std::vector<EntryRef> keys_, tombstones_, tree_tombstones_, lock_delays_;
   Store store_;
 };

@@ -63,11 +63,10 @@ void Changes::Append(const Changes& later) {
   many = many || later.many;
 }
 
-std::vector<PrefixSize> LargestPrefixes(const Store& store, size_t count, bool count_bytes) {
+std::vector<PrefixSize> LargestPrefixes(const Store& store, size_t count) {
   std::vector<PrefixSize> largest;
   size_t position = 0;
-  for (size_t step = 0; position < store.keys.size() && (count_bytes || step < kPrefixStepsMax);
-       ++step) {
+  for (size_t step = 0; position < store.keys.size() && step < kPrefixStepsMax; ++step) {
     const std::string_view key = store.keys[position++].key();
     const size_t slash = key.find('/');
     if (slash == std::string_view::npos) continue;
@@ -75,9 +74,6 @@ std::vector<PrefixSize> LargestPrefixes(const Store& store, size_t count, bool c
     const EntryList::Span span = store.keys.WithPrefix(size.prefix);
     position = span.end;
     size.keys = span.size();
-    for (const EntryRef& entry : count_bytes ? store.keys.In(span) : Entries::Range()) {
-      size.bytes += entry->bytes();
-    }
     const auto at = std::ranges::upper_bound(largest, size.keys, std::greater(), &PrefixSize::keys);
     largest.insert(at, std::move(size));
     if (largest.size() > count) largest.pop_back();

@@ -36,6 +36,9 @@ struct Store {
   // cluster whose log was longer.
   uint64_t index_offset = 0;
   uint64_t restore_index = 0;  // When a backup was last restored.
+  // Set in the empty store that is published while a snapshot replaces a large one. Readers must
+  // wait for the next publication.
+  bool is_loading = false;
 
   // False until the first change. Only a store in use needs servers that know of keys.
   bool is_in_use() const { return keys_index != 0 || sessions_index != 0; }
@@ -74,8 +77,8 @@ struct PrefixSize {
   std::string prefix;
   size_t keys = 0, bytes = 0;
 };
-// Those with the most keys first. Without `count_bytes`, `bytes` stays 0, and only the first few
-// thousand prefixes are compared, so that the cost does not depend on the number of keys.
-std::vector<PrefixSize> LargestPrefixes(const Store& store, size_t count, bool count_bytes);
+// Those with the most keys first. `bytes` stays 0, and only the first few thousand prefixes are
+// compared, so that the cost does not depend on the number of keys.
+std::vector<PrefixSize> LargestPrefixes(const Store& store, size_t count);
 
 }  // namespace pharos::kv

@@ -206,7 +206,7 @@ TEST_F(WriterTest, TheIndexOfAPrefixGrowsWithEveryChangeBelowIt) {
   for (const auto& [key, value] : model) bytes += key.size() + value.size();
   EXPECT_EQ(store().keys.bytes(), bytes);
   EXPECT_EQ(ImageOf(ThroughImage()), ImageOf(store()));
-  EXPECT_EQ(LargestPrefixes(store(), 1, true).at(0).keys,
+  EXPECT_EQ(LargestPrefixes(store(), 1).at(0).keys,
             std::max({below("/").size(), below("a/").size(), below("b/").size()}));
   Apply(absl::StrCat("upkeep { reap_index: ", index_, "}"));
   EXPECT_EQ(store().tombstones.size() + store().tree_tombstones.size(), 0U);

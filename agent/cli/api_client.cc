@@ -59,7 +59,19 @@ CURLcode PerformUntil(CURL* curl, const std::function<bool()>& is_cancelled) {
 struct Transfer {
   ApiReply reply;
   const std::function<bool(std::string_view)>* take = nullptr;  // Null: kept in reply.body.
+  const Blob* upload = nullptr;
+  uint64_t uploaded = 0;
+  absl::Status upload_error;
 };
+
+size_t GiveBody(char* data, size_t size, size_t count, void* from) {
+  auto& transfer = *static_cast<Transfer*>(from);
+  const absl::StatusOr<std::string> piece = transfer.upload->Read(transfer.uploaded, size * count);
+  transfer.upload_error = piece.status();
+  if (!piece.ok()) return CURL_READFUNC_ABORT;
+  transfer.uploaded += piece->size();
+  return piece->copy(data, piece->size());
+}
 
 size_t TakeBody(char* data, size_t size, size_t count, void* to) {
   auto& transfer = *static_cast<Transfer*>(to);
@@ -177,9 +189,10 @@ absl::StatusOr<ApiOptions> ReadApiOptions(const ParsedFlags& parsed, const ReadE
   return options;
 }
 
-absl::StatusOr<ApiReply> ApiClient::Perform(
-    std::string_view method, const std::string& path, const QueryPairs& query,
-    const std::string& body, const std::function<bool(std::string_view)>& take) const {
+absl::StatusOr<ApiReply> ApiClient::Perform(std::string_view method, const std::string& path,
+                                            const QueryPairs& query, const std::string& body,
+                                            const std::function<bool(std::string_view)>& take,
+                                            const Blob* upload) const {
   // What an agent says of itself it says of no other datacenter.
   if (!options_.datacenter.empty() && (path.starts_with("agent/") || path.starts_with("dns/"))) {
     return absl::InvalidArgumentError(
@@ -220,7 +233,13 @@ absl::StatusOr<ApiReply> ApiClient::Perform(
   curl_easy_setopt(c, CURLOPT_HEADERFUNCTION, TakeHeader);
   curl_easy_setopt(c, CURLOPT_HEADERDATA, &transfer);
   curl_easy_setopt(c, CURLOPT_CUSTOMREQUEST, std::string(method).c_str());
-  if (method != "GET") {
+  if (upload != nullptr) {
+    transfer.upload = upload;
+    curl_easy_setopt(c, CURLOPT_UPLOAD, 1L);
+    curl_easy_setopt(c, CURLOPT_INFILESIZE_LARGE, static_cast<curl_off_t>(upload->size()));
+    curl_easy_setopt(c, CURLOPT_READFUNCTION, GiveBody);
+    curl_easy_setopt(c, CURLOPT_READDATA, &transfer);
+  } else if (method != "GET") {
     curl_easy_setopt(c, CURLOPT_POSTFIELDSIZE, static_cast<long>(body.size()));
     curl_easy_setopt(c, CURLOPT_COPYPOSTFIELDS, body.c_str());
   }
@@ -241,6 +260,7 @@ absl::StatusOr<ApiReply> ApiClient::Perform(
                    static_cast<long>(absl::ToInt64Milliseconds(options_.timeout)));
   const CURLcode code =
       options_.is_cancelled ? PerformUntil(c, options_.is_cancelled) : curl_easy_perform(c);
+  RETURN_IF_ERROR(transfer.upload_error);
   const bool ended_by_taker = code == CURLE_WRITE_ERROR && take != nullptr;
   if (code != CURLE_OK && !ended_by_taker) {
     return absl::UnavailableError(absl::StrFormat("%s \"%s\": %s", Capitalized(method), url,
@@ -276,6 +296,11 @@ absl::StatusOr<ApiReply> ApiClient::GetOrMissing(const std::string& path,
 absl::Status ApiClient::Put(const std::string& path, const QueryPairs& query,
                             const std::string& body) const {
   return Send("PUT", path, query, body).status();
+}
+
+absl::Status ApiClient::Upload(const std::string& path, const Blob& body) const {
+  ASSIGN_OR_RETURN(const ApiReply reply, Perform("PUT", path, {}, "", nullptr, &body));
+  return reply.status == 200 ? absl::OkStatus() : Unexpected(reply);
 }
 
 absl::Status ApiClient::Stream(const std::string& path, const QueryPairs& query,

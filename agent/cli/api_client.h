@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "agent/cli/flags.h"
+#include "base/blob.h"
 
 namespace pharos::agent {
 
@@ -67,6 +68,8 @@ class ApiClient {
   absl::StatusOr<ApiReply> GetOrMissing(const std::string& path, const QueryPairs& query) const;
   absl::Status Put(const std::string& path, const QueryPairs& query = {},
                    const std::string& body = "") const;
+  // As Put, and reads the body while it is sent.
+  absl::Status Upload(const std::string& path, const Blob& body) const;
   // Hands on what comes as it comes, until `take` returns false or the agent ends it.
   absl::Status Stream(const std::string& path, const QueryPairs& query,
                       const std::function<bool(std::string_view)>& take) const;
@@ -74,7 +77,8 @@ class ApiClient {
  private:
   absl::StatusOr<ApiReply> Perform(std::string_view method, const std::string& path,
                                    const QueryPairs& query, const std::string& body,
-                                   const std::function<bool(std::string_view)>& take) const;
+                                   const std::function<bool(std::string_view)>& take,
+                                   const Blob* upload = nullptr) const;
 
   ApiOptions options_;
 };

@@ -1,7 +1,8 @@
 // `pharos snapshot`: backups of the catalog.
 
 #include <algorithm>
-#include <fstream>
+#include <filesystem>
+#include <memory>
 #include <nlohmann/json.hpp>
 #include <string>
 
@@ -9,6 +10,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
 #include "agent/cli/api_command.h"
+#include "base/blob.h"
 #include "base/file.h"
 #include "base/file_owner.h"
 #include "base/status_macros.h"
@@ -18,11 +20,18 @@
 namespace pharos::agent {
 namespace {
 
-constexpr size_t kSnapshotBytesMax = size_t{2} << 30;
+constexpr size_t kPipedSnapshotBytesMax = size_t{2} << 30;
 
-absl::StatusOr<cluster::StateMachine::Contents> CheckFile(std::string_view packed) {
-  ASSIGN_OR_RETURN(const std::string image, http::UnpackSnapshot(packed));
-  return cluster::StateMachine::Check(AsOctets(image));
+absl::StatusOr<std::shared_ptr<const Blob>> OpenSnapshot(const std::string& path) {
+  std::error_code error;
+  if (std::filesystem::is_regular_file(path, error)) return Blob::Open(path);
+  ASSIGN_OR_RETURN(std::string piped, ReadFile(path, kPipedSnapshotBytesMax));
+  return std::make_shared<const Blob>(std::move(piped));
+}
+
+absl::StatusOr<cluster::StateMachine::Contents> CheckFile(const Blob& packed) {
+  return cluster::StateMachine::Check(
+      [&packed](const ByteSink& image) { return http::UnpackSnapshot(packed.source(), image); });
 }
 
 uint64_t IndexOf(const log::v1::ImageInfo& info) {
@@ -30,18 +39,16 @@ uint64_t IndexOf(const log::v1::ImageInfo& info) {
 }
 
 // The count and size of keys, tombstones and sessions, and of the largest prefixes.
-nlohmann::json MeasureKeys(const kv::Store& store) {
-  constexpr size_t kPrefixesListed = 10;
+nlohmann::json MeasureKeys(const kv::ImageSummary& summary) {
   const auto row = [](const std::string& name, size_t count, size_t bytes) {
     return nlohmann::json{{"Name", name}, {"Count", count}, {"Sum", bytes}};
   };
   nlohmann::json sizes = {{"Stats",
-                           {row("KVS", store.keys.size(), store.keys.bytes()),
-                            row("Tombstone", store.tombstones.size() + store.tree_tombstones.size(),
-                                store.tombstones.bytes() + store.tree_tombstones.bytes()),
-                            row("Session", store.sessions.size(), store.session_bytes)}},
+                           {row("KVS", summary.keys.count, summary.keys.bytes),
+                            row("Tombstone", summary.tombstones.count, summary.tombstones.bytes),
+                            row("Session", summary.sessions.count, summary.sessions.bytes)}},
                           {"StatsKV", nlohmann::json::array()}};
-  for (const kv::PrefixSize& each : kv::LargestPrefixes(store, kPrefixesListed, true)) {
+  for (const kv::PrefixSize& each : summary.largest_prefixes) {
     sizes["StatsKV"].push_back(row(each.prefix, each.keys, each.bytes));
   }
   return sizes;
@@ -60,11 +67,17 @@ absl::StatusOr<int> Save(const ApiClient& client, const ParsedFlags& parsed, std
   if (parsed.arguments.size() != 1) {
     return absl::InvalidArgumentError("expected one argument: the file to write");
   }
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("snapshot"));
-  // What would not be taken back is no backup.
-  ASSIGN_OR_RETURN(const auto contents, CheckFile(reply.body));
   const std::string path(parsed.arguments[0]);
-  RETURN_IF_ERROR(ReplaceFile(path, reply.body));
+  ASSIGN_OR_RETURN(const std::shared_ptr<Blob> file, Blob::TemporaryAt(path + ".tmp"));
+  absl::Status written;
+  RETURN_IF_ERROR(client.Stream("snapshot", {}, [&](std::string_view piece) {
+    written = file->Append(piece);
+    return written.ok();
+  }));
+  RETURN_IF_ERROR(written);
+  // What would not be taken back is no backup.
+  ASSIGN_OR_RETURN(const auto contents, CheckFile(*file));
+  RETURN_IF_ERROR(file->SaveAs(path));
   RETURN_IF_ERROR(GiveToDataOwner(path));
   out << absl::StrFormat("Saved and verified snapshot to index %d\n", IndexOf(contents.info));
   return kExitOk;
@@ -74,9 +87,8 @@ absl::StatusOr<int> Restore(const ApiClient& client, const ParsedFlags& parsed, 
   if (parsed.arguments.size() != 1) {
     return absl::InvalidArgumentError("expected one argument: the file to read");
   }
-  ASSIGN_OR_RETURN(const std::string packed,
-                   ReadFile(std::string(parsed.arguments[0]), kSnapshotBytesMax));
-  RETURN_IF_ERROR(client.Put("snapshot", {}, packed));
+  ASSIGN_OR_RETURN(const auto packed, OpenSnapshot(std::string(parsed.arguments[0])));
+  RETURN_IF_ERROR(client.Upload("snapshot", *packed));
   out << "Restored snapshot\n";
   return kExitOk;
 }
@@ -86,16 +98,15 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
     return absl::InvalidArgumentError("expected one argument: the file to inspect");
   }
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
-  ASSIGN_OR_RETURN(const std::string packed,
-                   ReadFile(std::string(parsed.arguments[0]), kSnapshotBytesMax));
-  ASSIGN_OR_RETURN(const auto contents, CheckFile(packed));
+  ASSIGN_OR_RETURN(const auto packed, OpenSnapshot(std::string(parsed.arguments[0])));
+  ASSIGN_OR_RETURN(const auto contents, CheckFile(*packed));
   const auto& info = contents.info;
   const std::string id =
       absl::StrFormat("%d-%d-%d", info.term(), IndexOf(info), info.time_unix_ms());
   nlohmann::json sizes = MeasureKeys(contents.keys);
   if (as_json) {
     const nlohmann::json meta = {{"ID", id},
-                                 {"Size", packed.size()},
+                                 {"Size", packed->size()},
                                  {"Index", IndexOf(info)},
                                  {"Term", info.term()},
                                  {"Version", 1}};
@@ -104,7 +115,7 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
     return kExitOk;
   }
   out << FormatTable({{"ID", id},
-                      {"Size", absl::StrFormat("%d", packed.size())},
+                      {"Size", absl::StrFormat("%d", packed->size())},
                       {"Index", absl::StrFormat("%d", IndexOf(info))},
                       {"Term", absl::StrFormat("%d", info.term())},
                       {"Version", "1"},
@@ -112,7 +123,7 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
                       {"Cluster", info.cluster_id()},
                       {"Nodes", absl::StrFormat("%d", contents.header.nodes())},
                       {"Queries", absl::StrFormat("%d", contents.header.queries())}});
-  if (contents.keys.is_in_use()) {
+  if (contents.keys.is_in_use) {
     PrintSizes("Type", sizes["Stats"], out);
     PrintSizes("Prefix", sizes["StatsKV"], out);
   }

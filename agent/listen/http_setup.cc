@@ -46,6 +46,7 @@ http::ServerOptions MakeHttpOptions(const Config& config) {
   options.head_octets_max = static_cast<size_t>(config.http.head_octets_max);
   options.body_octets_max = static_cast<size_t>(config.http.body_bytes_max);
   options.large_path = http::kSnapshotPath;
+  options.spool_directory = config.data_dir;
   options.connections_max =
       std::min(options.connections_max, DescriptorsForClients(DescriptorLimit()));
   options.connections_per_client_max = config.http.connections_per_client_max;

@@ -13,6 +13,7 @@
 #include "absl/strings/ascii.h"
 #include "agent/local/leases.h"
 #include "agent/version.h"
+#include "base/blob.h"
 #include "base/log.h"
 #include "dns/forward/uv_resolver.h"
 #include "dns/worker.h"
@@ -427,6 +428,8 @@ void CollectHttp(http::Server& http, Families& families) {
   const http::ServerCounters counters = http.counters();
   families.Gauge("pharos_http_connections", "Open HTTP connections.",
                  static_cast<double>(counters.open));
+  families.Gauge("pharos_spool_bytes", "Size of the temporary files of snapshots in transit.",
+                 static_cast<double>(Blob::spooled_bytes()));
   families.Counter("pharos_http_accepted_total", "HTTP connections accepted.", counters.accepted);
   const std::string refused = "pharos_http_refused_total";
   families.Counter(refused, "HTTP connections and requests refused, by reason.",

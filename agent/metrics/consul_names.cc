@@ -245,6 +245,7 @@ void AddKeys(const TelemetryOptions& options, const cluster::KeyAccess& keys, Ad
                 counters.session_changes);
   adder.Summary("session.renew", "Time to renew a session, in milliseconds.", counters.renewals);
   const Published<kv::Store>::ReadGuard store(keys.published());
+  if (store->is_loading) return;
   adder.Gauge("state.kv_entries", "Keys in the store.", static_cast<double>(store->keys.size()),
               {{"datacenter", options.datacenter}});
   adder.Gauge("session_ttl.active", "Sessions, with or without a TTL.",

@@ -11,6 +11,7 @@ void CollectKeys(const cluster::CatalogAccess& catalog, Families& families) {
   cluster::KeyAccess* const keys = catalog.keys();
   if (keys == nullptr) return;
   const Published<kv::Store>::ReadGuard store(keys->published());
+  if (store->is_loading) return;
   const struct {
     const char* kind;
     size_t count, bytes;
@@ -29,7 +30,7 @@ void CollectKeys(const cluster::CatalogAccess& catalog, Families& families) {
   constexpr char kPrefixHelp[] = "Keys in the largest top-level folders.";
   families.Declare(kPrefixKeys, "pharos.kv.prefix.keys", kPrefixHelp,
                    prometheus::MetricType::Gauge);
-  for (const kv::PrefixSize& largest : kv::LargestPrefixes(*store, kPrefixesShown, false)) {
+  for (const kv::PrefixSize& largest : kv::LargestPrefixes(*store, kPrefixesShown)) {
     // A key outside any folder is not named.
     if (!largest.prefix.ends_with('/')) continue;
     families.Gauge(kPrefixKeys, kPrefixHelp, static_cast<double>(largest.keys),

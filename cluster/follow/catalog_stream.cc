@@ -143,6 +143,22 @@ bool CatalogStream::HasNext(const Follower& follower) const {
   return false;
 }
 
+void CatalogStream::AddImagePart(Follower& follower, std::vector<SharedOctets>& next) {
+  absl::StatusOr<SharedOctets> part = follower.image_->Message(follower.image_at_++);
+  if (!part.ok()) {
+    PHAROS_LOG(kWarn, "agent.server", "Cannot read the serialized catalog for a follower: %s",
+               std::string(part.status().message()));
+    if (image_ == follower.image_) image_.reset();
+    follower.image_.reset();
+    follower.phase_ = Follower::Phase::kWaitsForImage;
+    return;
+  }
+  next.push_back(*std::move(part));
+  if (follower.image_at_ < follower.image_->size()) return;
+  follower.image_.reset();
+  follower.phase_ = Follower::Phase::kChanges;
+}
+
 std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
   const MutexLock lock(mutex_);
   using Phase = Follower::Phase;
@@ -174,13 +190,7 @@ std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
       RequestImage();
     }
   }
-  if (follower.phase_ == Phase::kImage) {
-    next.push_back((*follower.image_)[follower.image_at_++]);
-    if (follower.image_at_ == follower.image_->size()) {
-      follower.image_.reset();
-      follower.phase_ = Phase::kChanges;
-    }
-  }
+  if (follower.phase_ == Phase::kImage) AddImagePart(follower, next);
   // Also with the last part of an image, which may be seconds old: it is served once it is whole.
   if (follower.phase_ == Phase::kChanges && ring_.Covers(follower.index_)) {
     for (SharedOctets& change : ring_.Take(follower.index_, kMessageOctetsMax)) {
@@ -251,18 +261,15 @@ void CatalogStream::RequestImage() {
 }
 
 void CatalogStream::TakeImage(absl::StatusOr<Image> image) {
-  auto parts = std::make_shared<std::vector<SharedOctets>>();
-  if (image.ok()) {
-    *parts = ImageMessages(std::move(image->parts), image->log_version);
-  } else {
+  if (!image.ok()) {
     PHAROS_LOG(kWarn, "agent.server", "Cannot serialize the catalog for followers: %s",
                std::string(image.status().message()));
   }
   {
     const MutexLock lock(mutex_);
     image_wanted_ = false;
-    if (parts->empty()) return;
-    image_ = std::move(parts);
+    if (!image.ok()) return;
+    image_ = std::make_shared<StreamedImage>(std::move(image->bytes), image->log_version);
     image_index_ = image->index;
     image_pulse_ = pulse_number_;
     ++counters_.images_made;

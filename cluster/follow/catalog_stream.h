@@ -24,6 +24,7 @@
 #include "base/monotonic.h"
 #include "base/mutex.h"
 #include "cluster/follow/change_ring.h"
+#include "cluster/follow/image_messages.h"
 #include "cluster/raft/earlier_entries.h"
 #include "proto/peer.pb.h"
 
@@ -50,7 +51,7 @@ class CatalogStream {
 
   struct Image {
     uint64_t index = 0;
-    std::vector<std::string> parts;
+    std::shared_ptr<const Blob> bytes;
     uint32_t log_version = 0;  // As in its ImageInfo.
   };
   using ImageDone = std::function<void(absl::StatusOr<Image>)>;
@@ -75,7 +76,7 @@ class CatalogStream {
     uint64_t resume_at_ = 0;  // The index of the catalog that it came with; 0: none, or unusable.
     std::string connection_;
     uint64_t due_ms_ = 0;  // Changes and pulses wait until then.
-    std::shared_ptr<const std::vector<SharedOctets>> image_;
+    std::shared_ptr<StreamedImage> image_;
     size_t image_at_ = 0;
     uint64_t pulse_ = 0;  // The last one that was sent.
     bool idle_ = false;   // `ready_` is to be called.
@@ -113,6 +114,8 @@ class CatalogStream {
 
  private:
   std::vector<SharedOctets> Next(Follower& follower);
+  void AddImagePart(Follower& follower, std::vector<SharedOctets>& next)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasNext(const Follower& follower) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool CanResume(const Follower& follower) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   uint64_t IntervalMs() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -140,7 +143,7 @@ class CatalogStream {
   SharedOctets pulse_ ABSL_GUARDED_BY(mutex_);
   uint64_t pulse_number_ ABSL_GUARDED_BY(mutex_) = 0;
   // The newest image, for all who need one while the ring has what follows it.
-  std::shared_ptr<const std::vector<SharedOctets>> image_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<StreamedImage> image_ ABSL_GUARDED_BY(mutex_);
   uint64_t image_index_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t image_pulse_ ABSL_GUARDED_BY(mutex_) = 0;   // The newest pulse when somebody took it.
   bool image_wanted_ ABSL_GUARDED_BY(mutex_) = false;  // One is being made.

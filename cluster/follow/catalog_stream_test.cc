@@ -68,8 +68,9 @@ class Server {
   }
   void MakeImage() {
     ASSERT_TRUE(image_wanted);
-    std::exchange(image_wanted,
-                  nullptr)(CatalogStream::Image{.index = index, .parts = state.TakeImage(0, 0)()});
+    const auto image = std::make_shared<Blob>();
+    ASSERT_TRUE(state.StreamImage(0, 0)(*image).ok());
+    std::exchange(image_wanted, nullptr)(CatalogStream::Image{.index = index, .bytes = image});
   }
   void Pulse() {
     peer::v1::Pulse pulse;
@@ -190,6 +191,25 @@ TEST(CatalogStream, AFollowerHasTheCatalogAndThenEveryChange) {
   EXPECT_EQ(client.Image(), ImageOf(server));
   EXPECT_EQ(client.follower.index(), server.index);
   EXPECT_EQ(client.follower.counters().images, 1u);
+}
+
+TEST(StreamedImage, SharesMessagesAndCachesOnlyAFew) {
+  const std::string bytes = std::string(size_t{20} << 20, 'x') + "end";
+  StreamedImage image(std::make_shared<const Blob>(bytes), 0);
+  std::string received;
+  int cached = 0;
+  for (size_t number = 0; number < image.size(); ++number) {
+    const SharedOctets message = *image.Message(number);
+    EXPECT_EQ(*image.Message(number), message);
+    if (message.use_count() > 1) ++cached;
+    peer::v1::FollowResponse response;
+    ASSERT_TRUE(response.ParseFromString(*message));
+    EXPECT_EQ(response.image(0).first(), received.empty());
+    received += response.image(0).data();
+    EXPECT_EQ(response.image(0).last(), received.size() == bytes.size());
+  }
+  EXPECT_TRUE(received == bytes);
+  EXPECT_EQ(cached, 8);
 }
 
 TEST(CatalogStream, AFollowerThatComesBackGoesOnWhereItWas) {

@@ -3,23 +3,48 @@
 #include <memory>
 #include <utility>
 
+#include "base/status_macros.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {
+namespace {
 
-std::vector<SharedOctets> ImageMessages(std::vector<std::string> parts, uint32_t log_version) {
+constexpr size_t kImagePartBytes = size_t{1} << 20;
+constexpr size_t kCachedPartsMax = 8;
+
+SharedOctets ImageMessage(std::string data, size_t number, size_t count, uint32_t log_version) {
+  peer::v1::FollowResponse response;
+  peer::v1::ImagePart& part = *response.add_image();
+  part.set_first(number == 0);
+  if (number == 0) part.set_log_version(log_version);
+  part.set_last(number + 1 == count);
+  part.set_data(std::move(data));
+  return std::make_shared<const std::string>(response.SerializeAsString());
+}
+
+}  // namespace
+
+std::vector<SharedOctets> ImageMessages(std::vector<std::string> parts) {
   std::vector<SharedOctets> messages;
   messages.reserve(parts.size());
   for (size_t i = 0; i < parts.size(); ++i) {
-    peer::v1::FollowResponse response;
-    peer::v1::ImagePart& part = *response.add_image();
-    part.set_first(i == 0);
-    if (i == 0) part.set_log_version(log_version);
-    part.set_last(i + 1 == parts.size());
-    part.set_data(std::move(parts[i]));
-    messages.push_back(std::make_shared<const std::string>(response.SerializeAsString()));
+    messages.push_back(ImageMessage(std::move(parts[i]), i, parts.size(), 0));
   }
   return messages;
+}
+
+StreamedImage::StreamedImage(std::shared_ptr<const Blob> bytes, uint32_t log_version)
+    : bytes_(std::move(bytes)),
+      log_version_(log_version),
+      in_flight_((bytes_->size() + kImagePartBytes - 1) / kImagePartBytes) {}
+
+absl::StatusOr<SharedOctets> StreamedImage::Message(size_t number) {
+  if (SharedOctets message = in_flight_[number].lock()) return message;
+  ASSIGN_OR_RETURN(std::string data, bytes_->Read(number * kImagePartBytes, kImagePartBytes));
+  SharedOctets message = ImageMessage(std::move(data), number, size(), log_version_);
+  in_flight_[number] = message;
+  if (cached_.size() < kCachedPartsMax) cached_.push_back(message);
+  return message;
 }
 
 }  // namespace pharos::cluster

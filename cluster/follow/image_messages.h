@@ -1,14 +1,34 @@
 // An image of the catalog as the messages that bring it to who follows the catalog.
 #pragma once
 
+#include <cstdint>
+#include <memory>
 #include <string>
 #include <vector>
 
+#include "absl/status/statusor.h"
+#include "base/blob.h"
 #include "cluster/follow/change_ring.h"
 
 namespace pharos::cluster {
 
 // A serialized FollowResponse for each part, in order.
-std::vector<SharedOctets> ImageMessages(std::vector<std::string> parts, uint32_t log_version = 0);
+std::vector<SharedOctets> ImageMessages(std::vector<std::string> parts);
+
+// The same messages, read from a blob when they are needed. All followers share one copy of a
+// message. One thread at a time.
+class StreamedImage {
+ public:
+  StreamedImage(std::shared_ptr<const Blob> bytes, uint32_t log_version);
+
+  size_t size() const { return in_flight_.size(); }
+  absl::StatusOr<SharedOctets> Message(size_t number);
+
+ private:
+  const std::shared_ptr<const Blob> bytes_;
+  const uint32_t log_version_;
+  std::vector<std::weak_ptr<const std::string>> in_flight_;
+  std::vector<SharedOctets> cached_;  // The first few, which are all that most catalogs have.
+};
 
 }  // namespace pharos::cluster

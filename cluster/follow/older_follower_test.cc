@@ -36,7 +36,9 @@ class OlderFollowerTest : public testing::Test {
     writer.Add(chunk.SerializeAsString());
     chunk.add_records()->mutable_acl();
     writer.Add(chunk.SerializeAsString());
-    image_wanted_(CatalogStream::Image{.index = 5, .parts = writer.Finish()});
+    const auto image = std::make_shared<Blob>();
+    for (const std::string& part : writer.Finish()) ASSERT_TRUE(image->Append(part).ok());
+    image_wanted_(CatalogStream::Image{.index = 5, .bytes = image});
   }
   // Everything that there is.
   static peer::v1::FollowResponse ReadAll(OlderFollower& follower) {

@@ -2,6 +2,7 @@
 
 #include <zlib.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_format.h"
@@ -30,80 +31,133 @@ std::string Pair(uint32_t first, uint32_t second) {
   return {reinterpret_cast<const char*>(octets), sizeof(octets)};
 }
 
+absl::Status NotAnImage() { return absl::FailedPreconditionError("not a Pharos catalog snapshot"); }
+
 }  // namespace
 
-ImageFileWriter::ImageFileWriter() {
-  parts_.push_back(std::string(kMagic) + Pair(1, 0));
-  octets_ = kHeaderOctets;
+ImageStreamWriter::ImageStreamWriter(ByteSink sink, uint32_t version) : sink_(std::move(sink)) {
+  Write(std::string(kMagic) + Pair(version, 0));
 }
 
-void ImageFileWriter::Add(std::string block) {
-  CHECK(block.size() <= kImageBlockOctetsMax);
-  if (block.starts_with(kKeysBlock)) parts_.front() = std::string(kMagic) + Pair(kImageVersion, 0);
-  parts_.push_back(Pair(static_cast<uint32_t>(block.size()), Crc(block)));
-  octets_ += kBlockHeaderOctets + block.size();
-  parts_.push_back(std::move(block));
+void ImageStreamWriter::Write(std::string_view bytes) {
+  if (status_.ok()) status_ = sink_(bytes);
+  bytes_ += bytes.size();
+}
+
+void ImageStreamWriter::Add(std::string_view block) {
+  if (block.size() > kImageBlockOctetsMax) {
+    status_.Update(absl::OutOfRangeError(
+        absl::StrFormat("block %d of the catalog snapshot has %d bytes; expected at most %d",
+                        count_, block.size(), kImageBlockOctetsMax)));
+  }
+  if (!status_.ok()) return;
+  Write(Pair(static_cast<uint32_t>(block.size()), Crc(block)));
+  Write(block);
   ++count_;
 }
 
+absl::Status ImageStreamWriter::Finish() {
+  Write(Pair(kEnd, count_) + std::string((kAlignment - bytes_ % kAlignment) % kAlignment, '\0'));
+  return status_;
+}
+
 std::vector<std::string> ImageFileWriter::Finish() {
-  std::string end = Pair(kEnd, count_);
-  octets_ += end.size();
-  end.append((kAlignment - octets_ % kAlignment) % kAlignment, '\0');
-  parts_.push_back(std::move(end));
-  return std::move(parts_);
+  const bool has_keys = std::ranges::any_of(
+      blocks_, [](const std::string& block) { return block.starts_with(kKeysBlock); });
+  std::vector<std::string> parts;
+  const auto keep = [&parts](std::string_view part) {
+    parts.emplace_back(part);
+    return absl::OkStatus();
+  };
+  ImageStreamWriter writer(keep, has_keys ? kImageVersion : 1);
+  for (std::string& block : blocks_) writer.Add(std::string(std::move(block)));
+  CHECK(writer.Finish().ok());
+  return parts;
+}
+
+ImageStreamReader::ImageStreamReader(ByteSink take_block)
+    : take_block_(std::move(take_block)), field_bytes_(kHeaderOctets) {}
+
+absl::Status ImageStreamReader::Add(std::string_view piece) {
+  while (true) {
+    std::string_view field = piece.substr(0, field_bytes_ - partial_.size());
+    piece.remove_prefix(field.size());
+    if (field.size() < field_bytes_) field = partial_.append(field);
+    if (field.size() < field_bytes_) return absl::OkStatus();
+    RETURN_IF_ERROR(TakeField(field));
+    partial_.clear();
+  }
+}
+
+absl::Status ImageStreamReader::TakeField(std::string_view bytes) {
+  const Octets field = AsOctets(bytes);
+  switch (field_) {
+    case Field::kHeader:
+      if (!IsImageFile(field)) return NotAnImage();
+      version_ = LoadU32(&field[kMagic.size()]);
+      if (version_ == 0 || version_ > kImageVersion) {
+        return absl::FailedPreconditionError(absl::StrFormat(
+            "the catalog snapshot has format version %d; this version of Pharos reads up to %d: "
+            "upgrade Pharos",
+            version_, kImageVersion));
+      }
+      break;
+    case Field::kBlockHeader:
+      field_bytes_ = LoadU32(field.data());
+      crc_ = LoadU32(&field[4]);
+      if (field_bytes_ != kEnd) {
+        field_ = Field::kBlock;
+        return field_bytes_ <= kImageBlockOctetsMax ? absl::OkStatus() : InvalidLength();
+      }
+      field_ = Field::kPadding;
+      field_bytes_ = kAlignment;
+      if (crc_ == count_) return absl::OkStatus();
+      return absl::DataLossError(absl::StrFormat(
+          "the catalog snapshot has %d blocks, but its trailer declares %d", count_, crc_));
+    case Field::kBlock:
+      if (Crc(bytes) != crc_) {
+        return absl::DataLossError(absl::StrFormat(
+            "block %d of the catalog snapshot is damaged: checksum mismatch", count_));
+      }
+      RETURN_IF_ERROR(take_block_(bytes));
+      ++count_;
+      break;
+    case Field::kPadding:
+      return absl::DataLossError("the catalog snapshot has trailing data");
+  }
+  field_ = Field::kBlockHeader;
+  field_bytes_ = kBlockHeaderOctets;
+  return absl::OkStatus();
+}
+
+absl::Status ImageStreamReader::InvalidLength() const {
+  return absl::DataLossError(absl::StrFormat(
+      "block %d of the catalog snapshot is truncated or has an invalid length", count_));
+}
+
+absl::Status ImageStreamReader::Finish() const {
+  if (field_ == Field::kPadding) return absl::OkStatus();
+  if (field_ == Field::kHeader) return NotAnImage();
+  if (field_ == Field::kBlock) return InvalidLength();
+  return absl::DataLossError("the catalog snapshot is truncated");
 }
 
 bool IsImageFile(Octets file) {
   return file.size() >= kHeaderOctets && AsText(file.first(kMagic.size())) == kMagic;
 }
 
-absl::Status VerifyImageFile(const Blob& file) {
-  ASSIGN_OR_RETURN(const std::string bytes, file.Read(0, file.size()));
-  return ReadImageFile(AsOctets(bytes), [](std::string_view) { return absl::OkStatus(); });
+absl::Status ReadImageFile(const ByteSource& file, const ByteSink& take) {
+  ImageStreamReader reader(take);
+  RETURN_IF_ERROR(file([&reader](std::string_view piece) { return reader.Add(piece); }));
+  return reader.Finish();
 }
 
-absl::Status ReadImageFile(Octets file, const std::function<absl::Status(std::string_view)>& take) {
-  if (!IsImageFile(file)) {
-    return absl::FailedPreconditionError("not a Pharos catalog snapshot");
-  }
-  const uint32_t version = LoadU32(&file[kMagic.size()]);
-  if (version == 0 || version > kImageVersion) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("the catalog snapshot has format version %d; this version of Pharos reads "
-                        "up to %d: upgrade Pharos",
-                        version, kImageVersion));
-  }
-  size_t offset = kHeaderOctets;
-  uint32_t count = 0;
-  while (file.size() - offset >= kBlockHeaderOctets) {
-    const uint32_t octets = LoadU32(&file[offset]);
-    const uint32_t check = LoadU32(&file[offset + 4]);
-    offset += kBlockHeaderOctets;
-    if (octets == kEnd) {
-      if (check != count) {
-        return absl::DataLossError(absl::StrFormat(
-            "the catalog snapshot has %d blocks, but its trailer declares %d", count, check));
-      }
-      if (file.size() - offset >= kAlignment) {
-        return absl::DataLossError("the catalog snapshot has trailing data");
-      }
-      return absl::OkStatus();
-    }
-    if (octets > kImageBlockOctetsMax || octets > file.size() - offset) {
-      return absl::DataLossError(absl::StrFormat(
-          "block %d of the catalog snapshot is truncated or has an invalid length", count));
-    }
-    const std::string_view block = AsText(file.subspan(offset, octets));
-    if (Crc(block) != check) {
-      return absl::DataLossError(
-          absl::StrFormat("block %d of the catalog snapshot is damaged: checksum mismatch", count));
-    }
-    RETURN_IF_ERROR(take(block));
-    offset += octets;
-    ++count;
-  }
-  return absl::DataLossError("the catalog snapshot is truncated");
+absl::Status ReadImageFile(Octets file, const ByteSink& take) {
+  return ReadImageFile(SourceOf(AsText(file)), take);
+}
+
+absl::Status VerifyImageFile(const Blob& file) {
+  return ReadImageFile(file.source(), [](std::string_view) { return absl::OkStatus(); });
 }
 
 }  // namespace pharos::cluster

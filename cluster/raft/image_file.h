@@ -1,12 +1,13 @@
 // The form that a catalog image has on disk, on its way to another server, and in a backup: a
 // header, then blocks each with its length and CRC-32, then an end with their number, so that what
-// is missing or was changed is noticed. Pure functions of octets.
+// is missing or was changed is noticed.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -26,17 +27,54 @@ inline constexpr uint32_t kImageBlockOctetsMax = uint32_t{256} << 20;
 // Appends an image to an empty blob. It may run on any thread, once.
 using ImageMaker = std::function<absl::Status(Blob&)>;
 
+// Passes each block on as it is added.
+class ImageStreamWriter {
+ public:
+  ImageStreamWriter(ByteSink sink, uint32_t version);
+  // Does nothing after an error.
+  void Add(std::string_view block);
+  // Returns the first error. The file is a multiple of 8 bytes.
+  absl::Status Finish();
+
+ private:
+  void Write(std::string_view bytes);
+
+  ByteSink sink_;
+  absl::Status status_;
+  uint32_t count_ = 0;
+  uint64_t bytes_ = 0;
+};
+
+// For a file that is small enough for memory.
 class ImageFileWriter {
  public:
-  ImageFileWriter();
-  void Add(std::string block);
-  // The parts of the file, in order; together a multiple of 8 octets.
+  void Add(std::string block) { blocks_.push_back(std::move(block)); }
+  // The parts of the file, in order.
   std::vector<std::string> Finish();
 
  private:
-  std::vector<std::string> parts_;
-  uint32_t count_ = 0;
-  size_t octets_ = 0;
+  std::vector<std::string> blocks_;
+};
+
+// Reads a file in pieces of any size, and holds one block at a time. Errors as for ReadImageFile.
+class ImageStreamReader {
+ public:
+  explicit ImageStreamReader(ByteSink take_block);
+  absl::Status Add(std::string_view piece);
+  absl::Status Finish() const;
+  // Known before the first block.
+  uint32_t version() const { return version_; }
+
+ private:
+  enum class Field : uint8_t { kHeader, kBlockHeader, kBlock, kPadding };
+  absl::Status TakeField(std::string_view bytes);
+  absl::Status InvalidLength() const;
+
+  ByteSink take_block_;
+  Field field_ = Field::kHeader;
+  size_t field_bytes_;
+  std::string partial_;  // Of that field.
+  uint32_t version_ = 0, count_ = 0, crc_ = 0;
 };
 
 // Whether the file begins as one that ImageFileWriter made.
@@ -44,7 +82,8 @@ bool IsImageFile(Octets file);
 
 // Calls `take` with each block once its CRC-32 has been found right, and returns the first error:
 // `take`'s, FailedPrecondition for another format or version, DataLoss for damage.
-absl::Status ReadImageFile(Octets file, const std::function<absl::Status(std::string_view)>& take);
+absl::Status ReadImageFile(const ByteSource& file, const ByteSink& take);
+absl::Status ReadImageFile(Octets file, const ByteSink& take);
 
 // Verifies the format and all checksums.
 absl::Status VerifyImageFile(const Blob& file);

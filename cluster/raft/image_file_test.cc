@@ -35,6 +35,23 @@ TEST(ImageFile, BlocksComeBack) {
   }
 }
 
+TEST(ImageFile, IsReadInPiecesOfAnySize) {
+  const std::vector<std::string> blocks = {"first block", "", "third block"};
+  const std::string file = Make(blocks);
+  for (size_t size = 1; size <= file.size(); ++size) {
+    std::vector<std::string> read;
+    ImageStreamReader reader([&read](std::string_view block) {
+      read.emplace_back(block);
+      return absl::OkStatus();
+    });
+    for (size_t at = 0; at < file.size(); at += size) {
+      ASSERT_TRUE(reader.Add(file.substr(at, size)).ok()) << size;
+    }
+    EXPECT_TRUE(reader.Finish().ok()) << size;
+    EXPECT_EQ(read, blocks) << size;
+  }
+}
+
 TEST(ImageFile, EveryDamageIsNoticed) {
   const std::string file = Make({"first block", "second block"});
   std::vector<std::string> read;

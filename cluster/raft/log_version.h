@@ -5,6 +5,7 @@
 //     slash, and links to the built-in read-only policy;
 //   - details that older versions accept and forget: a service's Proxy block, the time zone of an
 //     expiry, the form of failover targets, and unused settings of gateways and Autopilot.
+// Version 5 added restores of more than 2 GiB, which older versions abort.
 #pragma once
 
 #include <cstddef>
@@ -19,9 +20,11 @@ namespace pharos::cluster {
 
 inline constexpr uint32_t kKeysLogVersion = 3;
 inline constexpr uint32_t kLoginsLogVersion = 4;
+inline constexpr uint32_t kLargeRestoreLogVersion = 5;
 // The newest version that this program reads (proto/peer.proto, log_version).
-inline constexpr uint32_t kLogVersion = kLoginsLogVersion;
+inline constexpr uint32_t kLogVersion = kLargeRestoreLogVersion;
 inline constexpr size_t kOlderTagBytesMax = 512;
+inline constexpr uint64_t kOlderRestoreBytesMax = uint64_t{2} << 30;
 
 uint32_t LogVersionOf(const catalog::v1::Command& command);
 uint32_t LogVersionOf(const kv::v1::Request& request);

@@ -1,7 +1,7 @@
 #include "cluster/raft/restored_image.h"
 
 #include <algorithm>
-#include <utility>
+#include <optional>
 
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
@@ -25,27 +25,28 @@ void Raise(catalog::v1::ImageHeader& header, const registry::Snapshot& replaced,
 
 }  // namespace
 
-absl::StatusOr<std::string> RaiseSerial(const std::string& image,
-                                        const registry::Snapshot& replaced, int64_t now_unix_s) {
-  ImageFileWriter writer;
+absl::Status RaiseSerial(const ByteSource& image, const registry::Snapshot& replaced,
+                         int64_t now_unix_s, const ByteSink& raised) {
+  std::optional<ImageStreamWriter> writer;
   int blocks = 0;
-  RETURN_IF_ERROR(ReadImageFile(AsOctets(image), [&](std::string_view block) {
+  ImageStreamReader reader([&](std::string_view block) {
+    if (!writer) writer.emplace(raised, reader.version());
     // The first block is of the cluster; the catalog's header is the first record of the second.
     catalog::v1::ImageChunk chunk;
     const bool has_header = ++blocks == 2 &&
                             chunk.ParseFromArray(block.data(), static_cast<int>(block.size())) &&
                             chunk.records_size() > 0 && chunk.records(0).has_header();
-    if (!has_header) {
-      writer.Add(std::string(block));
-      return absl::OkStatus();
+    if (has_header) {
+      Raise(*chunk.mutable_records(0)->mutable_header(), replaced, now_unix_s);
+      writer->Add(chunk.SerializeAsString());
+    } else {
+      writer->Add(block);
     }
-    Raise(*chunk.mutable_records(0)->mutable_header(), replaced, now_unix_s);
-    writer.Add(chunk.SerializeAsString());
     return absl::OkStatus();
-  }));
-  std::string raised;
-  for (const std::string& part : writer.Finish()) raised += part;
-  return raised;
+  });
+  RETURN_IF_ERROR(image([&reader](std::string_view piece) { return reader.Add(piece); }));
+  RETURN_IF_ERROR(reader.Finish());
+  return writer ? writer->Finish() : absl::DataLossError("the snapshot is empty");
 }
 
 }  // namespace pharos::cluster

@@ -3,9 +3,9 @@
 #pragma once
 
 #include <cstdint>
-#include <string>
 
-#include "absl/status/statusor.h"
+#include "absl/status/status.h"
+#include "base/blob.h"
 #include "registry/snapshot.h"
 
 namespace pharos::cluster {
@@ -13,9 +13,10 @@ namespace pharos::cluster {
 // How long a restoration may take while the catalog still changes.
 inline constexpr int64_t kRestorationMaxS = 60;
 
-// The image, whose newest change is said to be so late that its serial number, at any index above
-// that of `replaced`, is above those of both. What is wrong with an image is ReadImageFile's error.
-absl::StatusOr<std::string> RaiseSerial(const std::string& image,
-                                        const registry::Snapshot& replaced, int64_t now_unix_s);
+// Writes the image, whose newest change is said to be so late that its serial number, at any index
+// above that of `replaced`, is above those of both. What is wrong with an image is ReadImageFile's
+// error.
+absl::Status RaiseSerial(const ByteSource& image, const registry::Snapshot& replaced,
+                         int64_t now_unix_s, const ByteSink& raised);
 
 }  // namespace pharos::cluster

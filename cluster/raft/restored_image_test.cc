@@ -31,11 +31,13 @@ uint64_t Serial(const StateMachine& machine) {
 }
 
 uint64_t Restore(StateMachine& machine, uint64_t index, const std::string& image, int64_t now) {
-  absl::StatusOr<std::string> raised =
-      RaiseSerial(image, *Published<registry::Snapshot>::ReadGuard(machine.published()), now);
-  EXPECT_TRUE(raised.ok()) << raised.status();
+  Blob raised;
+  const absl::Status status =
+      RaiseSerial(SourceOf(image), *Published<registry::Snapshot>::ReadGuard(machine.published()),
+                  now, raised.sink());
+  EXPECT_TRUE(status.ok()) << status;
   log::v1::Entry entry;
-  entry.mutable_restore()->set_data(*raised);
+  entry.mutable_restore()->set_data(*raised.Read(0, raised.size()));
   entry.mutable_restore()->set_last(true);
   const auto outcome = machine.Apply(index, entry);
   EXPECT_TRUE(outcome.ok() && outcome->front().ok());
@@ -64,7 +66,7 @@ TEST(RaiseSerial, TheSerialNumberDoesNotGoBack) {
 
 TEST(RaiseSerial, WhatIsNoImageIsAnError) {
   const registry::Snapshot none;
-  EXPECT_FALSE(RaiseSerial("no image at all", none, kSavedAt).ok());
+  EXPECT_FALSE(RaiseSerial(SourceOf("no image at all"), none, kSavedAt, Blob().sink()).ok());
 }
 
 }  // namespace

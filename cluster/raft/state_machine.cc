@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
 #include "base/check.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -25,11 +26,20 @@ constexpr uint32_t kNewEntryMagic = 0x50480003;
 constexpr uint32_t kEntryFamily = 0x50480000;
 constexpr size_t kEntryHeaderOctets = 8;
 constexpr size_t kEntryAlignment = 8;
-constexpr size_t kRestoreOctetsMax = size_t{2} << 30;
+// A smaller store of keys stays readable while its replacement is loaded.
+constexpr size_t kLargeStoreBytes = size_t{4} << 20;
+constexpr int kReadersWaitMs = 200;
+constexpr size_t kImageHeaderBytes = 16;
+constexpr char kNoImage[] = "its snapshot is not a Pharos catalog snapshot";
 
 constexpr char kUpgrade[] =
     "the log entry at index %d was written by a newer version of Pharos and cannot be applied. "
     "Upgrade this server";
+
+bool IsLarge(const kv::Store& store) {
+  return store.keys.bytes() + store.keys.size() * sizeof(kv::Entry) + store.session_bytes >=
+         kLargeStoreBytes;
+}
 
 bool HasSecrets(const catalog::v1::Command& command) {
   return command.has_acl() || std::any_of(command.batch().commands().begin(),
@@ -223,7 +233,10 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
   }
   keys_.DeleteQueriesOfEndedSessions(context);
   if (!effects.catalog_changes.empty()) key_effect_index_ = index;
-  if (entry.has_restore()) outcomes.push_back(TakePart(index, entry.restore()));
+  if (entry.has_restore()) {
+    outcomes.push_back(TakePart(index, entry.restore()));
+    if (absl::IsUnavailable(outcomes.back())) return outcomes.back();
+  }
   if (entry.has_set_autopilot()) outcomes.push_back(SetAutopilot(index, entry.set_autopilot()));
   return outcomes;
 }
@@ -258,24 +271,16 @@ absl::Status StateMachine::SetAutopilot(uint64_t index, const log::v1::SetAutopi
 }
 
 absl::Status StateMachine::TakePart(uint64_t index, const log::v1::RestorePart& part) {
-  if (part.number() == 0) restore_.clear();
-  const bool fits =
-      part.number() == restore_.size() && (restore_.empty() || restore_.front().id() == part.id());
-  if (!fits) {
-    return absl::AbortedError("this restore was aborted because another one started");
-  }
-  size_t octets = part.data().size();
-  for (const log::v1::RestorePart& each : restore_) octets += each.data().size();
-  if (octets > kRestoreOctetsMax) {
-    restore_.clear();
-    return absl::AbortedError("the catalog is too large to restore");
-  }
-  restore_.push_back(part);
+  RETURN_IF_ERROR(restore_.Add(part, temporary_directory_));
   if (!part.last()) return absl::OkStatus();
-  std::string image;
-  for (const log::v1::RestorePart& each : restore_) image += each.data();
-  restore_.clear();
-  ASSIGN_OR_RETURN(ReadImage read, Read(AsOctets(image), index));
+  const RestoreParts parts = std::exchange(restore_, {});
+  absl::StatusOr<ReadImage> loaded = Load(parts.source(), index, nullptr);
+  if (!loaded.ok()) {
+    // The error is the entry's outcome only if the other servers get it too.
+    RETURN_IF_ERROR(parts.Verify());
+    return loaded.status();
+  }
+  ReadImage& read = *loaded;
   // The log goes on, and indexes with it: clients that wait must see them grow.
   read.catalog->MoveTo(index);
   log_version_ = std::max(log_version_, read.info.log_version());
@@ -328,9 +333,8 @@ void StateMachine::DiscardLocalChanges() {
   unpublished_ = true;
 }
 
-std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
-                                                                  int64_t time_unix_ms,
-                                                                  registry::Secrets secrets) {
+ByteSource StateMachine::ImageSource(uint64_t term, int64_t time_unix_ms,
+                                     registry::Secrets secrets) {
   CHECK(!unpublished_);
   log::v1::ImageInfo info;
   info.set_cluster_id(cluster_id_);
@@ -344,7 +348,8 @@ std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
   // done.
   std::shared_ptr<const Published<kv::Store>::Pin> keys;
   if (secrets == registry::Secrets::kPlain) {
-    for (const log::v1::RestorePart& part : restore_) *info.add_restore() = part;
+    const absl::Status copied = time_unix_ms == 0 ? restore_.CopyTo(info) : absl::OkStatus();
+    if (!copied.ok()) return [error = copied](const ByteSink&) { return error; };
     CHECK(!keys_.has_changes());
     keys = std::make_shared<const Published<kv::Store>::Pin>(
         Published<kv::Store>::ReadGuard(published_keys_));
@@ -354,36 +359,45 @@ std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
   const Published<registry::Snapshot>::ReadGuard guard(published_);
   auto pin = local_ != nullptr ? local_->committed
                                : std::make_shared<const Published<registry::Snapshot>::Pin>(guard);
-  return [info = std::move(info), pin = std::move(pin), keys = std::move(keys), secrets] {
-    ImageFileWriter writer;
+  return [info = std::move(info), pin = std::move(pin), keys = std::move(keys),
+          secrets](const ByteSink& sink) {
+    ImageStreamWriter writer(sink, keys != nullptr && (*keys)->is_in_use() ? kImageVersion : 1);
     writer.Add(info.SerializeAsString());
-    const auto add = [&writer](std::string chunk) { writer.Add(std::move(chunk)); };
+    const auto add = [&writer](const std::string& chunk) { writer.Add(chunk); };
     registry::WriteImage(**pin, add, secrets);
     if (keys != nullptr) kv::WriteImage(**keys, kKeysBlock, add);
     return writer.Finish();
   };
 }
 
-ImageMaker StateMachine::StreamImage(uint64_t term, int64_t time_unix_ms,
-                                     registry::Secrets secrets) {
-  return [make = TakeImage(term, time_unix_ms, secrets)](Blob& image) {
-    for (const std::string& part : make()) RETURN_IF_ERROR(image.Append(part));
-    return absl::OkStatus();
+std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
+                                                                  int64_t time_unix_ms,
+                                                                  registry::Secrets secrets) {
+  return [image = ImageSource(term, time_unix_ms, secrets)] {
+    std::vector<std::string> parts;
+    const absl::Status written = image([&parts](std::string_view part) {
+      parts.emplace_back(part);
+      return absl::OkStatus();
+    });
+    CHECK(written.ok());
+    return parts;
   };
 }
 
-absl::Status StateMachine::Restore(const Blob& image) {
-  ASSIGN_OR_RETURN(const std::string bytes, image.Read(0, image.size()));
-  return Restore(AsOctets(bytes));
+ImageMaker StateMachine::StreamImage(uint64_t term, int64_t time_unix_ms,
+                                     registry::Secrets secrets) {
+  return
+      [image = ImageSource(term, time_unix_ms, secrets)](Blob& blob) { return image(blob.sink()); };
 }
 
-absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(Octets image, uint64_t index_max) {
+absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(const ByteSource& image,
+                                                           uint64_t index_max,
+                                                           const ByteSink& take_keys) {
   ReadImage read;
   registry::ImageReader reader(index_max);
-  kv::ImageReader keys;
   bool first = true;
   RETURN_IF_ERROR(ReadImageFile(image, [&](std::string_view block) {
-    if (block.starts_with(kKeysBlock)) return keys.Add(block.substr(kKeysBlock.size()));
+    if (block.starts_with(kKeysBlock)) return take_keys(block.substr(kKeysBlock.size()));
     if (!std::exchange(first, false)) return reader.Add(block);
     return read.info.ParseFromArray(block.data(), static_cast<int>(block.size()))
                ? absl::OkStatus()
@@ -391,25 +405,86 @@ absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(Octets image, uint64_
   }));
   ASSIGN_OR_RETURN(read.catalog, reader.Finish());
   read.header = reader.header();
-  ASSIGN_OR_RETURN(read.keys, keys.Finish());
-  read.log_version = read.keys.is_in_use() ? kKeysLogVersion : reader.has_acl() ? 2 : 1;
-  read.log_version = std::max(read.log_version, read.info.log_version());
+  read.has_acl = reader.has_acl();
   return read;
+}
+
+absl::StatusOr<StateMachine::ReadImage> StateMachine::Load(
+    const ByteSource& image, uint64_t index_max,
+    const std::function<absl::Status(const ReadImage&)>& accept) {
+  const bool reloads = IsLarge(keys());
+  kv::ImageChecker checker;
+  kv::ImageReader reader;
+  const auto take_keys = [&](std::string_view chunk) {
+    return reloads ? checker.Add(chunk).status() : reader.Add(chunk);
+  };
+  ASSIGN_OR_RETURN(ReadImage read, Read(image, index_max, take_keys));
+  RETURN_IF_ERROR(checker.Finish().status());
+  ASSIGN_OR_RETURN(read.keys, reader.Finish());
+  if (accept) RETURN_IF_ERROR(accept(read));
+  checksum_ = {};  // It would keep the former state in memory.
+  if (!reloads) return read;
+  absl::StatusOr<kv::Store> reloaded = ReloadKeys(image);
+  if (!reloaded.ok()) {
+    return absl::UnavailableError(absl::StrFormat("cannot read the verified snapshot again: %s",
+                                                  std::string(reloaded.status().message())));
+  }
+  read.keys = *std::move(reloaded);
+  return read;
+}
+
+// Frees the current keys first, so that memory never holds both stores.
+absl::StatusOr<kv::Store> StateMachine::ReloadKeys(const ByteSource& image) {
+  kv::Store empty;
+  empty.keys_index = keys().keys_index;
+  empty.sessions_index = keys().sessions_index;
+  empty.index_offset = keys().index_offset;
+  keys_.Replace(empty);
+  while (keys_.FreeGarbage()) {
+  }
+  empty.is_loading = true;
+  published_keys_.Publish(std::make_unique<const kv::Store>(std::move(empty)));
+  for (int ms = 0; ms < kReadersWaitMs && published_keys_.retired_count() > 0; ++ms) {
+    absl::SleepFor(absl::Milliseconds(1));
+    published_keys_.Reclaim();
+  }
+  kv::ImageReader reader;
+  RETURN_IF_ERROR(ReadImageFile(image, [&](std::string_view block) {
+    published_keys_.Reclaim();  // A slow reader, such as a backup, may have ended by now.
+    return block.starts_with(kKeysBlock) ? reader.Add(block.substr(kKeysBlock.size()))
+                                         : absl::OkStatus();
+  }));
+  return reader.Finish();
+}
+
+absl::Status StateMachine::Restore(const Blob& image) {
+  ASSIGN_OR_RETURN(const std::string header, image.Read(0, kImageHeaderBytes));
+  if (!IsImageFile(AsOctets(header))) return absl::DataLossError(kNoImage);
+  return Install(image.source(), "", nullptr);
 }
 
 absl::Status StateMachine::Restore(Octets image, const std::string& datacenter,
                                    const Accept& accept) {
-  if (!IsImageFile(image))
-    return absl::DataLossError("its snapshot is not a Pharos catalog snapshot");
-  ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX));
-  if (!datacenter.empty() && !absl::EqualsIgnoreCase(read.header.datacenter(), datacenter)) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("it contains the catalog of datacenter \"%s\"; expected \"%s\"",
-                        read.header.datacenter(), datacenter));
-  }
-  if (accept) RETURN_IF_ERROR(accept(read.info.cluster_id(), read.catalog->head().acl()));
+  if (!IsImageFile(image)) return absl::DataLossError(kNoImage);
+  return Install(SourceOf(AsText(image)), datacenter, accept);
+}
+
+absl::Status StateMachine::Install(const ByteSource& image, const std::string& datacenter,
+                                   const Accept& accept) {
+  RestoreParts parts;
+  const auto check = [&](const ReadImage& given) -> absl::Status {
+    if (!datacenter.empty() && !absl::EqualsIgnoreCase(given.header.datacenter(), datacenter)) {
+      return absl::FailedPreconditionError(
+          absl::StrFormat("it contains the catalog of datacenter \"%s\"; expected \"%s\"",
+                          given.header.datacenter(), datacenter));
+    }
+    for (const log::v1::RestorePart& part : given.info.restore()) {
+      RETURN_IF_ERROR(parts.Add(part, temporary_directory_));
+    }
+    return accept ? accept(given.info.cluster_id(), given.catalog->head().acl()) : absl::OkStatus();
+  };
+  ASSIGN_OR_RETURN(ReadImage read, Load(image, UINT64_MAX, check));
   cluster_id_ = read.info.cluster_id();
-  checksum_ = {};  // It would keep the former state in memory.
   last_index_ = std::max<uint64_t>(read.info.index(), 1);
   fingerprint_ = read.info.fingerprint();
   previous_fingerprint_ = 0;
@@ -418,17 +493,27 @@ absl::Status StateMachine::Restore(Octets image, const std::string& datacenter,
   key_effect_index_ = read.info.key_effect_index();
   if (read.keys.is_in_use() || keys().is_in_use()) keys_.Replace(std::move(read.keys));
   autopilot_ = read.info.autopilot();
-  restore_.assign(read.info.restore().begin(), read.info.restore().end());
+  restore_ = std::move(parts);
   Replace(std::move(read.catalog));
   return absl::OkStatus();
 }
 
-absl::StatusOr<StateMachine::Contents> StateMachine::Check(Octets image) {
-  ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX));
+absl::StatusOr<StateMachine::Contents> StateMachine::Check(const ByteSource& image) {
+  kv::ImageChecker checker;
+  const auto take_keys = [&checker](std::string_view chunk) { return checker.Add(chunk).status(); };
+  ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX, take_keys));
+  ASSIGN_OR_RETURN(kv::ImageSummary keys, checker.Finish());
+  const uint32_t by_content = keys.is_in_use ? kKeysLogVersion : read.has_acl ? 2 : 1;
+  const uint32_t log_version = std::max(by_content, read.info.log_version());
   return Contents{.info = std::move(read.info),
                   .header = std::move(read.header),
-                  .log_version = read.log_version,
-                  .keys = std::move(read.keys)};
+                  .log_version = log_version,
+                  .keys = std::move(keys)};
+}
+
+void StateMachine::SetClusterId(std::string cluster_id) {
+  cluster_id_ = std::move(cluster_id);
+  restore_ = {};  // The new cluster's log will never deliver the remaining parts.
 }
 
 void StateMachine::Replace(std::unique_ptr<registry::Catalog> catalog) {

@@ -17,7 +17,9 @@
 #include "base/published.h"
 #include "cluster/raft/image_file.h"
 #include "cluster/raft/log_version.h"
+#include "cluster/raft/restore_parts.h"
 #include "cluster/raft/state_checksum.h"
+#include "kv/image.h"
 #include "kv/store.h"
 #include "kv/writer.h"
 #include "proto/catalog.pb.h"
@@ -75,7 +77,8 @@ class StateMachine {
   // Applies the entry at `index`, which grows from call to call; not visible before Publish. Gives
   // the outcome of each command: what Catalog::Apply says, which leaves the catalog as it was.
   // FailedPrecondition, and nothing applied, when this version does not know what to do with it:
-  // then the server must stop, as it would no longer be like the others.
+  // then the server must stop, as it would no longer be like the others. It must also stop after
+  // Unavailable: its disk has failed during a restore.
   absl::StatusOr<std::vector<absl::Status>> Apply(uint64_t index, const log::v1::Entry& entry) {
     KeyEffects effects;
     return Apply(index, entry, effects);
@@ -110,15 +113,21 @@ class StateMachine {
   // a function that may run on another thread, and once. Keys go only with plain secrets.
   std::function<std::vector<std::string>()> TakeImage(
       uint64_t term, int64_t time_unix_ms, registry::Secrets secrets = registry::Secrets::kPlain);
-  // The same, appended to a blob as it is made.
+  // The same, appended to a blob as it is made. A Raft snapshot, whose time is 0, includes the
+  // parts of an unfinished restore. That takes memory, and fails beyond 256 MiB.
   ImageMaker StreamImage(uint64_t term, int64_t time_unix_ms,
                          registry::Secrets secrets = registry::Secrets::kPlain);
   // Where the parts of a backup that is being restored are kept; empty: in memory.
   void SetTemporaryDirectory(std::string directory) { temporary_directory_ = std::move(directory); }
-  // Between the first and the last part of a backup. Raft snapshots should wait meanwhile.
-  bool is_restoring() const { return !restore_.empty(); }
-  // Puts the state of an image in the place of this one. An error leaves it as it was.
-  // Given a datacenter, it refuses the image of another one. `accept` may refuse it, too.
+  const std::string& temporary_directory() const { return temporary_directory_; }
+  // Between the first and the last part of a backup. Raft snapshots should wait meanwhile; the
+  // leader cancels a restore that has stalled (ServerAdmin).
+  bool is_restoring() const { return restoring_bytes() > 0; }
+  uint64_t restoring_bytes() const { return restore_.bytes(); }
+  // Puts the state of an image in the place of this one. An error leaves it as it was, except for
+  // Unavailable, after which the server must stop. A large store of keys is freed before the new
+  // one is loaded, and published_keys() is_loading until the next PublishKeys. Given a datacenter,
+  // it refuses the image of another one. `accept` may refuse it, too.
   using Accept = std::function<absl::Status(const std::string& cluster_id, const acl::State& acl)>;
   absl::Status Restore(Octets image, const std::string& datacenter = "",
                        const Accept& accept = nullptr);
@@ -130,9 +139,9 @@ class StateMachine {
     log::v1::ImageInfo info;
     catalog::v1::ImageHeader header;
     uint32_t log_version = 1;  // That restoring it needs.
-    kv::Store keys;
+    kv::ImageSummary keys;
   };
-  static absl::StatusOr<Contents> Check(Octets image);
+  static absl::StatusOr<Contents> Check(const ByteSource& image);
 
   // The newest index that was applied; 1 before any.
   uint64_t last_index() const { return last_index_; }
@@ -149,7 +158,7 @@ class StateMachine {
   // Of the cluster whose log this is; empty until its first entry was applied.
   const std::string& cluster_id() const { return cluster_id_; }
   // For a recovery.
-  void SetClusterId(std::string cluster_id) { cluster_id_ = std::move(cluster_id); }
+  void SetClusterId(std::string cluster_id);
   // Of all that was applied. It costs as much as has changed since the last call.
   uint64_t Checksum() { return checksum_.Update(catalog_->head(), keys()); }
   // Its modify_index is 0 until it was set.
@@ -159,14 +168,23 @@ class StateMachine {
   struct ReadImage {
     log::v1::ImageInfo info;
     catalog::v1::ImageHeader header;
-    uint32_t log_version = 1;
+    bool has_acl = false;
     std::unique_ptr<registry::Catalog> catalog;
     kv::Store keys;
   };
   void CountEntry(uint64_t index, const log::v1::Entry& entry);
   absl::Status ApplyCommand(uint64_t index, const catalog::v1::Command& command,
                             KeyEffects& effects);
-  static absl::StatusOr<ReadImage> Read(Octets image, uint64_t index_max);
+  ByteSource ImageSource(uint64_t term, int64_t time_unix_ms, registry::Secrets secrets);
+  // All but the keys, whose chunks go to `take_keys`.
+  static absl::StatusOr<ReadImage> Read(const ByteSource& image, uint64_t index_max,
+                                        const ByteSink& take_keys);
+  // With the keys. If it succeeds, the caller must install the result.
+  absl::StatusOr<ReadImage> Load(const ByteSource& image, uint64_t index_max,
+                                 const std::function<absl::Status(const ReadImage&)>& accept);
+  absl::StatusOr<kv::Store> ReloadKeys(const ByteSource& image);
+  absl::Status Install(const ByteSource& image, const std::string& datacenter,
+                       const Accept& accept);
   absl::Status TakePart(uint64_t index, const log::v1::RestorePart& part);
   absl::Status SetAutopilot(uint64_t index, const log::v1::SetAutopilot& change);
   void Replace(std::unique_ptr<registry::Catalog> catalog);
@@ -177,7 +195,7 @@ class StateMachine {
   uint64_t fingerprint_ = 0, previous_fingerprint_ = 0;
   std::string cluster_id_;
   log::v1::Autopilot autopilot_;
-  std::vector<log::v1::RestorePart> restore_;  // Parts that came so far.
+  RestoreParts restore_;
   std::string temporary_directory_;
   bool unpublished_ = false;
   Published<registry::Snapshot> published_;

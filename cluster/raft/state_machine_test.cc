@@ -203,5 +203,67 @@ TEST(StateMachine, ARestorationTakesEffectWithItsLastPart) {
   EXPECT_TRUE(absl::IsAborted((*stray)[0]));
 }
 
+// Writes 8 MB of keys, and returns the image.
+std::string FillWithKeys(StateMachine& machine, const std::string& prefix) {
+  log::v1::Entry entry;
+  for (int i = 0; i < 16; ++i) {
+    kv::v1::Operation& set = *entry.add_requests()->mutable_transaction()->add_operations();
+    set.set_verb(kv::v1::Operation::VERB_SET);
+    set.set_key(prefix + std::to_string(i));
+    set.set_value(std::string(500'000, 'v'));
+  }
+  EXPECT_TRUE(machine.Apply(2, entry).ok());
+  machine.PublishKeys();
+  return Join(machine.TakeImage(1, 0)());
+}
+
+TEST(StateMachine, ALargeStoreIsMarkedAsLoadingWhileItIsReplaced) {
+  StateMachine from("dc1"), machine("dc1");
+  const Blob image(FillWithKeys(from, "new/"));
+  FillWithKeys(machine, "old/");
+  machine.Checksum();
+  ASSERT_TRUE(machine.Restore(image).ok());
+  EXPECT_TRUE(Published<kv::Store>::ReadGuard(machine.published_keys())->is_loading);
+  EXPECT_TRUE(machine.PublishKeys().many);
+  const Published<kv::Store>::ReadGuard store(machine.published_keys());
+  EXPECT_FALSE(store->is_loading);
+  EXPECT_EQ(store->keys.size(), 16U);
+  EXPECT_NE(store->keys.Find("new/15"), nullptr);
+  EXPECT_EQ(machine.Checksum(), from.Checksum());
+}
+
+TEST(StateMachine, AnImageThatLacksKeysLeavesALargeStoreAsItWas) {
+  StateMachine from("dc1"), machine("dc1");
+  ImageFileWriter incomplete;
+  int blocks = 0;
+  const auto copy = [&](std::string_view block) {
+    if (++blocks != 5) incomplete.Add(std::string(block));
+    return absl::OkStatus();
+  };
+  ASSERT_TRUE(ReadImageFile(AsOctets(FillWithKeys(from, "new/")), copy).ok());
+  FillWithKeys(machine, "old/");
+  EXPECT_THAT(std::string(machine.Restore(Blob(Join(incomplete.Finish()))).message()),
+              testing::HasSubstr("some are missing"));
+  EXPECT_NE(Published<kv::Store>::ReadGuard(machine.published_keys())->keys.Find("old/0"), nullptr);
+  EXPECT_EQ(machine.keys().keys.size(), 16U);
+}
+
+TEST(StateMachine, AnUnfinishedRestoreIsLeftOutOfBackupsAndCanBeCancelled) {
+  StateMachine machine("dc1");
+  log::v1::Entry part, cancel;
+  part.mutable_restore()->set_data(std::string(100'000, 'x'));
+  cancel.mutable_restore()->set_id("another");
+  ASSERT_TRUE(machine.Apply(2, part).ok());
+  EXPECT_TRUE(machine.is_restoring());
+  machine.Publish();
+  EXPECT_GT(Join(machine.TakeImage(1, 0)()).size(), 100'000U);
+  EXPECT_LT(Join(machine.TakeImage(1, 1'700'000'000'000)()).size(), 1'000U);
+  ASSERT_TRUE(machine.Apply(3, cancel).ok());
+  EXPECT_FALSE(machine.is_restoring());
+  ASSERT_TRUE(machine.Apply(4, part).ok());
+  machine.SetClusterId("recovered");
+  EXPECT_FALSE(machine.is_restoring());
+}
+
 }  // namespace
 }  // namespace pharos::cluster

@@ -7,6 +7,7 @@
 #include "cluster/follow/http_relay.h"
 #include "http/api/forward.h"
 #include "http/api/key_watchers.h"
+#include "http/api/snapshot_transfer.h"
 #include "http/server/errors.h"
 #include "registry/records.h"
 
@@ -99,7 +100,9 @@ void Api::Handle(std::shared_ptr<Exchange> exchange) {
   const std::optional<std::string> datacenter =
       AnsweredElsewhere(request, context_.defaults.datacenter, context_.answers);
   if (!datacenter || IsKeptHere(request, *datacenter)) return Route(exchange);
-  if (router_.Admits(exchange)) Forward(exchange, *datacenter, std::nullopt);
+  if (!router_.Admits(exchange)) return;
+  if (request.path != kSnapshotPath) return Forward(exchange, *datacenter, std::nullopt);
+  ForwardSnapshot(*this, exchange, MakeForwarded(request, *datacenter));
 }
 
 peer::v1::HttpRequest Api::MakeForwarded(const Request& request,

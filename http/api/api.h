@@ -66,6 +66,7 @@ struct ApiContext {
   // Any thread: where nodes are in the network; null: nobody knows.
   std::function<std::shared_ptr<const Coordinates>()> coordinates = [] { return nullptr; };
   KeyOptions keys = {};
+  std::string spool_directory = {};  // For snapshots, as for Blob::Spool.
 
   // From the node that `near` names, `_agent` being this agent's.
   Distances DistancesFrom(const std::string& near) const;

@@ -202,16 +202,22 @@ Response FromMessage(peer::v1::HttpResponse message) {
 // One request; who asked is told when it is answered, or when nobody will answer it.
 class ForwardedRequests::ForwardedExchange : public Exchange {
  public:
-  ForwardedExchange(Loop& loop, Request request, ForwardDone done)
-      : loop_(loop), request_(std::move(request)), done_(std::move(done)) {}
+  ForwardedExchange(ForwardedRequests& owner, Request request, ForwardDone done)
+      : owner_(owner), request_(std::move(request)), done_(std::move(done)) {}
   ~ForwardedExchange() override {
     if (done_) done_(absl::UnavailableError("the server handling the request is shutting down"));
   }
 
   const Request& request() const override { return request_; }
-  Loop& loop() override { return loop_; }
+  Request& mutable_request() { return request_; }
+  Loop& loop() override { return *owner_.loop_; }
   void Respond(Response response) override {
-    if (ForwardDone done = std::exchange(done_, nullptr)) done(ToMessage(response));
+    const ForwardDone done = std::exchange(done_, nullptr);
+    if (!done) return;
+    if (response.file != nullptr) {
+      response = owner_.transfers_->OnResponse(request_, std::move(response));
+    }
+    done(ToMessage(response));
   }
   // What has no end is not forwarded.
   void BeginStream(Response head) override {
@@ -243,8 +249,8 @@ class ForwardedRequests::ForwardedExchange : public Exchange {
  private:
   static constexpr size_t kStreamOctetsMax = size_t{2} << 30;
 
-  Loop& loop_;
-  const Request request_;
+  ForwardedRequests& owner_;
+  Request request_;
   ForwardDone done_;
   std::function<void()> on_gone_;
   Response streamed_;
@@ -266,12 +272,16 @@ ForwardedRequests::ForwardedRequests(const ApiContext& context,
   loop_->PostAndWait([&] {
     api_ = std::make_unique<Api>(*loop_, own);
     add_routes(*api_);
+    transfers_ = std::make_unique<SnapshotTransfers>(*api_);
   });
 }
 
 ForwardedRequests::~ForwardedRequests() {
   mailbox_->Close();
-  loop_->PostAndWait([this] { api_.reset(); });
+  loop_->PostAndWait([this] {
+    transfers_.reset();
+    api_.reset();
+  });
   loop_->Stop();
 }
 
@@ -289,9 +299,11 @@ std::function<void()> ForwardedRequests::Handle(peer::v1::HttpRequest request, F
     done(std::move(response));
   };
   auto exchange =
-      std::make_shared<ForwardedExchange>(*loop_, FromMessage(std::move(request)), counted);
+      std::make_shared<ForwardedExchange>(*this, FromMessage(std::move(request)), counted);
   loop_->Post([this, exchange] {
-    if (api_ != nullptr) api_->Handle(exchange);
+    if (api_ == nullptr) return;
+    std::optional<Response> response = transfers_->OnRequest(exchange->mutable_request());
+    response ? exchange->Respond(*std::move(response)) : api_->Handle(exchange);
   });
   return [mailbox = mailbox_, weak = std::weak_ptr<ForwardedExchange>(exchange)] {
     LoopMailbox::Post(mailbox, [weak] {

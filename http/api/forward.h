@@ -12,6 +12,7 @@
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "http/api/api.h"
+#include "http/api/snapshot_transfer.h"
 #include "http/server/message.h"
 #include "proto/peer.pb.h"
 
@@ -57,7 +58,9 @@ class ForwardedRequests {
 
  private:
   class ForwardedExchange;
-  std::unique_ptr<Api> api_;  // Of the loop.
+  // Of the loop.
+  std::unique_ptr<Api> api_;
+  std::unique_ptr<SnapshotTransfers> transfers_;
   std::unique_ptr<Loop> loop_;
   std::shared_ptr<LoopMailbox> mailbox_;
   // Shared with requests that may be answered when this has ended.

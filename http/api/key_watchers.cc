@@ -10,6 +10,7 @@ namespace pharos::http {
 namespace {
 
 constexpr absl::Duration kLeaderPoll = absl::Milliseconds(500);
+constexpr absl::Duration kLoadingPoll = absl::Milliseconds(20);
 
 }  // namespace
 
@@ -83,6 +84,7 @@ KeyWatchers::KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, const Cloc
                  {.expired = [this](const std::vector<uint64_t>& ids) { WakeExpired(ids); },
                   .gone = [this](uint64_t id) { Take(id); }}),
       leader_timer_(loop.uv()),
+      retry_timer_(loop.uv()),
       mailbox_(std::make_shared<LoopMailbox>(loop)),
       subscription_(
           catalog.keys()->Subscribe([this](const kv::Changes& changes) { OnChanges(changes); })) {}
@@ -96,9 +98,14 @@ KeyWatchers::~KeyWatchers() {
 void KeyWatchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
                          KeyReading reading) {
   if (exchange->gone()) return;
-  if (options.index == 0) return Round(catalog_).Respond(*exchange, reading, options);
-  SetWanted(true);  // Before the store is read, so that no change is missed.
+  // Before the store is read, so that no change is missed.
+  if (options.index != 0) SetWanted(true);
   Round round(catalog_);
+  if (round.store().is_loading) {
+    SetWanted(!waiters_.empty());
+    return RetrySoon([=, this] { Answer(exchange, options, reading); });
+  }
+  if (options.index == 0) return round.Respond(*exchange, reading, options);
   const State state = round.StateOf(reading);
   // A restore can take an index back.
   const bool is_from_before_restore =
@@ -114,6 +121,20 @@ void KeyWatchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOp
   IndexOf(reading.kind)[reading.name].insert(id);
   waiters_.emplace(id, Waiter{exchange, std::move(reading), options, options.index,
                               state.is_missing, round.store().restore_index});
+}
+
+void KeyWatchers::WithStore(std::function<void(const kv::Store&)> read) {
+  const Round round(catalog_);
+  if (!round.store().is_loading) return read(round.store());
+  RetrySoon([this, read = std::move(read)] { WithStore(read); });
+}
+
+void KeyWatchers::RetrySoon(std::function<void()> retry) {
+  retries_.push_back(std::move(retry));
+  if (retries_.size() > 1) return;
+  retry_timer_.Once(kLoadingPoll, [this] {
+    for (const auto& each : std::exchange(retries_, {})) each();
+  });
 }
 
 KeyWatchers::ByName& KeyWatchers::IndexOf(KeyReading::Kind kind) {
@@ -189,6 +210,7 @@ void KeyWatchers::WakeChanged() {
     std::swap(changes, changes_);
   }
   Round round(catalog_);
+  if (round.store().is_loading) return;  // The next publication concerns all waiters.
   for (const uint64_t id : Concerned(changes)) {
     const auto found = waiters_.find(id);
     if (found == waiters_.end()) continue;
@@ -206,8 +228,15 @@ void KeyWatchers::WakeExpired(const std::vector<uint64_t>& ids) {
   std::vector<Waiter> expired;
   expired.reserve(ids.size());
   for (const uint64_t id : ids) expired.push_back(Take(id));
+  RespondToAll(std::move(expired));
+}
+
+void KeyWatchers::RespondToAll(std::vector<Waiter> waiters) {
   Round round(catalog_);
-  for (const Waiter& waiter : expired) round.RespondShared(waiter);
+  if (round.store().is_loading) {
+    return RetrySoon([this, waiters = std::move(waiters)] { RespondToAll(waiters); });
+  }
+  for (const Waiter& waiter : waiters) round.RespondShared(waiter);
 }
 
 void KeyWatchers::EndWithoutLeader() {

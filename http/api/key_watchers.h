@@ -44,6 +44,8 @@ class KeyWatchers {
   // Answers at once, or when the reading has changed since options.index, or when the wait is over.
   void Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
               KeyReading reading);
+  // For other reads. Calls `read` with the store: at once, or after a snapshot has been loaded.
+  void WithStore(std::function<void(const kv::Store&)> read);
 
  private:
   struct State {
@@ -66,6 +68,9 @@ class KeyWatchers {
   void WakeChanged();
   std::set<uint64_t> Concerned(const kv::Changes& changes) const;
   void WakeExpired(const std::vector<uint64_t>& ids);
+  void RespondToAll(std::vector<Waiter> waiters);
+  // For a read that has found kv::Store::is_loading.
+  void RetrySoon(std::function<void()> retry);
   void EndWithoutLeader();
   Waiter Take(uint64_t id);
   ByName& IndexOf(KeyReading::Kind kind);
@@ -74,7 +79,8 @@ class KeyWatchers {
   cluster::CatalogAccess& catalog_;
   const absl::Duration hold_;
   WaitList wait_list_;
-  LoopTimer leader_timer_;
+  LoopTimer leader_timer_, retry_timer_;
+  std::vector<std::function<void()>> retries_;  // At most one for each request.
   std::map<uint64_t, Waiter> waiters_;
   ByName by_key_, by_prefix_, of_sessions_;
   std::shared_ptr<LoopMailbox> mailbox_;

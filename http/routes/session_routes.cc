@@ -106,17 +106,15 @@ void WhenMayChange(Api& api, const SessionExchange& exchange, const std::string&
   if (exchange->access()->authorizer().MayAll(acl::Resource::kSession, acl::Level::kWrite)) {
     return then(*id);
   }
-  api.WhenReadable(exchange, {}, {}, [&api, exchange, id = *id, then = std::move(then)] {
-    std::optional<std::string> node;
-    {
-      const Published<kv::Store>::ReadGuard store(api.context().catalog.keys()->published());
-      if (const Session* const session = store->FindSession(id)) node = session->node();
-    }
-    const absl::Status may =
-        node ? CheckMayWrite(api, *exchange->access(), *node) : absl::OkStatus();
+  const auto check = [&api, exchange, id = *id, then = std::move(then)](const kv::Store& store) {
+    const Session* const session = store.FindSession(id);
+    const absl::Status may = session != nullptr
+                                 ? CheckMayWrite(api, *exchange->access(), session->node())
+                                 : absl::OkStatus();
     if (!may.ok()) return exchange->Respond(ErrorResponse(may));
     then(id);
-  });
+  };
+  api.WhenReadable(exchange, {}, {}, [&api, check] { api.key_watchers()->WithStore(check); });
 }
 
 void DestroySession(Api& api, const SessionExchange& exchange, const std::string& given) {

@@ -6,7 +6,10 @@
 #include <array>
 #include <cstring>
 #include <map>
+#include <memory>
 #include <optional>
+#include <string_view>
+#include <utility>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
@@ -24,6 +27,9 @@ constexpr char kMeta[] = "meta.json";
 constexpr char kState[] = "state.bin";
 constexpr char kSums[] = "SHA256SUMS";
 constexpr size_t kBlockOctets = 512;
+// Twelve octal digits.
+constexpr uint64_t kMemberBytesMax = (uint64_t{1} << 36) - 1;
+constexpr size_t kSumsBytesMax = size_t{1} << 20;
 
 // A member's header.
 struct Header {
@@ -39,7 +45,7 @@ struct Header {
 };
 static_assert(sizeof(Header) == kBlockOctets);
 
-// Numbers are octal digits that end in NUL.
+// Numbers are octal digits that end in NUL, unless they fill the field.
 template <size_t kSize>
 void SetOctal(std::array<char, kSize>& field, uint64_t value) {
   const std::string text = absl::StrFormat("%0*o", kSize - 1, value);
@@ -92,19 +98,27 @@ std::string Padding(size_t octets) {
   return padding;
 }
 
-std::string Sha256(const std::vector<std::string_view>& parts) {
-  std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
-  unsigned size = 0;
-  EVP_MD_CTX* const context = EVP_MD_CTX_new();
-  CHECK(context != nullptr && EVP_DigestInit_ex(context, EVP_sha256(), nullptr) == 1);
-  for (const std::string_view part : parts) {
-    CHECK(EVP_DigestUpdate(context, part.data(), part.size()) == 1);
+class Sha256 {
+ public:
+  Sha256() {
+    CHECK(context_ != nullptr && EVP_DigestInit_ex(context_.get(), EVP_sha256(), nullptr) == 1);
   }
-  CHECK(EVP_DigestFinal_ex(context, digest.data(), &size) == 1);
-  EVP_MD_CTX_free(context);
-  return absl::BytesToHexString(
-      absl::string_view(reinterpret_cast<const char*>(digest.data()), size));
-}
+  void Add(std::string_view bytes) {
+    CHECK(EVP_DigestUpdate(context_.get(), bytes.data(), bytes.size()) == 1);
+  }
+  // In hexadecimal.
+  std::string Finish() {
+    std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
+    unsigned size = 0;
+    CHECK(EVP_DigestFinal_ex(context_.get(), digest.data(), &size) == 1);
+    return absl::BytesToHexString(
+        absl::string_view(reinterpret_cast<const char*>(digest.data()), size));
+  }
+
+ private:
+  std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> context_{EVP_MD_CTX_new(),
+                                                                   EVP_MD_CTX_free};
+};
 
 // As HashiCorp's Raft library has it.
 std::string MakeMeta(const SnapshotInfo& info, size_t octets) {
@@ -135,28 +149,17 @@ std::string MakeMeta(const SnapshotInfo& info, size_t octets) {
   return json.Take();
 }
 
-using Members = std::map<std::string_view, std::string_view>;
-
-absl::StatusOr<Members> ReadTar(std::string_view tar) {
-  Members members;
-  while (tar.size() >= kBlockOctets && tar.front() != '\0') {
-    Header header;
-    std::memcpy(&header, tar.data(), kBlockOctets);
-    const std::optional<uint64_t> octets = ReadOctal(header.size), sum = ReadOctal(header.sum);
-    tar.remove_prefix(kBlockOctets);
-    if (!octets || sum != SumOf(header) || *octets > tar.size()) {
-      return absl::DataLossError("the archive is truncated or corrupt");
-    }
-    const char* const name = tar.data() - kBlockOctets;
-    const bool is_file = header.type == '0' || header.type == '\0';
-    if (is_file) {
-      members.emplace(std::string_view(name, strnlen(name, header.name.size())),
-                      tar.substr(0, *octets));
-    }
-    const size_t padded = *octets + Padding(*octets).size();
-    tar.remove_prefix(std::min(padded, tar.size()));
-  }
-  return members;
+// Returns the member's line in SHA256SUMS: a sum, two blanks and a name.
+absl::StatusOr<std::string> WriteMember(const char* name, const Blob& content, absl::Time time,
+                                        const ByteSink& tar) {
+  Sha256 sum;
+  RETURN_IF_ERROR(tar(MakeHeader(name, content.size(), time)));
+  RETURN_IF_ERROR(content.source()([&](std::string_view piece) {
+    sum.Add(piece);
+    return tar(piece);
+  }));
+  RETURN_IF_ERROR(tar(Padding(content.size())));
+  return absl::StrCat(sum.Finish(), "  ", name, "\n");
 }
 
 bool IsTar(std::string_view text) {
@@ -164,56 +167,117 @@ bool IsTar(std::string_view text) {
   return text.size() >= kBlockOctets && text.substr(offsetof(Header, magic)).starts_with(kMagic);
 }
 
-// Each line is a sum, two blanks and a name.
-absl::Status CheckSums(const Members& members) {
-  for (const char* const name : {kMeta, kState, kSums}) {
-    if (!members.contains(name)) {
-      return absl::DataLossError(
-          absl::StrFormat("the archive has no %s, so it is not a snapshot", name));
+absl::Status CorruptArchive() { return absl::DataLossError("the archive is truncated or corrupt"); }
+
+// Reads the uncompressed file in pieces of any size.
+class ArchiveReader {
+ public:
+  explicit ArchiveReader(ByteSink image) : image_(std::move(image)) {}
+
+  absl::Status Add(std::string_view piece) {
+    const auto take = [&piece](uint64_t bytes) {
+      const std::string_view taken = piece.substr(0, bytes);
+      piece.remove_prefix(taken.size());
+      return taken;
+    };
+    while (!piece.empty() && state_ != State::kEnded) {
+      if (state_ == State::kImageAlone) return image_(piece);
+      if (content_left_ > 0) {
+        RETURN_IF_ERROR(TakeContent(take(content_left_)));
+      } else if (padding_left_ > 0) {
+        padding_left_ -= take(padding_left_).size();
+      } else {
+        header_ += take(kBlockOctets - header_.size());
+        if (header_.size() == kBlockOctets) RETURN_IF_ERROR(TakeHeader(std::exchange(header_, {})));
+      }
     }
+    return absl::OkStatus();
   }
-  std::map<std::string_view, std::string_view> sums;
-  const std::string_view text = members.at(kSums);
-  for (const absl::string_view line :
-       absl::StrSplit(absl::string_view(text.data(), text.size()), '\n')) {
-    const std::pair<absl::string_view, absl::string_view> parts =
-        absl::StrSplit(line, absl::MaxSplits("  ", 1));
-    sums.emplace(std::string_view(parts.second.data(), parts.second.size()),
-                 std::string_view(parts.first.data(), parts.first.size()));
+
+  absl::Status Finish() {
+    if (state_ == State::kStart || state_ == State::kImageAlone) return image_(header_);
+    if (content_left_ > 0) return CorruptArchive();
+    for (const char* const name : {kMeta, kState, kSums}) {
+      if (!members_.contains(name)) {
+        return absl::DataLossError(
+            absl::StrFormat("the archive has no %s, so it is not a snapshot", name));
+      }
+    }
+    std::map<std::string, std::string> sums;
+    for (const absl::string_view line : absl::StrSplit(sums_, '\n')) {
+      const std::pair<std::string, std::string> parts =
+          absl::StrSplit(line, absl::MaxSplits("  ", 1));
+      sums.emplace(parts.second, parts.first);
+    }
+    for (const char* const name : {kMeta, kState}) {
+      if (sums[name] == members_[name].Finish()) continue;
+      return absl::DataLossError(
+          absl::StrFormat("%s is corrupt: its checksum does not match %s", name, kSums));
+    }
+    return absl::OkStatus();
   }
-  for (const char* const name : {kMeta, kState}) {
-    if (sums[name] == Sha256({members.at(name)})) continue;
-    return absl::DataLossError(
-        absl::StrFormat("%s is corrupt: its checksum does not match %s", name, kSums));
+
+ private:
+  enum class State : uint8_t { kStart, kImageAlone, kMembers, kEnded };
+
+  absl::Status TakeHeader(const std::string& block) {
+    if (state_ == State::kStart && !IsTar(block)) {
+      state_ = State::kImageAlone;
+      return image_(block);
+    }
+    state_ = block.front() == '\0' ? State::kEnded : State::kMembers;
+    if (state_ == State::kEnded) return absl::OkStatus();
+    Header header;
+    std::memcpy(&header, block.data(), kBlockOctets);
+    const std::optional<uint64_t> size = ReadOctal(header.size);
+    if (!size || ReadOctal(header.sum) != SumOf(header)) return CorruptArchive();
+    content_left_ = *size;
+    padding_left_ = Padding(*size).size();
+    member_.assign(header.name.data(), strnlen(header.name.data(), header.name.size()));
+    const bool is_file = header.type == '0' || header.type == '\0';
+    const bool is_known = member_ == kMeta || member_ == kState || member_ == kSums;
+    if (!is_file || !is_known || !members_.try_emplace(member_).second) member_.clear();
+    return member_ == kSums && *size > kSumsBytesMax ? CorruptArchive() : absl::OkStatus();
   }
-  return absl::OkStatus();
-}
+
+  absl::Status TakeContent(std::string_view piece) {
+    content_left_ -= piece.size();
+    if (member_.empty()) return absl::OkStatus();
+    members_[member_].Add(piece);
+    if (member_ == kSums) sums_ += piece;
+    return member_ == kState ? image_(piece) : absl::OkStatus();
+  }
+
+  const ByteSink image_;
+  State state_ = State::kStart;
+  std::string header_;  // As much as has arrived.
+  std::string member_;  // Empty: it is skipped.
+  uint64_t content_left_ = 0, padding_left_ = 0;
+  std::map<std::string, Sha256> members_;
+  std::string sums_;
+};
 
 }  // namespace
 
-std::string PackSnapshot(const SnapshotInfo& info, const std::vector<std::string>& image) {
-  size_t octets = 0;
-  for (const std::string& part : image) octets += part.size();
-  const std::string meta = MakeMeta(info, octets);
-  const std::string sums = absl::StrCat(
-      Sha256({meta}), "  ", kMeta, "\n",
-      Sha256(std::vector<std::string_view>(image.begin(), image.end())), "  ", kState, "\n");
-  const std::string before = MakeHeader(kMeta, meta.size(), info.time) + meta +
-                             Padding(meta.size()) + MakeHeader(kState, octets, info.time);
-  const std::string after = Padding(octets) + MakeHeader(kSums, sums.size(), info.time) + sums +
-                            Padding(sums.size()) + std::string(2 * kBlockOctets, '\0');
-  std::vector<std::string_view> parts = {before};
-  parts.insert(parts.end(), image.begin(), image.end());
-  parts.push_back(after);
-  return Gzip(parts);
+absl::Status PackSnapshot(const SnapshotInfo& info, const Blob& image, const ByteSink& packed) {
+  if (image.size() > kMemberBytesMax) {
+    return absl::OutOfRangeError(absl::StrFormat("the snapshot has %d bytes; expected at most %d",
+                                                 image.size(), kMemberBytesMax));
+  }
+  const auto write = [&](const ByteSink& tar) -> absl::Status {
+    ASSIGN_OR_RETURN(const std::string meta_sum,
+                     WriteMember(kMeta, Blob(MakeMeta(info, image.size())), info.time, tar));
+    ASSIGN_OR_RETURN(const std::string state_sum, WriteMember(kState, image, info.time, tar));
+    RETURN_IF_ERROR(WriteMember(kSums, Blob(meta_sum + state_sum), info.time, tar).status());
+    return tar(std::string(2 * kBlockOctets, '\0'));
+  };
+  return Gzip(write, packed);
 }
 
-absl::StatusOr<std::string> UnpackSnapshot(std::string_view packed) {
-  ASSIGN_OR_RETURN(std::string text, GunzipAll(packed));
-  if (!IsTar(text)) return text;
-  ASSIGN_OR_RETURN(const Members members, ReadTar(text));
-  RETURN_IF_ERROR(CheckSums(members));
-  return std::string(members.at(kState));
+absl::Status UnpackSnapshot(const ByteSource& packed, const ByteSink& image) {
+  ArchiveReader reader(image);
+  RETURN_IF_ERROR(Gunzip(packed, [&reader](std::string_view piece) { return reader.Add(piece); }));
+  return reader.Finish();
 }
 
 }  // namespace pharos::http

@@ -5,11 +5,11 @@
 
 #include <cstdint>
 #include <string>
-#include <string_view>
 #include <vector>
 
-#include "absl/status/statusor.h"
+#include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "base/blob.h"
 
 namespace pharos::http {
 
@@ -23,10 +23,11 @@ struct SnapshotInfo {
   std::vector<Server> servers;
 };
 
-std::string PackSnapshot(const SnapshotInfo& info, const std::vector<std::string>& image);
+// OutOfRange from 64 GiB on, which the format cannot describe.
+absl::Status PackSnapshot(const SnapshotInfo& info, const Blob& image, const ByteSink& packed);
 
-// The image, its sum checked; also of a file that is an image alone, compressed by gzip. DataLoss
-// for what is neither, or is damaged.
-absl::StatusOr<std::string> UnpackSnapshot(std::string_view packed);
+// Passes on the image, also of a file that is an image alone, compressed by gzip. DataLoss for what
+// is neither, or is damaged; the sums are checked only after the last piece was passed on.
+absl::Status UnpackSnapshot(const ByteSource& packed, const ByteSink& image);
 
 }  // namespace pharos::http

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "base/status_macros.h"
 #include "http/server/gzip.h"
 
 namespace pharos::http {
@@ -10,8 +11,7 @@ namespace {
 
 using testing::HasSubstr;
 
-const std::vector<std::string> kImage = {"the catalog's ", std::string(5000, 'x'), " image"};
-const std::string kWhole = kImage[0] + kImage[1] + kImage[2];
+const std::string kWhole = "the catalog's " + std::string(200'000, 'x') + " image";
 
 SnapshotInfo MakeInfo() {
   return {.index = 12,
@@ -20,8 +20,26 @@ SnapshotInfo MakeInfo() {
           .servers = {{.id = "a", .address = "10.0.0.1:8300", .votes = true}}};
 }
 
+// What `convert` makes of the input, which it gets in small pieces.
+template <typename Convert>
+absl::StatusOr<std::string> Converted(Convert convert, std::string_view input) {
+  const auto in_pieces = [input](const ByteSink& sink) -> absl::Status {
+    for (size_t at = 0; at < input.size(); at += 7) RETURN_IF_ERROR(sink(input.substr(at, 7)));
+    return absl::OkStatus();
+  };
+  Blob output;
+  RETURN_IF_ERROR(convert(in_pieces, output.sink()));
+  return output.Read(0, output.size());
+}
+
+std::string Packed(const std::string& image) {
+  Blob packed;
+  EXPECT_TRUE(PackSnapshot(MakeInfo(), Blob(image), packed.sink()).ok());
+  return *packed.Read(0, packed.size());
+}
+
 TEST(SnapshotArchive, HoldsWhatConsulsCommandLineChecks) {
-  const auto tar = GunzipAll(PackSnapshot(MakeInfo(), kImage));
+  const auto tar = Converted(Gunzip, Packed(kWhole));
   ASSERT_TRUE(tar.ok());
   EXPECT_EQ(tar->size() % 512, 0U);
   EXPECT_EQ(tar->substr(0, 10), std::string("meta.json\0", 10));
@@ -33,14 +51,16 @@ TEST(SnapshotArchive, HoldsWhatConsulsCommandLineChecks) {
 }
 
 TEST(SnapshotArchive, GivesTheImageBack) {
-  EXPECT_EQ(*UnpackSnapshot(PackSnapshot(MakeInfo(), kImage)), kWhole);
-  EXPECT_EQ(*UnpackSnapshot(PackSnapshot(MakeInfo(), {})), "");
+  EXPECT_EQ(*Converted(UnpackSnapshot, Packed(kWhole)), kWhole);
+  EXPECT_EQ(*Converted(UnpackSnapshot, Packed("")), "");
 }
 
-TEST(SnapshotArchive, TakesAnImageAlone) { EXPECT_EQ(*UnpackSnapshot(Gzip({kWhole})), kWhole); }
+TEST(SnapshotArchive, TakesAnImageAlone) {
+  EXPECT_EQ(*Converted(UnpackSnapshot, *Converted(Gzip, kWhole)), kWhole);
+}
 
 TEST(SnapshotArchive, SaysWhatIsWrong) {
-  const std::string tar = *GunzipAll(PackSnapshot(MakeInfo(), kImage));
+  const std::string tar = *Converted(Gunzip, Packed(kWhole));
   std::string changed = tar, renamed = tar, torn = tar;
   changed[tar.find("image")] = 'I';
   renamed[0] = 'n';
@@ -48,11 +68,13 @@ TEST(SnapshotArchive, SaysWhatIsWrong) {
   const struct {
     std::string file, says;
   } kRows[] = {{"no gzip", "not in gzip format"},
-               {Gzip({changed}), "state.bin is corrupt"},
-               {Gzip({renamed}), "truncated or corrupt"},
-               {Gzip({torn}), "truncated or corrupt"}};
+               {Packed(kWhole).substr(0, 600), "corrupt"},
+               {*Converted(Gzip, changed), "state.bin is corrupt"},
+               {*Converted(Gzip, renamed), "truncated or corrupt"},
+               {*Converted(Gzip, torn), "truncated or corrupt"}};
   for (const auto& row : kRows) {
-    EXPECT_THAT(std::string(UnpackSnapshot(row.file).status().message()), HasSubstr(row.says));
+    EXPECT_THAT(std::string(Converted(UnpackSnapshot, row.file).status().message()),
+                HasSubstr(row.says));
   }
 }
 

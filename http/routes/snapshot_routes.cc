@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "base/blob.h"
 #include "cluster/server_admin.h"
 #include "http/api/api.h"
 #include "http/json/shapes.h"
@@ -32,18 +33,22 @@ void Save(Api& api, const Shared& exchange) {
   if (!options.ok()) return exchange->Respond(ErrorResponse(options.status()));
   const auto save = [&api, exchange](const cluster::ConsensusStatus& status) {
     auto& catalog = api.context().catalog;
-    catalog.admin()->TakeBackup([mailbox = api.mailbox(), exchange, &catalog, status](
+    catalog.admin()->TakeBackup([mailbox = api.mailbox(), exchange, &catalog, status,
+                                 directory = api.context().spool_directory](
                                     const absl::StatusOr<cluster::ServerAdmin::Backup>& backup) {
-      Response response = backup.ok() ? Response() : ErrorResponse(backup.status());
-      if (backup.ok()) {
+      const std::shared_ptr<Blob> file = Blob::Spool(directory);
+      const absl::Status packed =
+          backup.ok() ? PackSnapshot(InfoOf(status, backup->index), *backup->bytes, file->sink())
+                      : backup.status();
+      Response response = packed.ok() ? Response() : ErrorResponse(packed);
+      if (packed.ok()) {
         response.status = 200;
         response.content_type = "application/x-gzip";
         response.headers = {{"X-Consul-Index", absl::StrCat(backup->index)},
                             {"X-Consul-Knownleader", catalog.has_leader() ? "true" : "false"},
                             {"X-Consul-Lastcontact",
                              absl::StrCat(absl::ToInt64Milliseconds(catalog.last_contact()))}};
-        response.body = std::make_shared<const Body>(
-            PackSnapshot(InfoOf(status, backup->index), backup->parts));
+        response.file = file;
       }
       LoopMailbox::Post(
           mailbox, [exchange, response = std::move(response)] { exchange->Respond(response); });
@@ -53,14 +58,17 @@ void Save(Api& api, const Shared& exchange) {
 }
 
 void Restore(Api& api, const Shared& exchange) {
-  absl::StatusOr<std::string> image = UnpackSnapshot(exchange->request().body);
-  if (!image.ok()) {
-    return exchange->Respond(TextResponse(
-        500,
-        absl::StrCat("failed to read snapshot file: ", std::string(image.status().message()))));
-  }
+  const Request& request = exchange->request();
+  const std::shared_ptr<const Blob> file =
+      request.file != nullptr ? request.file : std::make_shared<const Blob>(request.body);
+  const auto image = [file](const ByteSink& sink) {
+    const absl::Status read = UnpackSnapshot(file->source(), sink);
+    if (read.ok()) return absl::OkStatus();
+    return absl::DataLossError(
+        absl::StrCat("failed to read snapshot file: ", std::string(read.message())));
+  };
   api.context().catalog.admin()->RestoreBackup(
-      *std::move(image), [mailbox = api.mailbox(), exchange](const absl::Status& status) {
+      image, [mailbox = api.mailbox(), exchange](const absl::Status& status) {
         LoopMailbox::Post(mailbox, [exchange, status] {
           exchange->Respond(status.ok() ? EmptyResponse(200)
                                         : TextResponse(500, std::string(status.message())));

@@ -93,14 +93,13 @@ absl::Status CheckOperation(const Api& api, const Access& access,
   return acl::CheckRights(*catalog, {borrowed}, kv::CommandFor(operation));
 }
 
-Result ReadAll(const cluster::KeyAccess& keys, const Published<registry::Snapshot>& published,
+Result ReadAll(const kv::Store& store, const Published<registry::Snapshot>& published,
                const kv::v1::Transaction& transaction) {
-  const Published<kv::Store>::Pin store{Published<kv::Store>::ReadGuard(keys.published())};
   const Published<registry::Snapshot>::Pin catalog{
       Published<registry::Snapshot>::ReadGuard(published)};
   Result result;
   for (int i = 0; i < transaction.operations_size(); ++i) {
-    const kv::Outcome failed = kv::Read(*store, *catalog, transaction.operations(i), &result);
+    const kv::Outcome failed = kv::Read(store, *catalog, transaction.operations(i), &result);
     if (failed) kv::AddError(i, *failed, result);
   }
   return result;
@@ -141,12 +140,12 @@ void RunTransaction(Api& api, const std::shared_ptr<Exchange>& exchange, const s
     *request.mutable_transaction() = std::move(body->transaction);
     return SubmitKeyRequest(api, exchange, std::move(request), respond);
   }
-  WhenKeysReadable(
-      api, exchange,
-      [&catalog = api.context().catalog, exchange, respond,
-       transaction = std::move(body->transaction)](const ReadOptions&) {
-        exchange->Respond(respond(ReadAll(*catalog.keys(), catalog.published(), transaction)));
-      });
+  const auto read = [&catalog = api.context().catalog, exchange, respond,
+                     transaction = std::move(body->transaction)](const kv::Store& store) {
+    exchange->Respond(respond(ReadAll(store, catalog.published(), transaction)));
+  };
+  WhenKeysReadable(api, exchange,
+                   [&api, read](const ReadOptions&) { api.key_watchers()->WithStore(read); });
 }
 
 }  // namespace

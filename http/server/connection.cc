@@ -8,6 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/log.h"
+#include "base/status_macros.h"
 #include "base/url.h"
 #include "http/server/errors.h"
 #include "http/server/json_size.h"
@@ -30,6 +31,9 @@ constexpr size_t kLargeBodyBytes = size_t{256} << 10;
 // Multiples of the limit of one body: for its parsed JSON, and for all bodies that are arriving.
 constexpr size_t kParsedFactor = 8;
 constexpr size_t kArrivingFactor = 4;
+// What stays in memory of a body for the large path, when the disk has no room for it.
+constexpr size_t kUnspooledBodyBytesMax = size_t{512} << 20;
+constexpr size_t kFilePieceBytes = size_t{256} << 10;
 // The buffer that a connection keeps between its requests.
 constexpr size_t kKeptOctets = 4096;
 constexpr std::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
@@ -118,8 +122,7 @@ Connection::Connection(ServerThread& thread, uint64_t id, bool is_pipe, const Tl
       handle_{},
       parser_({.head_octets_max = thread.options().head_octets_max,
                .body_octets_max = thread.options().body_octets_max,
-               .large_path = thread.options().large_path,
-               .large_body_octets_max = thread.options().large_body_octets_max}) {
+               .large_path = thread.options().large_path}) {
   if (is_pipe) {
     CHECK(uv_pipe_init(thread.loop().uv(), &handle_.pipe, 0) == 0);
   } else {
@@ -237,7 +240,8 @@ void Connection::Parse() {
 
 bool Connection::AdmitBody() {
   const Request& request = parser_.partial_request();
-  if (request.body.size() < kLargeBodyBytes) return true;
+  const size_t body_bytes = request.body.size() + (spool_ == nullptr ? 0 : spool_->size());
+  if (body_bytes < kLargeBodyBytes) return true;
   const ServerOptions& options = thread_.options();
   const auto refuse = [this](const Response& response) {
     RefuseAndClose(response);
@@ -248,15 +252,19 @@ bool Connection::AdmitBody() {
     if (!may.ok()) return refuse(ErrorResponse(may));
     to_large_path_ = request.path == options.large_path;
   }
-  SetArrivingBytes(request.body.size());
+  SetArrivingBytes(body_bytes);
   const size_t others = thread_.arriving_bytes(to_large_path_) - arriving_bytes_;
   if (others > kArrivingFactor * options.body_octets_max) {
     ++thread_.counters().too_large;
     return refuse(TextResponse(429, "Too many concurrent large requests; try again"));
   }
-  if (parser_.state() != RequestParser::State::kComplete || to_large_path_) {
-    return true;
+  if (to_large_path_) {
+    const absl::Status spooled = SpoolBody();
+    if (spooled.ok()) return true;
+    ++thread_.counters().too_large;
+    return refuse(TextResponse(413, std::string(spooled.message())));
   }
+  if (parser_.state() != RequestParser::State::kComplete) return true;
   const size_t parsed = MeasureJson(request.body).parsed_bytes;
   const size_t parsed_max = kParsedFactor * options.body_octets_max;
   if (parsed <= parsed_max) return true;
@@ -265,6 +273,14 @@ bool Connection::AdmitBody() {
       413, absl::StrFormat("Request body has too many JSON values: they would take %d bytes, max "
                            "size: %d bytes, which is %d times limits.http_max_body_bytes.",
                            parsed, parsed_max, kParsedFactor)));
+}
+
+absl::Status Connection::SpoolBody() {
+  if (spool_ == nullptr) spool_ = Blob::Spool(thread_.options().spool_directory);
+  RETURN_IF_ERROR(spool_->Append(parser_.TakeBody()));
+  if (spool_->memory_bytes() <= kUnspooledBodyBytesMax) return absl::OkStatus();
+  return absl::ResourceExhaustedError(absl::StrFormat(
+      "Request body too large: the agent has no disk space for %d bytes.", spool_->size()));
 }
 
 void Connection::SetArrivingBytes(size_t bytes) {
@@ -289,7 +305,8 @@ void Connection::RefuseAndClose(const Response& response) {
       EncodeResponse(response, {.keep_alive = false}, thread_.Date(), options.added_headers());
   if (arriving_bytes_ > 0) {
     SetArrivingBytes(0);
-    parser_.DropBody();
+    parser_.TakeBody();
+    spool_.reset();
   }
   Send(encoded.head, encoded.body);
   CloseWhenSent(true);
@@ -303,6 +320,7 @@ void Connection::Dispatch() {
   close_after_ = client_ended_ || !parser_.keeps_alive();
   dispatched_ns_ = uv_hrtime();
   Request request = parser_.TakeRequest();
+  request.file = std::move(spool_);
   request.peer = peer_;
   gzip_ = AcceptsGzip(request.Header("accept-encoding").value_or(""));
   exchange_ = std::make_shared<ConnectionExchange>(*this, thread_.loop(), std::move(request));
@@ -331,12 +349,30 @@ Delivery Connection::MakeDelivery(const Request& request, bool stream) const {
 }
 
 void Connection::Respond(const Response& response) {
-  if (closing_ || streaming_) return;
+  if (closing_ || streaming_ || file_ != nullptr) return;
   Count(response.status);
   const Encoded encoded = EncodeResponse(response, MakeDelivery(exchange_->request(), false),
                                          thread_.Date(), thread_.options().added_headers());
+  if (exchange_->request().method != Method::kHead) file_ = response.file;
+  file_offset_ = 0;
   Send(encoded.head, encoded.body);
-  FinishExchange();
+  if (file_ == nullptr) FinishExchange();
+}
+
+// Called whenever everything before has been sent.
+void Connection::SendFilePiece() {
+  if (file_offset_ == file_->size()) {
+    file_.reset();
+    return FinishExchange();
+  }
+  const absl::StatusOr<std::string> piece = file_->Read(file_offset_, kFilePieceBytes);
+  if (!piece.ok()) {
+    PHAROS_LOG(kError, "agent.http", "Cannot send a response: %s",
+               std::string(piece.status().message()));
+    return Close();
+  }
+  file_offset_ += piece->size();
+  Send(*piece, {});
 }
 
 void Connection::Count(int status) {
@@ -402,7 +438,9 @@ void Connection::Send(std::string_view head, std::string_view body) {
 void Connection::SendRaw(std::string_view head, std::string_view body) {
   if (closing_) return;
   size_t sent = 0;
-  if (unsent_octets_ == 0) {
+  if (unsent_octets_ == 0) progress_ms_ = uv_now(thread_.loop().uv());
+  // Each piece of a file ends in OnSent, so that other connections get their turn.
+  if (unsent_octets_ == 0 && file_ == nullptr) {
     // libuv's buffers are not const; it does not write to them.
     const uv_buf_t buffers[] = {
         uv_buf_init(const_cast<char*>(head.data()), static_cast<unsigned>(head.size())),
@@ -411,7 +449,6 @@ void Connection::SendRaw(std::string_view head, std::string_view body) {
     if (written < 0 && written != UV_EAGAIN) return Close();
     sent = written < 0 ? 0 : static_cast<size_t>(written);
     thread_.counters().octets_out += sent;
-    progress_ms_ = uv_now(thread_.loop().uv());
   }
   if (sent == head.size() + body.size()) return;
 
@@ -444,6 +481,7 @@ void Connection::OnSent(int status, size_t octets) {
   if (closing_) return;
   if (status != 0) return Close();
   thread_.counters().octets_out += octets;
+  if (unsent_octets_ == 0 && file_ != nullptr) return SendFilePiece();
   if (unsent_octets_ == 0 && close_when_sent_) CloseWhenSent(lingering_);
 }
 

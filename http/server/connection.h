@@ -65,12 +65,15 @@ class Connection {
   void Dispatch();
   // False, and refused, if the body so far must not be stored or parsed.
   bool AdmitBody();
+  // Moves the body so far to spool_.
+  absl::Status SpoolBody();
   void SetArrivingBytes(size_t bytes);
   void MaybeContinue();
   void Refuse();
 
   // From the exchange.
   void Respond(const Response& response);
+  void SendFilePiece();
   void BeginStream(const Response& head);
   bool WritePiece(std::string_view piece);
   void EndStream();
@@ -99,6 +102,9 @@ class Connection {
   const char* refusal_ = nullptr;  // Of RefuseRequest.
   std::string input_;              // Plain octets that are not parsed yet.
   std::shared_ptr<ConnectionExchange> exchange_;
+  std::shared_ptr<Blob> spool_;       // Of the request that is arriving.
+  std::shared_ptr<const Blob> file_;  // Of the response that is being sent.
+  uint64_t file_offset_ = 0;
   Waiting waiting_ = Waiting::kForRequest;
   uint64_t waiting_since_ms_ = 0;
   uint64_t progress_ms_ = 0;    // When octets last went out.

@@ -2,55 +2,69 @@
 
 #include <zlib.h>
 
+#include <string>
+#include <string_view>
+
+#include "absl/cleanup/cleanup.h"
+#include "base/status_macros.h"
+
 namespace pharos::http {
 namespace {
 
 constexpr int kGzip = 15 + 16;  // zlib's window bits for the gzip format (RFC 1952).
 constexpr size_t kStepOctets = size_t{64} << 10;
 
-}  // namespace
-
-std::string Gzip(const std::vector<std::string_view>& parts) {
-  z_stream stream{};
-  std::string packed;
-  if (deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, kGzip, 8, Z_DEFAULT_STRATEGY) != Z_OK) {
-    return packed;
-  }
-  std::string step(kStepOctets, '\0');
-  const auto run = [&](std::string_view input, int flush) {
-    stream.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(input.data()));
-    stream.avail_in = static_cast<uInt>(input.size());
-    do {
-      stream.next_out = reinterpret_cast<Bytef*>(step.data());
-      stream.avail_out = static_cast<uInt>(step.size());
-      deflate(&stream, flush);
-      packed.append(step, 0, step.size() - stream.avail_out);
-    } while (stream.avail_out == 0);
-  };
-  for (const std::string_view part : parts) run(part, Z_NO_FLUSH);
-  run({}, Z_FINISH);
-  deflateEnd(&stream);
-  return packed;
+// Calls `step` until it has consumed `input`, and passes on what it produces. Returns its last
+// code.
+template <typename Step>
+absl::StatusOr<int> RunZlib(z_stream& stream, std::string_view input, std::string& buffer,
+                            const ByteSink& output, Step step) {
+  stream.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(input.data()));
+  stream.avail_in = static_cast<uInt>(input.size());
+  int code = Z_OK;
+  do {
+    stream.next_out = reinterpret_cast<Bytef*>(buffer.data());
+    stream.avail_out = static_cast<uInt>(buffer.size());
+    code = step();
+    RETURN_IF_ERROR(output({buffer.data(), buffer.size() - stream.avail_out}));
+  } while (code == Z_OK && stream.avail_out == 0);
+  return code;
 }
 
-absl::StatusOr<std::string> GunzipAll(std::string_view packed) {
+}  // namespace
+
+absl::Status Gzip(const ByteSource& plain, const ByteSink& packed) {
+  z_stream stream{};
+  if (deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, kGzip, 8, Z_DEFAULT_STRATEGY) != Z_OK) {
+    return absl::InternalError("out of memory");
+  }
+  const absl::Cleanup end = [&stream] { deflateEnd(&stream); };
+  std::string buffer(kStepOctets, '\0');
+  const auto run = [&](std::string_view piece, int flush) {
+    return RunZlib(stream, piece, buffer, packed, [&] { return deflate(&stream, flush); }).status();
+  };
+  RETURN_IF_ERROR(plain([&run](std::string_view piece) { return run(piece, Z_NO_FLUSH); }));
+  return run({}, Z_FINISH);
+}
+
+absl::Status Gunzip(const ByteSource& packed, const ByteSink& plain) {
   z_stream stream{};
   if (inflateInit2(&stream, kGzip) != Z_OK) return absl::InternalError("out of memory");
-  stream.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(packed.data()));
-  stream.avail_in = static_cast<uInt>(packed.size());
-  std::string image, step(kStepOctets, '\0');
-  int code = Z_OK;
-  while (code == Z_OK && image.size() <= kGunzipOctetsMax) {
-    stream.next_out = reinterpret_cast<Bytef*>(step.data());
-    stream.avail_out = static_cast<uInt>(step.size());
-    code = inflate(&stream, Z_NO_FLUSH);
-    image.append(step, 0, step.size() - stream.avail_out);
-  }
-  inflateEnd(&stream);
-  if (code != Z_STREAM_END) {
+  const absl::Cleanup end = [&stream] { inflateEnd(&stream); };
+  const auto corrupt = [] {
     return absl::DataLossError("the data is corrupt or not in gzip format");
-  }
-  return image;
+  };
+  std::string buffer(kStepOctets, '\0');
+  int code = Z_OK;
+  RETURN_IF_ERROR(packed([&](std::string_view piece) -> absl::Status {
+    if (code == Z_STREAM_END) return absl::OkStatus();
+    const auto step = [&stream] { return inflate(&stream, Z_NO_FLUSH); };
+    ASSIGN_OR_RETURN(code, RunZlib(stream, piece, buffer, plain, step));
+    // Z_BUF_ERROR only asks for more input.
+    return code == Z_OK || code == Z_STREAM_END || code == Z_BUF_ERROR ? absl::OkStatus()
+                                                                       : corrupt();
+  }));
+  return code == Z_STREAM_END ? absl::OkStatus() : corrupt();
 }
 
 }  // namespace pharos::http

@@ -1,19 +1,14 @@
-// Whole texts in the gzip format (RFC 1952), for files.
+// Streams in the gzip format (RFC 1952), for files.
 #pragma once
 
-#include <string>
-#include <string_view>
-#include <vector>
-
-#include "absl/status/statusor.h"
+#include "absl/status/status.h"
+#include "base/blob.h"
 
 namespace pharos::http {
 
-// Unpacked, a text is at most so long: few octets must not fill the memory.
-inline constexpr size_t kGunzipOctetsMax = size_t{2} << 30;
-
-std::string Gzip(const std::vector<std::string_view>& parts);
-// DataLoss for what is not in the format, is damaged or too long.
-absl::StatusOr<std::string> GunzipAll(std::string_view packed);
+// Both also return the errors of the source and the sink.
+absl::Status Gzip(const ByteSource& plain, const ByteSink& packed);
+// DataLoss for what is not in the format or is damaged.
+absl::Status Gunzip(const ByteSource& packed, const ByteSink& plain);
 
 }  // namespace pharos::http

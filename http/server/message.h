@@ -9,6 +9,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/blob.h"
+
 namespace pharos::http {
 
 enum class Method : uint8_t { kGet, kPut, kPost, kDelete, kHead, kOptions, kOther };
@@ -27,7 +29,9 @@ struct Request {
   TextPairs query;
   TextPairs headers;  // Names in lower case, values without blanks around them.
   std::string body;   // Decoded from chunks.
-  std::string peer;   // `IP:PORT` of the client; empty for one on a Unix socket.
+  // Instead of `body`, for a large one that goes to ServerOptions::large_path.
+  std::shared_ptr<const Blob> file = nullptr;
+  std::string peer;  // `IP:PORT` of the client; empty for one on a Unix socket.
 
   // The first value of a header (its name in lower case) or of a query parameter; nullopt: absent.
   std::optional<std::string_view> Header(std::string_view name) const;
@@ -55,6 +59,8 @@ struct Response {
   std::string content_type;          // Empty: no header, for a response without a body.
   TextPairs headers;                 // Besides those the server adds.
   std::shared_ptr<const Body> body;  // Shared: many responses may have one. Null: empty.
+  // Instead of `body`: sent as it is, as fast as the client reads.
+  std::shared_ptr<const Blob> file = nullptr;
 };
 
 // A response without a body.

@@ -10,6 +10,8 @@
 namespace pharos::http {
 namespace {
 
+constexpr char kLimitHint[] = " See limits.http_max_body_bytes.";
+
 RequestParser& Self(llhttp_t* parser) { return *static_cast<RequestParser*>(parser->data); }
 
 Method MethodOf(uint8_t method) {
@@ -189,10 +191,10 @@ bool RequestParser::FinishHead() {
     return false;
   }
   const bool large = !limits_.large_path.empty() && request.path == limits_.large_path;
-  body_octets_max_ = large ? limits_.large_body_octets_max : limits_.body_octets_max;
+  body_octets_max_ = large ? SIZE_MAX : limits_.body_octets_max;
   if (parser_.content_length > body_octets_max_ && (parser_.flags & F_CONTENT_LENGTH) != 0) {
     Refuse(413, absl::StrFormat("Request body(%d bytes) too large, max size: %d bytes.%s",
-                                parser_.content_length, body_octets_max_, LimitHint()));
+                                parser_.content_length, body_octets_max_, kLimitHint));
     return false;
   }
   const std::string_view expect = request.Header("expect").value_or("");
@@ -202,15 +204,11 @@ bool RequestParser::FinishHead() {
   return true;
 }
 
-std::string_view RequestParser::LimitHint() const {
-  return body_octets_max_ == limits_.body_octets_max ? " See limits.http_max_body_bytes." : "";
-}
-
 int RequestParser::OnBody(llhttp_t* parser, const char* at, size_t length) {
   RequestParser& self = Self(parser);
   if (self.request().body.size() + length > self.body_octets_max_) {
     self.Refuse(413, absl::StrFormat("Request body too large, max size: %d bytes.%s",
-                                     self.body_octets_max_, self.LimitHint()));
+                                     self.body_octets_max_, kLimitHint));
     return -1;
   }
   self.request().body.append(at, length);

@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "http/server/message.h"
 
@@ -15,9 +16,8 @@ namespace pharos::http {
 struct ParserLimits {
   size_t head_octets_max = 1 << 20;
   size_t body_octets_max = 64 << 20;
-  // Of a request to this path, which is what it is made for; empty: to none.
+  // Bodies for this path have no limit, and the caller must use TakeBody. Empty: there is none.
   std::string_view large_path = {};
-  size_t large_body_octets_max = 512 << 20;
 };
 
 class RequestParser {
@@ -52,10 +52,8 @@ class RequestParser {
   // The request with as much of its body as has come; in the states kBody and kComplete.
   const Request& partial_request() const { return under_way_->request; }
 
-  // Frees the body of a request that will not be taken.
-  void DropBody() {
-    if (under_way_ != nullptr) std::string().swap(request().body);
-  }
+  // Removes the part of the body that has arrived since the last call.
+  std::string TakeBody() { return under_way_ == nullptr ? "" : std::exchange(request().body, {}); }
 
   // The request, and the state is kIdle again: nothing is kept of it.
   Request TakeRequest();
@@ -70,8 +68,6 @@ class RequestParser {
   void Refuse(int status, std::string_view reason);
   // Looks at the head as a whole; false (and refused) when it cannot be answered.
   bool FinishHead();
-  // The end of a 413's text.
-  std::string_view LimitHint() const;
   Request& request() { return under_way_->request; }
 
   // Apart, as most connections have none most of the time.

@@ -124,7 +124,8 @@ Encoded EncodeResponse(const Response& response, const Delivery& delivery, std::
   if (response.status == 304) {
     // The length would be that of what the client has (RFC 9110 section 8.6).
   } else if (!delivery.stream) {
-    AppendHeader("Content-Length", absl::StrCat(encoded.body.size()), head);
+    const uint64_t bytes = response.file != nullptr ? response.file->size() : encoded.body.size();
+    AppendHeader("Content-Length", absl::StrCat(bytes), head);
   } else if (!delivery.http_1_0) {
     AppendHeader("Transfer-Encoding", "chunked", head);
   }

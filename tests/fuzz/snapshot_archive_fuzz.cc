@@ -7,6 +7,7 @@
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view packed(reinterpret_cast<const char*>(data), size);
-  (void)pharos::http::UnpackSnapshot(packed);
+  (void)pharos::http::UnpackSnapshot(pharos::SourceOf(packed),
+                                     [](std::string_view) { return absl::OkStatus(); });
   return 0;
 }
