@@ -47,6 +47,8 @@ class Bench:
         clang = next(name for name in ("clang-14", "clang-19", "clang") if shutil.which(name))
         veth.sh(f"{clang} -target bpf -O2 -g -Wall -Werror -I{support.ROOT} -idirafter /usr/include/$({clang} -print-multiarch) "
                 f"-c {sources}/floor.bpf.c -o {place}/floor.o")
+        # systemd-resolved answers SERVFAIL while no interface has a routable address.
+        veth.sh("ip link add uplink up type veth peer name router\nip link set router up\nip address add 192.0.2.1/24 dev uplink")
         for name, text in ("resolv.conf", "nameserver 127.0.0.1\n"), ("hosts", "127.0.0.1 localhost\n"):
             (place / name).write_text(text)
             namespace.put_over(f"/etc/{name}", place / name)
