@@ -78,7 +78,7 @@ endif
 
 # Versions are those of Debian 12 (bookworm), on which the project is built and tested.
 absl_modules = ['status', 'statusor', 'strings', 'str_format', 'time', 'flat_hash_map',
-                'flat_hash_set', 'hash', 'cleanup']
+                'flat_hash_set', 'hash', 'cleanup', 'cord']
 absl = [outside]
 foreach module : absl_modules
   absl += dependency('absl_' + module, version: '>= 20220623', include_type: 'system')
@@ -110,22 +110,9 @@ nghttp2 = dependency('libnghttp2', version: '>= 1.52', include_type: 'system')
 prometheus = dependency('prometheus-cpp-core', version: '>= 1.0', include_type: 'system')
 pugixml = dependency('pugixml', version: '>= 1.13', include_type: 'system')
 protobuf = [dependency('protobuf', version: '>= 3.21', include_type: 'system'), outside]
-# Statically, as Debian 12 itself has a version that must not be used (docs/decisions/0020-raft.md); what
-# its pkg-config file does not name is named here.
-raft = declare_dependency(dependencies: [
-  dependency('raft', version: ['>= 0.22.1', '< 0.23'], include_type: 'system').partial_dependency(
-    compile_args: true, includes: true),
-  cpp.find_library('raft', static: true), dependency('liblz4', include_type: 'system'), libuv],
-  link_args: [
-    # cluster/raft/named_temp_files.cc
-    '-Wl,--wrap=UvOsOpen,--wrap=UvOsClose,--wrap=UvOsLinkat',
-    # cluster/raft/plain_writes.cc
-    '-Wl,--wrap=UvFsProbeCapabilities,--wrap=UvOsIoSetup,--wrap=UvOsIoDestroy',
-    '-Wl,--wrap=UvOsIoSubmit,--wrap=UvOsIoGetevents',
-    # cluster/raft/file_errors.cc
-    '-Wl,--wrap=UvFsAllocateFile,--wrap=UvFsCreateTempFile,--wrap=UvFsFinalizeTempFile',
-    '-Wl,--wrap=UvFsFileSize,--wrap=UvFsReadFile'])
+subdir('third_party/raft')
 re2 = dependency('re2', include_type: 'system')
+sqlite = dependency('sqlite3', version: '>= 3.40', include_type: 'system')
 spdlog = dependency('spdlog', version: '>= 1.10', include_type: 'system')
 urcu = dependency('liburcu-memb', version: '>= 0.13', include_type: 'system')
 yaml = dependency('yaml-cpp', version: '>= 0.7', include_type: 'system')

@@ -74,7 +74,7 @@ void Blob::RemoveTemporaries(const std::string& directory) {
   }
 }
 
-absl::StatusOr<std::shared_ptr<const Blob>> Blob::Open(const std::string& path) {
+absl::StatusOr<std::shared_ptr<Blob>> Blob::Open(const std::string& path) {
   auto blob = std::make_shared<Blob>();
   blob->path_ = path;
   blob->file_ = open(path.c_str(), O_RDONLY | O_CLOEXEC);

@@ -38,7 +38,7 @@ class Blob {
   // Removes the temporary files that a crash has left.
   static void RemoveTemporaries(const std::string& directory);
   // For reading. It stays readable when the file is removed.
-  static absl::StatusOr<std::shared_ptr<const Blob>> Open(const std::string& path);
+  static absl::StatusOr<std::shared_ptr<Blob>> Open(const std::string& path);
   ~Blob();
   Blob(const Blob&) = delete;
   Blob& operator=(const Blob&) = delete;

@@ -80,6 +80,7 @@ struct UnfitServer {
   enum class Cause : uint8_t {
     kDiverged,    // From the other servers. It starts with an empty log the next time.
     kSuperseded,  // The cluster was recovered without it.
+    kDiskFails,   // Its log cannot be written or read.
   };
   Cause cause = Cause::kDiverged;
   std::string why;

@@ -23,9 +23,11 @@
 #include "cluster/follow/freshness_limits.h"
 #include "cluster/peer/certificate_service.h"
 #include "cluster/raft/cluster_id.h"
+#include "cluster/raft/file_disk.h"
 #include "cluster/raft/image_file.h"
 #include "cluster/raft/memory_disk.h"
-#include "cluster/raft/recover.h"
+#include "cluster/raft/open_log.h"
+#include "cluster/raft/troubles.h"
 
 namespace pharos::cluster {
 namespace {
@@ -59,22 +61,6 @@ LastContact::LogPosition PositionOf(const RaftEngine& engine) {
   return {.applied = engine.last_applied(), .last = engine.last_index()};
 }
 
-// libraft has no checksum for a snapshot, and stores one that it receives before it is read.
-absl::Status CheckSnapshot(const RaftBuffer& data) {
-  return ReadImageFile({data.data(), data.size()},
-                       [](std::string_view) { return absl::OkStatus(); });
-}
-
-// DataLoss with the way out of it.
-absl::Status ExplainDamage(const DataDirectory* directory, const absl::Status& status) {
-  if (!absl::IsDataLoss(status)) return status;
-  return absl::DataLossError(absl::StrFormat(
-      "the Raft log in %s is damaged: %s. If other servers have the catalog, move the directory "
-      "aside and restart to join as a new server. Otherwise, restore a backup "
-      "(docs/guides/recovery.md)",
-      directory == nullptr ? "memory" : directory->path(), std::string(status.message())));
-}
-
 }  // namespace
 
 ServerCatalog::ServerCatalog(std::string datacenter, const Clock& clock)
@@ -86,11 +72,9 @@ absl::StatusOr<std::unique_ptr<ServerCatalog>> ServerCatalog::Start(ServerCatalo
                                                                     const Clock& clock) {
   std::unique_ptr<DataDirectory> directory;
   if (!options.data_dir.empty()) {
-    ASSIGN_OR_RETURN(directory, DataDirectory::Open(options.data_dir, options.node_id));
-  }
-  if (directory != nullptr && directory->is_recovering()) {
-    RETURN_IF_ERROR(ExplainDamage(
-        directory.get(), FinishRecovery(*directory, MakeSelf(options, directory->raft_id()))));
+    auto opened = DataDirectory::Open(options.data_dir, options.node_id);
+    if (!opened.ok()) return MarkDiskFailure(opened.status());
+    directory = *std::move(opened);
   }
   std::unique_ptr<ServerCatalog> catalog(
       new ServerCatalog(std::move(options), clock, std::move(directory)));
@@ -113,7 +97,6 @@ void ServerCatalog::Stop() {
   StopNode();
   if (desk_ != nullptr) desk_->Stop();
   loop_->Stop();
-  if (elsewhere_.joinable()) elsewhere_.join();
 }
 
 absl::Status ServerCatalog::StartNode() {
@@ -131,6 +114,7 @@ absl::Status ServerCatalog::StartNode() {
                             .tls = options_.tls,
                             .admits = options_.admits,
                             .incoming_snapshot_bytes = options_.incoming_snapshot_bytes,
+                            .snapshot_directory = disk_->directory(),
                             .connections_per_client_max = options_.connections_per_client_max,
                             .handshake_timeout = options_.handshake_timeout,
                             .waiting = &desk_->counters().connections_waiting},
@@ -163,14 +147,25 @@ absl::Status ServerCatalog::StartNode() {
 
 absl::Status ServerCatalog::MakeNode() {
   RaftNodeOptions options;
+  if (directory_ != nullptr) {
+    absl::StatusOr<OpenedLog> log = OpenLog(*directory_, MakeSelf(options_, directory_->raft_id()));
+    if (!log.ok()) return MarkDiskFailure(log.status());
+    disk_ = std::make_unique<FileDisk>(std::move(log->database), std::move(log->state),
+                                       directory_->reserve_path(), *loop_);
+    options.peak_size = directory_->peak_size();
+    const MutexLock lock(mutex_);
+    cluster_id_ = directory_->cluster_id();
+  } else {
+    disk_ = std::make_unique<MemoryDisk>(
+        nullptr, NowMs, [this](std::function<void()> work) { loop_->Post(std::move(work)); });
+  }
   raft_id_ = directory_ != nullptr ? directory_->raft_id() : NewRaftId();
   options.self = MakeSelf(options_, raft_id_);
   options.engine = {.id = raft_id_,
-                    .address = EncodeServerAddress(options.self),
                     .election_timeout_ms = options_.election_timeout_ms,
                     .heartbeat_ms = options_.heartbeat_ms,
                     .snapshot_entries = options_.snapshot_entries,
-                    .snapshot_octets = options_.snapshot_bytes,
+                    .snapshot_bytes = options_.snapshot_bytes,
                     .trailing_entries = options_.trailing_entries,
                     .trailing_bytes = options_.trailing_bytes,
                     .inflight_bytes = options_.inflight_bytes};
@@ -178,19 +173,6 @@ absl::Status ServerCatalog::MakeNode() {
   options.autopilot = options_.autopilot;
   options.seed = SecureRandomU64();
   options.makes_images = directory_ != nullptr;
-  if (directory_ != nullptr) {
-    auto disk = OpenUvRaftDisk(loop_->uv(), directory_->log_path(),
-                               [this](const std::string& why) { OnFatal(why); });
-    if (!disk.ok()) return ExplainDamage(directory_.get(), disk.status());
-    disk_ = *std::move(disk);
-    options.peak_size = directory_->peak_size();
-    const MutexLock lock(mutex_);
-    cluster_id_ = directory_->cluster_id();
-  } else {
-    disk_ = std::make_unique<MemoryDisk>(
-        nullptr, NowMs, [this](std::function<void()> work) { loop_->Post(std::move(work)); },
-        SecureRandomU64());
-  }
   RaftNodeHost& host = *this;
   node_ = std::make_unique<RaftNode>(options, *disk_, host);
   node_->state_machine().SetTemporaryDirectory(options_.data_dir);
@@ -207,7 +189,7 @@ absl::Status ServerCatalog::MakeNode() {
 std::unique_ptr<Membership> ServerCatalog::MakeMembership() {
   const auto start = [this](bool bootstrap) {
     const absl::Status started = StartEngine(bootstrap);
-    if (!started.ok()) OnFatal(std::string(started.message()));
+    if (!started.ok()) OnDiskFailure(started);
   };
   return std::make_unique<Membership>(
       Membership::Parts{
@@ -278,13 +260,6 @@ Subscription ServerCatalog::ServeHttp(AgentDesk::HttpHandler handler) {
 }
 
 absl::Status ServerCatalog::StartEngine(bool bootstrap) {
-  // Who was part of a cluster begins no other, even when nothing is left of its log.
-  if (bootstrap && (directory_ == nullptr || directory_->cluster_id().empty())) {
-    absl::Status bootstrapped = node_->Bootstrap();
-    // With a cluster there already, there is nothing to begin.
-    if (!bootstrapped.ok() && !absl::IsFailedPrecondition(bootstrapped)) return bootstrapped;
-  }
-  // Before libraft's own handles, which libuv then calls first.
   uv_prepare_init(loop_->uv(), &prepare_);
   uv_check_init(loop_->uv(), &check_);
   prepare_.data = check_.data = this;
@@ -293,15 +268,12 @@ absl::Status ServerCatalog::StartEngine(bool bootstrap) {
   uv_check_start(&check_,
                  [](uv_check_t* handle) { static_cast<ServerCatalog*>(handle->data)->Settle(); });
   engine_started_ = true;
-  absl::Status begun = node_->Start();
+  // Who was part of a cluster begins no other, even when nothing is left of its log.
+  const absl::Status begun =
+      node_->Start(bootstrap && (directory_ == nullptr || directory_->cluster_id().empty()));
   InspectStoredCatalog();
   Settle();
-  const uint64_t reached = directory_ == nullptr ? 0 : directory_->reached_index();
-  if (begun.ok() && node_->engine().last_index() < reached) {
-    begun = absl::DataLossError(absl::StrFormat("it ends at index %d, but previously reached %d",
-                                                node_->engine().last_index(), reached));
-  }
-  return ExplainDamage(directory_.get(), begun);
+  return directory_ == nullptr ? begun : MarkDiskFailure(ExplainDamage(*directory_, begun));
 }
 
 void ServerCatalog::StopNode() {
@@ -312,12 +284,11 @@ void ServerCatalog::StopNode() {
   if (directory_ != nullptr && engine_started_) {
     const absl::Time deadline = absl::Now() + kLastSnapshotMax;
     bool pending = false;
-    const uint64_t full_count = disk_->full_count();
     loop_->PostAndWait([&] {
       pending = node_->snapshot_pending();
       if (pending) node_->RequestSnapshot();
     });
-    while (pending && absl::Now() < deadline && disk_->full_count() == full_count) {
+    while (pending && absl::Now() < deadline) {
       absl::SleepFor(absl::Milliseconds(5));
       loop_->PostAndWait(
           [&] { pending = node_->snapshot_pending() && node_->is_snapshot_under_way(); });
@@ -337,6 +308,8 @@ void ServerCatalog::StopNode() {
     node_->Close([&] { closed.count_down(); });
   });
   closed.wait();
+  if (elsewhere_ != nullptr) elsewhere_->Stop();
+  loop_->PostAndWait([] {});  // What it has posted uses the client.
   // It waits for gRPC's threads, which post to this one.
   client_.reset();
   loop_->PostAndWait([this] {
@@ -578,20 +551,14 @@ void ServerCatalog::UpdateGauges() {
   counters_.state_bytes = limit.bytes();
   counters_.state_bytes_max = limit.bytes_max();
   counters_.state_refused = limit.refused();
-  counters_.log_bytes = engine.log_bytes();
-  counters_.disk_full = disk_->full_count();
+  counters_.log_bytes = engine.log().Bytes(0, UINT64_MAX);
+  counters_.disk_full = engine.counters().disk_full;
   if (client_ != nullptr) counters_.messages_dropped = client_->counters().dropped;
 }
 
 void ServerCatalog::UpdateDirectory() {
   if (directory_ == nullptr || node_->state_machine().cluster_id().empty()) return;
-  absl::Status kept = directory_->SetPeakSize(node_->peak_size());
-  const uint64_t snapshot_index = node_->engine().snapshot_index();
-  if (directory_->reached_index() == 0 || snapshot_index > directory_->reached_index()) {
-    // So that a log of which the end is gone is told apart from one that is young.
-    kept.Update(
-        directory_->SetReachedIndex(std::max(snapshot_index, node_->state_machine().last_index())));
-  }
+  const absl::Status kept = directory_->SetPeakSize(node_->peak_size());
   if (!kept.ok()) PHAROS_LOG(kWarn, "agent.raft", "%s", std::string(kept.message()));
 }
 
@@ -679,21 +646,27 @@ bool ServerCatalog::Reaches(uint64_t to) {
 }
 
 void ServerCatalog::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
-                                   std::shared_ptr<const RaftBuffer> data) {
-  const auto sent = [this, to] { loop_->Post([this, to] { node_->SnapshotSent(to); }); };
-  const std::optional<peer::v1::Server> server = node_->FindServer(to);
-  if (client_ == nullptr || !server || server->address().empty()) return sent();
-  if (const absl::Status sound = CheckSnapshot(*data); !sound.ok()) {
-    PHAROS_LOG(
-        kError, "agent.raft",
-        "The snapshot on this server's disk is damaged; writing a new one. Check the disk: %s",
-        std::string(sound.message()));
-    node_->ReplaceSnapshot();
-    return sent();
-  }
-  PHAROS_LOG(kInfo, "agent.server", "Sending a snapshot: server=%s octets=%d", server->name(),
-             data->size());
-  client_->SendSnapshot(to, server->address(), std::move(info), std::move(data), sent);
+                                   std::shared_ptr<const Blob> image) {
+  const auto verified = std::make_shared<absl::Status>();
+  const auto send = [this, to, info = std::move(info), image, verified] {
+    const std::optional<peer::v1::Server> server = node_->FindServer(to);
+    if (!verified->ok()) {
+      PHAROS_LOG(
+          kError, "agent.raft",
+          "The snapshot on this server's disk is damaged; writing a new one. Check the disk: %s",
+          std::string(verified->message()));
+      node_->ReplaceSnapshot();
+    }
+    if (!verified->ok() || client_ == nullptr || !server || server->address().empty()) {
+      return node_->SnapshotSent(to);
+    }
+    PHAROS_LOG(kInfo, "agent.server", "Sending a snapshot: server=%s octets=%d", server->name(),
+               image->size());
+    client_->SendSnapshot(to, server->address(), info, image,
+                          [this, to] { loop_->Post([this, to] { node_->SnapshotSent(to); }); });
+  };
+  // Receivers of earlier versions store it unchecked.
+  RunElsewhere([image, verified] { *verified = VerifyImageFile(*image); }, send);
 }
 
 absl::Status ServerCatalog::OnPeer(const peer::v1::Server& from, uint64_t to,
@@ -770,22 +743,23 @@ void ServerCatalog::ReadInbox() {
   }
 }
 
-void ServerCatalog::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, RaftBuffer data,
+void ServerCatalog::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info,
+                               std::shared_ptr<Blob> image,
                                std::function<void(absl::Status)> done) {
   // Leaders of earlier versions send it unchecked.
-  if (const absl::Status sound = CheckSnapshot(data); !sound.ok()) {
+  if (const absl::Status sound = VerifyImageFile(*image); !sound.ok()) {
     PHAROS_LOG(kError, "agent.raft", "Refused a damaged snapshot. Check the leader's disk: %s",
                std::string(sound.message()));
     return done(sound);
   }
-  auto shared = std::make_shared<RaftBuffer>(std::move(data));
-  const bool posted = loop_->Post([this, from, info = std::move(info), shared, done] {
-    PHAROS_LOG(kInfo, "agent.server", "Received a snapshot: index=%d octets=%d", info.last_index(),
-               shared->size());
-    done(node_->ReceiveSnapshot(from, info, std::move(*shared))
-             ? absl::OkStatus()
-             : absl::UnavailableError("the server is busy taking its own snapshot"));
-  });
+  const bool posted =
+      loop_->Post([this, from, info = std::move(info), image = std::move(image), done] {
+        PHAROS_LOG(kInfo, "agent.server", "Received a snapshot: index=%d octets=%d",
+                   info.last_index(), image->size());
+        done(node_->ReceiveSnapshot(from, info, image)
+                 ? absl::OkStatus()
+                 : absl::UnavailableError("the server is busy taking its own snapshot"));
+      });
   if (!posted) done(absl::UnavailableError("the agent is stopping"));
 }
 
@@ -797,13 +771,11 @@ void ServerCatalog::OnIntroduce(peer::v1::IntroduceRequest request,
   if (!posted) done({});
 }
 
-// Snapshots are the only such work, and there is one at a time: the thread before has ended.
 void ServerCatalog::RunElsewhere(std::function<void()> work, std::function<void()> done) {
-  if (elsewhere_.joinable()) elsewhere_.join();
-  elsewhere_ = std::thread([this, work = std::move(work), done = std::move(done)] {
-    pthread_setname_np(pthread_self(), "raft-snapshot");
-    malloc_trim(0);  // Of the log entries that the last snapshot made needless.
+  if (elsewhere_ == nullptr) elsewhere_ = std::make_unique<Loop>("raft-snapshot");
+  elsewhere_->Post([this, work = std::move(work), done = std::move(done)] {
     work();
+    malloc_trim(0);
     loop_->Post(done);
   });
 }
@@ -827,7 +799,8 @@ void ServerCatalog::OnClusterId(const std::string& cluster_id) {
   }
   if (client_ != nullptr) client_->SetClusterId(cluster_id);
   if (const absl::Status kept = directory_->SetClusterId(cluster_id); !kept.ok()) {
-    OnFatal(std::string(kept.message()));
+    if (absl::IsFailedPrecondition(kept)) OnFatal(std::string(kept.message()));
+    OnDiskFailure(kept);
   }
 }
 
@@ -838,10 +811,15 @@ void ServerCatalog::OnDiverged(uint64_t index) {
       absl::StrFormat("its data differ from those of the other servers at index %d", index);
   CHECK(directory_ != nullptr);  // A server in memory has no peers.
   if (const absl::Status kept = directory_->DiscardLogAtNextOpen(); !kept.ok()) {
-    OnFatal(absl::StrCat(why, ", and ", kept.message()));
+    return OnDiskFailure(absl::UnavailableError(absl::StrCat(why, ", and ", kept.message())));
   }
   const MutexLock lock(mutex_);
   unfit_ = {.cause = UnfitServer::Cause::kDiverged, .why = why};
+}
+
+void ServerCatalog::OnDiskFailure(const absl::Status& status) {
+  const MutexLock lock(mutex_);
+  unfit_ = {.cause = UnfitServer::Cause::kDiskFails, .why = std::string(status.message())};
 }
 
 std::optional<UnfitServer> ServerCatalog::unfit() const {

@@ -11,7 +11,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -69,7 +68,7 @@ struct ServerCatalogOptions {
   uint32_t heartbeat_ms = 100;
   uint32_t snapshot_entries = 16384;
   uint32_t trailing_entries = 8192;
-  uint64_t snapshot_bytes = RaftEngineOptions().snapshot_octets;
+  uint64_t snapshot_bytes = RaftEngineOptions().snapshot_bytes;
   uint64_t trailing_bytes = RaftEngineOptions().trailing_bytes;
   uint64_t inflight_bytes = RaftEngineOptions().inflight_bytes;
   uint64_t queue_bytes = kDefaultQueueBytes;
@@ -142,7 +141,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   bool SendTo(uint64_t to, peer::v1::Message message) override;
   bool Reaches(uint64_t to) override;
   void SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
-                      std::shared_ptr<const RaftBuffer> data) override;
+                      std::shared_ptr<const Blob> image) override;
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override;
   void OnPublished(const registry::Changes& changes) override;
   void OnKeysPublished(const kv::Changes& changes) override { keys_->OnPublished(changes); }
@@ -152,13 +151,14 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   void OnEarlierEntries(const EarlierEntries& earlier) override;
   std::string NewClusterId() override;
   void OnDiverged(uint64_t index) override;
+  void OnDiskFailure(const absl::Status& status) override;
   [[noreturn]] void OnFatal(const std::string& why) override;
 
   // PeerEvents; on gRPC's threads.
   absl::Status OnPeer(const peer::v1::Server& from, uint64_t to,
                       const std::string& cluster_id) override;
   void OnMessages(uint64_t from, peer::v1::Envelope envelope) override;
-  void OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, RaftBuffer data,
+  void OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, std::shared_ptr<Blob> image,
                   std::function<void(absl::Status)> done) override;
   void OnIntroduce(peer::v1::IntroduceRequest request,
                    std::function<void(peer::v1::IntroduceResponse)> done) override;
@@ -240,7 +240,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   uv_prepare_t prepare_{};
   uv_check_t check_{};
   std::unique_ptr<LoopTimer> ticker_;
-  std::thread elsewhere_;
+  std::unique_ptr<Loop> elsewhere_;  // Started when it is first needed.
   std::unique_ptr<Membership> membership_;
   std::unique_ptr<ServerAdmin> admin_;
   std::unique_ptr<KeyAccess> keys_;

@@ -8,7 +8,7 @@
 #include "agent/api/agent_api.h"
 #include "agent/listen/visible_catalog.h"
 #include "base/trouble.h"
-#include "cluster/raft/disk_traces.h"
+#include "cluster/raft/troubles.h"
 #include "registry/freshness.h"
 
 namespace pharos::agent {

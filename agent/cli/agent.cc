@@ -40,7 +40,7 @@
 #include "base/status_macros.h"
 #include "base/stop_deadline.h"
 #include "base/trouble.h"
-#include "cluster/raft/disk_traces.h"
+#include "cluster/raft/troubles.h"
 
 namespace pharos::agent {
 namespace {
@@ -167,6 +167,8 @@ bool LeavesAt(int signal, const Config& config, const Agent& agent) {
 // What a server's log takes at once, and a little for all else.
 constexpr int64_t kServerRoomOctets = int64_t{10} << 20;
 constexpr absl::Duration kRoomEvery = absl::Seconds(5);
+// Each attempt restarts the agent, so the pause doubles while the disk keeps failing.
+constexpr uint64_t kRetryDiskMinMs = 4'000, kRetryDiskMaxMs = 60'000;
 constexpr absl::Duration kCheckServerEvery = absl::Milliseconds(500);
 constexpr uint64_t kRefetchEveryMs = 3'600'000;
 constexpr absl::Duration kWatchFilesEvery = absl::Milliseconds(500);
@@ -194,7 +196,10 @@ class AgentRun {
   // OK for a server whose disk takes its log, and for whoever has none.
   absl::Status CheckServerDisk() const;
   absl::Status StartAsClient(const Agent::Opened& opened);
-  // Starts the agent again, with an empty log or as a client. DNS queries wait meanwhile.
+  void SetDiskStatus(const absl::Status& status);
+  // Starts the agent again. DNS queries wait meanwhile.
+  absl::Status ReplaceAgent(bool as_server);
+  // The same with an empty log, or as a client.
   absl::Status ReplaceUnfitServer(const cluster::UnfitServer& unfit);
   // What there is to do without a signal.
   absl::Status OnTick();
@@ -216,6 +221,7 @@ class AgentRun {
   std::unique_ptr<PidFile> pid_file_;
   // Why this server answers as a client does for now; OK if it does not.
   absl::Status disk_;
+  uint64_t disk_failed_ms_ = 0, retry_disk_ms_ = 0;
   std::optional<uint64_t> diverged_ms_;  // When this server last discarded its log.
 };
 
@@ -230,25 +236,47 @@ absl::Status AgentRun::CheckServerDisk() const {
 }
 
 absl::Status AgentRun::StartAgent(const Agent::Opened& opened) {
-  disk_ = CheckServerDisk();
+  absl::Status disk = CheckServerDisk();
   // A directory of somebody else's is a mistake that is better found at once.
-  if (absl::IsPermissionDenied(disk_)) return disk_;
-  ReportTrouble("agent",
-                absl::StrCat(cluster::kRunsAsClient, " until its Raft log can be written to disk"),
-                disk_);
-  if (disk_.ok()) {
+  if (absl::IsPermissionDenied(disk)) return disk;
+  if (disk.ok()) {
     absl::StatusOr<std::unique_ptr<Agent>> started = Agent::Start(loaded_, &sockets_, opened);
     const bool damaged =
         config().server && absl::IsDataLoss(started.status()) && HasOthersToAsk(config());
     ReportTrouble("agent", absl::StrCat(cluster::kRunsAsClient, " because its data are damaged"),
                   damaged ? started.status() : absl::OkStatus());
-    if (!damaged) {
+    if (cluster::IsDiskFailure(started.status())) {
+      disk = started.status();
+    } else if (!damaged) {
+      SetDiskStatus(absl::OkStatus());
       RETURN_IF_ERROR(started.status());
       agent_ = *std::move(started);
       return absl::OkStatus();
     }
   }
+  SetDiskStatus(disk);
   return StartAsClient(opened);
+}
+
+void AgentRun::SetDiskStatus(const absl::Status& status) {
+  disk_ = status;
+  if (!status.ok()) {
+    const bool fails_again = NowMs() - disk_failed_ms_ < 2 * kRetryDiskMaxMs;
+    retry_disk_ms_ = std::clamp(fails_again ? 2 * retry_disk_ms_ : 0, kRetryDiskMinMs, kRetryDiskMaxMs);
+    disk_failed_ms_ = NowMs();
+  }
+  ReportTrouble("agent",
+                absl::StrCat(cluster::kRunsAsClient, " until its Raft log can be written to disk"),
+                disk_);
+}
+
+absl::Status AgentRun::ReplaceAgent(bool as_server) {
+  agent_->HandOver(sockets_);
+  agent_.reset();
+  RETURN_IF_ERROR(as_server ? StartAgent() : StartAsClient(nullptr));
+  sockets_ = {};
+  agent_->LogStarted();
+  return absl::OkStatus();
 }
 
 absl::Status AgentRun::StartAsClient(const Agent::Opened& opened) {
@@ -260,13 +288,17 @@ absl::Status AgentRun::StartAsClient(const Agent::Opened& opened) {
 }
 
 absl::Status AgentRun::ReplaceUnfitServer(const cluster::UnfitServer& unfit) {
+  if (unfit.cause == cluster::UnfitServer::Cause::kDiskFails) {
+    SetDiskStatus(absl::UnavailableError(unfit.why));
+    return ReplaceAgent(false);
+  }
   const bool diverged = unfit.cause == cluster::UnfitServer::Cause::kDiverged;
   const bool refetches = diverged && (!diverged_ms_ || NowMs() - *diverged_ms_ > kRefetchEveryMs);
   if (refetches) {
     diverged_ms_ = NowMs();
     PHAROS_LOG(kError, "agent.server",
                "This server has diverged: %s. Fetching the leader's data; the former log is kept "
-               "in raft/log.diverged. Check this machine's disk and memory",
+               "in raft/log.old. Check this machine's disk and memory",
                unfit.why);
   } else {
     ReportTrouble("agent",
@@ -275,12 +307,7 @@ absl::Status AgentRun::ReplaceUnfitServer(const cluster::UnfitServer& unfit) {
                                         : " because the cluster was recovered without it"),
                   absl::FailedPreconditionError(unfit.why));
   }
-  agent_->HandOver(sockets_);
-  agent_.reset();
-  RETURN_IF_ERROR(refetches ? StartAgent() : StartAsClient(nullptr));
-  sockets_ = {};
-  agent_->LogStarted();
-  return absl::OkStatus();
+  return ReplaceAgent(refetches);
 }
 
 absl::Status AgentRun::Start() {
@@ -323,11 +350,9 @@ absl::Status AgentRun::OnTick() {
     agent_->WaitForThreads();
     manager_.StillAlive();
   }
-  if (!disk_.ok() && CheckServerDisk().ok()) {
+  if (!disk_.ok() && NowMs() - disk_failed_ms_ >= retry_disk_ms_ && CheckServerDisk().ok()) {
     PHAROS_LOG(kInfo, "agent", "Disk is writable again; rejoining the cluster as a server");
-    agent_.reset();
-    RETURN_IF_ERROR(StartAgent());
-    agent_->LogStarted();
+    RETURN_IF_ERROR(ReplaceAgent(true));
   }
   if (const auto unfit = agent_->catalog().unfit()) RETURN_IF_ERROR(ReplaceUnfitServer(*unfit));
   if (config().auto_reload && files_.TakeChange()) Reload();

@@ -14,7 +14,7 @@
 #include "agent/listen/absent_addresses.h"
 #include "base/ip_address.h"
 #include "base/shell_word.h"
-#include "cluster/raft/disk_traces.h"
+#include "cluster/raft/troubles.h"
 #include "cluster/state_limit_watch.h"
 #include "dns/transfer/zone_problem.h"
 
@@ -320,14 +320,19 @@ Finding NoLeaderFinding(const Evidence& seen) {
           "server, which may have one"};
 }
 
+// The command that makes a server start again without its Raft log.
+std::string MoveRaftAside(const Evidence& seen) {
+  return absl::StrFormat(
+      "systemctl stop pharos && mv %1$s/raft %1$s/raft.$(date +%%s) && systemctl start pharos",
+      seen.data_dir.empty() ? "/var/lib/pharos" : ShellWord(seen.data_dir));
+}
+
 void JudgeCluster(const Evidence& seen, Findings& findings) {
   if (!seen.other_clusters.empty()) {
     findings.push_back(
         {true, "split-cluster", absl::StrCat("The cluster is split: ", seen.other_clusters),
          "Each part has its own catalog, so some services do not resolve on this node.",
-         absl::StrFormat("systemctl stop pharos && mv %1$s/raft %1$s/raft.old && systemctl start "
-                         "pharos  # on the servers whose catalog you give up",
-                         seen.data_dir.empty() ? "/var/lib/pharos" : ShellWord(seen.data_dir))});
+         MoveRaftAside(seen) + "  # on the servers whose catalog you give up"});
   }
   JudgeServers(seen, findings);
   const auto is_server = [](const Evidence::Member& member) {
@@ -569,10 +574,8 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
          "This server cannot store changes. Nothing can be registered unless the "
          "other servers form a quorum.",
          absl::StrContains(trouble.path, "recovered") || absl::StrContains(trouble.path, "damaged")
-             ? absl::StrFormat("systemctl stop pharos && mv %1$s/raft %1$s/raft.old && systemctl "
-                               "start pharos  # only if the other servers have the right data: see "
-                               "the recovery guide",
-                               ShellWord(seen.data_dir))
+             ? MoveRaftAside(seen) +
+                   "  # only if the other servers have the right data: see the recovery guide"
              : absl::StrFormat("df -h %s; journalctl -u pharos -n 20", ShellWord(seen.data_dir))});
   }
   if (!down) JudgeBootstrap(seen, findings);

@@ -271,7 +271,7 @@ void CollectRaft(const cluster::CatalogAccess& catalog, Families& families) {
         static_cast<double>(counters.last_index));
   gauge("pharos_raft_snapshot_index", "Index of the last log entry in the latest snapshot.",
         static_cast<double>(counters.snapshot_index));
-  gauge("pharos_raft_log_bytes", "Size of the log entries in memory in bytes.",
+  gauge("pharos_raft_log_bytes", "Size of the entries in the Raft log in bytes.",
         static_cast<double>(counters.log_bytes));
   gauge("pharos_state_bytes", "Estimated memory of the catalog, ACLs, keys and sessions in bytes.",
         static_cast<double>(counters.state_bytes));

@@ -363,15 +363,16 @@ PeerClient::Counters PeerClient::counters() const {
 }
 
 void PeerClient::SendSnapshot(uint64_t to, const std::string& address,
-                              peer::v1::InstallSnapshot info,
-                              std::shared_ptr<const RaftBuffer> data, std::function<void()> done) {
+                              peer::v1::InstallSnapshot info, std::shared_ptr<const Blob> data,
+                              std::function<void()> done) {
   // A chunk is one write; the reactor lives until the other server has taken it all, or not.
   struct Transfer : grpc::ClientWriteReactor<peer::v1::SnapshotChunk> {
     void Next() {
       chunk.Clear();
-      const size_t octets = std::min(kSnapshotChunkOctets, data->size() - offset);
-      chunk.set_data(data->data() + offset, octets);
-      offset += octets;
+      absl::StatusOr<std::string> bytes = data->Read(offset, kSnapshotChunkOctets);
+      if (!bytes.ok()) return context.TryCancel();
+      offset += bytes->size();
+      chunk.set_data(*std::move(bytes));
       Write();
     }
     void Write() {
@@ -397,7 +398,7 @@ void PeerClient::SendSnapshot(uint64_t to, const std::string& address,
     std::shared_ptr<Shared> shared;
     std::unique_ptr<peer::v1::Peers::Stub> stub;
     std::string address;
-    std::shared_ptr<const RaftBuffer> data;
+    std::shared_ptr<const Blob> data;
     size_t offset = 0;
     std::function<void()> done;
     grpc::ClientContext context;

@@ -11,9 +11,9 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
+#include "base/blob.h"
 #include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_tls.h"
-#include "cluster/raft/raft_buffer.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {
@@ -46,7 +46,7 @@ class PeerClient {
   bool Reaches(uint64_t to, const std::string& address);
   // `done` is called on a thread of gRPC's, or at once.
   void SendSnapshot(uint64_t to, const std::string& address, peer::v1::InstallSnapshot info,
-                    std::shared_ptr<const RaftBuffer> data, std::function<void()> done);
+                    std::shared_ptr<const Blob> data, std::function<void()> done);
   // Asks whoever is at the address; `done` on a thread of gRPC's.
   void Introduce(const std::string& address, peer::v1::IntroduceRequest request,
                  std::function<void(absl::StatusOr<peer::v1::IntroduceResponse>)> done);

@@ -38,7 +38,7 @@ class Peer : public PeerEvents {
     const MutexLock lock(mutex_);
     messages_ += static_cast<size_t>(envelope.messages_size());
   }
-  void OnSnapshot(uint64_t, peer::v1::InstallSnapshot, RaftBuffer,
+  void OnSnapshot(uint64_t, peer::v1::InstallSnapshot, std::shared_ptr<Blob>,
                   std::function<void(absl::Status)> done) override {
     done(absl::OkStatus());
   }

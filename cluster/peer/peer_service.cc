@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <atomic>
-#include <cstring>
 #include <optional>
 #include <utility>
 
@@ -54,6 +53,7 @@ class PipeReader : public grpc::ServerReadReactor<peer::v1::Envelope> {
 // The sizes of the snapshots that are arriving.
 struct IncomingSnapshots {
   const uint64_t bytes_max;
+  const std::string directory;
   std::atomic<uint64_t> bytes{0};
 };
 
@@ -72,12 +72,12 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
       if (const absl::Status begun = Begin(); !begun.ok()) return Finish(ToGrpc(begun));
     }
     const std::string& data = chunk_.data();
-    if (data.size() > buffer_.size() - received_) {
+    if (data.size() > info_.octets() - image_->size()) {
       return Finish(
           ToGrpc(absl::InvalidArgumentError("received more data than the declared snapshot size")));
     }
-    std::memcpy(buffer_.data() + received_, data.data(), data.size());
-    received_ += data.size();
+    if (const absl::Status stored = image_->Append(data); !stored.ok())
+      return Finish(ToGrpc(stored));
     chunk_.Clear();
     StartRead(&chunk_);
   }
@@ -94,21 +94,16 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
           "a snapshot of %d bytes exceeds this server's raft_incoming_snapshot_bytes (%d)", bytes,
           incoming_.bytes_max));
     }
-    std::optional<RaftBuffer> buffer = RaftBuffer::TryAllocate(bytes);
-    if (!buffer) {
-      return absl::ResourceExhaustedError(absl::StrFormat(
-          "this server does not have enough memory for a snapshot of %d bytes", bytes));
-    }
-    buffer_ = *std::move(buffer);
+    ASSIGN_OR_RETURN(image_, Blob::Temporary(incoming_.directory));
     from_ = chunk_.from().raft_id();
     info_ = std::move(*chunk_.mutable_snapshot());
     return absl::OkStatus();
   }
   void End() {
-    if (from_ == 0 || received_ != buffer_.size()) {
+    if (from_ == 0 || image_->size() != info_.octets()) {
       return Finish(ToGrpc(absl::DataLossError("the snapshot is truncated")));
     }
-    events_.OnSnapshot(from_, std::move(info_), std::move(buffer_),
+    events_.OnSnapshot(from_, std::move(info_), std::move(image_),
                        [this](const absl::Status& status) { Finish(ToGrpc(status)); });
   }
 
@@ -118,14 +113,13 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
   uint64_t from_ = 0;
   peer::v1::SnapshotChunk chunk_;
   peer::v1::InstallSnapshot info_;
-  RaftBuffer buffer_;
-  size_t received_ = 0;
+  std::shared_ptr<Blob> image_;
 };
 
 class Service : public peer::v1::Peers::CallbackService {
  public:
-  Service(PeerEvents& events, uint64_t incoming_snapshot_bytes)
-      : events_(events), incoming_{.bytes_max = incoming_snapshot_bytes} {}
+  Service(PeerEvents& events, const PeerService::Options& options)
+      : events_(events), incoming_{options.incoming_snapshot_bytes, options.snapshot_directory} {}
 
   grpc::ServerReadReactor<peer::v1::Envelope>* Pipe(grpc::CallbackServerContext*,
                                                     peer::v1::PipeEnd*) override {
@@ -155,7 +149,7 @@ class GrpcPeerService : public PeerService {
  public:
   GrpcPeerService(const Options& options, PeerEvents& events,
                   std::vector<std::unique_ptr<grpc::Service>> others)
-      : service_(events, options.incoming_snapshot_bytes), others_(std::move(others)) {}
+      : service_(events, options), others_(std::move(others)) {}
   ~GrpcPeerService() override {
     ports_.reset();
     if (server_ == nullptr) return;

@@ -13,10 +13,10 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "base/blob.h"
 #include "base/ip_address.h"
 #include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_tls.h"
-#include "cluster/raft/raft_buffer.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {
@@ -30,8 +30,8 @@ class PeerEvents {
                               const std::string& cluster_id) = 0;
   virtual void OnMessages(uint64_t from, peer::v1::Envelope envelope) = 0;
   // `done` is called once the snapshot was handed over, or was not.
-  virtual void OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, RaftBuffer data,
-                          std::function<void(absl::Status)> done) = 0;
+  virtual void OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info,
+                          std::shared_ptr<Blob> image, std::function<void(absl::Status)> done) = 0;
   virtual void OnIntroduce(peer::v1::IntroduceRequest request,
                            std::function<void(peer::v1::IntroduceResponse)> done) = 0;
 };
@@ -43,6 +43,7 @@ class PeerService {
     PeerTls tls{};
     std::function<bool(const IpAddress&)> admits = nullptr;  // As GrpcPorts has it.
     uint64_t incoming_snapshot_bytes = kDefaultIncomingSnapshotBytes;
+    std::string snapshot_directory{};          // For those that arrive, as in Blob::Temporary.
     size_t connections_per_client_max = 0;     // 0: no limit.
     absl::Duration handshake_timeout{};        // Zero: gRPC's two minutes.
     std::atomic<uint64_t>* waiting = nullptr;  // As GrpcPorts has it.

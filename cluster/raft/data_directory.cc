@@ -14,6 +14,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
+#include "base/blob.h"
+#include "base/data_file.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/random.h"
@@ -25,20 +27,17 @@ namespace {
 
 using nlohmann::json;
 
-constexpr int kFormat = 1;
 constexpr size_t kFileOctetsMax = size_t{1} << 20;
 
-// What to do when nothing in the directory can be used any more.
-constexpr char kStartOver[] =
-    "If other servers have the catalog, move %s aside and restart to join as a new server. "
-    "Otherwise, restore a backup (docs/guides/recovery.md)";
+bool IsJsonObject(std::string_view text) { return json::parse(text, nullptr, false).is_object(); }
 
-absl::StatusOr<json> ReadJson(const std::string& path) {
-  ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kFileOctetsMax));
-  json value = json::parse(text, nullptr, false);
-  if (!value.is_object())
-    return absl::DataLossError(absl::StrFormat("%s is not a JSON object", path));
-  return value;
+DataFile JsonFile(const std::string& directory, const char* name) {
+  return {directory, name, {.is_valid = IsJsonObject, .restore_if_missing = true}};
+}
+
+absl::StatusOr<json> ReadJson(const std::string& directory, const char* name) {
+  ASSIGN_OR_RETURN(const std::string text, JsonFile(directory, name).Read());
+  return json::parse(text, nullptr, false);
 }
 
 std::string TextOf(const json& object, const char* name) {
@@ -57,29 +56,49 @@ bool IsEmpty(const std::string& path) {
   return failed || first == std::filesystem::directory_iterator();
 }
 
+absl::Status RemoveTree(const std::string& path) {
+  std::error_code error;
+  std::filesystem::remove_all(path, error);
+  return error ? FileError("remove", path, error.value()) : absl::OkStatus();
+}
+
+absl::Status RenameDurably(const std::string& from, const std::string& to) {
+  if (rename(from.c_str(), to.c_str()) != 0) return FileError("rename", from, errno);
+  return SyncDirectoryOf(to);
+}
+
 }  // namespace
 
 uint64_t NewRaftId() { return (SecureRandomU64() >> 1) | 1; }
 
 absl::StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(const std::string& data_dir,
                                                                    const std::string& node_id) {
-  std::unique_ptr<DataDirectory> directory(new DataDirectory(data_dir + "/raft", node_id));
+  std::unique_ptr<DataDirectory> directory(new DataDirectory(data_dir, node_id));
   if (Exists(directory->path_ + "/raft.db") || Exists(directory->path_ + "/wal")) {
     return absl::FailedPreconditionError(
         absl::StrFormat("%s contains a Consul Raft log, which Pharos cannot read. Give Pharos its "
                         "own data_dir and migrate the catalog through the HTTP API",
                         directory->path_));
   }
-  RETURN_IF_ERROR(CreateDirectories(directory->log_path()));
+  RETURN_IF_ERROR(CreateDirectories(directory->path_));
   RETURN_IF_ERROR(directory->Lock());
   RETURN_IF_ERROR(directory->Load());
-  if (directory->pending_ == kDiscard) RETURN_IF_ERROR(directory->DiscardLog());
+  Blob::RemoveTemporaries(directory->path_);
+  RETURN_IF_ERROR(directory->FinishReplacingLog());
   RETURN_IF_ERROR(directory->ReadConsulPeersFile());
   return directory;
 }
 
 DataDirectory::~DataDirectory() {
   if (lock_ >= 0) close(lock_);
+}
+
+std::string DataDirectory::HowToStartOver() const {
+  return absl::StrFormat(
+      "To start over, move %s aside and restart: the server joins the other servers if there are "
+      "any, "
+      "and otherwise you can then restore a backup (docs/guides/recovery.md)",
+      path_);
 }
 
 absl::Status DataDirectory::Lock() {
@@ -95,24 +114,24 @@ absl::Status DataDirectory::Lock() {
 
 absl::Status DataDirectory::Load() {
   const std::string path = path_ + "/server.json";
-  if (!Exists(path)) {
+  const absl::StatusOr<json> value = ReadJson(path_, "server.json");
+  if (absl::IsNotFound(value.status())) {
     if (!IsEmpty(log_path())) {
       return absl::DataLossError(absl::StrFormat(
           "%s has a Raft log but no server.json, so the owner of the log is unknown. %s", path_,
-          absl::StrFormat(kStartOver, path_)));
+          HowToStartOver()));
     }
     raft_id_ = NewRaftId();
     return Save();
   }
-  const absl::StatusOr<json> value = ReadJson(path);
   if (!value.ok()) {
-    return absl::DataLossError(absl::StrFormat("%s. %s", std::string(value.status().message()),
-                                               absl::StrFormat(kStartOver, path_)));
+    return absl::DataLossError(
+        absl::StrFormat("%s. %s", std::string(value.status().message()), HowToStartOver()));
   }
   const auto format = value->find("format");
   if (format == value->end() || !format->is_number_integer()) {
     return absl::DataLossError(
-        absl::StrFormat("%s has no format version. %s", path, absl::StrFormat(kStartOver, path_)));
+        absl::StrFormat("%s has no format version. %s", path, HowToStartOver()));
   }
   if (format->get<int64_t>() > kFormat) {
     return absl::FailedPreconditionError(
@@ -120,9 +139,9 @@ absl::Status DataDirectory::Load() {
                         "supports format %d. Upgrade Pharos",
                         path_, format->get<int64_t>(), kFormat));
   }
+  format_ = format->get<int64_t>();
   if (!absl::SimpleAtoi(TextOf(*value, "raft_id"), &raft_id_) || raft_id_ == 0) {
-    return absl::DataLossError(
-        absl::StrFormat("%s has no raft_id. %s", path, absl::StrFormat(kStartOver, path_)));
+    return absl::DataLossError(absl::StrFormat("%s has no raft_id. %s", path, HowToStartOver()));
   }
   cluster_id_ = TextOf(*value, "cluster_id");
   pending_ = TextOf(*value, "pending");
@@ -130,7 +149,7 @@ absl::Status DataDirectory::Load() {
   const std::string reached = TextOf(*value, "reached_index");
   if (!reached.empty() && !absl::SimpleAtoi(reached, &reached_index_)) {
     return absl::DataLossError(absl::StrFormat("%s has an invalid reached_index \"%s\". %s", path,
-                                               reached, absl::StrFormat(kStartOver, path_)));
+                                               reached, HowToStartOver()));
   }
   const std::string node_id = TextOf(*value, "node_id");
   if (!node_id.empty() && node_id != node_id_) {
@@ -143,14 +162,14 @@ absl::Status DataDirectory::Load() {
 }
 
 absl::Status DataDirectory::Save() const {
-  json value = {{"format", kFormat},
+  json value = {{"format", format_},
                 {"raft_id", absl::StrCat(raft_id_)},
                 {"cluster_id", cluster_id_},
                 {"node_id", node_id_},
-                {"peak_size", absl::StrCat(peak_size_)},
-                {"reached_index", absl::StrCat(reached_index_)}};
+                {"peak_size", absl::StrCat(peak_size_)}};
+  if (!has_database()) value["reached_index"] = absl::StrCat(reached_index_);
   if (!pending_.empty()) value["pending"] = pending_;
-  return ReplaceFile(path_ + "/server.json", value.dump(2) + "\n");
+  return JsonFile(path_, "server.json").Write(value.dump(2) + "\n");
 }
 
 absl::Status DataDirectory::SetPeakSize(uint32_t size) {
@@ -172,30 +191,44 @@ absl::Status DataDirectory::BeginRecovery(absl::Time now) {
   return SetPending(kRecover);
 }
 
-// Save syncs the directory, and with it the renaming.
-absl::Status DataDirectory::DiscardLog() {
-  const std::string aside = log_path() + ".diverged";
-  std::error_code error;
-  if (!IsEmpty(log_path())) {
-    std::filesystem::remove_all(aside, error);
-    if (!error) std::filesystem::rename(log_path(), aside, error);
-  }
-  if (!error) std::filesystem::remove(last_contact_path(), error);
-  if (error) {
-    return absl::InternalError(
-        absl::StrFormat("cannot move %s to %s: %s", log_path(), aside, error.message()));
-  }
-  RETURN_IF_ERROR(CreateDirectories(log_path()));
+absl::Status DataDirectory::RenewRaftId() {
+  RETURN_IF_ERROR(RemoveFile(last_contact_path()));
   raft_id_ = NewRaftId();
-  reached_index_ = 0;
-  return SetPending("");
+  return Save();
+}
+
+// `log.new` is complete. It takes effect once server.json has the format that older versions
+// refuse.
+absl::Status DataDirectory::ReplaceLog(
+    const std::function<absl::Status(const std::string&)>& create) {
+  const std::string unfinished = log_path() + ".tmp";
+  RETURN_IF_ERROR(CreateDirectories(unfinished));
+  if (absl::Status created = create(unfinished); !created.ok()) {
+    RemoveTree(unfinished).IgnoreError();
+    return created;
+  }
+  RETURN_IF_ERROR(RenameDurably(unfinished, log_path() + ".new"));
+  if (std::exchange(format_, kFormat) != kFormat) RETURN_IF_ERROR(Save());
+  return FinishReplacingLog();
+}
+
+absl::Status DataDirectory::FinishReplacingLog() {
+  const std::string replacement = log_path() + ".new";
+  RETURN_IF_ERROR(RemoveTree(log_path() + ".tmp"));
+  if (!has_database()) return RemoveTree(replacement);
+  if (!Exists(replacement)) return absl::OkStatus();
+  if (!IsEmpty(log_path())) {
+    RETURN_IF_ERROR(RemoveTree(old_log_path()));
+    RETURN_IF_ERROR(RenameDurably(log_path(), old_log_path()));
+  }
+  return RenameDurably(replacement, log_path());
 }
 
 // Consul's operators recover a cluster by writing a list of its servers to this file.
 absl::Status DataDirectory::ReadConsulPeersFile() {
   const std::string path = path_ + "/peers.json";
   const json peers = json::parse(ReadFile(path, kFileOctetsMax).value_or("{}"), nullptr, false);
-  if (peers.is_object()) return absl::OkStatus();
+  if (peers.is_object() || peers.is_discarded()) return absl::OkStatus();  // Ours, maybe damaged.
   absl::Status begun = absl::InvalidArgumentError(
       absl::StrFormat(R"(expected this server alone: [{"id": "%s"}])", node_id_));
   if (peers.is_array() && peers.size() == 1 && TextOf(peers[0], "id") == node_id_) {
@@ -217,21 +250,15 @@ absl::Status DataDirectory::SetClusterId(const std::string& cluster_id) {
     return absl::FailedPreconditionError(
         absl::StrFormat("%s belongs to cluster %s, but its log belongs to cluster %s: the log is "
                         "damaged and its first entries are lost. %s",
-                        path_, cluster_id_, cluster_id, absl::StrFormat(kStartOver, path_)));
+                        path_, cluster_id_, cluster_id, HowToStartOver()));
   }
   cluster_id_ = cluster_id;
   return Save();
 }
 
-absl::Status DataDirectory::SetReachedIndex(uint64_t index) {
-  if (index <= reached_index_) return absl::OkStatus();
-  reached_index_ = index;
-  return Save();
-}
-
 std::vector<peer::v1::Server> DataDirectory::LoadPeers() const {
   std::vector<peer::v1::Server> peers;
-  const absl::StatusOr<json> value = ReadJson(path_ + "/peers.json");
+  const absl::StatusOr<json> value = ReadJson(path_, "peers.json");
   if (!value.ok()) return peers;
   const auto list = value->find("servers");
   if (list == value->end() || !list->is_array()) return peers;
@@ -258,9 +285,8 @@ absl::Status DataDirectory::SavePeers(const std::vector<peer::v1::Server>& peers
                     {"address", peer.address()},
                     {"datacenter", peer.datacenter()}});
   }
-  return ReplaceFile(
-      path_ + "/peers.json",
-      json{{"servers", list}}.dump(2, ' ', false, json::error_handler_t::replace) + "\n");
+  return JsonFile(path_, "peers.json")
+      .Write(json{{"servers", list}}.dump(2, ' ', false, json::error_handler_t::replace) + "\n");
 }
 
 }  // namespace pharos::cluster

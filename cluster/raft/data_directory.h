@@ -1,18 +1,20 @@
-// What a server keeps in `data_dir`/raft beside libraft's own files: who it is, of which cluster,
-// and in which form; and a lock, as libraft takes none and two processes would ruin the log.
+// What a server keeps in `data_dir`/raft: who it is, of which cluster, and where its log is.
 //
 //   LOCK          held while a process uses the directory
-//   server.json   {"format": 1, "raft_id": "…", "cluster_id": "…", "node_id": "…",
-//                 "reached_index": "…", "peak_size": "…", "pending": "recover" or "discard", if the
-//                 next start has that to do}
+//   server.json   {"format": 2, "raft_id": "…", "cluster_id": "…", "node_id": "…", "peak_size":
+//   "…",
+//                 "pending": "recover" or "discard", if the next start has that to do}
 //   peers.json    the servers it knew last, so that it finds them again
+//   copies/       of these two (base/data_file.h)
 //   last_contact  the log position at the last orderly stop; the file's time is when a leader last
 //                 confirmed the catalog
-//   log/          libraft's log, metadata and snapshots
-//   log.diverged/ the last log that was discarded because it differed from the other servers'
+//   reserve       disk space that is given up when the disk is full
+//   log/          the log: cluster/raft/log_database.h, or in format 1 cluster/raft/log_segment.h
+//   log.old/      the log as it was before it was last migrated, repaired, recovered or discarded
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -41,14 +43,25 @@ class DataDirectory {
   uint64_t raft_id() const { return raft_id_; }
   const std::string& cluster_id() const { return cluster_id_; }
   std::string log_path() const { return path_ + "/log"; }
+  std::string old_log_path() const { return path_ + "/log.old"; }
   std::string last_contact_path() const { return path_ + "/last_contact"; }
+  std::string reserve_path() const { return path_ + "/reserve"; }
   const std::string& path() const { return path_; }
+  const std::string& data_dir() const { return data_dir_; }
+  // What to do when nothing in the directory can be used any more.
+  std::string HowToStartOver() const;
+
+  // False for a new directory, and for one of a version before 0.3.0.
+  bool has_database() const { return format_ == kFormat; }
+  // Has `create` write a database into an empty directory, and makes that the log, atomically.
+  absl::Status ReplaceLog(const std::function<absl::Status(const std::string&)>& create);
+  // Makes this a new server of the same cluster.
+  absl::Status RenewRaftId();
 
   // Keeps the cluster's id for good. FailedPrecondition when there is another.
   absl::Status SetClusterId(const std::string& cluster_id);
-  // The log reached this index once; if it ends before, something of it is gone.
+  // A log of format 1 reached this index once; if it ends before, something of it is gone.
   uint64_t reached_index() const { return reached_index_; }
-  absl::Status SetReachedIndex(uint64_t index);
   // As in MembershipPlanner.
   uint32_t peak_size() const { return peak_size_; }
   absl::Status SetPeakSize(uint32_t size);
@@ -56,9 +69,10 @@ class DataDirectory {
   // FailedPrecondition if there is nothing to recover.
   absl::Status BeginRecovery(absl::Time now);
   bool is_recovering() const { return pending_ == kRecover; }
-  absl::Status EndRecovery() { return SetPending(""); }
-  // The next Open moves the log aside, and makes this a new server of the same cluster.
+  // The next start moves the log aside, and makes this a new server of the same cluster.
   absl::Status DiscardLogAtNextOpen() { return SetPending(kDiscard); }
+  bool is_discarding() const { return pending_ == kDiscard; }
+  absl::Status ClearPending() { return SetPending(""); }
   // Those kept last; none when there are none, or they cannot be read.
   std::vector<peer::v1::Server> LoadPeers() const;
   absl::Status SavePeers(const std::vector<peer::v1::Server>& peers);
@@ -66,18 +80,22 @@ class DataDirectory {
  private:
   static constexpr char kRecover[] = "recover", kDiscard[] = "discard";
 
-  DataDirectory(std::string path, std::string node_id)
-      : path_(std::move(path)), node_id_(std::move(node_id)) {}
+  static constexpr int64_t kFormat = 2;
+
+  DataDirectory(const std::string& data_dir, std::string node_id)
+      : data_dir_(data_dir), path_(data_dir + "/raft"), node_id_(std::move(node_id)) {}
   absl::Status Lock();
   absl::Status Load();
   absl::Status Save() const;
   absl::Status SetPending(std::string pending);
-  absl::Status DiscardLog();
+  absl::Status FinishReplacingLog();
   absl::Status ReadConsulPeersFile();
 
+  const std::string data_dir_;
   const std::string path_;
   const std::string node_id_;
   int lock_ = -1;
+  int64_t format_ = 1;
   uint64_t raft_id_ = 0;
   std::string cluster_id_;
   uint64_t reached_index_ = 0;

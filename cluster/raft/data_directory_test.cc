@@ -21,6 +21,7 @@ class DataDirectoryTest : public testing::Test {
   void Put(const std::string& name, const std::string& text) {
     std::filesystem::create_directories(
         std::filesystem::path(path_ + "/raft/" + name).parent_path());
+    std::filesystem::remove_all(path_ + "/raft/copies");
     std::ofstream(path_ + "/raft/" + name) << text;
   }
 
@@ -50,24 +51,20 @@ TEST_F(DataDirectoryTest, KeepsWhoTheServerIs) {
   EXPECT_TRUE(absl::IsFailedPrecondition((*again)->SetClusterId("c-2")));
 }
 
-TEST_F(DataDirectoryTest, DiscardsItsLogAtTheNextOpenButStaysInItsCluster) {
-  uint64_t raft_id = 0;
-  {
-    const auto directory = Open();
-    raft_id = (*directory)->raft_id();
-    ASSERT_TRUE((*directory)->SetClusterId("c-1").ok());
-    ASSERT_TRUE((*directory)->SetReachedIndex(9).ok());
-    Put("log/segment", "entries");
-    ASSERT_TRUE((*directory)->DiscardLogAtNextOpen().ok());
+TEST_F(DataDirectoryTest, FinishesReplacingTheLogOnlyIfOlderVersionsCannotHaveUsedIt) {
+  for (const int format : {1, 2}) {
+    std::filesystem::remove_all(path_ + "/raft");
+    Put("server.json", R"({"raft_id": "1", "format": )" + std::to_string(format) + "}");
+    Put("log/former", "");
+    Put("log.new/replacement", "");
+    Put("log.tmp/unfinished", "");
+    ASSERT_TRUE(Open().ok());
+    EXPECT_TRUE(std::filesystem::exists(
+        path_ + (format == 1 ? "/raft/log/former" : "/raft/log.old/former")));
+    EXPECT_EQ(std::filesystem::exists(path_ + "/raft/log/replacement"), format == 2);
+    EXPECT_FALSE(std::filesystem::exists(path_ + "/raft/log.new"));
+    EXPECT_FALSE(std::filesystem::exists(path_ + "/raft/log.tmp"));
   }
-  const uint64_t new_id = (*Open())->raft_id();
-  EXPECT_NE(new_id, raft_id);
-  const auto directory = Open();
-  EXPECT_EQ((*directory)->raft_id(), new_id);
-  EXPECT_EQ((*directory)->cluster_id(), "c-1");
-  EXPECT_EQ((*directory)->reached_index(), 0u);
-  EXPECT_TRUE(std::filesystem::is_empty(path_ + "/raft/log"));
-  EXPECT_TRUE(std::filesystem::exists(path_ + "/raft/log.diverged/segment"));
 }
 
 TEST_F(DataDirectoryTest, RecoversFromConsulsPeersFileOnlyIfItNamesThisServerAlone) {
@@ -82,7 +79,7 @@ TEST_F(DataDirectoryTest, RecoversFromConsulsPeersFileOnlyIfItNamesThisServerAlo
   const std::string recovered = (*Open())->cluster_id();
   EXPECT_NE(recovered, "c-1");
   EXPECT_TRUE((*Open())->is_recovering()) << "until the log has been rewritten";
-  EXPECT_TRUE((*Open())->EndRecovery().ok());
+  EXPECT_TRUE((*Open())->ClearPending().ok());
   EXPECT_FALSE((*Open())->is_recovering());
   EXPECT_EQ((*Open())->cluster_id(), recovered);
 }
@@ -103,12 +100,12 @@ TEST_F(DataDirectoryTest, RefusesWhatIsNotItsOwn) {
     std::string_view says;
   } kRows[] = {
       {"Consul's", "raft.db", "", absl::StatusCode::kFailedPrecondition, "Consul Raft log"},
-      {"a newer version's", "server.json", R"({"format": 2, "raft_id": "1"})",
+      {"a newer version's", "server.json", R"({"format": 3, "raft_id": "1"})",
        absl::StatusCode::kFailedPrecondition, "written by a newer version"},
       {"another node's", "server.json",
        R"({"format": 1, "raft_id": "1", "cluster_id": "c", "node_id": "node-2"})",
        absl::StatusCode::kFailedPrecondition, "it appears to be a copy"},
-      {"damaged", "server.json", "{", absl::StatusCode::kDataLoss, "not a JSON object"},
+      {"damaged", "server.json", "{", absl::StatusCode::kDataLoss, "server.json is damaged"},
       {"without an id", "server.json", R"({"format": 1})", absl::StatusCode::kDataLoss,
        "has no raft_id"},
       {"a log of nobody", "log/metadata1", "x", absl::StatusCode::kDataLoss, "no server.json"},

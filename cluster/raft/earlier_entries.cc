@@ -3,18 +3,10 @@
 #include "cluster/raft/state_machine.h"
 
 namespace pharos::cluster {
-namespace {
-
-constexpr size_t kEarlierBytesMax = size_t{16} << 20;
-
-}  // namespace
 
 EarlierEntries EarlierEntries::From(std::span<const StoredEntry> stored) {
-  size_t first = stored.size();
-  for (size_t bytes = 0; first > 0 && bytes < kEarlierBytesMax;)
-    bytes += stored[--first].bytes.size();
   EarlierEntries earlier;
-  for (const StoredEntry& each : stored.subspan(first)) {
+  for (const StoredEntry& each : stored) {
     bool repaired = false;
     const absl::StatusOr<log::v1::Entry> entry = DecodeEntry(each.bytes, &repaired);
     if (entry.ok() && !entry->requests().empty()) continue;  // See key_effect_index.

@@ -23,7 +23,10 @@ struct EarlierEntries {
     std::string for_clients;
   };
 
-  // The newest 16 MiB of `stored`, back to any entry that client agents cannot apply.
+  // How much of the log is read for them.
+  static constexpr size_t kBytesMax = size_t{16} << 20;
+
+  // The newest of `stored`, back to any entry that client agents cannot apply.
   static EarlierEntries From(std::span<const StoredEntry> stored);
 
   uint64_t floor = 0;  // `entries` are all that follow this index.

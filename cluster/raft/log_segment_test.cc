@@ -1,20 +1,23 @@
 #include "cluster/raft/log_segment.h"
 
-#include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <unistd.h>
 
 #include <filesystem>
+#include <map>
 #include <string>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "base/check.h"
 #include "base/file.h"
 #include "base/hex.h"
+#include "cluster/raft/little_endian.h"
+#include "cluster/raft/state_machine.h"
 
 namespace pharos::cluster {
 namespace {
 
-using End = SegmentState::End;
+using End = Segment::End;
 
 // Three batches as libraft wrote them, of 192, 280 and 192 octets, and the zeros behind them.
 constexpr size_t kSecond = 200, kThird = 480, kEnd = 672;
@@ -36,120 +39,112 @@ constexpr std::string_view kBatches =
     "2d371a0831302e302e302e311a0a12056f776e2d3728f3091a29089187feaca13412200a120a066e6f64652d361a"
     "0831302e302e302e311a0a12056f776e2d3628fa0600000000000000";
 
-std::string Segment() {
+// Entries of term 30.
+std::string ThreeBatches() {
   return BytesOfHex(absl::string_view(kBatches.data(), kBatches.size())) + std::string(352, '\0');
 }
 
-std::string Damaged(size_t at) {
-  std::string segment = Segment();
+std::string FlippedAt(size_t at) {
+  std::string segment = ThreeBatches();
   segment[at] = static_cast<char>(segment[at] ^ 1);
   return segment;
 }
 
-TEST(LogSegment, TellsDamageFromAWriteThatWasCutShort) {
-  std::string moved = Segment();
-  moved.insert(kThird, 32, 'x');
+TEST(LogSegment, TellsDamageFromAnIncompleteWrite) {
   const struct {
     std::string shows, segment;
     End end;
-    size_t end_octets;
+    size_t entries;
   } kRows[] = {
-      {"whole", Segment(), End::kClean, kEnd},
-      {"without zeros", Segment().substr(0, kEnd), End::kClean, kEnd},
+      {"whole", ThreeBatches(), End::kClean, 3},
+      {"without zeros", ThreeBatches().substr(0, kEnd), End::kClean, 3},
       {"never written to", std::string(512, '\0'), End::kClean, 0},
       {"empty", "", End::kClean, 0},
-      {"the last batch is not there", Segment().substr(0, kThird), End::kClean, kThird},
-      {"the last batch is half there", Segment().substr(0, kThird + 100), End::kCut, kThird},
-      {"the last batch is not what it was", Damaged(kThird + 100), End::kCut, kThird},
-      {"a checksum", Damaged(kSecond), End::kDamaged, kSecond},
-      {"the number of entries", Damaged(kSecond + 8), End::kDamaged, kSecond},
-      {"a length", Damaged(kSecond + 28), End::kDamaged, kSecond},
-      {"an entry", Damaged(kSecond + 200), End::kDamaged, kSecond},
-      {"the first batch", Damaged(8), End::kDamaged, 8},
-      {"something in between", moved, End::kDamaged, kThird},
+      {"cut inside an entry", ThreeBatches().substr(0, kThird + 50), End::kTorn, 2},
+      {"the last batch is wrong", FlippedAt(kThird + 60), End::kTorn, 2},
+      {"the first sector is missing", std::string(512, '\0') + ThreeBatches().substr(8), End::kTorn,
+       0},
+      {"wrong data in the middle", FlippedAt(kSecond + 60), End::kDamaged, 1},
+      {"a wrong count in the middle", FlippedAt(kSecond + 9), End::kDamaged, 1},
+      {"a wrong format", FlippedAt(1), End::kDamaged, 0},
   };
   for (const auto& row : kRows) {
-    const SegmentState state = InspectSegment(AsOctets(row.segment));
-    EXPECT_EQ(state.end, row.end) << row.shows;
-    EXPECT_EQ(state.end_octets, row.end_octets) << row.shows;
-    EXPECT_EQ(state.has_entries, row.end_octets > 8) << row.shows;
+    const Segment segment = ParseSegment(row.segment);
+    EXPECT_EQ(segment.end, row.end) << row.shows;
+    EXPECT_EQ(segment.entries.size(), row.entries) << row.shows;
   }
 }
 
-TEST(LogSegment, LooksAtTheOpenSegmentsOfALogInTheirOrder) {
-  const std::string folder = testing::TempDir() + "/log_segment_test";
-  const auto write = [&](const std::string& name, const std::string& octets) {
-    ASSERT_TRUE(ReplaceFileLoosely(folder + "/" + name, octets).ok());
-  };
-  std::filesystem::remove_all(folder);
-  ASSERT_TRUE(CreateDirectories(folder).ok());
-  write("open-9", Segment());
-  write("open-10", Segment().substr(0, kThird + 100));
-  write("open-11", std::string(1024, '\0'));
-  write("metadata1", "x");
-  EXPECT_TRUE(CheckOpenSegments(folder).ok());
-  write("open-11", std::string(size_t{17} << 20, '\0'));
-  EXPECT_TRUE(CheckOpenSegments(folder).ok()) << "one large append grows a segment";
-  write("open-12", Segment());
-  EXPECT_EQ(CheckOpenSegments(folder).message(),
-            "the end of open-10 is unreadable, but more entries follow in open-12");
-  write("open-9", Damaged(kSecond));
-  EXPECT_EQ(CheckOpenSegments(folder),
-            absl::DataLossError("open-9 is unreadable at byte 200, but more entries follow"));
-  std::filesystem::remove_all(folder);
-}
+class ReadSegmentsTest : public testing::Test {
+ protected:
+  using Files = std::map<std::string, std::string>;
 
-TEST(LogSegment, FindsMetadataThatACrashHasDamaged) {
-  std::string folder = testing::TempDir() + "log_segment_test_XXXXXX";
-  ASSERT_NE(mkdtemp(folder.data()), nullptr);
-  const auto metadata = [](char format, char version) {
-    std::string file(32, '\0');
-    file[0] = format;
-    file[8] = version;
-    return file;
-  };
+  ~ReadSegmentsTest() override { std::filesystem::remove_all(path_); }
+
+  // With a vote for server 7 in term 30.
+  FoundLog Read(Files files, uint64_t reached_index) {
+    std::string metadata;
+    for (const uint64_t number : {1, 1, 30, 7}) AppendLittleEndian(metadata, 8, number);
+    files.try_emplace("metadata1", metadata);
+    std::filesystem::remove_all(path_);
+    CHECK(CreateDirectories(path_).ok());
+    for (const auto& [name, bytes] : files)
+      CHECK(ReplaceFileLoosely(path_ + "/" + name, bytes).ok());
+    return *ReadSegments(path_, reached_index);
+  }
+
+  static Files WithSnapshot(uint64_t term, uint64_t index, Files files) {
+    const std::string name = absl::StrCat("snapshot-", term, "-", index, "-1");
+    Blob image;
+    CHECK(StateMachine("dc1").StreamImage(term, 0)(image).ok());
+    files[name] = *image.Read(0, image.size());
+    // The configuration has one voter.
+    files[name + ".meta"] = BytesOfHex(
+        "010000000000000024a082820000000001000000000000001800000000000000"
+        "010100000000000000070000000000000061000100000000");
+    return files;
+  }
+
+  const std::string path_ = absl::StrCat(testing::TempDir(), "pharos-segments-", getpid());
+};
+
+TEST_F(ReadSegmentsTest, FindsTheLogThatACrashOrDamageHasLeft) {
+  const std::string three = ThreeBatches(), one = three.substr(0, kSecond);
   const struct {
-    std::string_view shows;
-    std::string first, second;
-    bool good;
+    std::string shows;
+    Files files;
+    uint64_t first, last;
+    bool is_complete;
+    uint64_t reached = 0;
   } kRows[] = {
-      {"both as libraft writes them", metadata(1, 3), metadata(1, 2), true},
-      {"one that was never written whole", metadata(1, 3), "", true},
-      {"zeros", metadata(0, 0), metadata(1, 2), false},
-      {"another format", metadata(1, 1), metadata(7, 2), false},
-      {"the same file twice", metadata(1, 3), metadata(1, 3), false},
+      {"nothing", {}, 1, 0, true},
+      {"closed and open",
+       WithSnapshot(30, 5, {{"4-6", three}, {"open-9", three}, {"open-10", one}}), 4, 10, true},
+      {"open after the snapshot", WithSnapshot(30, 5, {{"open-1", three}}), 6, 8, true},
+      {"in a truncation", WithSnapshot(30, 5, {{"4-6", three}, {"4-4", one}}), 4, 6, true},
+      {"in an installation", WithSnapshot(30, 50, {{"4-6", three}, {"open-1", ""}}), 51, 50, true},
+      {"in an installation over other entries", WithSnapshot(29, 5, {{"4-6", three}}), 6, 5, true},
+      {"a torn write", WithSnapshot(30, 5, {{"open-1", FlippedAt(kThird + 60)}}), 6, 7, true},
+      {"damage before the snapshot", WithSnapshot(30, 7, {{"4-6", FlippedAt(60)}, {"7-9", three}}),
+       7, 9, true},
+      {"damage after it", WithSnapshot(30, 4, {{"4-6", FlippedAt(kThird + 60)}}), 4, 5, false},
+      {"a missing segment", WithSnapshot(30, 5, {{"4-6", three}, {"10-12", three}}), 4, 6, false},
+      {"a missing last segment", WithSnapshot(30, 5, {{"4-6", three}, {"open-1", one}}), 4, 6,
+       false, 9},
+      {"entries after a torn write",
+       WithSnapshot(30, 5, {{"open-1", FlippedAt(kThird + 60)}, {"open-2", one}}), 6, 7, false},
+      {"no vote", WithSnapshot(30, 5, {{"metadata1", ""}}), 6, 5, false},
+      {"no snapshot", {{"4-6", three}}, 1, 0, false},
   };
-  EXPECT_TRUE(CheckMetadata(folder).ok()) << "a new server has none";
   for (const auto& row : kRows) {
-    ASSERT_TRUE(ReplaceFile(folder + "/metadata1", row.first).ok());
-    ASSERT_TRUE(ReplaceFile(folder + "/metadata2", row.second).ok());
-    EXPECT_EQ(CheckMetadata(folder).ok(), row.good) << row.shows;
+    const FoundLog found = Read(row.files, row.reached);
+    EXPECT_EQ(found.state.first_index, row.first) << row.shows;
+    EXPECT_EQ(found.state.last_index, row.last) << row.shows;
+    EXPECT_EQ(found.is_complete, row.is_complete) << row.shows << ": " << found.damage;
+    if (found.is_complete) {
+      EXPECT_EQ(found.state.vote, (RaftVote{30, 7})) << row.shows;
+    }
   }
-  std::filesystem::remove_all(folder);
-}
-
-TEST(LogSegment, RemovesWhatATruncationLeftThatWasCutShort) {
-  const std::string folder = testing::TempDir() + "/log_segment_test";
-  const std::vector<std::string> whole = {"0000000000000001-0000000000000004",
-                                          "0000000000000005-0000000000000009",
-                                          "0000000000000010-0000000000000012",
-                                          "metadata1",
-                                          "open-9",
-                                          "snapshot-1-9-15",
-                                          "snapshot-1-9-15.meta"};
-  std::filesystem::remove_all(folder);
-  ASSERT_TRUE(CreateDirectories(folder).ok());
-  for (const std::string& name : whole) {
-    ASSERT_TRUE(ReplaceFileLoosely(absl::StrCat(folder, "/", name), "x").ok());
-  }
-  ASSERT_TRUE(ReplaceFileLoosely(folder + "/0000000000000005-0000000000000007", "x").ok());
-  EXPECT_TRUE(UndoTruncation(folder).ok());
-  std::vector<std::string> left;
-  for (const auto& file : std::filesystem::directory_iterator(folder)) {
-    left.push_back(file.path().filename());
-  }
-  EXPECT_THAT(left, testing::UnorderedElementsAreArray(whole));
-  std::filesystem::remove_all(folder);
 }
 
 }  // namespace

@@ -3,88 +3,51 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
-#include <vector>
 
-#include "base/octets.h"
 #include "cluster/raft/raft_disk.h"
 
 namespace pharos::cluster {
 
-// What is on the disk; outlives servers that crash.
-struct MemoryDiskContent {
-  struct Entry {
-    uint64_t term = 0;
-    int type = 0;
-    std::string data;
-  };
-  struct Snapshot {
-    uint64_t index = 0;
-    uint64_t term = 0;
-    std::string configuration;  // As libraft encodes it.
-    uint64_t configuration_index = 0;
-    std::string data;
-  };
-
-  uint64_t term = 0;
-  uint64_t voted_for = 0;
-  uint64_t start_index = 1;  // Of entries[0].
-  std::deque<Entry> entries;
-  std::unique_ptr<Snapshot> snapshot;
-};
-
 class MemoryDisk : public RaftDisk {
  public:
-  // Calls what it is given once, later and never from within; in the order given.
+  // Calls its argument once, later and never from within.
   using Later = std::function<void(std::function<void()>)>;
 
-  // `content` outlives it. Null: nothing is kept, for a server that will not start again and has no
-  // other to help.
-  MemoryDisk(MemoryDiskContent* content, std::function<uint64_t()> now_ms, Later later,
-             uint64_t seed);
-  ~MemoryDisk() override;
+  // `content` outlives it. If it is null, nothing is kept, and nothing can be read.
+  MemoryDisk(LogState* content, std::function<uint64_t()> now_ms, Later later)
+      : content_(content), now_ms_(std::move(now_ms)), later_(std::move(later)) {}
 
-  raft_io* io() override;
-  bool needs_ticks() const override { return true; }
+  LogState Load() override;
+  void Write(LogState state, WriteDone done) override;
+  absl::StatusOr<std::shared_ptr<const std::string>> Read(uint64_t index) override;
+  std::string directory() const override { return {}; }
+  uint16_t free_kilobytes() const override { return free_kilobytes_; }
   uint64_t NowMs() const override { return now_ms_(); }
 
-  // What libraft asked for and was not told of yet.
-  size_t unwritten() const { return writes_.size(); }
-  // The machine goes down once the first `count` of these were written: the rest is lost, and
-  // nothing is written any more.
-  void Crash(size_t count);
-  // Tells of all that is under way, without waiting for its turn.
+  // The machine goes down, before or after the current write. Later writes are lost.
+  void Crash(bool after_write);
+  // Completes all writes now.
   void Finish();
-  // Kilobytes that libraft may count on; below 4,096 for a majority it refuses proposals.
-  void SetCapacity(uint16_t kilobytes);
-  // As a disk counts that has no room.
-  void CountFull() { ++full_count_; }
-  uint64_t full_count() const override { return full_count_; }
+  // With 0, writes fail.
+  void SetFreeKilobytes(uint16_t kilobytes) { free_kilobytes_ = kilobytes; }
 
  private:
-  struct Impl;
-  friend struct Impl;
-  struct Write {
-    std::function<void()> apply;  // To the content.
-    std::function<void()> tell;   // libraft.
+  struct PendingWrite {
+    LogState state;
+    WriteDone done;
   };
 
-  void Add(Write write);
-  void WriteNext();
+  absl::Status Store(const LogState& state);
+  void CompleteWrite();
 
-  MemoryDiskContent none_;
-  MemoryDiskContent& content_;
-  const bool keeps_;
+  LogState* content_;
   std::function<uint64_t()> now_ms_;
   Later later_;
-  std::deque<Write> writes_;
-  bool crashed_ = false;
-  uint64_t full_count_ = 0;
-  std::shared_ptr<bool> alive_;
-  std::unique_ptr<Impl> impl_;
+  std::shared_ptr<PendingWrite> pending_;
+  uint16_t free_kilobytes_ = UINT16_MAX;
 };
 
 }  // namespace pharos::cluster

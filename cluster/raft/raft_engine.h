@@ -1,177 +1,235 @@
-// The Raft engine: libraft behind an interface of ours. It decides; what it decides is sent, stored
-// and applied by others. The only way to libraft, whose pitfalls are kept in here.
-// Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014), and
-// libraft 0.22.1.
+// Drives libraft's consensus core (third_party/raft) through raft_step. The core decides; the
+// engine has its decisions stored by a disk, and sent and applied by a host. It does no I/O itself.
+// Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014).
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
+#include <map>
 #include <memory>
-#include <set>
+#include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "base/blob.h"
 #include "base/octets.h"
 #include "cluster/raft/earlier_entries.h"
-#include "cluster/raft/raft_buffer.h"
+#include "cluster/raft/image_file.h"
+#include "cluster/raft/raft_configuration.h"
 #include "cluster/raft/raft_disk.h"
+#include "cluster/raft/raft_log.h"
+#include "cluster/raft/send_window.h"
 #include "proto/peer.pb.h"
 
+struct raft;
+struct raft_event;
+struct raft_message;
+
 namespace pharos::cluster {
-
-enum class RaftRole : uint8_t { kStandby, kVoter, kSpare };
-
-struct RaftServer {
-  uint64_t id = 0;
-  std::string address;  // Means nothing to Raft; never changes.
-  RaftRole role = RaftRole::kSpare;
-  friend bool operator==(const RaftServer&, const RaftServer&) = default;
-};
 
 enum class RaftState : uint8_t { kUnavailable, kFollower, kCandidate, kLeader };
 
 struct RaftEngineOptions {
-  uint64_t id = 0;  // Random, never 0, never used again by another server.
-  std::string address;
+  uint64_t id = 0;                     // Random, never 0, never used again by another server.
   uint32_t election_timeout_ms = 500;  // Of a follower: 1 to 2 times that.
   uint32_t heartbeat_ms = 100;
-  // A snapshot is taken after so many log entries, or so many octets of them, whichever comes
+  // A snapshot is taken after so many log entries, or so many bytes of them, whichever comes
   // first; so many entries, or bytes, are kept behind it for servers that are not far back. Both
   // sizes are raised to half the size of the last snapshot.
   uint32_t snapshot_entries = 16384;
-  uint64_t snapshot_octets = uint64_t{64} << 20;
+  uint64_t snapshot_bytes = uint64_t{64} << 20;
   uint32_t trailing_entries = 8192;
   uint64_t trailing_bytes = uint64_t{32} << 20;
   uint64_t inflight_bytes = uint64_t{1} << 20;  // Of entries on their way to one follower.
 };
 
-// What the engine asks of its surroundings; all calls are on its thread, from within a call of the
-// engine or of its disk.
+// All calls are on the engine's thread, from within a call of the engine or of its disk.
 class RaftEngineHost {
  public:
   virtual ~RaftEngineHost() = default;
-  // May be lost, doubled or late.
+  // May be lost, duplicated or late. Must not call the engine.
   virtual void Send(uint64_t to, peer::v1::Raft message) = 0;
-  // The same for a snapshot; SnapshotSent is called when it has been taken or is given up. At most
-  // one to each server at a time.
+  // The same for a snapshot, followed by RaftEngine::SnapshotSent. One at a time to each server.
   virtual void SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
-                            std::shared_ptr<const RaftBuffer> data) = 0;
-  // A committed entry, each once and in order.
-  virtual void Apply(uint64_t index, Octets entry) = 0;
-  // The image of all that was applied so far: the work of making it, for another thread.
-  virtual std::function<std::vector<std::string>()> TakeImage() = 0;
-  // At the start, before Restore: the log's entries that the snapshot includes, in order.
+                            std::shared_ptr<const Blob> image) = 0;
+  // A committed command, each once and in order. An error stops the engine.
+  virtual absl::Status Apply(uint64_t index, Octets entry) = 0;
+  // The image of all that was applied so far. Null if none can be made now.
+  virtual ImageMaker TakeImage() = 0;
+  // At the start, before Restore: the newest commands that the snapshot includes, in order.
   virtual void OnEarlierEntries(std::span<const StoredEntry> /*entries*/) {}
-  // The state becomes that of an image. An error stops the server.
-  virtual absl::Status Restore(Octets image) = 0;
-  // Runs `work` away from this thread, and then `done` on it.
+  // The state becomes that of an image. An error stops the engine.
+  virtual absl::Status Restore(const Blob& image) = 0;
+  // Runs `work` on another thread, and then `done` on this one.
   virtual void RunElsewhere(std::function<void()> work, std::function<void()> done) = 0;
-  // What is on the disk is not, or may not be, what the engine says that it is.
-  [[noreturn]] virtual void OnFatal(const std::string& why) = 0;
+  // The engine has stopped because data cannot be written or read. Must not call the engine.
+  virtual void OnDiskFailure(const absl::Status& status) = 0;
 };
 
 class RaftEngine {
  public:
-  // An entry's octets are a multiple of this.
+  // An entry's size is a multiple of this, as servers before 0.3.0 require.
   static constexpr size_t kEntryAlignment = 8;
+  // Proposals are refused while the leader's own disk is this far behind.
+  static constexpr uint64_t kUnwrittenBytesMax = uint64_t{64} << 20;
   // Outcome of a proposal: OK once it is applied; Aborted when leadership was lost or the engine
   // closed, so that nobody knows whether it will be.
   using Done = std::function<void(absl::Status)>;
 
-  // `disk` and `host` outlive it.
-  RaftEngine(const RaftEngineOptions& options, RaftDisk& disk, RaftEngineHost& host);
+  // `disk` and `host` outlive it. `seed` randomizes election timeouts.
+  RaftEngine(const RaftEngineOptions& options, uint64_t seed, RaftDisk& disk, RaftEngineHost& host);
   // After Close has ended, or without Start.
   ~RaftEngine();
   RaftEngine(const RaftEngine&) = delete;
   RaftEngine& operator=(const RaftEngine&) = delete;
 
-  // Writes the first configuration of a new cluster: FailedPrecondition when there is one already.
-  // Before Start.
-  absl::Status Bootstrap(const std::vector<RaftServer>& servers);
-  // Reads what the disk has and begins. DataLoss for what cannot be read.
-  absl::Status Start();
-  // `closed` is called when nothing of it runs any more.
+  // Starts from what the disk has. If that is nothing, `founders` are the first configuration of a
+  // new cluster; without any, the server waits for a leader.
+  absl::Status Start(const std::vector<RaftServer>& founders = {});
+  // `closed` is called when the last write and snapshot have ended.
   void Close(std::function<void()> closed);
 
-  // Once in every heartbeat time, where the disk does not.
+  // Once in every heartbeat interval.
   void Tick();
+  // After each event, or group of events: begins the write and the snapshot that are due.
+  void Settle();
   void Receive(uint64_t from, const peer::v1::Raft& message);
-  // Returns whether it was taken: not while this server writes a snapshot of its own, or installs
-  // another one.
-  bool ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info, RaftBuffer data);
-  // The transfer of a snapshot to a server has ended, well or not.
+  // `image` is verified, and was made in the disk's directory. Returns whether it was accepted: not
+  // while this server writes or installs another snapshot.
+  bool ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info,
+                       std::shared_ptr<Blob> image);
+  // The transfer of a snapshot to a server has ended, successfully or not.
   void SnapshotSent(uint64_t to);
 
-  // The leader alone: FailedPrecondition elsewhere, ResourceExhausted when the disks of a majority
-  // are full; then nothing was proposed. Else `done` follows.
-  absl::Status Propose(RaftBuffer entry, Done done);
-  // Changes of the configuration, one at a time (FailedPrecondition while there is one).
+  // FailedPrecondition unless it leads, ResourceExhausted when disks are full; then nothing was
+  // proposed. Otherwise `done` follows.
+  absl::Status Propose(std::string_view entry, Done done);
+  // Changes of the configuration, one at a time (FailedPrecondition during another). A server is
+  // added as a spare, and becomes a voter only when it has caught up.
   absl::Status Add(uint64_t id, const std::string& address, Done done);
   absl::Status Assign(uint64_t id, RaftRole role, Done done);
   absl::Status Remove(uint64_t id, Done done);
-  // To `id`, or 0 for any voter. `done` says whether somebody else leads now.
+  // To `id`, or 0 for any voter. `done` says whether another server leads now.
   absl::Status Transfer(uint64_t id, Done done);
-  // After each event: sees whether enough was applied since the last snapshot, and whether a change
-  // of the configuration has come to nothing.
-  void Settle();
-  // A snapshot is taken as soon as there is anything new.
+  // Takes a snapshot if anything was applied since the last.
   void RequestSnapshot();
-  bool is_taking_snapshot() const { return taking_snapshot_ || snapshot_wanted_; }
+  // Takes one in any case, because the stored one is damaged.
+  void ReplaceSnapshot() { replaces_snapshot_ = true; }
+  bool is_taking_snapshot() const { return is_taking_snapshot_ || wants_snapshot_; }
 
   RaftState state() const;
   bool is_leader() const { return state() == RaftState::kLeader; }
   bool transferring() const;
   uint64_t id() const { return options_.id; }
-  uint64_t term() const;
+  uint64_t term() const { return log_.vote().term; }
   uint64_t leader() const;  // 0: not known.
   uint64_t commit_index() const;
-  uint64_t last_index() const;
-  uint64_t last_applied() const;
-  uint64_t snapshot_index() const { return snapshot_index_; }
-  uint64_t log_octets() const { return log_octets_; }
-  // Of all entries in memory.
-  uint64_t log_bytes() const;
+  uint64_t last_index() const { return log_.last_index(); }
+  uint64_t last_applied() const { return applied_index_; }
+  uint64_t snapshot_index() const { return log_.snapshot_index(); }
+  const RaftLog& log() const { return log_; }
   // Of another server, while this one leads; 0 where it is not known.
   uint64_t match_index(uint64_t id) const;
-  std::vector<RaftServer> configuration() const;
-  bool has_configuration() const;
-  bool change_pending() const { return change_done_ != nullptr; }
-  RaftDisk& disk() { return disk_; }
+  std::vector<RaftServer> configuration() const { return log_.configuration(); }
+  bool has_configuration() const { return !log_.configuration().empty(); }
+  bool change_pending() const;
   uint64_t NowMs() const { return disk_.NowMs(); }
 
   // Counted since the start.
   struct Counters {
     uint64_t snapshots_taken = 0, snapshots_installed = 0, snapshots_sent = 0;
-    uint64_t snapshots_failed = 0, snapshots_unreadable = 0;
-    uint64_t messages_invalid = 0;     // Dropped: no correct server sends them.
-    uint64_t snapshots_refused = 0;    // By ReceiveSnapshot.
-    uint64_t rejections_softened = 0;  // Overtaken, or while a snapshot is on its way.
+    uint64_t snapshots_failed = 0;
+    uint64_t snapshots_refused = 0;  // By ReceiveSnapshot.
+    uint64_t messages_invalid = 0;   // Dropped: no correct server sends them.
+    uint64_t disk_full = 0;          // Writes and proposals that found no free space.
   };
   const Counters& counters() const { return counters_; }
 
  private:
-  struct Impl;
-  friend struct Impl;
+  struct Proposal {
+    uint64_t index, term;
+    Done done;
+  };
+  // An operation of the leader that waits for another server.
+  struct Wait {
+    uint64_t id, index, deadline_ms;
+    Done done;
+  };
+  struct FreeSpace {
+    uint32_t kilobytes;
+    uint64_t heard_ms;
+  };
 
+  bool is_running() const { return is_started_ && !is_closing_ && failure_.ok(); }
+  // Gives the core an event, and carries out what it decides. Returns libraft's error code.
+  int Step(raft_event event);
+  void Deliver(raft_message& message);
+  // After Step, unless the caller may be one of the callbacks that this calls.
+  void ApplyAndAnswer();
+  absl::Status ApplyNext();
+  absl::Status Submit(EntryType type, std::string_view data, Done done);
+  absl::StatusOr<std::shared_ptr<const std::string>> Read(uint64_t index);
+  void Send(const raft_message& message);
+  absl::Status SendEntries(const raft_message& message);
+  void SendAfterVote(uint64_t to, peer::v1::Raft message);
+  void BeginWrite();
+  void OnWritten(const absl::Status& status);
+  void Fail(const absl::Status& status);
+  void MaybeClose();
   void DropInvalid(uint64_t from);
+
+  // raft_engine_snapshots.cc
+  absl::Status RestoreAtStart();
+  void MaybeTakeSnapshot();
+  void OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot, const absl::Status& status);
+  void SendSnapshot(uint64_t to);
+  void FinishInstallation();
+  uint64_t image_bytes() const;
+
+  // raft_engine_members.cc
+  absl::Status CheckMayChange() const;
+  absl::Status SubmitRole(uint64_t id, RaftRole role, Done done);
+  void AdvancePromotion();
+  void AdvanceTransfer();
+  absl::Status CheckFreeSpace();
+  void TransferIfDiskIsFull();
 
   const RaftEngineOptions options_;
   RaftDisk& disk_;
   RaftEngineHost& host_;
-  std::unique_ptr<Impl> impl_;
-  bool taking_snapshot_ = false;
-  size_t snapshots_loading_ = 0;
-  std::set<uint64_t> snapshots_sending_;
-  std::unique_ptr<Done> change_done_;
-  std::unique_ptr<Done> transfer_done_;
-  uint64_t log_octets_ = 0;  // Applied since the last snapshot.
-  uint64_t image_octets_ = 0;
-  uint64_t snapshot_index_ = 0;
-  bool snapshot_wanted_ = false;
+  const std::unique_ptr<struct raft> core_;
+  RaftLog log_;
+  SendWindow window_{log_, options_.inflight_bytes};
   Counters counters_;
+
+  bool is_started_ = false;
+  bool is_closing_ = false;
+  absl::Status failure_;
+  std::function<void()> on_closed_;
+
+  uint64_t applied_index_ = 0;
+  uint64_t persisted_index_ = 0;  // As the core was told.
+  bool is_writing_ = false;
+  uint64_t write_retry_ms_ = 0;
+  std::vector<std::pair<uint64_t, peer::v1::Raft>> held_;  // Until the vote is stored.
+  std::deque<Proposal> proposals_;
+
+  bool is_taking_snapshot_ = false;
+  bool is_installing_ = false;
+  bool wants_snapshot_ = false;
+  bool replaces_snapshot_ = false;
+  uint64_t snapshot_retry_ms_ = 0;
+  std::map<uint64_t, uint64_t> next_snapshot_ms_;  // When a server may be sent another.
+
+  std::optional<Wait> promotion_;
+  std::optional<Wait> transfer_;
+  std::map<uint64_t, FreeSpace> free_space_;  // Of other servers, while this one leads.
+  uint64_t transfer_retry_ms_ = 0;
 };
 
 }  // namespace pharos::cluster

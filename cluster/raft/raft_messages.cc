@@ -1,10 +1,8 @@
 #include "cluster/raft/raft_messages.h"
 
-#include <algorithm>
-#include <string>
+#include <string_view>
 
 #include "base/check.h"
-#include "cluster/raft/raft_engine.h"
 
 namespace pharos::cluster {
 namespace {
@@ -12,19 +10,8 @@ namespace {
 constexpr unsigned char kMessageVersion = 2;
 constexpr unsigned char kResultVersion = 1;
 
-// Whether what a message says of its entries fits together.
-bool IsSound(const peer::v1::AppendEntries& from) {
-  const int count = from.terms_size();
-  if (from.types_size() != count || from.octets_size() != count) return false;
-  uint64_t octets = 0;
-  for (const uint32_t of_one : from.octets()) {
-    if (of_one % RaftEngine::kEntryAlignment != 0) return false;
-    octets += of_one;
-  }
-  for (const uint32_t type : from.types()) {
-    if (type != RAFT_COMMAND && type != RAFT_BARRIER && type != RAFT_CHANGE) return false;
-  }
-  return octets == from.data().size();
+raft_buffer BorrowBuffer(std::string_view bytes) {
+  return {.base = const_cast<char*>(bytes.data()), .len = bytes.size()};
 }
 
 }  // namespace
@@ -59,17 +46,6 @@ peer::v1::Raft MessageToProto(const raft_message& message) {
       to.set_prev_log_index(from.prev_log_index);
       to.set_prev_log_term(from.prev_log_term);
       to.set_leader_commit(from.leader_commit);
-      size_t octets = 0;
-      for (unsigned i = 0; i < from.n_entries; ++i) octets += from.entries[i].buf.len;
-      std::string& data = *to.mutable_data();
-      data.reserve(octets);
-      for (unsigned i = 0; i < from.n_entries; ++i) {
-        const raft_entry& entry = from.entries[i];
-        to.add_terms(entry.term);
-        to.add_types(entry.type);
-        to.add_octets(static_cast<uint32_t>(entry.buf.len));
-        data.append(static_cast<const char*>(entry.buf.base), entry.buf.len);
-      }
       break;
     }
     case RAFT_APPEND_ENTRIES_RESULT: {
@@ -95,8 +71,11 @@ peer::v1::Raft MessageToProto(const raft_message& message) {
   return out;
 }
 
-std::optional<raft_message> MessageFromProto(const peer::v1::Raft& message, uint64_t from) {
-  raft_message to{};
+raft_message MessageFromProto(const peer::v1::Raft& message, uint64_t from,
+                              std::vector<raft_entry>& entries) {
+  raft_message to{};  // NOLINT(bugprone-invalid-enum-default-initialization): set below.
+  to.server_id = from;
+  to.server_address = "";
   switch (message.message_case()) {
     case peer::v1::Raft::kRequestVote: {
       const auto& vote = message.request_vote();
@@ -121,10 +100,26 @@ std::optional<raft_message> MessageFromProto(const peer::v1::Raft& message, uint
                                 .capacity = static_cast<uint16_t>(result.capacity())};
       return to;
     }
-    case peer::v1::Raft::kAppendEntries:
-      if (!IsSound(message.append_entries())) return std::nullopt;
+    case peer::v1::Raft::kAppendEntries: {
+      const auto& append = message.append_entries();
+      std::string_view data = append.data();
+      entries.reserve(static_cast<size_t>(append.terms_size()));
+      for (int i = 0; i < append.terms_size(); ++i) {
+        entries.push_back(BorrowEntry(append.terms(i), static_cast<int>(append.types(i)),
+                                      data.substr(0, append.octets(i)), i == 0));
+        entries.back().batch = entries.front().batch;
+        data.remove_prefix(append.octets(i));
+      }
       to.type = RAFT_APPEND_ENTRIES;
+      to.append_entries = {.version = 0,
+                           .term = message.term(),
+                           .prev_log_index = append.prev_log_index(),
+                           .prev_log_term = append.prev_log_term(),
+                           .leader_commit = append.leader_commit(),
+                           .entries = entries.data(),
+                           .n_entries = static_cast<unsigned>(entries.size())};
       return to;
+    }
     case peer::v1::Raft::kAppendEntriesResult: {
       const auto& result = message.append_entries_result();
       to.type = RAFT_APPEND_ENTRIES_RESULT;
@@ -144,35 +139,23 @@ std::optional<raft_message> MessageFromProto(const peer::v1::Raft& message, uint
                         .last_log_term = message.timeout_now().last_log_term()};
       return to;
     case peer::v1::Raft::MESSAGE_NOT_SET:
-      return std::nullopt;
-  }
-  return std::nullopt;
-}
-
-raft_append_entries EntriesFromProto(const peer::v1::AppendEntries& from, int begin, int end) {
-  raft_append_entries to{};
-  to.prev_log_index = from.prev_log_index() + static_cast<uint64_t>(begin);
-  to.prev_log_term = begin == 0 ? from.prev_log_term() : from.terms(begin - 1);
-  to.leader_commit = from.leader_commit();
-  to.n_entries = static_cast<unsigned>(end - begin);
-  if (begin == end) return to;
-  size_t offset = 0, octets = 0;
-  for (int i = 0; i < begin; ++i) offset += from.octets(i);
-  for (int i = begin; i < end; ++i) octets += from.octets(i);
-  to.entries = static_cast<raft_entry*>(raft_calloc(to.n_entries, sizeof(raft_entry)));
-  auto* const batch = static_cast<uint8_t*>(raft_malloc(std::max<size_t>(octets, 1)));
-  CHECK(to.entries != nullptr && batch != nullptr);
-  std::copy_n(from.data().begin() + static_cast<ptrdiff_t>(offset), octets, batch);
-  offset = 0;
-  for (int i = begin; i < end; ++i) {
-    raft_entry& entry = to.entries[i - begin];
-    entry.term = from.terms(i);
-    entry.type = static_cast<raft_entry_type>(from.types(i));
-    entry.buf = {.base = batch + offset, .len = from.octets(i)};
-    entry.batch = batch;
-    offset += from.octets(i);
+      break;
   }
   return to;
+}
+
+raft_entry BorrowEntry(uint64_t term, int type, std::string_view bytes, bool is_first) {
+  return {.term = term,
+          .type = static_cast<raft_entry_type>(type),
+          .buf = BorrowBuffer(bytes),
+          .batch = is_first ? raft_malloc(1) : nullptr};
+}
+
+raft_configuration ToLibraftConfiguration(std::string_view bytes) {
+  const raft_buffer buffer = BorrowBuffer(bytes);
+  raft_configuration configuration;
+  CHECK(raft_configuration_decode(&buffer, &configuration) == 0);
+  return configuration;
 }
 
 }  // namespace pharos::cluster

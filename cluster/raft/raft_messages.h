@@ -1,25 +1,27 @@
-// libraft's messages as those of proto/peer.proto, and back. InstallSnapshot is not among them: its
-// data travels by itself (cluster/raft/raft_engine.h).
+// libraft's messages as those of proto/peer.proto, and back. The data of entries and snapshots is
+// the engine's to add.
 #pragma once
 
 #include <cstdint>
-#include <optional>
+#include <vector>
 
 #include "cluster/raft/libraft.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {
 
+// AppendEntries has no entries yet.
 peer::v1::Raft MessageToProto(const raft_message& message);
 
-// Nothing for a message that is none, or whose parts do not fit together. Who sent it is the
-// caller's to say, but for a candidate, which is `from`; of AppendEntries only the type is set, as
-// its entries are taken in pieces (EntriesFromProto).
-std::optional<raft_message> MessageFromProto(const peer::v1::Raft& message, uint64_t from);
+// For a message that IsAcceptable. The result points into `entries`, and those into `message`.
+raft_message MessageFromProto(const peer::v1::Raft& message, uint64_t from,
+                              std::vector<raft_entry>& entries);
 
-// A message that MessageFromProto took, without its term, as if it had only the entries
-// [begin, end), and said of those before them that they stand before it. The entries are in memory
-// that libraft takes over.
-raft_append_entries EntriesFromProto(const peer::v1::AppendEntries& from, int begin, int end);
+// libraft frees the `batch` of entries that it does not keep, and passes the others back to be
+// stored. It never frees or keeps the data that `bytes` refers to.
+raft_entry BorrowEntry(uint64_t term, int type, std::string_view bytes, bool is_first);
+
+// The caller owns the result, or passes it to libraft. `bytes` is a valid configuration.
+raft_configuration ToLibraftConfiguration(std::string_view bytes);
 
 }  // namespace pharos::cluster

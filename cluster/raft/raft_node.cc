@@ -33,7 +33,7 @@ RaftNode::RaftNode(const RaftNodeOptions& options, RaftDisk& disk, RaftNodeHost&
     : options_(options),
       host_(host),
       state_machine_(options.self.datacenter()),
-      engine_(options.engine, disk, *this),
+      engine_(options.engine, options.seed, disk, *this),
       known_(options.self),
       divergence_(options.self.raft_id(), [this] { return state_machine_.Checksum(); }) {
   started_ms_ = Now();
@@ -43,14 +43,10 @@ RaftNode::RaftNode(const RaftNodeOptions& options, RaftDisk& disk, RaftNodeHost&
 
 RaftNode::~RaftNode() = default;
 
-absl::Status RaftNode::Bootstrap() {
-  return engine_.Bootstrap({{.id = engine_.id(),
-                             .address = EncodeServerAddress(options_.self),
-                             .role = RaftRole::kVoter}});
-}
-
-absl::Status RaftNode::Start() {
-  RETURN_IF_ERROR(engine_.Start());
+absl::Status RaftNode::Start(bool bootstrap) {
+  std::vector<RaftServer> founders;
+  if (bootstrap) founders = {{engine_.id(), EncodeServerAddress(options_.self), RaftRole::kVoter}};
+  RETURN_IF_ERROR(engine_.Start(founders));
   if (!state_machine_.cluster_id().empty()) host_.OnClusterId(state_machine_.cluster_id());
   Settle();
   return absl::OkStatus();
@@ -101,40 +97,18 @@ void RaftNode::Settle() {
 
 void RaftNode::Tick() {
   if (closing_) return;
-  if (engine_.disk().needs_ticks()) engine_.Tick();
+  engine_.Tick();
   Expire();
   CheckDivergence();
   if (led_term_ != 0) state_limit_.SetServers(engine_.configuration(), engine_.id());
   if (led_term_ != 0 && engine_.configuration().size() > 1) StartRound();
-  // Nothing of earlier terms is committed before something of the leader's own is (Raft, section
-  // 5.4.2). libraft puts an empty entry into the log when a server is elected, but not if its disk
-  // is full just then; so it is made up for, as often as it takes.
-  if (led_term_ != 0 && !is_ready() && inflight_.empty() && engine_.last_index() == ready_index_) {
-    // What is refused is tried again at the next tick.
-    static_cast<void>(ProposeEntry({}, [](const absl::Status&) {}));
-  }
-  RenewSnapshot();
   RecordCommitTime();
   RunAutopilot();
   Settle();
 }
 
 absl::Status RaftNode::ProposeEntry(const log::v1::Entry& entry, RaftEngine::Done done) {
-  const std::string octets = EncodeEntry(entry);
-  RaftBuffer buffer(octets.size());
-  std::copy(octets.begin(), octets.end(), buffer.data());
-  return engine_.Propose(std::move(buffer), std::move(done));
-}
-
-// libraft takes a snapshot only when there is an entry after the last one.
-void RaftNode::RenewSnapshot() {
-  const uint64_t unreadable = engine_.counters().snapshots_unreadable;
-  if (std::exchange(snapshots_unreadable_, unreadable) != unreadable) replaces_snapshot_ = true;
-  if (!replaces_snapshot_ || !is_ready()) return;
-  const auto take = [this](const absl::Status& status) {
-    if (status.ok()) engine_.RequestSnapshot();
-  };
-  replaces_snapshot_ = !ProposeEntry({}, take).ok();
+  return engine_.Propose(EncodeEntry(entry), std::move(done));
 }
 
 void RaftNode::CheckDivergence() {
@@ -549,7 +523,7 @@ void RaftNode::NoticeLeader() {
   }
 }
 
-void RaftNode::Apply(uint64_t index, Octets octets) {
+absl::Status RaftNode::Apply(uint64_t index, Octets octets) {
   divergence_.OnState(state_machine_.applied_index(), index - 1);
   bool repaired = false;
   const absl::StatusOr<log::v1::Entry> entry = DecodeEntry(octets, &repaired);
@@ -558,6 +532,7 @@ void RaftNode::Apply(uint64_t index, Octets octets) {
   KeyEffects effects;
   effects.with_records = entry->proposer() == engine_.id() && inflight_.contains(entry->batch());
   const auto outcomes = state_machine_.Apply(index, *entry, effects);
+  if (absl::IsUnavailable(outcomes.status())) return outcomes.status();  // A file error.
   if (!outcomes.ok()) host_.OnFatal(std::string(outcomes.status().message()));
   if (const kv::TimerEvents events = state_machine_.TakeTimerEvents(); key_timers_) {
     key_timers_->Follow(events, Now());
@@ -578,9 +553,8 @@ void RaftNode::Apply(uint64_t index, Octets octets) {
   if (!had_cluster_id && !state_machine_.cluster_id().empty()) {
     host_.OnClusterId(state_machine_.cluster_id());
   }
-  if (entry->proposer() != engine_.id()) return;
   const auto found = inflight_.find(entry->batch());
-  if (found == inflight_.end()) return;
+  if (entry->proposer() != engine_.id() || found == inflight_.end()) return absl::OkStatus();
   Batch batch = std::move(found->second);
   inflight_.erase(found);
   CHECK(batch.size() == outcomes->size());
@@ -594,6 +568,7 @@ void RaftNode::Apply(uint64_t index, Octets octets) {
                          .done = std::move(batch[i].proposal.done),
                          .deadline_ms = HoldDeadline()});
   }
+  return absl::OkStatus();
 }
 
 // Reads ----------------------------------------------------------------------------------------
@@ -872,9 +847,9 @@ void RaftNode::Receive(uint64_t from, Message message) {
 }
 
 bool RaftNode::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info,
-                               RaftBuffer data) {
+                               std::shared_ptr<Blob> image) {
   if (closing_) return false;
-  const bool taken = engine_.ReceiveSnapshot(from, info, std::move(data));
+  const bool taken = engine_.ReceiveSnapshot(from, info, std::move(image));
   if (engine_.leader() == from) heard_leader_ms_ = Now();
   return taken;
 }
@@ -910,22 +885,20 @@ void RaftNode::Hint() {
 }
 
 void RaftNode::SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
-                            std::shared_ptr<const RaftBuffer> data) {
-  host_.SendSnapshotTo(to, std::move(info), std::move(data));
+                            std::shared_ptr<const Blob> image) {
+  host_.SendSnapshotTo(to, std::move(info), std::move(image));
 }
 
-std::function<std::vector<std::string>()> RaftNode::TakeImage() {
-  if (!options_.makes_images) return [] { return std::vector<std::string>(); };
-  // The image is of what is published, and those who wait for that must be told of it.
-  PublishApplied();
-  return state_machine_.TakeImage(engine_.term(), 0);
+ImageMaker RaftNode::TakeImage() {
+  if (!options_.makes_images) return [](Blob&) { return absl::OkStatus(); };
+  return state_machine_.is_restoring() ? nullptr : StreamImage(0);
 }
 
 void RaftNode::OnEarlierEntries(std::span<const StoredEntry> entries) {
   earlier_ = EarlierEntries::From(entries);
 }
 
-absl::Status RaftNode::Restore(Octets image) {
+absl::Status RaftNode::Restore(const Blob& image) {
   RETURN_IF_ERROR(state_machine_.Restore(image));
   host_.OnRestored(state_machine_.last_index());
   const EarlierEntries earlier = std::exchange(earlier_, {});
@@ -940,11 +913,6 @@ absl::Status RaftNode::Restore(Octets image) {
 
 void RaftNode::RunElsewhere(std::function<void()> work, std::function<void()> done) {
   host_.RunElsewhere(std::move(work), std::move(done));
-}
-
-void RaftNode::OnFatal(const std::string& why) {
-  host_.OnFatal(why);
-  std::abort();
 }
 
 // Time -----------------------------------------------------------------------------------------

@@ -69,7 +69,7 @@ class RaftNodeHost {
   virtual bool Reaches(uint64_t to) = 0;
   // As SendTo; RaftNode::SnapshotSent is called at its end.
   virtual void SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
-                              std::shared_ptr<const RaftBuffer> data) = 0;
+                              std::shared_ptr<const Blob> image) = 0;
   virtual void RunElsewhere(std::function<void()> work, std::function<void()> done) = 0;
   // A publication changed something. Those who proposed the changes are answered after it.
   virtual void OnPublished(const registry::Changes& changes) = 0;
@@ -86,6 +86,8 @@ class RaftNodeHost {
   // A majority of the voters has another state at `index`. This server sends no more Raft
   // messages; the host is to restart it with an empty log and a new Raft ID.
   virtual void OnDiverged(uint64_t index) = 0;
+  // As in RaftEngineHost. The node takes no part in Raft any more.
+  virtual void OnDiskFailure(const absl::Status& status) = 0;
   // This server cannot go on without doing harm.
   [[noreturn]] virtual void OnFatal(const std::string& why) = 0;
 };
@@ -120,9 +122,8 @@ class RaftNode : private RaftEngineHost {
   RaftNode(const RaftNodeOptions& options, RaftDisk& disk, RaftNodeHost& host);
   ~RaftNode() override;
 
-  // Begins a cluster with this server alone. Before Start.
-  absl::Status Bootstrap();
-  absl::Status Start();
+  // With `bootstrap`, a server without a log begins a cluster by itself.
+  absl::Status Start(bool bootstrap);
   // Everything that waits is answered, then `closed` is called.
   void Close(std::function<void()> closed);
 
@@ -134,7 +135,8 @@ class RaftNode : private RaftEngineHost {
   // As often, before Tick.
   void RunKeyTimers(int64_t now_unix_ms);
   void Receive(uint64_t from, peer::v1::Message message);
-  bool ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info, RaftBuffer data);
+  bool ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info,
+                       std::shared_ptr<Blob> image);
   void SnapshotSent(uint64_t to) { engine_.SnapshotSent(to); }
   // Nothing reaches the server any more: what it was asked and has not answered it may have done.
   void PeerLost(uint64_t id);
@@ -162,7 +164,7 @@ class RaftNode : private RaftEngineHost {
   void TransferLeadership(uint64_t to, ReadDone done);
   void RequestSnapshot() { engine_.RequestSnapshot(); }
   // Takes a new snapshot even if nothing has changed, as the one on the disk is damaged.
-  void ReplaceSnapshot() { replaces_snapshot_ = true; }
+  void ReplaceSnapshot() { engine_.ReplaceSnapshot(); }
   // The work of making an image of all that was applied, for another thread.
   ImageMaker StreamImage(int64_t time_unix_ms,
                          registry::Secrets secrets = registry::Secrets::kPlain) {
@@ -236,16 +238,15 @@ class RaftNode : private RaftEngineHost {
   // RaftEngineHost.
   void Send(uint64_t to, peer::v1::Raft message) override;
   void SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
-                    std::shared_ptr<const RaftBuffer> data) override;
-  void Apply(uint64_t index, Octets entry) override;
-  std::function<std::vector<std::string>()> TakeImage() override;
+                    std::shared_ptr<const Blob> image) override;
+  absl::Status Apply(uint64_t index, Octets entry) override;
+  ImageMaker TakeImage() override;
   void OnEarlierEntries(std::span<const StoredEntry> entries) override;
-  absl::Status Restore(Octets image) override;
+  absl::Status Restore(const Blob& image) override;
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override;
-  [[noreturn]] void OnFatal(const std::string& why) override;
+  void OnDiskFailure(const absl::Status& status) override { host_.OnDiskFailure(status); }
 
   absl::Status ProposeEntry(const log::v1::Entry& entry, RaftEngine::Done done);
-  void RenewSnapshot();
   void CheckDivergence();
   void PublishApplied();
   void AnswerVisible();
@@ -360,8 +361,6 @@ class RaftNode : private RaftEngineHost {
   uint64_t heard_leader_ms_ = 0;
   uint64_t started_ms_ = 0;
   bool retired_ = false;
-  bool replaces_snapshot_ = false;
-  uint64_t snapshots_unreadable_ = 0;  // As RenewSnapshot saw the engine's count last.
 };
 
 }  // namespace pharos::cluster

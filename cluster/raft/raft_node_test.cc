@@ -91,21 +91,17 @@ class Trio {
       id = as;
       disk = std::make_unique<MemoryDisk>(
           &content, [this] { return trio->now_ms_; },
-          [this](std::function<void()> work) { trio->later_.push_back(std::move(work)); }, id);
+          [this](std::function<void()> work) { trio->later_.push_back(std::move(work)); });
       RaftNodeOptions options;
       options.self.set_raft_id(id);
       options.self.set_name(absl::StrCat("server-", id));
       options.self.set_address(absl::StrCat("10.0.0.", id, ":8300"));
       options.self.set_datacenter("dc1");
-      options.engine = {.id = id,
-                        .address = EncodeServerAddress(options.self),
-                        .election_timeout_ms = kElectionMs,
-                        .heartbeat_ms = kHeartbeatMs};
+      options.engine = {.id = id, .election_timeout_ms = kElectionMs, .heartbeat_ms = kHeartbeatMs};
       options.hold = absl::Milliseconds(kHoldMs);
       options.seed = id;
       node = std::make_unique<RaftNode>(options, *disk, *this);
-      if (id == 1) CHECK(node->Bootstrap().ok());
-      CHECK(node->Start().ok());
+      CHECK(node->Start(id == 1).ok());
     }
     bool SendTo(uint64_t to, peer::v1::Message message) override {
       if (!Reaches(to)) return false;
@@ -116,8 +112,8 @@ class Trio {
       return true;
     }
     bool Reaches(uint64_t to) override { return !cut_off && trio->at(to).down != Down::kRefuses; }
-    void SendSnapshotTo(uint64_t, peer::v1::InstallSnapshot,
-                        std::shared_ptr<const RaftBuffer>) override {}
+    void SendSnapshotTo(uint64_t, peer::v1::InstallSnapshot, std::shared_ptr<const Blob>) override {
+    }
     void RunElsewhere(std::function<void()> work, std::function<void()> done) override {
       work();
       trio->later_.push_back(std::move(done));
@@ -126,6 +122,7 @@ class Trio {
     void OnClusterId(const std::string&) override {}
     void OnDiverged(uint64_t) override { ADD_FAILURE() << "diverged"; }
     std::string NewClusterId() override { return "cluster"; }
+    void OnDiskFailure(const absl::Status& status) override { ADD_FAILURE() << status; }
     [[noreturn]] void OnFatal(const std::string& why) override {
       ADD_FAILURE() << why;
       std::abort();
@@ -135,7 +132,7 @@ class Trio {
     uint64_t id = 0;
     Down down = Down::kNot;
     bool cut_off = false;
-    MemoryDiskContent content;
+    LogState content;
     std::unique_ptr<MemoryDisk> disk;
     std::unique_ptr<RaftNode> node;
   };

@@ -13,11 +13,11 @@ uint64_t SendWindow::Admit(const Append& append, uint64_t now_ms) {
   const uint64_t acknowledged = append.probes ? append.previous_index : append.match_index;
   uint64_t count = acknowledged >= append.previous_index ? 1 : 0;
   while (count < append.count &&
-         sizes_.Bytes(acknowledged, append.previous_index + count + 1) <= bytes_max_) {
+         log_.Bytes(acknowledged, append.previous_index + count + 1) <= bytes_max_) {
     ++count;
   }
   const uint64_t end = append.previous_index + count;
-  const uint64_t bytes = sizes_.Bytes(acknowledged, end);
+  const uint64_t bytes = log_.Bytes(acknowledged, end);
   if (count == 0 || bytes <= kBusyBytes) return count;
   // Copies of large entries would pile up on a slow link. libraft probes with entries that are
   // still in flight as soon as one reply takes longer than its tick.
@@ -32,7 +32,7 @@ uint64_t SendWindow::Admit(const Append& append, uint64_t now_ms) {
 }
 
 bool SendWindow::TakeHeartbeat(const Append& append, uint64_t now_ms, uint64_t interval_ms) {
-  const uint64_t bytes = sizes_.Bytes(append.match_index, append.previous_index + append.count);
+  const uint64_t bytes = log_.Bytes(append.match_index, append.previous_index + append.count);
   Follower& follower = followers_[append.to];
   // A second copy of acknowledged entries may still occupy the connection.
   if (bytes <= kBusyBytes && now_ms >= follower.arrival_ms) return false;

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <map>
 
-#include "cluster/raft/log_sizes.h"
+#include "cluster/raft/raft_log.h"
 
 namespace pharos::cluster {
 
@@ -24,8 +24,8 @@ class SendWindow {
     bool probes = false;
   };
 
-  // `sizes` is borrowed. A single entry larger than `bytes_max` is sent alone.
-  SendWindow(const LogSizes& sizes, uint64_t bytes_max) : sizes_(sizes), bytes_max_(bytes_max) {}
+  // `log` is borrowed. A single entry larger than `bytes_max` is sent alone.
+  SendWindow(const RaftLog& log, uint64_t bytes_max) : log_(log), bytes_max_(bytes_max) {}
 
   // How many of the message's entries are sent now.
   uint64_t Admit(const Append& append, uint64_t now_ms);
@@ -39,7 +39,7 @@ class SendWindow {
     uint64_t heartbeat_ms = 0;
   };
 
-  const LogSizes& sizes_;
+  const RaftLog& log_;
   const uint64_t bytes_max_;
   std::map<uint64_t, Follower> followers_;
 };

@@ -7,31 +7,32 @@ namespace {
 
 constexpr uint64_t kWindowBytes = uint64_t{1} << 20;
 
-LogSizes EntriesOf(uint64_t bytes) {
-  LogSizes sizes;
-  for (int i = 0; i < 300; ++i) sizes.Append(1, bytes);
-  return sizes;
+RaftLog EntriesOf(uint64_t bytes) {
+  RaftLog log;
+  for (uint64_t index = 1; index <= 300; ++index)
+    log.Append({index, 1, EntryType::kCommand, bytes, nullptr});
+  return log;
 }
 
 TEST(SendWindow, LetsSmallEntriesPass) {
-  const LogSizes sizes = EntriesOf(100);
-  SendWindow window(sizes, kWindowBytes);
+  const RaftLog log = EntriesOf(100);
+  SendWindow window(log, kWindowBytes);
   const SendWindow::Append append = {.to = 2, .previous_index = 9, .count = 256, .match_index = 9};
   EXPECT_EQ(window.Admit(append, 0), 256);
   EXPECT_FALSE(window.TakeHeartbeat(append, 1000, 50));
 }
 
 TEST(SendWindow, CountsWhatIsInFlight) {
-  const LogSizes sizes = EntriesOf(kWindowBytes / 4);
-  SendWindow window(sizes, kWindowBytes);
+  const RaftLog log = EntriesOf(kWindowBytes / 4);
+  SendWindow window(log, kWindowBytes);
   EXPECT_EQ(window.Admit({.to = 2, .previous_index = 9, .count = 99, .match_index = 9}, 0), 4);
   EXPECT_EQ(window.Admit({.to = 2, .previous_index = 13, .count = 99, .match_index = 9}, 0), 0);
   EXPECT_EQ(window.Admit({.to = 2, .previous_index = 13, .count = 99, .match_index = 10}, 0), 1);
 }
 
 TEST(SendWindow, SendsAnOversizedEntryAloneWithHeartbeatsBesideIt) {
-  const LogSizes sizes = EntriesOf(10 * kWindowBytes);
-  SendWindow window(sizes, kWindowBytes);
+  const RaftLog log = EntriesOf(10 * kWindowBytes);
+  SendWindow window(log, kWindowBytes);
   EXPECT_EQ(window.Admit({.to = 2, .previous_index = 9, .count = 99, .match_index = 9}, 0), 1);
   const SendWindow::Append heartbeat = {.to = 2, .previous_index = 10, .match_index = 9};
   EXPECT_TRUE(window.TakeHeartbeat(heartbeat, 1000, 50));
@@ -40,8 +41,8 @@ TEST(SendWindow, SendsAnOversizedEntryAloneWithHeartbeatsBesideIt) {
 }
 
 TEST(SendWindow, RepeatsALargeProbeOnlyWhenItCouldHaveArrived) {
-  const LogSizes sizes = EntriesOf(2'000'000);
-  SendWindow window(sizes, kWindowBytes);
+  const RaftLog log = EntriesOf(2'000'000);
+  SendWindow window(log, kWindowBytes);
   SendWindow::Append probe = {
       .to = 2, .previous_index = 9, .count = 99, .match_index = 9, .probes = true};
   EXPECT_EQ(window.Admit(probe, 1000), 1);
@@ -53,8 +54,8 @@ TEST(SendWindow, RepeatsALargeProbeOnlyWhenItCouldHaveArrived) {
 }
 
 TEST(SendWindow, DoesNotProbeWithALargeEntryThatIsInFlight) {
-  const LogSizes sizes = EntriesOf(2'000'000);
-  SendWindow window(sizes, kWindowBytes);
+  const RaftLog log = EntriesOf(2'000'000);
+  SendWindow window(log, kWindowBytes);
   SendWindow::Append append = {.to = 2, .previous_index = 9, .count = 1, .match_index = 9};
   EXPECT_EQ(window.Admit(append, 1000), 1);
   append.probes = true;

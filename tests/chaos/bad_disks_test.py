@@ -1,9 +1,6 @@
-"""Servers on disks and kernels that lack what libraft expects, or that damage what it wrote."""
-import contextlib
-import os
+"""Servers on disks and kernels that lack common features, fill up, or damage what was written."""
 import pathlib
 import subprocess
-import sys
 import tempfile
 import unittest
 
@@ -11,17 +8,7 @@ from tests.support import namespace
 
 namespace.enter()
 from tests import support
-from tests.support import Cluster, until
-
-# Runs its arguments with one system call failing with ENOSYS, as in a sandbox.
-WITHOUT_CALL = """
-import ctypes, os, struct, sys
-steps = [(0x20, 0, 0, 0), (0x15, 0, 1, int(sys.argv[1])), (0x06, 0, 0, 0x50000 | 38), (0x06, 0, 0, 0x7fff0000)]
-code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
-assert ctypes.CDLL(None).prctl(22, 2, struct.pack("HP", len(steps), ctypes.addressof(code)), 0, 0) == 0
-os.execv(sys.argv[2], sys.argv[2:])
-"""
-IO_SETUP, IO_SUBMIT = {"x86_64": (206, 209), "aarch64": (0, 2)}[os.uname().machine]
+from tests.support import Cluster, disks, until
 
 
 class BadDisks(unittest.TestCase):
@@ -38,21 +25,12 @@ class BadDisks(unittest.TestCase):
         self.cluster.wait_ready()
         return self.cluster[0]
 
-    def assert_keeps_writes(self, server):
+    def test_a_server_runs_on_a_file_system_without_sizes_or_fallocate(self):
+        server = self.alone(data_dir=str(self.mounted("-t", "ramfs")))
         self.assertEqual(server.catalog_register("web", 7), 200)
         server.kill()
         server.start()
         until(lambda: server.port_of("web") == 7, "it has the service again")
-
-    def test_a_server_runs_without_direct_io(self):
-        self.assert_keeps_writes(self.alone(data_dir=str(self.mounted("-t", "ramfs"))))
-
-    def test_a_server_runs_without_kernel_aio(self):
-        for call in IO_SETUP, IO_SUBMIT:
-            with self.subTest(call=call):
-                server = self.alone([sys.executable, "-c", WITHOUT_CALL, str(call)])
-                self.assert_keeps_writes(server)
-                self.assertIn("instead of AIO", server.log())
 
     def test_a_server_writes_snapshots_without_proc(self):
         hide = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /proc && exec "$@"', "sh"]
@@ -61,23 +39,22 @@ class BadDisks(unittest.TestCase):
             self.assertEqual(server.catalog_register("web", port), 200)
         until(lambda: list(server.folder.rglob("snapshot-*")), "a snapshot is written")
 
-    def test_a_server_with_a_full_disk_says_why_it_has_no_snapshot_and_stops(self):
+    def test_a_server_with_a_full_disk_says_so_and_stops(self):
         folder = self.mounted("-t", "tmpfs", "-o", "size=96m")
         server = self.alone(data_dir=str(folder), raft_snapshot_threshold=20)
-        until(lambda: len(list(folder.rglob("open-*"))) == 3, "its segments are prepared")
-
-        def fill():
-            with open(folder / "ballast", "ab", buffering=0) as file, contextlib.suppress(OSError):
-                while file.write(bytes(1 << 20)):
-                    pass
-        fill()
-        for port in range(25):
+        for port in range(5):
             self.assertEqual(server.catalog_register("web", port), 200)
-        until(lambda: "not enough space" in server.log(), "the log has the cause")
+
+        def is_full():
+            disks.fill(folder)  # Again after the server has given up its reserve.
+            return server.catalog_register("web", 6) != 200
+        until(is_full, "changes are refused")
+        until(lambda: "Cannot write the Raft log to disk" in server.log(), "the log has the cause")
+        disks.fill(folder)
         self.assertEqual(server.ask("PUT", "/v1/agent/service/register", {"Name": "db"}).status, 500)
         self.assertRegex(support.unwrapped(server.cli("status")[1]), "could not be stored")
         self.assertIn(server.stop(seconds=support.STOP_SECONDS), (0, 1))
-        fill()  # The stop has freed the unused segments.
+        disks.fill(folder)
         server.start()
         until(lambda: "This server is running as a client until" in
                           support.unwrapped(server.cli("status")[1]).partition("NOT healthy:")[2], "status names the disk")
@@ -92,7 +69,7 @@ class BadDisks(unittest.TestCase):
         for port in range(150):
             self.assertEqual(leader.catalog_register("web", port), 200)
         until(lambda: leader.metric("pharos_raft_snapshots_taken_total") == 1, "a snapshot is written")
-        snapshot, = (file for file in leader.folder.rglob("snapshot-*") if file.suffix != ".meta")
+        snapshot, = until(lambda: list(leader.folder.rglob("snapshot-*")), "it is stored")
         data = bytearray(snapshot.read_bytes())
         data[len(data) // 2] ^= 1
         snapshot.write_bytes(data)

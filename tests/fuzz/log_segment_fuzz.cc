@@ -1,12 +1,19 @@
-// The open segments of a log as a disk gives them back.
+// The segments of a log from before 0.3.0, as a disk gives them back.
 #include <cstddef>
 #include <cstdint>
 
 #include "base/check.h"
 #include "cluster/raft/log_segment.h"
+#include "cluster/raft/raft_configuration.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  const auto state = pharos::cluster::InspectSegment({data, size});
-  CHECK(state.end_octets <= size);
+  const std::string_view bytes(reinterpret_cast<const char*>(data), size);
+  size_t total = 0;
+  for (const auto& entry : pharos::cluster::ParseSegment(bytes).entries) total += entry.size;
+  CHECK(total <= size);
+  if (const auto servers = pharos::cluster::DecodeConfiguration(bytes)) {
+    CHECK(pharos::cluster::DecodeConfiguration(pharos::cluster::EncodeConfiguration(*servers)) ==
+          servers);
+  }
   return 0;
 }

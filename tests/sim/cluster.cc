@@ -143,8 +143,7 @@ void Cluster::Crash(Server& server) {
   if (server.node().engine().counters().messages_invalid > 0) {
     Fail(absl::StrFormat("server %d took a peer's message for invalid", server.number()));
   }
-  server.Stop(random_.Below(static_cast<uint32_t>(server.disk().unwritten()) + 1),
-              random_.Below(2) == 0);
+  server.Stop(random_.Below(2) == 0, random_.Below(2) == 0);
   if (!server.is_silent()) {
     for (Server* other : Wanted()) {
       At(Delay(), [other, id = server.id(), incarnation = other->incarnation()] {
@@ -192,7 +191,7 @@ void Cluster::DoFault() {
       return;
     case 8:
       one.SetSlowDisk(random_.Below(2) == 0);
-      if (one.is_up()) one.disk().SetCapacity(random_.Below(2) == 0 ? 0 : 32'768);
+      if (one.is_up()) one.disk().SetFreeKilobytes(random_.Below(2) == 0 ? 0 : 32'768);
       return;
     default:
       one.JumpClock(random_.Below(2'000));
@@ -205,7 +204,7 @@ void Cluster::Heal() {
   drop_ = duplicate_ = 0;
   for (const auto& server : servers_) {
     server->SetSlowDisk(false);
-    if (server->is_up()) server->disk().SetCapacity(32'768);
+    if (server->is_up()) server->disk().SetFreeKilobytes(32'768);
     StartServer(*server);
   }
 }

@@ -98,13 +98,11 @@ void Cluster::CheckMembership() {
 // Raft, section 5.3: an entry of the same index and term is the same everywhere, and so is what
 // stands before it. The latter follows when the entry before it is of the same term everywhere.
 void Cluster::CheckLog(const Server& server) {
-  const cluster::MemoryDiskContent& content = server.content();
   auto& log_at = records_[server.cluster_id].log_at;
   uint64_t previous_term = 0;  // Not known.
-  for (size_t i = 0; i < content.entries.size(); ++i) {
-    const cluster::MemoryDiskContent::Entry& entry = content.entries[i];
-    const uint64_t index = content.start_index + i;
-    const Records::LogEntry seen{.hash = std::hash<std::string>()(entry.data),
+  for (const cluster::LogEntry& entry : server.content().entries) {
+    const uint64_t index = entry.index;
+    const Records::LogEntry seen{.hash = std::hash<std::string>()(*entry.data),
                                  .after_term = previous_term};
     Records::LogEntry& known = log_at.try_emplace({index, entry.term}, seen).first->second;
     if (known.after_term == 0) known.after_term = seen.after_term;

@@ -168,11 +168,11 @@ void Cluster::Recover() {
   const std::vector<Server*> wanted = Wanted();
   for (Server* server : wanted) Crash(*server);
   Server& survivor = **std::ranges::max_element(wanted, {}, [](const Server* server) {
-    const cluster::MemoryDiskContent& log = server->content();
+    const cluster::LogState& log = server->content();
     const uint64_t term = !log.entries.empty() ? log.entries.back().term
                           : log.snapshot       ? log.snapshot->term
                                                : 0;
-    return std::pair(term, log.start_index + log.entries.size());
+    return std::pair(term, log.last_index);
   });
   survivor.Recover();
   cluster_id_ = survivor.cluster_id;

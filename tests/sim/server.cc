@@ -22,7 +22,7 @@ Cluster::Server::Server(Cluster& cluster, int number) : cluster_(cluster), numbe
 }
 
 Cluster::Server::~Server() {
-  if (node_ != nullptr) Stop(0);
+  if (node_ != nullptr) Stop(false);
 }
 
 void Cluster::Server::Start() {
@@ -41,12 +41,10 @@ void Cluster::Server::Start() {
                       cluster_.CheckLog(*this);
                       node_->Settle();
                     });
-      },
-      cluster_.random_.Next());
+      });
   cluster::RaftNodeOptions options;
   options.self = self;
   options.engine = {.id = id(),
-                    .address = cluster::EncodeServerAddress(self),
                     .election_timeout_ms = 500,
                     .heartbeat_ms = kHeartbeatMs,
                     .snapshot_entries = 40,
@@ -58,15 +56,14 @@ void Cluster::Server::Start() {
   options.seed = cluster_.random_.Next();
   cluster::RaftNodeHost& host = *this;
   node_ = std::make_unique<cluster::RaftNode>(options, *disk_, host);
-  if (id() == 1 && content_.term == 0) CHECK(node_->Bootstrap().ok());
-  CHECK(node_->Start().ok());
+  CHECK(node_->Start(id() == 1).ok());
 }
 
-void Cluster::Server::Stop(size_t written, bool silently) {
+void Cluster::Server::Stop(bool after_write, bool silently) {
   is_silent_ = silently;
   down_since_us_ = cluster_.now_us_;
   peak_size_ = node_->peak_size();
-  disk_->Crash(written);
+  disk_->Crash(after_write);
   // What ran elsewhere is over; the engine waits for it.
   auto node = std::move(node_);
   node_ = nullptr;
@@ -95,13 +92,10 @@ void Cluster::Server::Wipe() {
 void Cluster::Server::Recover() {
   peak_size_ = 0;
   cluster_id = cluster::RecoveredClusterId(cluster_id, cluster_.WallTime());
-  cluster::MemoryDisk disk(
-      &content_, [] { return 0; }, [](const std::function<void()>&) {}, 0);
-  absl::Status recovered = absl::UnknownError("not finished");
-  cluster::RecoverLog(disk, self, cluster_id,
-                      [&](const absl::Status& status) { recovered = status; });
-  disk.Finish();
-  if (!recovered.ok()) cluster_.Fail("the recovery failed: " + recovered.ToString());
+  absl::StatusOr<cluster::LogState> recovered = cluster::RecoverLog(content_, self, cluster_id, "");
+  if (!recovered.ok())
+    return cluster_.Fail("the recovery failed: " + recovered.status().ToString());
+  content_ = *std::move(recovered);
 }
 
 bool Cluster::Server::Admits(const Server& peer) {
@@ -131,14 +125,12 @@ bool Cluster::Server::Reaches(uint64_t to) {
 }
 
 void Cluster::Server::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
-                                     std::shared_ptr<const cluster::RaftBuffer> data) {
+                                     std::shared_ptr<const Blob> image) {
   if (node_ == nullptr) return;
   const uint64_t delay = 10 * kMs + cluster_.random_.Below(400 * kMs);
   if (Server* const other = Find(to)) {
-    cluster_.Transmit(*this, *other, delay, [from = id(), info, data](cluster::RaftNode& node) {
-      cluster::RaftBuffer copy(data->size());
-      std::copy(data->data(), data->data() + data->size(), copy.data());
-      node.ReceiveSnapshot(from, info, std::move(copy));
+    cluster_.Transmit(*this, *other, delay, [from = id(), info, image](cluster::RaftNode& node) {
+      node.ReceiveSnapshot(from, info, std::make_shared<Blob>(*image->Read(0, image->size())));
     });
   }
   cluster_.At(delay + kMs, [this, to, incarnation = incarnation_] {

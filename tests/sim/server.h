@@ -32,14 +32,14 @@ class Cluster::Server : public cluster::RaftNodeHost {
   cluster::RaftNode& node() { return *node_; }
   uint64_t incarnation() const { return incarnation_; }
   cluster::MemoryDisk& disk() { return *disk_; }
-  const cluster::MemoryDiskContent& content() const { return content_; }
+  const cluster::LogState& content() const { return content_; }
   void JumpClock(uint64_t ms) { clock_ahead_ms_ += ms; }
   void SetSlowDisk(bool slow) { slow_disk_ = slow; }
 
   void Start();
-  // The machine goes down with `written` of what it was about to write on its disk. Silently, the
+  // The machine goes down before or after the write that is under way. Silently, the
   // others do not notice; else their connections to it end.
-  void Stop(size_t written, bool silently = true);
+  void Stop(bool after_write, bool silently = true);
   // While it is down: empties the log, which gives it a new Raft ID.
   void Wipe();
   // While it is down: `operator raft recover`.
@@ -55,13 +55,14 @@ class Cluster::Server : public cluster::RaftNodeHost {
   bool SendTo(uint64_t to, peer::v1::Message message) override;
   bool Reaches(uint64_t to) override;
   void SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
-                      std::shared_ptr<const cluster::RaftBuffer> data) override;
+                      std::shared_ptr<const Blob> image) override;
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override;
   void OnPublished(const registry::Changes&) override {}
   void OnClusterId(const std::string& id) override;
   std::string NewClusterId() override { return "cluster"; }
   void OnApplied(uint64_t index, Octets entry) override;
   void OnDiverged(uint64_t index) override;
+  void OnDiskFailure(const absl::Status& status) override { OnFatal(status.ToString()); }
   [[noreturn]] void OnFatal(const std::string& why) override;
 
   // The machine with that Raft ID, if it is where this server thinks it is; else null.
@@ -77,7 +78,7 @@ class Cluster::Server : public cluster::RaftNodeHost {
   bool slow_disk_ = false;
   bool is_silent_ = false;
   bool discards_log_ = false;  // At the next start.
-  cluster::MemoryDiskContent content_;
+  cluster::LogState content_;
   std::unique_ptr<cluster::MemoryDisk> disk_;
   std::unique_ptr<cluster::RaftNode> node_;
   std::deque<std::pair<std::function<void()>, std::function<void()>>> elsewhere_;

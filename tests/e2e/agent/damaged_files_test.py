@@ -5,24 +5,11 @@ import shutil
 import unittest
 
 from tests import support
-from tests.support import Cluster, namespace, secured, until
+from tests.support import Cluster, disks, namespace, secured, until
 from tests.support.secured import CLIENT_IP, SERVER_IP, SERVER_NAME, VERIFY
 
 ADDRESS = "192.0.2.10"
-
-
-def flip(path):
-    """In an address if there is one, so that the file stays well-formed."""
-    content = bytearray(path.read_bytes())
-    found = content.find(ADDRESS.encode())
-    content[found + len(ADDRESS) - 1 if found >= 0 else len(content) // 2] ^= 1
-    path.write_bytes(content)
-
-
-DAMAGES = {"emptied": lambda path: path.write_bytes(b""),
-           "truncated": lambda path: path.write_bytes(path.read_bytes()[:path.stat().st_size // 2]),
-           "flipped": flip,
-           "removed": lambda path: path.unlink()}
+DAMAGES = disks.damages(ADDRESS)  # A file with another address is still well-formed.
 
 
 def files_in(folder):

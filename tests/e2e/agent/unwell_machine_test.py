@@ -12,6 +12,7 @@ import unittest
 
 from tests import support
 from tests.support import Agent, Cluster, namespace, until
+from tests.support.disks import fill
 
 
 @contextlib.contextmanager
@@ -23,15 +24,6 @@ def disk(options):
             yield pathlib.Path(folder)
         finally:
             subprocess.run(["umount", "-l", folder], check=True)
-
-
-def fill(folder):
-    """Leaves no room; returns the file that takes it."""
-    ballast = folder / "ballast"
-    with open(ballast, "wb", buffering=0) as file, contextlib.suppress(OSError):
-        while file.write(b"\0" * 65536):
-            pass
-    return ballast
 
 
 def troubles(agent):
@@ -91,19 +83,19 @@ class Disks(unittest.TestCase):
             cluster.wait_ready()
             self.assertIn("late", server.get("/v1/agent/services"))
 
-    def test_a_server_whose_log_is_damaged_answers_from_the_others(self):
+    def test_a_server_that_has_lost_its_identity_answers_from_the_others(self):
         with Cluster.of_servers(3) as cluster:
             self.assertEqual(cluster[0].catalog_register("web", 1), 200)
             server = cluster[2]
             server.kill()
             raft = server.folder / "data" / "raft"
-            for metadata in (raft / "log").glob("metadata?"):
-                metadata.write_bytes(bytes(32))
+            for identity in raft.rglob("server.json"):
+                identity.write_bytes(bytes(32))
             (server.folder / "data" / "node-id").write_bytes(b"")
             server.start()
             until(lambda: server.dig("web.service.consul").answer, "it answers")
             damaged, = (what for what in troubles(server) if "data are damaged" in what)
-            self.assertIn("metadata1", troubles(server)[damaged])
+            self.assertIn("server.json", troubles(server)[damaged])
             server.stop()
             raft.rename(server.folder / "damaged")
             server.start()
@@ -155,7 +147,7 @@ class Disks(unittest.TestCase):
                 full = cluster.leader()
                 ballast = fill(folders[full.number])
                 other = cluster[(full.number + 1) % 3]
-                # The log goes on in parts that were made while there was room; these are used up.
+                # Uses up the space that the log has reserved.
                 padding = {f"padding-{i}": "x" * 500 for i in range(60)}
                 number = 0
 
@@ -170,7 +162,7 @@ class Disks(unittest.TestCase):
                 until(led_by_another, "another server leads", 60)
                 self.assertEqual(other.catalog_register("web", 2), 200)
                 self.assertTrue(full.dig("web.service.consul").answer)
-                self.assertIn("Cannot write the Raft log to disk", troubles(full))
+                self.assertIn("The disk that holds the Raft log is nearly full", troubles(full))
                 ballast.unlink()
                 until(lambda: full.port_of("web", "stale") == 2, "it follows", 30)
                 until(lambda: troubles(full) == {}, "nothing is amiss", 30)

@@ -1,9 +1,12 @@
 """Bytes that are not UTF-8 never make the Raft log, or a message between agents, unreadable."""
+import contextlib
 import socket
+import sqlite3
 import struct
 import subprocess
 import tempfile
 import unittest
+import zlib
 
 from tests import support
 from tests.support import Cluster, until, wire
@@ -26,29 +29,15 @@ def notes(agent, node):
             for check in agent.get(f"/v1/health/node/{node}?stale&token={ROOT_TOKEN}")}
 
 
-def segment_crc(data):
-    crc = 0
-    for byte in data:
-        crc ^= byte << 24
-        for _ in range(8):
-            crc = (crc << 1 ^ (0x04c11db7 if crc >> 31 else 0)) & 0xffffffff
-    return crc
-
-
 def replace_in_log(server, old, new):
-    """Rewrites the entries in libraft's open segments. Returns how often `old` was found."""
+    """Rewrites a stopped server's entries (cluster/raft/log_database.h). Returns how often `old` was found."""
     found = 0
-    for path in server.folder.glob("data/raft/log/open-*"):
-        segment = bytearray(path.read_bytes())
-        at = 8
-        while count := int.from_bytes(segment[at + 8:at + 16], "little"):
-            begin = at + 16 + 16 * count
-            end = begin + sum(size for (size,) in struct.iter_unpack("<12xI", segment[at + 16:begin]))
-            found += segment[begin:end].count(old)
-            segment[begin:end] = segment[begin:end].replace(old, new)
-            struct.pack_into("<I", segment, at + 4, segment_crc(segment[begin:end]))
-            at = end
-        path.write_bytes(segment)
+    with contextlib.closing(sqlite3.connect(server.folder / "data/raft/log/log.db")) as log, log:
+        for *header, data in log.execute("SELECT log_index, term, type, data FROM entries").fetchall():
+            found += data.count(old)
+            edited = data.replace(old, new)
+            log.execute("UPDATE entries SET checksum = ?, data = ? WHERE log_index = ?",
+                        (zlib.crc32(struct.pack("<3Q", *header) + edited), edited, header[0]))
     return found
 
 

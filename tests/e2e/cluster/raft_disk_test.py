@@ -6,15 +6,15 @@ import tempfile
 import unittest
 
 from tests import support
-from tests.support import Cluster, until
+from tests.support import Cluster, disks, until
 
 
 class FailingDisk(unittest.TestCase):
-    def test_a_server_whose_disk_fails_stops_and_the_others_go_on(self):
+    def test_a_server_whose_disk_fails_runs_as_a_client_until_it_works_again(self):
         with tempfile.TemporaryDirectory() as folder:
             library, flag = f"{folder}/eio.so", pathlib.Path(folder) / "eio"
             subprocess.run(["gcc", "-shared", "-fPIC", "-o", library,
-                            str(support.ROOT / "tests/support/eio.c"), "-ldl"], check=True)
+                            str(support.ROOT / "tests/support/eio.c")], check=True)
             with Cluster.of_servers(3, start=False) as cluster:
                 failing = cluster[0]
                 failing.env = {"LD_PRELOAD": library, "EIO_FILE": str(flag)}
@@ -25,36 +25,15 @@ class FailingDisk(unittest.TestCase):
                 flag.touch()
                 others = [cluster[1], cluster[2]]
                 until(lambda: others[0].catalog_register("web", 2) == 200, "changes are taken")
-                self.assertEqual(failing.wait_exit(20), 1)
-                self.assertIn("a write to the Raft log failed", failing.log())
+                until(lambda: "running as a client until" in failing.log(), "it leaves Raft")
+                self.assertIn("Input/output error", failing.log())
                 for port in range(3, 20):
-                    self.assertEqual(others[port % 2].catalog_register("web", port), 200)
+                    until(lambda: others[port % 2].catalog_register("web", port) == 200, "changes are taken")
+                until(lambda: failing.dig("web.service.consul", "SRV").rdata()[0].split()[2] == "19", "its answers follow")
                 flag.unlink()
-                failing.start()
+                until(lambda: failing.get("agent/self")["Config"]["Server"], "it is a server again", 90)
                 cluster.wait_ready(30)
                 self.assertEqual(failing.port_of("web"), 19)
-
-
-class NoNamelessFiles(unittest.TestCase):
-    def test_snapshots_are_written_and_read_all_the_same(self):
-        with tempfile.TemporaryDirectory() as folder:
-            library = f"{folder}/no_tmpfile.so"
-            subprocess.run(["gcc", "-shared", "-fPIC", "-o", library,
-                            str(support.ROOT / "tests/support/no_tmpfile.c"), "-ldl"], check=True)
-            with Cluster.of_servers(1, start=False, config={"raft_snapshot_threshold": 16,
-                                                         "raft_trailing_logs": 4}) as cluster:
-                server = cluster[0]
-                server.env = {"LD_PRELOAD": library}
-                server.start()
-                cluster.wait_ready()
-                log = server.folder / "data" / "raft" / "log"
-                for port in range(1, 60):
-                    self.assertEqual(server.catalog_register("web", port), 200)
-                until(lambda: list(log.glob("snapshot-*.meta")), "a snapshot is there")
-                server.kill()
-                server.start()
-                until(lambda: server.port_of("web") == 59, "what was written is there")
-                self.assertEqual(list(log.glob("tmp-*")), [])
 
 
 class RecoveredByRoot(unittest.TestCase):
@@ -85,41 +64,19 @@ class RecoveredByRoot(unittest.TestCase):
 
 class FullDisk(unittest.TestCase):
     def test_changes_are_refused_while_the_disk_is_full_and_taken_again_later(self):
-        with tempfile.TemporaryDirectory() as folder:
-            image, mount = f"{folder}/image", f"{folder}/mount"
-            os.mkdir(mount)
-            subprocess.run(["truncate", "-s", "120M", image], check=True)
-            subprocess.run(["mkfs.ext4", "-q", "-F", image], check=True)
-            if subprocess.run(["mount", "-o", "loop", image, mount], stderr=subprocess.DEVNULL,
-                              check=False).returncode != 0:
-                self.skipTest("mounting takes root and loop devices")
-            try:
-                with Cluster.of_servers(1, start=False, config={"data_dir": f"{mount}/data"}) as cluster:
-                    server = cluster[0]
-                    server.start()
-                    cluster.wait_ready()
-                    self.assertEqual(server.catalog_register("web", 1), 200)
-                    ballast = pathlib.Path(mount) / "ballast"
-                    subprocess.run(["dd", "if=/dev/zero", f"of={ballast}", "bs=1M"],
-                                   stderr=subprocess.DEVNULL, check=False)
-                    padding = {f"padding-{i}": "x" * 500 for i in range(60)}
-                    refused = None
-                    for i in range(8_000):
-                        status, body = server.ask("PUT", "/v1/catalog/register", {
-                            "Node": f"n-{i % 50}", "Address": "10.0.0.1",
-                            "Service": {"Service": "fill", "Port": i % 60000 + 1, "Meta": padding}})
-                        if status != 200:
-                            refused = status, body
-                            break
-                    self.assertIsNotNone(refused, "the disk never got full")
-                    self.assertIn("full", refused[1])
-                    self.assertEqual(server.port_of("web"), 1)
-                    self.assertTrue(support.dig(server.ports["dns"], "web.service.consul").answer)
-                    ballast.unlink()
-                    until(lambda: server.catalog_register("web", 2) == 200, "changes are taken", 30)
-                    self.assertEqual(server.port_of("web"), 2)
-            finally:
-                subprocess.run(["umount", "-l", mount], check=False)
+        if os.geteuid() != 0:
+            self.skipTest("mounting takes root")
+        with disks.Disk() as disk, Cluster.of_servers(1, config={"data_dir": f"{disk.path}/data"}) as cluster:
+            server = cluster[0]
+            self.assertEqual(server.catalog_register("web", 1), 200)
+            ballast = disks.fill(disk.path)
+            refused = until(lambda: (reply := server.ask("PUT", "kv/fill", "x" * 30000)).status != 200 and reply, "a refusal")
+            self.assertIn("full", refused.text)
+            self.assertEqual(server.port_of("web"), 1)
+            self.assertTrue(server.dig("web.service.consul").answer)
+            ballast.unlink()
+            until(lambda: server.catalog_register("web", 2) == 200, "changes are taken", 30)
+            self.assertEqual(server.port_of("web"), 2)
 
 
 if __name__ == "__main__":

@@ -40,27 +40,14 @@ class OneServer(unittest.TestCase):
             cluster.wait_ready()
             self.assertEqual(server.port_of("web"), 80)
 
-    def test_refuses_a_directory_in_use_or_damaged(self):
+    def test_refuses_a_directory_in_use(self):
         with Cluster.of_servers(1) as cluster:
             server = cluster[0]
-            for port in (80, 81, 82):
-                self.assertEqual(server.catalog_register("web", port), 200)
             second = cluster.add_on_ports(0, server.ports, [], 1)
             second.log_path = second.folder / "second-log"
             second.start()
             self.assertNotEqual(second.wait_exit(10), 0)
             self.assertIn("another process is using", second.log())
-            server.kill()
-            log = server.folder / "data" / "raft" / "log"
-            segment = sorted(log.glob("open-*"))[0]
-            octets = bytearray(segment.read_bytes())
-            # The last entries may be a write that was cut short, but not those before.
-            for at in (40, octets.index(b"web")):
-                segment.write_bytes(octets[:at] + b"garbage!" + octets[at + 8:])
-                server.start()
-                self.assertNotEqual(server.wait_exit(10), 0)
-                said = server.log().splitlines()[-1]
-                self.assertRegex(said, "damaged: open-1 is unreadable.*recovery.md")
 
     def test_backup_and_restore(self):
         with Cluster.of_servers(1) as cluster:

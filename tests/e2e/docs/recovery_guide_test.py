@@ -78,7 +78,7 @@ class Recovery(GuideTest):
 
         def damage():
             damaged.stop()
-            for path in (damaged.folder / "data/raft/log").glob("metadata*"):
+            for path in (damaged.folder / "data/raft").rglob("server.json"):
                 path.write_bytes(b"\xff" * 32)
             damaged.start()
             until(lambda: "its data are damaged" in self.status(damaged), "it says so")
@@ -93,7 +93,7 @@ class Recovery(GuideTest):
         odd.start()
         until(lambda: "This server has diverged" in odd.log(), "it notices")
         until(lambda: self.running_servers_are_the_healthy_voters() is self.nothing_is_lost() is None, "it is repaired", 60)
-        self.assertTrue((odd.folder / "data/raft/log.diverged").is_dir())
+        self.assertTrue((odd.folder / "data/raft/log.old").is_dir())
         for server in self.servers[:2]:
             self.assertNotIn("has diverged", server.log())
 

@@ -1,0 +1,171 @@
+// The part of the engine that takes, sends, installs and restores snapshots.
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+#include "base/status_macros.h"
+#include "base/trouble.h"
+#include "cluster/raft/message_checks.h"
+#include "cluster/raft/raft_engine.h"
+#include "cluster/raft/raft_events.h"
+
+namespace pharos::cluster {
+namespace {
+
+constexpr uint64_t kSnapshotRetryMs = 10'000;
+constexpr char kSnapshotFails[] = "Cannot write a snapshot, so the Raft log keeps growing";
+
+}  // namespace
+
+uint64_t RaftEngine::image_bytes() const {
+  return log_.snapshot() == nullptr ? 0 : log_.snapshot()->image->size();
+}
+
+absl::Status RaftEngine::RestoreAtStart() {
+  if (log_.snapshot() == nullptr) return absl::OkStatus();
+  applied_index_ = snapshot_index();
+  {
+    std::vector<std::shared_ptr<const std::string>> owners;
+    std::vector<StoredEntry> earlier;
+    for (uint64_t index = applied_index_;
+         index >= log_.first_index() &&
+         log_.Bytes(index, applied_index_) < EarlierEntries::kBytesMax;
+         --index) {
+      if (log_.at(index).type != EntryType::kCommand) continue;
+      ASSIGN_OR_RETURN(owners.emplace_back(), Read(index));
+      earlier.push_back({index, AsOctets(*owners.back())});
+    }
+    std::ranges::reverse(earlier);
+    host_.OnEarlierEntries(earlier);
+  }
+  return host_.Restore(*log_.snapshot()->image);
+}
+
+void RaftEngine::RequestSnapshot() {
+  wants_snapshot_ = true;
+  snapshot_retry_ms_ = 0;
+}
+
+void RaftEngine::MaybeTakeSnapshot() {
+  if (is_taking_snapshot_) return;
+  const bool is_wanted = std::exchange(wants_snapshot_, false);
+  if (!is_running() || is_installing_) return;
+  const uint64_t entries = applied_index_ - snapshot_index();
+  const bool is_due = is_wanted || entries >= options_.snapshot_entries ||
+                      log_.Bytes(snapshot_index(), applied_index_) >=
+                          std::max(options_.snapshot_bytes, image_bytes() / 2);
+  if (!(replaces_snapshot_ || (is_due && entries > 0)) || NowMs() < snapshot_retry_ms_) return;
+  ImageMaker make_image = host_.TakeImage();
+  if (make_image == nullptr) return;
+  const auto& [configuration_index, servers] = log_.ConfigurationAt(applied_index_);
+  const auto snapshot = std::make_shared<RaftSnapshot>(
+      RaftSnapshot{applied_index_, log_.TermAt(applied_index_), EncodeConfiguration(servers),
+                   configuration_index, nullptr});
+  const auto status = std::make_shared<absl::Status>();
+  const auto write = [snapshot, directory = disk_.directory()](const ImageMaker& make) {
+    ASSIGN_OR_RETURN(snapshot->image, Blob::Temporary(directory));
+    RETURN_IF_ERROR(make(*snapshot->image));
+    return snapshot->image->Sync();
+  };
+  is_taking_snapshot_ = true;
+  host_.RunElsewhere(
+      // The maker pins the state, so it is destroyed as soon as it has run.
+      [status, write, make = std::move(make_image)]() mutable {
+        *status = write(std::exchange(make, nullptr));
+      },
+      [this, snapshot, status] { OnSnapshotTaken(snapshot, *status); });
+}
+
+void RaftEngine::OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot,
+                                 const absl::Status& status) {
+  is_taking_snapshot_ = false;
+  ReportTrouble("agent.raft", kSnapshotFails, status);
+  if (!status.ok()) {
+    ++counters_.snapshots_failed;
+    snapshot_retry_ms_ = NowMs() + kSnapshotRetryMs;
+    return MaybeClose();
+  }
+  ++counters_.snapshots_taken;
+  replaces_snapshot_ = false;
+  const uint64_t index = snapshot->index;
+  uint64_t through = log_.first_index() - 1;
+  if (index > snapshot_index()) {
+    const uint64_t bytes = std::max(options_.trailing_bytes, snapshot->image->size() / 2);
+    // The core needs the last entry of the snapshot, and those that are not stored yet.
+    while (through < std::min(index - 1, log_.stored_index()) &&
+           (index - through > options_.trailing_entries || log_.Bytes(through, index) > bytes)) {
+      ++through;
+    }
+    raft_event event = NewEvent(RAFT_SNAPSHOT);
+    event.snapshot = {MetadataOf(*snapshot), static_cast<unsigned>(index - through)};
+    CHECK(Step(event) == 0);
+  }
+  log_.Compact(snapshot, through);
+  MaybeClose();
+}
+
+void RaftEngine::SendSnapshot(uint64_t to) {
+  if (!log_.is_vote_stored() || replaces_snapshot_ || NowMs() < next_snapshot_ms_[to]) return;
+  next_snapshot_ms_[to] = UINT64_MAX;
+  ++counters_.snapshots_sent;
+  const RaftSnapshot& snapshot = *log_.snapshot();
+  peer::v1::InstallSnapshot info;
+  info.set_term(term());
+  info.set_last_index(snapshot.index);
+  info.set_last_term(snapshot.term);
+  info.set_configuration(snapshot.configuration);
+  info.set_configuration_index(snapshot.configuration_index);
+  info.set_octets(snapshot.image->size());
+  host_.SendSnapshot(to, std::move(info), snapshot.image);
+}
+
+// Rejections from before the snapshot arrived may still be on their way.
+void RaftEngine::SnapshotSent(uint64_t to) {
+  next_snapshot_ms_[to] = NowMs() + options_.election_timeout_ms;
+}
+
+bool RaftEngine::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info,
+                                 std::shared_ptr<Blob> image) {
+  if (!is_running()) return false;
+  // A snapshot that is being taken pins the old state, so memory would have to hold two.
+  if (is_taking_snapshot_ || is_installing_) {
+    ++counters_.snapshots_refused;
+    return false;
+  }
+  if (!IsAcceptable(*this, from, info)) {
+    DropInvalid(from);
+    return false;
+  }
+  raft_message message{};  // NOLINT(bugprone-invalid-enum-default-initialization): set below.
+  message.type = RAFT_INSTALL_SNAPSHOT;
+  message.server_id = from;
+  message.server_address = "";
+  message.install_snapshot = {.version = 0,
+                              .term = info.term(),
+                              .last_index = info.last_index(),
+                              .last_term = info.last_term(),
+                              .conf = ToLibraftConfiguration(info.configuration()),
+                              .conf_index = info.configuration_index(),
+                              .data = {}};
+  Deliver(message);
+  if (is_installing_) {
+    log_.Install(std::make_shared<RaftSnapshot>(
+        RaftSnapshot{info.last_index(), info.last_term(), info.configuration(),
+                     info.configuration_index(), std::move(image)}));
+  }
+  ApplyAndAnswer();
+  return true;
+}
+
+void RaftEngine::FinishInstallation() {
+  Fail(host_.Restore(*log_.snapshot()->image));
+  if (!is_running()) return;
+  ++counters_.snapshots_installed;
+  is_installing_ = replaces_snapshot_ = false;
+  applied_index_ = persisted_index_ = snapshot_index();
+  raft_event event = NewEvent(RAFT_PERSISTED_SNAPSHOT);
+  event.persisted_snapshot = {.metadata = MetadataOf(*log_.snapshot()), .offset = 0, .last = true};
+  CHECK(Step(event) == 0);
+}
+
+}  // namespace pharos::cluster
