@@ -1,4 +1,4 @@
-"""Usage: python3 -m bench.lookup [-rounds R] [-build FOLDER] [-only latency|mixes|tcp]
+"""Usage: python3 -m bench.lookup [-rounds R] [-build FOLDER] [-only latency|paced|mixes|tcp]
 
 Measures getaddrinfo through Pharos with and without the kernel cache, dnsmasq, unbound and systemd-resolved, on an idle
 and on a busy machine, with /etc/hosts and the simplest BPF program as limits. Then the share of the `node` and `pod` mixes
@@ -26,6 +26,7 @@ from tests.support import http_client, namespace, over_kernel_cache, veth
 NAME = "web.service.consul"
 ADDRESSES = [f"127.1.0.{number}" for number in (1, 2, 3)]
 LOOKUPS = 5000
+PACED_LOOKUPS, PAUSE_US = 2000, 500
 SOCKETS, KERNEL, FLOOR, HOSTS = "Pharos, sockets", "Pharos, kernel cache", "floor program", "/etc/hosts"
 CHANGES_PER_SECOND, MIX_QUERIES_PER_SECOND, MIX_SECONDS = 100, 10000, 10
 # A Debian that has systemd-resolved, which would change this machine's resolver if it were installed here.
@@ -97,8 +98,9 @@ class Bench:
         yield
         (self.place / "hosts").write_text("127.0.0.1 localhost\n")
 
-    def look_up(self) -> list[float]:
-        return [float(word) for word in subprocess.check_output([self.place / "lookups", NAME, str(LOOKUPS)], text=True).split()]
+    def look_up(self, count: int = LOOKUPS, pause_us: int = 0) -> list[float]:
+        output = subprocess.check_output([self.place / "lookups", NAME, str(count), str(pause_us)], text=True)
+        return [float(word) for word in output.split()]
 
 
 @contextlib.contextmanager
@@ -129,6 +131,18 @@ def measure_latency(bench: Bench, rounds: int) -> None:
         return af_xdp.spread([ours[column] / theirs[column] for ours, theirs in zip(runs[name], runs[other])], ".2f")
     print(f"  Idle median, kernel cache / floor: {ratio(KERNEL, FLOOR, 0)}; goal 1.15")
     print(f"  Busy 99th percentile, sockets / kernel cache: {ratio(SOCKETS, KERNEL, 3)}; goal 10")
+
+
+def measure_paced(bench: Bench, rounds: int) -> None:
+    """A caller that sleeps between lookups is not preempted, so what remains is the wait for the server."""
+    ways: dict[str, Way] = {FLOOR: bench.floor, KERNEL: lambda: bench.agent(kernel_cache=["lo"]), SOCKETS: bench.agent}
+    runs: dict[str, list[list[float]]] = {name: [] for name in ways}
+    for _, (name, way) in itertools.product(range(rounds), ways.items()):
+        with way(), busy_machine():
+            runs[name].append(bench.look_up(PACED_LOOKUPS, PAUSE_US))
+    print(f"On the busy machine, with pauses of {PAUSE_US} microseconds: the median and the 99th percentile.")
+    for name, own in runs.items():
+        print("  {:22}{:14.1f}{:8.1f}".format(name, *map(statistics.median, zip(*own))))
 
 
 @contextlib.contextmanager
@@ -200,7 +214,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(usage=(__doc__ or "").removeprefix("Usage: "))
     parser.add_argument("-rounds", type=int, default=9)
     parser.add_argument("-build", default="build-release")
-    parser.add_argument("-only", choices=["latency", "mixes", "tcp"])
+    parser.add_argument("-only", choices=["latency", "paced", "mixes", "tcp"])
     options = parser.parse_args()
     if os.geteuid() != 0:
         sys.exit("this benchmark needs root")
@@ -209,9 +223,13 @@ def main() -> None:
     namespace.enter()
     namespace.put_empty_over("/run")
     build = support.ROOT / options.build
-    if options.only in (None, "latency"):
+    if options.only in (None, "latency", "paced"):
         with rivals.folder() as place:
-            measure_latency(Bench(build, place), options.rounds)
+            bench = Bench(build, place)
+            if options.only != "paced":
+                measure_latency(bench, options.rounds)
+            if options.only != "latency":
+                measure_paced(bench, options.rounds)
     if options.only in (None, "mixes"):
         print("Answered in the kernel:")
         for name in "node", "pod":

@@ -1,9 +1,10 @@
-// lookups NAME COUNT: calls getaddrinfo COUNT times, and prints the median and the 99th percentile
-// in microseconds.
+// lookups NAME COUNT PAUSE_US: calls getaddrinfo COUNT times, each after a pause, and prints the
+// median and the 99th percentile in microseconds.
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 static int Compare(const void* a, const void* b) {
   const double x = *(const double*)a, y = *(const double*)b;
@@ -17,12 +18,14 @@ static double NowUs(void) {
 }
 
 int main(int argc, char** argv) {
-  const size_t count = argc == 3 ? strtoul(argv[2], NULL, 10) : 0;
+  const size_t count = argc == 4 ? strtoul(argv[2], NULL, 10) : 0;
   double* const took = count == 0 ? NULL : calloc(count, sizeof *took);
-  if (took == NULL) return fputs("usage: lookups NAME COUNT\n", stderr), 2;
+  if (took == NULL) return fputs("usage: lookups NAME COUNT PAUSE_US\n", stderr), 2;
+  const useconds_t pause_us = (useconds_t)strtoul(argv[3], NULL, 10);
   const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
   for (size_t i = 0; i < count; ++i) {
     struct addrinfo* found = NULL;
+    if (pause_us > 0) usleep(pause_us);
     const double began = NowUs();
     const int error = getaddrinfo(argv[1], NULL, &hints, &found);
     took[i] = NowUs() - began;
