@@ -15,9 +15,8 @@ from tests.support import Cluster, until
 KEYS = 160
 VALUE_BYTES = 400_000
 STORE_BYTES = KEYS * VALUE_BYTES
-# What a server's peak memory may grow by in a restore, as a multiple of the store. The Raft log and Raft snapshots
-# are in memory.
-RESTORE_FACTOR = 4
+# What a server's peak memory may grow by in a restore, as a multiple of the store.
+RESTORE_FACTOR = 0.5
 
 
 def value(number, version):
