@@ -127,6 +127,7 @@ gtest = dependency('gtest', version: '>= 1.12', include_type: 'system')
 benchmark = dependency('benchmark', version: '>= 1.7', include_type: 'system')
 
 subdir('base')
+subdir('net')
 subdir('proto')
 subdir('client')
 subdir('registry')

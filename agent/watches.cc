@@ -11,8 +11,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "agent/checks/command.h"
-#include "agent/checks/http_transfer.h"
 #include "base/log.h"
+#include "net/http_transfer.h"
+#include "net/url.h"
 
 namespace pharos::agent {
 namespace {
@@ -40,7 +41,7 @@ WatchResponse AnswerOf(const http::Response& response) {
 }
 
 // What is wrong with the answer of an endpoint that was told of a change; empty: nothing.
-std::string ProblemOf(const HttpReply& reply) {
+std::string ProblemOf(const net::HttpReply& reply) {
   const bool accepted = reply.code >= 200 && reply.code < 300;
   return accepted ? "" : absl::StrFormat("server returned %s", reply.status);
 }
@@ -143,7 +144,7 @@ class Watches::Watch {
   std::string input_;  // For the handler.
   absl::Duration retry_ = kWatchRetryMin;
   std::unique_ptr<CheckCommand> command_;
-  std::unique_ptr<HttpTransfer> transfer_;
+  std::unique_ptr<net::HttpTransfer> transfer_;
 };
 
 void Watches::Watch::Ask() {
@@ -211,33 +212,39 @@ void Watches::Watch::CallCommand() {
 
 void Watches::Watch::CallEndpoint() {
   const WatchHttpHandler& http = definition_.http;
-  HttpRequest request{.url = http.url,
-                      .method = http.method,
-                      .headers = http.headers,
-                      .body = input_,
-                      .tls_skip_verify = http.tls_skip_verify};
+  net::HttpRequest request{.url = http.url,
+                           .method = http.method,
+                           .headers = http.headers,
+                           .body = input_,
+                           .tls_skip_verify = http.tls_skip_verify,
+                           .reply_bytes_max = kOutputOctetsMax,
+                           .truncates_reply = true};
   request.headers.emplace_back("Content-Type: application/json");
   request.headers.push_back(definition_.by_hash ? "X-Consul-ContentHash: " + last_.hash
                                                 : absl::StrCat("X-Consul-Index: ", last_.index));
-  transfer_ = std::make_unique<HttpTransfer>(state_.curl, kOutputOctetsMax);
   timer_.Once(http.timeout, [this] {
     // A status is an answer, however slowly the body comes.
-    const std::optional<HttpReply> reply = transfer_->SoFar();
+    const std::optional<net::HttpReply> reply = transfer_->ReplySoFar();
     TakeEnd(reply ? ProblemOf(*reply) : "timed out");
   });
   state_.tls.ForgetChangedFiles();
-  transfer_->Start(request, state_.tls, [this](const absl::StatusOr<HttpReply>& reply) {
-    timer_.Cancel();
-    if (!reply.ok()) return TakeEnd(std::string(reply.status().message()));
-    TakeEnd(ProblemOf(*reply));
-  });
+  transfer_ =
+      std::make_unique<net::HttpTransfer>(state_.curl, std::move(request), state_.tls,
+                                          [this](const absl::StatusOr<net::HttpReply>& reply) {
+                                            timer_.Cancel();
+                                            if (!reply.ok())
+                                              return TakeEnd(std::string(reply.status().message()));
+                                            TakeEnd(ProblemOf(*reply));
+                                          });
 }
 
 void Watches::Watch::TakeEnd(const std::string& problem) {
   if (!problem.empty()) {
-    PHAROS_LOG(kError, "agent.watch", "Failed to run watch handler: path=%s handler=%s error=%s",
-               definition_.path,
-               definition_.args.empty() ? definition_.http.url : definition_.args.front(), problem);
+    PHAROS_LOG(
+        kError, "agent.watch", "Failed to run watch handler: path=%s handler=%s error=%s",
+        definition_.path,
+        definition_.args.empty() ? net::RedactUrl(definition_.http.url) : definition_.args.front(),
+        problem);
   }
   // In a later turn, as this is called by what ends here.
   timer_.Once(absl::ZeroDuration(), [this] {

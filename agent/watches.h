@@ -7,13 +7,13 @@
 #include <vector>
 
 #include "agent/checks/children.h"
-#include "agent/checks/curl_multi.h"
 #include "agent/config/watch.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/tls_client.h"
 #include "http/api/api.h"
 #include "http/server/server.h"
+#include "net/curl_multi.h"
 
 namespace pharos::agent {
 
@@ -42,7 +42,7 @@ class Watches {
     http::Api& api;
     std::shared_ptr<LoopMailbox> asked;  // Of the API.
     Children children;
-    CurlMulti curl;
+    net::CurlMulti curl;
     TlsClient tls{TlsSettings()};  // With the system's authorities.
     std::vector<std::unique_ptr<Watch>> watches;
   };

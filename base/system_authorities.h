@@ -4,12 +4,7 @@
 
 #include <openssl/types.h>
 
-#include <string>
-
 namespace pharos {
-
-// The first that exists of the distributions' bundles; empty if there is none.
-std::string SystemCaFile();
 
 // SSL_CERT_FILE and SSL_CERT_DIR name others, as in OpenSSL.
 void TrustSystemAuthorities(SSL_CTX* context);

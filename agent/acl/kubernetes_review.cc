@@ -9,6 +9,7 @@
 #include "base/url.h"
 #include "base/utf8.h"
 #include "http/json/json_body.h"
+#include "net/url.h"
 
 namespace pharos::agent {
 namespace {
@@ -17,19 +18,18 @@ namespace {
 absl::StatusOr<nlohmann::json> AskKubernetes(const KubernetesConfig& config,
                                              const std::string& path, std::string body,
                                              const StillWanted& wanted) {
-  DiscoverRequest request;
+  net::HttpRequest request = ProviderRequest(config.host + path);
   request.method = body.empty() ? "GET" : "POST";
-  request.url = config.host + path;
   request.headers = {"Authorization: Bearer " + config.bearer_token,
                      "Content-Type: application/json", "Accept: application/json"};
   request.body = std::move(body);
-  request.authorities = config.authorities;
+  request.ca_pem = config.authorities;
   request.timeout = absl::Seconds(5);
-  ASSIGN_OR_RETURN(const DiscoverReply reply, SendRequest(request, wanted));
+  ASSIGN_OR_RETURN(const net::HttpReply reply, SendRequest(request, wanted));
   absl::StatusOr<nlohmann::json> value = http::ParseJsonBody(reply.body);
-  if (reply.status / 100 == 2 && value.ok()) return value;
+  if (reply.code / 100 == 2 && value.ok()) return value;
   return absl::UnavailableError(absl::StrFormat("%s %s returned status %d: %s", request.method,
-                                                request.url, reply.status,
+                                                net::RedactUrl(request.url), reply.code,
                                                 ToUtf8(reply.body, 256)));
 }
 

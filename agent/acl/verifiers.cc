@@ -14,6 +14,7 @@
 #include "base/mutex.h"
 #include "base/status_macros.h"
 #include "http/json/json_body.h"
+#include "net/url.h"
 
 namespace pharos::agent {
 namespace {
@@ -35,15 +36,15 @@ absl::Status TooManyLogins() {
 
 absl::StatusOr<std::string> FetchDocument(const JwtConfig& config, const std::string& url,
                                           const StillWanted& wanted) {
-  DiscoverRequest request;
-  request.url = url;
-  request.authorities = config.authorities;
+  net::HttpRequest request = ProviderRequest(url);
+  request.ca_pem = config.authorities;
   request.timeout = absl::Seconds(5);
-  ASSIGN_OR_RETURN(DiscoverReply reply, SendRequest(request, wanted));
-  if (reply.status == 200 && reply.body.size() <= kKeySetBytesMax) return std::move(reply.body);
+  request.redirects = net::Redirects::kFollowUnlessTlsIsLost;
+  request.reply_bytes_max = kKeySetBytesMax;
+  ASSIGN_OR_RETURN(net::HttpReply reply, SendRequest(request, wanted));
+  if (reply.code == 200) return std::move(reply.body);
   return absl::UnavailableError(
-      absl::StrFormat("GET %s returned status %d and %d bytes; expected 200 and at most %d bytes",
-                      url, reply.status, reply.body.size(), kKeySetBytesMax));
+      absl::StrFormat("GET %s returned status %d; expected 200", net::RedactUrl(url), reply.code));
 }
 
 // OpenID Connect Discovery 1.0, section 4.
@@ -57,9 +58,9 @@ absl::StatusOr<std::string> FindKeySetUrl(const JwtConfig& config, const StillWa
   if (value.ok())
     http::ObjectReader(*value, "Discovery").String("issuer", issuer).String("jwks_uri", keys);
   if (issuer == config.discovery_url && !keys.empty()) return keys;
-  return absl::UnavailableError(
-      absl::StrFormat("%s has the issuer \"%s\"; expected \"%s\" and a jwks_uri", url,
-                      issuer.substr(0, 256), config.discovery_url));
+  return absl::UnavailableError(absl::StrFormat(
+      "%s has the issuer \"%s\"; expected \"%s\" and a jwks_uri", net::RedactUrl(url),
+      issuer.substr(0, 256), net::RedactUrl(config.discovery_url)));
 }
 
 }  // namespace
@@ -113,7 +114,9 @@ absl::Status Verifiers::FetchKeys(Method& method) {
   ASSIGN_OR_RETURN(const std::string url, FindKeySetUrl(config, wanted));
   ASSIGN_OR_RETURN(const std::string text, FetchDocument(config, url, wanted));
   absl::StatusOr<JwtKeys> keys = JwtKeys::FromKeySet(text);
-  if (!keys.ok()) return absl::UnavailableError(url + ": " + std::string(keys.status().message()));
+  if (!keys.ok())
+    return absl::UnavailableError(net::RedactUrl(url) + ": " +
+                                  std::string(keys.status().message()));
   const MutexLock lock(method.mutex);
   method.keys = std::make_shared<JwtKeys>(*std::move(keys));
   return absl::OkStatus();

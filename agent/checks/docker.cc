@@ -5,10 +5,10 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "agent/checks/docker_stream.h"
-#include "agent/checks/http_transfer.h"
 #include "agent/checks/output.h"
 #include "agent/checks/probe.h"
 #include "base/go_duration.h"
+#include "net/http_transfer.h"
 
 namespace pharos::agent {
 namespace {
@@ -53,12 +53,12 @@ class DockerProbe : public Probe {
     Ask("POST",
         absl::StrFormat("/containers/%s/exec", PathSegment(definition_.docker_container_id)),
         body.dump(-1, ' ', false, Json::error_handler_t::replace), kAnswerOctetsMax, 201,
-        [this](const HttpReply& reply) { TakeCreated(reply); });
+        [this](const net::HttpReply& reply) { TakeCreated(reply); });
     return std::nullopt;
   }
 
  private:
-  void TakeCreated(const HttpReply& reply) {
+  void TakeCreated(const net::HttpReply& reply) {
     const Json answer = Json::parse(reply.body, nullptr, /*allow_exceptions=*/false);
     const auto id = answer.is_object() ? answer.find("Id") : answer.end();
     if (id == answer.end() || !id->is_string()) {
@@ -67,16 +67,16 @@ class DockerProbe : public Probe {
     }
     exec_id_ = PathSegment(id->get_ref<const std::string&>());
     Ask("POST", absl::StrFormat("/exec/%s/start", exec_id_), R"({"Detach":false,"Tty":false})",
-        kPrintedOctetsMax, 200, [this](const HttpReply& started) { TakeStarted(started); });
+        kPrintedOctetsMax, 200, [this](const net::HttpReply& started) { TakeStarted(started); });
   }
 
-  void TakeStarted(const HttpReply& reply) {
+  void TakeStarted(const net::HttpReply& reply) {
     output_.Add(ReadDockerStream(reply.body));
     Ask("GET", absl::StrFormat("/exec/%s/json", exec_id_), "", kAnswerOctetsMax, 200,
-        [this](const HttpReply& inspected) { TakeInspected(inspected); });
+        [this](const net::HttpReply& inspected) { TakeInspected(inspected); });
   }
 
-  void TakeInspected(const HttpReply& reply) {
+  void TakeInspected(const net::HttpReply& reply) {
     const Json answer = Json::parse(reply.body, nullptr, /*allow_exceptions=*/false);
     const auto code = answer.is_object() ? answer.find("ExitCode") : answer.end();
     if (code == answer.end() || !code->is_number_integer()) {
@@ -92,33 +92,35 @@ class DockerProbe : public Probe {
 
   // Asks the daemon; `next` gets the answer if its code is `want`, else the run is over.
   void Ask(const std::string& method, const std::string& path, const std::string& body,
-           size_t octets_max, int want, std::function<void(const HttpReply&)> next) {
+           size_t octets_max, int want, std::function<void(const net::HttpReply&)> next) {
     // Without a version in its path, a request is of the daemon's own: each daemon refuses versions
     // that are too old for it, or too new.
-    HttpRequest request{.url = "http://docker" + path,
-                        .method = method,
-                        .headers = {"User-Agent: " + context_.options.user_agent},
-                        .body = body,
-                        .unix_socket = context_.options.docker_socket};
+    net::HttpRequest request{.url = "http://docker" + path,
+                             .method = method,
+                             .headers = {"User-Agent: " + context_.options.user_agent},
+                             .body = body,
+                             .unix_socket = context_.options.docker_socket,
+                             .reply_bytes_max = octets_max,
+                             .truncates_reply = true};
     if (constexpr std::string_view kTcp = "tcp://"; request.unix_socket.starts_with(kTcp)) {
       request.url = "http://" + std::exchange(request.unix_socket, "").substr(kTcp.size()) + path;
     }
     if (!body.empty()) request.headers.emplace_back("Content-Type: application/json");
     // The transfer before this one is ending, in whose callback we are: it is kept until then.
     last_transfer_ = std::move(transfer_);
-    transfer_ = std::make_unique<HttpTransfer>(context_.curl, octets_max);
-    transfer_->Start(request, context_.tls,
-                     [this, want, then = std::move(next)](const absl::StatusOr<HttpReply>& reply) {
-                       if (!reply.ok()) {
-                         FinishCritical(reply.status().message());
-                       } else if (!reply->cut.empty()) {
-                         FinishCritical(reply->cut);
-                       } else if (reply->code != want) {
-                         FinishCritical(absl::StrFormat("%s: %s", reply->status, reply->body));
-                       } else {
-                         then(*reply);
-                       }
-                     });
+    transfer_ = std::make_unique<net::HttpTransfer>(
+        context_.curl, std::move(request), context_.tls,
+        [this, want, then = std::move(next)](const absl::StatusOr<net::HttpReply>& reply) {
+          if (!reply.ok()) {
+            FinishCritical(reply.status().message());
+          } else if (!reply->cut.empty()) {
+            FinishCritical(reply->cut);
+          } else if (reply->code != want) {
+            FinishCritical(absl::StrFormat("%s: %s", reply->status, reply->body));
+          } else {
+            then(*reply);
+          }
+        });
   }
 
   void FinishCritical(absl::string_view why) {
@@ -130,7 +132,7 @@ class DockerProbe : public Probe {
   const CheckDefinition& definition_;
   std::string exec_id_;
   OutputTail output_;
-  std::unique_ptr<HttpTransfer> transfer_, last_transfer_;
+  std::unique_ptr<net::HttpTransfer> transfer_, last_transfer_;
 };
 
 }  // namespace

@@ -4,16 +4,14 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
-#include "agent/checks/http_target.h"
-#include "agent/checks/http_transfer.h"
 #include "agent/checks/probe.h"
+#include "net/http_transfer.h"
+#include "net/url.h"
 
 namespace pharos::agent {
 namespace {
 
 using registry::Health;
-
-constexpr int kRedirectsMax = 10;
 
 Health HealthOf(int code) {
   if (code >= 200 && code <= 299) return Health::kPassing;
@@ -38,8 +36,8 @@ class HttpProbe : public Probe {
 
   ProbeResult TimedOut(absl::Duration) override {
     // The status is what is judged: a body that comes slowly, or never ends, changes nothing in it.
-    const std::optional<HttpReply> reply = transfer_->SoFar();
-    if (reply && !Follows(*reply)) return Judge(*reply);
+    const std::optional<net::HttpReply> reply = transfer_->ReplySoFar();
+    if (reply) return Judge(*reply);
     return Failure("context deadline exceeded (Client.Timeout exceeded while awaiting headers)");
   }
 
@@ -47,30 +45,26 @@ class HttpProbe : public Probe {
   std::optional<ProbeResult> Begin() override {
     if (!IsToken(method_))
       return Failure(absl::StrFormat("\"%s\" is not a valid HTTP method", method_));
-    request_ = {.url = CompleteUrl(definition_.http),
-                .method = method_,
-                .body = definition_.body,
-                .tls_skip_verify = definition_.tls_skip_verify,
-                .tls_server_name = definition_.tls_server_name};
-    const std::string why_not = AddHeaders(request_);
+    net::HttpRequest request{.url = definition_.http,
+                             .method = method_,
+                             .body = definition_.body,
+                             .redirects = definition_.disable_redirects ? net::Redirects::kNone
+                                                                        : net::Redirects::kFollow,
+                             .tls_skip_verify = definition_.tls_skip_verify,
+                             .tls_server_name = definition_.tls_server_name,
+                             .reply_bytes_max = octets_max_,
+                             .truncates_reply = true};
+    const std::string why_not = AddHeaders(request);
     if (!why_not.empty()) return Failure(why_not);
-    Send();
+    transfer_ = std::make_unique<net::HttpTransfer>(
+        context_.curl, std::move(request), context_.tls,
+        [this](const absl::StatusOr<net::HttpReply>& reply) { TakeReply(reply); });
     return std::nullopt;
   }
 
  private:
-  void Send() {
-    transfer_ = std::make_unique<HttpTransfer>(context_.curl, octets_max_);
-    transfer_->Start(request_, context_.tls,
-                     [this](absl::StatusOr<HttpReply> reply) { TakeReply(std::move(reply)); });
-  }
-
-  bool Follows(const HttpReply& reply) const {
-    return !definition_.disable_redirects && IsRedirect(reply);
-  }
-
   // Returns why the definition's header fields cannot be sent, or nothing.
-  std::string AddHeaders(HttpRequest& request) const {
+  std::string AddHeaders(net::HttpRequest& request) const {
     bool has_user_agent = false, has_accept = false;
     for (const auto& [name, values] : definition_.header) {
       if (!IsToken(name)) return absl::StrFormat("\"%s\" is not a valid header name", name);
@@ -90,40 +84,28 @@ class HttpProbe : public Probe {
     return {};
   }
 
-  void TakeReply(absl::StatusOr<HttpReply> reply) {
-    if (!reply.ok()) {
-      Finish(Failure(std::string(reply.status().message())));
-      return;
-    }
-    if (!Follows(*reply)) return Finish(Judge(*reply));
-    if (++redirects_ > kRedirectsMax) {
-      return Finish(Failure(absl::StrFormat("stopped after %d redirects", kRedirectsMax)));
-    }
-    absl::StatusOr<HttpRequest> next = Redirect(request_, *reply);
-    if (!next.ok()) return Finish(Failure(std::string(next.status().message())));
-    request_ = *std::move(next);
-    Send();
+  void TakeReply(const absl::StatusOr<net::HttpReply>& reply) {
+    if (reply.ok()) return Finish(Judge(*reply));
+    const char* const hint =
+        absl::IsUnauthenticated(reply.status()) ? " (enable_agent_tls_for_checks)" : "";
+    Finish(Failure(std::string(reply.status().message()) + hint));
   }
 
-  ProbeResult Judge(const HttpReply& reply) const {
-    return {HealthOf(reply.code), absl::StrFormat("HTTP %s %s: %s Output: %s", method_,
-                                                  definition_.http, reply.status, reply.body)};
+  ProbeResult Judge(const net::HttpReply& reply) const {
+    return {HealthOf(reply.code),
+            absl::StrFormat("HTTP %s %s: %s Output: %s", method_, net::RedactUrl(definition_.http),
+                            reply.status, reply.body)};
   }
 
-  // As Go writes the error of a request: `Get "URL": why`.
   ProbeResult Failure(const std::string& why) const {
-    std::string verb = absl::AsciiStrToLower(method_);
-    verb[0] = absl::ascii_toupper(static_cast<unsigned char>(verb[0]));
-    return {Health::kCritical, absl::StrFormat("%s \"%s\": %s", verb, definition_.http, why)};
+    return {Health::kCritical, net::DescribeFailure(method_, definition_.http, why)};
   }
 
   const ProbeContext& context_;
   const CheckDefinition& definition_;
   const std::string method_;
   const size_t octets_max_;
-  HttpRequest request_;  // The present one.
-  int redirects_ = 0;
-  std::unique_ptr<HttpTransfer> transfer_;
+  std::unique_ptr<net::HttpTransfer> transfer_;
 };
 
 }  // namespace

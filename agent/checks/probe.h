@@ -11,11 +11,11 @@
 
 #include "absl/time/time.h"
 #include "agent/checks/children.h"
-#include "agent/checks/curl_multi.h"
 #include "agent/checks/options.h"
 #include "agent/checks/tls.h"
 #include "agent/config/definition.h"
 #include "base/loop.h"
+#include "net/curl_multi.h"
 #include "registry/types.h"
 
 namespace pharos::agent {
@@ -58,7 +58,7 @@ class Probe {
 // What runs have in common. Everything is borrowed and outlives them.
 struct ProbeContext {
   Loop& loop;
-  CurlMulti& curl;
+  net::CurlMulti& curl;
   TlsClient& tls;
   Children& children;
   const RunnerOptions& options;

@@ -15,7 +15,6 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "agent/checks/children.h"
-#include "agent/checks/curl_multi.h"
 #include "agent/checks/options.h"
 #include "agent/checks/probe.h"
 #include "agent/checks/tls.h"
@@ -23,6 +22,7 @@
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/random.h"
+#include "net/curl_multi.h"
 #include "registry/check_definition.h"
 #include "registry/types.h"
 
@@ -131,7 +131,7 @@ class CheckRunner {
   const Report report_;
   const AliasState alias_state_;
   Random random_;
-  CurlMulti curl_;
+  net::CurlMulti curl_;
   TlsClient tls_;
   Children children_;
   ProbeContext context_;

@@ -262,7 +262,8 @@ void AgentRun::SetDiskStatus(const absl::Status& status) {
   disk_ = status;
   if (!status.ok()) {
     const bool fails_again = NowMs() - disk_failed_ms_ < 2 * kRetryDiskMaxMs;
-    retry_disk_ms_ = std::clamp(fails_again ? 2 * retry_disk_ms_ : 0, kRetryDiskMinMs, kRetryDiskMaxMs);
+    retry_disk_ms_ =
+        std::clamp(fails_again ? 2 * retry_disk_ms_ : 0, kRetryDiskMinMs, kRetryDiskMaxMs);
     disk_failed_ms_ = NowMs();
   }
   ReportTrouble("agent",

@@ -75,9 +75,9 @@ void AddAddresses(const pugi::xml_node& instance, std::string_view type,
 }
 
 // What an error says of itself: `CODE: MESSAGE`.
-std::string Reason(const DiscoverReply& reply, const pugi::xml_document& document) {
+std::string Reason(const net::HttpReply& reply, const pugi::xml_document& document) {
   const pugi::xml_node error = document.select_node("/Response/Errors/Error").node();
-  if (!error) return absl::StrFormat("status %d", reply.status);
+  if (!error) return absl::StrFormat("status %d", reply.code);
   return absl::StrFormat("%s: %s", error.child("Code").text().get(),
                          error.child("Message").text().get());
 }
@@ -90,10 +90,9 @@ absl::StatusOr<std::vector<std::string>> DiscoverAws(const DiscoverWords& words,
   ASSIGN_OR_RETURN(const std::string region, FindRegion(words, metadata));
   ASSIGN_OR_RETURN(const AwsCredentials credentials,
                    FindCredentials(words, region, metadata, wanted));
-  DiscoverRequest request;
+  net::HttpRequest request = ProviderRequest(FindEndpoint(words, region));
   request.method = "POST";
-  request.url = FindEndpoint(words, region);
-  request.sign = absl::StrCat("aws:amz:", region, ":ec2");
+  request.aws_signature = absl::StrCat("aws:amz:", region, ":ec2");
   request.credentials = absl::StrCat(credentials.key, ":", credentials.secret);
   request.headers = {"Content-Type: application/x-www-form-urlencoded; charset=utf-8"};
   if (!credentials.session.empty()) {
@@ -108,12 +107,12 @@ absl::StatusOr<std::vector<std::string>> DiscoverAws(const DiscoverWords& words,
   std::string next;
   for (int page = 0; page < kPagesMax; ++page) {
     request.body = next.empty() ? query : absl::StrCat(query, "&NextToken=", EncodePathPart(next));
-    const absl::StatusOr<DiscoverReply> reply = SendRequest(request, wanted);
+    const absl::StatusOr<net::HttpReply> reply = SendRequest(request, wanted);
     if (!reply.ok()) return Failed("DescribeInstances", reply.status());
     pugi::xml_document document;
     const bool read =
         static_cast<bool>(document.load_buffer(reply->body.data(), reply->body.size()));
-    if (reply->status != 200 || !read || !document.child("DescribeInstancesResponse")) {
+    if (reply->code != 200 || !read || !document.child("DescribeInstancesResponse")) {
       return Failed("DescribeInstances", absl::UnavailableError(Reason(*reply, document)));
     }
     const pugi::xml_node response = document.child("DescribeInstancesResponse");

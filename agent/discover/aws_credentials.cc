@@ -17,6 +17,7 @@
 #include "base/file.h"
 #include "base/status_macros.h"
 #include "base/url.h"
+#include "net/url.h"
 
 namespace pharos::agent {
 namespace {
@@ -73,21 +74,21 @@ Found AssumeWebIdentity(const std::string& token_file, const std::string& role,
                         const std::string& region, const StillWanted& wanted) {
   if (role.empty()) return absl::InvalidArgumentError("AWS_ROLE_ARN is not set");
   ASSIGN_OR_RETURN(const std::string token, ReadTokenFile(token_file));
-  DiscoverRequest request;
+  net::HttpRequest request = ProviderRequest(AwsEndpoint("sts", "AWS_ENDPOINT_URL_STS", region));
   request.method = "POST";
-  request.url = AwsEndpoint("sts", "AWS_ENDPOINT_URL_STS", region);
+  request.headers = {"Content-Type: application/x-www-form-urlencoded"};
   request.body = absl::StrCat(
       "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=", EncodePathPart(role),
       "&RoleSessionName=", EncodePathPart(Environment("AWS_ROLE_SESSION_NAME", "pharos")),
       "&WebIdentityToken=", EncodePathPart(token));
-  ASSIGN_OR_RETURN(const DiscoverReply reply, SendRequest(request, wanted));
+  ASSIGN_OR_RETURN(const net::HttpReply reply, SendRequest(request, wanted));
   pugi::xml_document document;
   document.load_buffer(reply.body.data(), reply.body.size());
   const auto text = [&document](const char* path) -> std::string {
     return document.select_node(path).node().text().get();
   };
-  if (reply.status != 200) {
-    return absl::UnavailableError(absl::StrFormat("status %d: %s: %s", reply.status,
+  if (reply.code != 200) {
+    return absl::UnavailableError(absl::StrFormat("status %d: %s: %s", reply.code,
                                                   text("//Error/Code"), text("//Error/Message")));
   }
   return AwsCredentials{text("//Credentials/AccessKeyId"), text("//Credentials/SecretAccessKey"),
@@ -98,14 +99,15 @@ Found AssumeWebIdentity(const std::string& token_file, const std::string& role,
 bool IsContainerEndpoint(const std::string& url) {
   constexpr std::array<std::string_view, 3> kHosts = {"169.254.170.2", "169.254.170.23",
                                                       "[fd00:ec2::23]"};
-  return url.starts_with("https://") || IsLoopbackUrl(url) ||
-         std::ranges::find(kHosts, HostOfUrl(url)) != kHosts.end();
+  return url.starts_with("https://") || net::Url(url).is_loopback() ||
+         std::ranges::find(kHosts, net::Url(url).host()) != kHosts.end();
 }
 
 Found AskContainer(const std::string& url, const StillWanted& wanted) {
   if (!IsContainerEndpoint(url)) {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "the endpoint is %s; expected HTTPS, loopback, or the address of ECS or EKS", url));
+        "the endpoint is %s; expected HTTPS, loopback, or the address of ECS or EKS",
+        net::RedactUrl(url)));
   }
   std::string token = Environment("AWS_CONTAINER_AUTHORIZATION_TOKEN");
   if (const auto file = Environment("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"); !file.empty()) {
@@ -114,13 +116,13 @@ Found AskContainer(const std::string& url, const StillWanted& wanted) {
   if (token.find_first_of("\r\n") != std::string::npos) {
     return absl::InvalidArgumentError("the authorization token has several lines; expected one");
   }
-  DiscoverRequest request;
-  request.url = url;
-  request.direct = true;
+  net::HttpRequest request = ProviderRequest(url);
+  request.use_proxy = false;
   if (!token.empty()) request.headers = {"Authorization: " + token};
-  ASSIGN_OR_RETURN(const DiscoverReply reply, SendRequest(request, wanted));
-  if (reply.status == 200) return ParseKeys(reply.body);
-  return absl::UnavailableError(absl::StrFormat("%s returned status %d", url, reply.status));
+  ASSIGN_OR_RETURN(const net::HttpReply reply, SendRequest(request, wanted));
+  if (reply.code == 200) return ParseKeys(reply.body);
+  return absl::UnavailableError(
+      absl::StrFormat("%s returned status %d", net::RedactUrl(url), reply.code));
 }
 
 Found AskInstance(AwsMetadata& metadata) {

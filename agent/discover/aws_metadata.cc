@@ -9,6 +9,7 @@
 #include "absl/strings/strip.h"
 #include "agent/discover/request.h"
 #include "base/status_macros.h"
+#include "net/url.h"
 
 namespace pharos::agent {
 namespace {
@@ -25,16 +26,17 @@ absl::StatusOr<std::string> AskMetadata(const char* method, const std::string& p
                                         const StillWanted& wanted) {
   const std::string endpoint =
       Environment("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://169.254.169.254");
-  DiscoverRequest request;
+  net::HttpRequest request =
+      ProviderRequest(absl::StrCat(absl::StripSuffix(endpoint, "/"), "/latest/", path));
+  request.default_scheme = "http";
   request.method = method;
-  request.url = absl::StrCat(absl::StripSuffix(endpoint, "/"), "/latest/", path);
   request.headers = std::move(headers);
-  request.direct = true;  // A proxy would tell of its own instance.
+  request.use_proxy = false;  // A proxy would tell of its own instance.
   request.connect_timeout = request.timeout = kMetadataTakes;
-  ASSIGN_OR_RETURN(DiscoverReply reply, SendRequest(request, wanted));
-  if (reply.status == 200) return std::move(reply.body);
+  ASSIGN_OR_RETURN(net::HttpReply reply, SendRequest(request, wanted));
+  if (reply.code == 200) return std::move(reply.body);
   return absl::UnavailableError(
-      absl::StrFormat("%s %s returned status %d", method, request.url, reply.status));
+      absl::StrFormat("%s %s returned status %d", method, net::RedactUrl(request.url), reply.code));
 }
 
 }  // namespace

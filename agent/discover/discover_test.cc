@@ -87,23 +87,11 @@ TEST(Discover, SaysHowACommandFailed) {
               HasSubstr("lookup canceled"));
 }
 
-TEST(IsLoopbackUrl, IsTrueForLoopbackAlone) {
-  for (const std::string_view url :
-       {"http://127.0.0.1:80/x", "https://127.9.9.9", "http://[::1]:1/", "http://localhost/"}) {
-    EXPECT_TRUE(IsLoopbackUrl(url)) << url;
-  }
-  for (const std::string_view url :
-       {"http://192.0.2.1/", "http://example.com/", "http://127.0.0.1.example.com/",
-        "http://127.0.0.1@192.0.2.1/", "http://[2001:db8::1]/", "", "x"}) {
-    EXPECT_FALSE(IsLoopbackUrl(url)) << url;
-  }
-}
-
 // Nothing is sent: the URL is refused before libcurl sees it.
 TEST(SendRequest, ReachesNothingButLoopbackInABuildForTests) {
-  DiscoverRequest request;
-  request.url = "http://unreachable.invalid/";
-  EXPECT_EQ(SendRequest(request, Always).status().code(), absl::StatusCode::kPermissionDenied);
+  net::HttpRequest request = ProviderRequest("http://unreachable.invalid/");
+  EXPECT_THAT(std::string(SendRequest(request, Always).status().message()),
+              HasSubstr("only to loopback"));
 }
 
 }  // namespace

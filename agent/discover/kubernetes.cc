@@ -43,15 +43,14 @@ absl::Status KubernetesFailed(std::string_view what, std::string_view why) {
 }
 
 // Of the API server: its URL, and how to be let in.
-absl::StatusOr<DiscoverRequest> ForPod() {
-  DiscoverRequest request;
+absl::StatusOr<net::HttpRequest> ForPod() {
   const std::string host = Environment("KUBERNETES_SERVICE_HOST");
-  request.url =
+  net::HttpRequest request = ProviderRequest(
       absl::StrFormat("https://%s:%s", absl::StrContains(host, ':') ? "[" + host + "]" : host,
-                      Environment("KUBERNETES_SERVICE_PORT", "443"));
+                      Environment("KUBERNETES_SERVICE_PORT", "443")));
   ASSIGN_OR_RETURN(const std::string token,
                    ReadFile(absl::StrCat(kAccount, "token"), kFileOctetsMax));
-  ASSIGN_OR_RETURN(request.authorities, ReadFile(absl::StrCat(kAccount, "ca.crt"), kFileOctetsMax));
+  ASSIGN_OR_RETURN(request.ca_pem, ReadFile(absl::StrCat(kAccount, "ca.crt"), kFileOctetsMax));
   request.headers.push_back(
       absl::StrCat("Authorization: Bearer ", absl::StripAsciiWhitespace(token)));
   return request;
@@ -82,16 +81,15 @@ absl::StatusOr<std::string> ReadPem(const YAML::Node& node, const std::string& n
 // Runs a credential plugin. Sets the certificate that it returns, and returns its token.
 // https://kubernetes.io/docs/reference/access-authn-authz/authentication/#client-go-credential-plugins
 absl::StatusOr<std::string> RunPlugin(const YAML::Node& plugin, const std::filesystem::path& folder,
-                                      const StillWanted& wanted, DiscoverRequest& request) {
+                                      const StillWanted& wanted, net::HttpRequest& request) {
   const auto command = plugin["command"].as<std::string>();
   json info = {{"apiVersion", plugin["apiVersion"].as<std::string>("")},
                {"kind", "ExecCredential"},
                {"spec", {{"interactive", false}}}};
   if (plugin["provideClusterInfo"].as<bool>(false)) {
-    info["spec"]["cluster"] = {
-        {"server", request.url},
-        {"tls-server-name", request.server_name},
-        {"certificate-authority-data", absl::Base64Escape(request.authorities)}};
+    info["spec"]["cluster"] = {{"server", request.url},
+                               {"tls-server-name", request.tls_server_name},
+                               {"certificate-authority-data", absl::Base64Escape(request.ca_pem)}};
   }
   Program program{
       .name = command,
@@ -113,8 +111,8 @@ absl::StatusOr<std::string> RunPlugin(const YAML::Node& plugin, const std::files
                                                                  : "";
   };
   if (!status("clientCertificateData").empty()) {
-    request.certificate = status("clientCertificateData");
-    request.key = status("clientKeyData");
+    request.certificate_pem = status("clientCertificateData");
+    request.key_pem = status("clientKeyData");
   } else if (status("token").empty()) {
     return absl::InvalidArgumentError(
         command +
@@ -123,9 +121,9 @@ absl::StatusOr<std::string> RunPlugin(const YAML::Node& plugin, const std::files
   return status("token");
 }
 
-absl::StatusOr<DiscoverRequest> FromNodes(const YAML::Node& config,
-                                          const std::filesystem::path& folder,
-                                          const StillWanted& wanted) {
+absl::StatusOr<net::HttpRequest> FromNodes(const YAML::Node& config,
+                                           const std::filesystem::path& folder,
+                                           const StillWanted& wanted) {
   const YAML::Node context =
       Named(config["contexts"], config["current-context"].as<std::string>(""), "context");
   const YAML::Node cluster =
@@ -138,13 +136,13 @@ absl::StatusOr<DiscoverRequest> FromNodes(const YAML::Node& config,
         "the user has an auth-provider, which is not supported; expected a token, a client "
         "certificate or exec");
   }
-  DiscoverRequest request;
-  request.url = std::string(absl::StripSuffix(cluster["server"].as<std::string>(), "/"));
-  request.server_name = cluster["tls-server-name"].as<std::string>("");
-  request.verify = !cluster["insecure-skip-tls-verify"].as<bool>(false);
-  ASSIGN_OR_RETURN(request.authorities, ReadPem(cluster, "certificate-authority", folder));
-  ASSIGN_OR_RETURN(request.certificate, ReadPem(user, "client-certificate", folder));
-  ASSIGN_OR_RETURN(request.key, ReadPem(user, "client-key", folder));
+  net::HttpRequest request =
+      ProviderRequest(std::string(absl::StripSuffix(cluster["server"].as<std::string>(), "/")));
+  request.tls_server_name = cluster["tls-server-name"].as<std::string>("");
+  request.tls_skip_verify = cluster["insecure-skip-tls-verify"].as<bool>(false);
+  ASSIGN_OR_RETURN(request.ca_pem, ReadPem(cluster, "certificate-authority", folder));
+  ASSIGN_OR_RETURN(request.certificate_pem, ReadPem(user, "client-certificate", folder));
+  ASSIGN_OR_RETURN(request.key_pem, ReadPem(user, "client-key", folder));
   std::string token = user["token"].as<std::string>("");
   if (user["tokenFile"]) {
     ASSIGN_OR_RETURN(token, ReadFile(folder / user["tokenFile"].as<std::string>(), kFileOctetsMax));
@@ -156,13 +154,19 @@ absl::StatusOr<DiscoverRequest> FromNodes(const YAML::Node& config,
     request.headers.push_back(
         absl::StrCat("Authorization: Bearer ", absl::StripAsciiWhitespace(token)));
   }
+  // As with kubectl, a bare address without any security setting is that of `kubectl proxy`.
+  if (token.empty() && request.ca_pem.empty() && request.certificate_pem.empty() &&
+      !request.tls_skip_verify) {
+    request.default_scheme = "http";
+  }
   return request;
 }
 
-absl::StatusOr<DiscoverRequest> FromKubeconfig(const std::string& path, const StillWanted& wanted) {
+absl::StatusOr<net::HttpRequest> FromKubeconfig(const std::string& path,
+                                                const StillWanted& wanted) {
   ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kFileOctetsMax));
   try {
-    absl::StatusOr<DiscoverRequest> request =
+    absl::StatusOr<net::HttpRequest> request =
         FromNodes(YAML::Load(text), std::filesystem::path(path).parent_path(), wanted);
     if (request.ok()) return request;
     return absl::Status(request.status().code(),
@@ -173,7 +177,7 @@ absl::StatusOr<DiscoverRequest> FromKubeconfig(const std::string& path, const St
   }
 }
 
-absl::StatusOr<DiscoverRequest> FindServer(const DiscoverWords& words, const StillWanted& wanted) {
+absl::StatusOr<net::HttpRequest> FindServer(const DiscoverWords& words, const StillWanted& wanted) {
   const std::string listed = Environment("KUBECONFIG");  // Of several files, the first counts.
   std::string path = KubernetesWord(words, "kubeconfig", listed.substr(0, listed.find(':')));
   if (path.empty() && !Environment("KUBERNETES_SERVICE_HOST").empty()) return ForPod();
@@ -222,7 +226,7 @@ std::string AddressOf(const json& pod, bool of_host) {
 
 absl::StatusOr<std::vector<std::string>> DiscoverKubernetes(const DiscoverWords& words,
                                                             const StillWanted& wanted) {
-  absl::StatusOr<DiscoverRequest> request = FindServer(words, wanted);
+  absl::StatusOr<net::HttpRequest> request = FindServer(words, wanted);
   if (!request.ok())
     return KubernetesFailed("configuring the API client", std::string(request.status().message()));
   std::string base =
@@ -243,13 +247,13 @@ absl::StatusOr<std::vector<std::string>> DiscoverKubernetes(const DiscoverWords&
   std::string next;
   for (int page = 0; page < kPodPagesMax; ++page) {
     request->url = next.empty() ? base : absl::StrCat(base, "&continue=", EncodePathPart(next));
-    const absl::StatusOr<DiscoverReply> reply = SendRequest(*request, wanted);
+    const absl::StatusOr<net::HttpReply> reply = SendRequest(*request, wanted);
     if (!reply.ok()) return KubernetesFailed("listing pods", std::string(reply.status().message()));
     const json list = json::parse(reply->body, nullptr, false);
     // What has another type than the API's documentation says throws.
     try {
-      if (reply->status != 200 || !list.is_object()) {
-        const std::string status = absl::StrCat("status ", reply->status);
+      if (reply->code != 200 || !list.is_object()) {
+        const std::string status = absl::StrCat("status ", reply->code);
         return KubernetesFailed("listing pods",
                                 list.is_object() ? list.value("message", status) : status);
       }

@@ -48,7 +48,7 @@ class Key:
 
 
 class Provider:
-    """Answers each path with what `pages` has for it: JSON, or a function of the request's body and headers."""
+    """Answers each path with what `pages` has for it: JSON, a URL to redirect to, or a function of the request's body and headers."""
 
     def __init__(self, certificate=None):
         self.pages, self.asked = {}, []
@@ -60,7 +60,9 @@ class Provider:
                 provider.asked.append(self.path)
                 page = provider.pages.get(self.path)
                 page = page(body, self.headers) if callable(page) else page
-                self.send_response(404 if page is None else 200)
+                self.send_response(404 if page is None else 301 if isinstance(page, str) else 200)
+                if isinstance(page, str):
+                    self.send_header("Location", page)
                 self.send_header("Content-Length", str(len(json.dumps(page))))
                 self.end_headers()
                 self.wfile.write(json.dumps(page).encode())

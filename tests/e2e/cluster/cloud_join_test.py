@@ -151,6 +151,12 @@ class Aws(CloudTest):
             self.assertEqual(headers["authorization"].replace(",Sig", ", Sig"),
                              signature(headers, body, "eu-central-1"))
 
+    def test_an_endpoint_without_a_scheme_gets_https(self):
+        ec2 = self.ec2((200, page([instance("10.0.0.1")])))
+        found = self.discover(*self.WORDS, f"endpoint={ec2.url.removeprefix('http://')}", **self.keys(ec2))
+        self.assertIn("SSL", found.stderr)
+        self.assertEqual(ec2.requests, [])
+
     def test_takes_the_address_that_was_asked_for(self):
         ec2 = self.ec2((200, page([instance("10.0.0.1", "198.51.100.1", "2001:db8::1"),
                                    instance("10.0.0.2")])))

@@ -1,12 +1,13 @@
-#include "agent/checks/curl_multi.h"
+#include "net/curl_multi.h"
 
 #include <memory>
 #include <utility>
 
 #include "base/check.h"
 #include "base/uv_handle.h"
+#include "net/http_exchange.h"
 
-namespace pharos::agent {
+namespace pharos::net {
 namespace {
 
 // What we keep with each socket of libcurl's.
@@ -28,11 +29,7 @@ int PollEvents(int what) {
 
 }  // namespace
 
-CurlMulti::CurlMulti(uv_loop_t* loop) : loop_(loop), timer_(loop) {
-  static const CURLcode global = curl_global_init(CURL_GLOBAL_DEFAULT);
-  CHECK(global == CURLE_OK);
-  multi_ = curl_multi_init();
-  CHECK(multi_ != nullptr);
+CurlMulti::CurlMulti(uv_loop_t* loop) : loop_(loop), timer_(loop), multi_(NewCurlMulti()) {
   curl_multi_setopt(multi_, CURLMOPT_SOCKETFUNCTION, &CurlMulti::OnSocket);
   curl_multi_setopt(multi_, CURLMOPT_SOCKETDATA, this);
   curl_multi_setopt(multi_, CURLMOPT_TIMERFUNCTION, &CurlMulti::OnTimer);
@@ -110,4 +107,4 @@ void CurlMulti::Act(curl_socket_t socket, int events) {
   }
 }
 
-}  // namespace pharos::agent
+}  // namespace pharos::net

@@ -10,7 +10,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "base/loop.h"
 
-namespace pharos::agent {
+namespace pharos::net {
 
 // All calls are on the loop's thread.
 class CurlMulti {
@@ -40,4 +40,4 @@ class CurlMulti {
   absl::flat_hash_map<CURL*, Done> running_;
 };
 
-}  // namespace pharos::agent
+}  // namespace pharos::net

@@ -1,9 +1,9 @@
-#include "agent/checks/http_target.h"
+#include "net/http_redirect.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-namespace pharos::agent {
+namespace pharos::net {
 namespace {
 
 using ::testing::ElementsAre;
@@ -11,19 +11,13 @@ using ::testing::ElementsAre;
 HttpRequest Redirected(int code, const std::string& location) {
   HttpReply reply;
   reply.code = code;
-  reply.location = location;
+  reply.headers["location"] = location;
   EXPECT_TRUE(IsRedirect(reply));
   return *Redirect({.url = "http://web.example:81/a/b",
                     .method = "PUT",
                     .headers = {"Host: other", "authorization: secret", "Accept: */*"},
                     .body = "data"},
                    reply);
-}
-
-TEST(CompleteUrl, AddsTheHostAndEncodesSpaces) {
-  EXPECT_EQ(CompleteUrl("http://:9000/a b"), "http://127.0.0.1:9000/a%20b");
-  EXPECT_EQ(CompleteUrl("https://u:p@:9000"), "https://u:p@127.0.0.1:9000");
-  EXPECT_EQ(CompleteUrl("http://web/?to=http://:1"), "http://web/?to=http://:1");
 }
 
 TEST(Redirect, KeepsMethodAndBodyOnlyFor307And308) {
@@ -42,5 +36,19 @@ TEST(Redirect, KeepsCredentialsWithinTheDomain) {
   EXPECT_THAT(Redirected(302, "//aweb.example/").headers, ElementsAre("Accept: */*"));
 }
 
+TEST(Redirect, CanRefuseToLoseTls) {
+  HttpReply reply;
+  reply.code = 301;
+  reply.headers["location"] = "http://user:secret@web.example/";
+  EXPECT_TRUE(
+      Redirect({.url = "https://web.example/", .redirects = Redirects::kFollow}, reply).ok());
+  EXPECT_EQ(
+      Redirect({.url = "https://web.example/", .redirects = Redirects::kFollowUnlessTlsIsLost},
+               reply)
+          .status()
+          .message(),
+      "redirected to http://user:***@web.example/; expected an https URL");
+}
+
 }  // namespace
-}  // namespace pharos::agent
+}  // namespace pharos::net
