@@ -9,7 +9,6 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "absl/time/clock.h"
 #include "agent/acl/own_tokens.h"
 #include "agent/config/build_acl.h"
 #include "agent/data_dir.h"
@@ -24,6 +23,7 @@
 #include "base/log.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "base/trouble.h"
 #include "http/routes/routes.h"
 #include "registry/records.h"
@@ -51,9 +51,9 @@ TelemetryOptions MakeTelemetryOptions(const Config& config) {
 // After a restart, queries wait in the sockets. Those for other datacenters would fail until the
 // server is back in the WAN pool.
 void WaitForDatacenters(const cluster::PartCache& remote) {
-  const absl::Time until = absl::Now() + absl::Milliseconds(500);
+  const MonotonicTime until = MonotonicTime::Now() + absl::Milliseconds(500);
   using Guard = Published<registry::RemoteCatalogs>::ReadGuard;
-  while (!Guard(remote.published())->complete && absl::Now() < until) {
+  while (!Guard(remote.published())->complete && MonotonicTime::Now() < until) {
     absl::SleepFor(absl::Milliseconds(5));
   }
 }

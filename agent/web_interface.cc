@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "base/times.h"
 #include "dns/answer/name_question.h"
 #include "dns/wire/type_names.h"
 #include "http/server/errors.h"
@@ -49,14 +50,14 @@ void WebInterface::NoteRecursors() {
   const nlohmann::json stats =
       nlohmann::json::parse(parts_.dns_cache.Stats(JsonWriter()), nullptr, false);
   std::map<std::string, http::BadRecursor> bad;
-  const absl::Time now = parts_.clock.Now();
+  const WallTime now = parts_.clock.Now();
   const MutexLock lock(mutex_);
   for (const nlohmann::json& upstream : stats.value("Upstreams", nlohmann::json::array())) {
     const std::string state = upstream.value("State", "up");
     if (state == "up") continue;
     const std::string address = upstream.value("Address", "");
     const auto known = bad_recursors_.find(address);
-    const absl::Time since = known == bad_recursors_.end() ? now : known->second.since;
+    const absl::Time since = known == bad_recursors_.end() ? now.date() : known->second.since;
     bad[address] = {.address = address, .state = state, .since = since};
   }
   const bool none_is_up = bad.size() == stats.value("Upstreams", nlohmann::json::array()).size();

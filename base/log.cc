@@ -14,13 +14,12 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
-#include "absl/time/clock.h"
-#include "absl/time/time.h"
 #include "base/mutex.h"
 #include "base/queued_syslog.h"
 #include "base/repeated_lines.h"
 #include "base/standard_output.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 
 namespace pharos {
 namespace {
@@ -91,7 +90,7 @@ class LogFileSink : public spdlog::sinks::base_sink<std::mutex> {
   explicit LogFileSink(std::unique_ptr<LogFile> file) : file_(std::move(file)) {}
   absl::Status Reopen() {
     const std::scoped_lock lock(mutex_);
-    return file_->Reopen(absl::Now());
+    return file_->Reopen(WallTime::Now());
   }
 
  protected:
@@ -153,7 +152,7 @@ void SetListenersLevel() ABSL_EXCLUSIVE_LOCKS_REQUIRED(listeners_mutex) {
 
 void TellListeners(LogLevel level, std::string_view component, std::string_view message) {
   const std::string line = absl::StrFormat(
-      "%s %s%s: %s", absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ", absl::Now(), absl::UTCTimeZone()),
+      "%s %s%s: %s", absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ", WallTime::Now(), absl::UTCTimeZone()),
       LevelWord(level), component, EscapeControls(message));
   const MutexLock lock(listeners_mutex);
   for (const Listening& one : listeners) {
@@ -200,7 +199,7 @@ absl::Status SetUpLog(const LogOptions& options) {
   if (options.file.path.empty()) {
     sinks.push_back(std::make_shared<StandardOutputSink>());
   } else {
-    absl::StatusOr<std::unique_ptr<LogFile>> file = LogFile::Open(options.file, absl::Now());
+    absl::StatusOr<std::unique_ptr<LogFile>> file = LogFile::Open(options.file, WallTime::Now());
     RETURN_IF_ERROR(file.status());
     sinks.push_back(std::make_shared<LogFileSink>(*std::move(file)));
   }
@@ -261,7 +260,7 @@ void WriteLog(LogLevel level, std::string_view component, std::string_view messa
   {
     const MutexLock lock(repeated_mutex);
     lines = repeated.Take({static_cast<int>(level), std::string(component), std::string(message)},
-                          level >= LogLevel::kWarn, absl::Now());
+                          level >= LogLevel::kWarn, MonotonicTime::Now());
   }
   for (const auto& line : lines) {
     WriteLine(static_cast<LogLevel>(line.level), line.component, line.message);

@@ -14,8 +14,8 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "base/capabilities.h"
+#include "base/times.h"
 
 namespace pharos {
 namespace {
@@ -70,10 +70,10 @@ int Start(Program program, int output, pid_t& child) {
 
 // Reads until the other end is closed. The reason why not; empty: it was.
 std::string ReadAll(int pipe, const std::function<bool()>& wanted, std::string& output) {
-  const absl::Time until = absl::Now() + kTakesAtMost;
+  const MonotonicTime until = MonotonicTime::Now() + kTakesAtMost;
   while (true) {
     if (wanted != nullptr && !wanted()) return "lookup canceled";
-    if (absl::Now() > until)
+    if (MonotonicTime::Now() > until)
       return absl::StrCat("timed out after ", absl::FormatDuration(kTakesAtMost));
     if (output.size() > kOutputBytesMax) return "output is too large";
     pollfd waiting{.fd = pipe, .events = POLLIN, .revents = 0};

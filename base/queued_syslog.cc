@@ -12,7 +12,7 @@
 #include <atomic>
 #include <utility>
 
-#include "absl/time/clock.h"
+#include "base/times.h"
 
 namespace pharos {
 namespace {
@@ -64,8 +64,8 @@ void FlushSyslog() {
   if (writer == nullptr) return;
   // The request to flush leaves the queue once the lines before it are written.
   writer->logger->flush();
-  const absl::Time deadline = absl::Now() + absl::Seconds(1);
-  while (writer->thread->queue_size() > 0 && absl::Now() < deadline) {
+  const MonotonicTime deadline = MonotonicTime::Now() + absl::Seconds(1);
+  while (writer->thread->queue_size() > 0 && MonotonicTime::Now() < deadline) {
     absl::SleepFor(absl::Milliseconds(1));
   }
 }

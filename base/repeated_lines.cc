@@ -8,7 +8,7 @@
 namespace pharos {
 
 std::vector<RepeatedLines::Line> RepeatedLines::Take(const Line& line, bool is_trouble,
-                                                     absl::Time now) {
+                                                     MonotonicTime now) {
   std::vector<Line> lines;
   const auto tell = [&](const Known& known) {
     if (known.held_back == 0) return;
@@ -19,8 +19,7 @@ std::vector<RepeatedLines::Line> RepeatedLines::Take(const Line& line, bool is_t
   };
   bool told = false;  // The line is counted, or what is told says it.
   std::erase_if(known_, [&](Known& known) {
-    // A clock that was set back ends the minute as well.
-    const bool over = now - known.written >= kEvery || now < known.written;
+    const bool over = now - known.written >= kEvery;
     if (is_trouble && known.line == line) {
       ++known.held_back;
       told = !over || known.held_back > 1;

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "absl/time/time.h"
+#include "base/times.h"
 
 namespace pharos {
 
@@ -29,12 +29,12 @@ class RepeatedLines {
 
   // What is to be written now that the line has come: it, unless it repeats, and before it what was
   // held back for long enough. `is_trouble`: it may repeat; else it is news.
-  std::vector<Line> Take(const Line& line, bool is_trouble, absl::Time now);
+  std::vector<Line> Take(const Line& line, bool is_trouble, MonotonicTime now);
 
  private:
   struct Known {
     Line line;
-    absl::Time written;
+    MonotonicTime written;
     uint64_t held_back = 0;
   };
   std::deque<Known> known_;  // The oldest first.

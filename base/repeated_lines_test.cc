@@ -8,7 +8,7 @@ namespace pharos {
 namespace {
 
 constexpr int kWarn = 3, kInfo = 2;
-const absl::Time kStart = absl::FromUnixSeconds(1'000'000);
+const MonotonicTime kStart = MonotonicTime() + absl::Seconds(1'000'000);
 
 std::vector<std::string> Take(RepeatedLines& lines, const std::string& component,
                               const std::string& message, int seconds, int level = kWarn) {

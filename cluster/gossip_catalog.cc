@@ -96,7 +96,7 @@ Command Deregister(const std::string& node) {
 
 }  // namespace
 
-void GossipCatalogPlanner::OnEvent(const MemberEvent& event, absl::Time now) {
+void GossipCatalogPlanner::OnEvent(const MemberEvent& event, MonotonicTime now) {
   const std::string& name = event.member.name;
   if (event.kind == MemberEvent::Kind::kReap) {
     histories_.erase(name);
@@ -113,12 +113,12 @@ void GossipCatalogPlanner::OnEvent(const MemberEvent& event, absl::Time now) {
   history.status = event.member.status;
 }
 
-bool GossipCatalogPlanner::IsFlapping(const std::string& node, absl::Time now) const {
+bool GossipCatalogPlanner::IsFlapping(const std::string& node, MonotonicTime now) const {
   const auto found = histories_.find(node);
   if (found == histories_.end()) return false;
   const auto recent =
       std::count_if(found->second.failures.begin(), found->second.failures.end(),
-                    [&](absl::Time failed) { return now - failed <= options_.flap_window; });
+                    [&](MonotonicTime failed) { return now - failed <= options_.flap_window; });
   return recent >= options_.flaps_max;
 }
 
@@ -137,11 +137,11 @@ void GossipCatalogPlanner::RemoveNode(const std::string& name, std::vector<Comma
 
 std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& members,
                                                 const registry::Snapshot& snapshot,
-                                                absl::Time now) {
+                                                MonotonicTime now) {
   std::vector<Command> commands;
   Members known;
   living_.clear();
-  next_due_ = absl::InfiniteFuture();
+  next_due_ = MonotonicTime::InfiniteFuture();
   for (const Member& member : members) {
     const auto [at, is_first] = known.emplace(registry::LowerCase(member.name), &member);
     if (!is_first) {
@@ -176,9 +176,9 @@ std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& membe
   return commands;
 }
 
-void GossipCatalogPlanner::PlanMember(const Member& member, const NodeEntry* entry, absl::Time now,
-                                      std::vector<Command>& commands) {
-  const auto hold_until = [&](absl::Time due) {
+void GossipCatalogPlanner::PlanMember(const Member& member, const NodeEntry* entry,
+                                      MonotonicTime now, std::vector<Command>& commands) {
+  const auto hold_until = [&](MonotonicTime due) {
     ++counters_.held_back;
     next_due_ = std::min(next_due_, due);
   };
@@ -222,20 +222,20 @@ void GossipCatalogPlanner::PlanMember(const Member& member, const NodeEntry* ent
 }
 
 void GossipCatalogPlanner::PlanStrangers(const Members& members, const registry::Snapshot& snapshot,
-                                         absl::Time now, std::vector<Command>& commands) {
-  std::map<std::string, absl::Time> strangers;
+                                         MonotonicTime now, std::vector<Command>& commands) {
+  std::map<std::string, MonotonicTime> strangers;
   snapshot.ForEachNode([&](const NodeEntry& entry) {
     const std::string key = registry::LowerCase(entry.node->name);
     const registry::HealthCheck* const check =
         members.contains(key) ? nullptr : FindSerfHealth(entry);
     if (check == nullptr || strangers.size() >= kHistoriesMax) return;  // A node without an agent.
     const auto before = strangers_.find(key);
-    const absl::Time since = before == strangers_.end() ? now : before->second;
+    const MonotonicTime since = before == strangers_.end() ? now : before->second;
     strangers.emplace(key, since);
     if (now - since >= options_.failed_kept) return RemoveNode(entry.node->name, commands);
     const auto renamed = living_.find(entry.node->id.str());
     if (!SaysAlive(*check) && renamed == living_.end()) return;
-    const absl::Time due = std::max(since + options_.unknown_grace, start_ + options_.settling);
+    const MonotonicTime due = std::max(since + options_.unknown_grace, start_ + options_.settling);
     if (now < due) {
       next_due_ = std::min(next_due_, due);
       return;
@@ -255,7 +255,7 @@ GossipCatalog::GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources
       catalog_(catalog),
       sources_(std::move(sources)),
       mailbox_(std::make_shared<LoopMailbox>(loop)),
-      planner_(std::move(options), absl::Now()) {
+      planner_(std::move(options), MonotonicTime::Now()) {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
     leadership_timer_ = std::make_unique<LoopTimer>(loop_.uv());
@@ -288,7 +288,7 @@ GossipCatalog::~GossipCatalog() {
 
 void GossipCatalog::OnEvent(const MemberEvent& event) {
   LoopMailbox::Post(mailbox_, [this, event] {
-    planner_.OnEvent(event, absl::Now());
+    planner_.OnEvent(event, MonotonicTime::Now());
     Reconcile();
     // What an agent says of itself may be on its way by a server that has not heard of it yet.
     after_event_->Once(kSecondLook, [this] { Reconcile(); });
@@ -316,7 +316,7 @@ void GossipCatalog::Apply(const std::vector<Member>& members) {
   std::vector<Command> commands;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-    commands = planner_.Plan(members, *snapshot, absl::Now());
+    commands = planner_.Plan(members, *snapshot, MonotonicTime::Now());
   }
   for (Command& command : commands) {
     const std::string node =
@@ -327,8 +327,8 @@ void GossipCatalog::Apply(const std::vector<Member>& members) {
                  std::string(done.status().message()));
     });
   }
-  if (planner_.next_due() != absl::InfiniteFuture()) {
-    soon_->Once(std::max(absl::Milliseconds(100), planner_.next_due() - absl::Now()),
+  if (planner_.next_due() != MonotonicTime::InfiniteFuture()) {
+    soon_->Once(std::max(absl::Milliseconds(100), planner_.next_due() - MonotonicTime::Now()),
                 [this] { Reconcile(); });
   }
 }

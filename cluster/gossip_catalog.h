@@ -10,9 +10,9 @@
 #include <string>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "base/times.h"
 #include "cluster/catalog_access.h"
 #include "cluster/gossip/serf.h"
 #include "cluster/node_claims.h"
@@ -48,45 +48,45 @@ class GossipCatalogPlanner {
   // The most nodes whose flaps are remembered, and the most that wait for judgement.
   static constexpr size_t kHistoriesMax = 100'000;
 
-  GossipCatalogPlanner(GossipCatalogOptions options, absl::Time start)
+  GossipCatalogPlanner(GossipCatalogOptions options, MonotonicTime start)
       : options_(std::move(options)), start_(start) {}
 
   // That a member failed or was reaped, as it happens.
-  void OnEvent(const gossip::MemberEvent& event, absl::Time now);
+  void OnEvent(const gossip::MemberEvent& event, MonotonicTime now);
   // The commands that bring the catalog in step with the members.
   std::vector<catalog::v1::Command> Plan(const std::vector<gossip::Member>& members,
-                                         const registry::Snapshot& snapshot, absl::Time now);
+                                         const registry::Snapshot& snapshot, MonotonicTime now);
   // When something that is held back is due; InfiniteFuture if nothing is.
-  absl::Time next_due() const { return next_due_; }
-  bool IsFlapping(const std::string& node, absl::Time now) const;
+  MonotonicTime next_due() const { return next_due_; }
+  bool IsFlapping(const std::string& node, MonotonicTime now) const;
   const GossipCatalogCounters& counters() const { return counters_; }
 
  private:
   struct History {
-    std::deque<absl::Time> failures;
-    absl::Time changed;  // When its status changed last.
+    std::deque<MonotonicTime> failures;
+    MonotonicTime changed;  // When its status changed last.
     gossip::MemberStatus status = gossip::MemberStatus::kNone;
   };
 
   using Members = std::map<std::string, const gossip::Member*>;  // By name in lower case.
 
-  void PlanMember(const gossip::Member& member, const registry::NodeEntry* entry, absl::Time now,
+  void PlanMember(const gossip::Member& member, const registry::NodeEntry* entry, MonotonicTime now,
                   std::vector<catalog::v1::Command>& commands);
   // Nodes that the pool has judged before, and that are no members of it.
-  void PlanStrangers(const Members& members, const registry::Snapshot& snapshot, absl::Time now,
+  void PlanStrangers(const Members& members, const registry::Snapshot& snapshot, MonotonicTime now,
                      std::vector<catalog::v1::Command>& commands);
   void RemoveRenamed(const registry::NodeEntry& entry, const gossip::Member& now_called,
                      std::vector<catalog::v1::Command>& commands);
   void RemoveNode(const std::string& name, std::vector<catalog::v1::Command>& commands);
 
   GossipCatalogOptions options_;
-  absl::Time start_;
+  MonotonicTime start_;
   std::map<std::string, History> histories_;
   std::vector<std::string> reaped_;
-  std::map<std::string, absl::Time> strangers_;  // By name in lower case, since when.
+  std::map<std::string, MonotonicTime> strangers_;  // By name in lower case, since when.
   // The living ones by their ids: who was one of them under another name is renamed.
   std::multimap<std::string, const gossip::Member*> living_;
-  absl::Time next_due_ = absl::InfiniteFuture();
+  MonotonicTime next_due_ = MonotonicTime::InfiniteFuture();
   GossipCatalogCounters counters_;
 };
 

@@ -50,7 +50,7 @@ class GossipCatalogTest : public testing::Test {
     return *snapshot_;
   }
 
-  absl::Time now_ = absl::UnixEpoch();
+  MonotonicTime now_ = MonotonicTime();
   uint64_t index_ = 0;
   registry::Catalog catalog_{"dc1"};
   std::unique_ptr<const registry::Snapshot> snapshot_;

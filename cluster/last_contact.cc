@@ -17,12 +17,13 @@ std::string Format(LastContact::LogPosition position) {
 
 void LastContact::Load(absl::Time last_change) {
   if (!path_.empty())
-    time_ = std::max(ReadStamp(path_).value_or(absl::InfinitePast()), last_change);
+    time_ = clock_.FromDate(std::max(ReadStamp(path_).value_or(absl::InfinitePast()), last_change));
 }
 
 void LastContact::Store() const {
   if (path_.empty()) return;
-  if (ReadStamp(path_) || ReplaceFileLoosely(path_, "").ok()) WriteStamp(path_, time_);
+  if (ReadStamp(path_) || ReplaceFileLoosely(path_, "").ok())
+    WriteStamp(path_, clock_.ToDate(time_));
 }
 
 void LastContact::StoreStop(LogPosition position) const {

@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "absl/time/time.h"
+#include "base/clock.h"
 
 namespace pharos::cluster {
 
@@ -19,11 +19,11 @@ class LastContact {
   };
 
   // With an empty path, nothing is stored.
-  explicit LastContact(std::string path) : path_(std::move(path)) {}
+  LastContact(std::string path, const Clock& clock) : path_(std::move(path)), clock_(clock) {}
 
   // The infinite past if there never was a contact.
-  absl::Time time() const { return time_; }
-  void Set(absl::Time time) { time_ = time; }
+  MonotonicTime time() const { return time_; }
+  void Set(MonotonicTime time) { time_ = time; }
 
   // Reads the stored time. The catalog was also current at `last_change`, which is all that earlier
   // versions record.
@@ -36,7 +36,8 @@ class LastContact {
 
  private:
   const std::string path_;
-  absl::Time time_ = absl::InfinitePast();
+  const Clock& clock_;
+  MonotonicTime time_ = MonotonicTime::InfinitePast();
 };
 
 }  // namespace pharos::cluster

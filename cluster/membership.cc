@@ -10,9 +10,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "absl/time/clock.h"
 #include "base/log.h"
 #include "base/monotonic.h"
+#include "base/times.h"
 #include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
@@ -257,9 +257,9 @@ void Membership::Change(peer::v1::MembershipRequest request, StatusDone done) {
 }
 
 absl::Status Membership::Leave(absl::Duration timeout) {
-  const absl::Time deadline = absl::Now() + timeout;
+  const MonotonicTime deadline = MonotonicTime::Now() + timeout;
   absl::Status outcome = absl::UnavailableError("No cluster leader");
-  while (absl::Now() < deadline) {
+  while (MonotonicTime::Now() < deadline) {
     // What to do next, asked again until nothing is left.
     enum class Next { kNothing, kWait, kTransfer, kRemove } next = Next::kNothing;
     loop_.PostAndWait([&] {

@@ -55,7 +55,7 @@ const registry::HealthCheck* FindSerfHealth(const NodeEntry& entry) {
   return found ? check->get() : nullptr;
 }
 
-void NodeClaims::OnMember(const gossip::MemberEvent& event, absl::Time now) {
+void NodeClaims::OnMember(const gossip::MemberEvent& event, MonotonicTime now) {
   const gossip::Member& member = event.member;
   if (member.Tag(kRoleTag) != kRole) return;
   const bool alive = event.kind == gossip::MemberEvent::Kind::kJoin ||
@@ -83,7 +83,7 @@ std::optional<NodeClaims::Holder> NodeClaims::FindHolder(const std::string& key,
 
 bool NodeClaims::Lives(const std::string& name, const std::string& id) const {
   const MutexLock lock(mutex_);
-  if (pool_since_ == absl::InfiniteFuture()) return true;
+  if (pool_since_ == MonotonicTime::InfiniteFuture()) return true;
   const auto found = living_.find(LowerCase(name));
   return found != living_.end() && std::ranges::any_of(found->second, [&id](const Holder& holder) {
            return holder.id == id;
@@ -95,11 +95,11 @@ size_t NodeClaims::living_count() const {
   return living_.size();
 }
 
-absl::Status NodeClaims::Admit(const registry::Snapshot& catalog, absl::Time now, Command& command,
-                               const MayRemove& may_remove) {
+absl::Status NodeClaims::Admit(const registry::Snapshot& catalog, MonotonicTime now,
+                               Command& command, const MayRemove& may_remove) {
   {
     const MutexLock lock(mutex_);
-    has_pool_ = pool_since_ != absl::InfiniteFuture();
+    has_pool_ = pool_since_ != MonotonicTime::InfiniteFuture();
     settled_ = has_pool_ && now - pool_since_ >= kSettling;
   }
   std::vector<Renaming> renamed;

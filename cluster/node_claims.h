@@ -22,9 +22,9 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
-#include "absl/time/time.h"
 #include "base/ip_address.h"
 #include "base/mutex.h"
+#include "base/times.h"
 #include "cluster/gossip/serf.h"
 #include "proto/catalog.pb.h"
 #include "registry/changes.h"
@@ -53,7 +53,7 @@ class NodeClaims {
 
   // From any thread: what becomes of a member of the datacenter's pool. Without any call there is
   // no pool, and ids alone count.
-  void OnMember(const gossip::MemberEvent& event, absl::Time now);
+  void OnMember(const gossip::MemberEvent& event, MonotonicTime now);
 
   // Whether the node is alive in the pool, or there is none; any thread, as the next.
   bool Lives(const std::string& name, const std::string& id) const;
@@ -63,7 +63,7 @@ class NodeClaims {
   // may not speak for the node. May add to the command what a renaming needs. `catalog` is the
   // newest that is published. A former name stays unless `may_remove` (null: always) allows it.
   using MayRemove = std::function<bool(const catalog::v1::Command& removal)>;
-  absl::Status Admit(const registry::Snapshot& catalog, absl::Time now,
+  absl::Status Admit(const registry::Snapshot& catalog, MonotonicTime now,
                      catalog::v1::Command& command, const MayRemove& may_remove = nullptr);
   // On the catalog's thread, after each publication.
   void OnPublished(const registry::Snapshot& catalog, const registry::Changes& changes);
@@ -94,7 +94,7 @@ class NodeClaims {
   mutable Mutex mutex_;
   // By lower-case name: "app" and "APP" are two members of the pool and one name in the catalog.
   absl::flat_hash_map<std::string, std::vector<Holder>> living_ ABSL_GUARDED_BY(mutex_);
-  absl::Time pool_since_ ABSL_GUARDED_BY(mutex_) = absl::InfiniteFuture();
+  MonotonicTime pool_since_ ABSL_GUARDED_BY(mutex_) = MonotonicTime::InfiniteFuture();
 
   // Of the present call.
   bool has_pool_ = false, settled_ = false;

@@ -73,7 +73,7 @@ class NodeClaimsTest : public testing::Test {
     return FindSerfHealth(*snapshot->FindNode(node))->status;
   }
 
-  absl::Time now_ = absl::UnixEpoch();
+  MonotonicTime now_ = MonotonicTime();
   uint64_t index_ = 0;
   registry::Catalog catalog_{"dc1"};
   NodeClaims claims_;

@@ -68,7 +68,7 @@ void OnDemandCatalog::Fetch(const std::vector<registry::Topic>& topics, StatusDo
     const auto is_there = [&](const registry::Topic& topic) {
       const auto part = own->parts->find(topic);
       if (part == own->parts->end()) return false;
-      part->second->used_unix_s = parts_->now_unix_s();
+      part->second->used_ns = parts_->now_ns();
       return true;
     };
     const bool there = own != nullptr && own->parts != nullptr &&

@@ -105,14 +105,14 @@ void ReplicaCatalog::LoadKept() {
     return;
   }
   if (!loaded->has_value()) return;
-  fresh_at_ = **loaded;
+  fresh_at_ = clock_.FromDate(**loaded);
   replica_counters_.kept_octets = files_->bytes();
-  kept_age_ms_ = std::max<int64_t>(0, absl::ToInt64Milliseconds(clock_.Now() - fresh_at_));
+  kept_age_ms_ = std::max<int64_t>(0, absl::ToInt64Milliseconds(clock_.Monotonic() - fresh_at_));
   kept_index_ = follower_->index();
   knowledge_ = Knowledge::kWhatItHas;
   replica_counters_.has_catalog = 1;
   PHAROS_LOG(kInfo, "agent.client", "Loaded the stored catalog replica: index=%d age=%s",
-             follower_->index(), absl::FormatDuration(clock_.Now() - fresh_at_));
+             follower_->index(), absl::FormatDuration(clock_.Monotonic() - fresh_at_));
   Publish();
   GiveMemoryBack();
 }
@@ -347,7 +347,7 @@ void ReplicaCatalog::OnResponse(uint64_t number, const peer::v1::FollowResponse&
   if (in_step) {
     replica_counters_.has_catalog = 1;
     confirmed_ms_ = contact_ms_;
-    fresh_at_ = clock_.Now() - absl::Milliseconds(static_cast<int64_t>(now - confirmed_ms_));
+    fresh_at_ = clock_.Monotonic() - absl::Milliseconds(static_cast<int64_t>(now - confirmed_ms_));
   }
   const bool begins = in_step && !std::exchange(following_, true);
   if (begins) follower_->DiscardLocalChanges();
@@ -411,19 +411,19 @@ void ReplicaCatalog::SetFreshness() {
   if (follower_->has_catalog() && !moving) {
     const bool expects_news = has_leader_ || now - started_ms_ < kMoveMs;
     freshness = expects_news ? Freshness::kCatchingUp : Freshness::kStale;
-    if (clock_.Now() - fresh_at_ > options_.max_stale) freshness = Freshness::kExpired;
+    if (clock_.Monotonic() - fresh_at_ > options_.max_stale) freshness = Freshness::kExpired;
   }
   const Freshness before = freshness_.Set(freshness);
   if (before == freshness || (IsStale(before) && IsStale(freshness))) return;
   if (freshness == Freshness::kFresh) {
     PHAROS_LOG(kInfo, "agent.client", "The catalog is up to date again");
-  } else if (fresh_at_ == absl::InfinitePast()) {
+  } else if (fresh_at_ == MonotonicTime::InfinitePast()) {
     PHAROS_LOG(kInfo, "agent.client",
                "The catalog will be served once a server with a leader confirms it");
   } else {
     PHAROS_LOG(kWarn, "agent.client",
                "The catalog is stale: no server with a leader is reachable. It is %s old and %s",
-               absl::FormatDuration(absl::Ceil(clock_.Now() - fresh_at_, absl::Seconds(1))),
+               absl::FormatDuration(absl::Ceil(clock_.Monotonic() - fresh_at_, absl::Seconds(1))),
                IsStale(freshness) ? "is still being served"
                                   : "is no longer being served (dns_config.max_stale)");
   }
@@ -698,7 +698,7 @@ void ReplicaCatalog::OnReadIndex(std::vector<WaitingRead> reads,
 ReplicaCatalog::Reach ReplicaCatalog::reach() const {
   Reach reach;
   loop_->PostAndWait([&] {
-    reach.fresh_at = following_ ? clock_.Now() : fresh_at_;
+    reach.fresh_at = following_ ? clock_.Monotonic() : fresh_at_;
     reach.unreached = unreached_;
   });
   return reach;
@@ -722,7 +722,7 @@ void ReplicaCatalog::Keep(bool last) {
     // The same catalog; only that it is still the newest is to be kept.
     if (!last && now - stamped_ms_ < kStampMs) return;
     stamped_ms_ = now;
-    files_->SetCurrentAt(fresh_at_);
+    files_->SetCurrentAt(clock_.ToDate(fresh_at_));
     return;
   }
   if (!last && now - kept_ms_ < kKeepMs) return;
@@ -732,11 +732,12 @@ void ReplicaCatalog::Keep(bool last) {
   std::function<absl::Status()> save;
   std::optional<std::string> changes = follower_->TakeUnsaved();
   if (changes && files_->CanAppend(changes->size())) {
-    save = [this, changes = *std::move(changes), time = fresh_at_] {
+    save = [this, changes = *std::move(changes), time = clock_.ToDate(fresh_at_)] {
       return files_->Append(changes, time);
     };
   } else {
-    save = [this, make = follower_->TakeImage(absl::ToUnixMillis(fresh_at_)), time = fresh_at_] {
+    save = [this, make = follower_->TakeImage(absl::ToUnixMillis(clock_.ToDate(fresh_at_))),
+            time = clock_.ToDate(fresh_at_)] {
       absl::Status written = files_->WriteImage(JoinParts(make()), time);
       GiveMemoryBack();
       return written;

@@ -99,7 +99,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
 
   // How this agent does with the servers, for people who ask why its catalog is old.
   struct Reach {
-    absl::Time fresh_at;  // When the catalog was last as new as it gets; infinite past: never.
+    MonotonicTime fresh_at;  // When the catalog was last as new as it gets; infinite past: never.
     // While none with a leader is followed: those that were tried, and what was wrong with each.
     std::map<std::string, std::string> unreached;  // By IP:PORT.
   };
@@ -234,7 +234,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   std::unique_ptr<LoopTimer> ticker_;
   // When the catalog was last known to be as new as it gets: on the wall clock, to outlast a
   // restart.
-  absl::Time fresh_at_ = absl::InfinitePast();
+  MonotonicTime fresh_at_ = MonotonicTime::InfinitePast();
   uint64_t kept_index_ = 0, kept_ms_ = 0, stamped_ms_ = 0;
   bool keeping_ = false;
   std::unique_ptr<ReplicaFiles> files_;  // Null: none. Of keep_loop_ while keeping_.

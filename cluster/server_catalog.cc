@@ -282,13 +282,13 @@ void ServerCatalog::StopNode() {
   if (admin_ != nullptr) admin_->Stop();
   // So that the next start has the whole catalog before it has a leader.
   if (directory_ != nullptr && engine_started_) {
-    const absl::Time deadline = absl::Now() + kLastSnapshotMax;
+    const MonotonicTime deadline = MonotonicTime::Now() + kLastSnapshotMax;
     bool pending = false;
     loop_->PostAndWait([&] {
       pending = node_->snapshot_pending();
       if (pending) node_->RequestSnapshot();
     });
-    while (pending && absl::Now() < deadline) {
+    while (pending && MonotonicTime::Now() < deadline) {
       absl::SleepFor(absl::Milliseconds(5));
       loop_->PostAndWait(
           [&] { pending = node_->snapshot_pending() && node_->is_snapshot_under_way(); });
@@ -339,7 +339,8 @@ void ServerCatalog::Drain() {
       };
       absl::Status may = check(proposal.command);
       const bool is_own = !proposal.author && !IsLed() && own_changes_.IsOwn(proposal.command);
-      if (may.ok()) may = claims_.Admit(*snapshot, clock_.Now(), proposal.command, may_remove);
+      if (may.ok())
+        may = claims_.Admit(*snapshot, clock_.Monotonic(), proposal.command, may_remove);
       if (!may.ok()) proposal.done(may);
       if (may.ok() && is_own && engine_started_) own_changes_.Add(proposal.command);
       return !may.ok();
@@ -399,7 +400,7 @@ void ServerCatalog::InspectStoredCatalog() {
   confirmed_.Load(absl::FromUnixSeconds(snapshot->changed_unix_s()));
   if (!has_stored_catalog_) return;
   stored_age_ms_ =
-      std::max<int64_t>(0, absl::ToInt64Milliseconds(clock_.Now() - confirmed_.time()));
+      std::max<int64_t>(0, absl::ToInt64Milliseconds(clock_.Monotonic() - confirmed_.time()));
   // A leader that lost its majority stops with entries that were never committed.
   if (confirmed_.StoppedAt(PositionOf(node_->engine()))) kept_whole_ = true;
 }
@@ -411,7 +412,7 @@ registry::Freshness ServerCatalog::FreshnessWhileBehind() const {
     const bool leads = is_leader() && node_->state_machine().last_index() > 1;
     return leads ? Freshness::kCatchingUp : Freshness::kAbsent;
   }
-  if (clock_.Now() - confirmed_.time() > options_.max_stale) return Freshness::kExpired;
+  if (clock_.Monotonic() - confirmed_.time() > options_.max_stale) return Freshness::kExpired;
   const bool is_starting = !caught_up_ && (!kept_whole_ || NowMs() - started_ms_ < kFindServerMs);
   return IsLed() || is_starting ? Freshness::kCatchingUp : Freshness::kStale;
 }
@@ -419,7 +420,7 @@ registry::Freshness ServerCatalog::FreshnessWhileBehind() const {
 void ServerCatalog::OnFresh() {
   if (freshness_.Set(registry::Freshness::kFresh) == registry::Freshness::kFresh) return;
   caught_up_ = true;
-  confirmed_.Set(clock_.Now());
+  confirmed_.Set(clock_.Monotonic());
   recorded_ms_ = pulsed_ms_ = 0;  // Both are due at the next tick.
   if (desk_ != nullptr) desk_->SetStaleSince(0);
   on_caught_up_.Emit();
@@ -428,7 +429,7 @@ void ServerCatalog::OnFresh() {
 void ServerCatalog::WatchContact() {
   if (freshness_.load() != registry::Freshness::kFresh) return;
   const absl::Duration silence = node_->last_contact();
-  confirmed_.Set(clock_.Now() - silence);
+  confirmed_.Set(clock_.Monotonic() - silence);
   if (silence > kStaleAfter || NowMs() - recorded_ms_ >= kRecordContactMs) {
     recorded_ms_ = NowMs();
     confirmed_.Store();

@@ -126,7 +126,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
 
   Membership& membership() { return *membership_; }
   // Tells what becomes of a member of the datacenter's pool. From any thread.
-  void OnMember(const gossip::MemberEvent& event) { claims_.OnMember(event, clock_.Now()); }
+  void OnMember(const gossip::MemberEvent& event) { claims_.OnMember(event, clock_.Monotonic()); }
   // While it leads: whether it is in the pool that the other servers are in, and so can tell who is
   // alive. From any thread.
   bool sees_pool() const { return sees_pool_.load(std::memory_order_relaxed); }
@@ -223,7 +223,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost, private PeerEv
   std::atomic<bool> caught_up_{false};  // With the leader, at any time since the start.
   bool has_stored_catalog_ = false;     // The disk had a catalog at the start, however old.
   uint64_t started_ms_ = 0;
-  LastContact confirmed_{directory_ == nullptr ? "" : directory_->last_contact_path()};
+  LastContact confirmed_{directory_ == nullptr ? "" : directory_->last_contact_path(), clock_};
   uint64_t recorded_ms_ = 0;  // When `confirmed_` was last stored.
   // The stored catalog's age at the start; 0 once a leader is known. Any thread may read it.
   std::atomic<int64_t> stored_age_ms_{0};

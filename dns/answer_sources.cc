@@ -19,6 +19,7 @@ AnswerSources::~AnswerSources() {
 void AnswerSources::BeginBatch() {
   if (batch_depth_++ > 0) return;
   batch_time_.reset();
+  batch_monotonic_.reset();
   // Before the snapshot: a catalog is published first and declared fresh afterwards, so the other
   // order could present an empty or partial snapshot as fresh.
   batch_freshness_ = freshness_ == nullptr ? registry::Freshness::kFresh

@@ -58,10 +58,15 @@ class AnswerSources final : public Clock {
     return remote_.own ? MakeContext({}).snapshot : snapshot();
   }
 
-  absl::Time Now() const override {
+  WallTime Now() const override {
     if (batch_depth_ == 0) return clock_.Now();
     if (!batch_time_) batch_time_ = clock_.Now();
     return *batch_time_;
+  }
+  MonotonicTime Monotonic() const override {
+    if (batch_depth_ == 0) return clock_.Monotonic();
+    if (!batch_monotonic_) batch_monotonic_ = clock_.Monotonic();
+    return *batch_monotonic_;
   }
   const AnswerConfig& config() const { return *config_; }
   const std::shared_ptr<const AnswerConfig>& shared_config() const { return config_; }
@@ -109,7 +114,8 @@ class AnswerSources final : public Clock {
   // Of the current batch.
   int batch_depth_ = 0;
   registry::Freshness batch_freshness_ = registry::Freshness::kFresh;
-  mutable std::optional<absl::Time> batch_time_;
+  mutable std::optional<WallTime> batch_time_;
+  mutable std::optional<MonotonicTime> batch_monotonic_;
   std::optional<Published<registry::Snapshot>::ReadGuard> guard_;
   std::optional<Published<registry::RemoteCatalogs>::ReadGuard> remote_guard_;
   std::optional<OtherDatacenters> others_;

@@ -9,8 +9,8 @@
 #include <optional>
 #include <span>
 
-#include "absl/time/time.h"
 #include "base/octets.h"
+#include "base/times.h"
 #include "dns/answer/alias.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/ready_answer.h"
@@ -77,7 +77,7 @@ class FastPath {
   const AnswerConfig* config_ = nullptr;
   const AnswerCache* cache_ = nullptr;  // Null while it is not used.
   ReadyAnswers ready_;
-  std::optional<absl::Time> cache_now_;  // Of this batch.
+  std::optional<MonotonicTime> cache_now_;  // Of this batch.
 };
 
 }  // namespace pharos::dns

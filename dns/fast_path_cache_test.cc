@@ -24,7 +24,7 @@ class CacheOnly final : public Resolver, private CacheReader {
  public:
   CacheOnly(AnswerCache& cache, const Clock& clock, bool direct)
       : cache_(cache), clock_(clock), direct_(direct) {}
-  void Resolve(const UpstreamQuestion& question, absl::Time now, Done done) override {
+  void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) override {
     UpstreamAnswer answer;
     cache_.Find(question, now, answer);
     done(answer);
@@ -36,7 +36,7 @@ class CacheOnly final : public Resolver, private CacheReader {
 
  private:
   const AnswerCache& cache() const override { return cache_; }
-  absl::Time Now() const override { return clock_.Now(); }
+  MonotonicTime Now() const override { return clock_.Monotonic(); }
   void WantRenewal(const UpstreamQuestion& /*question*/) override { ++renewals; }
 
   AnswerCache& cache_;
@@ -93,7 +93,7 @@ class FastCacheTest : public testing::Test {
     for (const Message& request : Shapes(name, type)) {
       Query query;
       ParseQuery(request, query);
-      cache_.Insert(QuestionOf(query), answer, clock_.Now());
+      cache_.Insert(QuestionOf(query), answer, clock_.Monotonic());
     }
   }
 
@@ -263,7 +263,7 @@ TEST_F(FastCacheTest, AHostNameAsAddressIsResolvedFromTheCache) {
   for (const auto& row : rows) {
     SCOPED_TRACE(row.shows);
     cache_.Insert({.qname = *Name::FromText("www.example."), .qtype = row.type}, row.answer,
-                  clock_.Now());
+                  clock_.Monotonic());
     for (const Transport transport : {Transport::kUdp, Transport::kTcp}) {
       path_.transport = transport;
       config_.standard = !config_.standard;
@@ -276,7 +276,7 @@ TEST_F(FastCacheTest, AHostNameAsAddressIsResolvedFromTheCache) {
 
 TEST_F(FastCacheTest, AHostNameNeedsAFreshEntryAndSomebodyToForwardTo) {
   cache_.Insert({.qname = *Name::FromText("www.example.")},
-                Reply(Rcode::kNoError, {"www.example. 60 IN A 192.0.2.1"}), clock_.Now());
+                Reply(Rcode::kNoError, {"www.example. 60 IN A 192.0.2.1"}), clock_.Monotonic());
   const std::unique_ptr<Worker> worker = MakeWorker(true);
   for (int i = 0; i < 10; ++i) Ask(*worker, Shapes("hosted.service.consul.", RrType::kA).front());
   EXPECT_EQ(worker->counters().fast_cache_hits.value(), 10u);

@@ -127,7 +127,7 @@ void PendingQueries::ShedOldest() {
 void PendingQueries::AskFor(const std::shared_ptr<Waiting>& waiting,
                             const UpstreamQuestion& question) {
   ++questions_;
-  resolver_.Resolve(question, sources_.Now(),
+  resolver_.Resolve(question, sources_.Monotonic(),
                     [this, number = waiting->number](const UpstreamAnswer& answer) {
                       const std::shared_ptr<Waiting> found = TakeCallback(number);
                       if (found == nullptr) return;
@@ -266,7 +266,7 @@ void PendingQueries::ResolveNext(const std::shared_ptr<Waiting>& waiting,
   for (const UpstreamQuestion& question : needed) {
     ++questions_;
     // The host name itself is an answer that many can do with.
-    resolver_.ResolveIfUp(question, sources_.Now(),
+    resolver_.ResolveIfUp(question, sources_.Monotonic(),
                           [this, number = waiting->number, question](const UpstreamAnswer& answer) {
                             const std::shared_ptr<Waiting> found = TakeCallback(number);
                             if (found == nullptr) return;

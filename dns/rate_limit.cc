@@ -102,10 +102,10 @@ RateLimiter::Bucket& RateLimiter::Find(uint64_t key, int64_t now_ms, uint32_t ra
 }
 
 RateLimitDecision RateLimiter::Judge(const IpAddress& client, const ResponseClass& response,
-                                     absl::Time now, bool may_slip) {
+                                     MonotonicTime now, bool may_slip) {
   const uint32_t rate = RateOf(response.kind);
   if (rate == 0 || IsExempt(client)) return {};
-  const int64_t now_ms = absl::ToUnixMillis(now);
+  const int64_t now_ms = now.nanos() / 1'000'000;
   Bucket& bucket = Find(KeyOf(client, response), now_ms, rate);
 
   const int64_t full = rate * kThousandths;

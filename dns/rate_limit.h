@@ -5,11 +5,11 @@
 #include <cstdint>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "base/cidr.h"
 #include "base/counter.h"
 #include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/times.h"
 #include "dns/wire/query.h"
 
 namespace pharos::dns {
@@ -78,7 +78,7 @@ class RateLimiter {
 
   // Takes a response into account, and says what becomes of it. A clock that is set back costs
   // nobody anything. Without `may_slip`, every limited response is dropped.
-  RateLimitDecision Judge(const IpAddress& client, const ResponseClass& response, absl::Time now,
+  RateLimitDecision Judge(const IpAddress& client, const ResponseClass& response, MonotonicTime now,
                           bool may_slip = true);
 
   const RateLimitOptions& options() const { return options_; }

@@ -33,7 +33,7 @@ struct Limited {
              ResponseClass response = {ResponseKind::kAnswer, 1}) {
     Tally tally;
     for (int i = 0; i < count; ++i) {
-      const RateLimitDecision decision = limiter.Judge(Ip(client), response, clock.Now());
+      const RateLimitDecision decision = limiter.Judge(Ip(client), response, clock.Monotonic());
       tally.sent += decision.verdict == RateLimitDecision::kSend ? 1 : 0;
       tally.slipped += decision.verdict == RateLimitDecision::kSlip ? 1 : 0;
       tally.dropped += decision.verdict == RateLimitDecision::kDrop ? 1 : 0;
@@ -49,7 +49,7 @@ TEST(RateLimiter, DropsInsteadOfTruncatingWhenItMayNotSlip) {
   Limited limited({.responses_per_second = 1, .slip = 1});
   const auto judge = [&](bool may_slip) {
     return limited.limiter
-        .Judge(Ip("192.0.2.1"), {ResponseKind::kAnswer, 1}, limited.clock.Now(), may_slip)
+        .Judge(Ip("192.0.2.1"), {ResponseKind::kAnswer, 1}, limited.clock.Monotonic(), may_slip)
         .verdict;
   };
   EXPECT_EQ(judge(false), RateLimitDecision::kSend);
@@ -138,15 +138,6 @@ TEST(RateLimiter, ARateOfNothingIsNoLimit) {
   Limited limited({.responses_per_second = 0, .nxdomains_per_second = 5});
   EXPECT_EQ(limited.Send(1000).sent, 1000);
   EXPECT_EQ(limited.Send(1000, "192.0.2.1", {ResponseKind::kNxDomain, 1}).sent, 5);
-}
-
-TEST(RateLimiter, AClockThatIsSetBackCostsNothing) {
-  Limited limited(Ten());
-  limited.Send(5);
-  limited.clock.Advance(absl::Hours(-1));
-  EXPECT_EQ(limited.Send(5).sent, 5);
-  limited.clock.Advance(absl::Seconds(1));
-  EXPECT_EQ(limited.Send(10).sent, 10);
 }
 
 // However many networks ask, the table stays as it is: the oldest make room, and are counted.

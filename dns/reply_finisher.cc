@@ -58,7 +58,7 @@ size_t ReplyFinisher::LimitAndObserve(const ReplyOrigin& origin, MutableOctets r
 
 size_t ReplyFinisher::LimitRate(const ReplyOrigin& origin, MutableOctets reply, size_t octets) {
   const IpAddress& client = origin.path.client.ip;
-  const absl::Time now = sources_.Now();
+  const MonotonicTime now = sources_.Monotonic();
   // Sending is most of a query's cost. Under overload, that time is needed for other clients.
   const RateLimitDecision decision = limiter_->Judge(
       client, ClassifyResponse(origin.query, reply.first(octets)), now, !origin.path.overloaded);
@@ -81,8 +81,8 @@ size_t ReplyFinisher::LimitRate(const ReplyOrigin& origin, MutableOctets reply, 
   return sources_.config().transfer != nullptr ? Sign(origin, reply, octets) : octets;
 }
 
-void ReplyFinisher::LogLimiting(const IpAddress& client, absl::Time now) {
-  if (now >= limit_logged_ && now - limit_logged_ < kLimitLogInterval) {
+void ReplyFinisher::LogLimiting(const IpAddress& client, MonotonicTime now) {
+  if (now - limit_logged_ < kLimitLogInterval) {
     ++limits_unlogged_;
     return;
   }

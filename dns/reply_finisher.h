@@ -80,14 +80,14 @@ class ReplyFinisher {
   size_t Sign(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const;
   size_t LimitAndObserve(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
   size_t LimitRate(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
-  void LogLimiting(const IpAddress& client, absl::Time now);
+  void LogLimiting(const IpAddress& client, MonotonicTime now);
   void NoteName(const Query& query, Rcode rcode);
 
   const AnswerSources& sources_;
   const Clock& clock_;
   WorkerCounters& counters_;
   std::unique_ptr<RateLimiter> limiter_;
-  absl::Time limit_logged_ = absl::InfinitePast();
+  MonotonicTime limit_logged_ = MonotonicTime::InfinitePast();
   uint64_t limits_unlogged_ = 0;
   std::vector<std::unique_ptr<QueryObserver>> observers_;
   std::shared_ptr<NameSample> names_;

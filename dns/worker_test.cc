@@ -18,7 +18,7 @@ namespace {
 class SlowResolver : public Resolver {
  public:
   SlowResolver() { answer.rcode = Rcode::kNxDomain; }
-  void Resolve(const UpstreamQuestion& /*question*/, absl::Time /*now*/, Done done) override {
+  void Resolve(const UpstreamQuestion& /*question*/, MonotonicTime /*now*/, Done done) override {
     if (at_once) return done(answer);
     waiting.push_back(std::move(done));
   }

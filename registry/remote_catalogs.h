@@ -20,7 +20,7 @@ namespace pharos::registry {
 // One part: how far it may be believed, and when it was last used, so that what nobody uses can be
 // let go.
 struct PartUse {
-  std::atomic<int64_t> used_unix_s{0};
+  std::atomic<int64_t> used_ns{0};
   std::atomic<Freshness> freshness{Freshness::kFresh};
 };
 using PartUses = absl::flat_hash_map<Topic, std::shared_ptr<PartUse>>;

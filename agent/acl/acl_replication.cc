@@ -72,7 +72,7 @@ AclReplication::AclReplication(Loop& loop, cluster::CatalogAccess& catalog,
       access_(access),
       clock_(clock),
       options_(std::move(options)),
-      started_(clock.Now()),
+      last_contact_(clock.Monotonic()),
       mailbox_(std::make_shared<LoopMailbox>(loop)) {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
@@ -92,8 +92,8 @@ AclReplication::Status AclReplication::status() const {
 
 bool AclReplication::IsPrimaryLost() const {
   if (options_.tokens_stay) return false;
-  const absl::Time known = std::max(status().last_success, started_);
-  return clock_.Now() - known > kLostAfter;
+  const MutexLock lock(mutex_);
+  return clock_.Monotonic() - last_contact_ > kLostAfter;
 }
 
 void AclReplication::Look() {
@@ -133,6 +133,7 @@ void AclReplication::OnCopy(absl::StatusOr<peer::v1::HttpResponse> response) {
     const MutexLock lock(mutex_);
     status_.running = true;
     status_.last_success = clock_.Now();
+    last_contact_ = clock_.Monotonic();
   }
   MakeChanges();
 }

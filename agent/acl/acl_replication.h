@@ -71,7 +71,7 @@ class AclReplication {
   const acl::AccessControl& access_;
   const Clock& clock_;
   const Options options_;
-  const absl::Time started_;
+  MonotonicTime last_contact_ ABSL_GUARDED_BY(mutex_);  // With the primary, or else the start.
   std::shared_ptr<LoopMailbox> mailbox_;
   // Of the loop.
   std::unique_ptr<LoopTimer> timer_;

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/random.h"
+#include "base/times.h"
 
 namespace pharos::agent {
 namespace {
@@ -77,11 +78,12 @@ void TokenKeeper::MakeFirst(const acl::State& state) {
 }
 
 void TokenKeeper::RemoveExpired(const acl::State& state) {
-  const absl::Time now = clock_.Now();
-  const bool may_have_new = state.index() != seen_index_ && now - seen_at_ >= kSearchInterval;
+  const WallTime now = clock_.Now();
+  const bool may_have_new =
+      state.index() != seen_index_ && clock_.Monotonic() - seen_at_ >= kSearchInterval;
   if (!may_have_new && now < next_expiry_) return;
   seen_index_ = state.index();
-  seen_at_ = now;
+  seen_at_ = clock_.Monotonic();
   next_expiry_ = absl::InfiniteFuture();
   catalog::v1::Command command;
   state.ForEachToken([&](const acl::v1::Token& token) {

@@ -36,7 +36,7 @@ class TokenKeeper {
   std::unique_ptr<LoopTimer> timer_;
   uint64_t seen_index_ = 0;                          // Of the state for which it is known
   absl::Time next_expiry_ = absl::InfiniteFuture();  // when the next token expires.
-  absl::Time seen_at_ = absl::InfinitePast();
+  MonotonicTime seen_at_ = MonotonicTime::InfinitePast();
 };
 
 }  // namespace pharos::agent

@@ -75,10 +75,11 @@ struct Verifiers::Method {
   AuthConfig config;
   Mutex mutex;
   std::shared_ptr<const JwtKeys> keys ABSL_GUARDED_BY(mutex) = std::make_shared<JwtKeys>();
-  std::atomic<int64_t> refresh_unix_s = 0;
+  std::atomic<int64_t> refresh_ns = 0;
   // Used only by jobs, of which one runs at a time.
-  absl::Time fetch_began = absl::InfinitePast(), fetch_ended = absl::InfinitePast();
-  absl::Time fetches_paid_until = absl::InfinitePast();
+  MonotonicTime fetch_began = MonotonicTime::InfinitePast(),
+                fetch_ended = MonotonicTime::InfinitePast();
+  MonotonicTime fetches_paid_until = MonotonicTime::InfinitePast();
   absl::Status fetched;
 };
 
@@ -148,16 +149,16 @@ absl::StatusOr<LoginIdentity> Verifiers::VerifyWithKnownKeys(Method& method,
 }
 
 absl::StatusOr<LoginIdentity> Verifiers::VerifyWithProvider(Method& method, const std::string& jwt,
-                                                            absl::Time asked) {
-  const absl::Time now = clock_.Now();
+                                                            MonotonicTime asked) {
+  const MonotonicTime now = clock_.Monotonic();
   if (const auto* const config = std::get_if<KubernetesConfig>(&method.config)) {
     if (now - asked > kLoginWaitMax) return TooManyLogins();
     return ReviewToken(*config, jwt, [this] { return !pool_.is_stopping(); });
   }
-  const bool is_due = absl::ToUnixSeconds(now) >= method.refresh_unix_s;
+  const bool is_due = now.nanos() >= method.refresh_ns;
   absl::StatusOr<LoginIdentity> identity = VerifyWithKnownKeys(method, jwt);
   // Logins that waited for one fetch share its outcome.
-  const absl::Time known_at = method.fetched.ok() ? method.fetch_began : method.fetch_ended;
+  const MonotonicTime known_at = method.fetched.ok() ? method.fetch_began : method.fetch_ended;
   const bool may_be_new =
       absl::IsNotFound(identity.status()) && known_at < asked &&
       method.fetches_paid_until <= now + (kKeyFetchBurst - 1) * kKeyFetchInterval;
@@ -165,9 +166,9 @@ absl::StatusOr<LoginIdentity> Verifiers::VerifyWithProvider(Method& method, cons
     method.fetches_paid_until = std::max(method.fetches_paid_until, now) + kKeyFetchInterval;
     method.fetch_began = now;
     method.fetched = FetchKeys(method);
-    method.fetch_ended = clock_.Now();
-    method.refresh_unix_s =
-        absl::ToUnixSeconds(method.fetch_ended + (method.fetched.ok() ? kKeysKept : kKeysRetry));
+    method.fetch_ended = clock_.Monotonic();
+    method.refresh_ns =
+        (method.fetch_ended + (method.fetched.ok() ? kKeysKept : kKeysRetry)).nanos();
     if (!method.fetched.ok()) {
       PHAROS_LOG(kWarn, "agent.server",
                  "Cannot fetch the keys of auth method \"%s\"; known keys stay valid: %s",
@@ -189,9 +190,9 @@ void Verifiers::Verify(const acl::State& state, const acl::v1::AuthMethod& defin
   const absl::StatusOr<std::shared_ptr<Method>> found = Find(state, definition);
   if (!found.ok()) return done(absl::InternalError(found.status().message()));
   const std::shared_ptr<Method>& method = *found;
-  const absl::Time now = clock_.Now();
+  const MonotonicTime now = clock_.Monotonic();
   const bool is_jwt = std::holds_alternative<JwtConfig>(method->config);
-  if (is_jwt && (!method->has_remote_keys() || absl::ToUnixSeconds(now) < method->refresh_unix_s)) {
+  if (is_jwt && (!method->has_remote_keys() || now.nanos() < method->refresh_ns)) {
     absl::StatusOr<LoginIdentity> identity = VerifyWithKnownKeys(*method, bearer_token);
     if (!absl::IsNotFound(identity.status())) return done(std::move(identity));
     if (!method->has_remote_keys())

@@ -50,7 +50,7 @@ class Verifiers {
   absl::Status FetchKeys(Method& method);
   absl::StatusOr<LoginIdentity> VerifyWithKnownKeys(Method& method, const std::string& jwt) const;
   absl::StatusOr<LoginIdentity> VerifyWithProvider(Method& method, const std::string& jwt,
-                                                   absl::Time asked);
+                                                   MonotonicTime asked);
 
   const Clock& clock_;
   LoginCounters counters_;

@@ -19,6 +19,7 @@
 #include "base/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "cluster/raft/log_version.h"
 #include "http/api/forward.h"
 #include "http/server/errors.h"
@@ -188,7 +189,7 @@ absl::Status WriteTokenById(const acl::State& state, const Exchange& exchange,
                             const std::string& id, JsonWriter& json) {
   RETURN_IF_ERROR(CheckId(id));
   const acl::TokenRecord* const token = state.FindToken(absl::AsciiStrToLower(id));
-  if (token == nullptr || IsExpired(*token, absl::Now())) return NotFound();
+  if (token == nullptr || IsExpired(*token, WallTime::Now())) return NotFound();
   const auto write = exchange.request().HasParameter("expanded") ? WriteExpandedToken : WriteToken;
   write(state, *token, SecretFor(*exchange.access()), json);
   return absl::OkStatus();
@@ -230,7 +231,7 @@ absl::Status WriteTokens(const acl::State& state, const Exchange& exchange, cons
                        std::any_of(services.begin(), services.end(), [&service](const auto& each) {
                          return each.service() == service;
                        }));
-    if (fits && !IsExpired(*token, absl::Now())) WriteToken(state, *token, secret, json);
+    if (fits && !IsExpired(*token, WallTime::Now())) WriteToken(state, *token, secret, json);
   }
   json.EndArray();
   return absl::OkStatus();
@@ -239,7 +240,7 @@ absl::Status WriteTokens(const acl::State& state, const Exchange& exchange, cons
 void CreateToken(Routes& routes, const Shared& exchange, acl::v1::Token token) {
   if (token.accessor_id().empty()) token.set_accessor_id(NewUuid());
   if (token.secret().empty()) token.set_secret(NewUuid());
-  token.set_created_unix_ms(absl::ToUnixMillis(absl::Now()));
+  token.set_created_unix_ms(absl::ToUnixMillis(WallTime::Now()));
   const std::string id = token.accessor_id();
   acl::v1::Change change;
   change.mutable_set_token()->set_create(true);
@@ -248,13 +249,13 @@ void CreateToken(Routes& routes, const Shared& exchange, acl::v1::Token token) {
 }
 
 void CloneToken(http::Api& api, Routes& routes, const Shared& exchange, const std::string& id) {
-  absl::StatusOr<acl::v1::Token> given = ParseTokenBody(exchange->request().body, absl::Now());
+  absl::StatusOr<acl::v1::Token> given = ParseTokenBody(exchange->request().body, WallTime::Now());
   if (!given.ok()) return exchange->Respond(http::ErrorResponse(given.status()));
   acl::v1::Token token;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     const acl::TokenRecord* const from = snapshot->acl().FindToken(absl::AsciiStrToLower(id));
-    if (from == nullptr || IsExpired(*from, absl::Now()))
+    if (from == nullptr || IsExpired(*from, WallTime::Now()))
       return exchange->Respond(http::ErrorResponse(NotFound()));
     if (!from->definition.auth_method().empty()) {
       return exchange->Respond(
@@ -271,7 +272,7 @@ void CloneToken(http::Api& api, Routes& routes, const Shared& exchange, const st
 }
 
 void UpdateToken(Routes& routes, const Shared& exchange, const std::string& path_id) {
-  absl::StatusOr<acl::v1::Token> token = ParseTokenBody(exchange->request().body, absl::Now());
+  absl::StatusOr<acl::v1::Token> token = ParseTokenBody(exchange->request().body, WallTime::Now());
   absl::Status taken = token.status();
   if (taken.ok()) taken = TakePathId("Token Accessor", path_id, *token->mutable_accessor_id());
   if (!taken.ok()) return exchange->Respond(http::ErrorResponse(taken));
@@ -304,7 +305,7 @@ void AddTokenObjects(http::Api& api, const std::shared_ptr<Routes>& routes) {
   routes->Change(Method::kPut, "/v1/acl/token", http::kWriteAcl,
                  [routes](const Shared& exchange, const std::string&) {
                    absl::StatusOr<acl::v1::Token> token =
-                       ParseTokenBody(exchange->request().body, absl::Now());
+                       ParseTokenBody(exchange->request().body, WallTime::Now());
                    if (!token.ok()) return exchange->Respond(http::ErrorResponse(token.status()));
                    CreateToken(*routes, exchange, *std::move(token));
                  });
@@ -351,7 +352,7 @@ void Bootstrap(http::Api& api, const AgentApi& agent, Routes& routes, const Shar
   token->set_accessor_id(NewUuid());
   if (token->secret().empty()) token->set_secret(NewUuid());
   token->set_description("Bootstrap Token (Global Management)");
-  token->set_created_unix_ms(absl::ToUnixMillis(absl::Now()));
+  token->set_created_unix_ms(absl::ToUnixMillis(WallTime::Now()));
   const std::string id = token->accessor_id();
   acl::v1::Change change;
   change.mutable_bootstrap()->set_reset_index(*reset);

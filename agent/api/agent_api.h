@@ -7,13 +7,13 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "absl/time/clock.h"
 #include "agent/acl/acl_replication.h"
 #include "agent/config/config.h"
 #include "agent/listen/dns_cache.h"
 #include "agent/local/local_agent.h"
 #include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"
+#include "base/times.h"
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/zone_problem.h"
 #include "http/api/api.h"
@@ -75,7 +75,7 @@ struct AgentApi {
   // Any thread: stops the agent in good order, after it has left its cluster; calls back, on any
   // thread, between the two.
   std::function<void(std::function<void(absl::Status)>)> leave;
-  absl::Time started = absl::Now();
+  WallTime started = WallTime::Now();
 };
 
 // Tokens, policies and roles, as servers have them; and the agent's own tokens.

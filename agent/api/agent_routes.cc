@@ -26,6 +26,7 @@
 #include "agent/local/standing.h"
 #include "agent/version.h"
 #include "base/go_duration.h"
+#include "base/times.h"
 #include "base/trouble.h"
 #include "dns/xdp/front_end.h"
 #include "http/server/errors.h"
@@ -90,17 +91,17 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
   for (const auto& [id, check] : local.state().checks) ++(check.type == "ttl" ? ttls : others);
   const bool server = agent.config.server;
   std::map<std::string, Texts> all;
-  all["agent"] = {
-      {"check_monitors", absl::StrCat(others)},
-      {"check_ttls", absl::StrCat(ttls)},
-      {"checks", absl::StrCat(local.state().checks.size())},
-      {"checks_running", absl::StrCat(counts.running)},
-      {"last_sync_s", local.last_sync() == absl::InfinitePast()
-                          ? "never"
-                          : absl::StrCat(absl::ToInt64Seconds(absl::Now() - local.last_sync()))},
-      {"services", absl::StrCat(local.state().services.size())},
-      {"started", absl::FormatTime(agent.started, absl::UTCTimeZone())},
-      {"not_healthy", against}};
+  all["agent"] = {{"check_monitors", absl::StrCat(others)},
+                  {"check_ttls", absl::StrCat(ttls)},
+                  {"checks", absl::StrCat(local.state().checks.size())},
+                  {"checks_running", absl::StrCat(counts.running)},
+                  {"last_sync_s", local.last_sync() == MonotonicTime::InfinitePast()
+                                      ? "never"
+                                      : absl::StrCat(absl::ToInt64Seconds(MonotonicTime::Now() -
+                                                                          local.last_sync()))},
+                  {"services", absl::StrCat(local.state().services.size())},
+                  {"started", absl::FormatTime(agent.started, absl::UTCTimeZone())},
+                  {"not_healthy", against}};
   if (agent.access.enabled()) {
     all["agent"]["dns_token_error"] = agent.visible->WhyNothingIsSeen();
     all["agent"]["permission_error"] = local.tokens().DescribeRefusals();
@@ -294,7 +295,7 @@ Response Host(const Config& config, JsonWriter json) {
     json.UintField("free", disk.f_bavail * disk.f_frsize);
   }
   json.EndObject();
-  json.IntField("CollectionTime", absl::ToUnixNanos(absl::Now()));
+  json.IntField("CollectionTime", absl::ToUnixNanos(WallTime::Now()));
   json.Key("Errors");
   json.Null();
   json.EndObject();

@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/time/clock.h"
+#include "base/times.h"
 #include "cluster/replica_catalog.h"
 
 namespace pharos::agent {
@@ -58,10 +58,10 @@ CatalogState ReadCatalogState(const AgentApi& agent, const cluster::CatalogAcces
   }
   const cluster::ReplicaCatalog::Reach reach = agent.replica->reach();
   // A client that never had a catalog calls it fresh: there is nothing that could be old.
-  if (reach.fresh_at == absl::InfinitePast()) freshness = Freshness::kAbsent;
+  if (reach.fresh_at == MonotonicTime::InfinitePast()) freshness = Freshness::kAbsent;
   if (freshness == Freshness::kFresh) return {.word = WordOf(freshness), .age = {}, .why = {}};
   return {.word = WordOf(freshness),
-          .age = absl::Now() - reach.fresh_at,
+          .age = MonotonicTime::Now() - reach.fresh_at,
           .why = WhyNotReached(reach, status)};
 }
 

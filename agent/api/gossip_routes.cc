@@ -166,7 +166,7 @@ void AnswerForceLeave(http::Api& api, const AgentApi& agent, const Shared& excha
   LoopMailbox::Post(agent.to_gossip, [pool, node, prune, answer = Answer(api, exchange)] {
     absl::Status status;
     pool->Run(
-        [&](gossip::Serf& serf, absl::Time now) { status = serf.ForceLeave(node, prune, now); });
+        [&](gossip::Serf& serf, MonotonicTime now) { status = serf.ForceLeave(node, prune, now); });
     answer(status.ok() ? http::EmptyResponse(200)
                        : http::TextResponse(500, std::string(status.message())));
   });
@@ -209,7 +209,7 @@ void FireEvent(http::Api& api, const AgentApi& agent, const Shared& exchange,
   LoopMailbox::Post(agent.to_gossip, [pool, event, answer = Answer(api, exchange),
                                       json = api.MakeJson(request)]() mutable {
     absl::Status fired;
-    pool->Run([&](gossip::Serf& serf, absl::Time now) {
+    pool->Run([&](gossip::Serf& serf, MonotonicTime now) {
       fired = serf.FireEvent(EventNameInPool(event.name), PackEvent(event), false, now);
     });
     if (!fired.ok()) return answer(http::TextResponse(500, std::string(fired.message())));
@@ -374,7 +374,7 @@ struct CoordinateWait {
   static constexpr absl::Duration kInterval = absl::Milliseconds(500);
 
   LoopTimer timer;
-  absl::Time deadline;
+  MonotonicTime deadline;
 };
 
 using AnswerCoordinates = std::function<Response(const http::Request&)>;
@@ -400,16 +400,15 @@ void WhenCoordinatesChange(http::Api& api, const AgentApi& agent, const Shared& 
   if (options->index == 0 || read_index() != options->index) return answer(exchange);
   const auto wait = std::make_shared<std::unique_ptr<CoordinateWait>>(
       new CoordinateWait{.timer = LoopTimer(exchange->loop().uv()),
-                         .deadline = api.context().clock.Now() + options->wait});
+                         .deadline = api.context().clock.Monotonic() + options->wait});
   exchange->OnGone([wait] { wait->reset(); });
-  (*wait)->timer.Every(CoordinateWait::kInterval,
-                       [&api, wait, exchange, answer, read_index, index = options->index] {
-                         if (read_index() == index && api.context().clock.Now() < (*wait)->deadline)
-                           return;
-                         const auto [asker, reply] = std::pair(exchange, answer);
-                         wait->reset();  // With what this has captured.
-                         reply(asker);
-                       });
+  (*wait)->timer.Every(CoordinateWait::kInterval, [&api, wait, exchange, answer, read_index,
+                                                   index = options->index] {
+    if (read_index() == index && api.context().clock.Monotonic() < (*wait)->deadline) return;
+    const auto [asker, reply] = std::pair(exchange, answer);
+    wait->reset();  // With what this has captured.
+    reply(asker);
+  });
 }
 
 void AnswerDatacenters(http::Api& api, const AgentApi& agent, const Shared& exchange) {
@@ -561,7 +560,7 @@ void RunKeyOperation(const AgentApi& agent, Pool& pool, KeyOperation operation,
                      const std::string& key, uint8_t relay_factor,
                      std::function<void(const KeyOutcome&)> done) {
   const auto start = [&pool, key, relay_factor](KeyOperation what, auto then) {
-    pool.Run([&](gossip::Serf& serf, absl::Time now) {
+    pool.Run([&](gossip::Serf& serf, MonotonicTime now) {
       serf.StartKeyOperation(what, key, relay_factor, then, now);
     });
   };

@@ -270,10 +270,10 @@ Response OneService(const LocalAgent& local, const http::Access& access, const s
 // Once the service's hash is another than the given one, or at the deadline.
 void AnswerOther(LocalAgent& local, const std::shared_ptr<http::Access>& access,
                  const std::string& id, const JsonWriter& json, const std::string& hash,
-                 absl::Time deadline, const std::function<void(Response)>& answer) {
+                 MonotonicTime deadline, const std::function<void(Response)>& answer) {
   std::string now_hash;
   Response response = OneService(local, *access, id, json, now_hash);
-  const absl::Duration left = deadline - absl::Now();
+  const absl::Duration left = deadline - MonotonicTime::Now();
   const bool refused = response.status == 403;
   if (refused || hash.empty() || hash != now_hash || left <= absl::ZeroDuration()) {
     return answer(std::move(response));
@@ -291,8 +291,8 @@ void AnswerService(http::Api& api, const AgentApi& agent, const std::shared_ptr<
       LoopMailbox::Post(
           mailbox, [exchange, response = std::move(response)] { exchange->Respond(response); });
     };
-    AnswerOther(local, exchange->access(), id, json, options.hash, absl::Now() + options.wait,
-                answer);
+    AnswerOther(local, exchange->access(), id, json, options.hash,
+                MonotonicTime::Now() + options.wait, answer);
   });
 }
 

@@ -77,7 +77,8 @@ class Call : public std::enable_shared_from_this<Call> {
 
   void Start(const std::string& service, absl::Duration timeout) {
     request_.set_service(service);
-    context_.set_deadline(absl::ToChronoTime(absl::Now() + timeout + kGrace));
+    context_.set_deadline(std::chrono::system_clock::now() +
+                          absl::ToChronoMilliseconds(timeout + kGrace));
     stub_.UnaryCall(
         &context_, kMethod, {}, &request_, &response_,
         [self = shared_from_this()](::grpc::Status status) { self->Return(std::move(status)); });

@@ -52,7 +52,7 @@ struct CheckRunner::Check {
   Health status = Health::kCritical;
   std::string output;  // As last reported.
   bool reported = false;
-  absl::Time ttl_deadline = absl::InfinitePast();
+  MonotonicTime ttl_deadline = MonotonicTime::InfinitePast();
 
   // The next run, or the end of this one by timeout; for a TTL check its deadline.
   LoopTimer timer;
@@ -82,7 +82,7 @@ CheckRunner::CheckRunner(Loop& loop, const Clock& clock, RunnerOptions options, 
 CheckRunner::~CheckRunner() = default;
 
 absl::Status CheckRunner::Set(const CheckDefinition& definition, Health initial,
-                              absl::Time ttl_deadline) {
+                              MonotonicTime ttl_deadline) {
   const registry::CheckKind* const kind = registry::KindOf(definition);
   if (!kind) return absl::InvalidArgumentError("Invalid check: TTL must be > 0 for TTL checks");
   if (kind->run != CheckRun::kNothing && definition.interval <= absl::ZeroDuration()) {
@@ -103,15 +103,15 @@ absl::Status CheckRunner::Set(const CheckDefinition& definition, Health initial,
 }
 
 // Sets when the check is first due.
-void CheckRunner::Schedule(Check& check, absl::Time ttl_deadline) {
+void CheckRunner::Schedule(Check& check, MonotonicTime ttl_deadline) {
   if (check.type == CheckType::kAlias) {
     AliasesChanged();
     return;
   }
   if (check.type == CheckType::kTtl) {
-    const absl::Time now = clock_.Now();
-    // Never later than a report of now would have it: the clock may have been set back since.
-    const absl::Time latest = now + check.definition.ttl;
+    const MonotonicTime now = clock_.Monotonic();
+    // Never later than after a report now: a stored deadline may come from a wrong clock.
+    const MonotonicTime latest = now + check.definition.ttl;
     check.ttl_deadline = ttl_deadline > now ? std::min(ttl_deadline, latest) : latest;
     check.timer.Once(check.ttl_deadline - now, [this, &check] { ExpireTtl(check); });
     return;
@@ -265,7 +265,7 @@ absl::Status CheckRunner::UpdateTtl(std::string_view id, Health status, std::str
     return absl::FailedPreconditionError(
         absl::StrFormat("CheckID \"%s\" does not have associated TTL", id));
   }
-  check.ttl_deadline = clock_.Now() + check.definition.ttl;
+  check.ttl_deadline = clock_.Monotonic() + check.definition.ttl;
   check.timer.Once(check.definition.ttl, [this, &check] { ExpireTtl(check); });
   Tell(check, status, CutTtlOutput(std::move(output), check.output_octets_max));
   return absl::OkStatus();
@@ -278,7 +278,7 @@ void CheckRunner::ExpireTtl(Check& check) {
            : absl::StrFormat("TTL expired (last output before timeout follows): %s", check.output));
 }
 
-std::optional<absl::Time> CheckRunner::TtlDeadline(std::string_view id) const {
+std::optional<MonotonicTime> CheckRunner::TtlDeadline(std::string_view id) const {
   const auto found = checks_.find(std::string(id));
   if (found == checks_.end() || found->second->type != CheckType::kTtl) return std::nullopt;
   return found->second->ttl_deadline;

@@ -75,7 +75,7 @@ class CheckRunner {
   // `ttl_deadline`, kept from an earlier run of the agent, or its TTL from now if that has passed.
   // InvalidArgument, in Consul's words: a check of no kind, a timed one without an interval.
   absl::Status Set(const CheckDefinition& definition, registry::Health initial,
-                   absl::Time ttl_deadline = absl::InfinitePast());
+                   MonotonicTime ttl_deadline = MonotonicTime::InfinitePast());
   // Runs a timed check as soon as its pool has room, and then within one interval, so that checks
   // stay spread. Nothing for any other id.
   void RunNow(std::string_view id);
@@ -88,7 +88,7 @@ class CheckRunner {
   // cut, which it says. NotFound: no check has this id; FailedPrecondition: it is no TTL check.
   absl::Status UpdateTtl(std::string_view id, registry::Health status, std::string output);
   // When the TTL of a TTL check passes (or passed, if it has); nullopt for every other id.
-  std::optional<absl::Time> TtlDeadline(std::string_view id) const;
+  std::optional<MonotonicTime> TtlDeadline(std::string_view id) const;
 
   // Some check that alias checks may stand for has changed: they are looked at in the loop's next
   // turn.
@@ -111,7 +111,7 @@ class CheckRunner {
     Lane prompt, hanging;
   };
 
-  void Schedule(Check& check, absl::Time ttl_deadline);
+  void Schedule(Check& check, MonotonicTime ttl_deadline);
   absl::Duration RandomPart(absl::Duration whole);
   void WaitForTurn(Check& check);
   void StartWaiting(Pool& pool);

@@ -38,7 +38,7 @@ TEST(CheckRunner, TakesWhatATtlCheckIsToldUntilItsTtlPasses) {
   test.Set(Ttl("short", absl::Milliseconds(50)));
   EXPECT_EQ(test.Next("short").output, "TTL expired");
   test.Do([&](CheckRunner& runner) {
-    const absl::Time told = absl::Now();
+    const MonotonicTime told = MonotonicTime::Now();
     EXPECT_TRUE(runner.UpdateTtl("short", Health::kPassing, "fine").ok());
     EXPECT_GE(*runner.TtlDeadline("short"), told + absl::Milliseconds(50));
   });
@@ -52,13 +52,14 @@ TEST(CheckRunner, TakesWhatATtlCheckIsToldUntilItsTtlPasses) {
 
 TEST(CheckRunner, KeepsATtlDeadlineOfBefore) {
   TestRunner test;
-  const absl::Time deadline = absl::Now() + absl::Hours(1);
+  const MonotonicTime deadline = MonotonicTime::Now() + absl::Hours(1);
   test.Do([&](CheckRunner& runner) {
     EXPECT_TRUE(runner.Set(Ttl("kept", absl::Hours(2)), Health::kPassing, deadline).ok());
     EXPECT_EQ(runner.TtlDeadline("kept"), deadline);
-    EXPECT_TRUE(
-        runner.Set(Ttl("past", absl::Hours(2)), Health::kPassing, absl::Now() - absl::Hours(1))
-            .ok());
+    EXPECT_TRUE(runner
+                    .Set(Ttl("past", absl::Hours(2)), Health::kPassing,
+                         MonotonicTime::Now() - absl::Hours(1))
+                    .ok());
     EXPECT_GT(*runner.TtlDeadline("past"), deadline);
     EXPECT_EQ(runner.TtlDeadline("unknown"), std::nullopt);
   });

@@ -62,9 +62,9 @@ sigset_t BlockSignals() {
 
 // 0: none has come within `wait`.
 int TakeSignal(const sigset_t& taken, absl::Duration wait) {
-  const absl::Time until = absl::Now() + wait;
+  const MonotonicTime until = MonotonicTime::Now() + wait;
   while (true) {
-    const absl::Duration left = std::max(until - absl::Now(), absl::ZeroDuration());
+    const absl::Duration left = std::max(until - MonotonicTime::Now(), absl::ZeroDuration());
     const timespec timeout = absl::ToTimespec(left);
     const int signal = wait == absl::InfiniteDuration() ? sigwaitinfo(&taken, nullptr)
                                                         : sigtimedwait(&taken, nullptr, &timeout);

@@ -22,7 +22,6 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "agent/cli/api_command.h"
 #include "agent/cli/diagnosis.h"
 #include "agent/cli/node_commands.h"
@@ -42,6 +41,7 @@
 #include "base/name_service.h"
 #include "base/program_output.h"
 #include "base/socket.h"
+#include "base/times.h"
 
 namespace pharos::agent {
 namespace {
@@ -212,7 +212,7 @@ void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence
   for (const CertificateFile& file : CertificatesOf(config)) {
     const absl::StatusOr<std::string> pem = ReadFile(file.path, kFileOctetsMax);
     const std::string error =
-        pem.ok() ? JudgeCertificates(*pem, file.authorities, absl::Now()) : "cannot be read";
+        pem.ok() ? JudgeCertificates(*pem, file.authorities, WallTime::Now()) : "cannot be read";
     if (!error.empty()) seen.certificates.push_back({.path = file.path, .error = error});
   }
   LookAtDisk(config, seen);

@@ -11,10 +11,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "absl/time/clock.h"
 #include "agent/cli/api_command.h"
 #include "agent/cli/import_kinds.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 
 namespace pharos::agent {
 namespace {
@@ -59,7 +59,7 @@ class KindCopier {
   std::vector<uint64_t> indexes_;
   ImportItems last_;  // Of the source.
   std::set<std::string> failed_;
-  absl::Time next_retry_ = absl::InfiniteFuture();
+  MonotonicTime next_retry_ = MonotonicTime::InfiniteFuture();
   // Of this round.
   std::vector<ImportChange> changes_;
   size_t skipped_ = 0, notes_ = 0;
@@ -153,7 +153,8 @@ absl::Status KindCopier::Apply() {
         << std::flush;
   }
   failed_ = std::move(failed);
-  next_retry_ = failed_.empty() ? absl::InfiniteFuture() : absl::Now() + kFollowRetryInterval;
+  next_retry_ = failed_.empty() ? MonotonicTime::InfiniteFuture()
+                                : MonotonicTime::Now() + kFollowRetryInterval;
   return absl::OkStatus();
 }
 
@@ -164,7 +165,7 @@ absl::Status KindCopier::Copy() {
   };
   const absl::StatusOr<std::vector<uint64_t>> indexes = ReadIndexes();
   if (!indexes.ok()) return in("source", indexes.status());
-  if (*indexes == indexes_ && absl::Now() < next_retry_) return absl::OkStatus();
+  if (*indexes == indexes_ && MonotonicTime::Now() < next_retry_) return absl::OkStatus();
   absl::StatusOr<ImportItems> source = kind_.read(run_.source);
   if (!source.ok()) return in("source", source.status());
   const absl::StatusOr<ImportItems> target = kind_.read(run_.target);

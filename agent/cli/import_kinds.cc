@@ -5,9 +5,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "agent/cli/key_client.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "base/url.h"
 
 namespace pharos::agent {
@@ -197,7 +197,7 @@ absl::StatusOr<ImportItems> ReadTokenItems(const ImportSide& side) {
     if (absl::ParseTime(absl::RFC3339_full, TextField(token, "ExpirationTime"), &expires,
                         nullptr)) {
       content["ExpirationTime"] = absl::FormatTime(absl::RFC3339_sec, expires, absl::UTCTimeZone());
-      if (expires < absl::Now() + kTokenLifeMin) keep = "it is about to expire";
+      if (expires < WallTime::Now().date() + kTokenLifeMin) keep = "it is about to expire";
     }
     items[id] = {content.dump(), id, keep};
   }

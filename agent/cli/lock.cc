@@ -11,6 +11,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdlib>
+#include <future>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
@@ -22,7 +23,6 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "absl/synchronization/notification.h"
 #include "agent/cli/api_command.h"
 #include "agent/cli/child_command.h"
 #include "agent/cli/key_lock.h"
@@ -113,7 +113,7 @@ class LockHolder {
 
   // Requests that are under way are cancelled.
   void Stop() {
-    if (!stop_.HasBeenNotified()) stop_.Notify();
+    if (!WaitForStop({})) stop_.set_value();
   }
   bool has_tried() const { return has_tried_; }
   bool has_acquired() const { return has_acquired_; }
@@ -127,7 +127,7 @@ class LockHolder {
 
  private:
   ApiOptions Cancellable(ApiOptions api) const {
-    api.is_cancelled = [this] { return stop_.HasBeenNotified(); };
+    api.is_cancelled = [this] { return WaitForStop({}); };
     return api;
   }
 
@@ -136,8 +136,13 @@ class LockHolder {
     status_.Update(why);
   }
 
+  // absl::Notification would wait by the wall clock.
+  bool WaitForStop(absl::Duration timeout) const {
+    return stopped_.wait_for(absl::ToChronoNanoseconds(timeout)) == std::future_status::ready;
+  }
+
   void Renew() {
-    for (absl::Duration pause = kRenewInterval; !stop_.WaitForNotificationWithTimeout(pause);) {
+    for (absl::Duration pause = kRenewInterval; !WaitForStop(pause);) {
       const absl::Duration sent = SinceBoot();
       const absl::StatusOr<ApiReply> reply = client_.Send("PUT", "session/renew/" + session_);
       if (absl::StrContains(reply.status().message(), "code: 404")) {
@@ -162,7 +167,7 @@ class LockHolder {
       if (lock_.IsHeld(state)) return state.index;
       return absl::FailedPreconditionError("the key was deleted, or the session has ended");
     }
-    if (stop_.HasBeenNotified()) return 0;
+    if (WaitForStop({})) return 0;
     ASSIGN_OR_RETURN(const KeyLock::Attempt attempt, lock_.Try(client_, state));
     has_acquired_ = attempt == KeyLock::Attempt::kAcquired;
     has_tried_ = true;
@@ -175,14 +180,14 @@ class LockHolder {
       const absl::StatusOr<uint64_t> next = Step(index);
       if (IsFinal(next.status())) return next.status();
       index = next.value_or(0);
-    } while (!stop_.WaitForNotificationWithTimeout(index == 0 ? kLockRetryInterval
-                                                              : absl::ZeroDuration()));
+    } while (!WaitForStop(index == 0 ? kLockRetryInterval : absl::ZeroDuration()));
     return absl::OkStatus();
   }
 
   static constexpr char kNoResponse[] = "the agent does not respond";
 
-  absl::Notification stop_;
+  std::promise<void> stop_;
+  const std::future<void> stopped_ = stop_.get_future();
   const ApiClient client_;
   const KeyLock& lock_;
   const std::string session_;

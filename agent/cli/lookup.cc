@@ -8,7 +8,6 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "agent/api/lookup_message.h"
 #include "agent/cli/command.h"
 #include "base/go_duration.h"
@@ -16,6 +15,7 @@
 #include "base/random.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "dns/wire/types.h"
 
 namespace pharos::agent {
@@ -33,7 +33,7 @@ constexpr Flag kLookupFlags[] = {
 class Exchange {
  public:
   Exchange(const SocketAddress& server, absl::Duration timeout)
-      : server_(server), timeout_(timeout), deadline_(absl::Now() + timeout) {}
+      : server_(server), timeout_(timeout), deadline_(MonotonicTime::Now() + timeout) {}
 
   absl::StatusOr<std::vector<uint8_t>> OverUdp(const std::vector<uint8_t>& query) {
     RETURN_IF_ERROR(Connect(SOCK_DGRAM));
@@ -92,7 +92,7 @@ class Exchange {
   absl::StatusOr<size_t> Receive(MutableOctets room) {
     pollfd waiting{.fd = socket_.fd(), .events = POLLIN, .revents = 0};
     const int64_t left_ms =
-        std::max<int64_t>(0, absl::ToInt64Milliseconds(deadline_ - absl::Now()));
+        std::max<int64_t>(0, absl::ToInt64Milliseconds(deadline_ - MonotonicTime::Now()));
     if (poll(&waiting, 1, static_cast<int>(left_ms)) != 1) return Failure(EAGAIN);
     const ssize_t got = recv(socket_.fd(), room.data(), room.size(), 0);
     if (got < 0) return Failure(errno);
@@ -113,7 +113,7 @@ class Exchange {
 
   SocketAddress server_;
   absl::Duration timeout_;
-  absl::Time deadline_;
+  MonotonicTime deadline_;
   Socket socket_;
 };
 
@@ -140,7 +140,7 @@ absl::StatusOr<bool> Lookup(const ParsedFlags& parsed, std::ostream& out) {
   const SocketAddress server{*ip, static_cast<uint16_t>(port)};
   const bool short_form = parsed.Has("short");
   bool tcp = parsed.Has("tcp");
-  const absl::Time start = absl::Now();
+  const MonotonicTime start = MonotonicTime::Now();
   Exchange exchange(server, timeout);
   LookupReply reply;
   if (!tcp) {
@@ -155,8 +155,8 @@ absl::StatusOr<bool> Lookup(const ParsedFlags& parsed, std::ostream& out) {
   out << reply.text;
   if (!short_form) {
     out << absl::StrFormat("\n;; %.1f ms from %s over %s\n",
-                           absl::ToDoubleMilliseconds(absl::Now() - start), server.ToString(),
-                           tcp ? "tcp" : "udp");
+                           absl::ToDoubleMilliseconds(MonotonicTime::Now() - start),
+                           server.ToString(), tcp ? "tcp" : "udp");
   }
   return reply.no_error;
 }

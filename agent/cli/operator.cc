@@ -5,13 +5,13 @@
 #include <string>
 
 #include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "agent/cli/api_command.h"
 #include "agent/cli/rolling.h"
 #include "agent/data_dir.h"
 #include "agent/node_id.h"
 #include "base/file_owner.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "cluster/raft/data_directory.h"
 
 namespace pharos::agent {
@@ -81,7 +81,7 @@ absl::StatusOr<int> Recover(const ApiClient&, const ParsedFlags& parsed, std::os
   ASSIGN_OR_RETURN(const std::string node_id, ReadNodeId(data_dir));
   const auto directory = cluster::DataDirectory::Open(data_dir, node_id);
   const absl::Status begun =
-      directory.ok() ? (*directory)->BeginRecovery(absl::Now()) : directory.status();
+      directory.ok() ? (*directory)->BeginRecovery(WallTime::Now()) : directory.status();
   // Also what was written before it failed.
   RETURN_IF_ERROR(GiveToOwnerOf(data_dir));
   RETURN_IF_ERROR(begun);

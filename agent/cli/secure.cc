@@ -25,7 +25,6 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
-#include "absl/time/clock.h"
 #include "agent/cli/api_command.h"
 #include "agent/cli/node_commands.h"
 #include "agent/cli/secure_steps.h"
@@ -35,6 +34,7 @@
 #include "base/octets.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "cluster/gossip_tags.h"
 
 namespace pharos::agent {
@@ -419,9 +419,9 @@ absl::Status Setup::GiveToAgent(const std::string& path) const {
 }
 
 absl::Status Setup::WaitUntilBack(int step) {
-  const absl::Time until = absl::Now() + kBackWithin;
+  const MonotonicTime until = MonotonicTime::Now() + kBackWithin;
   std::string why;
-  while (absl::Now() < until) {
+  while (MonotonicTime::Now() < until) {
     absl::SleepFor(kPollInterval);
     const absl::Status looked = LookAtAgent();
     if (!looked.ok()) {

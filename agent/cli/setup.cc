@@ -14,7 +14,6 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "absl/time/clock.h"
 #include "agent/cli/api_command.h"
 #include "agent/cli/child_command.h"
 #include "agent/cli/node_commands.h"
@@ -26,6 +25,7 @@
 #include "base/ip_address.h"
 #include "base/name_service.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 
 namespace pharos::agent {
 namespace {
@@ -79,9 +79,9 @@ bool Works(const std::string& domain) {
 }
 
 bool WorksSoon(const std::string& domain) {
-  const absl::Time until = absl::Now() + kWorksWithin;
+  const MonotonicTime until = MonotonicTime::Now() + kWorksWithin;
   while (!Works(domain)) {
-    if (absl::Now() > until) return false;
+    if (MonotonicTime::Now() > until) return false;
     absl::SleepFor(kAskEvery);
   }
   return true;

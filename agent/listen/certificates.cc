@@ -11,6 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "base/file.h"
 #include "base/log.h"
+#include "base/times.h"
 
 namespace pharos::agent {
 namespace {
@@ -105,16 +106,15 @@ void CertificateWatch::Set(std::vector<CertificateFile> files) {
 }
 
 void CertificateWatch::Look() {
-  const absl::Time now = absl::Now();
+  const MonotonicTime now = MonotonicTime::Now();
   for (const CertificateFile& file : files_) {
     const std::string stamp = StampOf(file.path);
     Seen& seen = seen_[file.path];
-    // Also when the clock was set back.
-    if (seen.stamp == stamp && now >= seen.at && now - seen.at < kDay) continue;
+    if (seen.stamp == stamp && now - seen.at < kDay) continue;
     seen = {stamp, now};
     const absl::StatusOr<std::string> pem = ReadFile(file.path, kFileOctetsMax);
     if (!pem.ok()) continue;  // Whoever uses it says so.
-    const std::string wrong = JudgeCertificates(*pem, file.authorities, now);
+    const std::string wrong = JudgeCertificates(*pem, file.authorities, WallTime::Now());
     if (wrong.empty()) continue;
     PHAROS_LOG(kWarn, "agent",
                "The certificate in %s (%s) %s; peers reject invalid certificates, so replace it",

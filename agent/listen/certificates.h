@@ -8,9 +8,9 @@
 #include <string_view>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "agent/config/config.h"
 #include "base/loop.h"
+#include "base/times.h"
 
 namespace pharos::agent {
 
@@ -47,7 +47,7 @@ class CertificateWatch {
  private:
   struct Seen {
     std::string stamp;
-    absl::Time at = absl::InfinitePast();
+    MonotonicTime at = MonotonicTime::InfinitePast();
   };
 
   void Look();

@@ -34,7 +34,7 @@ void WriteCache(const Uses& uses, dns::UvResolver& resolver, JsonWriter& json) {
   json.UintField("Flushed", counters.flushed.value());
 }
 
-void WriteUpstream(const dns::UpstreamHealth& health, absl::Time now, JsonWriter& json) {
+void WriteUpstream(const dns::UpstreamHealth& health, MonotonicTime now, JsonWriter& json) {
   const dns::UpstreamCounters& counters = health.counters();
   json.BeginObject();
   json.Field("Address", health.upstream().ToString());

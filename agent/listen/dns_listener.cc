@@ -158,8 +158,9 @@ VisibleCatalog::Source DnsListener::ShownSource() const {
 }
 
 void DnsListener::WaitForCatalog() const {
-  const absl::Time until = absl::Now() + kQuestionsWaitMax;
-  while (ShownSource().freshness->load() != registry::Freshness::kFresh && absl::Now() < until) {
+  const MonotonicTime until = MonotonicTime::Now() + kQuestionsWaitMax;
+  while (ShownSource().freshness->load() != registry::Freshness::kFresh &&
+         MonotonicTime::Now() < until) {
     absl::SleepFor(kLookEvery);
   }
 }

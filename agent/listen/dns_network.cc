@@ -8,11 +8,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/time/clock.h"
 #include "agent/listen/absent_addresses.h"
 #include "agent/listen/dns_setup.h"
 #include "agent/listen/usable_recursors.h"
 #include "base/log.h"
+#include "base/times.h"
 #include "base/trouble.h"
 #include "dns/forward/own_address.h"
 
@@ -55,8 +55,8 @@ DnsNetwork::~DnsNetwork() {
 }
 
 void DnsNetwork::LookUpRecursors(const Config& config) {
-  const absl::Time until = absl::Now() + kFirstLookupWaitMax;
-  for (bool waiting = true; waiting && absl::Now() < until;) {
+  const MonotonicTime until = MonotonicTime::Now() + kFirstLookupWaitMax;
+  for (bool waiting = true; waiting && MonotonicTime::Now() < until;) {
     network_.loop().PostAndWait([&] {
       dns::ResolverOptions options = MakeResolverOptions(config);
       KeepUsableRecursors({network_.interfaces(), listening_,

@@ -120,13 +120,13 @@ NotifySender::NotifySender(uv_loop_t* loop, const Clock& clock, dns::Secondaries
 NotifySender::~NotifySender() = default;
 
 void NotifySender::SendDue() {
-  const absl::Time now = clock_.Now();
+  const MonotonicTime now = clock_.Monotonic();
   for (dns::Notifier::Outgoing& outgoing : secondaries_.TakeDue(now)) {
     DatagramsTo(outgoing.to).Send(outgoing.to, outgoing.message);
   }
   on_event_();
-  const absl::Time next = secondaries_.next_due();
-  if (next == absl::InfiniteFuture()) return timer_.Cancel();
+  const MonotonicTime next = secondaries_.next_due();
+  if (next == MonotonicTime::InfiniteFuture()) return timer_.Cancel();
   timer_.Once(std::max(next - now, absl::Milliseconds(1)), [this] { SendDue(); });
 }
 
@@ -138,11 +138,11 @@ NotifySender::Datagrams& NotifySender::DatagramsTo(const SocketAddress& to) {
   const IpAddress from = ChooseNotifySource(to.ip, present, FindRoutedSource(to));
   std::unique_ptr<Datagrams>& found = datagrams_[from];
   if (found == nullptr) {
-    found = std::make_unique<Datagrams>(loop_, from,
-                                        [this](const SocketAddress& source, Octets message) {
-                                          secondaries_.OnMessage(source, message, clock_.Now());
-                                          SendDue();
-                                        });
+    found = std::make_unique<Datagrams>(
+        loop_, from, [this](const SocketAddress& source, Octets message) {
+          secondaries_.OnMessage(source, message, clock_.Monotonic());
+          SendDue();
+        });
   }
   return *found;
 }

@@ -24,7 +24,7 @@ UpdateSender::UpdateSender(uv_loop_t* loop, const Clock& clock, ZoneUpdateConfig
       datacenter_(std::move(datacenter)),
       may_write_(std::move(may_write)),
       on_event_(std::move(on_event)),
-      updater_(config_.zone, config_.domain, datacenter_, config_.key, SecureRandomU64()),
+      updater_(config_.zone, config_.domain, datacenter_, config_.key, clock, SecureRandomU64()),
       timer_(std::make_unique<LoopTimer>(loop)) {}
 
 void UpdateSender::Change(const dns::ZoneChange& change) {
@@ -39,7 +39,7 @@ void UpdateSender::Stop() {
 
 void UpdateSender::SendNext() {
   exchange_.reset();
-  const absl::Time now = clock_.Now();
+  const MonotonicTime now = clock_.Monotonic();
   if (std::exchange(is_writer_, may_write_()) && !is_writer_) updater_.Forget();
   const std::vector<std::vector<uint8_t>> messages =
       is_writer_ ? updater_.TakeMessages(now) : std::vector<std::vector<uint8_t>>();
@@ -56,7 +56,7 @@ void UpdateSender::SendNext() {
 }
 
 void UpdateSender::Fail(std::string why) {
-  updater_.OnFailure(std::move(why), clock_.Now());
+  updater_.OnFailure(std::move(why), clock_.Monotonic());
   LogChanges();
   SendNext();
 }
@@ -64,7 +64,7 @@ void UpdateSender::Fail(std::string why) {
 void UpdateSender::OnMessage(uint64_t exchange, const SocketAddress& /*source*/,
                              MutableOctets message) {
   if (exchange != exchange_id_) return;
-  updater_.OnResponse(message, clock_.Now());
+  updater_.OnResponse(message, clock_.Monotonic());
   LogChanges();
   if (!updater_.is_waiting()) return SendNext();
   timer_->Once(kResponseTimeout, [this] { Fail("timed out"); });
@@ -92,7 +92,7 @@ void UpdateSender::LogChanges() {
                "under %s.%s owner=%s",
                datacenter_, config_.domain.ToText(), logged_owner_);
   }
-  const absl::Time now = clock_.Now();
+  const MonotonicTime now = clock_.Monotonic();
   const uint64_t refusals = updater_.counts().refused_records;
   if (refusals == logged_refusals_ || now < refusal_logged_ + absl::Minutes(1)) return;
   logged_refusals_ = refusals;

@@ -51,7 +51,7 @@ class UpdateSender final : public dns::UpstreamSocketOwner {
   bool is_writer_ = false;
   std::string logged_failure_, logged_owner_;
   uint64_t logged_refusals_ = 0;
-  absl::Time refusal_logged_ = absl::InfinitePast();
+  MonotonicTime refusal_logged_ = MonotonicTime::InfinitePast();
   std::unique_ptr<LoopTimer> timer_;
   dns::UpstreamSocket::Owned exchange_;
   uint64_t exchange_id_ = 0;

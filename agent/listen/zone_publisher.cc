@@ -50,7 +50,7 @@ class ZonePublisher::OnLoop {
         sources_(shared_->sources),
         config_(config),
         datacenter_(answers.datacenter),
-        started_(sources_.clock.Now()),
+        started_(sources_.clock.Monotonic()),
         loop_("zone") {
     loop_.PostAndWait([&] { Start(answers); });
     subscription_ =
@@ -96,8 +96,8 @@ class ZonePublisher::OnLoop {
       histories_.push_back(
           std::make_unique<dns::ZoneHistory>(ForDomain(answers, zone.name), config_.options));
     }
-    secondaries_ = std::make_unique<dns::Secondaries>(offered, config_.transfer.notify,
-                                                      *shared_->store, SecureRandomU64());
+    secondaries_ = std::make_unique<dns::Secondaries>(
+        offered, config_.transfer.notify, *shared_->store, sources_.clock, SecureRandomU64());
     notify_ = std::make_unique<NotifySender>(loop_.uv(), sources_.clock, *secondaries_,
                                              sources_.listening, [this] { Report(); });
   }
@@ -117,8 +117,8 @@ class ZonePublisher::OnLoop {
 
   // Some time from now, and at most once a second, there is a new version.
   void Schedule() {
-    const absl::Time now = sources_.clock.Now();
-    const absl::Time next = std::max(now + kGather, last_version_ + kVersionInterval);
+    const MonotonicTime now = sources_.clock.Monotonic();
+    const MonotonicTime next = std::max(now + kGather, last_version_ + kVersionInterval);
     timer_->Once(std::min(next - now, kVersionInterval), [this] { Look(); });
   }
 
@@ -140,13 +140,13 @@ class ZonePublisher::OnLoop {
   }
 
   void MakeVersion(bool is_whole) {
-    const absl::Time now = sources_.clock.Now();
+    const MonotonicTime now = sources_.clock.Monotonic();
     changed_.store(false, std::memory_order_relaxed);
     using Catalog = Published<registry::Snapshot>;
     const auto pin =
         std::make_shared<Catalog::Pin>(Catalog::ReadGuard(sources_.catalog.published()));
     const std::shared_ptr<const registry::Snapshot> snapshot(pin, &**pin);
-    dns::QueryViewers viewers = FindViewers(*snapshot, now);
+    dns::QueryViewers viewers = FindViewers(*snapshot, sources_.clock.Now());
     // Neither a change of ACLs nor a token's expiry raises the index in the serial number.
     const bool permissions_changed =
         viewers != source_.viewers &&
@@ -197,7 +197,7 @@ class ZonePublisher::OnLoop {
   }
 
   bool UpdateSettings(const registry::Snapshot& snapshot, bool permissions_changed,
-                      absl::Time now) {
+                      MonotonicTime now) {
     ZoneSettings::Current current{.digest = config_.settings_digest,
                                   .datacenters = {},
                                   .catalog_changed_unix_s = snapshot.changed_unix_s(),
@@ -208,7 +208,7 @@ class ZonePublisher::OnLoop {
       current.knows_all_datacenters = remote->complete;
     }
     current.datacenters.erase(datacenter_);
-    return shared_->settings.Update(current, now);
+    return shared_->settings.Update(current, now, sources_.clock.Now());
   }
 
   void SetSource(const std::shared_ptr<const registry::Snapshot>& snapshot,
@@ -239,7 +239,7 @@ class ZonePublisher::OnLoop {
   }
 
   void Report() {
-    const absl::Time now = sources_.clock.Now();
+    const MonotonicTime now = sources_.clock.Monotonic();
     ZoneFigures figures;
     if (!versions_.empty()) {
       figures.serial = shared_->store->serial();
@@ -267,7 +267,7 @@ class ZonePublisher::OnLoop {
     shared_->SetFigures(std::move(figures));
   }
 
-  void LogProblems(const std::vector<dns::ZoneProblem>& problems, absl::Time now) {
+  void LogProblems(const std::vector<dns::ZoneProblem>& problems, MonotonicTime now) {
     std::map<std::string, std::string> over = std::exchange(logged_, {});
     for (const dns::ZoneProblem& problem : problems) {
       if (problem.kind == dns::ZoneProblem::kMissing && now < started_ + kStartTime) continue;
@@ -281,12 +281,12 @@ class ZonePublisher::OnLoop {
   const Sources& sources_;
   const ZoneConfig config_;
   const std::string datacenter_;
-  const absl::Time started_;
+  const MonotonicTime started_;
   std::atomic<bool> changed_{false};  // Set on the catalog's thread.
   std::shared_ptr<LoopMailbox> mailbox_;
   Subscription subscription_;
   std::unique_ptr<LoopTimer> timer_;
-  absl::Time last_version_ = absl::InfinitePast();
+  MonotonicTime last_version_ = MonotonicTime::InfinitePast();
   bool has_whole_catalog_ = false;
   uint64_t access_version_ = 0;  // At the last call of FindViewers.
   std::string why_no_zone_;

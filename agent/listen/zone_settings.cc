@@ -24,10 +24,11 @@ ZoneSettings::ZoneSettings(const std::string& data_dir)
   digest_ = has_time ? lines[0] : "";
   if (!has_time) return;
   changed_unix_s_ = changed_unix_s;
-  for (size_t i = 2; i < lines.size(); ++i) datacenters_.emplace(lines[i], absl::InfiniteFuture());
+  for (size_t i = 2; i < lines.size(); ++i)
+    datacenters_.emplace(lines[i], MonotonicTime::InfiniteFuture());
 }
 
-bool ZoneSettings::Update(const Current& current, absl::Time now) {
+bool ZoneSettings::Update(const Current& current, MonotonicTime now, absl::Time date) {
   const bool is_first = !digest_;
   bool changed = std::exchange(digest_, current.digest).value_or(current.digest) != current.digest;
   changed |= current.permissions_changed;
@@ -42,8 +43,8 @@ bool ZoneSettings::Update(const Current& current, absl::Time now) {
              }) > 0;
   const bool raises = changed || now >= repeat_;
   if (raises) {
-    repeat_ = changed ? now + kRepeatAfter : absl::InfiniteFuture();
-    changed_unix_s_ = std::max(absl::ToUnixSeconds(now),
+    repeat_ = changed ? now + kRepeatAfter : MonotonicTime::InfiniteFuture();
+    changed_unix_s_ = std::max(absl::ToUnixSeconds(date),
                                std::max(changed_unix_s_, current.catalog_changed_unix_s) + 1);
   }
   if (raises || is_first) Store();

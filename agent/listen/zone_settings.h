@@ -11,8 +11,8 @@
 #include <set>
 #include <string>
 
-#include "absl/time/time.h"
 #include "base/data_file.h"
+#include "base/times.h"
 
 namespace pharos::agent {
 
@@ -37,7 +37,7 @@ class ZoneSettings {
   };
   // Returns true if changed_unix_s() has grown; secondaries then need the whole zone. A failure to
   // write goes to the log.
-  bool Update(const Current& current, absl::Time now);
+  bool Update(const Current& current, MonotonicTime now, absl::Time date);
 
   std::set<std::string> datacenters() const;
   // When these inputs last changed; 0 if they never have.
@@ -47,10 +47,10 @@ class ZoneSettings {
   void Store() const;
 
   const DataFile file_;
-  std::optional<std::string> digest_;              // nullopt: no zone has been made yet.
-  std::map<std::string, absl::Time> datacenters_;  // With the time that each was last known.
+  std::optional<std::string> digest_;                 // nullopt: no zone has been made yet.
+  std::map<std::string, MonotonicTime> datacenters_;  // With the time that each was last known.
   int64_t changed_unix_s_ = 0;
-  absl::Time repeat_ = absl::InfiniteFuture();
+  MonotonicTime repeat_ = MonotonicTime::InfiniteFuture();
 };
 
 }  // namespace pharos::agent

@@ -35,33 +35,36 @@ class ZoneSettingsTest : public testing::Test {
   ZoneSettingsTest() { std::filesystem::create_directories(folder_); }
   ~ZoneSettingsTest() override { std::filesystem::remove_all(folder_); }
 
+  bool Update(ZoneSettings& settings, absl::Duration after = {}) const {
+    return settings.Update(current_, MonotonicTime() + after, absl::FromUnixSeconds(1000) + after);
+  }
+
   const std::string folder_ = testing::TempDir() + "zone-settings-" + std::to_string(getpid());
-  const absl::Time start_ = absl::FromUnixSeconds(1000);
   ZoneSettings::Current current_{.digest = "a", .datacenters = {}, .catalog_changed_unix_s = 900};
 };
 
 TEST_F(ZoneSettingsTest, AChangeRaisesTheSerialTwiceAndARestartDoesNot) {
   ZoneSettings settings(folder_);
-  EXPECT_FALSE(settings.Update(current_, start_));
+  EXPECT_FALSE(Update(settings));
   EXPECT_EQ(settings.changed_unix_s(), 0);
   current_.digest = "b";
-  EXPECT_TRUE(settings.Update(current_, start_));
+  EXPECT_TRUE(Update(settings));
   current_.datacenters = {"dc2"};
-  EXPECT_TRUE(settings.Update(current_, start_));
+  EXPECT_TRUE(Update(settings));
   EXPECT_EQ(settings.changed_unix_s(), 1001);
-  EXPECT_FALSE(settings.Update(current_, start_ + absl::Seconds(29)));
-  EXPECT_TRUE(settings.Update(current_, start_ + absl::Seconds(30)));
-  EXPECT_FALSE(settings.Update(current_, start_ + absl::Hours(1)));
+  EXPECT_FALSE(Update(settings, absl::Seconds(29)));
+  EXPECT_TRUE(Update(settings, absl::Seconds(30)));
+  EXPECT_FALSE(Update(settings, absl::Hours(1)));
 
   ZoneSettings restarted(folder_);
   current_.datacenters.clear();
   current_.knows_all_datacenters = false;
-  EXPECT_FALSE(restarted.Update(current_, start_ + absl::Hours(2)));
-  EXPECT_FALSE(restarted.Update(current_, start_ + absl::Hours(3)));
+  EXPECT_FALSE(Update(restarted, absl::Hours(2)));
+  EXPECT_FALSE(Update(restarted, absl::Hours(3)));
   EXPECT_EQ(restarted.changed_unix_s(), 1030);
   EXPECT_EQ(restarted.datacenters(), std::set<std::string>{"dc2"});
   current_.knows_all_datacenters = true;
-  EXPECT_TRUE(restarted.Update(current_, start_ + absl::Hours(3) + ZoneSettings::kForgetAfter));
+  EXPECT_TRUE(Update(restarted, absl::Hours(3) + ZoneSettings::kForgetAfter));
   EXPECT_TRUE(restarted.datacenters().empty());
 }
 
@@ -70,7 +73,7 @@ TEST_F(ZoneSettingsTest, AnOlderOrDamagedFileCountsAsAChange) {
     ASSERT_TRUE(DiscardCopies(folder_).ok());
     ASSERT_TRUE(ReplaceFile(folder_ + "/zone-settings", stored).ok());
     ZoneSettings settings(folder_);
-    EXPECT_TRUE(settings.Update(current_, start_)) << stored;
+    EXPECT_TRUE(Update(settings)) << stored;
     EXPECT_EQ(settings.changed_unix_s(), 1000) << stored;
   }
 }

@@ -96,7 +96,7 @@ void CatalogSync::Propose(catalog::v1::Command command, Done done, std::string s
   SayWhoAsks(parts_.node.node(), command);
   const uint64_t number = ++proposed_;
   parts_.tokens.LeaveOutRefused(node_name(), command);
-  if (parts_.clock.Now() < older_servers_until_) cluster::RewriteForOlder(command);
+  if (parts_.clock.Monotonic() < older_servers_until_) cluster::RewriteForOlder(command);
   parts_.catalog.Propose(
       std::move(command), parts_.tokens.MakeAuthor(),
       [this, mailbox = mailbox_, dns = dns_mailbox_, number, done = std::move(done),
@@ -117,7 +117,7 @@ void CatalogSync::OnProposed(uint64_t number, const absl::Status& status, const 
     if (!synced.empty()) WriteLog(LogLevel::kInfo, "agent", synced);
   } else {
     if (absl::IsFailedPrecondition(status))
-      older_servers_until_ = parts_.clock.Now() + kSyncInterval;
+      older_servers_until_ = parts_.clock.Monotonic() + kSyncInterval;
     if (IsRefusal(status)) {
       PHAROS_LOG(kError, "agent", "The catalog rejected a change%s: %s",
                  is_full ? "" : ", retrying", std::string(status.message()));
@@ -268,7 +268,7 @@ void CatalogSync::RepairLoss() {
   if (loss == Loss::kNone) return;
   // Without the node at once, but ever more slowly where somebody takes it away again and again.
   absl::Duration delay = loss == Loss::kNode ? absl::ZeroDuration() : kRetryMin;
-  if (parts_.clock.Now() - last_repair_ < kSyncInterval) {
+  if (parts_.clock.Monotonic() - last_repair_ < kSyncInterval) {
     delay = std::clamp(repair_delay_ * 2, kRetryMin, kRetryMax);
   }
   repairing_ = true;
@@ -277,7 +277,7 @@ void CatalogSync::RepairLoss() {
     // What is only late has come meanwhile.
     if (FindLoss() == Loss::kNone) return;
     repair_delay_ = delay;
-    last_repair_ = parts_.clock.Now();
+    last_repair_ = parts_.clock.Monotonic();
     PHAROS_LOG(kInfo, "agent",
                "The catalog is missing services or checks from this agent, registering them again");
     Sync([](const absl::Status&) {});
@@ -315,7 +315,8 @@ std::optional<catalog::v1::Command> CatalogSync::MakeCorrection(bool may_grow) {
     }
   }
   if (command) parts_.tokens.LeaveOutRefused(node_name(), *command);
-  if (command && parts_.clock.Now() < older_servers_until_) cluster::RewriteForOlder(*command);
+  if (command && parts_.clock.Monotonic() < older_servers_until_)
+    cluster::RewriteForOlder(*command);
   return command;
 }
 
@@ -353,7 +354,7 @@ void CatalogSync::OnCompared(const absl::Status& status, const std::vector<std::
   if (is_state_full_) SyncWithoutGrowth();
   if (!status.ok()) {
     if (absl::IsFailedPrecondition(status))
-      older_servers_until_ = parts_.clock.Now() + kSyncInterval;
+      older_servers_until_ = parts_.clock.Monotonic() + kSyncInterval;
     if (IsRefusal(status)) {
       PHAROS_LOG(kError, "agent", "The catalog rejected this agent's services and checks: %s",
                  std::string(status.message()));
@@ -368,8 +369,9 @@ void CatalogSync::OnCompared(const absl::Status& status, const std::vector<std::
   backoff_ = kRetryMin;
   // A copy without a server is in step with nobody.
   if (!parts_.catalog.has_leader()) return SyncIn(kRetryMin);
-  if (last_ == absl::InfinitePast()) WriteLog(LogLevel::kInfo, "agent", "Synced node info");
-  last_ = parts_.clock.Now();
+  if (last_ == MonotonicTime::InfinitePast())
+    WriteLog(LogLevel::kInfo, "agent", "Synced node info");
+  last_ = parts_.clock.Monotonic();
   for (const std::string& line : synced) WriteLog(LogLevel::kInfo, "agent", line);
   SyncIn(kSyncInterval);
 }

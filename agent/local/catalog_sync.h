@@ -85,7 +85,7 @@ class CatalogSync {
   // Why the catalog last did not take what is registered here; empty: it has it.
   const std::string& error() const { return error_; }
   // When the catalog was last seen to be in step; InfinitePast if never.
-  absl::Time last() const { return last_; }
+  MonotonicTime last() const { return last_; }
 
  private:
   enum class Loss { kNone, kPart, kNode };
@@ -132,14 +132,14 @@ class CatalogSync {
   bool repairing_ = false;  // One is about to begin, for what the catalog lacks.
   bool leaving_ = false;
   // An older server refused a change. Until then, services go without long tags and named ports.
-  absl::Time older_servers_until_ = absl::InfinitePast();
+  MonotonicTime older_servers_until_ = MonotonicTime::InfinitePast();
   bool replaced_ = false;         // The catalog, since it was last compared.
   bool look_due_ = false;         // `look_timer_` runs.
   uint64_t held_seen_index_ = 0;  // Of the catalog when RepairOverwritten last looked.
-  absl::Time last_repair_ = absl::InfinitePast();
+  MonotonicTime last_repair_ = MonotonicTime::InfinitePast();
   absl::Duration repair_delay_;
   absl::Duration backoff_;
-  absl::Time last_ = absl::InfinitePast();
+  MonotonicTime last_ = MonotonicTime::InfinitePast();
   uint64_t failures_ = 0;
   std::string error_;
   LoopTimer sync_timer_, repair_timer_, look_timer_, refusal_timer_;

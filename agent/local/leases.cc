@@ -81,10 +81,6 @@ ServiceDefinition MakeDefinition(const InstanceSpec& instance) {
   return service;
 }
 
-absl::Time SteadyClock::Now() const {
-  return absl::UnixEpoch() + absl::Nanoseconds(static_cast<int64_t>(uv_hrtime()));
-}
-
 Leases::Leases(LocalAgent& agent, Store& store, Loop& loop, uint64_t seed)
     : agent_(agent),
       store_(store),
@@ -116,7 +112,7 @@ void Leases::Restore() {
       Put(lease, key, instance);
       held.push_back(MakeHeld(instance, ""));
     }
-    SetDeadline(lease, clock_.Now() + absl::Milliseconds(lease.ttl_ms));
+    SetDeadline(lease, MonotonicTime::Now() + absl::Milliseconds(lease.ttl_ms));
   }
   if (leases_.empty()) return;
   PHAROS_LOG(kInfo, "agent", "Waiting for lease holders to reconnect: leases=%d instances=%d",
@@ -214,7 +210,7 @@ void Leases::Open(HoldOpen request, Registrar::Taken taken, Registrar::OpenDone 
     lease->taken(rpc::WithReason(absl::AbortedError("another stream has resumed this lease"),
                                  "LEASE_TAKEN"));
   }
-  SetDeadline(*lease, absl::InfiniteFuture());
+  SetDeadline(*lease, MonotonicTime::InfiniteFuture());
   lease->session = ++last_session_;
   sessions_[lease->session] = lease;
   lease->taken = std::move(taken);
@@ -366,7 +362,7 @@ void Leases::Lost(Registrar::Session session) {
   sessions_.erase(session);
   lease->session = 0;
   lease->taken = nullptr;
-  SetDeadline(*lease, clock_.Now() + absl::Milliseconds(lease->grace_ms));
+  SetDeadline(*lease, MonotonicTime::Now() + absl::Milliseconds(lease->grace_ms));
   if (lease->grace_ms == 0) Expire();
 }
 
@@ -400,7 +396,8 @@ void Leases::OnTaken(const std::string& id) {
   sessions_.erase(lease.session);
   lease.session = 0;
   const Registrar::Taken taken = std::exchange(lease.taken, nullptr);
-  SetDeadline(lease, clock_.Now() + std::max(absl::Milliseconds(lease.grace_ms), kReturnDelay));
+  SetDeadline(lease,
+              MonotonicTime::Now() + std::max(absl::Milliseconds(lease.grace_ms), kReturnDelay));
   taken(InUse(id, "an agent configuration file"));
 }
 
@@ -421,7 +418,7 @@ std::vector<std::string> Leases::Erase(const std::string& lease_id) {
     ids.push_back(rpc::IdOf(instance));
   }
   if (lease.session != 0) sessions_.erase(lease.session);
-  SetDeadline(lease, absl::InfiniteFuture());
+  SetDeadline(lease, MonotonicTime::InfiniteFuture());
   unkept_.erase(lease_id);
   if (const absl::Status removed = store_.Remove(Kept::kLease, lease_id); !removed.ok()) {
     PHAROS_LOG(kError, "agent", "%s", std::string(removed.message()));
@@ -463,21 +460,21 @@ void Leases::KeepLater(Lease& lease) {
   unkept_.insert(lease.id);
 }
 
-void Leases::SetDeadline(Lease& lease, absl::Time deadline) {
+void Leases::SetDeadline(Lease& lease, MonotonicTime deadline) {
   deadlines_.erase({lease.deadline, lease.id});
   lease.deadline = deadline;
-  if (deadline != absl::InfiniteFuture()) deadlines_.emplace(deadline, lease.id);
+  if (deadline != MonotonicTime::InfiniteFuture()) deadlines_.emplace(deadline, lease.id);
   SetTimer();
 }
 
 void Leases::SetTimer() {
   if (deadlines_.empty()) return expiry_timer_.Cancel();
-  const absl::Duration left = deadlines_.begin()->first - clock_.Now();
+  const absl::Duration left = deadlines_.begin()->first - MonotonicTime::Now();
   expiry_timer_.Once(std::max(left, absl::ZeroDuration()), [this] { Expire(); });
 }
 
 void Leases::Expire() {
-  const absl::Time now = clock_.Now();
+  const MonotonicTime now = MonotonicTime::Now();
   std::vector<std::string> removed;
   while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
     const std::string id = deadlines_.begin()->second;

@@ -27,12 +27,6 @@ namespace pharos::agent {
 // An instance as it was described by gRPC, in the form that the agent keeps.
 ServiceDefinition MakeDefinition(const discovery::v1::InstanceSpec& instance);
 
-// Goes on whatever the wall clock is set to; its times mean nothing outside of this process.
-class SteadyClock final : public Clock {
- public:
-  absl::Time Now() const override;
-};
-
 struct LeaseCounts {
   uint64_t leases = 0;
   uint64_t orphans = 0;    // Of these, those that wait for their holder.
@@ -91,8 +85,8 @@ class Leases {
     size_t octets = 0;                    // Of these, as a message that names all of them has it.
     rpc::Registrar::Session session = 0;  // 0: its holder is away.
     rpc::Registrar::Taken taken;
-    absl::Time deadline = absl::InfiniteFuture();  // Without a holder.
-    bool unkept = false;                           // What is on disk lacks a report.
+    MonotonicTime deadline = MonotonicTime::InfiniteFuture();  // Without a holder.
+    bool unkept = false;                                       // What is on disk lacks a report.
   };
 
   Lease* FindSession(rpc::Registrar::Session session);
@@ -115,19 +109,18 @@ class Leases {
   void Keep(Lease& lease);
   void KeepChange(Lease& lease);
   void KeepLater(Lease& lease);
-  void SetDeadline(Lease& lease, absl::Time deadline);
+  void SetDeadline(Lease& lease, MonotonicTime deadline);
   void SetTimer();
   void Expire();
 
   LocalAgent& agent_;
   Store& store_;
-  const SteadyClock clock_;
   Random random_;
   LoopTimer expiry_timer_, keep_timer_;
   absl::flat_hash_map<std::string, std::unique_ptr<Lease>> leases_;
   absl::flat_hash_map<rpc::Registrar::Session, Lease*> sessions_;
   absl::flat_hash_map<std::string, Lease*> owners_;  // By the instance's id in lower case.
-  std::set<std::pair<absl::Time, std::string>> deadlines_;
+  std::set<std::pair<MonotonicTime, std::string>> deadlines_;
   std::set<std::string> unkept_;  // Ids of leases.
   bool keeping_fails_ = false;    // Which the log has been told.
   rpc::Registrar::Session last_session_ = 0;

@@ -36,14 +36,20 @@ InstanceSpec Spec(const std::string& id, uint32_t port = 80) {
   return spec;
 }
 
-// The wall clock, as somebody has set it.
+// The machine's clocks, each of which can be set ahead.
 class SetClock final : public Clock {
  public:
-  absl::Time Now() const override { return absl::Now() + absl::Milliseconds(ahead_ms_.load()); }
+  WallTime Now() const override {
+    return WallTime(absl::Now() + absl::Milliseconds(ahead_ms_.load()));
+  }
+  MonotonicTime Monotonic() const override {
+    return MonotonicTime::Now() + absl::Milliseconds(passed_ms_.load());
+  }
   void Set(absl::Duration ahead) { ahead_ms_ = absl::ToInt64Milliseconds(ahead); }
+  void Pass(absl::Duration time) { passed_ms_ += absl::ToInt64Milliseconds(time); }
 
  private:
-  std::atomic<int64_t> ahead_ms_ = 0;
+  std::atomic<int64_t> ahead_ms_ = 0, passed_ms_ = 0;
 };
 
 // An agent with a data directory, and the catalog that its leases show in.
@@ -352,7 +358,7 @@ TEST_F(LeasesTest, ForgetsTheMaintenanceOfAnInstanceThatStaysAway) {
                 agent.SetMaintenance("a", true, "disk", std::move(done));
               }).ok());
   Lose(opened->session);
-  clock_.Set(absl::Minutes(11));
+  clock_.Pass(absl::Minutes(11));
   EXPECT_TRUE(Open({Spec("a")}).ok());
   EXPECT_THAT(Found(), ElementsAre("a:80=passing"));
   Start();

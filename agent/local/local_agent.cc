@@ -10,6 +10,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
 #include "agent/config/sidecar.h"
+#include "agent/local/alias.h"
 #include "agent/local/body.h"
 #include "agent/local/check_ids.h"
 #include "agent/local/leases.h"
@@ -159,6 +160,7 @@ LocalAgent::LocalAgent(const Config& config, const std::string& node_id,
       clock_(clock),
       access_(access),
       keeps_nothing_(config.data_dir.empty()),
+      is_on_demand_(IsOnDemand(config)),
       remote_scripts_(config.enable_script_checks),
       node_id_(node_id),
       node_(MakeNodeRegistration(config, node_id)),
@@ -209,7 +211,7 @@ void LocalAgent::Open() {
     if (changes.acl || std::ranges::find(changes.node_names, name) != changes.node_names.end()) {
       LoopMailbox::Post(mailbox_, [this] { sync_->OnEntryChanged(); });
     }
-    if (alias_checks_.load() == 0 || !changes.checks) return;
+    if (alias_checks_.load() == 0 || !(changes.checks || changes.services)) return;
     LoopMailbox::Post(mailbox_, [this] { runner_->AliasesChanged(); });
   });
 }
@@ -386,12 +388,12 @@ void LocalAgent::ReplaceDamagedMaintenance(const std::string& service_id) {
   const std::string reason = "The stored reason for this maintenance was damaged";
   // If this fails, the damaged file has the same effect at the next start.
   store_.Put(Kept::kMaintenance, service_id, reason).IgnoreError();
-  past_maintenance_[service_id] = {reason, clock_.Now()};
+  past_maintenance_[service_id] = {reason, clock_.Monotonic()};
 }
 
 void LocalAgent::LoadKeptMaintenance() {
   for (const KeptRegistration& kept : store_.Load(Kept::kMaintenance, &damaged_maintenance_)) {
-    past_maintenance_[kept.id] = {kept.body, clock_.Now()};
+    past_maintenance_[kept.id] = {kept.body, clock_.Monotonic()};
   }
   ReplaceDamagedMaintenance("");
   const auto of_node = past_maintenance_.extract("");
@@ -487,7 +489,7 @@ void LocalAgent::AddCheck(const CheckDefinition& definition, Source source) {
   check.source = source;
   check.type = registry::TypeWordOf(definition);
   check.status = InitialStatus(definition);
-  absl::Time ttl_deadline = absl::InfinitePast();
+  MonotonicTime ttl_deadline = MonotonicTime::InfinitePast();
   bool was_healthy = false;  // In this agent's last life.
   if (before != state_.checks.end()) {
     // As AddService.
@@ -496,14 +498,14 @@ void LocalAgent::AddCheck(const CheckDefinition& definition, Source source) {
     // It goes on where it was: registering a service again is no news of its health.
     check.status = before->second.status;
     check.output = before->second.output;
-    ttl_deadline = runner_->TtlDeadline(id).value_or(absl::InfinitePast());
+    ttl_deadline = runner_->TtlDeadline(id).value_or(MonotonicTime::InfinitePast());
     alias_checks_ -= before->second.type == "alias" ? 1 : 0;
   } else if (check.type == "ttl") {
     const std::optional<KeptTtl> kept = store_.LoadTtl(id);
     if (kept && kept->deadline > clock_.Now()) {
       check.status = kept->status;
       check.output = kept->output;
-      ttl_deadline = kept->deadline;
+      ttl_deadline = clock_.FromDate(kept->deadline);
     }
   } else if (const auto known = starting_ ? FindInCatalog(id) : std::nullopt) {
     if (goes_on_) {
@@ -512,7 +514,7 @@ void LocalAgent::AddCheck(const CheckDefinition& definition, Source source) {
     }
     was_healthy = known->status != registry::Health::kCritical;
   }
-  if (check.status == registry::Health::kCritical) check.critical_since = clock_.Now();
+  if (check.status == registry::Health::kCritical) check.critical_since = clock_.Monotonic();
   alias_checks_ += check.type == "alias" ? 1 : 0;
   check.definition = definition;
   const registry::Health initial = check.status;
@@ -536,7 +538,7 @@ std::optional<registry::HealthCheck> LocalAgent::FindInCatalog(const std::string
 
 void LocalAgent::AddMaintenance(const std::string& service_id, const std::string& reason) {
   LocalCheck check = MakeMaintenanceCheck(service_id, reason);
-  check.critical_since = clock_.Now();
+  check.critical_since = clock_.Monotonic();
   state_.SetCheck(std::move(check));
 }
 
@@ -747,7 +749,8 @@ void LocalAgent::UpdateTtl(const std::string& id, registry::Health status, std::
   const LocalCheck& check = state_.checks[id];
   store_.PutTtl(id, {.status = check.status,
                      .output = check.output,
-                     .deadline = runner_->TtlDeadline(id).value_or(absl::InfinitePast())});
+                     .deadline = clock_.ToDate(
+                         runner_->TtlDeadline(id).value_or(MonotonicTime::InfinitePast()))});
   if (!is_news) return done(absl::OkStatus());
   // Behind that change, so that who was told knows the catalog has it.
   sync_->AfterProposed(ReportWait(check.definition.ttl),
@@ -833,7 +836,7 @@ void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string
       check.type = "lease";
       check.status = held.health;
       check.output = std::move(held.output);
-      if (check.status == registry::Health::kCritical) check.critical_since = clock_.Now();
+      if (check.status == registry::Health::kCritical) check.critical_since = clock_.Monotonic();
       *change.add_services() = MakeServiceRecord(state_.services[id].definition);
       *change.add_checks() = MakeCheckRecord(state_.SetCheck(std::move(check)));
       RenewMaintenance(id, change);
@@ -856,7 +859,7 @@ void LocalAgent::RemoveHeld(const std::string& service_id) {
   if (check != state_.checks.end()) {
     ForgetOldMaintenance();
     if (past_maintenance_.size() < kMaintenanceKeptMax) {
-      past_maintenance_[service_id] = {check->second.definition.notes, clock_.Now()};
+      past_maintenance_[service_id] = {check->second.definition.notes, clock_.Monotonic()};
       // Its file stays in the data directory, in case the agent restarts as well.
       state_.EraseCheck(MaintenanceCheckId(service_id));
     }
@@ -873,7 +876,7 @@ void LocalAgent::ForgetMaintenance(const std::string& service_id) {
 void LocalAgent::ForgetOldMaintenance() {
   std::vector<std::string> old;
   for (const auto& [id, past] : past_maintenance_) {
-    if (absl::AbsDuration(clock_.Now() - past.end) > kMaintenanceKept) old.push_back(id);
+    if (clock_.Monotonic() - past.end > kMaintenanceKept) old.push_back(id);
   }
   for (const std::string& id : old) ForgetMaintenance(id);
 }
@@ -906,7 +909,7 @@ void LocalAgent::OnReport(CheckReport report) {
   const bool is_first_output = !std::exchange(check.has_reported, true);
   if (new_status) {
     const bool critical = report.status == registry::Health::kCritical;
-    check.critical_since = critical ? clock_.Now() : absl::InfiniteFuture();
+    check.critical_since = critical ? clock_.Monotonic() : MonotonicTime::InfiniteFuture();
     const std::string& service = check.definition.service_id;
     const std::string cause =
         report.status == registry::Health::kPassing ? "" : registry::CauseOf(report.output);
@@ -939,25 +942,9 @@ void LocalAgent::PushOutputLater(const std::string& id, bool is_first) {
 AliasResult LocalAgent::ReadAlias(const CheckDefinition& definition) const {
   const std::string node =
       registry::LowerCase(definition.alias_node.empty() ? node_name() : definition.alias_node);
-  const std::string service = registry::LowerCase(definition.alias_service);
+  if (is_on_demand_ && node != registry::LowerCase(node_name())) return {};
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-  const registry::NodeEntry* entry = snapshot->FindNode(node);
-  AliasResult result;
-  if (entry == nullptr) return result;
-  for (const auto& check : entry->checks) {
-    const bool counts =
-        check->service_id.empty() || registry::LowerCase(check->service_id) == service;
-    // An alias is no reason for itself.
-    if (!counts || check->id == definition.id) continue;
-    if (check->status == registry::Health::kPassing) {
-      if (result.status == registry::Health::kPassing) result.output = "All checks passing.";
-    } else if (check->status > result.status || result.status == registry::Health::kPassing) {
-      result.status = check->status;
-      result.output =
-          absl::StrFormat("Aliased check \"%s\" failing: %s", check->name, check->output.get());
-    }
-  }
-  return result;
+  return JudgeAlias(definition, snapshot->FindNode(node));
 }
 
 void LocalAgent::DeregisterLongCritical() {
@@ -965,7 +952,7 @@ void LocalAgent::DeregisterLongCritical() {
   for (const auto& [id, check] : state_.checks) {
     const absl::Duration after = check.definition.deregister_critical_service_after;
     if (after <= absl::ZeroDuration() || check.definition.service_id.empty()) continue;
-    if (clock_.Now() - check.critical_since > std::max(after, kDeregisterAfterMin)) {
+    if (clock_.Monotonic() - check.critical_since > std::max(after, kDeregisterAfterMin)) {
       gone.insert(check.definition.service_id);
     }
   }

@@ -81,7 +81,7 @@ class LocalAgent {
   // How it went to keep the catalog in step (catalog_sync.h).
   uint64_t sync_failures() const { return sync_->failures(); }
   const std::string& sync_error() const { return sync_->error(); }
-  absl::Time last_sync() const { return sync_->last(); }
+  MonotonicTime last_sync() const { return sync_->last(); }
 
   // Each of the following is done as a whole or, with an error, not at all: Internal where
   // `data_dir` does not take the change, InvalidArgument for what the catalog never would,
@@ -203,6 +203,7 @@ class LocalAgent {
   bool starting_ = true;
   bool goes_on_ = false;
   const bool keeps_nothing_;  // -dev
+  const bool is_on_demand_;   // Then the catalog lacks other nodes.
   const bool remote_scripts_;
   bool discard_output_ = false;
   absl::Duration output_delay_;  // For which a change of what a check says waits for further ones.
@@ -220,7 +221,7 @@ class LocalAgent {
   }};
   struct PastMaintenance {
     std::string reason;
-    absl::Time end;
+    MonotonicTime end;
   };
   static constexpr absl::Duration kMaintenanceKept = absl::Minutes(10);
   static constexpr size_t kMaintenanceKeptMax = 1024;

@@ -236,6 +236,20 @@ TEST_F(LocalAgentTest, AliasesFollowWhatTheyStandFor) {
   subscription.End();
 }
 
+TEST_F(LocalAgentTest, AnAliasOfAMissingServiceIsCritical) {
+  const auto becomes = [this](const std::string& wanted) {
+    const MonotonicTime deadline = MonotonicTime::Now() + absl::Seconds(20);
+    while (Checks() != std::vector{wanted} && MonotonicTime::Now() < deadline)
+      agent_->loop().PostAndWait([] {});
+    return Checks() == std::vector{wanted};
+  };
+  ASSERT_TRUE(
+      RegisterService(R"({"Name":"web","Check":{"AliasService":"DB","Status":"passing"}})").ok());
+  EXPECT_TRUE(becomes("service:web=critical"));
+  ASSERT_TRUE(RegisterService(R"({"Name":"db"})").ok());
+  EXPECT_TRUE(becomes("service:web=passing"));
+}
+
 TEST_F(LocalAgentTest, HoldsOutputAloneBackForAsLongAsItIsTold) {
   const auto output = [this] {
     // A turn of its own for a timer that is due, and one command behind whatever that proposed.

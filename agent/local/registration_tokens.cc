@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/log.h"
+#include "base/times.h"
 #include "registry/records.h"
 
 namespace pharos::agent {
@@ -77,7 +78,7 @@ void RegistrationTokens::LeaveOutRefused(const std::string& node_name,
   catalog::v1::Register& change = *command.mutable_register_();
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node_name));
-  const absl::Time now = clock_.Now();
+  const WallTime now = clock_.Now();
   // Empty if nothing is.
   const auto what_is_missing = [&](const std::string& token, acl::Resource resource,
                                    const std::string& name) -> std::string {

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "agent/config/definition.h"
+#include "base/times.h"
 #include "registry/types.h"
 
 namespace pharos::agent {
@@ -29,7 +29,7 @@ struct LocalCheck {
   registry::Health status = registry::Health::kCritical;
   std::string output;
   bool has_reported = false;
-  absl::Time critical_since = absl::InfiniteFuture();  // Of a critical one.
+  MonotonicTime critical_since = MonotonicTime::InfiniteFuture();  // Of a critical one.
 };
 
 struct LocalState {

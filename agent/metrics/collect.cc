@@ -640,7 +640,7 @@ CatalogCounts CollectCatalog(const cluster::CatalogAccess& catalog, absl::Time n
           .instances = std::accumulate(instances.begin(), instances.end(), uint64_t{0})};
 }
 
-void CollectLocal(const LocalAgent& local, absl::Time now, Families& families) {
+void CollectLocal(const LocalAgent& local, MonotonicTime now, Families& families) {
   if (local.access() != nullptr) {
     families.Counter("pharos_acl_unknown_tokens_total", "Times an unknown ACL token was presented.",
                      local.access()->unknown_tokens());
@@ -680,7 +680,7 @@ void CollectLocal(const LocalAgent& local, absl::Time now, Families& families) {
                  static_cast<double>(local.state().services.size()));
   families.Gauge("pharos_agent_sync_age_seconds",
                  "Time since this agent was last in sync with the catalog; -1 if never.",
-                 local.last_sync() == absl::InfinitePast()
+                 local.last_sync() == MonotonicTime::InfinitePast()
                      ? -1
                      : absl::ToDoubleSeconds(now - local.last_sync()));
   families.Counter("pharos_agent_sync_failures_total",

@@ -2,11 +2,11 @@
 // them are in docs/reference/metrics.md.
 #pragma once
 
-#include "absl/time/time.h"
 #include "agent/listen/query_taps.h"
 #include "agent/listen/zone_publisher.h"
 #include "agent/local/local_agent.h"
 #include "agent/metrics/families.h"
+#include "base/times.h"
 #include "cluster/catalog_access.h"
 #include "cluster/follow/part_cache.h"
 #include "dns/forward/shared_resolver.h"
@@ -33,6 +33,6 @@ CatalogCounts CollectCatalog(const cluster::CatalogAccess& catalog, absl::Time n
                              Families& families);
 void CollectProcess(absl::Time started, Families& families);
 // On the thread `checks`.
-void CollectLocal(const LocalAgent& local, absl::Time now, Families& families);
+void CollectLocal(const LocalAgent& local, MonotonicTime now, Families& families);
 
 }  // namespace pharos::agent

@@ -8,6 +8,7 @@
 #include "agent/metrics/key_metrics.h"
 #include "agent/metrics/login_metrics.h"
 #include "agent/metrics/xdp_metrics.h"
+#include "base/times.h"
 #include "proto/discovery.pb.h"
 #include "rpc/server.h"
 
@@ -44,7 +45,7 @@ void Metrics::SetFilter(std::vector<std::string> prefix_filter) {
 
 Families Metrics::Collect() {
   Families families([this](std::string_view name) { return IsShown(options_, name); });
-  const absl::Time now = clock_.Now();
+  const WallTime now = clock_.Now();
   const CatalogCounts catalog = CollectCatalog(catalog_, now, families);
   {
     const MutexLock lock(mutex_);
@@ -69,7 +70,7 @@ Families Metrics::Collect() {
   for (const StatsdSender& sender : statsd_) failures += sender.failures();
   families.Counter("pharos_statsd_failures_total", "Intervals whose metrics could not be pushed.",
                    static_cast<double>(failures));
-  CollectLocal(local_, now, families);
+  CollectLocal(local_, clock_.Monotonic(), families);
   CollectProcess(started_, families);
   return families;
 }

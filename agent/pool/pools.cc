@@ -12,6 +12,7 @@
 #include "agent/version.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "cluster/gossip/coordinate.h"
 #include "cluster/gossip/keyring_file.h"
 #include "cluster/gossip/snapshot_file.h"
@@ -163,7 +164,7 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
                                const Events& events) {
   datacenter_ = config.datacenter;
   node_name_ = config.node_name;
-  started_ = Pool::Now();
+  started_ = MonotonicTime::Now();
   on_servers_ = events.servers;
   is_leader_ = events.is_leader;
   // The WAN pool first: who hears of this server in the LAN pool brings it into the other at once.
@@ -280,7 +281,8 @@ void Pools::Publish() {
   if (coordinates_ != nullptr && *coordinates_ == *now) return;
   coordinates_ = now;
   // A time, so that whoever asks another agent next, or this one after its start, is told.
-  const auto now_ms = static_cast<uint64_t>(std::max<int64_t>(absl::ToUnixMillis(absl::Now()), 1));
+  const auto now_ms =
+      static_cast<uint64_t>(std::max<int64_t>(absl::ToUnixMillis(WallTime::Now()), 1));
   coordinates_index_ = std::max(coordinates_index_ + 1, now_ms);
 }
 
@@ -308,7 +310,7 @@ void Pools::TeachKeys() {
   const std::vector<std::string> keys = lan_->keyring().keys();
   if (keys.size() < 2) return;
   for (const std::string& key : keys) {
-    lan_->Run([&key](gossip::Serf& serf, absl::Time now) {
+    lan_->Run([&key](gossip::Serf& serf, MonotonicTime now) {
       const auto log = [](const gossip::KeyOutcome& outcome) {
         if (outcome.status().ok()) return;
         PHAROS_LOG(kWarn, "agent.server", "Some nodes are missing gossip keys: %s",
@@ -372,13 +374,13 @@ void Pools::Flood() {
 void Pools::TellWanComplete() {
   if (wan_ == nullptr) return;
   const bool seeks = lan_->seeks_others() || wan_->seeks_others();
-  wan_complete_(Pool::Now() - started_ >= kWanJoinMax ||
+  wan_complete_(MonotonicTime::Now() - started_ >= kWanJoinMax ||
                 (!seeks && FindMissingInWan(view()).empty()));
 }
 
 void Pools::WatchNamesakes() {
   if (wan_ == nullptr) return;
-  for (const std::string& line : namesakes_.Watch(view(), Pool::Now())) {
+  for (const std::string& line : namesakes_.Watch(view(), MonotonicTime::Now())) {
     PHAROS_LOG(kWarn, "agent.server", "%s", line);
   }
 }

@@ -15,6 +15,7 @@
 #include "agent/pool/wan_watch.h"
 #include "base/loop.h"
 #include "base/mutex.h"
+#include "base/times.h"
 #include "cluster/gossip/pool.h"
 #include "http/api/near.h"
 
@@ -104,7 +105,7 @@ class Pools {
   bool flooding_ = false;
   absl::Duration flood_wait_;  // After a failure.
   NamesakeWatch namesakes_;
-  absl::Time started_ = absl::InfinitePast();  // Of Pool::Now().
+  MonotonicTime started_ = MonotonicTime::InfinitePast();
   std::string datacenter_, node_name_;
   std::function<void(const std::vector<PoolServer>&)> on_servers_;
   std::function<bool()> is_leader_;

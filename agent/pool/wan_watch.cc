@@ -41,7 +41,7 @@ std::vector<std::string> FindMissingInWan(const PoolsView& pools) {
   return missing;
 }
 
-std::vector<std::string> NamesakeWatch::Watch(const PoolsView& pools, absl::Time now) {
+std::vector<std::string> NamesakeWatch::Watch(const PoolsView& pools, MonotonicTime now) {
   std::vector<std::string> lines;
   std::map<std::string, Seen> strangers;
   const std::string ending = absl::StrCat(".", pools.datacenter);

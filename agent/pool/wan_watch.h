@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "absl/time/time.h"
+#include "base/times.h"
 #include "cluster/gossip/serf.h"
 
 namespace pharos::agent {
@@ -35,12 +35,12 @@ class NamesakeWatch {
 
   // Lines for the log: of living servers that say they are of this datacenter and are not in its
   // pool. To be asked every few seconds.
-  std::vector<std::string> Watch(const PoolsView& pools, absl::Time now);
+  std::vector<std::string> Watch(const PoolsView& pools, MonotonicTime now);
 
  private:
   struct Seen {
-    absl::Time since;
-    absl::Time said = absl::InfinitePast();
+    MonotonicTime since;
+    MonotonicTime said = MonotonicTime::InfinitePast();
   };
   std::map<std::string, Seen> strangers_;  // By their names in the WAN pool.
 };

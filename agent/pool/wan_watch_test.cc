@@ -15,7 +15,7 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 
-const absl::Time kStart = absl::FromUnixSeconds(1'000'000);
+const MonotonicTime kStart = MonotonicTime() + absl::Seconds(1'000'000);
 
 Member MakeServer(const std::string& id, const std::string& datacenter, const std::string& ip,
                   uint16_t port) {
@@ -51,7 +51,7 @@ TEST(NamesakeWatch, SaysOnceAMinuteThatAnotherClusterHasTheName) {
   const PoolsView pools{"dc1", "one", lan, wan};
   NamesakeWatch watch;
   EXPECT_THAT(watch.Watch(pools, kStart), IsEmpty()) << "it may be about to join";
-  const absl::Time later = kStart + NamesakeWatch::kPatience;
+  const MonotonicTime later = kStart + NamesakeWatch::kPatience;
   EXPECT_THAT(watch.Watch(pools, later),
               ElementsAre(AllOf(HasSubstr("other at 10.9.0.1:8302"), HasSubstr("name dc1"),
                                 HasSubstr("one at 10.0.0.1:8302"))));

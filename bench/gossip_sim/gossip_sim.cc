@@ -33,10 +33,10 @@ void MeasureQuiet(SwimSim& sim, size_t nodes) {
 // How long until the others heard of what just happened to the node.
 bool MeasureEvent(SwimSim& sim, const char* what, SimEvent::Kind kind, size_t node,
                   size_t observers) {
-  const absl::Time begin = sim.now();
+  const MonotonicTime begin = sim.now();
   const size_t before = sim.events().size();
   size_t heard = 0, looked_at = before;
-  absl::Time first = absl::InfiniteFuture(), last;
+  MonotonicTime first = MonotonicTime::InfiniteFuture(), last;
   const bool all = sim.RunUntil(
       [&] {
         for (; looked_at < sim.events().size(); ++looked_at) {

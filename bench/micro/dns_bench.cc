@@ -47,7 +47,7 @@ std::vector<uint8_t> WithOpt(std::vector<uint8_t> request, const std::vector<uin
 // Names outside are not asked about here.
 class NoResolver : public Resolver {
  public:
-  void Resolve(const UpstreamQuestion& /*question*/, absl::Time /*now*/, Done done) override {
+  void Resolve(const UpstreamQuestion& /*question*/, MonotonicTime /*now*/, Done done) override {
     done({});
   }
   void Close(std::function<void()> closed) override { closed(); }

@@ -140,7 +140,7 @@ void PartCache::Want(const std::string& datacenter, const registry::Topic& topic
     absl::Status why;
     Part* const part = FindOrAdd(datacenter, topic, why);
     if (part == nullptr) return done(why);
-    part->use->used_unix_s = absl::ToUnixSeconds(clock_.Now());
+    part->use->used_ns = clock_.Monotonic().nanos();
     if (part->there) return done(absl::OkStatus());
     if (datacenters_[datacenter].lost) return done(NoPathTo(datacenter));
     const auto wait = static_cast<uint64_t>(absl::ToInt64Milliseconds(options_.wait));
@@ -185,7 +185,7 @@ PartCache::Part& PartCache::Add(const std::string& datacenter, const registry::T
     of.snapshot = of.catalog->MakeSnapshot();
   }
   Part& part = of.parts[topic];
-  part.use->used_unix_s = absl::ToUnixSeconds(clock_.Now());
+  part.use->used_ns = clock_.Monotonic().nanos();
   return part;
 }
 
@@ -237,7 +237,7 @@ bool PartCache::LetOldestGo() {
     for (auto at = of.parts.begin(); at != of.parts.end(); ++at) {
       const Part& part = at->second;
       if (part.always || !part.waiters.empty() || IsWatched(name, at->first)) continue;
-      if (from != nullptr && part.use->used_unix_s >= oldest->second.use->used_unix_s) continue;
+      if (from != nullptr && part.use->used_ns >= oldest->second.use->used_ns) continue;
       datacenter = name;
       from = &of;
       oldest = at;
@@ -511,8 +511,7 @@ bool PartCache::IsComplete() const {
 
 void PartCache::Tick() {
   const uint64_t now = NowMs();
-  const int64_t idle_since =
-      absl::ToUnixSeconds(clock_.Now()) - absl::ToInt64Seconds(options_.idle);
+  const int64_t idle_since = (clock_.Monotonic() - options_.idle).nanos();
   bool changed = false;
   if (UpdateKnown()) changed = true;
   if (now - adopted_ms_ >= kRetryMs) {
@@ -535,7 +534,7 @@ void PartCache::Tick() {
         Open(name, topic, part);
       }
       const bool needed = part.always || !part.waiters.empty() || IsWatched(name, topic);
-      if (part.always || (is_known && (needed || part.use->used_unix_s > idle_since))) {
+      if (part.always || (is_known && (needed || part.use->used_ns > idle_since))) {
         ++at;
         continue;
       }

@@ -86,7 +86,7 @@ class PartCache {
   const PartCacheCounters& counters() const { return counters_; }
   // Whether all datacenters that there are have been heard of.
   bool is_complete() const { return complete_.load(std::memory_order_relaxed); }
-  int64_t now_unix_s() const { return absl::ToUnixSeconds(clock_.Now()); }
+  int64_t now_ns() const { return clock_.Monotonic().nanos(); }
   PathFinder& paths() { return paths_; }
 
   // Servers of the datacenter that could not be reached when they were last tried, by IP:PORT, and

@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "absl/time/time.h"
+#include "base/times.h"
 
 namespace pharos::gossip {
 
@@ -15,7 +15,7 @@ class LineLimit {
   static constexpr int kLinesMax = 20;  // Of a second.
 
   // Whether a line may be written; if not, it is counted under `kind`.
-  bool MayWrite(absl::Time now, const std::string& kind) {
+  bool MayWrite(MonotonicTime now, const std::string& kind) {
     if (now - begin_ >= absl::Seconds(1) && held_back_.empty()) {
       begin_ = now;
       written_ = 0;
@@ -25,13 +25,13 @@ class LineLimit {
     return false;
   }
   // What was held back, by kind, once its second is over; empty if nothing was.
-  std::map<std::string, int> TakeHeldBack(absl::Time now) {
+  std::map<std::string, int> TakeHeldBack(MonotonicTime now) {
     if (now - begin_ < absl::Seconds(1)) return {};
     return std::exchange(held_back_, {});
   }
 
  private:
-  absl::Time begin_ = absl::InfinitePast();
+  MonotonicTime begin_ = MonotonicTime::InfinitePast();
   int written_ = 0;
   std::map<std::string, int> held_back_;
 };

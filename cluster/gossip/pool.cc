@@ -92,10 +92,6 @@ struct Pool::Discovery {
   absl::StatusOr<std::vector<std::string>> found;
 };
 
-absl::Time Pool::Now() {
-  return absl::UnixEpoch() + absl::Nanoseconds(static_cast<int64_t>(uv_hrtime()));
-}
-
 Pool::Pool(Loop& loop, PoolOptions options, PoolEvents events)
     : loop_(loop), options_(std::move(options)), events_(std::move(events)) {}
 
@@ -199,7 +195,7 @@ void Pool::StartSerf() {
     serf.event_clock = snapshot_->memory().event_clock;
     serf.query_clock = snapshot_->memory().query_clock;
   }
-  serf_ = std::make_unique<Serf>(std::move(serf), SecureRandomU64(), Now());
+  serf_ = std::make_unique<Serf>(std::move(serf), SecureRandomU64(), MonotonicTime::Now());
   timer_ = std::make_unique<LoopTimer>(loop_.uv());
   if (snapshot_ != nullptr) {
     snapshot_timer_ = std::make_unique<LoopTimer>(loop_.uv());
@@ -253,11 +249,11 @@ void Pool::ReadPackets() {
                                    reinterpret_cast<sockaddr*>(&from), &size);
     if (count < 0) return;
     ReadPacket(SocketAddress::FromSockaddr(from), Octets(buffer).first(static_cast<size_t>(count)),
-               Now());
+               MonotonicTime::Now());
   }
 }
 
-void Pool::ReadPacket(const SocketAddress& from, Octets datagram, absl::Time now) {
+void Pool::ReadPacket(const SocketAddress& from, Octets datagram, MonotonicTime now) {
   ++counters_.packets_in;
   counters_.octets_in += datagram.size();
   if (!IsAllowed(from)) {
@@ -287,12 +283,12 @@ void Pool::SendPacket(const gossip::SendPacket& packet) {
 // Time.
 
 void Pool::OnTimer() {
-  const absl::Time due = timer_at_;
-  timer_at_ = absl::InfiniteFuture();
-  counters_.lag = std::max(absl::ZeroDuration(), Now() - due);
+  const MonotonicTime due = timer_at_;
+  timer_at_ = MonotonicTime::InfiniteFuture();
+  counters_.lag = std::max(absl::ZeroDuration(), MonotonicTime::Now() - due);
   // What came in the meantime is heard before anybody is accused of silence.
   ReadPackets();
-  serf_->Tick(Now());
+  serf_->Tick(MonotonicTime::Now());
   Flush();
   LogHeldBack();
 }
@@ -308,10 +304,10 @@ void Pool::Flush() {
     left_ = true;
     for (const auto& done : std::exchange(leave_done_, {})) done();
   }
-  const absl::Time next = serf_->next_deadline();
+  const MonotonicTime next = serf_->next_deadline();
   if (next == timer_at_) return;
   timer_at_ = next;
-  timer_->Once(std::max(absl::ZeroDuration(), next - Now()) + absl::Milliseconds(1),
+  timer_->Once(std::max(absl::ZeroDuration(), next - MonotonicTime::Now()) + absl::Milliseconds(1),
                [this] { OnTimer(); });
 }
 
@@ -348,7 +344,7 @@ void Pool::OpenStream(const Dial& dial) {
     }
     const uint64_t dialled = found->second.dial;
     CloseStream(id);
-    serf_->OnStreamAnswer(dialled, answer, Now());
+    serf_->OnStreamAnswer(dialled, answer, MonotonicTime::Now());
     Flush();
   };
   stream.socket->SetDeadline(dial.timeout);
@@ -395,7 +391,7 @@ void Pool::AnswerStream(uint64_t id, StreamReader& reader, absl::StatusOr<Octets
   if (whole.ok() && !*whole) return;
   absl::StatusOr<std::string> answer;
   if (whole.ok()) {
-    answer = serf_->ReceiveStream(AsOctets(reader.message()), Now());
+    answer = serf_->ReceiveStream(AsOctets(reader.message()), MonotonicTime::Now());
   } else {
     answer = whole.status();
   }
@@ -471,21 +467,21 @@ void Pool::KeepKeyring() {
 }
 
 void Pool::LogMember(const MemberEvent& event) {
-  if (!lines_.MayWrite(Now(), EventName(event.kind))) return;
+  if (!lines_.MayWrite(MonotonicTime::Now(), EventName(event.kind))) return;
   PHAROS_LOG(kInfo, options_.log_component, "%s: %s %s", EventName(event.kind), event.member.name,
              event.member.address.ip.ToString());
 }
 
 void Pool::LogNotes(const std::vector<Note>& notes) {
   for (const Note& note : notes) {
-    if (!LogEnabled(note.level) || !lines_.MayWrite(Now(), "other")) continue;
+    if (!LogEnabled(note.level) || !lines_.MayWrite(MonotonicTime::Now(), "other")) continue;
     WriteLog(note.level, options_.log_component, note.text);
   }
 }
 
 // What was held back, once that second is over.
 void Pool::LogHeldBack() {
-  const std::map<std::string, int> held_back = lines_.TakeHeldBack(Now());
+  const std::map<std::string, int> held_back = lines_.TakeHeldBack(MonotonicTime::Now());
   if (held_back.empty()) return;
   PHAROS_LOG(kInfo, options_.log_component, "Log lines suppressed in one second, by kind: %s",
              absl::StrJoin(held_back, " ", absl::PairFormatter("=")));
@@ -493,7 +489,7 @@ void Pool::LogHeldBack() {
 
 void Pool::LogRefused(std::string_view what, const SocketAddress& from, const absl::Status& why) {
   ++counters_.packets_refused;
-  const absl::Time now = Now();
+  const MonotonicTime now = MonotonicTime::Now();
   if (now - refused_logged_ < kRefusedEvery) {
     ++refused_since_;
     return;
@@ -514,8 +510,8 @@ void Pool::FlushSnapshot() {
       snapshot_->Flush());
 }
 
-void Pool::Run(const std::function<void(Serf& serf, absl::Time now)>& work) {
-  work(*serf_, Now());
+void Pool::Run(const std::function<void(Serf& serf, MonotonicTime now)>& work) {
+  work(*serf_, MonotonicTime::Now());
   Flush();
 }
 
@@ -527,7 +523,7 @@ void Pool::Leave(std::function<void()> done) {
     FlushSnapshot();
   }
   retry_timer_->Cancel();
-  serf_->Leave(Now());
+  serf_->Leave(MonotonicTime::Now());
   Flush();
 }
 
@@ -634,7 +630,7 @@ void Pool::JoinResolved(const std::shared_ptr<JoinJob>& job, const std::string& 
     if (std::find(joined.begin(), joined.end(), address) != joined.end()) continue;
     joined.push_back(address);
     ++job->open;
-    const uint64_t exchange = serf_->Join(address, Now());
+    const uint64_t exchange = serf_->Join(address, MonotonicTime::Now());
     joins_[exchange] = [this, job, given, address](const absl::Status& status) {
       if (status.ok()) {
         ++job->joined;
@@ -681,7 +677,7 @@ void Pool::Rejoin(std::vector<std::pair<std::string, std::string>> candidates) {
   const auto [name, address] = candidates.back();
   candidates.pop_back();
   const absl::StatusOr<SocketAddress> parsed = ParseSocketAddress(address, options_.default_port);
-  joins_[serf_->Join(parsed.value_or(SocketAddress()), Now(), name)] =
+  joins_[serf_->Join(parsed.value_or(SocketAddress()), MonotonicTime::Now(), name)] =
       [this, name = name, candidates](const absl::Status& status) {
         if (!status.ok()) return Rejoin(candidates);
         PHAROS_LOG(kInfo, options_.log_component, "Re-joined to previously known node: %s", name);

@@ -14,12 +14,12 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "absl/time/time.h"
 #include "base/cidr.h"
 #include "base/data_file.h"
 #include "base/host_lookup.h"
 #include "base/loop.h"
 #include "base/socket.h"
+#include "base/times.h"
 #include "cluster/gossip/line_limit.h"
 #include "cluster/gossip/serf.h"
 #include "cluster/gossip/snapshot_file.h"
@@ -103,7 +103,7 @@ class Pool {
   // Leaves the pool in good order; `done` once that is done.
   void Leave(std::function<void()> done);
   // Calls that change Serf's state; what comes of them goes out at once.
-  void Run(const std::function<void(Serf& serf, absl::Time now)>& work);
+  void Run(const std::function<void(Serf& serf, MonotonicTime now)>& work);
 
   const Serf& serf() const { return *serf_; }
   const Keyring& keyring() const { return keyring_; }
@@ -114,8 +114,6 @@ class Pool {
   bool seeks_others() const;
   // Tries those of retry_join at once, if nobody else is in the pool or it lacks members.
   void JoinAgain();
-  // Of the clock that the pool runs by, which never jumps.
-  static absl::Time Now();
 
  private:
   struct Poll;
@@ -129,7 +127,7 @@ class Pool {
   void CloseAll();
 
   void ReadPackets();
-  void ReadPacket(const SocketAddress& from, Octets datagram, absl::Time now);
+  void ReadPacket(const SocketAddress& from, Octets datagram, MonotonicTime now);
   void OnTimer();
   // Sends what is to be sent, tells what is to be told, and sets the timer anew.
   void Flush();
@@ -182,7 +180,7 @@ class Pool {
   Poll* udp_poll_ = nullptr;
   uv_tcp_t* listener_ = nullptr;
   std::unique_ptr<LoopTimer> timer_, snapshot_timer_, retry_timer_;
-  absl::Time timer_at_ = absl::InfiniteFuture();
+  MonotonicTime timer_at_ = MonotonicTime::InfiniteFuture();
   struct Stream {
     std::unique_ptr<StreamSocket> socket;
     std::unique_ptr<StreamReader> reader;
@@ -201,7 +199,7 @@ class Pool {
   std::shared_ptr<std::atomic<bool>> alive_ = std::make_shared<std::atomic<bool>>(true);
   std::list<std::unique_ptr<HostLookup>> lookups_;  // Of names to join.
 
-  absl::Time refused_logged_ = absl::InfinitePast();
+  MonotonicTime refused_logged_ = MonotonicTime::InfinitePast();
   uint64_t refused_since_ = 0;
   LineLimit lines_;
 };

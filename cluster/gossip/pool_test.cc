@@ -96,7 +96,7 @@ TEST(Pool, OfTwoIsJoinedToldAndLeft) {
   EXPECT_TRUE(a_journal.WaitFor("join b"));
   EXPECT_TRUE(b_journal.WaitFor("join a"));
   loop.Post([&] {
-    a->Run([](Serf& serf, absl::Time now) {
+    a->Run([](Serf& serf, MonotonicTime now) {
       EXPECT_TRUE(serf.FireEvent("deploy", "x", false, now).ok());
     });
   });

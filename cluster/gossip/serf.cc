@@ -68,7 +68,7 @@ absl::Status KeyOutcome::status() const {
   return absl::InternalError(text);
 }
 
-Serf::Serf(SerfOptions options, uint64_t seed, absl::Time now)
+Serf::Serf(SerfOptions options, uint64_t seed, MonotonicTime now)
     : options_(std::move(options)),
       random_(seed),
       intents_(options_.profile.retransmit_multiplier, kQueueMax),
@@ -98,26 +98,26 @@ Serf::Serf(SerfOptions options, uint64_t seed, absl::Time now)
 
 // Inputs.
 
-void Serf::Receive(const SocketAddress& from, Octets packet, absl::Time now) {
+void Serf::Receive(const SocketAddress& from, Octets packet, MonotonicTime now) {
   swim_->Receive(from, packet, now);
 }
 
-absl::StatusOr<std::string> Serf::ReceiveStream(Octets message, absl::Time now) {
+absl::StatusOr<std::string> Serf::ReceiveStream(Octets message, MonotonicTime now) {
   return swim_->ReceiveStream(message, now);
 }
 
 void Serf::OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answer,
-                          absl::Time now) {
+                          MonotonicTime now) {
   swim_->OnStreamAnswer(dial, answer, now);
 }
 
-absl::Time Serf::next_deadline() const {
-  absl::Time next = std::min({swim_->next_deadline(), next_reap_, next_reconnect_});
+MonotonicTime Serf::next_deadline() const {
+  MonotonicTime next = std::min({swim_->next_deadline(), next_reap_, next_reconnect_});
   for (const auto& [id, query] : queries_) next = std::min(next, query.deadline);
   return next;
 }
 
-void Serf::Tick(absl::Time now) {
+void Serf::Tick(MonotonicTime now) {
   swim_->Tick(now);
   std::vector<uint32_t> ended;
   for (const auto& [id, query] : queries_) {
@@ -198,7 +198,7 @@ bool Serf::IsSameNode(const SwimNode& known, const Alive& claim) {
          old_id->second == new_id->second;
 }
 
-void Serf::OnJoin(const SwimNode& node, absl::Time now) {
+void Serf::OnJoin(const SwimNode& node, MonotonicTime now) {
   Member& member = members_[node.name];
   const bool failed = member.status == MemberStatus::kFailed;
   if (failed && now - member.gone_since < kFlap) ++counters_.flaps;
@@ -238,7 +238,7 @@ void Serf::NoteTwin(const Member& member) {
                        member.address.ToString())});
 }
 
-void Serf::OnUpdate(const SwimNode& node, absl::Time) {
+void Serf::OnUpdate(const SwimNode& node, MonotonicTime) {
   const auto found = members_.find(node.name);
   if (found == members_.end()) return;
   Member& member = found->second;
@@ -248,7 +248,7 @@ void Serf::OnUpdate(const SwimNode& node, absl::Time) {
   Emit(MemberEvent::Kind::kUpdate, member);
 }
 
-void Serf::OnLeave(const SwimNode& node, absl::Time now) {
+void Serf::OnLeave(const SwimNode& node, MonotonicTime now) {
   const auto found = members_.find(node.name);
   if (found == members_.end() || IsGone(found->second)) return;
   Member& member = found->second;
@@ -265,7 +265,7 @@ void Serf::OnLeave(const SwimNode& node, absl::Time now) {
 // The member stays, as one that left or failed, until it is reaped.
 void Serf::OnForgotten(const std::string&) {}
 
-void Serf::OnConflict(const SwimNode& known, const Alive& claim, absl::Time now) {
+void Serf::OnConflict(const SwimNode& known, const Alive& claim, MonotonicTime now) {
   const std::optional<IpAddress> ip = ParseAddress(claim.address);
   const SocketAddress other{ip.value_or(IpAddress()), claim.port};
   // It is heard of again and again.
@@ -324,7 +324,7 @@ void Serf::TakeBroadcasts(size_t octets, std::vector<std::string>& taken) {
 
 // Messages.
 
-void Serf::OnUserMessage(Octets message, absl::Time now) {
+void Serf::OnUserMessage(Octets message, MonotonicTime now) {
   const Octets body = message.subspan(1);
   const auto again = [&](bool news, BroadcastQueue& queue) {
     if (news) queue.Add("", std::string(AsText(message)));
@@ -363,7 +363,7 @@ void Serf::OnUserMessage(Octets message, absl::Time now) {
 }
 
 bool Serf::BufferIntent(const std::string& node, IntentKind kind, LamportTime time,
-                        absl::Time now) {
+                        MonotonicTime now) {
   const auto found = recent_intents_.find(node);
   if (found != recent_intents_.end() && time <= found->second.time) return false;
   if (found == recent_intents_.end() && recent_intents_.size() >= kIntentsMax) {
@@ -374,7 +374,7 @@ bool Serf::BufferIntent(const std::string& node, IntentKind kind, LamportTime ti
   return true;
 }
 
-bool Serf::HandleJoinIntent(const JoinIntent& intent, absl::Time now) {
+bool Serf::HandleJoinIntent(const JoinIntent& intent, MonotonicTime now) {
   clock_.Witness(intent.time);
   const auto found = members_.find(intent.node);
   if (found == members_.end()) {
@@ -390,7 +390,7 @@ bool Serf::HandleJoinIntent(const JoinIntent& intent, absl::Time now) {
   return true;
 }
 
-bool Serf::HandleLeaveIntent(const LeaveIntent& intent, absl::Time now) {
+bool Serf::HandleLeaveIntent(const LeaveIntent& intent, MonotonicTime now) {
   clock_.Witness(intent.time);
   const auto found = members_.find(intent.node);
   if (found == members_.end()) {
@@ -427,7 +427,7 @@ bool Serf::HandleLeaveIntent(const LeaveIntent& intent, absl::Time now) {
   return true;
 }
 
-void Serf::BroadcastJoin(LamportTime time, absl::Time now) {
+void Serf::BroadcastJoin(LamportTime time, MonotonicTime now) {
   const JoinIntent intent{.time = time, .node = options_.name};
   HandleJoinIntent(intent, now);
   intents_.Add("", EncodeMessage(SerfType::kJoinIntent, intent));
@@ -457,7 +457,7 @@ std::string Serf::LocalState(bool) {
   return EncodeMessage(SerfType::kPushPull, state);
 }
 
-void Serf::MergeRemoteState(Octets octets, bool join, absl::Time now) {
+void Serf::MergeRemoteState(Octets octets, bool join, MonotonicTime now) {
   if (SerfTypeOf(octets) != SerfType::kPushPull) return;
   const auto state = DecodeRecord<SerfState>(octets.subspan(1));
   if (!state) return;
@@ -484,20 +484,20 @@ void Serf::MergeRemoteState(Octets octets, bool join, absl::Time now) {
 
 // Joining and leaving.
 
-uint64_t Serf::Join(const SocketAddress& address, absl::Time now, const std::string& name) {
+uint64_t Serf::Join(const SocketAddress& address, MonotonicTime now, const std::string& name) {
   const uint64_t exchange = swim_->Join(address, now, name);
   user_joins_.insert(exchange);
   return exchange;
 }
 
-void Serf::OnExchanged(uint64_t exchange, const absl::Status& status, absl::Time now) {
+void Serf::OnExchanged(uint64_t exchange, const absl::Status& status, MonotonicTime now) {
   if (user_joins_.erase(exchange) == 0) return;  // One of ours to a failed member.
   if (status.ok()) BroadcastJoin(clock_.time(), now);
   if (status.ok() && members_.size() > 1) is_new_ = false;
   outputs_.joins.emplace_back(exchange, status);
 }
 
-void Serf::Leave(absl::Time now) {
+void Serf::Leave(MonotonicTime now) {
   if (leave_ != LeavePhase::kNone) return;
   if (swim_->is_copy()) {  // The others would take the living one for gone.
     leave_ = LeavePhase::kLeft;
@@ -512,7 +512,7 @@ void Serf::Leave(absl::Time now) {
   ContinueLeave(now);
 }
 
-void Serf::ContinueLeave(absl::Time now) {
+void Serf::ContinueLeave(MonotonicTime now) {
   const bool alone = swim_->alive_count() <= 1;
   if (leave_ == LeavePhase::kIntent &&
       (alone || !intents_.Contains(leave_broadcast_) || now >= leave_deadline_)) {
@@ -532,7 +532,7 @@ void Serf::ContinueLeave(absl::Time now) {
   if (leave_ == LeavePhase::kPropagate && now >= leave_deadline_) leave_ = LeavePhase::kLeft;
 }
 
-absl::Status Serf::ForceLeave(const std::string& name, bool prune, absl::Time now) {
+absl::Status Serf::ForceLeave(const std::string& name, bool prune, MonotonicTime now) {
   const auto found = members_.find(name);
   if (found == members_.end()) {
     return absl::NotFoundError(absl::StrFormat("agent: No node found with name '%s'", name));
@@ -546,7 +546,7 @@ absl::Status Serf::ForceLeave(const std::string& name, bool prune, absl::Time no
   return absl::OkStatus();
 }
 
-absl::Status Serf::SetTags(Tags tags, absl::Time now) {
+absl::Status Serf::SetTags(Tags tags, MonotonicTime now) {
   std::string meta = PackTags(tags);
   if (meta.size() > kMetaOctetsMax) {
     return absl::InvalidArgumentError(absl::StrFormat("the tags are %d bytes long; the limit is %d",
@@ -560,7 +560,7 @@ absl::Status Serf::SetTags(Tags tags, absl::Time now) {
 // User events and queries.
 
 absl::Status Serf::FireEvent(const std::string& name, const std::string& payload, bool coalesce,
-                             absl::Time now) {
+                             MonotonicTime now) {
   const UserEvent event{
       .time = event_clock_.time(), .name = name, .payload = payload, .coalesce = coalesce};
   std::string message = EncodeMessage(SerfType::kUserEvent, event);
@@ -582,7 +582,7 @@ absl::Duration Serf::QueryTimeout() const {
          static_cast<int64_t>(std::ceil(std::log10(alive + 1)));
 }
 
-absl::Status Serf::StartQuery(QueryRequest request, absl::Time now) {
+absl::Status Serf::StartQuery(QueryRequest request, MonotonicTime now) {
   if (queries_.size() >= kQueriesMax) {
     return absl::ResourceExhaustedError("too many queries are waiting for responses");
   }
@@ -619,7 +619,7 @@ void Serf::EndQuery(uint32_t id) {
   if (ended.request.done) ended.request.done(ended.outcome);
 }
 
-bool Serf::HandleQuery(const Query& query, absl::Time now) {
+bool Serf::HandleQuery(const Query& query, MonotonicTime now) {
   query_clock_.Witness(query.time);
   if (!query_buffer_.Add(query.time, query.id, query_clock_.time())) return false;
   ++counters_.queries_received;
@@ -636,7 +636,7 @@ bool Serf::HandleQuery(const Query& query, absl::Time now) {
   return again;
 }
 
-void Serf::HandleInternalQuery(const Query& query, absl::Time now) {
+void Serf::HandleInternalQuery(const Query& query, MonotonicTime now) {
   if (query.name == kConflictQuery) {
     if (query.payload == options_.name) return;
     std::string answer(1, static_cast<char>(SerfType::kConflictResponse));
@@ -654,7 +654,7 @@ void Serf::HandleInternalQuery(const Query& query, absl::Time now) {
   }
 }
 
-void Serf::Respond(const Query& query, uint32_t flags, std::string payload, absl::Time now) {
+void Serf::Respond(const Query& query, uint32_t flags, std::string payload, MonotonicTime now) {
   const QueryResponse response{.time = query.time,
                                .id = query.id,
                                .from = options_.name,
@@ -695,7 +695,7 @@ void Serf::HandleRelay(Octets body) {
   swim_->SendUser({*ip, header.destination.port}, AsText(body.subspan(reader.offset())));
 }
 
-void Serf::HandleResponse(const QueryResponse& response, absl::Time now) {
+void Serf::HandleResponse(const QueryResponse& response, MonotonicTime now) {
   const auto found = queries_.find(response.id);
   if (found == queries_.end() || found->second.time != response.time) return;
   OpenQuery& query = found->second;
@@ -757,7 +757,8 @@ std::string Serf::KeyAnswer(const Query& query) {
 }
 
 void Serf::StartKeyOperation(KeyOperation operation, const std::string& key, uint8_t relay_factor,
-                             const std::function<void(const KeyOutcome&)>& done, absl::Time now) {
+                             const std::function<void(const KeyOutcome&)>& done,
+                             MonotonicTime now) {
   const size_t nodes = alive_count();
   QueryRequest request{.name = NameOf(operation),
                        .payload = EncodeMessage(SerfType::kKeyRequest, KeyRequest{.key = key}),
@@ -794,7 +795,7 @@ void Serf::StartKeyOperation(KeyOperation operation, const std::string& key, uin
 
 // In the background.
 
-void Serf::Reap(absl::Time now) {
+void Serf::Reap(MonotonicTime now) {
   next_reap_ = now + options_.reap_interval;
   std::vector<std::string> reaped;
   std::multimap<std::string, std::string> failed_by_id;
@@ -829,7 +830,7 @@ void Serf::Forget(const std::string& name) {
   coordinates_.Forget(name);
 }
 
-void Serf::Reconnect(absl::Time now) {
+void Serf::Reconnect(MonotonicTime now) {
   next_reconnect_ = now + options_.reconnect_interval;
   if (leaving()) return;
   std::vector<const Member*> failed;

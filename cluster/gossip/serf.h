@@ -16,7 +16,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "absl/time/time.h"
+#include "base/times.h"
 #include "cluster/gossip/broadcast_queue.h"
 #include "cluster/gossip/coordinate.h"
 #include "cluster/gossip/event_buffer.h"
@@ -36,8 +36,8 @@ struct Member {
   MemberStatus status = MemberStatus::kNone;
   Versions versions;
   LamportTime status_time = 0;
-  absl::Time gone_since;  // While it is left or failed.
-  bool disputed = false;  // Another node has claimed its name since it joined.
+  MonotonicTime gone_since;  // While it is left or failed.
+  bool disputed = false;     // Another node has claimed its name since it joined.
 
   std::string Tag(const std::string& key) const {
     const auto found = tags.find(key);
@@ -132,32 +132,32 @@ class Serf final : public SwimDelegate {
   static constexpr size_t kQueueMax = 1 << 16;
   static constexpr size_t kQueriesMax = 1024;  // Own ones that wait for responses.
 
-  Serf(SerfOptions options, uint64_t seed, absl::Time now);
+  Serf(SerfOptions options, uint64_t seed, MonotonicTime now);
 
   // Inputs of the network and of time, as those of Swim.
-  void Receive(const SocketAddress& from, Octets packet, absl::Time now);
-  absl::StatusOr<std::string> ReceiveStream(Octets message, absl::Time now);
-  void OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answer, absl::Time now);
-  void Tick(absl::Time now);
-  absl::Time next_deadline() const;
+  void Receive(const SocketAddress& from, Octets packet, MonotonicTime now);
+  absl::StatusOr<std::string> ReceiveStream(Octets message, MonotonicTime now);
+  void OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answer, MonotonicTime now);
+  void Tick(MonotonicTime now);
+  MonotonicTime next_deadline() const;
 
   // What users ask for.
   // Joins the pool of the node there; SerfOutputs::joins has the end of it.
-  uint64_t Join(const SocketAddress& address, absl::Time now, const std::string& name = "");
+  uint64_t Join(const SocketAddress& address, MonotonicTime now, const std::string& name = "");
   // Tells the others; has_left() once they know and sockets may close.
-  void Leave(absl::Time now);
+  void Leave(MonotonicTime now);
   bool has_left() const { return leave_ == LeavePhase::kLeft; }
   bool leaving() const { return leave_ != LeavePhase::kNone; }
   // Takes a failed member for one that left; `prune` forgets it at once. NotFound for nobody known.
-  absl::Status ForceLeave(const std::string& name, bool prune, absl::Time now);
+  absl::Status ForceLeave(const std::string& name, bool prune, MonotonicTime now);
   // InvalidArgument if it is too long.
   absl::Status FireEvent(const std::string& name, const std::string& payload, bool coalesce,
-                         absl::Time now);
-  absl::Status StartQuery(QueryRequest request, absl::Time now);
+                         MonotonicTime now);
+  absl::Status StartQuery(QueryRequest request, MonotonicTime now);
   // `key` as ParseKey gives it; nothing for kList. `relay_factor`: so many others pass answers on.
   void StartKeyOperation(KeyOperation operation, const std::string& key, uint8_t relay_factor,
-                         const std::function<void(const KeyOutcome&)>& done, absl::Time now);
-  absl::Status SetTags(Tags tags, absl::Time now);
+                         const std::function<void(const KeyOutcome&)>& done, MonotonicTime now);
+  absl::Status SetTags(Tags tags, MonotonicTime now);
 
   SerfOutputs TakeOutputs();
 
@@ -188,14 +188,14 @@ class Serf final : public SwimDelegate {
   struct Intent {
     IntentKind kind;
     LamportTime time;
-    absl::Time received;
+    MonotonicTime received;
   };
   struct OpenQuery {
     LamportTime time = 0;
     QueryRequest request;
     QueryOutcome outcome;
     std::set<std::string> acked, answered;
-    absl::Time deadline;
+    MonotonicTime deadline;
   };
 
   std::string WhyOfOtherPool(const Alive& claim) const;
@@ -204,33 +204,33 @@ class Serf final : public SwimDelegate {
   std::string WhyNotAdmitted(const Alive& claim) override;
   std::string WhyNotMerged(std::span<const NodeState> nodes) override;
   bool IsSameNode(const SwimNode& known, const Alive& claim) override;
-  void OnJoin(const SwimNode& node, absl::Time now) override;
-  void OnUpdate(const SwimNode& node, absl::Time now) override;
-  void OnLeave(const SwimNode& node, absl::Time now) override;
+  void OnJoin(const SwimNode& node, MonotonicTime now) override;
+  void OnUpdate(const SwimNode& node, MonotonicTime now) override;
+  void OnLeave(const SwimNode& node, MonotonicTime now) override;
   void OnForgotten(const std::string& name) override;
-  void OnConflict(const SwimNode& known, const Alive& claim, absl::Time now) override;
-  void OnUserMessage(Octets message, absl::Time now) override;
+  void OnConflict(const SwimNode& known, const Alive& claim, MonotonicTime now) override;
+  void OnUserMessage(Octets message, MonotonicTime now) override;
   std::string LocalState(bool join) override;
-  void MergeRemoteState(Octets state, bool join, absl::Time now) override;
+  void MergeRemoteState(Octets state, bool join, MonotonicTime now) override;
   std::string AckPayload() override;
   void OnRoundTrip(const SwimNode& node, absl::Duration round_trip,
                    std::string_view payload) override;
   void TakeBroadcasts(size_t octets, std::vector<std::string>& taken) override;
-  void OnExchanged(uint64_t exchange, const absl::Status& status, absl::Time now) override;
+  void OnExchanged(uint64_t exchange, const absl::Status& status, MonotonicTime now) override;
 
   // Intents. True if it was news, which others should hear.
-  bool HandleJoinIntent(const JoinIntent& intent, absl::Time now);
-  bool HandleLeaveIntent(const LeaveIntent& intent, absl::Time now);
-  bool BufferIntent(const std::string& node, IntentKind kind, LamportTime time, absl::Time now);
-  void BroadcastJoin(LamportTime time, absl::Time now);
-  void ContinueLeave(absl::Time now);
+  bool HandleJoinIntent(const JoinIntent& intent, MonotonicTime now);
+  bool HandleLeaveIntent(const LeaveIntent& intent, MonotonicTime now);
+  bool BufferIntent(const std::string& node, IntentKind kind, LamportTime time, MonotonicTime now);
+  void BroadcastJoin(LamportTime time, MonotonicTime now);
+  void ContinueLeave(MonotonicTime now);
 
   bool HandleUserEvent(const UserEvent& event);
-  bool HandleQuery(const Query& query, absl::Time now);
-  void HandleInternalQuery(const Query& query, absl::Time now);
-  void HandleResponse(const QueryResponse& response, absl::Time now);
+  bool HandleQuery(const Query& query, MonotonicTime now);
+  void HandleInternalQuery(const Query& query, MonotonicTime now);
+  void HandleResponse(const QueryResponse& response, MonotonicTime now);
   void HandleRelay(Octets body);
-  void Respond(const Query& query, uint32_t flags, std::string payload, absl::Time now);
+  void Respond(const Query& query, uint32_t flags, std::string payload, MonotonicTime now);
   std::string KeyAnswer(const Query& query);
   void EndQuery(uint32_t id);
   absl::Duration QueryTimeout() const;
@@ -238,9 +238,9 @@ class Serf final : public SwimDelegate {
   void Emit(MemberEvent::Kind kind, const Member& member);
   // Says that a member has the id of this node.
   void NoteTwin(const Member& member);
-  void Reap(absl::Time now);
+  void Reap(MonotonicTime now);
   void Forget(const std::string& name);
-  void Reconnect(absl::Time now);
+  void Reconnect(MonotonicTime now);
 
   SerfOptions options_;
   Random random_;
@@ -256,12 +256,12 @@ class Serf final : public SwimDelegate {
   std::set<uint64_t> user_joins_;          // Exchanges that Join was called for.
   CoordinateClient coordinates_;
   std::map<std::string, Coordinate> member_coordinates_;
-  absl::Time next_reap_, next_reconnect_;
+  MonotonicTime next_reap_, next_reconnect_;
   LeavePhase leave_ = LeavePhase::kNone;
-  absl::Time leave_deadline_ = absl::InfiniteFuture();
+  MonotonicTime leave_deadline_ = MonotonicTime::InfiniteFuture();
   uint64_t leave_broadcast_ = 0;
   std::set<std::string> prunes_;  // Leaving members to forget once they are gone.
-  std::map<std::string, absl::Time> conflicts_said_;  // By name, when.
+  std::map<std::string, MonotonicTime> conflicts_said_;  // By name, when.
   bool asking_for_name_ = false;
   bool is_new_ = true;          // It was in no pool yet, in no earlier life either.
   std::unique_ptr<Swim> swim_;  // Last, as it calls into this from its start.

@@ -65,7 +65,7 @@ class Net {
   }
   void Kill(size_t node) { nodes_[node]->serf.reset(); }
   void Run(absl::Duration duration) {
-    const absl::Time end = now + duration;
+    const MonotonicTime end = now + duration;
     for (; now < end; now += absl::Milliseconds(20)) {
       for (size_t i = 0; i < nodes_.size(); ++i) {
         if (nodes_[i]->serf == nullptr || nodes_[i]->serf->next_deadline() > now) continue;
@@ -123,7 +123,7 @@ class Net {
                                                             : found->second.status;
   }
 
-  absl::Time now = absl::UnixEpoch();
+  MonotonicTime now = MonotonicTime();
 
  private:
   bool keys_;

@@ -5,7 +5,8 @@
 
 namespace pharos::gossip {
 
-Suspicion::Suspicion(const Profile& profile, size_t nodes, std::string_view accuser, absl::Time now)
+Suspicion::Suspicion(const Profile& profile, size_t nodes, std::string_view accuser,
+                     MonotonicTime now)
     : start_(now), accusers_{std::string(accuser)} {
   const double scale = std::max(1.0, std::log10(std::max(1.0, static_cast<double>(nodes))));
   // In thousandths, as members of other programs count.
@@ -22,7 +23,7 @@ bool Suspicion::Confirm(std::string_view accuser) {
   return accusers_.insert(std::string(accuser)).second;
 }
 
-absl::Time Suspicion::deadline() const {
+MonotonicTime Suspicion::deadline() const {
   if (confirmations_max_ == 0) return start_ + min_;
   const double share = std::log(static_cast<double>(confirmations()) + 1) /
                        std::log(static_cast<double>(confirmations_max_) + 1);

@@ -5,7 +5,7 @@
 namespace pharos::gossip {
 namespace {
 
-constexpr absl::Time kNow = absl::UnixEpoch();
+constexpr MonotonicTime kNow = MonotonicTime();
 
 TEST(Suspicion, TakesAsLongAsFewConfirmIt) {
   const struct {

@@ -31,7 +31,7 @@ bool SpeaksOf(const std::optional<Versions>& versions) {
 
 }  // namespace
 
-Swim::Swim(SwimOptions options, SwimDelegate& delegate, uint64_t seed, absl::Time now)
+Swim::Swim(SwimOptions options, SwimDelegate& delegate, uint64_t seed, MonotonicTime now)
     : options_(std::move(options)),
       delegate_(delegate),
       started_(now),
@@ -52,7 +52,7 @@ Swim::Swim(SwimOptions options, SwimDelegate& delegate, uint64_t seed, absl::Tim
 
 // Packets in.
 
-void Swim::Receive(const SocketAddress& from, Octets packet, absl::Time now) {
+void Swim::Receive(const SocketAddress& from, Octets packet, MonotonicTime now) {
   NoticeStall(now);
   const bool good =
       ForEachMessage(packet, [&](Octets message) { ReceiveMessage(from, message, now); });
@@ -66,7 +66,7 @@ std::optional<T> Swim::Decode(Octets message) {
   return decoded;
 }
 
-void Swim::ReceiveMessage(const SocketAddress& from, Octets message, absl::Time now) {
+void Swim::ReceiveMessage(const SocketAddress& from, Octets message, MonotonicTime now) {
   ++counters_.messages_received;
   switch (TypeOf(message)) {
     case MessageType::kPing:
@@ -101,7 +101,7 @@ void Swim::ReceiveMessage(const SocketAddress& from, Octets message, absl::Time 
   }
 }
 
-void Swim::ReceivePing(const SocketAddress& from, const Ping& ping, absl::Time now) {
+void Swim::ReceivePing(const SocketAddress& from, const Ping& ping, MonotonicTime now) {
   if (!ping.node.empty() && ping.node != options_.name) return;
   const std::optional<IpAddress> source = ParseAddress(ping.source_address);
   const bool given = source && ping.source_port != 0;
@@ -126,7 +126,7 @@ void Swim::ReceivePing(const SocketAddress& from, const Ping& ping, absl::Time n
   }
 }
 
-void Swim::MeetStranger(const std::string& name, const SocketAddress& address, absl::Time now) {
+void Swim::MeetStranger(const std::string& name, const SocketAddress& address, MonotonicTime now) {
   if (nodes_.contains(name) || nodes_.size() >= kNodesMax || leaving_ || now < next_meeting_) {
     return;
   }
@@ -135,7 +135,7 @@ void Swim::MeetStranger(const std::string& name, const SocketAddress& address, a
 }
 
 void Swim::ReceiveIndirectPing(const SocketAddress& from, const IndirectPing& ping,
-                               absl::Time now) {
+                               MonotonicTime now) {
   const std::optional<IpAddress> target = ParseAddress(ping.target);
   if (!target) {
     ++counters_.messages_malformed;
@@ -148,7 +148,7 @@ void Swim::ReceiveIndirectPing(const SocketAddress& from, const IndirectPing& pi
   const std::optional<IpAddress> source = ParseAddress(ping.source_address);
   const bool given = source && ping.source_port != 0;
   const uint32_t sequence = ++next_sequence_;
-  const absl::Time deadline = now + options_.profile.probe_timeout;
+  const MonotonicTime deadline = now + options_.profile.probe_timeout;
   relays_[sequence] = {.asker = given ? SocketAddress{*source, ping.source_port} : from,
                        .asked_sequence = ping.sequence,
                        .nack = ping.nack,
@@ -164,7 +164,7 @@ void Swim::ReceiveIndirectPing(const SocketAddress& from, const IndirectPing& pi
                                              .source_node = options_.name}));
 }
 
-void Swim::ReceiveAck(const Ack& ack, absl::Time now) {
+void Swim::ReceiveAck(const Ack& ack, MonotonicTime now) {
   if (former_place_ && former_place_->sequences.contains(ack.sequence)) {
     former_place_->sequences.clear();
     former_place_->taken = true;
@@ -240,7 +240,7 @@ void Swim::ForEachNode(const std::function<void(const SwimNode&)>& visit) const 
   for (const SwimNode* node : probe_order_) visit(*node);
 }
 
-bool Swim::AcceptsAddress(const SwimNode& node, const Alive& claim, absl::Time now) {
+bool Swim::AcceptsAddress(const SwimNode& node, const Alive& claim, MonotonicTime now) {
   if (&node == self_) return false;
   if (node.status == NodeStatus::kLeft) return true;
   const bool dead = node.status == NodeStatus::kDead;
@@ -249,7 +249,7 @@ bool Swim::AcceptsAddress(const SwimNode& node, const Alive& claim, absl::Time n
   return dead && reclaim > absl::ZeroDuration() && now - node.status_since > reclaim;
 }
 
-SwimNode* Swim::AddNode(const Alive& claim, absl::Time now) {
+SwimNode* Swim::AddNode(const Alive& claim, MonotonicTime now) {
   if (nodes_.size() >= kNodesMax) {
     ++counters_.nodes_refused;
     return nullptr;
@@ -266,7 +266,7 @@ SwimNode* Swim::AddNode(const Alive& claim, absl::Time now) {
   return added;
 }
 
-void Swim::HandleAlive(const Alive& claim, absl::Time now, bool own) {
+void Swim::HandleAlive(const Alive& claim, MonotonicTime now, bool own) {
   const bool about_self = claim.node == options_.name;
   if (about_self && leaving_) return;
   const std::optional<IpAddress> ip = ParseAddress(claim.address);
@@ -334,7 +334,7 @@ void Swim::HandleAlive(const Alive& claim, absl::Time now, bool own) {
   }
 }
 
-void Swim::HandleSuspect(const Suspect& suspect, absl::Time now) {
+void Swim::HandleSuspect(const Suspect& suspect, MonotonicTime now) {
   const auto found = nodes_.find(suspect.node);
   if (found == nodes_.end()) return;
   SwimNode& node = *found->second;
@@ -363,7 +363,7 @@ void Swim::HandleSuspect(const Suspect& suspect, absl::Time now) {
   suspects_.insert({node.suspicion->deadline(), &node});
 }
 
-void Swim::HandleDead(const Dead& dead, absl::Time now) {
+void Swim::HandleDead(const Dead& dead, MonotonicTime now) {
   const auto found = nodes_.find(dead.node);
   if (found == nodes_.end()) return;
   SwimNode& node = *found->second;
@@ -387,7 +387,7 @@ void Swim::StopSuspecting(SwimNode& node) {
   node.suspicion.reset();
 }
 
-void Swim::SetStatus(SwimNode& node, NodeStatus status, absl::Time now) {
+void Swim::SetStatus(SwimNode& node, NodeStatus status, MonotonicTime now) {
   if (node.status == status) return;
   const bool was_up = IsUp(node);
   node.status = status;
@@ -403,7 +403,7 @@ void Swim::Refute(uint32_t accused) {
   BroadcastSelf();
 }
 
-void Swim::AskFormerPlace(const Alive& claim, const SocketAddress& address, absl::Time now) {
+void Swim::AskFormerPlace(const Alive& claim, const SocketAddress& address, MonotonicTime now) {
   if (claim.incarnation < self_->incarnation) return;
   if (former_place_ && former_place_->address == address) {
     former_place_->claim = claim;
@@ -413,7 +413,7 @@ void Swim::AskFormerPlace(const Alive& claim, const SocketAddress& address, absl
   PingFormerPlace(now);
 }
 
-void Swim::PingFormerPlace(absl::Time now) {
+void Swim::PingFormerPlace(MonotonicTime now) {
   constexpr size_t kPings = 2;  // One may be lost.
   if (former_place_->sequences.size() >= kPings) {
     const uint32_t incarnation = former_place_->claim.incarnation;
@@ -443,14 +443,14 @@ void Swim::BroadcastSelf() {
                                                            .versions = self_->versions.Pack()}));
 }
 
-void Swim::SetMeta(std::string meta, absl::Time now) {
+void Swim::SetMeta(std::string meta, MonotonicTime now) {
   self_->meta = std::move(meta);
   ++self_->incarnation;
   BroadcastSelf();
   delegate_.OnUpdate(*self_, now);
 }
 
-uint64_t Swim::Leave(absl::Time now) {
+uint64_t Swim::Leave(MonotonicTime now) {
   leaving_ = true;
   const Dead dead{.incarnation = self_->incarnation, .node = options_.name, .from = options_.name};
   SetStatus(*self_, NodeStatus::kLeft, now);
@@ -472,8 +472,8 @@ void Swim::AddHealth(int delta) {
 
 // Timers.
 
-absl::Time Swim::next_deadline() const {
-  absl::Time next = std::min({next_gossip_, next_probe_, next_push_pull_});
+MonotonicTime Swim::next_deadline() const {
+  MonotonicTime next = std::min({next_gossip_, next_probe_, next_push_pull_});
   if (former_place_ && !former_place_->taken) next = std::min(next, former_place_->deadline);
   if (probe_) next = std::min(next, probe_->widened ? probe_->deadline : probe_->timeout);
   if (!relay_deadlines_.empty()) next = std::min(next, relay_deadlines_.begin()->first);
@@ -483,7 +483,7 @@ absl::Time Swim::next_deadline() const {
 
 // Who did not get to run has no opinion of others for that time: all that waits for them waits so
 // much longer. (Lifeguard only becomes more patient once it has accused.)
-void Swim::NoticeStall(absl::Time now) {
+void Swim::NoticeStall(MonotonicTime now) {
   const absl::Duration late = now - next_deadline();
   if (late < kStallMin) return;
   ++counters_.stalls;
@@ -498,13 +498,13 @@ void Swim::NoticeStall(absl::Time now) {
     suspects.insert({node->suspicion->deadline(), node});
   }
   suspects_.swap(suspects);
-  for (absl::Time* const next : {&next_gossip_, &next_probe_, &next_push_pull_}) {
+  for (MonotonicTime* const next : {&next_gossip_, &next_probe_, &next_push_pull_}) {
     *next = std::max(*next, now);
   }
   AddHealth(1);
 }
 
-void Swim::Tick(absl::Time now) {
+void Swim::Tick(MonotonicTime now) {
   NoticeStall(now);
   EndRelays(now);
   if (former_place_ && !former_place_->taken && now >= former_place_->deadline) {
@@ -530,7 +530,7 @@ void Swim::Tick(absl::Time now) {
   }
 }
 
-SwimNode* Swim::NextToProbe(absl::Time now) {
+SwimNode* Swim::NextToProbe(MonotonicTime now) {
   for (size_t checked = 0; checked <= probe_order_.size(); ++checked) {
     if (next_to_probe_ >= probe_order_.size()) {
       ForgetTheDead(now);
@@ -543,7 +543,7 @@ SwimNode* Swim::NextToProbe(absl::Time now) {
   return nullptr;
 }
 
-void Swim::StartProbe(absl::Time now) {
+void Swim::StartProbe(MonotonicTime now) {
   SwimNode* const node = NextToProbe(now);
   if (node == nullptr || leaving_) return;
   const Profile& profile = options_.profile;
@@ -570,7 +570,7 @@ void Swim::StartProbe(absl::Time now) {
        with_crc);
 }
 
-void Swim::WidenProbe(absl::Time now) {
+void Swim::WidenProbe(MonotonicTime now) {
   probe_->widened = true;
   const SwimNode* const node = Find(probe_->node);
   if (node == nullptr || !IsUp(*node)) return EndProbe(0);
@@ -605,7 +605,7 @@ void Swim::WidenProbe(absl::Time now) {
       std::max(absl::Milliseconds(1), probe_->deadline - now));
 }
 
-void Swim::FailProbe(absl::Time now) {
+void Swim::FailProbe(MonotonicTime now) {
   const Probe probe = *probe_;
   const auto found = nodes_.find(probe.node);
   if (found == nodes_.end() || !IsUp(*found->second)) return EndProbe(0);
@@ -630,7 +630,7 @@ void Swim::EndProbe(int health_delta) {
   probe_.reset();
 }
 
-void Swim::EndRelays(absl::Time now) {
+void Swim::EndRelays(MonotonicTime now) {
   while (!relay_deadlines_.empty() && relay_deadlines_.begin()->first <= now) {
     const auto relay = relays_.find(relay_deadlines_.begin()->second);
     if (relay->second.nack) {
@@ -643,7 +643,7 @@ void Swim::EndRelays(absl::Time now) {
   }
 }
 
-void Swim::EndSuspicions(absl::Time now) {
+void Swim::EndSuspicions(MonotonicTime now) {
   while (!suspects_.empty() && suspects_.begin()->first <= now) {
     const SwimNode& node = *suspects_.begin()->second;
     ++counters_.dead_by_us;
@@ -654,7 +654,7 @@ void Swim::EndSuspicions(absl::Time now) {
   }
 }
 
-void Swim::ForgetTheDead(absl::Time now) {
+void Swim::ForgetTheDead(MonotonicTime now) {
   std::vector<SwimNode*> kept;
   kept.reserve(probe_order_.size());
   for (SwimNode* const node : probe_order_) {
@@ -678,7 +678,7 @@ void Swim::ForgetTheDead(absl::Time now) {
 // News is handed out a few times only. So that a small pool does not spend those on members that
 // are gone, the living come first; the others, and those for whom nothing is left, get a copy of
 // the round's first packet.
-void Swim::Gossip(absl::Time now) {
+void Swim::Gossip(MonotonicTime now) {
   auto targets =
       Choose(static_cast<size_t>(options_.profile.gossip_nodes), [&](const SwimNode& node) {
         if (&node == self_) return false;
@@ -706,7 +706,7 @@ absl::Duration Swim::push_pull_interval() const {
          (1 + static_cast<int64_t>(std::ceil(std::log2(nodes) - std::log2(kExchangesUnscaled))));
 }
 
-void Swim::ExchangeState(absl::Time) {
+void Swim::ExchangeState(MonotonicTime) {
   if (leaving_) return;
   const auto chosen = Choose(
       1, [&](const SwimNode& node) { return &node != self_ && node.status == NodeStatus::kAlive; });
@@ -726,7 +726,7 @@ uint64_t Swim::AddDial(DialKind kind, const SocketAddress& to, std::string reque
   return id;
 }
 
-uint64_t Swim::Join(const SocketAddress& address, absl::Time, const std::string& name) {
+uint64_t Swim::Join(const SocketAddress& address, MonotonicTime, const std::string& name) {
   if (name.empty()) {
     return AddDial(DialKind::kJoin, address, EncodeState(true), options_.profile.tcp_timeout);
   }
@@ -739,7 +739,7 @@ uint64_t Swim::Join(const SocketAddress& address, absl::Time, const std::string&
   return dial;
 }
 
-void Swim::OnIdentified(uint64_t dial, Octets answer, absl::Time now) {
+void Swim::OnIdentified(uint64_t dial, Octets answer, MonotonicTime now) {
   const SocketAddress address = identifying_.extract(dial).mapped();
   if (answer.empty() || TypeOf(answer) != MessageType::kAck) {
     return delegate_.OnExchanged(dial, absl::NotFoundError("the node is not at that address"), now);
@@ -768,7 +768,7 @@ std::string Swim::EncodeState(bool join) {
   return EncodePushPull(state);
 }
 
-absl::StatusOr<std::string> Swim::ReceiveStream(Octets message, absl::Time now) {
+absl::StatusOr<std::string> Swim::ReceiveStream(Octets message, MonotonicTime now) {
   NoticeStall(now);
   switch (TypeOf(message)) {
     case MessageType::kPing: {
@@ -813,7 +813,7 @@ absl::StatusOr<std::string> Swim::ReceiveStream(Octets message, absl::Time now) 
 }
 
 void Swim::OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answer,
-                          absl::Time now) {
+                          MonotonicTime now) {
   NoticeStall(now);
   const auto found = dials_.find(dial);
   if (found == dials_.end()) return;
@@ -889,7 +889,7 @@ absl::Status Swim::CheckVersions(std::span<const NodeState> nodes) const {
   return absl::OkStatus();
 }
 
-absl::Status Swim::Merge(const PushPull& state, absl::Time now) {
+absl::Status Swim::Merge(const PushPull& state, MonotonicTime now) {
   RETURN_IF_ERROR(CheckVersions(state.nodes));
   if (state.join) {
     const std::string why = delegate_.WhyNotMerged(state.nodes);

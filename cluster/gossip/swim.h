@@ -22,10 +22,10 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "absl/time/time.h"
 #include "base/ip_address.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "base/times.h"
 #include "cluster/gossip/broadcast_queue.h"
 #include "cluster/gossip/messages.h"
 #include "cluster/gossip/profile.h"
@@ -42,7 +42,7 @@ struct SwimNode {
   Versions versions;
   uint32_t incarnation = 0;
   NodeStatus status = NodeStatus::kDead;
-  absl::Time status_since;
+  MonotonicTime status_since;
   // While it is suspect.
   std::unique_ptr<Suspicion> suspicion;
 };
@@ -59,17 +59,18 @@ class SwimDelegate {
   // Whether a claim with another address is of the very node that is known by the name.
   virtual bool IsSameNode(const SwimNode& known, const Alive& claim) = 0;
 
-  virtual void OnJoin(const SwimNode& node, absl::Time now) = 0;    // New, or back.
-  virtual void OnUpdate(const SwimNode& node, absl::Time now) = 0;  // Another address or metadata.
+  virtual void OnJoin(const SwimNode& node, MonotonicTime now) = 0;  // New, or back.
+  virtual void OnUpdate(const SwimNode& node,
+                        MonotonicTime now) = 0;  // Another address or metadata.
   // Its status is kDead or kLeft.
-  virtual void OnLeave(const SwimNode& node, absl::Time now) = 0;
+  virtual void OnLeave(const SwimNode& node, MonotonicTime now) = 0;
   virtual void OnForgotten(const std::string& name) = 0;
   // Two nodes claim a name.
-  virtual void OnConflict(const SwimNode& known, const Alive& claim, absl::Time now) = 0;
-  virtual void OnUserMessage(Octets message, absl::Time now) = 0;
+  virtual void OnConflict(const SwimNode& known, const Alive& claim, MonotonicTime now) = 0;
+  virtual void OnUserMessage(Octets message, MonotonicTime now) = 0;
 
   virtual std::string LocalState(bool join) = 0;
-  virtual void MergeRemoteState(Octets state, bool join, absl::Time now) = 0;
+  virtual void MergeRemoteState(Octets state, bool join, MonotonicTime now) = 0;
   // What acks carry, and what came of the probes of others by way of it.
   virtual std::string AckPayload() = 0;
   virtual void OnRoundTrip(const SwimNode& node, absl::Duration round_trip,
@@ -78,7 +79,7 @@ class SwimDelegate {
   // kCompoundPartOctets each.
   virtual void TakeBroadcasts(size_t octets, std::vector<std::string>& taken) = 0;
   // How an exchange of state that was asked for ended.
-  virtual void OnExchanged(uint64_t exchange, const absl::Status& status, absl::Time now) = 0;
+  virtual void OnExchanged(uint64_t exchange, const absl::Status& status, MonotonicTime now) = 0;
 };
 
 struct SwimOptions {
@@ -143,30 +144,30 @@ class Swim {
   static constexpr size_t kAccusationsMax = 256;
 
   // `delegate` outlives this. `now` is when it starts.
-  Swim(SwimOptions options, SwimDelegate& delegate, uint64_t seed, absl::Time now);
+  Swim(SwimOptions options, SwimDelegate& delegate, uint64_t seed, MonotonicTime now);
   Swim(const Swim&) = delete;
   Swim& operator=(const Swim&) = delete;
 
   // Inputs.
 
   // A packet without its layers of label and encryption.
-  void Receive(const SocketAddress& from, Octets packet, absl::Time now);
+  void Receive(const SocketAddress& from, Octets packet, MonotonicTime now);
   // The message of a stream that another node opened. Returns what to answer; empty for nothing, an
   // error for what the other side is to be told.
-  absl::StatusOr<std::string> ReceiveStream(Octets message, absl::Time now);
+  absl::StatusOr<std::string> ReceiveStream(Octets message, MonotonicTime now);
   // How a Dial ended: with a message without its layers, or an error.
-  void OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answer, absl::Time now);
+  void OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answer, MonotonicTime now);
   // Whatever is due. To be called at next_deadline(), after what is in the sockets was put in.
-  void Tick(absl::Time now);
-  absl::Time next_deadline() const;
+  void Tick(MonotonicTime now);
+  MonotonicTime next_deadline() const;
 
   // Exchanges state with a node, which joins its pool; delegate.OnExchanged tells of the end.
   // With a `name`, only if that node still has the address: another might be of another cluster.
-  uint64_t Join(const SocketAddress& address, absl::Time now, const std::string& name = "");
+  uint64_t Join(const SocketAddress& address, MonotonicTime now, const std::string& name = "");
   // New metadata of this node.
-  void SetMeta(std::string meta, absl::Time now);
+  void SetMeta(std::string meta, MonotonicTime now);
   // Says that this node leaves; it does not come back. The id is of BroadcastQueue.
-  uint64_t Leave(absl::Time now);
+  uint64_t Leave(MonotonicTime now);
   bool IsBroadcast(uint64_t id) const { return !broadcasts_.Contains(id); }
   // A message of the layer above to one node, its octet of type 8 not yet before it.
   void SendUser(const SocketAddress& to, std::string_view message);
@@ -207,7 +208,7 @@ class Swim {
   struct Probe {
     uint32_t sequence = 0;
     std::string node;
-    absl::Time start, timeout, deadline;
+    MonotonicTime start, timeout, deadline;
     bool widened = false;  // Others and TCP were asked.
     int nacks_wanted = 0, nacks = 0;
     uint64_t dial = 0;
@@ -218,28 +219,28 @@ class Swim {
     SocketAddress asker;
     uint32_t asked_sequence = 0;
     bool nack = false;
-    absl::Time deadline;
+    MonotonicTime deadline;
   };
   enum class DialKind { kPing, kExchange, kIdentify, kJoin };
   // Suspected nodes by when they are dead; of one time, by name, so that a run can be repeated.
   struct SuspectOrder {
-    bool operator()(const std::pair<absl::Time, SwimNode*>& a,
-                    const std::pair<absl::Time, SwimNode*>& b) const {
+    bool operator()(const std::pair<MonotonicTime, SwimNode*>& a,
+                    const std::pair<MonotonicTime, SwimNode*>& b) const {
       return a.first != b.first ? a.first < b.first : a.second->name < b.second->name;
     }
   };
-  using SuspectQueue = std::set<std::pair<absl::Time, SwimNode*>, SuspectOrder>;
+  using SuspectQueue = std::set<std::pair<MonotonicTime, SwimNode*>, SuspectOrder>;
 
   // Packets.
-  void ReceiveMessage(const SocketAddress& from, Octets message, absl::Time now);
+  void ReceiveMessage(const SocketAddress& from, Octets message, MonotonicTime now);
   template <typename T>
   std::optional<T> Decode(Octets message);
-  void ReceivePing(const SocketAddress& from, const Ping& ping, absl::Time now);
+  void ReceivePing(const SocketAddress& from, const Ping& ping, MonotonicTime now);
   // Joins the pool of a node that knows this one, unless it is known here: this one has begun anew
   // at its old place, where the others still ping it.
-  void MeetStranger(const std::string& name, const SocketAddress& address, absl::Time now);
-  void ReceiveIndirectPing(const SocketAddress& from, const IndirectPing& ping, absl::Time now);
-  void ReceiveAck(const Ack& ack, absl::Time now);
+  void MeetStranger(const std::string& name, const SocketAddress& address, MonotonicTime now);
+  void ReceiveIndirectPing(const SocketAddress& from, const IndirectPing& ping, MonotonicTime now);
+  void ReceiveAck(const Ack& ack, MonotonicTime now);
   void ReceiveNack(const Nack& nack);
   // A message with what goes along with it.
   void SendWithBroadcasts(const SocketAddress& to, std::string message);
@@ -247,39 +248,39 @@ class Swim {
   std::vector<std::string> TakeBroadcasts(size_t octets);
 
   // States of nodes.
-  void HandleAlive(const Alive& claim, absl::Time now, bool own = false);
-  void HandleSuspect(const Suspect& suspect, absl::Time now);
-  void HandleDead(const Dead& dead, absl::Time now);
-  bool AcceptsAddress(const SwimNode& node, const Alive& claim, absl::Time now);
-  SwimNode* AddNode(const Alive& claim, absl::Time now);
+  void HandleAlive(const Alive& claim, MonotonicTime now, bool own = false);
+  void HandleSuspect(const Suspect& suspect, MonotonicTime now);
+  void HandleDead(const Dead& dead, MonotonicTime now);
+  bool AcceptsAddress(const SwimNode& node, const Alive& claim, MonotonicTime now);
+  SwimNode* AddNode(const Alive& claim, MonotonicTime now);
   void Refute(uint32_t accused);
   // Others know this node at another address. Unless somebody answers there, it has moved.
-  void AskFormerPlace(const Alive& claim, const SocketAddress& address, absl::Time now);
-  void PingFormerPlace(absl::Time now);
+  void AskFormerPlace(const Alive& claim, const SocketAddress& address, MonotonicTime now);
+  void PingFormerPlace(MonotonicTime now);
   void BroadcastSelf();
-  void SetStatus(SwimNode& node, NodeStatus status, absl::Time now);
+  void SetStatus(SwimNode& node, NodeStatus status, MonotonicTime now);
   void StopSuspecting(SwimNode& node);
   void CountAccusation(const std::string& from, const std::string& node);
 
   // Timers.
-  void NoticeStall(absl::Time now);
-  void StartProbe(absl::Time now);
-  SwimNode* NextToProbe(absl::Time now);
-  void WidenProbe(absl::Time now);
-  void FailProbe(absl::Time now);
+  void NoticeStall(MonotonicTime now);
+  void StartProbe(MonotonicTime now);
+  SwimNode* NextToProbe(MonotonicTime now);
+  void WidenProbe(MonotonicTime now);
+  void FailProbe(MonotonicTime now);
   void EndProbe(int health_delta);
-  void EndRelays(absl::Time now);
-  void EndSuspicions(absl::Time now);
-  void ForgetTheDead(absl::Time now);
-  void Gossip(absl::Time now);
-  void ExchangeState(absl::Time now);
+  void EndRelays(MonotonicTime now);
+  void EndSuspicions(MonotonicTime now);
+  void ForgetTheDead(MonotonicTime now);
+  void Gossip(MonotonicTime now);
+  void ExchangeState(MonotonicTime now);
   absl::Duration push_pull_interval() const;
-  void OnIdentified(uint64_t dial, Octets answer, absl::Time now);
+  void OnIdentified(uint64_t dial, Octets answer, MonotonicTime now);
   void AddHealth(int delta);
 
   // Exchanges.
   std::string EncodeState(bool join);
-  absl::Status Merge(const PushPull& state, absl::Time now);
+  absl::Status Merge(const PushPull& state, MonotonicTime now);
   absl::Status CheckVersions(std::span<const NodeState> nodes) const;
   uint64_t AddDial(DialKind kind, const SocketAddress& to, std::string request,
                    absl::Duration timeout);
@@ -293,7 +294,7 @@ class Swim {
 
   SwimOptions options_;
   SwimDelegate& delegate_;
-  absl::Time started_;
+  MonotonicTime started_;
   Random random_;
   SwimOutputs outputs_;
   SwimCounters counters_;
@@ -315,16 +316,17 @@ class Swim {
     Alive claim;
     SocketAddress address;
     std::set<uint32_t> sequences = {};  // Of the pings there.
-    absl::Time deadline;
+    MonotonicTime deadline;
     bool taken = false;  // Somebody answered: this node is a copy of that one.
   };
   std::optional<FormerPlace> former_place_;
   std::map<uint32_t, Relay> relays_;  // By our own sequence number.
-  std::set<std::pair<absl::Time, uint32_t>> relay_deadlines_;
+  std::set<std::pair<MonotonicTime, uint32_t>> relay_deadlines_;
   uint64_t next_dial_ = 1;
   std::map<uint64_t, DialKind> dials_;
   std::map<uint64_t, SocketAddress> identifying_;  // Where the dials of kIdentify go.
-  absl::Time next_probe_, next_gossip_, next_push_pull_, next_meeting_ = absl::InfinitePast();
+  MonotonicTime next_probe_, next_gossip_, next_push_pull_,
+      next_meeting_ = MonotonicTime::InfinitePast();
   std::map<std::pair<std::string, std::string>, uint64_t> accusations_;
 };
 

@@ -9,7 +9,7 @@ namespace pharos::gossip {
 namespace {
 
 // How long after its death each survivor knew of it.
-std::vector<absl::Duration> DetectionTimes(const SwimSim& sim, size_t victim, absl::Time died) {
+std::vector<absl::Duration> DetectionTimes(const SwimSim& sim, size_t victim, MonotonicTime died) {
   std::vector<absl::Duration> times;
   for (const SimEvent& event : sim.events()) {
     if (event.kind == SimEvent::Kind::kLeave && event.about == SwimSim::NameOf(victim)) {
@@ -65,7 +65,7 @@ TEST(SwimSim, AFailureIsFoundInTheTimeOfTheFormula) {
     SwimSim sim({.nodes = 3, .seed = seed});
     sim.Introduce();
     sim.RunFor(absl::Seconds(5));
-    const absl::Time died = sim.now();
+    const MonotonicTime died = sim.now();
     sim.Kill(2);
     ASSERT_TRUE(sim.RunUntil([&] { return sim.Converged(); }, absl::Seconds(10))) << seed;
     const auto times = DetectionTimes(sim, 2, died);
@@ -85,7 +85,7 @@ TEST(SwimSim, AFailureInALargerPoolIsFoundAsSoon) {
     SwimSim sim({.nodes = 60, .seed = seed});
     sim.Introduce();
     sim.RunFor(absl::Seconds(5));
-    const absl::Time died = sim.now();
+    const MonotonicTime died = sim.now();
     sim.Kill(2);
     ASSERT_TRUE(sim.RunUntil([&] { return sim.Converged(); }, absl::Seconds(40))) << seed;
     const auto times = DetectionTimes(sim, 2, died);
@@ -106,7 +106,7 @@ TEST(SwimSim, SurvivorsOfHalfThePoolTellEachOther) {
       SwimSim sim({.nodes = 4, .profile = profile, .seed = seed});
       sim.Introduce();
       sim.RunFor(absl::Seconds(5));
-      const absl::Time died = sim.now();
+      const MonotonicTime died = sim.now();
       sim.Kill(2);
       sim.Kill(3);
       ASSERT_TRUE(sim.RunUntil([&] { return sim.Converged(); }, absl::Minutes(1))) << seed;
@@ -189,7 +189,7 @@ TEST(SwimSim, ARestartedNodeIsBack) {
   EXPECT_TRUE(sim.RunUntil([&] { return sim.Converged(); }, absl::Seconds(10)));
   sim.Kill(7);
   EXPECT_TRUE(sim.RunUntil([&] { return sim.Converged(); }, absl::Seconds(40)));
-  const absl::Time back = sim.now();
+  const MonotonicTime back = sim.now();
   sim.Restart(7, 0);
   EXPECT_TRUE(sim.RunUntil([&] { return sim.Converged(); }, absl::Seconds(10)));
   EXPECT_LT(sim.now() - back, absl::Seconds(2));

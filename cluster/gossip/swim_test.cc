@@ -25,22 +25,22 @@ class Recorder : public SwimDelegate {
   bool IsSameNode(const SwimNode& known, const Alive& claim) override {
     return known.meta.starts_with("id") && known.meta == claim.meta;
   }
-  void OnJoin(const SwimNode& node, absl::Time) override { said.push_back("join " + node.name); }
-  void OnUpdate(const SwimNode& node, absl::Time) override {
+  void OnJoin(const SwimNode& node, MonotonicTime) override { said.push_back("join " + node.name); }
+  void OnUpdate(const SwimNode& node, MonotonicTime) override {
     said.push_back("update " + node.name);
   }
-  void OnLeave(const SwimNode& node, absl::Time) override {
+  void OnLeave(const SwimNode& node, MonotonicTime) override {
     said.push_back((node.status == NodeStatus::kLeft ? "left " : "dead ") + node.name);
   }
   void OnForgotten(const std::string& name) override { said.push_back("forgotten " + name); }
-  void OnConflict(const SwimNode& known, const Alive&, absl::Time) override {
+  void OnConflict(const SwimNode& known, const Alive&, MonotonicTime) override {
     said.push_back("conflict " + known.name);
   }
-  void OnUserMessage(Octets message, absl::Time) override {
+  void OnUserMessage(Octets message, MonotonicTime) override {
     said.push_back("user " + std::string(AsText(message)));
   }
   std::string LocalState(bool) override { return "state"; }
-  void MergeRemoteState(Octets state, bool, absl::Time) override {
+  void MergeRemoteState(Octets state, bool, MonotonicTime) override {
     said.push_back("merge " + std::string(AsText(state)));
   }
   std::string AckPayload() override { return "payload"; }
@@ -48,7 +48,7 @@ class Recorder : public SwimDelegate {
     said.push_back("ack " + node.name + " " + std::string(payload));
   }
   void TakeBroadcasts(size_t, std::vector<std::string>&) override {}
-  void OnExchanged(uint64_t, const absl::Status& status, absl::Time) override {
+  void OnExchanged(uint64_t, const absl::Status& status, MonotonicTime) override {
     said.push_back("exchanged " + std::string(status.message()));
   }
 
@@ -86,7 +86,7 @@ class SwimTest : public testing::Test {
 
   // Lets time pass with each timer at its time, keeping what is to be done.
   void Pass(absl::Duration duration) {
-    const absl::Time end = now_ + duration;
+    const MonotonicTime end = now_ + duration;
     while (swim_.next_deadline() <= end) {
       now_ = std::max(now_, swim_.next_deadline());
       swim_.Tick(now_);
@@ -121,7 +121,7 @@ class SwimTest : public testing::Test {
   }
   NodeStatus StatusOf(const std::string& name) { return swim_.Find(name)->status; }
 
-  absl::Time now_ = absl::UnixEpoch();
+  MonotonicTime now_ = MonotonicTime();
   Recorder delegate_;
   Swim swim_{{.name = "self", .address = kSelf, .meta = {}, .versions = {}, .profile = {}},
              delegate_,
@@ -240,7 +240,7 @@ TEST_F(SwimTest, KeepsANodeAliveThatAnswers) {
 TEST_F(SwimTest, TakesASilentNodeForDeadAfterProbeAndSuspicion) {
   AddBeta();
   NextProbe();
-  const absl::Time probed = now_;
+  const MonotonicTime probed = now_;
   Pass(absl::Milliseconds(900));
   EXPECT_EQ(StatusOf("beta"), NodeStatus::kAlive);
   Pass(absl::Milliseconds(100));
@@ -446,7 +446,7 @@ TEST_F(SwimTest, ForgetsTheDeadInTime) {
     const Ping ping = NextProbe();
     Receive(MessageType::kAck, Ack{.sequence = ping.sequence, .payload = ""});
   }
-  EXPECT_NE(swim_.Find("gamma"), nullptr) << now_ - absl::UnixEpoch();
+  EXPECT_NE(swim_.Find("gamma"), nullptr) << now_ - MonotonicTime();
   for (int i = 0; i < 6; ++i) {
     const Ping ping = NextProbe();
     Receive(MessageType::kAck, Ack{.sequence = ping.sequence, .payload = ""});

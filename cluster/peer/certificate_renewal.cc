@@ -7,10 +7,10 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "base/certificate_authority.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "base/trouble.h"
 #include "cluster/peer/certificate_service.h"
 #include "cluster/peer/grpc_status.h"
@@ -32,7 +32,7 @@ DataFile IssuedCertificateFile(const std::string& data_dir) {
 }
 
 CertificateRenewal::CertificateRenewal(Options options)
-    : options_(std::move(options)), accepted_at_(absl::Now()), backoff_(kRenewalTick) {
+    : options_(std::move(options)), accepted_at_(MonotonicTime::Now()), backoff_(kRenewalTick) {
   loop_.PostAndWait([this] {
     if (const auto stored = options_.file.Read(); stored.ok()) Take(*stored);
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
@@ -69,9 +69,9 @@ void CertificateRenewal::Take(const std::string& chain) {
 }
 
 void CertificateRenewal::Tick() {
-  const absl::Time now = absl::Now();
+  const MonotonicTime now = MonotonicTime::Now();
   if (options_.is_connected()) accepted_at_ = now;
-  const bool is_due = now >= renew_at_;
+  const bool is_due = WallTime::Now() >= renew_at_;
   if (now < retry_at_ || (!is_due && has_renewed_ && now - accepted_at_ < kRefusedAfter)) return;
   std::vector<std::string> servers(servers_.begin(), servers_.end());
   if (servers.empty()) servers = options_.join;
@@ -83,11 +83,11 @@ void CertificateRenewal::Tick() {
   if (is_due)
     ReportTrouble("agent.tls", "Cannot obtain a certificate from any server (auto_encrypt)",
                   renewed);
-  if (renewed.ok()) accepted_at_ = absl::Now();
+  if (renewed.ok()) accepted_at_ = MonotonicTime::Now();
   has_renewed_ |= renewed.ok();
   backoff_ = renewed.ok() ? kRenewalTick : std::min(2 * backoff_, kRenewalBackoffMax);
   // A certificate is due at once when its issuer's is about to expire.
-  retry_at_ = absl::Now() + (renewed.ok() ? 4 * kRenewalTick : backoff_);
+  retry_at_ = MonotonicTime::Now() + (renewed.ok() ? 4 * kRenewalTick : backoff_);
 }
 
 absl::Status CertificateRenewal::RenewAt(const std::string& address) {
@@ -105,7 +105,8 @@ absl::Status CertificateRenewal::RenewAt(const std::string& address) {
   const auto stub =
       peer::v1::Certificates::NewStub(MakePeerChannel(address, credentials, "certificate"));
   grpc::ClientContext context;
-  context.set_deadline(absl::ToChronoTime(absl::Now() + kIssueTimeout));
+  context.set_deadline(std::chrono::system_clock::now() +
+                       absl::ToChronoMilliseconds(kIssueTimeout));
   context.AddMetadata(kCertificateRequestKey, request.SerializeAsString());
   if (!calls_.Begin(&context)) return absl::CancelledError("the agent is stopping");
   peer::v1::CertificateResponse response;

@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "absl/time/time.h"
 #include "base/data_file.h"
 #include "base/loop.h"
+#include "base/times.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_tls.h"
 
@@ -52,8 +52,9 @@ class CertificateRenewal {
   size_t attempts_ = 0;
   bool has_renewed_ =
       false;  // Since the start, before which its names or the signer may have changed.
-  absl::Time renew_at_ = absl::InfinitePast(), retry_at_ = absl::InfinitePast();
-  absl::Time accepted_at_;  // When a server last took the certificate, or gave it.
+  absl::Time renew_at_ = absl::InfinitePast();
+  MonotonicTime retry_at_ = MonotonicTime::InfinitePast();
+  MonotonicTime accepted_at_;  // When a server last took the certificate, or gave it.
   absl::Duration backoff_;
   PeerCalls calls_;
   std::unique_ptr<LoopTimer> timer_;

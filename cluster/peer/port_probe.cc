@@ -40,7 +40,8 @@ absl::StatusOr<bool> Answers(const SocketAddress& server,
   const auto stub = peer::v1::CatalogServer::NewStub(
       MakePeerChannel(server.ToString(), credentials, "probe", 2 * kPortProbeTimeout));
   grpc::ClientContext context;
-  context.set_deadline(absl::ToChronoTime(absl::Now() + kPortProbeTimeout));
+  context.set_deadline(std::chrono::system_clock::now() +
+                       absl::ToChronoMilliseconds(kPortProbeTimeout));
   peer::v1::WriteResult result;
   absl::Status status = FromGrpc(stub->Write(&context, {}, &result));
   if (status.ok()) return true;

@@ -13,13 +13,13 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "base/blob.h"
 #include "base/data_file.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
@@ -232,7 +232,7 @@ absl::Status DataDirectory::ReadConsulPeersFile() {
   absl::Status begun = absl::InvalidArgumentError(
       absl::StrFormat(R"(expected this server alone: [{"id": "%s"}])", node_id_));
   if (peers.is_array() && peers.size() == 1 && TextOf(peers[0], "id") == node_id_) {
-    begun = BeginRecovery(absl::Now());
+    begun = BeginRecovery(WallTime::Now());
   }
   if (!begun.ok()) {
     PHAROS_LOG(kError, "agent.server",

@@ -217,8 +217,7 @@ std::optional<registry::Freshness> UsePart(const AnswerContext& context,
   const auto found = context.parts->find(part);
   if (found == context.parts->end()) return std::nullopt;
   if (context.clock != nullptr) {
-    found->second->used_unix_s.store(absl::ToUnixSeconds(context.clock->Now()),
-                                     std::memory_order_relaxed);
+    found->second->used_ns.store(context.clock->Monotonic().nanos(), std::memory_order_relaxed);
   }
   return found->second->freshness.load(std::memory_order_relaxed);
 }

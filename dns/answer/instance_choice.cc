@@ -115,7 +115,7 @@ std::span<const uint32_t> PickFromTree(const AnswerContext& context, const Candi
     if (cache == nullptr || context.clock == nullptr) return PickInOrder(context, make(), count);
     const NearOrder& order =
         cache->near_orders().Find({selection.tree_identity(), included, candidates.nearest->name},
-                                  context.clock->Now(), make);
+                                  context.clock->Monotonic(), make);
     return PickInOrder(context, order, count);
   }
   if (context.config.locality != LocalityPreference::kOff) {

@@ -4,9 +4,9 @@
 
 namespace pharos::dns {
 
-const NearOrder& NearOrderCache::Find(Key key, absl::Time now,
+const NearOrder& NearOrderCache::Find(Key key, MonotonicTime now,
                                       absl::FunctionRef<NearOrder()> make) {
-  if (absl::AbsDuration(now - cleared_) > kLifetime) Clear(now);
+  if (now - cleared_ > kLifetime) Clear(now);
   if (const auto found = orders_.find(key); found != orders_.end()) return found->second;
   NearOrder order = make();
   size_t bytes = sizeof(decltype(orders_)::value_type) + std::get<std::string>(key).size() +
@@ -21,7 +21,7 @@ const NearOrder& NearOrderCache::Find(Key key, absl::Time now,
   return orders_.emplace(std::move(key), std::move(order)).first->second;
 }
 
-void NearOrderCache::Clear(absl::Time now) {
+void NearOrderCache::Clear(MonotonicTime now) {
   orders_.clear();
   bytes_.Set(bytes_.value() - std::exchange(size_, 0));
   cleared_ = now;

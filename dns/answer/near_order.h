@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "absl/time/time.h"
 #include "base/counter.h"
+#include "base/times.h"
 
 namespace pharos::dns {
 
@@ -37,14 +37,14 @@ class NearOrderCache {
 
   // Valid until the next call. The cache is emptied when an order would take it beyond its limit;
   // that order is always kept.
-  const NearOrder& Find(Key key, absl::Time now, absl::FunctionRef<NearOrder()> make);
+  const NearOrder& Find(Key key, MonotonicTime now, absl::FunctionRef<NearOrder()> make);
 
  private:
-  void Clear(absl::Time now);
+  void Clear(MonotonicTime now);
 
   Counter& bytes_;
   size_t size_ = 0;
-  absl::Time cleared_ = absl::InfinitePast();
+  MonotonicTime cleared_ = MonotonicTime::InfinitePast();
   std::map<Key, NearOrder> orders_;
 };
 

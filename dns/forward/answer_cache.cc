@@ -80,19 +80,18 @@ CacheEntry* AnswerCache::Lookup(const UpstreamQuestion& question) const {
   return Lookup(CacheKey::Of(question, question.qname.Lower()));
 }
 
-bool AnswerCache::HasFailed(const CacheEntry& entry, absl::Time now) const {
+bool AnswerCache::HasFailed(const CacheEntry& entry, MonotonicTime now) const {
   const int64_t until_ns = entry.failed_until_ns.load(std::memory_order_relaxed);
-  return absl::ToUnixNanos(now) < until_ns &&
-         entry.failed_in_outage.load(std::memory_order_relaxed) ==
-             outage_.load(std::memory_order_relaxed);
+  return now.nanos() < until_ns && entry.failed_in_outage.load(std::memory_order_relaxed) ==
+                                       outage_.load(std::memory_order_relaxed);
 }
 
-void AnswerCache::NoteFailed(CacheEntry& entry, absl::Time until) const {
+void AnswerCache::NoteFailed(CacheEntry& entry, MonotonicTime until) const {
   entry.failed_in_outage.store(outage_.load(std::memory_order_relaxed), std::memory_order_relaxed);
-  entry.failed_until_ns.store(absl::ToUnixNanos(until), std::memory_order_relaxed);
+  entry.failed_until_ns.store(until.nanos(), std::memory_order_relaxed);
 }
 
-CacheResult AnswerCache::Find(const UpstreamQuestion& question, absl::Time now,
+CacheResult AnswerCache::Find(const UpstreamQuestion& question, MonotonicTime now,
                               UpstreamAnswer& answer, CacheCounters& counters) const {
   const RcuGuard guard;
   CacheEntry* const entry = Lookup(question);
@@ -118,22 +117,23 @@ CacheResult AnswerCache::Find(const UpstreamQuestion& question, absl::Time now,
   return NoteHit(*entry) ? CacheResult::kPopular : CacheResult::kHit;
 }
 
-absl::Time AnswerCache::RenewalTime(const UpstreamQuestion& question) const {
+MonotonicTime AnswerCache::RenewalTime(const UpstreamQuestion& question) const {
   const CacheEntry* const entry = Lookup(question);
-  if (entry == nullptr || !IsOfUse(*entry)) return absl::InfiniteFuture();
+  if (entry == nullptr || !IsOfUse(*entry)) return MonotonicTime::InfiniteFuture();
   const absl::Duration lifetime = entry->expires - entry->stored;
-  if (lifetime < 2 * kRenewalAheadMin) return absl::InfiniteFuture();
+  if (lifetime < 2 * kRenewalAheadMin) return MonotonicTime::InfiniteFuture();
   return entry->expires - std::max(lifetime / 10, kRenewalAheadMin);
 }
 
-bool AnswerCache::FindStale(const UpstreamQuestion& question, absl::Time now,
+bool AnswerCache::FindStale(const UpstreamQuestion& question, MonotonicTime now,
                             UpstreamAnswer& answer) {
   const CacheEntry* const entry = Lookup(question);
   return entry != nullptr && GiveStale(*entry, question, now, answer, counters_);
 }
 
 bool AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& question,
-                            absl::Time now, UpstreamAnswer& answer, CacheCounters& counters) const {
+                            MonotonicTime now, UpstreamAnswer& answer,
+                            CacheCounters& counters) const {
   if (!IsOfUse(entry) || now >= entry.expires + kStaleLifetime) return false;
   entry.Decode(question, now - entry.stored, kStaleTtl_s, kStaleTtl_s, answer);
   answer.stale = true;
@@ -145,7 +145,7 @@ bool AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& que
 }
 
 void AnswerCache::Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer,
-                         absl::Time now, bool stands_in) {
+                         MonotonicTime now, bool stands_in) {
   absl::Duration lifetime = AnswerLifetime(question, answer);
   if (lifetime <= absl::ZeroDuration()) {
     CacheEntry* before = Lookup(question);
@@ -167,10 +167,10 @@ void AnswerCache::Insert(const UpstreamQuestion& question, const UpstreamAnswer&
 }
 
 // Twice as long as the one before, unless that is long past.
-absl::Duration AnswerCache::FailureLifetime(const CacheEntry* before, absl::Time now) const {
+absl::Duration AnswerCache::FailureLifetime(const CacheEntry* before, MonotonicTime now) const {
   if (before == nullptr || !before->failure_only) return kFailureLifetime;
-  const absl::Time until =
-      absl::FromUnixNanos(before->failed_until_ns.load(std::memory_order_relaxed));
+  const MonotonicTime until =
+      MonotonicTime::FromNanos(before->failed_until_ns.load(std::memory_order_relaxed));
   if (now >= until + kFailureLifetimeMax ||
       before->failed_in_outage.load(std::memory_order_relaxed) !=
           outage_.load(std::memory_order_relaxed)) {
@@ -180,7 +180,7 @@ absl::Duration AnswerCache::FailureLifetime(const CacheEntry* before, absl::Time
 }
 
 void AnswerCache::InsertFailure(const UpstreamQuestion& question, const UpstreamAnswer& why,
-                                absl::Time now) {
+                                MonotonicTime now) {
   CacheEntry* const before = Lookup(question);
   if (before != nullptr && IsOfUse(*before)) return NoteFailed(*before, now + kStaleRecheck);
   UpstreamAnswer failed;

@@ -11,11 +11,11 @@
 #include <functional>
 #include <memory>
 
-#include "absl/time/time.h"
 #include "base/counter.h"
 #include "base/prefetch.h"
 #include "base/rcu.h"
 #include "base/subscription.h"
+#include "base/times.h"
 #include "dns/forward/cache_entry.h"
 #include "dns/forward/resolver.h"
 
@@ -73,7 +73,7 @@ class AnswerCache {
   ~AnswerCache();
 
   // From any thread, which gives its own counters.
-  CacheResult Find(const UpstreamQuestion& question, absl::Time now, UpstreamAnswer& answer,
+  CacheResult Find(const UpstreamQuestion& question, MonotonicTime now, UpstreamAnswer& answer,
                    CacheCounters& counters) const;
 
   // Find in steps, for the fast path. From any thread that holds an RcuGuard, which keeps the entry
@@ -86,7 +86,7 @@ class AnswerCache {
     for (const size_t offset : {0, 64, 128, 192}) PrefetchLine(entry + offset);
   }
   // Null unless there is an answer that has not expired.
-  const CacheEntry* FindFresh(const CacheKey& key, absl::Time now) const {
+  const CacheEntry* FindFresh(const CacheKey& key, MonotonicTime now) const {
     const CacheEntry* const entry = Lookup(key);
     return entry != nullptr && now < entry->expires && IsOfUse(*entry) ? entry : nullptr;
   }
@@ -102,23 +102,24 @@ class AnswerCache {
   }
 
   // All else is for the writer's thread.
-  CacheResult Find(const UpstreamQuestion& question, absl::Time now, UpstreamAnswer& answer) {
+  CacheResult Find(const UpstreamQuestion& question, MonotonicTime now, UpstreamAnswer& answer) {
     return Find(question, now, answer, counters_);
   }
   // When all upstreams have failed: an answer past its TTL, with the TTLs of RFC 8767 section 4.
-  bool FindStale(const UpstreamQuestion& question, absl::Time now, UpstreamAnswer& answer);
+  bool FindStale(const UpstreamQuestion& question, MonotonicTime now, UpstreamAnswer& answer);
   // When the answer that is there is to be renewed; infinite future where it is not worth while.
-  absl::Time RenewalTime(const UpstreamQuestion& question) const;
+  MonotonicTime RenewalTime(const UpstreamQuestion& question) const;
 
   // Remembers a NOERROR or NXDOMAIN reply for as long as it says; one that says 0, or is negative
   // without SOA (RFC 2308 section 5), is not kept. One before it that has expired is gone all the
   // same: it must not come back as a stale answer (RFC 8767 section 4). With `stands_in` it is of
   // an upstream that is asked while another does not answer, and forgotten with the outage.
-  void Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer, absl::Time now,
+  void Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer, MonotonicTime now,
               bool stands_in = false);
   // Remembers that no upstream had an answer, and what `why` says of it if it has an extended
   // error. An answer that is there stays.
-  void InsertFailure(const UpstreamQuestion& question, const UpstreamAnswer& why, absl::Time now);
+  void InsertFailure(const UpstreamQuestion& question, const UpstreamAnswer& why,
+                     MonotonicTime now);
   // An outage is over: failures, and answers of who stood in, are of no use any more.
   void ForgetOutage() { outage_.fetch_add(1, std::memory_order_relaxed); }
 
@@ -173,16 +174,16 @@ class AnswerCache {
     return !entry.failure_only &&
            (!entry.stands_in || entry.outage == outage_.load(std::memory_order_relaxed));
   }
-  bool HasFailed(const CacheEntry& entry, absl::Time now) const;
-  void NoteFailed(CacheEntry& entry, absl::Time until) const;
-  absl::Duration FailureLifetime(const CacheEntry* before, absl::Time now) const;
+  bool HasFailed(const CacheEntry& entry, MonotonicTime now) const;
+  void NoteFailed(CacheEntry& entry, MonotonicTime until) const;
+  absl::Duration FailureLifetime(const CacheEntry* before, MonotonicTime now) const;
   void Add(CacheEntry::Owned entry);
   size_t RemoveIf(absl::FunctionRef<bool(const CacheEntry&)> condition);
   void Remove(CacheEntry* entry);
   void EvictToFit();
   // Makes room by one answer: the oldest that nobody has asked for since it was last looked at.
   void EvictAnswer();
-  bool GiveStale(const CacheEntry& entry, const UpstreamQuestion& question, absl::Time now,
+  bool GiveStale(const CacheEntry& entry, const UpstreamQuestion& question, MonotonicTime now,
                  UpstreamAnswer& answer, CacheCounters& counters) const;
   void PublishSize();
 

@@ -13,7 +13,7 @@
 namespace pharos::dns {
 namespace {
 
-const absl::Time kStart = absl::FromUnixSeconds(1'700'000'000);
+const MonotonicTime kStart = MonotonicTime() + absl::Seconds(1'700'000'000);
 
 UpstreamAnswer MakeAnswer(Rcode rcode, const std::vector<std::string>& answer,
                           const std::vector<std::string>& authority = {},
@@ -238,7 +238,7 @@ TEST_F(AnswerCacheTest, ServesStaleOnlyWhenUpstreamsFail) {
   EXPECT_TRUE(answer_.stale);
   EXPECT_EQ(Find(www_, absl::Seconds(61) + kStaleRecheck), CacheResult::kMiss);
 
-  const absl::Time end = kStart + absl::Seconds(60) + kStaleLifetime;
+  const MonotonicTime end = kStart + absl::Seconds(60) + kStaleLifetime;
   EXPECT_TRUE(cache_.FindStale(www_, end - absl::Seconds(1), answer_));
   EXPECT_FALSE(cache_.FindStale(www_, end, answer_));
   EXPECT_FALSE(cache_.FindStale(Ask("other.example."), kStart, answer_));
@@ -262,7 +262,7 @@ TEST_F(AnswerCacheTest, APopularAnswerIsToBeRenewedBeforeItExpires) {
   InsertAddress(www_, 5);
   EXPECT_EQ(cache_.RenewalTime(www_), kStart + absl::Seconds(4));
   InsertAddress(www_, 1);
-  EXPECT_EQ(cache_.RenewalTime(www_), absl::InfiniteFuture()) << "too short a life";
+  EXPECT_EQ(cache_.RenewalTime(www_), MonotonicTime::InfiniteFuture()) << "too short a life";
 }
 
 TEST_F(AnswerCacheTest, AShortLifeTakesFewerHitsToBePopular) {

@@ -51,7 +51,7 @@ void CacheEntry::Free::operator()(CacheEntry* entry) const {
 }
 
 CacheEntry::Owned CacheEntry::Make(const UpstreamQuestion& question, const UpstreamAnswer& answer,
-                                   absl::Time now, absl::Duration lifetime, uint32_t ttl_max_s) {
+                                   MonotonicTime now, absl::Duration lifetime, uint32_t ttl_max_s) {
   // The message is the reply to a query in lower case, without EDNS and without a size limit.
   Query query;
   query.qname.AssignLower(question.qname);
@@ -167,8 +167,8 @@ void CacheEntry::Decode(const UpstreamQuestion& question, absl::Duration age, ui
   answer.error_text = error().text;
 }
 
-size_t CacheEntry::WriteReply(const Query& query, absl::Time now, size_t octets_max, uint32_t turn,
-                              MutableOctets reply) const {
+size_t CacheEntry::WriteReply(const Query& query, MonotonicTime now, size_t octets_max,
+                              uint32_t turn, MutableOctets reply) const {
   ReplyOpt opt(query);
   if (has_error_) opt.SetError(error());
   octets_max = std::min({octets_max, reply.size(), kMessageOctetsMax});

@@ -10,8 +10,8 @@
 #include <span>
 
 #include "absl/functional/function_ref.h"
-#include "absl/time/time.h"
 #include "base/octets.h"
+#include "base/times.h"
 #include "dns/forward/alias_end.h"
 #include "dns/forward/cache_key.h"
 #include "dns/forward/resolver.h"
@@ -29,8 +29,8 @@ class CacheEntry {
   using Owned = std::unique_ptr<CacheEntry, Free>;
   // An entry fresh from `now` for `lifetime`; TTLs of `answer` above `ttl_max_s` are lowered to it.
   // No record's RDATA is longer than a message.
-  static Owned Make(const UpstreamQuestion& question, const UpstreamAnswer& answer, absl::Time now,
-                    absl::Duration lifetime, uint32_t ttl_max_s);
+  static Owned Make(const UpstreamQuestion& question, const UpstreamAnswer& answer,
+                    MonotonicTime now, absl::Duration lifetime, uint32_t ttl_max_s);
 
   // What the entry costs in memory, with its place in the table.
   size_t cost_octets() const;
@@ -60,7 +60,7 @@ class CacheEntry {
   // Writes what WriteForwardedReply, with compression, makes of the decoded reply at time `now`,
   // and returns its length. Returns 0 if the whole reply does not fit in `octets_max`. The query
   // matches this entry's key.
-  size_t WriteReply(const Query& query, absl::Time now, size_t octets_max, uint32_t turn,
+  size_t WriteReply(const Query& query, MonotonicTime now, size_t octets_max, uint32_t turn,
                     MutableOctets reply) const;
 
   // The next entry of its place in the table; the writer writes it.
@@ -70,8 +70,8 @@ class CacheEntry {
   CacheEntry* older = nullptr;
   CacheEntry* newer = nullptr;
 
-  absl::Time stored;
-  absl::Time expires;
+  MonotonicTime stored;
+  MonotonicTime expires;
   // Upstreams failed during an outage: until then they are not asked again (RFC 9520 section 3.2),
   // unless it is over before. In nanoseconds since 1970.
   std::atomic<int64_t> failed_until_ns{std::numeric_limits<int64_t>::min()};

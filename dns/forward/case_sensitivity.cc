@@ -20,15 +20,15 @@ Knowledge KnowledgeOf(const UpstreamAnswer& answer) {
 }  // namespace
 
 bool CaseSensitivity::TakeCheck(const UpstreamQuestion& question, const UpstreamAnswer& answer,
-                                absl::Time now) {
+                                MonotonicTime now) {
   const Knowledge knowledge = KnowledgeOf(answer);
   if (knowledge == Knowledge::kRecords) return false;
   // Most names lack most types. Such a recursor shows itself in the A query for the same name.
   if (knowledge == Knowledge::kNoData && question.qtype != RrType::kA) return false;
   if (knowledge == Knowledge::kFailure && answer.rcode != Rcode::kRefused && answered_)
     return false;
-  absl::Time& refilled = refilled_[absl::HashOf(question.qname.Parent()) % kDomainSlots];
-  const absl::Time next = std::max(refilled, now) + kCheckInterval;
+  MonotonicTime& refilled = refilled_[absl::HashOf(question.qname.Parent()) % kDomainSlots];
+  const MonotonicTime next = std::max(refilled, now) + kCheckInterval;
   if (next > now + kCheckInterval * kCheckBurst) return false;
   refilled = next;
   return true;
@@ -38,7 +38,7 @@ bool CaseSensitivity::Differs(const UpstreamAnswer& checked, const UpstreamAnswe
   return KnowledgeOf(check) > KnowledgeOf(checked);
 }
 
-bool CaseSensitivity::NoteDifference(absl::Time now) {
+bool CaseSensitivity::NoteDifference(MonotonicTime now) {
   if (IsSensitive(now)) return false;
   if (now >= last_difference_ + kLifetime) differences_ = 0;
   last_difference_ = now;

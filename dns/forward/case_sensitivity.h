@@ -7,7 +7,7 @@
 #include <array>
 #include <cstddef>
 
-#include "absl/time/time.h"
+#include "base/times.h"
 #include "dns/forward/resolver.h"
 #include "dns/wire/name.h"
 
@@ -26,12 +26,12 @@ class CaseSensitivity {
   static constexpr absl::Duration kLifetime = absl::Minutes(15);
 
   // Whether this reply to a query in random case is to be checked. True uses up one check.
-  bool TakeCheck(const UpstreamQuestion& question, const UpstreamAnswer& answer, absl::Time now);
+  bool TakeCheck(const UpstreamQuestion& question, const UpstreamAnswer& answer, MonotonicTime now);
   // Whether the reply to the check says more than the reply that was checked.
   static bool Differs(const UpstreamAnswer& checked, const UpstreamAnswer& check);
   // The client's spelling got a better reply. True: the recursor counts as sensitive from now on.
-  bool NoteDifference(absl::Time now);
-  bool IsSensitive(absl::Time now) const { return now < sensitive_until_; }
+  bool NoteDifference(MonotonicTime now);
+  bool IsSensitive(MonotonicTime now) const { return now < sensitive_until_; }
 
   // It answered a query in random case with records. Its silence and its SERVFAIL then have other
   // causes.
@@ -40,10 +40,10 @@ class CaseSensitivity {
 
  private:
   // For each slot, when its whole burst is available again.
-  std::array<absl::Time, kDomainSlots> refilled_{};
+  std::array<MonotonicTime, kDomainSlots> refilled_{};
   int differences_ = 0;
-  absl::Time last_difference_ = absl::InfinitePast();
-  absl::Time sensitive_until_ = absl::InfinitePast();
+  MonotonicTime last_difference_ = MonotonicTime::InfinitePast();
+  MonotonicTime sensitive_until_ = MonotonicTime::InfinitePast();
   bool answered_ = false;
 };
 

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "absl/time/clock.h"
 #include "base/log.h"
+#include "base/times.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -213,8 +213,8 @@ void DotConnection::Break(const std::string& why) {
   if (was_good && ++useless_ < kUselessMax && Connect()) return;
   useless_ = 0;
   counters_.failures.Add();
-  if (absl::Now() >= logged_ + kLogInterval) {
-    logged_ = absl::Now();
+  if (MonotonicTime::Now() >= logged_ + kLogInterval) {
+    logged_ = MonotonicTime::Now();
     PHAROS_LOG(kWarn, "agent.dns", "DNS over TLS failed: address=%s error=\"%s\"",
                upstream_.ToString(), why);
   }

@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/time/time.h"
 #include "base/counter.h"
 #include "base/loop.h"
 #include "base/octets.h"
+#include "base/times.h"
 #include "base/tls_client.h"
 #include "dns/forward/upstream.h"
 #include "dns/forward/upstream_socket.h"
@@ -96,7 +96,7 @@ class DotConnection {
   absl::flat_hash_map<uint16_t, Pending> pending_;  // By the id on the way.
   int useless_ = 0;                                 // Connections since the last reply.
   uint64_t received_at_ms_ = 0;
-  absl::Time logged_ = absl::InfinitePast();
+  MonotonicTime logged_ = MonotonicTime::InfinitePast();
   LoopTimer timer_;  // The handshake's, then for idleness.
 };
 

@@ -106,7 +106,7 @@ void Forwarder::Configure(const ResolverOptions& options) {
   cache_.SetOctetsMax(options.cache_octets);
 }
 
-void Forwarder::Ask(const UpstreamQuestion& question, absl::Time now, Resolver::Done done,
+void Forwarder::Ask(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
                     ForwarderOutput& out, bool if_up) {
   UpstreamAnswer answer;
   const CacheResult cached = cache_.Find(question, now, answer);
@@ -115,8 +115,8 @@ void Forwarder::Ask(const UpstreamQuestion& question, absl::Time now, Resolver::
   DeliverTo(std::move(done), std::move(answer), out);
 }
 
-void Forwarder::AskUpstreams(const UpstreamQuestion& question, absl::Time now, Resolver::Done done,
-                             ForwarderOutput& out, bool if_up) {
+void Forwarder::AskUpstreams(const UpstreamQuestion& question, MonotonicTime now,
+                             Resolver::Done done, ForwarderOutput& out, bool if_up) {
   if (IsTransfer(question.qtype)) {
     UpstreamAnswer answer;
     answer.rcode = Rcode::kNotImp;
@@ -140,12 +140,13 @@ void Forwarder::AskUpstreams(const UpstreamQuestion& question, absl::Time now, R
 }
 
 void Forwarder::WantRenewal(const UpstreamQuestion& question) {
-  const absl::Time when = cache_.RenewalTime(question);
-  const bool worth_while = when != absl::InfiniteFuture() && renewals_.size() < kRenewalsMax;
+  const MonotonicTime when = cache_.RenewalTime(question);
+  const bool worth_while =
+      when != MonotonicTime::InfiniteFuture() && renewals_.size() < kRenewalsMax;
   if (worth_while) renewals_.emplace(when, question);
 }
 
-void Forwarder::Renew(const UpstreamQuestion& question, absl::Time now, ForwarderOutput& out) {
+void Forwarder::Renew(const UpstreamQuestion& question, MonotonicTime now, ForwarderOutput& out) {
   // It may have been renewed already, or be gone.
   const QuestionKey key(question);
   if (cache_.RenewalTime(question) > now || by_question_.contains(key)) return;
@@ -155,7 +156,7 @@ void Forwarder::Renew(const UpstreamQuestion& question, absl::Time now, Forwarde
 }
 
 void Forwarder::Join(FlightAt flight, const UpstreamQuestion& question, Waiter waiter,
-                     absl::Time now, ForwarderOutput& out) {
+                     MonotonicTime now, ForwarderOutput& out) {
   const bool is_own = std::ranges::any_of(flight->tries, [&question](const Try& each) {
     return each.exchange && each.exchange->random_case &&
            IsOwnSpelling(each.exchange->query.spelled, question.qname);
@@ -181,11 +182,11 @@ void Forwarder::Join(FlightAt flight, const UpstreamQuestion& question, Waiter w
 }
 
 Forwarder::FlightAt Forwarder::AddFlight(const UpstreamQuestion& question, Purpose purpose,
-                                         UpstreamPlan plan, absl::Time ends) {
+                                         UpstreamPlan plan, MonotonicTime ends) {
   if (spare_flights_.empty()) spare_flights_.emplace_back();
   const FlightAt flight = spare_flights_.begin();
   flights_.splice(flights_.end(), spare_flights_, flight);
-  flight->stale_at = absl::InfiniteFuture();
+  flight->stale_at = MonotonicTime::InfiniteFuture();
   flight->outdated = false;
   flight->number = next_number_++;
   flight->question = question;
@@ -197,7 +198,8 @@ Forwarder::FlightAt Forwarder::AddFlight(const UpstreamQuestion& question, Purpo
   return flight;
 }
 
-void Forwarder::Start(const QuestionKey& key, Waiter waiter, absl::Time now, ForwarderOutput& out) {
+void Forwarder::Start(const QuestionKey& key, Waiter waiter, MonotonicTime now,
+                      ForwarderOutput& out) {
   const UpstreamQuestion& question = *key.question;
   if (UpstreamHandle looping = upstreams_.TakeLoopProbe(question.qname, question.qtype, now)) {
     StartLoopProbe(looping, LoopProbe::AnyDomain(), now, out);
@@ -216,7 +218,7 @@ void Forwarder::Start(const QuestionKey& key, Waiter waiter, absl::Time now, For
   Advance(flight, now, out);
 }
 
-void Forwarder::AnswerAlone(const UpstreamQuestion& question, Waiter waiter, absl::Time now,
+void Forwarder::AnswerAlone(const UpstreamQuestion& question, Waiter waiter, MonotonicTime now,
                             ForwarderOutput& out) {
   if (waiter.done == nullptr) return;
   if (upstreams_.IsOursAlone(question.qname, question.qtype, now)) {
@@ -228,7 +230,7 @@ void Forwarder::AnswerAlone(const UpstreamQuestion& question, Waiter waiter, abs
   DeliverTo(std::move(waiter.done), std::move(answer), out);
 }
 
-void Forwarder::Advance(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+void Forwarder::Advance(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
   if (flight->purpose != Purpose::kAnswer) return AdvanceProbe(flight, now, out);
   if (now < flight->asks_until) {
     for (Try& each : flight->tries) {
@@ -246,7 +248,7 @@ void Forwarder::Advance(FlightAt flight, absl::Time now, ForwarderOutput& out) {
   SetWake(flight, NextWake(*flight, now));
 }
 
-void Forwarder::AskNext(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+void Forwarder::AskNext(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
   // Those that are down are asked when no other has an answer.
   for (const bool down : {false, true}) {
     for (Try& each : flight->tries) {
@@ -266,8 +268,8 @@ void Forwarder::AskNext(FlightAt flight, absl::Time now, ForwarderOutput& out) {
   }
 }
 
-void Forwarder::AskAgain(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
-  each.again_at = absl::InfiniteFuture();
+void Forwarder::AskAgain(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out) {
+  each.again_at = MonotonicTime::InfiniteFuture();
   // Without a reply to the check, the first reply stands.
   if (each.checked != nullptr) return Settle(*flight, each, std::move(*each.checked), now, out);
   const bool tls = each.upstream->upstream().tls;
@@ -304,20 +306,21 @@ void Forwarder::AskAgain(FlightAt flight, Try& each, absl::Time now, ForwarderOu
   }
 }
 
-absl::Time Forwarder::HoldsBackUntil(const Flight& flight, const Try& each, bool denied) const {
-  if (each.state != Try::kAsked && each.state != Try::kNotAsked) return absl::InfinitePast();
+MonotonicTime Forwarder::HoldsBackUntil(const Flight& flight, const Try& each, bool denied) const {
+  if (each.state != Try::kAsked && each.state != Try::kNotAsked)
+    return MonotonicTime::InfinitePast();
   if (each.upstream->down()) {
-    return denied ? each.upstream->probed() + kReturnPatience : absl::InfinitePast();
+    return denied ? each.upstream->probed() + kReturnPatience : MonotonicTime::InfinitePast();
   }
-  if (each.state == Try::kNotAsked) return absl::InfinitePast();
+  if (each.state == Try::kNotAsked) return MonotonicTime::InfinitePast();
   // Who is there and takes long is waited for: it alone may know the name.
-  const absl::Time latest =
+  const MonotonicTime latest =
       (flight.waiters.empty() ? flight.asks_until : flight.waiters.front().until) -
       kDeadlineReserve;
   return denied ? latest : std::min(each.since + upstream_timeout_, latest);
 }
 
-Forwarder::Try* Forwarder::FindBelieved(Flight& flight, absl::Time now) {
+Forwarder::Try* Forwarder::FindBelieved(Flight& flight, MonotonicTime now) {
   const auto answered = std::ranges::find(flight.tries, Try::kAnswered, &Try::state);
   if (answered == flight.tries.end()) return nullptr;
   if (upstreams_.equal()) return &*answered;
@@ -334,7 +337,7 @@ bool Forwarder::IsAnyUp(const Flight& flight) {
   });
 }
 
-bool Forwarder::IsHopeless(const Flight& flight, absl::Time now) {
+bool Forwarder::IsHopeless(const Flight& flight, MonotonicTime now) {
   bool refused = false;
   for (const Try& each : flight.tries) {
     if (each.state == Try::kAnswered) return false;
@@ -346,9 +349,9 @@ bool Forwarder::IsHopeless(const Flight& flight, absl::Time now) {
   return refused;
 }
 
-absl::Time Forwarder::NextWake(const Flight& flight, absl::Time now) const {
-  absl::Time wake = std::min(flight.ends, flight.stale_at);
-  const auto consider = [&](absl::Time time) {
+MonotonicTime Forwarder::NextWake(const Flight& flight, MonotonicTime now) const {
+  MonotonicTime wake = std::min(flight.ends, flight.stale_at);
+  const auto consider = [&](MonotonicTime time) {
     if (time > now) wake = std::min(wake, time);
   };
   if (!flight.waiters.empty()) consider(flight.waiters.front().until);
@@ -361,19 +364,19 @@ absl::Time Forwarder::NextWake(const Flight& flight, absl::Time now) const {
       for (const bool denied : {false, true}) consider(HoldsBackUntil(flight, each, denied));
     }
     if (each.state != Try::kAsked) continue;
-    const absl::Time late = each.since + each.upstream->Usual();
+    const MonotonicTime late = each.since + each.upstream->Usual();
     consider(late > now ? late : late + each.upstream->Usual());
   }
   return wake;
 }
 
-void Forwarder::SetWake(FlightAt flight, absl::Time wake) {
+void Forwarder::SetWake(FlightAt flight, MonotonicTime wake) {
   if (wake == flight->wake) return;
-  if (std::exchange(flight->wake, wake) != absl::InfiniteFuture()) {
+  if (std::exchange(flight->wake, wake) != MonotonicTime::InfiniteFuture()) {
     Deadlines::node_type node = deadlines_.extract(flight->wake_at);
     if (spare_deadlines_.size() < kSparesMax) spare_deadlines_.push_back(std::move(node));
   }
-  if (wake == absl::InfiniteFuture()) return;
+  if (wake == MonotonicTime::InfiniteFuture()) return;
   const std::pair key(wake, flight->number);
   // A new deadline is usually the latest.
   if (spare_deadlines_.empty()) {
@@ -387,7 +390,7 @@ void Forwarder::SetWake(FlightAt flight, absl::Time wake) {
   spare_deadlines_.pop_back();
 }
 
-void Forwarder::GiveUpWaiting(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+void Forwarder::GiveUpWaiting(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
   const bool any_up = IsAnyUp(*flight);
   if (flight->waiters.empty() || (any_up && now < flight->waiters.front().until)) return;
   ForwarderOutput::Waiters gone;
@@ -403,7 +406,7 @@ void Forwarder::GiveUpWaiting(FlightAt flight, absl::Time now, ForwarderOutput& 
   out.deliveries.emplace_back(MakeFailure(*flight, now)).waiters = std::move(gone);
 }
 
-void Forwarder::Suspect(const Flight& flight, const Try& each, absl::Time now,
+void Forwarder::Suspect(const Flight& flight, const Try& each, MonotonicTime now,
                         ForwarderOutput& out) {
   const UpstreamHandle& upstream = each.upstream;
   if (loop_probe_.enabled() && upstream->TakeLoopProbe(now)) {
@@ -421,7 +424,8 @@ void Forwarder::Suspect(const Flight& flight, const Try& each, absl::Time now,
   }
 }
 
-void Forwarder::StartProbe(const UpstreamHandle& upstream, absl::Time now, ForwarderOutput& out) {
+void Forwarder::StartProbe(const UpstreamHandle& upstream, MonotonicTime now,
+                           ForwarderOutput& out) {
   if (flights_.size() >= kProbesInFlightMax) return;
   upstream->SetProbed(now);
   const bool tls = upstream->upstream().tls;
@@ -436,8 +440,8 @@ void Forwarder::StartProbe(const UpstreamHandle& upstream, absl::Time now, Forwa
   AdvanceProbe(flight, now, out);
 }
 
-void Forwarder::StartLoopProbe(const UpstreamHandle& upstream, const Name& domain, absl::Time now,
-                               ForwarderOutput& out) {
+void Forwarder::StartLoopProbe(const UpstreamHandle& upstream, const Name& domain,
+                               MonotonicTime now, ForwarderOutput& out) {
   if (flights_.size() >= kProbesInFlightMax) return;
   std::array<uint8_t, LoopProbe::kNonceOctets> nonce;
   fill_random_(nonce);
@@ -448,7 +452,7 @@ void Forwarder::StartLoopProbe(const UpstreamHandle& upstream, const Name& domai
   AdvanceProbe(flight, now, out);
 }
 
-void Forwarder::AdvanceProbe(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+void Forwarder::AdvanceProbe(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
   Try& each = flight->tries.front();
   // Without an exchange all that came was no reply to it, and there is no other way to ask.
   if (now >= flight->ends || !each.exchange) {
@@ -464,13 +468,13 @@ void Forwarder::AdvanceProbe(FlightAt flight, absl::Time now, ForwarderOutput& o
     return;
   }
   if (now >= each.again_at) {
-    each.again_at = absl::InfiniteFuture();
+    each.again_at = MonotonicTime::InfiniteFuture();
     if (each.exchange->transport == Transport::kUdp) Send(each, each.exchange->query.edns, out);
   }
   SetWake(flight, std::min(flight->ends, each.again_at));
 }
 
-void Forwarder::OnLoopProbe(FlightAt flight, const UpstreamAnswer& answer, absl::Time now,
+void Forwarder::OnLoopProbe(FlightAt flight, const UpstreamAnswer& answer, MonotonicTime now,
                             ForwarderOutput& out) {
   const bool looping = loop_probe_.IsOwnAnswer(answer);
   const UpstreamHandle upstream = flight->tries.front().upstream;
@@ -505,15 +509,16 @@ std::vector<Forwarder::FlightAt> Forwarder::FlightsOf(const UpstreamHandle& upst
   return found;
 }
 
-void Forwarder::Reconsider(const UpstreamHandle& upstream, absl::Time now, ForwarderOutput& out) {
+void Forwarder::Reconsider(const UpstreamHandle& upstream, MonotonicTime now,
+                           ForwarderOutput& out) {
   for (const FlightAt flight : FlightsOf(upstream)) {
-    const bool waiting = flight->stale_at != absl::InfiniteFuture();
+    const bool waiting = flight->stale_at != MonotonicTime::InfiniteFuture();
     if (waiting && !IsAnyUp(*flight)) flight->stale_at = now;
     Advance(flight, now, out);
   }
 }
 
-void Forwarder::OnReturn(const UpstreamHandle& upstream, absl::Time now, ForwarderOutput& out) {
+void Forwarder::OnReturn(const UpstreamHandle& upstream, MonotonicTime now, ForwarderOutput& out) {
   cache_.ForgetOutage();
   for (const FlightAt flight : FlightsOf(upstream)) {
     for (Try& each : flight->tries) {
@@ -527,7 +532,7 @@ void Forwarder::OnReturn(const UpstreamHandle& upstream, absl::Time now, Forward
   }
 }
 
-void Forwarder::StartExchange(FlightAt flight, Try& each, Transport transport, absl::Time now,
+void Forwarder::StartExchange(FlightAt flight, Try& each, Transport transport, MonotonicTime now,
                               ForwarderOutput& out) {
   EndExchange(each, out);
   UpstreamHealth& upstream = *each.upstream;
@@ -577,7 +582,7 @@ void Forwarder::Send(Try& each, bool edns, ForwarderOutput& out) {
 }
 
 void Forwarder::EndExchange(Try& each, ForwarderOutput& out) {
-  each.again_at = absl::InfiniteFuture();
+  each.again_at = MonotonicTime::InfiniteFuture();
   if (!each.exchange) return;
   by_exchange_.erase(each.exchange->number);
   out.closes.push_back(each.exchange->number);
@@ -585,7 +590,7 @@ void Forwarder::EndExchange(Try& each, ForwarderOutput& out) {
 }
 
 void Forwarder::OnReply(uint64_t exchange, const SocketAddress& source, MutableOctets message,
-                        absl::Time now, ForwarderOutput& out) {
+                        MonotonicTime now, ForwarderOutput& out) {
   const auto at = by_exchange_.find(exchange);
   if (at == by_exchange_.end()) return;
   const FlightAt flight = at->second.flight;
@@ -632,7 +637,7 @@ void Forwarder::OnReply(uint64_t exchange, const SocketAddress& source, MutableO
   if (returned) OnReturn(upstream, now, out);
 }
 
-bool Forwarder::NoteReply(const Try& each, absl::Time now) {
+bool Forwarder::NoteReply(const Try& each, MonotonicTime now) {
   // An upstream that has no TCP may still be good over UDP, so neither failures nor replies over
   // TCP count.
   const Exchange& exchange = *each.exchange;
@@ -645,7 +650,7 @@ bool Forwarder::NoteReply(const Try& each, absl::Time now) {
                                   now);
 }
 
-void Forwarder::OnMismatch(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
+void Forwarder::OnMismatch(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out) {
   counters_.mismatches.Add();
   if (each.exchange->transport == Transport::kTcp) {
     EndExchange(each, out);
@@ -658,7 +663,7 @@ void Forwarder::OnMismatch(FlightAt flight, Try& each, absl::Time now, Forwarder
   Advance(flight, now, out);
 }
 
-void Forwarder::OnTruncated(FlightAt flight, Try& each, UpstreamAnswer&& part, absl::Time now,
+void Forwarder::OnTruncated(FlightAt flight, Try& each, UpstreamAnswer&& part, MonotonicTime now,
                             ForwarderOutput& out) {
   if (flight->truncated == nullptr || flight->truncated->answer.size() <= part.answer.size()) {
     flight->truncated = std::make_unique<UpstreamAnswer>(std::move(part));
@@ -669,7 +674,7 @@ void Forwarder::OnTruncated(FlightAt flight, Try& each, UpstreamAnswer&& part, a
   Advance(flight, now, out);
 }
 
-void Forwarder::OnMalformed(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
+void Forwarder::OnMalformed(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out) {
   counters_.malformed.Add();
   UpstreamAnswer failure;
   failure.extended_error = {InfoCode::kOther, "malformed recursor response"};
@@ -684,7 +689,7 @@ void Forwarder::OnMalformed(FlightAt flight, Try& each, absl::Time now, Forwarde
   Advance(flight, now, out);
 }
 
-void Forwarder::OnNoTcp(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
+void Forwarder::OnNoTcp(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out) {
   each.upstream->NoteTcpFailure(now);
   if (std::exchange(each.edns_suspected, false)) {
     each.without_edns = true;
@@ -695,7 +700,7 @@ void Forwarder::OnNoTcp(FlightAt flight, Try& each, absl::Time now, ForwarderOut
 }
 
 void Forwarder::OnAnswer(FlightAt flight, Try& each, UpstreamAnswer&& answer, bool has_edns,
-                         absl::Time now, ForwarderOutput& out) {
+                         MonotonicTime now, ForwarderOutput& out) {
   if (flight->purpose == Purpose::kLoopProbe) return OnLoopProbe(flight, answer, now, out);
   UpstreamHealth& upstream = *each.upstream;
   if (has_edns) upstream.NoteEdns();
@@ -731,12 +736,12 @@ void Forwarder::OnAnswer(FlightAt flight, Try& each, UpstreamAnswer&& answer, bo
   Advance(flight, now, out);
 }
 
-void Forwarder::OnCaseDifference(UpstreamHealth& upstream, absl::Time now) {
+void Forwarder::OnCaseDifference(UpstreamHealth& upstream, MonotonicTime now) {
   // Denials that were not checked may be wrong.
   if (upstream.NoteCaseDifference(now)) cache_.FlushDenials();
 }
 
-void Forwarder::Settle(Flight& flight, Try& each, UpstreamAnswer&& answer, absl::Time now,
+void Forwarder::Settle(Flight& flight, Try& each, UpstreamAnswer&& answer, MonotonicTime now,
                        ForwarderOutput& out) {
   UpstreamHealth& upstream = *each.upstream;
   // `answer` may be this one.
@@ -757,7 +762,7 @@ void Forwarder::Settle(Flight& flight, Try& each, UpstreamAnswer&& answer, absl:
   EndExchange(each, out);
 }
 
-void Forwarder::OnFailure(uint64_t exchange, absl::Time now, ForwarderOutput& out) {
+void Forwarder::OnFailure(uint64_t exchange, MonotonicTime now, ForwarderOutput& out) {
   const auto at = by_exchange_.find(exchange);
   if (at == by_exchange_.end()) return;
   const FlightAt flight = at->second.flight;
@@ -785,13 +790,13 @@ void Forwarder::OnFailure(uint64_t exchange, absl::Time now, ForwarderOutput& ou
   if (went_down) Reconsider(upstream, now, out);
 }
 
-absl::Time Forwarder::NextDeadline() const {
-  const absl::Time wake =
-      deadlines_.empty() ? absl::InfiniteFuture() : deadlines_.begin()->first.first;
+MonotonicTime Forwarder::NextDeadline() const {
+  const MonotonicTime wake =
+      deadlines_.empty() ? MonotonicTime::InfiniteFuture() : deadlines_.begin()->first.first;
   return renewals_.empty() ? wake : std::min(wake, renewals_.begin()->first);
 }
 
-void Forwarder::OnTime(absl::Time now, ForwarderOutput& out) {
+void Forwarder::OnTime(MonotonicTime now, ForwarderOutput& out) {
   while (!renewals_.empty() && renewals_.begin()->first <= now) {
     const UpstreamQuestion question = renewals_.begin()->second;
     renewals_.erase(renewals_.begin());
@@ -802,8 +807,8 @@ void Forwarder::OnTime(absl::Time now, ForwarderOutput& out) {
   }
 }
 
-void Forwarder::GiveStale(FlightAt flight, absl::Time now, ForwarderOutput& out) {
-  flight->stale_at = absl::InfiniteFuture();
+void Forwarder::GiveStale(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
+  flight->stale_at = MonotonicTime::InfiniteFuture();
   UpstreamAnswer answer;
   if (flight->waiters.empty() || !cache_.FindStale(flight->question, now, answer)) return;
   // Who asks from now on gets it at once, until the upstreams have answered.
@@ -811,7 +816,7 @@ void Forwarder::GiveStale(FlightAt flight, absl::Time now, ForwarderOutput& out)
   Deliver(*flight, std::move(answer), out);
 }
 
-void Forwarder::Succeed(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out) {
+void Forwarder::Succeed(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out) {
   CountTimeouts(*flight, now);
   UpstreamAnswer& answer = *each.answer;
   LimitNegativeTtl(negative_ttl_max_, answer);
@@ -830,7 +835,7 @@ void Forwarder::Succeed(FlightAt flight, Try& each, absl::Time now, ForwarderOut
   Finish(flight, std::move(answer), out);
 }
 
-void Forwarder::CountTimeouts(const Flight& flight, absl::Time now) {
+void Forwarder::CountTimeouts(const Flight& flight, MonotonicTime now) {
   for (const Try& each : flight.tries) {
     if (each.state != Try::kAsked || now < each.since + upstream_timeout_) continue;
     counters_.timeouts.Add();
@@ -838,7 +843,7 @@ void Forwarder::CountTimeouts(const Flight& flight, absl::Time now) {
   }
 }
 
-UpstreamAnswer Forwarder::MakeFailure(const Flight& flight, absl::Time now) {
+UpstreamAnswer Forwarder::MakeFailure(const Flight& flight, MonotonicTime now) {
   if (upstreams_.IsOursAlone(flight.question.qname, flight.question.qtype, now)) {
     return MakeDenial(flight.question.qname, false, 0);
   }
@@ -859,7 +864,7 @@ UpstreamAnswer Forwarder::MakeFailure(const Flight& flight, absl::Time now) {
   return answer;
 }
 
-void Forwarder::Fail(FlightAt flight, absl::Time now, ForwarderOutput& out) {
+void Forwarder::Fail(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
   CountTimeouts(*flight, now);
   UpstreamAnswer answer = MakeFailure(*flight, now);
   // Where nobody is there, it is not the name that failed.
@@ -874,7 +879,7 @@ void Forwarder::Fail(FlightAt flight, absl::Time now, ForwarderOutput& out) {
   Finish(flight, std::move(answer), out);
 }
 
-void Forwarder::DropOldest(absl::Time now, ForwarderOutput& out) {
+void Forwarder::DropOldest(MonotonicTime now, ForwarderOutput& out) {
   counters_.dropped.Add();
   const FlightAt oldest = flights_.begin();
   UpstreamAnswer answer;
@@ -897,7 +902,7 @@ void Forwarder::Finish(FlightAt flight, UpstreamAnswer&& answer, ForwarderOutput
   if (flight->purpose == Purpose::kAnswer && !flight->outdated) {
     by_question_.erase({flight->question, flight->question_hash});
   }
-  SetWake(flight, absl::InfiniteFuture());
+  SetWake(flight, MonotonicTime::InfiniteFuture());
   flight->tries.clear();
   flight->truncated.reset();
   flight->failure.reset();

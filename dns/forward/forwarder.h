@@ -21,10 +21,10 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
-#include "absl/time/time.h"
 #include "base/counter.h"
 #include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/times.h"
 #include "base/tls_client.h"
 #include "dns/forward/answer_cache.h"
 #include "dns/forward/loop_detection.h"
@@ -138,22 +138,22 @@ class Forwarder {
 
   // Who waits gets an answer within the deadline; with `if_up`, SERVFAIL as soon as all upstreams
   // are down.
-  void Ask(const UpstreamQuestion& question, absl::Time now, Resolver::Done done,
+  void Ask(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
            ForwarderOutput& out, bool if_up = false);
   // The same for a caller that has just looked in the cache, on this thread.
-  void AskUpstreams(const UpstreamQuestion& question, absl::Time now, Resolver::Done done,
+  void AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
                     ForwarderOutput& out, bool if_up);
   // The answer that is cached is asked for often: it is renewed before it expires.
   void WantRenewal(const UpstreamQuestion& question);
   // A message came for an exchange, from `source`. Overwritten (see ReadUpstreamReply).
   void OnReply(uint64_t exchange, const SocketAddress& source, MutableOctets message,
-               absl::Time now, ForwarderOutput& out);
+               MonotonicTime now, ForwarderOutput& out);
   // An exchange came to nothing: refused, reset, closed early, or no socket was to be had.
-  void OnFailure(uint64_t exchange, absl::Time now, ForwarderOutput& out);
+  void OnFailure(uint64_t exchange, MonotonicTime now, ForwarderOutput& out);
   // It is NextDeadline() or later.
-  void OnTime(absl::Time now, ForwarderOutput& out);
+  void OnTime(MonotonicTime now, ForwarderOutput& out);
   // When OnTime wants to be called; infinite future when nothing is under way.
-  absl::Time NextDeadline() const;
+  MonotonicTime NextDeadline() const;
   // Everything under way ends with SERVFAIL.
   void Abandon(ForwarderOutput& out);
 
@@ -172,7 +172,7 @@ class Forwarder {
   };
   struct Exchange {
     Exchange(uint64_t its_number, Transport by, const UpstreamQuestion& question,
-             const QuerySecret& secret, bool edns, absl::Time now)
+             const QuerySecret& secret, bool edns, MonotonicTime now)
         : number(its_number),
           transport(by),
           query(MakeUpstreamQuery(question, secret, edns)),
@@ -181,7 +181,7 @@ class Forwarder {
     uint64_t number;
     Transport transport;
     UpstreamQuery query;
-    absl::Time sent;
+    MonotonicTime sent;
     int datagrams = 0;
     bool silent_to_edns = false;  // It was sent again without.
     int mismatches = 0;
@@ -203,9 +203,10 @@ class Forwarder {
     bool without_edns = false;  // As it answered badly with EDNS.
     // Its UDP reply was unreadable. If TCP fails too, it is asked over UDP without EDNS.
     bool edns_suspected = false;
-    bool lost_case = false;                        // It did once.
-    absl::Time since = absl::InfiniteFuture();     // When it was first asked.
-    absl::Time again_at = absl::InfiniteFuture();  // When something is to be done about it.
+    bool lost_case = false;                                 // It did once.
+    MonotonicTime since = MonotonicTime::InfiniteFuture();  // When it was first asked.
+    MonotonicTime again_at =
+        MonotonicTime::InfiniteFuture();  // When something is to be done about it.
     absl::Duration again_after;
     std::optional<Exchange> exchange;  // At most one is under way.
     std::optional<UpstreamAnswer> answer;
@@ -215,12 +216,12 @@ class Forwarder {
   };
   struct Waiter {
     Resolver::Done done;
-    absl::Time until;
+    MonotonicTime until;
     bool if_up = false;
   };
   struct Flight;
   using FlightAt = std::list<Flight>::iterator;
-  using Deadlines = std::map<std::pair<absl::Time, uint64_t>, FlightAt>;
+  using Deadlines = std::map<std::pair<MonotonicTime, uint64_t>, FlightAt>;
   // A question under way.
   struct Flight {
     uint64_t number = 0;
@@ -228,16 +229,16 @@ class Forwarder {
     size_t question_hash = 0;  // Its key in by_question_.
     Purpose purpose = Purpose::kAnswer;
     absl::InlinedVector<Waiter, 1> waiters;  // Who came first waits for the shortest time.
-    absl::Time asks_until;                   // From then on nobody waits, and nobody is asked.
-    absl::Time ends;
-    absl::Time stale_at =
-        absl::InfiniteFuture();  // When waiters get a stale answer, if there is one.
-    std::vector<Try> tries;      // In the order in which they are believed.
-    bool outdated = false;       // Others are asked about the name by now.
+    MonotonicTime asks_until;                // From then on nobody waits, and nobody is asked.
+    MonotonicTime ends;
+    MonotonicTime stale_at =
+        MonotonicTime::InfiniteFuture();  // When waiters get a stale answer, if there is one.
+    std::vector<Try> tries;               // In the order in which they are believed.
+    bool outdated = false;                // Others are asked about the name by now.
     // What there is to say when nobody has an answer: one that was cut off, or why.
     std::unique_ptr<UpstreamAnswer> truncated, failure;
-    absl::Time wake = absl::InfiniteFuture();  // Where it is in deadlines_.
-    Deadlines::iterator wake_at;               // Valid unless `wake` is the infinite future.
+    MonotonicTime wake = MonotonicTime::InfiniteFuture();  // Where it is in deadlines_.
+    Deadlines::iterator wake_at;  // Valid unless `wake` is the infinite future.
   };
   struct ExchangeAt {
     FlightAt flight;
@@ -258,79 +259,79 @@ class Forwarder {
     size_t operator()(const QuestionKey& key) const { return key.hash; }
   };
 
-  void Renew(const UpstreamQuestion& question, absl::Time now, ForwarderOutput& out);
-  void Start(const QuestionKey& key, Waiter waiter, absl::Time now, ForwarderOutput& out);
+  void Renew(const UpstreamQuestion& question, MonotonicTime now, ForwarderOutput& out);
+  void Start(const QuestionKey& key, Waiter waiter, MonotonicTime now, ForwarderOutput& out);
   // Joins the flight of the same question.
-  void Join(FlightAt flight, const UpstreamQuestion& question, Waiter waiter, absl::Time now,
+  void Join(FlightAt flight, const UpstreamQuestion& question, Waiter waiter, MonotonicTime now,
             ForwarderOutput& out);
   FlightAt AddFlight(const UpstreamQuestion& question, Purpose purpose, UpstreamPlan plan,
-                     absl::Time ends);
+                     MonotonicTime ends);
   // Answers where there is nobody to ask.
-  void AnswerAlone(const UpstreamQuestion& question, Waiter waiter, absl::Time now,
+  void AnswerAlone(const UpstreamQuestion& question, Waiter waiter, MonotonicTime now,
                    ForwarderOutput& out);
 
   // What follows from the state of a flight and the time: whom to believe, ask next or ask again,
   // and when to look again.
-  void Advance(FlightAt flight, absl::Time now, ForwarderOutput& out);
-  void AskNext(FlightAt flight, absl::Time now, ForwarderOutput& out);
-  void AskAgain(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
+  void Advance(FlightAt flight, MonotonicTime now, ForwarderOutput& out);
+  void AskNext(FlightAt flight, MonotonicTime now, ForwarderOutput& out);
+  void AskAgain(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out);
   // The answer to be given now; null: none yet.
-  Try* FindBelieved(Flight& flight, absl::Time now);
+  Try* FindBelieved(Flight& flight, MonotonicTime now);
   // Until when an answer of those behind it, which may be that there is none, waits for this one.
-  absl::Time HoldsBackUntil(const Flight& flight, const Try& each, bool denied) const;
+  MonotonicTime HoldsBackUntil(const Flight& flight, const Try& each, bool denied) const;
   // Whether somebody said that there is no answer, and nobody is left who may have one.
-  static bool IsHopeless(const Flight& flight, absl::Time now);
+  static bool IsHopeless(const Flight& flight, MonotonicTime now);
   // Whether anybody is there, so that it is the name's fault when there is no answer.
   static bool IsAnyUp(const Flight& flight);
-  absl::Time NextWake(const Flight& flight, absl::Time now) const;
-  void GiveUpWaiting(FlightAt flight, absl::Time now, ForwarderOutput& out);
+  MonotonicTime NextWake(const Flight& flight, MonotonicTime now) const;
+  void GiveUpWaiting(FlightAt flight, MonotonicTime now, ForwarderOutput& out);
 
   // It takes longer than usual: looks whether it is there, and whether it asks us.
-  void Suspect(const Flight& flight, const Try& each, absl::Time now, ForwarderOutput& out);
-  void StartProbe(const UpstreamHandle& upstream, absl::Time now, ForwarderOutput& out);
-  void StartLoopProbe(const UpstreamHandle& upstream, const Name& domain, absl::Time now,
+  void Suspect(const Flight& flight, const Try& each, MonotonicTime now, ForwarderOutput& out);
+  void StartProbe(const UpstreamHandle& upstream, MonotonicTime now, ForwarderOutput& out);
+  void StartLoopProbe(const UpstreamHandle& upstream, const Name& domain, MonotonicTime now,
                       ForwarderOutput& out);
-  void OnLoopProbe(FlightAt flight, const UpstreamAnswer& answer, absl::Time now,
+  void OnLoopProbe(FlightAt flight, const UpstreamAnswer& answer, MonotonicTime now,
                    ForwarderOutput& out);
-  void AdvanceProbe(FlightAt flight, absl::Time now, ForwarderOutput& out);
+  void AdvanceProbe(FlightAt flight, MonotonicTime now, ForwarderOutput& out);
   // An upstream has gone, or turned out to ask us: all that it is asked is looked at anew.
-  void Reconsider(const UpstreamHandle& upstream, absl::Time now, ForwarderOutput& out);
+  void Reconsider(const UpstreamHandle& upstream, MonotonicTime now, ForwarderOutput& out);
   // It is back: what it was asked meanwhile it is asked again.
-  void OnReturn(const UpstreamHandle& upstream, absl::Time now, ForwarderOutput& out);
+  void OnReturn(const UpstreamHandle& upstream, MonotonicTime now, ForwarderOutput& out);
   std::vector<FlightAt> FlightsOf(const UpstreamHandle& upstream);
 
-  void StartExchange(FlightAt flight, Try& each, Transport transport, absl::Time now,
+  void StartExchange(FlightAt flight, Try& each, Transport transport, MonotonicTime now,
                      ForwarderOutput& out);
   void Send(Try& each, bool edns, ForwarderOutput& out);
   void EndExchange(Try& each, ForwarderOutput& out);
 
-  void OnAnswer(FlightAt flight, Try& each, UpstreamAnswer&& answer, bool has_edns, absl::Time now,
-                ForwarderOutput& out);
+  void OnAnswer(FlightAt flight, Try& each, UpstreamAnswer&& answer, bool has_edns,
+                MonotonicTime now, ForwarderOutput& out);
   // Takes the reply as this upstream's result.
-  void Settle(Flight& flight, Try& each, UpstreamAnswer&& answer, absl::Time now,
+  void Settle(Flight& flight, Try& each, UpstreamAnswer&& answer, MonotonicTime now,
               ForwarderOutput& out);
-  void OnCaseDifference(UpstreamHealth& upstream, absl::Time now);
+  void OnCaseDifference(UpstreamHealth& upstream, MonotonicTime now);
   // `part` has the records that could be read.
-  void OnTruncated(FlightAt flight, Try& each, UpstreamAnswer&& part, absl::Time now,
+  void OnTruncated(FlightAt flight, Try& each, UpstreamAnswer&& part, MonotonicTime now,
                    ForwarderOutput& out);
-  void OnMalformed(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
-  void OnMismatch(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
-  void OnNoTcp(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
+  void OnMalformed(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out);
+  void OnMismatch(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out);
+  void OnNoTcp(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out);
   // True: it was down.
-  bool NoteReply(const Try& each, absl::Time now);
+  bool NoteReply(const Try& each, MonotonicTime now);
 
-  void Succeed(FlightAt flight, Try& each, absl::Time now, ForwarderOutput& out);
-  void Fail(FlightAt flight, absl::Time now, ForwarderOutput& out);
+  void Succeed(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out);
+  void Fail(FlightAt flight, MonotonicTime now, ForwarderOutput& out);
   // Those who were asked and had their time count as late.
-  void CountTimeouts(const Flight& flight, absl::Time now);
+  void CountTimeouts(const Flight& flight, MonotonicTime now);
   // What those get who have waited in vain.
-  UpstreamAnswer MakeFailure(const Flight& flight, absl::Time now);
+  UpstreamAnswer MakeFailure(const Flight& flight, MonotonicTime now);
   void Finish(FlightAt flight, UpstreamAnswer&& answer, ForwarderOutput& out);
   // Gives the answer to all who wait for the flight.
   static void Deliver(Flight& flight, UpstreamAnswer&& answer, ForwarderOutput& out);
-  void GiveStale(FlightAt flight, absl::Time now, ForwarderOutput& out);
-  void DropOldest(absl::Time now, ForwarderOutput& out);
-  void SetWake(FlightAt flight, absl::Time wake);
+  void GiveStale(FlightAt flight, MonotonicTime now, ForwarderOutput& out);
+  void DropOldest(MonotonicTime now, ForwarderOutput& out);
+  void SetWake(FlightAt flight, MonotonicTime wake);
 
   FillRandom fill_random_;
   absl::Duration upstream_timeout_, deadline_;
@@ -348,9 +349,9 @@ class Forwarder {
   // fifth of the cost of a cache miss.
   std::list<Flight> spare_flights_;
   std::vector<Deadlines::node_type> spare_deadlines_;
-  std::multimap<absl::Time, UpstreamQuestion> renewals_;  // By when they are due.
-  uint64_t next_number_ = 1;                              // Of flights and exchanges.
-  int failed_in_row_ = 0;                                 // Questions, since one was answered.
+  std::multimap<MonotonicTime, UpstreamQuestion> renewals_;  // By when they are due.
+  uint64_t next_number_ = 1;                                 // Of flights and exchanges.
+  int failed_in_row_ = 0;                                    // Questions, since one was answered.
   ForwarderCounters counters_;
 };
 

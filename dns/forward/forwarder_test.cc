@@ -16,7 +16,7 @@
 namespace pharos::dns {
 namespace {
 
-const absl::Time kStartTime = absl::FromUnixSeconds(1'700'000'000);
+const MonotonicTime kStartTime = MonotonicTime() + absl::Seconds(1'700'000'000);
 
 // What a simulated upstream does with a message.
 enum class Does {
@@ -69,7 +69,7 @@ class Simulation {
 
   struct Result {
     std::optional<UpstreamAnswer> answer;
-    absl::Time when;
+    MonotonicTime when;
     int calls = 0;
   };
 
@@ -87,12 +87,13 @@ class Simulation {
   }
 
   // Until nothing is under way, or the time has come, or `done` is no longer 0.
-  void Run(absl::Time until = absl::InfiniteFuture(), const int* done = nullptr) {
+  void Run(MonotonicTime until = MonotonicTime::InfiniteFuture(), const int* done = nullptr) {
     while (done == nullptr || *done == 0) {
-      const absl::Time deadline = forwarder_->NextDeadline();
-      const absl::Time event = events_.empty() ? absl::InfiniteFuture() : events_.begin()->first;
-      const absl::Time next = std::min(deadline, event);
-      if (next == absl::InfiniteFuture() || next > until) break;
+      const MonotonicTime deadline = forwarder_->NextDeadline();
+      const MonotonicTime event =
+          events_.empty() ? MonotonicTime::InfiniteFuture() : events_.begin()->first;
+      const MonotonicTime next = std::min(deadline, event);
+      if (next == MonotonicTime::InfiniteFuture() || next > until) break;
       now_ = std::max(now_, next);
       ForwarderOutput out;
       if (event <= deadline) {
@@ -104,14 +105,14 @@ class Simulation {
       }
       Perform(out);
     }
-    if (until != absl::InfiniteFuture()) now_ = std::max(now_, until);
+    if (until != MonotonicTime::InfiniteFuture()) now_ = std::max(now_, until);
   }
 
   // Asks, and runs until the answer is there.
   Result AskAndRun(const UpstreamQuestion& question) {
     Result result;
     Ask(question, result);
-    Run(absl::InfiniteFuture(), &result.calls);
+    Run(MonotonicTime::InfiniteFuture(), &result.calls);
     EXPECT_EQ(result.calls, 1);
     return result;
   }
@@ -141,7 +142,7 @@ class Simulation {
   Forwarder& forwarder() { return *forwarder_; }
   Simulated& upstream(size_t index) { return upstreams_[index]; }
   ResolverOptions& options() { return options_; }
-  absl::Time now() const { return now_; }
+  MonotonicTime now() const { return now_; }
   const Name& last_sent_qname() const { return last_sent_qname_; }
   uint64_t last_exchange() const { return last_exchange_; }
   size_t open() const { return open_.size(); }
@@ -166,7 +167,7 @@ class Simulation {
       return ForwardBack(send, now_ + upstream.delay);
     }
     const uint64_t exchange = send.exchange;
-    const absl::Time when = now_ + upstream.delay;
+    const MonotonicTime when = now_ + upstream.delay;
     if (does == Does::kRefuseConnection) {
       events_.emplace(when, [this, exchange](ForwarderOutput& out) {
         forwarder_->OnFailure(exchange, now_, out);
@@ -181,7 +182,7 @@ class Simulation {
   }
 
   // What an upstream does whose recursor is the forwarder.
-  void ForwardBack(const ForwarderOutput::Send& send, absl::Time when) {
+  void ForwardBack(const ForwarderOutput::Send& send, MonotonicTime when) {
     UpstreamQuestion question;
     const size_t past = *ReadName(send.message, kHeaderOctets, question.qname);
     question.qname = question.qname.Lower();
@@ -203,7 +204,7 @@ class Simulation {
   }
 
   void Reply(uint64_t exchange, const SocketAddress& source, std::vector<uint8_t> message,
-             absl::Time when) {
+             MonotonicTime when) {
     events_.emplace(when, [this, exchange, source, message](ForwarderOutput& out) mutable {
       forwarder_->OnReply(exchange, source, message, now_, out);
     });
@@ -254,9 +255,9 @@ class Simulation {
   std::vector<Simulated> upstreams_;
   ResolverOptions options_;
   Random random_{7};
-  absl::Time now_ = kStartTime;
+  MonotonicTime now_ = kStartTime;
   std::optional<Forwarder> forwarder_;
-  std::multimap<absl::Time, std::function<void(ForwarderOutput&)>> events_;
+  std::multimap<MonotonicTime, std::function<void(ForwarderOutput&)>> events_;
   std::set<uint64_t> open_;
   std::string sent_;
   Name last_sent_qname_;
@@ -445,7 +446,7 @@ TEST(Forwarder, GivesAStaleAnswerBeforeTheClientGoes) {
   simulation.AskAndRun(kWwwHost);
   simulation.Wait(absl::Seconds(100));
   simulation.upstream(0).udp = Does::kNothing;
-  const absl::Time asked = simulation.now();
+  const MonotonicTime asked = simulation.now();
   auto stale = simulation.AskAndRun(kWwwHost);
   EXPECT_TRUE(stale.answer->stale);
   EXPECT_EQ(stale.answer->answer.at(0).ttl_s, kStaleTtl_s);
@@ -469,7 +470,7 @@ TEST(Forwarder, APopularAnswerIsRenewedBeforeItExpires) {
   simulation.Wait(absl::Seconds(2));
   EXPECT_EQ(simulation.TakeSent(), "1u") << "though nobody asks at that moment";
   simulation.Wait(absl::Seconds(30));
-  const absl::Time asked = simulation.now();
+  const MonotonicTime asked = simulation.now();
   EXPECT_EQ(simulation.AskAndRun(kWwwHost).when, asked);
   simulation.Wait(absl::Seconds(60));
   EXPECT_EQ(simulation.TakeSent(), "") << "nor when hardly anybody has asked since";
@@ -484,7 +485,7 @@ TEST(Forwarder, WhateverUpstreamsDoThereIsOneAnswerInTime) {
       options.loop_token = "0123456789abcdef";
       Simulation simulation({{static_cast<Does>(udp), tcp}}, options);
       for (const char* const name : {"www.host.example.", "1.0.0.10.in-addr.arpa."}) {
-        const absl::Time asked = simulation.now();
+        const MonotonicTime asked = simulation.now();
         EXPECT_LE(simulation.AskAndRun(Ask(name)).when - asked, options.deadline);
       }
       simulation.Run();
@@ -529,7 +530,7 @@ TEST(Forwarder, AnUpstreamThatFailsIsPassedOverAndProbed) {
   Simulation simulation({{Does::kNothing}, {}});
   int next = 0;
   const auto ask = [&] {
-    const absl::Time asked = simulation.now();
+    const MonotonicTime asked = simulation.now();
     const auto result = simulation.AskAndRun(Ask(absl::StrFormat("n%d.example.", next++)));
     EXPECT_EQ(result.answer->rcode, Rcode::kNoError);
     return absl::StrFormat("%d ms: %s", absl::ToInt64Milliseconds(result.when - asked),
@@ -607,7 +608,7 @@ TEST(Forwarder, AnUpstreamThatIsAwayForAMomentIsAskedAgain) {
       simulation.Wait(absl::Milliseconds(away_ms));
       EXPECT_EQ(result.calls, 0);
       simulation.upstream(0).udp = Does::kAnswer;
-      simulation.Run(absl::InfiniteFuture(), &result.calls);
+      simulation.Run(MonotonicTime::InfiniteFuture(), &result.calls);
       EXPECT_EQ(result.answer->rcode, Rcode::kNoError);
       EXPECT_LE(result.when - kStartTime, absl::Milliseconds(away_ms + 1100));
     }
@@ -620,7 +621,7 @@ TEST(Forwarder, AfterAnOutageEachNameIsThereAtOnce) {
     EXPECT_EQ(simulation.AskAndRun(kWwwHost).answer->rcode, Rcode::kServFail);
   }
   simulation.upstream(0).udp = Does::kAnswer;
-  const absl::Time asked = simulation.now();
+  const MonotonicTime asked = simulation.now();
   const auto result = simulation.AskAndRun(kWwwHost);
   EXPECT_EQ(result.answer->rcode, Rcode::kNoError);
   EXPECT_LE(result.when - asked, absl::Seconds(1));
@@ -642,7 +643,7 @@ TEST(Forwarder, AnAnswerThatComesWhenTheClientHasGoneIsThereForItsNextTry) {
   simulation.AskAndRun(kWwwHost);
   simulation.upstream(0) = {.delay = absl::Seconds(6)};
   EXPECT_EQ(simulation.AskAndRun(Ask("cold.example.")).answer->rcode, Rcode::kServFail);
-  const absl::Time asked = simulation.now();
+  const MonotonicTime asked = simulation.now();
   const auto again = simulation.AskAndRun(Ask("cold.example."));
   EXPECT_EQ(again.answer->rcode, Rcode::kNoError);
   EXPECT_LE(again.when - asked, absl::Seconds(2));
@@ -693,7 +694,7 @@ TEST(Forwarder, TcpIsUsedAgainAsSoonAsItWorks) {
     for (const int failures : {1, 10}) {
       Simulation simulation({{Does::kTruncate, failure}});
       for (int i = 0; i < failures; ++i) {
-        const absl::Time asked = simulation.now();
+        const MonotonicTime asked = simulation.now();
         const auto result = simulation.AskAndRun(LongName(i));
         EXPECT_TRUE(result.answer->truncated);
         if (i >= UpstreamHealth::kFailuresToLack) {
@@ -786,7 +787,7 @@ TEST(Forwarder, GivesStaleAnswersSoonWhereAllAreDown) {
   simulation.Wait(absl::Seconds(100));
   simulation.upstream(0).udp = Does::kNothing;
   simulation.AskAndRun(Ask("other.example."));
-  const absl::Time asked = simulation.now();
+  const MonotonicTime asked = simulation.now();
   const auto stale = simulation.AskAndRun(kWwwHost);
   EXPECT_TRUE(stale.answer->stale);
   EXPECT_EQ(stale.when, asked + kReturnPatience);
@@ -797,10 +798,10 @@ TEST(Forwarder, GivesStaleAnswersSoonWhereAllAreDown) {
 TEST(Forwarder, WhoCanDoWithoutIsToldAtOnceWhereAllAreDown) {
   Simulation simulation({{Does::kNothing}});
   const auto ask = [&](const UpstreamQuestion& question) {
-    const absl::Time asked = simulation.now();
+    const MonotonicTime asked = simulation.now();
     Simulation::Result result;
     simulation.Ask(question, result, true);
-    simulation.Run(absl::InfiniteFuture(), &result.calls);
+    simulation.Run(MonotonicTime::InfiniteFuture(), &result.calls);
     EXPECT_EQ(result.answer->rcode, Rcode::kServFail);
     return result.when - asked;
   };
@@ -910,7 +911,7 @@ TEST(Forwarder, OnlyUpstreamThatAsksUsMeansServFail) {
   options.loop_token = "0123456789abcdef";
   Simulation simulation({{Does::kForwardToUs}}, options);
   EXPECT_EQ(simulation.AskAndRun(Ask("a.example.")).answer->rcode, Rcode::kServFail);
-  const absl::Time asked = simulation.now();
+  const MonotonicTime asked = simulation.now();
   const auto next = simulation.AskAndRun(Ask("b.example."));
   EXPECT_EQ(next.answer->rcode, Rcode::kServFail);
   EXPECT_EQ(next.when, asked) << "at once";
@@ -949,7 +950,7 @@ TEST(Forwarder, AKnownRoundTripMakesResendingQuick) {
   Simulation simulation({Simulated{}});
   simulation.AskAndRun(kWwwHost);
   simulation.upstream(0).udp = Does::kLoseFirst;
-  const absl::Time asked = simulation.now();
+  const MonotonicTime asked = simulation.now();
   EXPECT_EQ(simulation.AskAndRun(Ask("lost.example.")).when - asked,
             UpstreamHealth::kUsualMin + absl::Milliseconds(10));
 }
@@ -1001,7 +1002,7 @@ TEST(Forwarder, AnUpstreamThatAsksUsAboutOneZoneIsNotAskedAboutThat) {
   simulation.AskAndRun(kWwwHost);
   const auto first = simulation.AskAndRun(Ask("2.0.0.10.in-addr.arpa.", RrType::kPtr));
   EXPECT_EQ(first.answer->rcode, Rcode::kNxDomain);
-  const absl::Time asked = simulation.now();
+  const MonotonicTime asked = simulation.now();
   const auto next = simulation.AskAndRun(Ask("3.1.2.10.in-addr.arpa.", RrType::kPtr));
   EXPECT_EQ(next.answer->rcode, Rcode::kNxDomain);
   EXPECT_EQ(next.when, asked) << "at once";
@@ -1055,7 +1056,7 @@ TEST(Forwarder, AnswersEveryoneWhenItIsAbandoned) {
   simulation.Perform(out);
   for (const auto& result : results) EXPECT_EQ(result.calls, 1);
   EXPECT_EQ(simulation.open(), 0u);
-  EXPECT_EQ(simulation.forwarder().NextDeadline(), absl::InfiniteFuture());
+  EXPECT_EQ(simulation.forwarder().NextDeadline(), MonotonicTime::InfiniteFuture());
 }
 
 }  // namespace

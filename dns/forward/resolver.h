@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "base/octets.h"
+#include "base/times.h"
 #include "dns/wire/extended_error.h"
 #include "dns/wire/name.h"
 #include "dns/wire/query.h"
@@ -72,7 +72,7 @@ class CacheReader {
  public:
   virtual const AnswerCache& cache() const = 0;
   // The time by which entries expire.
-  virtual absl::Time Now() const = 0;
+  virtual MonotonicTime Now() const = 0;
   // Reports an entry that has become popular, so that it is renewed before it expires.
   virtual void WantRenewal(const UpstreamQuestion& question) = 0;
 
@@ -86,10 +86,10 @@ class Resolver {
   // Calls `done` exactly once, possibly before it returns (from the cache): with an answer, or with
   // SERVFAIL within the whole-answer deadline or when a bound is reached.
   using Done = std::function<void(const UpstreamAnswer&)>;
-  virtual void Resolve(const UpstreamQuestion& question, absl::Time now, Done done) = 0;
+  virtual void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) = 0;
   // The same for what an answer can do without: SERVFAIL as soon as it is known that no upstream
   // answers at all.
-  virtual void ResolveIfUp(const UpstreamQuestion& question, absl::Time now, Done done) {
+  virtual void ResolveIfUp(const UpstreamQuestion& question, MonotonicTime now, Done done) {
     Resolve(question, now, std::move(done));
   }
   // Lives as long as this; null if the cache can be read only through Resolve.

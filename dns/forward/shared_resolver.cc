@@ -78,11 +78,12 @@ ResolverClient::~ResolverClient() {
   if (hosts_) shared_.resolver_.reset();
 }
 
-void ResolverClient::Resolve(const UpstreamQuestion& question, absl::Time /*now*/, Done done) {
+void ResolverClient::Resolve(const UpstreamQuestion& question, MonotonicTime /*now*/, Done done) {
   Ask(question, std::move(done), false);
 }
 
-void ResolverClient::ResolveIfUp(const UpstreamQuestion& question, absl::Time /*now*/, Done done) {
+void ResolverClient::ResolveIfUp(const UpstreamQuestion& question, MonotonicTime /*now*/,
+                                 Done done) {
   Ask(question, std::move(done), true);
 }
 
@@ -96,7 +97,7 @@ void ResolverClient::Ask(const UpstreamQuestion& question, Done done, bool if_up
   UpstreamAnswer answer;
   if (closed_) return done(answer);
   UvResolver& resolver = *shared_.resolver_;
-  const absl::Time now = resolver.Now();
+  const MonotonicTime now = resolver.Now();
   const CacheResult found = resolver.shared_cache().Find(question, now, answer, cache_counters_);
   if (found == CacheResult::kPopular) WantRenewal(question);
   if (found != CacheResult::kMiss) return done(answer);
@@ -111,8 +112,8 @@ void ResolverClient::Ask(const UpstreamQuestion& question, Done done, bool if_up
     });
   };
   shared_.loop_->Post([&resolver, question, on_answer, if_up] {
-    if (if_up) return resolver.ResolveIfUp(question, absl::InfinitePast(), on_answer);
-    resolver.Resolve(question, absl::InfinitePast(), on_answer);
+    if (if_up) return resolver.ResolveIfUp(question, MonotonicTime::InfinitePast(), on_answer);
+    resolver.Resolve(question, MonotonicTime::InfinitePast(), on_answer);
   });
 }
 

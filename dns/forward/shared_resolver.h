@@ -13,6 +13,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "base/times.h"
 #include "dns/forward/resolver.h"
 #include "dns/forward/uv_resolver.h"
 
@@ -60,8 +61,8 @@ class ResolverClient final : public Resolver, private CacheReader {
   ResolverClient(SharedResolver& shared, Loop& loop);
   ~ResolverClient() override;
 
-  void Resolve(const UpstreamQuestion& question, absl::Time now, Done done) override;
-  void ResolveIfUp(const UpstreamQuestion& question, absl::Time now, Done done) override;
+  void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
+  void ResolveIfUp(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
   CacheReader* cache_reader() override { return this; }
   void Close(std::function<void()> closed) override;
 
@@ -70,7 +71,7 @@ class ResolverClient final : public Resolver, private CacheReader {
 
  private:
   const AnswerCache& cache() const override { return shared_.resolver_->shared_cache(); }
-  absl::Time Now() const override { return shared_.resolver_->Now(); }
+  MonotonicTime Now() const override { return shared_.resolver_->Now(); }
   void WantRenewal(const UpstreamQuestion& question) override;
 
   void Ask(const UpstreamQuestion& question, Done done, bool if_up);

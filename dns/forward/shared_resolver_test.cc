@@ -27,7 +27,8 @@ class Asker {
   }
   // `done` is called on the asker's thread.
   void Ask(const UpstreamQuestion& question, Resolver::Done done) {
-    loop_.PostAndWait([&] { client_->Resolve(question, absl::InfinitePast(), std::move(done)); });
+    loop_.PostAndWait(
+        [&] { client_->Resolve(question, MonotonicTime::InfinitePast(), std::move(done)); });
   }
 
  private:

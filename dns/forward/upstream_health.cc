@@ -17,7 +17,7 @@ void LogLack(const Upstream& upstream, const char* how) {
 
 }  // namespace
 
-bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, absl::Time now) {
+bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, MonotonicTime now) {
   counters_.replies.Add();
   const bool was_down = down();
   if (was_down) {
@@ -37,21 +37,21 @@ bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, absl::T
   return was_down;
 }
 
-bool UpstreamHealth::NoteFailure(absl::Time now) {
+bool UpstreamHealth::NoteFailure(MonotonicTime now) {
   counters_.failures.Add();
   if (++failures_in_row_ != kFailuresToAvoid) return false;
   GoDown(now);
   return true;
 }
 
-bool UpstreamHealth::NoteSilence(absl::Time now) {
+bool UpstreamHealth::NoteSilence(MonotonicTime now) {
   counters_.failures.Add();
   if (down()) return false;
   GoDown(now);
   return true;
 }
 
-void UpstreamHealth::GoDown(absl::Time now) {
+void UpstreamHealth::GoDown(MonotonicTime now) {
   failures_in_row_ = kFailuresToAvoid;
   counters_.down.Set(1);
   probe_at_ = now + kProbeInterval;
@@ -60,13 +60,13 @@ void UpstreamHealth::GoDown(absl::Time now) {
              upstream_.ToString());
 }
 
-bool UpstreamHealth::TakeProbe(absl::Time now) {
+bool UpstreamHealth::TakeProbe(MonotonicTime now) {
   if (!down() || now < probe_at_) return false;
   probe_at_ = now + kProbeInterval;
   return true;
 }
 
-void UpstreamHealth::NoteAnswered(const UpstreamQuestion& question, absl::Time now) {
+void UpstreamHealth::NoteAnswered(const UpstreamQuestion& question, MonotonicTime now) {
   if (now < known_since_ + kKnownQuestionLifetime) return;
   known_question_ = question;
   known_since_ = now;
@@ -80,26 +80,26 @@ UpstreamQuestion UpstreamHealth::KnownQuestion() const {
 void UpstreamHealth::NoteEdns() {
   edns_ = true;
   silences_ = 0;
-  lacks_edns_until_ = absl::InfinitePast();
+  lacks_edns_until_ = MonotonicTime::InfinitePast();
 }
 
-void UpstreamHealth::NoteNoEdns(absl::Time now) {
+void UpstreamHealth::NoteNoEdns(MonotonicTime now) {
   if (edns_ && ++edns_refusals_ < kFailuresToLack) return;
   edns_ = false;
   if (!LacksEdns(now)) LogLack(upstream_, "without EDNS, because it does not answer EDNS queries");
   lacks_edns_until_ = now + kLackLifetime;
 }
 
-void UpstreamHealth::NoteSilentToEdns(absl::Time now) {
+void UpstreamHealth::NoteSilentToEdns(MonotonicTime now) {
   if (!edns_ && ++silences_ >= kSilencesToBelieve) NoteNoEdns(now);
 }
 
 void UpstreamHealth::NoteTcpReply() {
   tcp_failures_ = 0;
-  lacks_tcp_until_ = absl::InfinitePast();
+  lacks_tcp_until_ = MonotonicTime::InfinitePast();
 }
 
-void UpstreamHealth::NoteTcpFailure(absl::Time now) {
+void UpstreamHealth::NoteTcpFailure(MonotonicTime now) {
   if (LacksTcp(now)) return;
   if (tcp_failures_ < kFailuresToLack && ++tcp_failures_ == kFailuresToLack) {
     PHAROS_LOG(
@@ -110,7 +110,7 @@ void UpstreamHealth::NoteTcpFailure(absl::Time now) {
   if (tcp_failures_ == kFailuresToLack) lacks_tcp_until_ = now + kTcpLackLifetime;
 }
 
-bool UpstreamHealth::NoteCaseDifference(absl::Time now) {
+bool UpstreamHealth::NoteCaseDifference(MonotonicTime now) {
   if (!case_sensitivity_.NoteDifference(now)) return false;
   PHAROS_LOG(kWarn, "agent.dns",
              "Recursor rejects names with randomized case; using the client's spelling for %s. To "
@@ -124,7 +124,7 @@ void UpstreamHealth::NoteLosesCase() {
   loses_case_ = true;
 }
 
-std::vector<std::string> UpstreamHealth::Lacks(absl::Time now) const {
+std::vector<std::string> UpstreamHealth::Lacks(MonotonicTime now) const {
   std::vector<std::string> lacks;
   if (LacksEdns(now)) lacks.emplace_back("no EDNS");
   if (LacksTcp(now)) lacks.emplace_back("no TCP");
@@ -143,13 +143,13 @@ void UpstreamHealth::NoteLoop(bool is_looping) {
   counters_.looping.Set(is_looping ? 1 : 0);
 }
 
-bool UpstreamHealth::TakeLoopProbe(absl::Time now) {
+bool UpstreamHealth::TakeLoopProbe(MonotonicTime now) {
   if (now < loop_probe_at_) return false;
   loop_probe_at_ = now + kLoopProbeInterval;
   return true;
 }
 
-void UpstreamHealth::NoteLoopingZone(const Name& zone, absl::Time now) {
+void UpstreamHealth::NoteLoopingZone(const Name& zone, MonotonicTime now) {
   std::erase_if(looping_zones_, [&](const LoopingZone& known) {
     return now >= known.until || known.zone.IsAtOrBelow(zone);
   });
@@ -161,13 +161,13 @@ void UpstreamHealth::NoteLoopingZone(const Name& zone, absl::Time now) {
   looping_zones_.push_back({zone, now + kLoopingZoneLifetime});
 }
 
-bool UpstreamHealth::LoopsFor(const Name& qname, absl::Time now) const {
+bool UpstreamHealth::LoopsFor(const Name& qname, MonotonicTime now) const {
   return std::ranges::any_of(looping_zones_, [&](const LoopingZone& known) {
     return now < known.until && qname.IsAtOrBelow(known.zone);
   });
 }
 
-bool UpstreamHealth::TakeZoneProbe(absl::Time now) {
+bool UpstreamHealth::TakeZoneProbe(MonotonicTime now) {
   if (now < zone_probe_at_) return false;
   zone_probe_at_ = now + kZoneProbeInterval;
   return true;

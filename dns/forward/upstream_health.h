@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "base/counter.h"
+#include "base/times.h"
 #include "dns/forward/case_sensitivity.h"
 #include "dns/forward/resolver.h"
 #include "dns/forward/upstream.h"
@@ -58,21 +58,21 @@ class UpstreamHealth {
 
   void NoteQuery() { counters_.queries.Add(); }
   // nullopt: it is not known which of two messages was answered (Karn's rule). True: it was down.
-  bool NoteReply(std::optional<absl::Duration> round_trip, absl::Time now);
+  bool NoteReply(std::optional<absl::Duration> round_trip, MonotonicTime now);
   // Refused, or broken off. True: it is down from now on.
-  bool NoteFailure(absl::Time now);
+  bool NoteFailure(MonotonicTime now);
   // It said nothing when it was asked a name that it knows. True: it is down from now on.
-  bool NoteSilence(absl::Time now);
+  bool NoteSilence(MonotonicTime now);
   // One query got no reply in time, which may be the name's fault.
   void NoteTimeout() { counters_.failures.Add(); }
   bool down() const { return failures_in_row_ >= kFailuresToAvoid; }
   // Whether it is down and to be tried again now. True once an interval.
-  bool TakeProbe(absl::Time now);
-  absl::Time next_probe() const { return probe_at_; }
+  bool TakeProbe(MonotonicTime now);
+  MonotonicTime next_probe() const { return probe_at_; }
   // When it was last asked whether it is there.
-  absl::Time probed() const { return probed_; }
-  void SetProbed(absl::Time now) { probed_ = now; }
-  absl::Time last_reply() const { return last_reply_; }
+  MonotonicTime probed() const { return probed_; }
+  void SetProbed(MonotonicTime now) { probed_ = now; }
+  MonotonicTime last_reply() const { return last_reply_; }
 
   // Smoothed as in RFC 6298; zero while unknown.
   absl::Duration RoundTrip() const { return absl::Nanoseconds(round_trip_ns_); }
@@ -80,67 +80,67 @@ class UpstreamHealth {
   absl::Duration Usual() const { return usual_; }
 
   // A question that it answered, and so can again at once if it is there.
-  void NoteAnswered(const UpstreamQuestion& question, absl::Time now);
+  void NoteAnswered(const UpstreamQuestion& question, MonotonicTime now);
   UpstreamQuestion KnownQuestion() const;
 
   // What it was seen to do with EDNS.
   void NoteEdns();
-  void NoteNoEdns(absl::Time now);
+  void NoteNoEdns(MonotonicTime now);
   // It gave a good answer to a query with EDNS.
   void NoteAcceptedEdns() { edns_refusals_ = 0; }
-  void NoteSilentToEdns(absl::Time now);
+  void NoteSilentToEdns(MonotonicTime now);
   bool KnowsEdns() const { return edns_; }
-  bool LacksEdns(absl::Time now) const { return now < lacks_edns_until_; }
+  bool LacksEdns(MonotonicTime now) const { return now < lacks_edns_until_; }
   void NoteTcpReply();
-  void NoteTcpFailure(absl::Time now);
-  bool LacksTcp(absl::Time now) const { return now < lacks_tcp_until_; }
+  void NoteTcpFailure(MonotonicTime now);
+  bool LacksTcp(MonotonicTime now) const { return now < lacks_tcp_until_; }
   // It repeats questions in other letter case than they were asked in.
   void NoteLosesCase();
   bool LosesCase() const { return loses_case_; }
   CaseSensitivity& case_sensitivity() { return case_sensitivity_; }
   // As CaseSensitivity::NoteDifference, and logs when it returns true.
-  bool NoteCaseDifference(absl::Time now);
+  bool NoteCaseDifference(MonotonicTime now);
   // All of this, for people: "no EDNS", "no TCP", "loses letter case", "case-sensitive".
-  std::vector<std::string> Lacks(absl::Time now) const;
+  std::vector<std::string> Lacks(MonotonicTime now) const;
 
   void NoteLoop(bool looping);
   bool looping() const { return counters_.looping.value() != 0; }
   // Whether it is time to look for a loop again; true once an interval.
-  bool TakeLoopProbe(absl::Time now);
+  bool TakeLoopProbe(MonotonicTime now);
   // The same of what it is asked below one domain alone.
-  void NoteLoopingZone(const Name& zone, absl::Time now);
-  bool LoopsFor(const Name& qname, absl::Time now) const;
-  bool TakeZoneProbe(absl::Time now);
+  void NoteLoopingZone(const Name& zone, MonotonicTime now);
+  bool LoopsFor(const Name& qname, MonotonicTime now) const;
+  bool TakeZoneProbe(MonotonicTime now);
 
   const UpstreamCounters& counters() const { return counters_; }
 
  private:
-  void GoDown(absl::Time now);
+  void GoDown(MonotonicTime now);
 
   const Upstream upstream_;
   int failures_in_row_ = 0;
-  absl::Time probe_at_ = absl::InfinitePast();
-  absl::Time probed_ = absl::InfinitePast();
-  absl::Time last_reply_ = absl::InfinitePast();
+  MonotonicTime probe_at_ = MonotonicTime::InfinitePast();
+  MonotonicTime probed_ = MonotonicTime::InfinitePast();
+  MonotonicTime last_reply_ = MonotonicTime::InfinitePast();
   int64_t round_trip_ns_ = 0;
   absl::Duration usual_ = kUsualUnknown;
   std::optional<UpstreamQuestion> known_question_;
-  absl::Time known_since_ = absl::InfinitePast();
+  MonotonicTime known_since_ = MonotonicTime::InfinitePast();
 
   bool edns_ = false;
   int silences_ = 0;
-  absl::Time lacks_edns_until_ = absl::InfinitePast();
-  absl::Time lacks_tcp_until_ = absl::InfinitePast();
+  MonotonicTime lacks_edns_until_ = MonotonicTime::InfinitePast();
+  MonotonicTime lacks_tcp_until_ = MonotonicTime::InfinitePast();
   int edns_refusals_ = 0;  // In a row.
   int tcp_failures_ = 0;   // In a row.
   bool loses_case_ = false;
   CaseSensitivity case_sensitivity_;
 
-  absl::Time loop_probe_at_ = absl::InfinitePast();
-  absl::Time zone_probe_at_ = absl::InfinitePast();
+  MonotonicTime loop_probe_at_ = MonotonicTime::InfinitePast();
+  MonotonicTime zone_probe_at_ = MonotonicTime::InfinitePast();
   struct LoopingZone {
     Name zone;
-    absl::Time until;
+    MonotonicTime until;
   };
   std::vector<LoopingZone> looping_zones_;
   UpstreamCounters counters_;

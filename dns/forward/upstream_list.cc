@@ -55,7 +55,7 @@ bool UpstreamList::AsksTheSame(const UpstreamList& other, const Name& qname, RrT
                             });
 }
 
-UpstreamPlan UpstreamList::Plan(const Name& qname, RrType qtype, absl::Time now) {
+UpstreamPlan UpstreamList::Plan(const Name& qname, RrType qtype, MonotonicTime now) {
   UpstreamPlan plan;
   for (const UpstreamHandle& upstream : GroupOf(qname, qtype)) {
     if (!upstream->looping() && !upstream->LoopsFor(qname, now)) plan.push_back(upstream);
@@ -68,7 +68,7 @@ UpstreamPlan UpstreamList::Plan(const Name& qname, RrType qtype, absl::Time now)
   return plan;
 }
 
-bool UpstreamList::IsOursAlone(const Name& qname, RrType qtype, absl::Time now) const {
+bool UpstreamList::IsOursAlone(const Name& qname, RrType qtype, MonotonicTime now) const {
   const Group& group = GroupOf(qname, qtype);
   if (group.empty()) {
     const Zone* zone = zones_.Find(qname);
@@ -78,7 +78,7 @@ bool UpstreamList::IsOursAlone(const Name& qname, RrType qtype, absl::Time now) 
       group, [&](const UpstreamHandle& upstream) { return upstream->LoopsFor(qname, now); });
 }
 
-UpstreamHandle UpstreamList::TakeLoopProbe(const Name& qname, RrType qtype, absl::Time now) {
+UpstreamHandle UpstreamList::TakeLoopProbe(const Name& qname, RrType qtype, MonotonicTime now) {
   for (const UpstreamHandle& upstream : GroupOf(qname, qtype)) {
     if (upstream->looping() && upstream->TakeLoopProbe(now)) return upstream;
   }

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "absl/container/inlined_vector.h"
-#include "absl/time/time.h"
 #include "base/random.h"
+#include "base/times.h"
 #include "dns/forward/forward_zone.h"
 #include "dns/forward/upstream.h"
 #include "dns/forward/upstream_health.h"
@@ -41,13 +41,13 @@ class UpstreamList {
 
   // All who may be asked about a name, in the order in which they are believed, without those that
   // lead back to us.
-  UpstreamPlan Plan(const Name& qname, RrType qtype, absl::Time now);
+  UpstreamPlan Plan(const Name& qname, RrType qtype, MonotonicTime now);
   // Whether no plan has anybody because nobody else knows the name: its zone was given no servers,
   // or those there are ask us about it.
-  bool IsOursAlone(const Name& qname, RrType qtype, absl::Time now) const;
+  bool IsOursAlone(const Name& qname, RrType qtype, MonotonicTime now) const;
   // Of those who may be asked about a name, the one that led back to us and is to be probed again
   // now; null if there is none.
-  UpstreamHandle TakeLoopProbe(const Name& qname, RrType qtype, absl::Time now);
+  UpstreamHandle TakeLoopProbe(const Name& qname, RrType qtype, MonotonicTime now);
 
   // Each once, though several zones have it.
   std::span<const UpstreamHandle> all() const { return all_; }

@@ -3,16 +3,14 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/time/clock.h"
 #include "base/check.h"
 #include "base/random.h"
+#include "base/times.h"
 
 namespace pharos::dns {
 
 UvResolver::UvResolver(uv_loop_t* loop, const ResolverOptions& options)
     : loop_(loop),
-      started_(absl::Now()),
-      started_ns_(uv_hrtime()),
       forwarder_(options, [this](MutableOctets target) { random_.Fill(target); }),
       ports_(loop, *this),
       tls_(options.tls),
@@ -23,15 +21,11 @@ UvResolver::UvResolver(uv_loop_t* loop, const ResolverOptions& options)
 
 UvResolver::~UvResolver() { CHECK(closing_ && handles_ == 0); }
 
-absl::Time UvResolver::Now() const {
-  return started_ + absl::Nanoseconds(static_cast<int64_t>(uv_hrtime() - started_ns_));
-}
-
-void UvResolver::Resolve(const UpstreamQuestion& question, absl::Time /*now*/, Done done) {
+void UvResolver::Resolve(const UpstreamQuestion& question, MonotonicTime /*now*/, Done done) {
   Ask(question, std::move(done), false);
 }
 
-void UvResolver::ResolveIfUp(const UpstreamQuestion& question, absl::Time /*now*/, Done done) {
+void UvResolver::ResolveIfUp(const UpstreamQuestion& question, MonotonicTime /*now*/, Done done) {
   Ask(question, std::move(done), true);
 }
 
@@ -42,7 +36,7 @@ void UvResolver::Ask(const UpstreamQuestion& question, Done done, bool if_up) {
   Perform(out);
 }
 
-void UvResolver::AskUpstreams(const UpstreamQuestion& question, absl::Time now, Done done,
+void UvResolver::AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Done done,
                               bool if_up) {
   if (closing_) return done(UpstreamAnswer());
   ForwarderOutput out;
@@ -133,7 +127,7 @@ void UvResolver::EndExchange(uint64_t exchange) {
 }
 
 void UvResolver::SetTimer() {
-  const absl::Time deadline = forwarder_.NextDeadline();
+  const MonotonicTime deadline = forwarder_.NextDeadline();
   // Under load the next deadline moves back with every reply. A timer that fires early costs less
   // than one that is set each time.
   if (deadline >= timer_deadline_) return;
@@ -147,7 +141,8 @@ void UvResolver::SetTimer() {
 }
 
 void UvResolver::OnTimer() {
-  timer_deadline_ = absl::InfiniteFuture();  // It has to be set anew, even for the same deadline.
+  timer_deadline_ =
+      MonotonicTime::InfiniteFuture();  // It has to be set anew, even for the same deadline.
   ForwarderOutput out;
   forwarder_.OnTime(Now(), out);
   Perform(out);

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/time/time.h"
+#include "base/times.h"
 #include "dns/forward/dot_connection.h"
 #include "dns/forward/forwarder.h"
 #include "dns/forward/resolver.h"
@@ -33,10 +33,10 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
 
   bool has_upstreams() const { return forwarder_.has_upstreams(); }
   // Times are read from a clock of our own that no correction of the wall clock makes jump.
-  void Resolve(const UpstreamQuestion& question, absl::Time now, Done done) override;
-  void ResolveIfUp(const UpstreamQuestion& question, absl::Time now, Done done) override;
+  void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
+  void ResolveIfUp(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
   // As Forwarder::AskUpstreams. `now` is from Now().
-  void AskUpstreams(const UpstreamQuestion& question, absl::Time now, Done done, bool if_up);
+  void AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Done done, bool if_up);
   // As Forwarder::WantRenewal.
   void WantRenewal(const UpstreamQuestion& question);
   // From the next question on, as Forwarder::Configure. Connections by TLS that are idle are
@@ -50,7 +50,7 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
   std::span<const UpstreamHandle> upstreams() const { return forwarder_.upstreams(); }
 
   // From any thread: the time that cached answers are kept by.
-  absl::Time Now() const;
+  MonotonicTime Now() const { return MonotonicTime::Now(); }
   const AnswerCache& shared_cache() const { return forwarder_.cache(); }
 
   const DotCounters& dot_counters() const { return dot_counters_; }
@@ -83,9 +83,7 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
 
   uv_loop_t* loop_;
   uv_timer_t timer_;
-  absl::Time timer_deadline_ = absl::InfiniteFuture();  // What the timer is set for.
-  const absl::Time started_;
-  const uint64_t started_ns_;
+  MonotonicTime timer_deadline_ = MonotonicTime::InfiniteFuture();
   SecureRandomBuffer random_;
   Forwarder forwarder_;
   UpstreamPorts ports_;

@@ -166,7 +166,7 @@ class UvResolverTest : public ::testing::Test {
   }
   UpstreamAnswer Resolve(const UpstreamQuestion& question) {
     std::optional<UpstreamAnswer> answer;
-    resolver().Resolve(question, absl::InfinitePast(),
+    resolver().Resolve(question, MonotonicTime::InfinitePast(),
                        [&answer](const UpstreamAnswer& given) { answer = given; });
     RunUntil([&] { return answer.has_value(); });
     return answer.value_or(UpstreamAnswer());
@@ -199,7 +199,7 @@ TEST_F(UvResolverTest, EachQueryHasAPortOfItsOwn) {
   constexpr int kQueries = 50;
   int answered = 0;
   for (int i = 0; i < kQueries; ++i) {
-    resolver().Resolve(Ask(absl::StrFormat("n%d.example.", i)), absl::InfinitePast(),
+    resolver().Resolve(Ask(absl::StrFormat("n%d.example.", i)), MonotonicTime::InfinitePast(),
                        [&answered](const UpstreamAnswer&) { ++answered; });
   }
   RunUntil([&] { return answered == kQueries; });
@@ -256,10 +256,11 @@ TEST_F(UvResolverTest, OneAnswerMayAskTheNextQuestion) {
   int depth = 0;
   std::function<void(const UpstreamAnswer&)> next = [&](const UpstreamAnswer&) {
     if (++depth < 5) {
-      resolver().Resolve(Ask(absl::StrFormat("n%d.example.", depth)), absl::InfinitePast(), next);
+      resolver().Resolve(Ask(absl::StrFormat("n%d.example.", depth)), MonotonicTime::InfinitePast(),
+                         next);
     }
   };
-  resolver().Resolve(kWww, absl::InfinitePast(), next);
+  resolver().Resolve(kWww, MonotonicTime::InfinitePast(), next);
   RunUntil([&] { return depth == 5; });
 }
 
@@ -283,18 +284,19 @@ TEST_F(UvResolverTest, ClosingAnswersWhoeverWaits) {
     ++answered;
   };
   for (int i = 0; i < 10; ++i) {
-    resolver().Resolve(Ask(absl::StrFormat("n%d.example.", i)), absl::InfinitePast(), count);
+    resolver().Resolve(Ask(absl::StrFormat("n%d.example.", i)), MonotonicTime::InfinitePast(),
+                       count);
   }
   resolver_->Close([this] { resolver_.reset(); });
   EXPECT_EQ(answered, 10);
-  resolver_->Resolve(kWww, absl::InfinitePast(), count);
+  resolver_->Resolve(kWww, MonotonicTime::InfinitePast(), count);
   EXPECT_EQ(answered, 11) << "closed: SERVFAIL at once";
   RunUntil([this] { return resolver_ == nullptr; });
 }
 
 TEST_F(UvResolverTest, MayBeClosedByAnAnswer) {
   bool closed = false;
-  resolver().Resolve(kWww, absl::InfinitePast(),
+  resolver().Resolve(kWww, MonotonicTime::InfinitePast(),
                      [&](const UpstreamAnswer&) { resolver_->Close([&] { closed = true; }); });
   RunUntil([&] { return closed; });
   resolver_.reset();

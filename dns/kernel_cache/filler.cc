@@ -191,7 +191,7 @@ std::optional<KernelEntry> KernelFiller::MakeForExternal(const ReadQuery& read,
                                                          uint64_t now_ns) {
   const uint16_t index = KernelTable::VersionIndexOfExternal(read.key.hash);
   const uint64_t version = table_.Version(index);  // Before the answer cache is read.
-  const absl::Time now = cache_.Now();
+  const MonotonicTime now = cache_.Now();
   const CacheEntry* const cached = cache_.cache().FindFresh(read.key, now);
   if (cached == nullptr) return std::nullopt;
   KernelEntry entry;
@@ -207,7 +207,7 @@ std::optional<KernelEntry> KernelFiller::MakeForExternal(const ReadQuery& read,
   } else {
     entry = MakeExternalEntry(read.query.qtype, Octets(reply_).first(bytes));
   }
-  const auto monotonic = [&](absl::Time time) {
+  const auto monotonic = [&](MonotonicTime time) {
     return now_ns + static_cast<uint64_t>(absl::ToInt64Nanoseconds(time - now)) - kClockLagNs;
   };
   entry.head.version_index = index;

@@ -50,7 +50,7 @@ class SharedCacheReader final : public CacheReader {
   }
 
   const AnswerCache& cache() const override { return resolver_->shared_cache(); }
-  absl::Time Now() const override { return resolver_->Now(); }
+  MonotonicTime Now() const override { return resolver_->Now(); }
   void WantRenewal(const UpstreamQuestion& question) override { wanted_.push_back(question); }
   void SendRenewals() {
     if (wanted_.empty()) return;

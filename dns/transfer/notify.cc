@@ -55,15 +55,16 @@ absl::StatusOr<NotifyTarget> NotifyTarget::Parse(std::string_view text,
   return target;
 }
 
-Notifier::Notifier(const Name& zone, const std::vector<NotifyTarget>& targets, uint64_t seed)
-    : zone_(zone), random_(seed) {
+Notifier::Notifier(const Name& zone, const std::vector<NotifyTarget>& targets, const Clock& clock,
+                   uint64_t seed)
+    : zone_(zone), clock_(clock), random_(seed) {
   for (const NotifyTarget& target : targets) {
     Target& added = targets_.emplace_back();
     added.target = target;
   }
 }
 
-void Notifier::Announce(const std::string& soa_rdata, absl::Time now) {
+void Notifier::Announce(const std::string& soa_rdata, MonotonicTime now) {
   soa_rdata_ = soa_rdata;
   // Who has not answered for the one before may just have come up; an answer that is still on its
   // way is about an older zone.
@@ -83,10 +84,10 @@ void Notifier::SetUnused(size_t target, bool unused) {
   Target& changed = targets_[target];
   const bool is_used_again = std::exchange(changed.unused, unused) && !unused;
   if (is_used_again && changed.waiting && !changed.status.accepted)
-    changed.due = absl::InfinitePast();
+    changed.due = MonotonicTime::InfinitePast();
 }
 
-std::vector<Notifier::Outgoing> Notifier::TakeDue(absl::Time now) {
+std::vector<Notifier::Outgoing> Notifier::TakeDue(MonotonicTime now) {
   std::vector<Outgoing> due;
   for (Target& target : targets_) {
     if (target.due > now) continue;
@@ -95,7 +96,7 @@ std::vector<Notifier::Outgoing> Notifier::TakeDue(absl::Time now) {
     target.context.reset();
     if (target.target.key) {
       target.context.emplace(*target.target.key);
-      target.context->Sign(outgoing.message, now);
+      target.context->Sign(outgoing.message, clock_.Now());
     }
     target.status.silent_since = std::min(target.status.silent_since, now);
     target.due = now + (target.unused ? kUnusedNotifyInterval : target.interval);
@@ -106,20 +107,21 @@ std::vector<Notifier::Outgoing> Notifier::TakeDue(absl::Time now) {
   return due;
 }
 
-absl::Time Notifier::next_due() const {
-  absl::Time next = absl::InfiniteFuture();
+MonotonicTime Notifier::next_due() const {
+  MonotonicTime next = MonotonicTime::InfiniteFuture();
   for (const Target& target : targets_) next = std::min(next, target.due);
   return next;
 }
 
-void Notifier::OnMessage(const SocketAddress& from, Octets message, absl::Time now) {
+void Notifier::OnMessage(const SocketAddress& from, Octets message, MonotonicTime now) {
   if (message.size() < kHeaderOctets) return;
   const uint16_t flags = LoadU16(&message[2]);
   if ((flags & kFlagQr) == 0 || (flags & kOpcodeBits) != kNotifyFlags) return;
   for (Target& target : targets_) {
     if (!target.waiting || !(target.target.address == from)) continue;
     if (LoadU16(message.data()) != target.id) continue;
-    std::string refusal = target.context ? WhyNotVerified(*target.context, message, now) : "";
+    std::string refusal =
+        target.context ? WhyNotVerified(*target.context, message, clock_.Now()) : "";
     if (refusal.empty() && RcodeOf(message) != Rcode::kNoError) {
       refusal = DescribeRcode(RcodeOf(message));
     }
@@ -136,7 +138,7 @@ void Notifier::OnMessage(const SocketAddress& from, Octets message, absl::Time n
     target.status = {.accepted = true, .refusal = {}};
     target.id.reset();
     target.waiting = std::exchange(target.repeat, false);
-    target.due = target.waiting ? now + kFirstInterval : absl::InfiniteFuture();
+    target.due = target.waiting ? now + kFirstInterval : MonotonicTime::InfiniteFuture();
   }
 }
 

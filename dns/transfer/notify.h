@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "absl/time/time.h"
+#include "base/clock.h"
 #include "base/ip_address.h"
 #include "base/octets.h"
 #include "base/random.h"
@@ -48,23 +48,24 @@ class Notifier {
   struct Status {
     bool accepted = false;  // Whether its last response did.
     std::string refusal;    // Otherwise, why not.
-    absl::Time refused_since = absl::InfiniteFuture();
-    absl::Time silent_since = absl::InfiniteFuture();
+    MonotonicTime refused_since = MonotonicTime::InfiniteFuture();
+    MonotonicTime silent_since = MonotonicTime::InfiniteFuture();
   };
 
-  Notifier(const Name& zone, const std::vector<NotifyTarget>& targets, uint64_t seed);
+  Notifier(const Name& zone, const std::vector<NotifyTarget>& targets, const Clock& clock,
+           uint64_t seed);
 
   // There is a newer zone; `soa_rdata` is its SOA record's.
-  void Announce(const std::string& soa_rdata, absl::Time now);
+  void Announce(const std::string& soa_rdata, MonotonicTime now);
   // Transfers have failed until now, so each secondary is told once more after it has answered:
   // BIND answers a NOTIFY that comes during a failing transfer, and then waits for its own timer.
   void RepeatOnce();
   // What is to be sent now.
-  std::vector<Outgoing> TakeDue(absl::Time now);
+  std::vector<Outgoing> TakeDue(MonotonicTime now);
   // When something next is; InfiniteFuture while everybody knows.
-  absl::Time next_due() const;
+  MonotonicTime next_due() const;
   // What came from an address; ignored unless it answers what was sent there.
-  void OnMessage(const SocketAddress& from, Octets message, absl::Time now);
+  void OnMessage(const SocketAddress& from, Octets message, MonotonicTime now);
   const Counts& counts() const { return counts_; }
   // `target` is an index of the constructor's list.
   const Status& StatusOf(size_t target) const { return targets_[target].status; }
@@ -80,13 +81,14 @@ class Notifier {
     Status status;
     std::optional<uint16_t> id;  // Of what was sent last, if that is about the newest zone.
     absl::Duration interval;
-    absl::Time due = absl::InfiniteFuture();
+    MonotonicTime due = MonotonicTime::InfiniteFuture();
     std::optional<TsigContext> context;
   };
 
   const Name zone_;
   std::string soa_rdata_;
   std::vector<Target> targets_;
+  const Clock& clock_;  // For the dates in signatures.
   Random random_;
   Counts counts_;
 };

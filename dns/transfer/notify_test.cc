@@ -7,7 +7,8 @@
 namespace pharos::dns {
 namespace {
 
-const absl::Time kNow = absl::FromUnixSeconds(1'700'000'000);
+const ManualClock kNotifyClock;
+const MonotonicTime kNow = kNotifyClock.Monotonic();
 
 class NotifyTest : public testing::Test {
  protected:
@@ -22,7 +23,7 @@ class NotifyTest : public testing::Test {
 
   const SocketAddress one_ = Target("192.0.2.1").address, two_ = Target("192.0.2.2:5353").address;
   Notifier notifier_{
-      *Name::FromText("consul."), {Target("192.0.2.1"), Target("192.0.2.2:5353")}, 1};
+      *Name::FromText("consul."), {Target("192.0.2.1"), Target("192.0.2.2:5353")}, kNotifyClock, 1};
 };
 
 TEST_F(NotifyTest, ReadsTargets) {
@@ -35,7 +36,7 @@ TEST_F(NotifyTest, ReadsTargets) {
 }
 
 TEST_F(NotifyTest, TellsUntilAnswered) {
-  EXPECT_EQ(notifier_.next_due(), absl::InfiniteFuture());
+  EXPECT_EQ(notifier_.next_due(), MonotonicTime::InfiniteFuture());
   notifier_.Announce("soa", kNow);
   std::vector<Notifier::Outgoing> sent = notifier_.TakeDue(kNow);
   ASSERT_EQ(sent.size(), 2U);
@@ -44,7 +45,7 @@ TEST_F(NotifyTest, TellsUntilAnswered) {
   notifier_.OnMessage(one_, Answer(sent[0].message), kNow);
   notifier_.OnMessage(one_, Answer(sent[1].message), kNow);  // Of somebody else.
   EXPECT_EQ(notifier_.next_due(), kNow + absl::Seconds(1));
-  absl::Time now = kNow;
+  MonotonicTime now = kNow;
   for (int i = 0; i < 10; ++i) {
     now = notifier_.next_due();
     sent = notifier_.TakeDue(now);
@@ -53,25 +54,25 @@ TEST_F(NotifyTest, TellsUntilAnswered) {
   }
   EXPECT_EQ(notifier_.next_due(), now + kNotifyIntervalMax) << "it may come back at any time";
   notifier_.OnMessage(two_, Answer(sent[0].message), now);
-  EXPECT_EQ(notifier_.next_due(), absl::InfiniteFuture());
+  EXPECT_EQ(notifier_.next_due(), MonotonicTime::InfiniteFuture());
   EXPECT_EQ(notifier_.counts().answered, 2U);
 }
 
 TEST_F(NotifyTest, AfterFailedTransfersWhoHasAnsweredIsToldOnceMore) {
   notifier_.RepeatOnce();
   notifier_.Announce("soa", kNow);
-  for (const absl::Time now : {kNow, kNow + absl::Seconds(1)}) {
+  for (const MonotonicTime now : {kNow, kNow + absl::Seconds(1)}) {
     const std::vector<Notifier::Outgoing> sent = notifier_.TakeDue(now);
     ASSERT_EQ(sent.size(), 2U);
     for (const Notifier::Outgoing& each : sent)
       notifier_.OnMessage(each.to, Answer(each.message), now);
   }
-  EXPECT_EQ(notifier_.next_due(), absl::InfiniteFuture());
+  EXPECT_EQ(notifier_.next_due(), MonotonicTime::InfiniteFuture());
 }
 
 TEST_F(NotifyTest, WhoWasAwayIsToldOfTheNextChangeAtOnce) {
   notifier_.Announce("soa", kNow);
-  absl::Time now = kNow;
+  MonotonicTime now = kNow;
   for (int i = 0; i < 10; ++i) {
     EXPECT_EQ(notifier_.TakeDue(now).size(), 2U);
     now = notifier_.next_due();
@@ -86,7 +87,7 @@ TEST_F(NotifyTest, WhoWasAwayIsToldOfTheNextChangeAtOnce) {
 TEST_F(NotifyTest, ALateAnswerIsAboutTheOlderZone) {
   notifier_.Announce("soa", kNow);
   const std::vector<Notifier::Outgoing> older = notifier_.TakeDue(kNow);
-  const absl::Time now = kNow + absl::Milliseconds(900);
+  const MonotonicTime now = kNow + absl::Milliseconds(900);
   notifier_.Announce("newer", now);
   notifier_.OnMessage(one_, Answer(older[0].message), now);
   const std::vector<Notifier::Outgoing> newer = notifier_.TakeDue(now);
@@ -94,18 +95,18 @@ TEST_F(NotifyTest, ALateAnswerIsAboutTheOlderZone) {
   notifier_.OnMessage(one_, Answer(older[0].message), now);
   notifier_.OnMessage(two_, Answer(newer[1].message), now);
   EXPECT_EQ(notifier_.counts().answered, 1U);
-  EXPECT_LT(notifier_.next_due(), absl::InfiniteFuture());
+  EXPECT_LT(notifier_.next_due(), MonotonicTime::InfiniteFuture());
 }
 
 TEST_F(NotifyTest, ASignedMessageWantsASignedAnswer) {
   const TsigKey key = *TsigKey::Parse("xfr:c2VjcmV0");
-  Notifier notifier(*Name::FromText("consul."), {Target("192.0.2.1 xfr")}, 1);
+  Notifier notifier(*Name::FromText("consul."), {Target("192.0.2.1 xfr")}, kNotifyClock, 1);
   notifier.Announce("soa", kNow);
   const std::vector<uint8_t> message = notifier.TakeDue(kNow)[0].message;
   const FoundTsig found = FindTsig(message);
   ASSERT_TRUE(found.record);
   TsigContext secondary(key);
-  EXPECT_EQ(secondary.Check(message, *found.record, kNow), TsigError::kNone);
+  EXPECT_EQ(secondary.Check(message, *found.record, kNotifyClock.Now()), TsigError::kNone);
   std::vector<uint8_t> answer(message.begin(),
                               message.begin() + static_cast<ptrdiff_t>(found.record->offset));
   answer[11] = 0;
@@ -118,7 +119,7 @@ TEST_F(NotifyTest, ASignedMessageWantsASignedAnswer) {
   notifier.OnMessage(one_, rejection, kNow);
   EXPECT_EQ(notifier.counts().refused, 2U);
   EXPECT_TRUE(notifier.StatusOf(0).refusal.starts_with("BADKEY"));
-  secondary.Sign(answer, kNow);
+  secondary.Sign(answer, kNotifyClock.Now());
   notifier.OnMessage(one_, answer, kNow);
   EXPECT_EQ(notifier.counts().answered, 1U);
 }

@@ -28,7 +28,7 @@ void RefusedRecords::Postpone(const MarkedRecord& record) {
   Update(record.labels, [&record](Records& records) { records.untried.insert(record); });
 }
 
-void RefusedRecords::OnRefused(const MarkedRecord& record, absl::Time now) {
+void RefusedRecords::OnRefused(const MarkedRecord& record, MonotonicTime now) {
   Update(record.labels, [&](Records& records) {
     records.untried.erase(record);
     const bool is_retry = !records.refused.insert(record).second;
@@ -38,7 +38,7 @@ void RefusedRecords::OnRefused(const MarkedRecord& record, absl::Time now) {
   });
 }
 
-void RefusedRecords::OnAdded(const MarkedRecord& record, absl::Time now) {
+void RefusedRecords::OnAdded(const MarkedRecord& record, MonotonicTime now) {
   if (!HasName(record.labels)) return;
   Update(record.labels, [&](Records& records) {
     if (records.untried.erase(record) > 0 && !records.untried.empty()) records.last_tried = now;
@@ -47,7 +47,7 @@ void RefusedRecords::OnAdded(const MarkedRecord& record, absl::Time now) {
   });
 }
 
-void RefusedRecords::OnRemoved(const MarkedRecord& record, absl::Time now) {
+void RefusedRecords::OnRemoved(const MarkedRecord& record, MonotonicTime now) {
   if (!HasName(record.labels)) return;
   Update(record.labels, [&](Records& records) {
     records.refused.erase(record);
@@ -64,7 +64,7 @@ void RefusedRecords::Erase(const MarkedRecord& record) {
   });
 }
 
-std::optional<MarkedRecord> RefusedRecords::Next(absl::Time now) const {
+std::optional<MarkedRecord> RefusedRecords::Next(MonotonicTime now) const {
   if (next_due() > now) return std::nullopt;
   const Records& records = names_.at(schedule_.begin()->second);
   if (!records.untried.empty()) return *records.untried.begin();
@@ -72,8 +72,8 @@ std::optional<MarkedRecord> RefusedRecords::Next(absl::Time now) const {
   return next != records.refused.end() ? *next : *records.refused.begin();
 }
 
-absl::Time RefusedRecords::next_due() const {
-  return schedule_.empty() ? absl::InfiniteFuture() : schedule_.begin()->first;
+MonotonicTime RefusedRecords::next_due() const {
+  return schedule_.empty() ? MonotonicTime::InfiniteFuture() : schedule_.begin()->first;
 }
 
 }  // namespace pharos::dns

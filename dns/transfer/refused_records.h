@@ -10,7 +10,7 @@
 #include <string>
 #include <utility>
 
-#include "absl/time/time.h"
+#include "base/times.h"
 #include "dns/transfer/update_markers.h"
 
 namespace pharos::dns {
@@ -28,24 +28,24 @@ class RefusedRecords {
 
   // For a record of a name that HasName. It is tried soon, but in an update of its own.
   void Postpone(const MarkedRecord& record);
-  void OnRefused(const MarkedRecord& record, absl::Time now);
-  void OnAdded(const MarkedRecord& record, absl::Time now);
-  void OnRemoved(const MarkedRecord& record, absl::Time now);
+  void OnRefused(const MarkedRecord& record, MonotonicTime now);
+  void OnAdded(const MarkedRecord& record, MonotonicTime now);
+  void OnRemoved(const MarkedRecord& record, MonotonicTime now);
   // The record no longer needs to be written.
   void Erase(const MarkedRecord& record);
 
   // The record to try now; nullopt if none is due.
-  std::optional<MarkedRecord> Next(absl::Time now) const;
-  absl::Time next_due() const;
+  std::optional<MarkedRecord> Next(MonotonicTime now) const;
+  MonotonicTime next_due() const;
 
  private:
   struct Records {
     std::set<MarkedRecord> untried, refused;
     MarkedRecord last_refused;  // Retries take turns, starting after this one.
-    absl::Time last_tried = absl::InfinitePast();
+    MonotonicTime last_tried = MonotonicTime::InfinitePast();
     absl::Duration backoff = absl::ZeroDuration();
 
-    absl::Time due() const { return untried.empty() ? last_tried + backoff : last_tried; }
+    MonotonicTime due() const { return untried.empty() ? last_tried + backoff : last_tried; }
   };
 
   // Calls change(Records&), and updates all that depends on it.
@@ -53,7 +53,7 @@ class RefusedRecords {
   void Update(const std::string& labels, Change change);
 
   std::map<std::string, Records> names_;
-  std::set<std::pair<absl::Time, std::string>> schedule_;
+  std::set<std::pair<MonotonicTime, std::string>> schedule_;
   size_t size_ = 0;
 };
 

@@ -16,16 +16,16 @@ constexpr int64_t kSerialTolerance = 60;
 }  // namespace
 
 Secondaries::Secondaries(const std::vector<Name>& zones, const std::vector<NotifyTarget>& targets,
-                         const ZoneStore& store, uint64_t seed)
-    : zones_(zones), targets_(targets), store_(store), random_(seed) {
+                         const ZoneStore& store, const Clock& clock, uint64_t seed)
+    : zones_(zones), targets_(targets), store_(store), clock_(clock), random_(seed) {
   notifiers_.reserve(zones.size());
   for (size_t zone = 0; zone < zones.size(); ++zone) {
-    notifiers_.emplace_back(zones[zone], targets, random_.Next());
+    notifiers_.emplace_back(zones[zone], targets, clock, random_.Next());
     for (size_t target = 0; target < targets.size(); ++target) copies_.push_back({zone, target});
   }
 }
 
-void Secondaries::Announce(bool is_first, absl::Time now) {
+void Secondaries::Announce(bool is_first, MonotonicTime now) {
   for (size_t zone = 0; zone < zones_.size(); ++zone) {
     const std::shared_ptr<const ZoneVersion> version = store_.Get(zones_[zone]);
     if (is_first) notifiers_[zone].RepeatOnce();
@@ -35,13 +35,13 @@ void Secondaries::Announce(bool is_first, absl::Time now) {
   }
   for (Copy& copy : copies_) {
     if (!IsUnused(copy)) copy.next_poll = std::min(copy.next_poll, now + kPollBehind);
-    if (copy.missing_since != absl::InfiniteFuture()) continue;
+    if (copy.missing_since != MonotonicTime::InfiniteFuture()) continue;
     copy.missing_serial = serial_;
     copy.missing_since = now;
   }
 }
 
-std::vector<Notifier::Outgoing> Secondaries::TakeDue(absl::Time now) {
+std::vector<Notifier::Outgoing> Secondaries::TakeDue(MonotonicTime now) {
   std::vector<Notifier::Outgoing> due;
   for (Notifier& notifier : notifiers_) {
     std::ranges::move(notifier.TakeDue(now), std::back_inserter(due));
@@ -54,26 +54,26 @@ std::vector<Notifier::Outgoing> Secondaries::TakeDue(absl::Time now) {
   return due;
 }
 
-std::vector<uint8_t> Secondaries::MakePoll(Copy& copy, absl::Time now) {
+std::vector<uint8_t> Secondaries::MakePoll(Copy& copy, MonotonicTime now) {
   copy.poll_id = static_cast<uint16_t>(random_.Next());
   const bool has_given_up = now >= copy.poll_error_since + kPollCurrent;
   copy.next_poll = now + (has_given_up || IsUnused(copy) ? kPollCurrent : kPollBehind);
   std::vector<uint8_t> query = MakeRequest(*copy.poll_id, 0, {}, zones_[copy.zone], RrType::kSoa);
   // The key may select a view. The response only leads to a warning, so it is not verified.
   if (const std::optional<TsigKey>& key = targets_[copy.target].key) {
-    TsigContext(*key).Sign(query, now);
+    TsigContext(*key).Sign(query, clock_.Now());
   }
   return query;
 }
 
-absl::Time Secondaries::next_due() const {
-  absl::Time next = absl::InfiniteFuture();
+MonotonicTime Secondaries::next_due() const {
+  MonotonicTime next = MonotonicTime::InfiniteFuture();
   for (const Notifier& notifier : notifiers_) next = std::min(next, notifier.next_due());
   for (const Copy& copy : copies_) next = std::min(next, copy.next_poll);
   return next;
 }
 
-void Secondaries::OnMessage(const SocketAddress& from, Octets message, absl::Time now) {
+void Secondaries::OnMessage(const SocketAddress& from, Octets message, MonotonicTime now) {
   if (message.size() < kHeaderOctets) return;
   for (Notifier& notifier : notifiers_) notifier.OnMessage(from, message, now);
   const uint16_t flags = LoadU16(&message[2]);
@@ -94,14 +94,14 @@ void Secondaries::OnMessage(const SocketAddress& from, Octets message, absl::Tim
       continue;
     }
     copy.poll_error.clear();
-    copy.poll_error_since = absl::InfiniteFuture();
+    copy.poll_error_since = MonotonicTime::InfiniteFuture();
     OnSerial(copy, *serial, now);
-    if (copy.missing_since == absl::InfiniteFuture()) copy.next_poll = now + kPollCurrent;
+    if (copy.missing_since == MonotonicTime::InfiniteFuture()) copy.next_poll = now + kPollCurrent;
   }
   for (const Copy& copy : copies_) notifiers_[copy.zone].SetUnused(copy.target, IsUnused(copy));
 }
 
-void Secondaries::OnPollFailed(Copy& copy, std::string why, absl::Time now) {
+void Secondaries::OnPollFailed(Copy& copy, std::string why, MonotonicTime now) {
   copy.poll_error = std::move(why);
   copy.poll_error_since = std::min(copy.poll_error_since, now);
   copy.serial.reset();
@@ -111,12 +111,12 @@ void Secondaries::OnPollFailed(Copy& copy, std::string why, absl::Time now) {
   if (last.serial == serial_) OnSerial(copy, serial_, now);
 }
 
-void Secondaries::OnSerial(Copy& copy, uint32_t serial, absl::Time now) {
+void Secondaries::OnSerial(Copy& copy, uint32_t serial, MonotonicTime now) {
   copy.serial = serial;
   copy.serial_time = now;
   if (!IsSerialAbove(serial_, serial)) {
-    copy.missing_since = absl::InfiniteFuture();
-  } else if (copy.missing_since == absl::InfiniteFuture() ||
+    copy.missing_since = MonotonicTime::InfiniteFuture();
+  } else if (copy.missing_since == MonotonicTime::InfiniteFuture() ||
              !IsSerialAbove(copy.missing_serial, serial)) {
     copy.missing_serial = serial_;
     copy.missing_since = now;
@@ -141,7 +141,7 @@ Notifier::Counts Secondaries::counts() const {
   return sum;
 }
 
-std::vector<ZoneProblem> Secondaries::Problems(absl::Time now) const {
+std::vector<ZoneProblem> Secondaries::Problems(MonotonicTime now) const {
   std::vector<ZoneProblem> problems;
   for (const Copy& copy : copies_) {
     if (IsUnused(copy)) continue;
@@ -161,18 +161,18 @@ std::vector<ZoneProblem> Secondaries::Problems(absl::Time now) const {
   return problems;
 }
 
-std::optional<ZoneProblem> Secondaries::JudgeSerial(const Copy& copy, absl::Time now) const {
+std::optional<ZoneProblem> Secondaries::JudgeSerial(const Copy& copy, MonotonicTime now) const {
   if (!copy.serial) {
-    const absl::Time since = copy.missing_since == absl::InfiniteFuture()
-                                 ? copy.poll_error_since
-                                 : std::max(copy.poll_error_since, copy.missing_since);
+    const MonotonicTime since = copy.missing_since == MonotonicTime::InfiniteFuture()
+                                    ? copy.poll_error_since
+                                    : std::max(copy.poll_error_since, copy.missing_since);
     if (now < since + kLagMax) return std::nullopt;
     return Describe(copy, ZoneProblem::kUnknown,
                     absl::StrCat("may not have the current zone: ", copy.poll_error, ", and ",
                                  WhyBehind(copy)));
   }
   // The serial number of the next change will include the time that has passed.
-  const int64_t lead = std::max<int64_t>(absl::ToUnixSeconds(now) - serial_unix_s_, 0);
+  const int64_t lead = std::max<int64_t>(absl::ToUnixSeconds(clock_.Now()) - serial_unix_s_, 0);
   if (IsSerialAbove(*copy.serial, serial_ + static_cast<uint32_t>(lead + kSerialTolerance))) {
     return Describe(copy, ZoneProblem::kSerial,
                     absl::StrFormat("has serial %d, which is higher than this agent's %d",

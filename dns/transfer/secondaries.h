@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "absl/time/time.h"
+#include "base/clock.h"
 #include "dns/transfer/notify.h"
 #include "dns/transfer/zone_problem.h"
 #include "dns/transfer/zone_version.h"
@@ -24,43 +24,44 @@ class Secondaries {
 
   // `store` is borrowed. A secondary need not have all of `zones`.
   Secondaries(const std::vector<Name>& zones, const std::vector<NotifyTarget>& targets,
-              const ZoneStore& store, uint64_t seed);
+              const ZoneStore& store, const Clock& clock, uint64_t seed);
 
   // The store has a newer version. `is_first`: it had none (see Notifier::RepeatOnce).
-  void Announce(bool is_first, absl::Time now);
-  std::vector<Notifier::Outgoing> TakeDue(absl::Time now);
-  absl::Time next_due() const;
-  void OnMessage(const SocketAddress& from, Octets message, absl::Time now);
+  void Announce(bool is_first, MonotonicTime now);
+  std::vector<Notifier::Outgoing> TakeDue(MonotonicTime now);
+  MonotonicTime next_due() const;
+  void OnMessage(const SocketAddress& from, Octets message, MonotonicTime now);
 
   Notifier::Counts counts() const;
-  std::vector<ZoneProblem> Problems(absl::Time now) const;
+  std::vector<ZoneProblem> Problems(MonotonicTime now) const;
 
  private:
   // One zone at one secondary.
   struct Copy {
     size_t zone = 0, target = 0;
-    absl::Time next_poll = absl::InfiniteFuture();
+    MonotonicTime next_poll = MonotonicTime::InfiniteFuture();
     std::optional<uint16_t> poll_id = std::nullopt;  // Of the unanswered SOA query.
     std::string poll_error = {};                     // Empty: the last one was answered.
-    absl::Time poll_error_since = absl::InfiniteFuture();
+    MonotonicTime poll_error_since = MonotonicTime::InfiniteFuture();
     std::optional<uint32_t> serial = std::nullopt;  // nullopt: unknown.
-    absl::Time serial_time = absl::InfinitePast();
+    MonotonicTime serial_time = MonotonicTime::InfinitePast();
     uint32_t missing_serial = 0;  // The oldest version that it may lack.
-    absl::Time missing_since = absl::InfiniteFuture();
+    MonotonicTime missing_since = MonotonicTime::InfiniteFuture();
   };
 
-  std::vector<uint8_t> MakePoll(Copy& copy, absl::Time now);
-  void OnPollFailed(Copy& copy, std::string why, absl::Time now);
-  void OnSerial(Copy& copy, uint32_t serial, absl::Time now);
+  std::vector<uint8_t> MakePoll(Copy& copy, MonotonicTime now);
+  void OnPollFailed(Copy& copy, std::string why, MonotonicTime now);
+  void OnSerial(Copy& copy, uint32_t serial, MonotonicTime now);
   // Whether the secondary is configured for another of the zones, and not for this one.
   bool IsUnused(const Copy& copy) const;
-  std::optional<ZoneProblem> JudgeSerial(const Copy& copy, absl::Time now) const;
+  std::optional<ZoneProblem> JudgeSerial(const Copy& copy, MonotonicTime now) const;
   std::string WhyBehind(const Copy& copy) const;
   ZoneProblem Describe(const Copy& copy, std::string_view kind, const std::string& what) const;
 
   const std::vector<Name> zones_;
   const std::vector<NotifyTarget> targets_;
   const ZoneStore& store_;
+  const Clock& clock_;  // For the dates in signatures and serial numbers.
   Random random_;
   std::vector<Notifier> notifiers_;  // By zone.
   std::vector<Copy> copies_;

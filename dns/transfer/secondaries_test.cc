@@ -35,13 +35,13 @@ class SecondariesTest : public testing::Test {
     for (const Name& zone : zones_) {
       auto version = std::make_shared<ZoneVersion>();
       version->serial = serial;
-      version->serial_unix_s = absl::ToUnixSeconds(now_);
+      version->serial_unix_s = absl::ToUnixSeconds(clock_.Now());
       version->zone = zone;
       version->soa_rdata = Soa(serial);
       versions.push_back(std::move(version));
     }
     store_.Publish(std::move(versions));
-    secondaries_.Announce(false, now_);
+    secondaries_.Announce(false, clock_.Monotonic());
   }
 
   void Answer(const std::vector<uint8_t>& request) {
@@ -62,18 +62,19 @@ class SecondariesTest : public testing::Test {
       AppendRecord(response, {}, RrClass::kIn, {RrType::kSoa, 0, Soa(copy.serial)});
       response[7] = 1;
     }
-    secondaries_.OnMessage(target_.address, response, now_);
+    secondaries_.OnMessage(target_.address, response, clock_.Monotonic());
   }
 
   // Returns the problems at the end, each as `KIND: TEXT`.
   std::vector<std::string> Pass(absl::Duration time) {
-    for (const absl::Time end = now_ + time; now_ < end; now_ += absl::Milliseconds(250)) {
-      for (const Notifier::Outgoing& outgoing : secondaries_.TakeDue(now_)) {
+    for (const MonotonicTime end = clock_.Monotonic() + time; clock_.Monotonic() < end;
+         clock_.Advance(absl::Milliseconds(250))) {
+      for (const Notifier::Outgoing& outgoing : secondaries_.TakeDue(clock_.Monotonic())) {
         if (is_up_) Answer(outgoing.message);
       }
     }
     std::vector<std::string> problems;
-    for (const ZoneProblem& problem : secondaries_.Problems(now_)) {
+    for (const ZoneProblem& problem : secondaries_.Problems(clock_.Monotonic())) {
       problems.push_back(std::string(problem.kind) + ": " + problem.text);
     }
     return problems;
@@ -81,9 +82,9 @@ class SecondariesTest : public testing::Test {
 
   const std::vector<Name> zones_ = {*Name::FromText("consul."), *Name::FromText("svc.example.")};
   const NotifyTarget target_ = *NotifyTarget::Parse("192.0.2.1", {});
-  absl::Time now_ = absl::FromUnixSeconds(1'700'000'000);
+  ManualClock clock_;
   ZoneStore store_;
-  Secondaries secondaries_{zones_, {target_}, store_, 1};
+  Secondaries secondaries_{zones_, {target_}, store_, clock_, 1};
   std::map<std::string, Copy> copies_ = {{"svc.example.", {}}};
   Copy& copy_ = copies_["svc.example."];
   std::map<std::string, int> notified_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/times.h"
 #include "dns/transfer/zone_messages.h"
 #include "dns/wire/extended_error.h"
 #include "dns/wire/reply_writer.h"
@@ -107,7 +108,7 @@ TransferAnswer AnswerTransfer(Octets request, const Query& query,
                               const std::shared_ptr<const TransferConfig>& config,
                               const IpAddress& client, Transport transport, const Clock& clock,
                               MutableOctets reply) {
-  const absl::Time now = clock.Now();
+  const WallTime now = clock.Now();
   Verdict verdict = CheckSignature(request, *config, now);
   ZoneStore::Counters& counters = config->store->counters();
   const auto refuse = [&](Rcode rcode, std::string_view text) {
@@ -160,7 +161,7 @@ size_t SignReply(Octets request, const Query& query, const TransferConfig& confi
   if (config.keys.empty() || reply_octets == 0 || LoadU16(&request[10]) <= others) {
     return reply_octets;
   }
-  const absl::Time now = clock.Now();
+  const WallTime now = clock.Now();
   Verdict verdict = CheckSignature(request, config, now);
   if (!verdict.is_signed) return reply_octets;
   if (verdict.error != TsigError::kNone) {

@@ -202,7 +202,7 @@ bool UpdatePlan::AddStepsOfName(const std::string& labels, size_t steps_max, siz
   return true;
 }
 
-void UpdatePlan::AddRetry(absl::Time now, PlannedUpdate& update) {
+void UpdatePlan::AddRetry(MonotonicTime now, PlannedUpdate& update) {
   while (const std::optional<MarkedRecord> record = refused_.Next(now)) {
     if (std::optional<PlannedUpdate::Step> step = StepFor(*record, true)) {
       AddStep(*std::move(step), update);
@@ -212,7 +212,7 @@ void UpdatePlan::AddRetry(absl::Time now, PlannedUpdate& update) {
   }
 }
 
-PlannedUpdate UpdatePlan::Next(size_t steps_max, absl::Time now) {
+PlannedUpdate UpdatePlan::Next(size_t steps_max, MonotonicTime now) {
   PlannedUpdate update;
   if (!is_writing_) return update;
   if (foreign_.size() > 3 * (wanted_.size() + kStepsMax)) foreign_.clear();
@@ -232,7 +232,7 @@ PlannedUpdate UpdatePlan::Next(size_t steps_max, absl::Time now) {
   return update;
 }
 
-void UpdatePlan::OnAccepted(const PlannedUpdate& update, absl::Time now) {
+void UpdatePlan::OnAccepted(const PlannedUpdate& update, MonotonicTime now) {
   for (const RrsetKey& rrset : update.assumed_absent) foreign_.try_emplace(rrset);
   for (const auto& [record, ttl_s, tree] : update.steps) {
     if (ttl_s) {
@@ -247,7 +247,7 @@ void UpdatePlan::OnAccepted(const PlannedUpdate& update, absl::Time now) {
   }
 }
 
-void UpdatePlan::OnRefused(const MarkedRecord& record, absl::Time now) {
+void UpdatePlan::OnRefused(const MarkedRecord& record, MonotonicTime now) {
   refused_.OnRefused(record, now);
 }
 

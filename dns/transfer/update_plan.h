@@ -13,7 +13,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
-#include "absl/time/time.h"
+#include "base/times.h"
 #include "dns/transfer/refused_records.h"
 #include "dns/transfer/update_markers.h"
 #include "dns/transfer/zone_content.h"
@@ -57,9 +57,9 @@ class UpdatePlan {
   bool is_writing() const { return is_writing_; }
 
   // Has no steps if there is nothing to write now.
-  PlannedUpdate Next(size_t steps_max, absl::Time now);
-  void OnAccepted(const PlannedUpdate& update, absl::Time now);
-  void OnRefused(const MarkedRecord& record, absl::Time now);
+  PlannedUpdate Next(size_t steps_max, MonotonicTime now);
+  void OnAccepted(const PlannedUpdate& update, MonotonicTime now);
+  void OnRefused(const MarkedRecord& record, MonotonicTime now);
   // The primary's records in an RRset that is known to exist, or none if it does not.
   void OnRrsetRead(const RrsetKey& rrset, const ZoneRecords& records);
 
@@ -87,7 +87,7 @@ class UpdatePlan {
   // False if the update is full.
   bool AddStepsOfName(const std::string& labels, size_t steps_max, size_t& bytes,
                       PlannedUpdate& update);
-  void AddRetry(absl::Time now, PlannedUpdate& update);
+  void AddRetry(MonotonicTime now, PlannedUpdate& update);
 
   const std::string datacenter_;
   const size_t domain_bytes_;

@@ -46,12 +46,13 @@ std::string WhyNoUpdates(Rcode rcode) {
 }  // namespace
 
 ZoneUpdater::ZoneUpdater(const Name& zone, const Name& domain, const std::string& datacenter,
-                         std::optional<TsigKey> key, uint64_t seed)
+                         std::optional<TsigKey> key, const Clock& clock, uint64_t seed)
     : zone_(zone.Lower()),
       domain_(domain.Lower()),
       domain_labels_(AsText(domain_.wire().first(domain.size() - zone.size()))),
       datacenter_(datacenter),
       key_(std::move(key)),
+      clock_(clock),
       random_(seed),
       plan_(datacenter, domain_labels_.size()) {}
 
@@ -59,7 +60,7 @@ void ZoneUpdater::Forget() {
   plan_.Reset(false);
   requests_.clear();
   pipelines_ = true;
-  not_before_ = absl::InfinitePast();
+  not_before_ = MonotonicTime::InfinitePast();
   retry_ = kRetryInterval;
   steps_max_ = UpdatePlan::kStepsMax;
   trusted_refusals_ = 0;
@@ -71,13 +72,13 @@ void ZoneUpdater::Forget() {
   StartAudit();
 }
 
-absl::Time ZoneUpdater::next_due() const {
-  if (is_waiting()) return absl::InfiniteFuture();
+MonotonicTime ZoneUpdater::next_due() const {
+  if (is_waiting()) return MonotonicTime::InfiniteFuture();
   if (audit_ != Audit::kDone) return not_before_;
   return std::min({next_watch_, next_audit_, plan_.refused().next_due()});
 }
 
-std::vector<std::vector<uint8_t>> ZoneUpdater::TakeMessages(absl::Time now) {
+std::vector<std::vector<uint8_t>> ZoneUpdater::TakeMessages(MonotonicTime now) {
   Messages messages;
   if (is_waiting() || now < not_before_) return messages;
   any_answered_ = false;
@@ -92,7 +93,7 @@ std::vector<std::vector<uint8_t>> ZoneUpdater::TakeMessages(absl::Time now) {
   return messages;
 }
 
-void ZoneUpdater::AddWrites(absl::Time now, Messages& messages) {
+void ZoneUpdater::AddWrites(MonotonicTime now, Messages& messages) {
   if (!plan_.is_writing() || needs_claim_ || wiped_) return;
   if (needs_probe_) return Add({Kind::kProbe}, now, messages);
   const bool tests = !to_test_.empty();
@@ -105,7 +106,7 @@ void ZoneUpdater::AddWrites(absl::Time now, Messages& messages) {
   if (!update_.steps.empty()) Add({Kind::kUpdate}, now, messages);
 }
 
-void ZoneUpdater::AddAudit(absl::Time now, Messages& messages) {
+void ZoneUpdater::AddAudit(MonotonicTime now, Messages& messages) {
   const size_t count_max = pipelines_ ? kQueriesPerConnection : 1;
   switch (audit_) {
     case Audit::kOwner:
@@ -147,7 +148,7 @@ void ZoneUpdater::StartAudit() {
   to_verify_.clear();
 }
 
-void ZoneUpdater::OnOwner(const ZoneRecords& texts, absl::Time now) {
+void ZoneUpdater::OnOwner(const ZoneRecords& texts, MonotonicTime now) {
   std::set<std::string> named;
   for (const ZoneRecord& txt : texts) {
     const std::string text = TextOf(txt);
@@ -188,7 +189,7 @@ void ZoneUpdater::StartVerifying() {
   audit_ = Audit::kRecords;
 }
 
-void ZoneUpdater::Add(Request request, absl::Time now, Messages& messages) {
+void ZoneUpdater::Add(Request request, MonotonicTime now, Messages& messages) {
   uint16_t id = 0;
   do {
     id = static_cast<uint16_t>(random_.Next());
@@ -201,7 +202,7 @@ void ZoneUpdater::Add(Request request, absl::Time now, Messages& messages) {
   } else {
     message = MakeRequest(id, 0, request.rrset.first + domain_labels_, zone_, request.rrset.second);
   }
-  if (key_) request.signer.emplace(*key_).Sign(message, now);
+  if (key_) request.signer.emplace(*key_).Sign(message, clock_.Now());
   requests_.emplace(id, std::move(request));
   messages.push_back(std::move(message));
   last_event_ = now;
@@ -251,7 +252,7 @@ std::vector<uint8_t> ZoneUpdater::MakeUpdate(uint16_t id, const Request& request
   return message;
 }
 
-void ZoneUpdater::OnResponse(Octets response, absl::Time now) {
+void ZoneUpdater::OnResponse(Octets response, MonotonicTime now) {
   if (!is_waiting()) return;
   const bool is_response =
       response.size() >= kHeaderOctets && (LoadU16(&response[2]) & kFlagQr) != 0;
@@ -260,7 +261,7 @@ void ZoneUpdater::OnResponse(Octets response, absl::Time now) {
   const Request request = std::move(requests_.extract(found).mapped());
   any_answered_ = true;
   if (request.signer) {
-    std::string why = WhyNotVerified(*request.signer, response, now);
+    std::string why = WhyNotVerified(*request.signer, response, clock_.Now());
     if (!why.empty()) return Fail("the primary does not accept zone_update.key: " + why, now);
   }
   const absl::Duration took = now - std::exchange(last_event_, now);
@@ -274,7 +275,7 @@ void ZoneUpdater::OnResponse(Octets response, absl::Time now) {
   Fail(absl::StrCat("queries for ", zone_.ToText(), " fail with ", DescribeRcode(rcode)), now);
 }
 
-void ZoneUpdater::OnAnswer(const Request& request, Octets response, absl::Time now) {
+void ZoneUpdater::OnAnswer(const Request& request, Octets response, MonotonicTime now) {
   switch (request.kind) {
     case Kind::kOwner:
       return OnOwner(ReadAnswers(response), now);
@@ -291,7 +292,7 @@ void ZoneUpdater::OnAnswer(const Request& request, Octets response, absl::Time n
   }
 }
 
-void ZoneUpdater::OnUpdateResult(const Request& request, Rcode rcode, absl::Time now) {
+void ZoneUpdater::OnUpdateResult(const Request& request, Rcode rcode, MonotonicTime now) {
   if (request.kind == Kind::kUpdate) return OnWritten(rcode, now);
   if (request.kind == Kind::kTestRrset && rcode == kYxRrset) {
     to_read_.insert(to_test_.extract(request.rrset));
@@ -313,7 +314,7 @@ void ZoneUpdater::OnUpdateResult(const Request& request, Rcode rcode, absl::Time
   }
 }
 
-void ZoneUpdater::OnSerial(std::optional<uint32_t> serial, absl::Time now) {
+void ZoneUpdater::OnSerial(std::optional<uint32_t> serial, MonotonicTime now) {
   if (!serial) return Fail(absl::StrCat(zone_.ToText(), " has no SOA record on the primary"), now);
   retry_ = kRetryInterval;
   failure_.clear();
@@ -327,7 +328,7 @@ void ZoneUpdater::OnSerial(std::optional<uint32_t> serial, absl::Time now) {
   }
 }
 
-void ZoneUpdater::OnWritten(Rcode rcode, absl::Time now) {
+void ZoneUpdater::OnWritten(Rcode rcode, MonotonicTime now) {
   if (rcode == Rcode::kNoError) {
     ++counts_.updates;
     for (const PlannedUpdate::Step& step : update_.steps) {
@@ -348,7 +349,7 @@ void ZoneUpdater::OnWritten(Rcode rcode, absl::Time now) {
   }
 }
 
-void ZoneUpdater::OnRefused(Rcode rcode, absl::Time now) {
+void ZoneUpdater::OnRefused(Rcode rcode, MonotonicTime now) {
   const MarkedRecord& record = update_.steps.front().record;
   if (update_.steps.size() > 1 || !plan_.refused().HasName(record.labels)) {
     needs_probe_ = trusted_refusals_ == 0;
@@ -369,7 +370,7 @@ void ZoneUpdater::OnRefused(Rcode rcode, absl::Time now) {
   plan_.OnRefused(record, now);
 }
 
-void ZoneUpdater::OnFailure(std::string why, absl::Time now) {
+void ZoneUpdater::OnFailure(std::string why, MonotonicTime now) {
   if (!is_waiting()) return;
   if (!any_answered_ && requests_.size() == 1) return Fail(std::move(why), now);
   // Some servers limit the requests on one connection. Those without a response are sent again.
@@ -377,7 +378,7 @@ void ZoneUpdater::OnFailure(std::string why, absl::Time now) {
   requests_.clear();
 }
 
-void ZoneUpdater::Fail(std::string why, absl::Time now) {
+void ZoneUpdater::Fail(std::string why, MonotonicTime now) {
   failure_ = std::move(why);
   ++counts_.failures;
   const absl::Duration retry = retry_;

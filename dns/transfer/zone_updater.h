@@ -18,7 +18,7 @@
 #include <string>
 #include <vector>
 
-#include "absl/time/time.h"
+#include "base/clock.h"
 #include "base/octets.h"
 #include "base/random.h"
 #include "dns/transfer/update_plan.h"
@@ -52,7 +52,7 @@ class ZoneUpdater {
 
   // `domain` is at or below `zone`; `datacenter` is in lower case.
   ZoneUpdater(const Name& zone, const Name& domain, const std::string& datacenter,
-              std::optional<TsigKey> key, uint64_t seed);
+              std::optional<TsigKey> key, const Clock& clock, uint64_t seed);
   ZoneUpdater(const ZoneUpdater&) = delete;
   ZoneUpdater& operator=(const ZoneUpdater&) = delete;
 
@@ -63,14 +63,14 @@ class ZoneUpdater {
 
   // The messages to send on one new TCP connection; none while there is nothing to do or
   // is_waiting().
-  std::vector<std::vector<uint8_t>> TakeMessages(absl::Time now);
+  std::vector<std::vector<uint8_t>> TakeMessages(MonotonicTime now);
   bool is_waiting() const { return !requests_.empty(); }
   // When to call TakeMessages again, unless something happens before.
-  absl::Time next_due() const;
+  MonotonicTime next_due() const;
   // Responses may come in any order.
-  void OnResponse(Octets response, absl::Time now);
+  void OnResponse(Octets response, MonotonicTime now);
   // The connection failed, closed or timed out.
-  void OnFailure(std::string why, absl::Time now);
+  void OnFailure(std::string why, MonotonicTime now);
 
   const Counts& counts() const { return counts_; }
   // Why the last attempt failed; empty once one has succeeded.
@@ -106,26 +106,27 @@ class ZoneUpdater {
   using Messages = std::vector<std::vector<uint8_t>>;
 
   static bool IsUpdate(Kind kind) { return kind <= Kind::kClaim; }
-  void AddWrites(absl::Time now, Messages& messages);
-  void AddAudit(absl::Time now, Messages& messages);
-  void Add(Request request, absl::Time now, Messages& messages);
+  void AddWrites(MonotonicTime now, Messages& messages);
+  void AddAudit(MonotonicTime now, Messages& messages);
+  void Add(Request request, MonotonicTime now, Messages& messages);
   std::vector<uint8_t> MakeUpdate(uint16_t id, const Request& request);
   void StartAudit();
   void AfterMarkers();
   void StartVerifying();
 
-  void OnAnswer(const Request& request, Octets response, absl::Time now);
-  void OnUpdateResult(const Request& request, Rcode rcode, absl::Time now);
-  void OnOwner(const ZoneRecords& texts, absl::Time now);
-  void OnSerial(std::optional<uint32_t> serial, absl::Time now);
-  void OnWritten(Rcode rcode, absl::Time now);
-  void OnRefused(Rcode rcode, absl::Time now);
-  void Fail(std::string why, absl::Time now);
+  void OnAnswer(const Request& request, Octets response, MonotonicTime now);
+  void OnUpdateResult(const Request& request, Rcode rcode, MonotonicTime now);
+  void OnOwner(const ZoneRecords& texts, MonotonicTime now);
+  void OnSerial(std::optional<uint32_t> serial, MonotonicTime now);
+  void OnWritten(Rcode rcode, MonotonicTime now);
+  void OnRefused(Rcode rcode, MonotonicTime now);
+  void Fail(std::string why, MonotonicTime now);
 
   const Name zone_, domain_;
   const std::string domain_labels_;  // Of the domain below the zone.
   const std::string datacenter_;
   const std::optional<TsigKey> key_;
+  const Clock& clock_;  // For the dates in signatures.
   Random random_;
   UpdatePlan plan_;
   std::string owner_;
@@ -133,7 +134,7 @@ class ZoneUpdater {
   std::map<uint16_t, Request> requests_;  // Unanswered, by ID.
   bool any_answered_ = false;             // On this connection.
   bool pipelines_ = true;
-  absl::Time not_before_ = absl::InfinitePast();
+  MonotonicTime not_before_ = MonotonicTime::InfinitePast();
   absl::Duration retry_ = kRetryInterval;
 
   PlannedUpdate update_;                      // The last one sent.
@@ -148,11 +149,11 @@ class ZoneUpdater {
   std::optional<RrsetKey> verified_to_;  // nullopt: the end has been reached.
   std::set<RrsetKey> to_verify_;
   absl::Duration audit_time_;  // Spent waiting for this audit's responses.
-  absl::Time last_event_;      // When the last request was sent or answered.
-  absl::Time next_audit_ = absl::InfiniteFuture();
-  absl::Time earliest_repair_ = absl::InfinitePast();
-  absl::Time handover_ends_ = absl::InfinitePast();
-  absl::Time next_watch_ = absl::InfinitePast();
+  MonotonicTime last_event_;   // When the last request was sent or answered.
+  MonotonicTime next_audit_ = MonotonicTime::InfiniteFuture();
+  MonotonicTime earliest_repair_ = MonotonicTime::InfinitePast();
+  MonotonicTime handover_ends_ = MonotonicTime::InfinitePast();
+  MonotonicTime next_watch_ = MonotonicTime::InfinitePast();
   std::optional<uint32_t> serial_;  // nullopt: not read since the last update.
 
   Counts counts_;

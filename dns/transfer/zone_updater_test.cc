@@ -161,7 +161,7 @@ class ZoneUpdaterTest : public testing::Test {
     return Names(many);
   }
   void Pass(ZoneUpdater& updater, absl::Duration time) {
-    const absl::Time end = now_ + time;
+    const MonotonicTime end = now_ + time;
     while (now_ < end) {
       now_ = std::max(std::min(updater.next_due(), end), now_ + absl::Milliseconds(1));
       Run(updater);
@@ -174,8 +174,9 @@ class ZoneUpdaterTest : public testing::Test {
   Primary primary_;
   bool cut_off_ = false;
   size_t responses_max_ = SIZE_MAX;  // On one connection.
-  absl::Time now_ = absl::FromUnixSeconds(1'700'000'000);
-  ZoneUpdater updater_{zone_, domain_, "dc1", std::nullopt, 1};
+  const ManualClock clock_;
+  MonotonicTime now_ = clock_.Monotonic();
+  ZoneUpdater updater_{zone_, domain_, "dc1", std::nullopt, clock_, 1};
 };
 
 TEST_F(ZoneUpdaterTest, WritesWhatIsWantedAndLeavesTheRest) {
@@ -199,7 +200,7 @@ TEST_F(ZoneUpdaterTest, ARecordThatSomebodyElseWroteFirstOutlivesTheInstance) {
   const std::vector<OwnedRecords> web = Names({{"web", 1}, {"web", 2}});
   updater_.Change({.removed = {}, .added = web});
   Run(updater_);
-  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, 2);
+  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, clock_, 2);
   next.Change({.removed = {}, .added = web});
   Run(next);
   EXPECT_EQ(primary_.Addresses().size(), 2U);
@@ -242,7 +243,7 @@ TEST_F(ZoneUpdaterTest, AnotherServerGoesOnWhereOneStopped) {
   updater_.Change({.removed = {}, .added = Names({{"old", 1}, {"kept", 2}})});
   Run(updater_);
   primary_.records.insert({"mail.example.com.", RrType::kA, "...."});
-  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, 2);
+  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, clock_, 2);
   next.Change({.removed = {}, .added = Names({{"kept", 2}, {"new", 3}})});
   Run(next);
   EXPECT_THAT(primary_.Addresses(), ElementsAre("kept.svc.example.com. 2", "mail.example.com. 46",
@@ -302,7 +303,7 @@ TEST_F(ZoneUpdaterTest, WhatWasRefusedIsTriedAgainWhileOtherNamesChangeAllTheTim
   Run(updater_);
   primary_.refused.clear();
   const std::vector<OwnedRecords> db = Names({{"db", 2}});
-  for (const absl::Time end = now_ + 2 * ZoneUpdater::kAuditInterval; now_ < end;) {
+  for (const MonotonicTime end = now_ + 2 * ZoneUpdater::kAuditInterval; now_ < end;) {
     updater_.Change({.removed = {}, .added = db});
     Pass(updater_, absl::Seconds(1));
     updater_.Change({.removed = db, .added = {}});
@@ -355,7 +356,7 @@ TEST_F(ZoneUpdaterTest, AChangeGoesBeforeTheFirstFillAndBeforeAnAudit) {
 TEST_F(ZoneUpdaterTest, ARestartTakesFewRoundTrips) {
   updater_.Change({.removed = {}, .added = ManyNames(2001)});
   Run(updater_);
-  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, 2);
+  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, clock_, 2);
   next.Change({.removed = {}, .added = ManyNames(2000)});
   EXPECT_LE(CountExchangesUntilGone(next, "n2000.svc.example.com. 1"), 12);
 }
@@ -364,7 +365,7 @@ TEST_F(ZoneUpdaterTest, WorksWithAPrimaryThatAnswersOneRequestPerConnection) {
   responses_max_ = 1;
   updater_.Change({.removed = {}, .added = ManyNames(40)});
   Run(updater_);
-  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, 2);
+  ZoneUpdater next(zone_, domain_, "dc1", std::nullopt, clock_, 2);
   next.Change({.removed = {}, .added = ManyNames(30)});
   Run(next);
   EXPECT_EQ(primary_.Addresses().size(), 30U);
@@ -411,7 +412,7 @@ class TwoDatacentersTest : public ZoneUpdaterTest {
     EXPECT_THAT(primary_.records, Contains(owner_record_));
   }
 
-  ZoneUpdater second_{zone_, domain_, "dc2", std::nullopt, 2};
+  ZoneUpdater second_{zone_, domain_, "dc2", std::nullopt, clock_, 2};
 };
 
 TEST_F(TwoDatacentersTest, EachWritesItsOwnNamesAlsoAfterTheZoneWasEmptied) {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/times.h"
 
 namespace pharos::dns {
 namespace {
@@ -161,9 +162,9 @@ void UdpListener::OnReadable() {
     const Backlog::Turn turn{since_last, kBatch * kBatchesPerTurn,
                              ReadMemory(SK_MEMINFO_RMEM_ALLOC)};
     overload_.OnQueue(turn.queued_octets, queue_bytes_max_, began_ms);
-    StampArrivals(backlog_.OnFullTurn(turn, absl::Now()));
+    StampArrivals(backlog_.OnFullTurn(turn, WallTime::Now()));
   } else if (stamping_) {
-    StampArrivals(backlog_.OnEmptied(absl::Now()));
+    StampArrivals(backlog_.OnEmptied(WallTime::Now()));
   }
 }
 
@@ -208,7 +209,7 @@ int UdpListener::ReceiveBatch() {
 }
 
 void UdpListener::HandleBatch(int count) {
-  const absl::Time now = stamping_ ? absl::Now() : absl::InfinitePast();
+  const absl::Time now = stamping_ ? WallTime::Now() : absl::InfinitePast();
   for (size_t i = 0; i < static_cast<size_t>(count); ++i) {
     messages_[i] = Octets(requests_[i].octets).first(received_[i].msg_len);
   }

@@ -134,7 +134,7 @@ peer::v1::HttpRequest Api::MakeForwarded(const Request& request,
 
 void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter,
                   std::optional<Retry> retry) {
-  const absl::Time sent = context_.clock.Now();
+  const MonotonicTime sent = context_.clock.Monotonic();
   constexpr absl::Duration kRetryDelay = absl::Milliseconds(200);
   const bool is_own = datacenter == context_.defaults.datacenter;
   const bool of_keys = IsKeyPath(exchange->request().path);
@@ -143,7 +143,7 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
   const auto take = [=, this](absl::StatusOr<peer::v1::HttpResponse> response) {
     const Request& request = exchange->request();
     if (!response.ok()) {
-      const absl::Time now = context_.clock.Now();
+      const MonotonicTime now = context_.clock.Monotonic();
       const Retry next = retry.value_or(Retry{sent, now + context_.keys.hold});
       if (of_keys && is_own && now < next.until &&
           cluster::MayBeSentAgain(request.method_name, request.path, response.status())) {
@@ -242,7 +242,7 @@ absl::Status Api::Admit(Exchange& exchange, const Right& right) {
       *Published<registry::Snapshot>::ReadGuard(context_.catalog.published()));
   if (!known.ok()) {
     const std::string& peer = request.peer;
-    if (!failed_logins_.Add(peer.substr(0, peer.rfind(':')), context_.clock.Now())) {
+    if (!failed_logins_.Add(peer.substr(0, peer.rfind(':')), context_.clock.Monotonic())) {
       return absl::ResourceExhaustedError(
           "Too many requests with unknown tokens from this address; try again later");
     }

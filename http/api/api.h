@@ -134,7 +134,7 @@ class Api : public ThreadHandler {
   void RouteNow(const std::shared_ptr<Exchange>& exchange);
   // For a request about keys, which is sent again while no server can be reached.
   struct Retry {
-    absl::Time first_sent, until;
+    MonotonicTime first_sent, until;
   };
   void Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter,
                std::optional<Retry> retry);

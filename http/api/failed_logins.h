@@ -5,7 +5,7 @@
 #include <string>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/time/time.h"
+#include "base/times.h"
 
 namespace pharos::http {
 
@@ -18,7 +18,7 @@ class FailedLogins {
   static constexpr size_t kClientsMax = 4096;
 
   // Notes a failure. False: there were too many, and the next one is to wait.
-  bool Add(const std::string& client, absl::Time now) {
+  bool Add(const std::string& client, MonotonicTime now) {
     if (clients_.size() >= kClientsMax && !clients_.contains(client)) clients_.clear();
     Client& its =
         clients_.try_emplace(client, Client{.left = kAtOnceMax, .seen = now}).first->second;
@@ -32,7 +32,7 @@ class FailedLogins {
  private:
   struct Client {
     double left;
-    absl::Time seen;
+    MonotonicTime seen;
   };
   absl::flat_hash_map<std::string, Client> clients_;  // By IP address.
 };

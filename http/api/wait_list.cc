@@ -8,7 +8,8 @@ uint64_t WaitList::Add(Exchange& exchange, absl::Duration wait) {
   constexpr int kJitterPart = 16;
   const auto jitter_ms =
       static_cast<uint32_t>(std::max<int64_t>(absl::ToInt64Milliseconds(wait) / kJitterPart, 1));
-  const absl::Time deadline = clock_.Now() + wait + absl::Milliseconds(random_.Below(jitter_ms));
+  const MonotonicTime deadline =
+      clock_.Monotonic() + wait + absl::Milliseconds(random_.Below(jitter_ms));
   const uint64_t id = next_id_++;
   exchange.OnGone([this, id] {
     if (Remove(id)) events_.gone(id);
@@ -29,12 +30,12 @@ bool WaitList::Remove(uint64_t id) {
 
 void WaitList::SetTimer() {
   if (by_deadline_.empty()) return;
-  const absl::Duration left = by_deadline_.begin()->first - clock_.Now();
+  const absl::Duration left = by_deadline_.begin()->first - clock_.Monotonic();
   timer_.Once(std::max(left, absl::ZeroDuration()), [this] { Expire(); });
 }
 
 void WaitList::Expire() {
-  const absl::Time now = clock_.Now();
+  const MonotonicTime now = clock_.Monotonic();
   std::vector<uint64_t> expired;
   while (!by_deadline_.empty() && by_deadline_.begin()->first <= now) {
     Remove(expired.emplace_back(by_deadline_.begin()->second));

@@ -46,8 +46,8 @@ class WaitList {
   const Events events_;
   LoopTimer timer_;
   uint64_t next_id_ = 0;
-  absl::flat_hash_map<uint64_t, absl::Time> deadlines_;
-  std::set<std::pair<absl::Time, uint64_t>> by_deadline_;
+  absl::flat_hash_map<uint64_t, MonotonicTime> deadlines_;
+  std::set<std::pair<MonotonicTime, uint64_t>> by_deadline_;
 };
 
 }  // namespace pharos::http

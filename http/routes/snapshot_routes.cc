@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/blob.h"
+#include "base/times.h"
 #include "cluster/server_admin.h"
 #include "http/api/api.h"
 #include "http/json/shapes.h"
@@ -18,7 +19,7 @@ namespace {
 using Shared = std::shared_ptr<Exchange>;
 
 SnapshotInfo InfoOf(const cluster::ConsensusStatus& status, uint64_t index) {
-  SnapshotInfo info{.index = index, .term = status.term, .time = absl::Now(), .servers = {}};
+  SnapshotInfo info{.index = index, .term = status.term, .time = WallTime::Now(), .servers = {}};
   for (const cluster::AutopilotServer& server : status.autopilot.servers) {
     info.servers.push_back({.id = server.server.node_id(),
                             .address = server.server.address(),

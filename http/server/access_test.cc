@@ -44,7 +44,7 @@ TEST(Access, TellsOfWhatItLeftOutOnceAndOnlyATokensHolder) {
 
 TEST(FailedLogins, LetAClientTryOnlySoOften) {
   FailedLogins logins;
-  const absl::Time now = absl::FromUnixSeconds(1'000'000);
+  const MonotonicTime now = MonotonicTime::Now();
   for (int i = 0; i < static_cast<int>(FailedLogins::kAtOnceMax); ++i) {
     ASSERT_TRUE(logins.Add("10.0.0.1", now));
   }

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/times.h"
 
 namespace pharos::http {
 namespace {
@@ -220,7 +221,7 @@ size_t EndpointGroupOf(std::string_view path) {
 }
 
 const std::string& ServerThread::Date() {
-  const absl::Time now = absl::Now();
+  const WallTime now = WallTime::Now();
   const int64_t now_s = absl::ToUnixSeconds(now);
   if (now_s != date_s_) {
     date_s_ = now_s;

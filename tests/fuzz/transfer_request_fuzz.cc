@@ -14,7 +14,8 @@ using namespace pharos::dns;  // NOLINT(google-build-using-namespace): as well.
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   static const TsigKey key = *TsigKey::Parse("xfr:c2VjcmV0");
-  static const absl::Time now = absl::FromUnixSeconds(1'700'000'000);
+  const ManualClock clock;
+  const MonotonicTime now = clock.Monotonic();
   const Octets message(data, size);
   ReadIxfrSerial(message);
   ReadSerial(message);
@@ -23,9 +24,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (found.record) {
     CHECK(found.record->offset < size);
     // A good signature by chance would be news.
-    CHECK(TsigContext(key).Check(message, *found.record, now) != TsigError::kNone);
+    CHECK(TsigContext(key).Check(message, *found.record, clock.Now()) != TsigError::kNone);
   }
-  Notifier notifier(*Name::FromText("consul."), {*NotifyTarget::Parse("192.0.2.1 xfr", {key})}, 1);
+  Notifier notifier(*Name::FromText("consul."), {*NotifyTarget::Parse("192.0.2.1 xfr", {key})},
+                    clock, 1);
   notifier.Announce("soa", now);
   notifier.TakeDue(now);
   notifier.OnMessage(*ParseSocketAddress("192.0.2.1:53", 53), message, now);

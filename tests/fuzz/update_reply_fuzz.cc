@@ -18,9 +18,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     CHECK(MarkedRecord::FromMarker(marked->ToMarker()) == marked);
   }
   if (size < 13) return 0;
-  absl::Time now = absl::FromUnixSeconds(1'700'000'000);
+  const ManualClock clock;
+  MonotonicTime now = clock.Monotonic();
   ZoneUpdater updater(*Name::FromText("example."), *Name::FromText("svc.example."), "dc1",
-                      std::nullopt, 1);
+                      std::nullopt, clock, 1);
   updater.Change({.removed = {},
                   .added = {{std::string("\3web", 4), std::make_shared<const ZoneRecords>(
                                                           ZoneRecords{{RrType::kA, 0, "abcd"}})}}});

@@ -82,7 +82,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     WriteAndReadBack(query, answer, kPlainUdpOctetsMax);
 
     AnswerCache cache(size_t{1} << 20);
-    const absl::Time now = absl::FromUnixSeconds(1'700'000'000);
+    const pharos::MonotonicTime now = pharos::MonotonicTime() + absl::Seconds(1'700'000'000);
     cache.Insert(question, answer, now);
     UpstreamAnswer cached;
     if (cache.Find(question, now, cached) != CacheResult::kHit) continue;

@@ -30,29 +30,29 @@ struct SwimSim::Node : SwimDelegate {
   std::string WhyNotAdmitted(const Alive&) override { return {}; }
   std::string WhyNotMerged(std::span<const NodeState>) override { return {}; }
   bool IsSameNode(const SwimNode&, const Alive&) override { return false; }
-  void OnJoin(const SwimNode& node, absl::Time now) override {
+  void OnJoin(const SwimNode& node, MonotonicTime now) override {
     if (swim != nullptr) sim.events_.push_back({SimEvent::Kind::kJoin, now, index, node.name});
   }
-  void OnUpdate(const SwimNode&, absl::Time) override {}
-  void OnLeave(const SwimNode& node, absl::Time now) override {
+  void OnUpdate(const SwimNode&, MonotonicTime) override {}
+  void OnLeave(const SwimNode& node, MonotonicTime now) override {
     sim.events_.push_back({SimEvent::Kind::kLeave, now, index, node.name});
   }
   void OnForgotten(const std::string&) override {}
-  void OnConflict(const SwimNode&, const Alive&, absl::Time) override {}
-  void OnUserMessage(Octets, absl::Time) override {}
+  void OnConflict(const SwimNode&, const Alive&, MonotonicTime) override {}
+  void OnUserMessage(Octets, MonotonicTime) override {}
   std::string LocalState(bool) override { return {}; }
-  void MergeRemoteState(Octets, bool, absl::Time) override {}
+  void MergeRemoteState(Octets, bool, MonotonicTime) override {}
   std::string AckPayload() override { return {}; }
   void OnRoundTrip(const SwimNode&, absl::Duration, std::string_view) override {}
   void TakeBroadcasts(size_t, std::vector<std::string>&) override {}
-  void OnExchanged(uint64_t, const absl::Status&, absl::Time) override {}
+  void OnExchanged(uint64_t, const absl::Status&, MonotonicTime) override {}
 
   SwimSim& sim;
   size_t index;
   std::unique_ptr<Swim> swim;  // Null while it does not run.
   uint64_t life = 0;           // Counts its starts.
   bool stalled = false;
-  absl::Time tick_at = absl::InfiniteFuture();
+  MonotonicTime tick_at = MonotonicTime::InfiniteFuture();
   std::vector<std::function<void(Swim&)>> waiting;  // Inputs that came while it was stalled.
 };
 
@@ -70,7 +70,7 @@ SwimSim::~SwimSim() = default;
 void SwimSim::Start(size_t node) {
   Node& started = *nodes_[node];
   ++started.life;
-  started.tick_at = absl::InfiniteFuture();
+  started.tick_at = MonotonicTime::InfiniteFuture();
   started.swim = std::make_unique<Swim>(SwimOptions{.name = NameOf(node),
                                                     .address = AddressOf(node),
                                                     .meta = {},
@@ -80,7 +80,7 @@ void SwimSim::Start(size_t node) {
   Flush(node);
 }
 
-void SwimSim::At(absl::Time time, std::function<void()> run) {
+void SwimSim::At(MonotonicTime time, std::function<void()> run) {
   actions_.push({time, next_order_++, std::move(run)});
 }
 
@@ -98,13 +98,13 @@ void SwimSim::Flush(size_t node) {
 
 void SwimSim::ScheduleTick(size_t node) {
   Node& ticked = *nodes_[node];
-  const absl::Time due = std::max(now_, ticked.swim->next_deadline());
+  const MonotonicTime due = std::max(now_, ticked.swim->next_deadline());
   if (due >= ticked.tick_at) return;
   ticked.tick_at = due;
   At(due, [this, node, due, life = ticked.life] {
     Node& at = *nodes_[node];
     if (at.life != life || at.tick_at != due) return;
-    at.tick_at = absl::InfiniteFuture();
+    at.tick_at = MonotonicTime::InfiniteFuture();
     if (at.swim == nullptr || at.stalled) return;
     at.swim->Tick(now_);
     Flush(node);
@@ -168,7 +168,7 @@ void SwimSim::Connect(size_t from, const Dial& dial) {
 }
 
 void SwimSim::RunFor(absl::Duration duration) {
-  const absl::Time end = now_ + duration;
+  const MonotonicTime end = now_ + duration;
   while (!actions_.empty() && actions_.top().time <= end) {
     const Action action = actions_.top();
     actions_.pop();
@@ -179,7 +179,7 @@ void SwimSim::RunFor(absl::Duration duration) {
 }
 
 bool SwimSim::RunUntil(const std::function<bool()>& done, absl::Duration at_most) {
-  const absl::Time end = now_ + at_most;
+  const MonotonicTime end = now_ + at_most;
   while (now_ < end) {
     if (done()) return true;
     RunFor(absl::Milliseconds(50));

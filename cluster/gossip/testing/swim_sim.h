@@ -11,8 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "base/random.h"
+#include "base/times.h"
 #include "cluster/gossip/swim.h"
 
 namespace pharos::gossip {
@@ -28,7 +28,7 @@ struct SimOptions {
 // What a node told the layer above.
 struct SimEvent {
   enum class Kind { kJoin, kLeave } kind;
-  absl::Time time;
+  MonotonicTime time;
   size_t observer;
   std::string about;
 };
@@ -60,7 +60,7 @@ class SwimSim {
 
   Swim& swim(size_t node);
   bool running(size_t node) const;
-  absl::Time now() const { return now_; }
+  MonotonicTime now() const { return now_; }
   const std::vector<SimEvent>& events() const { return events_; }
   // What `observer` thinks of `about`; nullopt if it does not know it.
   std::optional<NodeStatus> Status(size_t observer, size_t about);
@@ -73,7 +73,7 @@ class SwimSim {
  private:
   struct Node;
   struct Action {
-    absl::Time time;
+    MonotonicTime time;
     uint64_t order;
     std::function<void()> run;
   };
@@ -84,7 +84,7 @@ class SwimSim {
   };
 
   void Start(size_t node);
-  void At(absl::Time time, std::function<void()> run);
+  void At(MonotonicTime time, std::function<void()> run);
   void Flush(size_t node);
   void ScheduleTick(size_t node);
   void Deliver(size_t to, const std::function<void(Swim&)>& input);
@@ -94,7 +94,7 @@ class SwimSim {
 
   SimOptions options_;
   Random random_;
-  absl::Time now_ = absl::UnixEpoch();
+  MonotonicTime now_ = MonotonicTime();
   uint64_t next_order_ = 0;
   std::priority_queue<Action, std::vector<Action>, Later> actions_;
   std::vector<std::unique_ptr<Node>> nodes_;

@@ -1,0 +1,63 @@
+"""Timeouts do not depend on the wall clock, which a time service may step by hours."""
+import concurrent.futures
+import email.utils
+import glob
+import pathlib
+import time
+import unittest
+
+from tests import support
+from tests.support import SERVER, Cluster, namespace, until
+
+HOUR = 3600
+
+
+class ClockSteps(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster())
+        self.offset = pathlib.Path(self.cluster.folder, "offset")
+        self.offset.write_text("+0")
+        self.server = self.start("server", "127.0.0.2", **SERVER)
+        until(lambda: self.server.get("catalog/service/consul"), "it has registered itself")
+
+    def start(self, name, address, **config):
+        agent = self.cluster.add(name, address, **config)
+        library, = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+        agent.env = {"LD_PRELOAD": library, "FAKETIME_TIMESTAMP_FILE": str(self.offset), "FAKETIME_NO_CACHE": "1",
+                     "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+        return agent.start()
+
+    def step(self, agent, seconds):
+        self.offset.with_suffix(".new").write_text(f"{seconds:+}")
+        self.offset.with_suffix(".new").rename(self.offset)
+
+        def ahead():
+            return email.utils.parsedate_to_datetime(agent.ask("GET", "agent/services").headers["date"]).timestamp() - time.time()
+        until(lambda: abs(ahead() - seconds) < 60, "its clock is stepped")
+
+    def test_a_blocking_query_waits_as_long_as_it_asked(self):
+        for seconds in -2 * HOUR, 2 * HOUR:
+            with self.subTest(seconds=seconds), concurrent.futures.ThreadPoolExecutor(2) as pool:
+                def wait(duration):
+                    index, began = self.server.ask("GET", "catalog/service/none").index, time.monotonic()
+                    self.server.get(f"catalog/service/none?index={index}&wait={duration}s", seconds=30)
+                    return time.monotonic() - began
+                waits = [pool.submit(wait, duration) for duration in (3, 6)]
+                until(lambda: self.server.metric("pharos_http_blocking_queries") == 2, "both wait")
+                self.step(self.server, seconds)
+                self.assertGreater(waits[0].result(), 2.9)
+                self.assertGreater(waits[1].result(), 5.9)
+
+    def test_a_replica_does_not_expire_early(self):
+        client = self.start("client", "127.0.0.3", retry_join=["127.0.0.2"], dns_config={"max_stale": "1h"})
+        self.server.register("web", "192.0.2.1")
+        until(lambda: client.addresses("web.service.consul"), "the client answers")
+        self.server.kill()
+        self.step(client, 2 * HOUR)
+        until(lambda: "The catalog is stale" in client.log(), "it notices the loss", 60)
+        self.assertEqual(client.addresses("web.service.consul"), ["192.0.2.1"])
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    support.main()
