@@ -39,10 +39,13 @@ void StateLimitWatch::Tick(RaftNode& node) {
   limit.Measure(node.engine().last_applied(), node.engine().last_index());
   const uint64_t percent = 100 * limit.bytes() / limit.bytes_max();
   is_warning_ = percent >= (is_warning_ ? kWarnDownToPercent : kWarnFromPercent);
+  if (!is_warning_) refused_before_ = limit.refused();
+  const bool refuses = percent >= 100 || limit.refused() > refused_before_;
   ReportTrouble("agent.server", kStateNearlyFull,
                 is_warning_ ? absl::ResourceExhaustedError(absl::StrFormat(
-                                  "it takes %d of %d bytes (%d%% of limits.state_max_bytes)",
-                                  limit.bytes(), limit.bytes_max(), percent))
+                                  "it takes %d of %d bytes (%d%% of limits.state_max_bytes)%s",
+                                  limit.bytes(), limit.bytes_max(), percent,
+                                  refuses ? "; writes that do not fit are refused" : ""))
                             : absl::OkStatus(),
                 LogLevel::kWarn);
 }

@@ -27,6 +27,7 @@ class StateLimitWatch {
   const uint64_t configured_bytes_;
   uint64_t read_memory_at_ms_ = 0;
   bool is_warning_ = false;
+  uint64_t refused_before_ = 0;  // When the warning began.
 };
 
 }  // namespace pharos::cluster

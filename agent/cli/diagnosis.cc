@@ -327,6 +327,21 @@ std::string MoveRaftAside(const Evidence& seen) {
       seen.data_dir.empty() ? "/var/lib/pharos" : ShellWord(seen.data_dir));
 }
 
+std::string FixForStoppedServer(const Evidence& seen, const std::string& what,
+                                const std::string& error) {
+  if (absl::StrContains(error, "raft recover")) {
+    return absl::StrFormat(
+        "systemctl stop pharos && pharos operator raft recover -data-dir %s -yes && "
+        "systemctl start pharos  # loses the changes after the damage",
+        ShellWord(seen.data_dir));
+  }
+  if (absl::StrContains(what, "recovered") || absl::StrContains(what, "damaged")) {
+    return MoveRaftAside(seen) +
+           "  # only if other servers or a snapshot have the data: see the recovery guide";
+  }
+  return absl::StrFormat("df -h %s; journalctl -u pharos -n 20", ShellWord(seen.data_dir));
+}
+
 void JudgeCluster(const Evidence& seen, Findings& findings) {
   if (!seen.other_clusters.empty()) {
     findings.push_back(
@@ -569,14 +584,10 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
                           "ip -brief address; pharos reload -restart"});
     }
     if (!StopsServer(trouble.path)) continue;
-    findings.push_back(
-        {true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
-         "This server cannot store changes. Nothing can be registered unless the "
-         "other servers form a quorum.",
-         absl::StrContains(trouble.path, "recovered") || absl::StrContains(trouble.path, "damaged")
-             ? MoveRaftAside(seen) +
-                   "  # only if the other servers have the right data: see the recovery guide"
-             : absl::StrFormat("df -h %s; journalctl -u pharos -n 20", ShellWord(seen.data_dir))});
+    findings.push_back({true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
+                        "This server cannot store changes. Nothing can be registered unless the "
+                        "other servers form a quorum.",
+                        FixForStoppedServer(seen, trouble.path, trouble.error)});
   }
   if (!down) JudgeBootstrap(seen, findings);
   JudgeMachine(seen, down, findings);

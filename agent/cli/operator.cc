@@ -10,6 +10,7 @@
 #include "agent/data_dir.h"
 #include "agent/node_id.h"
 #include "base/file_owner.h"
+#include "base/go_duration.h"
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "cluster/raft/data_directory.h"
@@ -156,10 +157,13 @@ absl::StatusOr<int> ShowState(const ApiClient& client, const ParsedFlags& parsed
       {"Name", "ID", "Address", "Status", "Healthy", "Last Contact", "Last Index"}};
   const json servers = value.value("Servers", json::object());
   for (const auto& [id, server] : servers.items()) {
-    rows.push_back({server.value("Name", ""), id, server.value("Address", ""),
-                    server.value("Status", ""), server.value("Healthy", false) ? "true" : "false",
-                    server.value("LastContact", ""),
-                    absl::StrFormat("%d", server.value("LastIndex", uint64_t{0}))});
+    const std::string contact = server.value("LastContact", "");
+    // Only a leader hears from the other servers.
+    const bool is_known = contact != FormatGoDuration(absl::InfiniteDuration());
+    rows.push_back(
+        {server.value("Name", ""), id, server.value("Address", ""), server.value("Status", ""),
+         server.value("Healthy", false) ? "true" : "false", is_known ? contact : "unknown",
+         is_known ? absl::StrFormat("%d", server.value("LastIndex", uint64_t{0})) : "unknown"});
   }
   PrintTable(rows, out);
   for (const std::string& problem : value.value("Problems", std::vector<std::string>())) {

@@ -356,7 +356,6 @@ void LocalAgent::ReplaceDamagedCheck(const std::string& file_name) {
   CheckDefinition check;
   check.id = "damaged-check:" + file_name.substr(0, 8);
   check.name = "Damaged check";
-  check.notes = "The stored definition of this check was damaged. Register it again";
   check.ttl = absl::Minutes(1);
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
@@ -368,15 +367,16 @@ void LocalAgent::ReplaceDamagedCheck(const std::string& file_name) {
       }
     }
   }
+  check.notes = "The stored definition of this check was damaged. Register it again";
+  if (Store::FileName(check.id) != file_name) {
+    check.notes += ", and then remove this one: PUT /v1/agent/check/deregister/" + check.id;
+  }
   const bool has_owner = check.service_id.empty() || state_.FindService(check.service_id);
   if (!has_owner || state_.checks.contains(check.id)) return;
-  PHAROS_LOG(kError, "agent",
-             "Check \"%s\" replaces a damaged one and is critical. Register the check again, or "
-             "deregister this one",
-             check.id);
+  PHAROS_LOG(kError, "agent", "Check \"%s\" is critical: %s", check.id, check.notes);
   absl::Status stored = store_.Put(Kept::kCheck, check.id, http::CheckDefinitionJson(check));
   if (stored.ok() && Store::FileName(check.id) != file_name) {
-    stored = store_.File(Kept::kCheck, file_name).Remove();
+    stored = store_.RemoveFile(Kept::kCheck, file_name);
   }
   LogLeft("Damaged check", file_name, stored);
   AddCheck(check, Source::kApi);

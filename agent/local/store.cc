@@ -96,8 +96,16 @@ DataFile Store::TtlFile(const std::string& id) const {
            .restore_if_missing = true}};
 }
 
+void Store::ReportLoss(Kept kept, const std::string& name, const absl::Status& status) {
+  ReportTrouble("agent",
+                absl::StrFormat("Cannot load the registration in %s/%s", FolderOf(kept), name),
+                status);
+}
+
 absl::Status Store::Put(Kept kept, const std::string& id, std::string_view body) {
-  absl::Status put = File(kept, FileName(id)).Write(Encode(id, body));
+  const std::string name = FileName(id);
+  absl::Status put = File(kept, name).Write(Encode(id, body));
+  if (put.ok()) ReportLoss(kept, name, put);
   if (kept != Kept::kLease) {
     ReportTrouble("agent", "The last registration was rejected because it could not be stored",
                   put);
@@ -105,8 +113,9 @@ absl::Status Store::Put(Kept kept, const std::string& id, std::string_view body)
   return put;
 }
 
-absl::Status Store::Remove(Kept kept, const std::string& id) {
-  return File(kept, FileName(id)).Remove();
+absl::Status Store::RemoveFile(Kept kept, const std::string& name) {
+  ReportLoss(kept, name, absl::OkStatus());
+  return File(kept, name).Remove();
 }
 
 std::optional<KeptRegistration> Store::Find(Kept kept, const std::string& id) const {
@@ -121,9 +130,10 @@ std::vector<KeptRegistration> Store::Load(Kept kept, std::set<std::string>* dama
     if (std::optional<KeptRegistration> registration = Decode(text.value_or(""))) {
       found.push_back(*std::move(registration));
     } else if (!absl::IsNotFound(text.status())) {
-      PHAROS_LOG(kError, "agent",
-                 "Cannot load a stored registration: %s. Register it again, or remove the file",
-                 text.status().message());
+      ReportLoss(
+          kept, name,
+          absl::DataLossError(absl::StrFormat(
+              "%s. Register it again, or remove the file and restart", text.status().message())));
       if (damaged != nullptr) damaged->insert(name);
     }
   }

@@ -37,7 +37,8 @@ class Store {
 
   // Durable when it returns, but for leases.
   absl::Status Put(Kept kept, const std::string& id, std::string_view body);
-  absl::Status Remove(Kept kept, const std::string& id);
+  absl::Status Remove(Kept kept, const std::string& id) { return RemoveFile(kept, FileName(id)); }
+  absl::Status RemoveFile(Kept kept, const std::string& name);
   // nullopt: none is kept, or it cannot be read.
   std::optional<KeptRegistration> Find(Kept kept, const std::string& id) const;
   // Everything of a kind, by id. Files that are damaged beyond repair are logged and left where
@@ -54,6 +55,9 @@ class Store {
   std::optional<KeptTtl> LoadTtl(const std::string& id) const;
 
  private:
+  // Shown by `pharos status` until the registration is replaced or removed.
+  static void ReportLoss(Kept kept, const std::string& name, const absl::Status& status);
+
   DataFile TtlFile(const std::string& id) const;
 
   std::string data_dir_;

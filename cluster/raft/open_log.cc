@@ -41,15 +41,16 @@ absl::Status Recover(DataDirectory& directory, const peer::v1::Server& self, Fou
 
 // With what is intact, the server answers DNS at once, and the leader has less to send.
 absl::Status Rejoin(DataDirectory& directory, FoundLog found) {
-  PHAROS_LOG(
-      kError, "agent.raft",
-      "The Raft log is damaged: %s. This server rejoins as a new member and fetches the rest "
-      "from the leader. The damaged files are kept in %s. Check this machine's disk. "
-      "If no leader appears, see \"Lost quorum\" in docs/guides/recovery.md",
-      found.damage, directory.old_log_path());
   LogState& state = found.state;
   state.vote.voted_for = 0;
   if (state.snapshot != nullptr && state.snapshot->configuration.empty()) state = {};
+  PHAROS_LOG(kError, "agent.raft",
+             "The Raft log is damaged: %s. This server keeps it up to last_log_index=%d, rejoins "
+             "as a new member "
+             "and fetches the rest from the leader. The damaged files are kept in %s. Check this "
+             "machine's disk. "
+             "If no leader appears, see \"Lost quorum\" in docs/guides/recovery.md",
+             found.damage, state.last_index, directory.old_log_path());
   RETURN_IF_ERROR(directory.RenewRaftId());
   return ReplaceLog(directory, std::move(state));
 }

@@ -89,6 +89,9 @@ class DamagedFiles(unittest.TestCase):
         self.expect(client, web=[], alive=[], **{f"start-{self.starts}": [ADDRESS]})
         client.http.put("agent/check/pass/alive")
         self.expect(client, alive=[ADDRESS])
+        self.assertIn("Cannot load the registration in services/", client.cli("status", one_line=True)[1])
+        client.register("web", ADDRESS)
+        self.assertNotIn("Cannot load the registration in services/", client.cli("status", one_line=True)[1])
 
     def test_an_unknown_damaged_check_fails_the_node_until_it_is_deregistered(self):
         data = self.fill(self.server)

@@ -105,6 +105,7 @@ class StateLimit(unittest.TestCase):
         self.assertIn(WARNING, leader.cli("doctor", one_line=True)[1])
         self.assertGreater(leader.metric("pharos_state_bytes"), 0.8 * LIMIT)
         until(lambda: leader.metric("pharos_state_refused_writes_total") >= 27, "the refusals are counted")
+        until(lambda: "are refused" in leader.cli("status", one_line=True)[1], "status tells of them")
 
         # The agent keeps a service of its files, and so has something that does not fit from here on.
         client.configure(service={"name": "late", "address": "192.0.2.2", "tags": ["t" * 500] * 20})
