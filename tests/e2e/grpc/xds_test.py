@@ -188,9 +188,7 @@ class ByHand(XdsTest):
         sent.set()
         admin = stubs.AdminStub(self.channel)
         request = pb.GetMetricsRequest(prefix="pharos_grpc_xds_nacks_total")
-        deadline = time.monotonic() + 60
-        while admin.GetMetrics(request).metrics[0].value < 1:
-            self.assertLess(time.monotonic(), deadline)
+        until(lambda: admin.GetMetrics(request).metrics[0].value >= 1, "the refusal is counted", 60)
         self.assertIn("not for me", self.agent.log())
         call.cancel()
 
