@@ -29,14 +29,16 @@ class Disk:
 
     def cut_power(self, agents):
         """Kills the agents, and loses all that they have not synced."""
+        running = [agent for agent in agents if agent.process is not None]
+        # First, because an fsync that the shutdown interrupts can report success.
+        for agent in running:
+            agent.process.kill()
         root = os.open(self.path, os.O_RDONLY)
         fcntl.ioctl(root, EXT4_IOC_SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
         os.close(root)
-        for agent in agents:
-            if agent.process is not None:
-                agent.process.kill()
-                agent.process.wait()
-                agent.process = None
+        for agent in running:
+            agent.process.wait()
+            agent.process = None
         subprocess.run(["umount", self.path], check=True)
         self.__enter__()
 
