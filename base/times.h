@@ -70,8 +70,8 @@ class WallTime : public absl::Time {
   // For arithmetic with dates, such as the days that a certificate has left.
   absl::Time date() const { return *this; }
 
-  void operator+=(absl::Duration) = delete;
-  void operator-=(absl::Duration) = delete;
+  void operator+=(absl::Duration) = delete;  // NOLINT(bugprone-derived-method-shadowing-*)
+  void operator-=(absl::Duration) = delete;  // NOLINT(bugprone-derived-method-shadowing-*)
 };
 
 void operator+(WallTime, absl::Duration) = delete;

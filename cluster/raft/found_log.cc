@@ -17,13 +17,13 @@ void LogParts::NoteLoss(std::string what) {
   if (loss_.empty()) loss_ = std::move(what);
 }
 
-void LogParts::NoteDamage(uint64_t index, std::string what) {
-  damaged_.try_emplace(index, std::move(what));
+void LogParts::NoteDamage(uint64_t index, const std::string& what) {
+  damaged_.try_emplace(index, what);
 }
 
 absl::Status LogParts::OfferSnapshot(const std::string& path, RaftSnapshot snapshot) {
   if (snapshot_ != nullptr) return absl::OkStatus();
-  const absl::Status status = [&] {
+  absl::Status status = [&] {
     ASSIGN_OR_RETURN(snapshot.image, Blob::Open(path));
     return VerifyImageFile(*snapshot.image);
   }();

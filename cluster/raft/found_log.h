@@ -28,7 +28,7 @@ class LogParts {
   // Something that the server may have acknowledged is gone.
   void NoteLoss(std::string what);
   // The entry at `index` is unreadable. That is a loss unless the snapshot includes it.
-  void NoteDamage(uint64_t index, std::string what);
+  void NoteDamage(uint64_t index, const std::string& what);
   // Takes the file as the snapshot if it is intact and no other was taken. An error is not damage.
   absl::Status OfferSnapshot(const std::string& path, RaftSnapshot snapshot);
   FoundLog Assemble() &&;

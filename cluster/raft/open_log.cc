@@ -24,7 +24,8 @@ bool KnowsOtherServers(const DataDirectory& directory, const peer::v1::Server& s
   });
 }
 
-absl::Status Recover(DataDirectory& directory, const peer::v1::Server& self, FoundLog found) {
+absl::Status Recover(DataDirectory& directory, const peer::v1::Server& self,
+                     const FoundLog& found) {
   absl::StatusOr<LogState> recovered =
       RecoverLog(found.state, self, directory.cluster_id(), directory.path());
   RETURN_IF_ERROR(ExplainDamage(directory, recovered.status()));
@@ -70,7 +71,7 @@ absl::Status RefuseToStart(const DataDirectory& directory, const FoundLog& found
 
 // Writes a new log from the one that cannot be used as it is.
 absl::Status Rewrite(DataDirectory& directory, const peer::v1::Server& self, FoundLog found) {
-  if (directory.is_recovering()) return Recover(directory, self, std::move(found));
+  if (directory.is_recovering()) return Recover(directory, self, found);
   if (!found.is_complete) {
     return KnowsOtherServers(directory, self) ? Rejoin(directory, std::move(found))
                                               : RefuseToStart(directory, found);

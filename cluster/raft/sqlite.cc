@@ -51,7 +51,7 @@ absl::Status Sqlite::Run(const char* sql, std::initializer_list<Value> parameter
         bytes != nullptr
             ? sqlite3_bind_blob64(statement, position, bytes->data(), bytes->size(), nullptr)
             : sqlite3_bind_int64(statement, position,
-                                 static_cast<int64_t>(std::get<uint64_t>(value)))));
+                                 static_cast<int64_t>(*std::get_if<uint64_t>(&value)))));
   }
   int code = errno = 0;
   while ((code = sqlite3_step(statement)) == SQLITE_ROW) {

@@ -41,8 +41,10 @@ await test('services come a hundred at a time, what fails first', async () => {
   await page.screenshot({ path: `${pictures}/large-services.png` });
   const filter = page.getByRole('searchbox', { name: /Name, or tag/ });
   await filter.fill('svc-4999');
+  await page.waitForURL(/filter=svc-4999/);
   await waitForRows(1);
   await filter.fill('');
+  await page.waitForURL((url) => !url.href.includes('svc-4999'));
   await waitForRows(100);
   await page.getByRole('button', { name: 'Next page' }).click();
   await page.getByText('101 to 200 of').waitFor();

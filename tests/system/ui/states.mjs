@@ -215,7 +215,7 @@ async function allGoStale(name, { paths = Object.values(pages), dc = 'dc1', secr
       await tab.getByRole('alert').filter({ hasText: notice }).filter({ hasText: /Showing data from \d/ }).waitFor(patience);
       await tab.locator('main.old').waitFor();
       assert.doesNotMatch(await text(tab), /, live|<html|\d{6}h/, paths[i]);
-      const colours = await tab.locator('main .mark').evaluateAll((marks) => new Set(marks.map((mark) => getComputedStyle(mark).color)).size);
+      const colours = await tab.locator('main .mark').evaluateAll((marks) => new Set(marks.filter((mark) => mark.isConnected).map((mark) => getComputedStyle(mark).color)).size);
       assert.ok(colours <= 1, `${paths[i]} is all grey`);
     }
     await inspect(tabs[0], name);
