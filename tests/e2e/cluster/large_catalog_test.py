@@ -99,7 +99,9 @@ class LargeCatalog(unittest.TestCase):
             register(server, number)
             until(lambda: client.addresses(f"pod-{number}.web.service.consul"), "the change arrives")
             client.stop()
-        self.assertEqual((image.stat().st_ino, image.stat().st_mtime), (written.st_ino, written.st_mtime))
+        self.assertEqual(image.stat().st_ino, written.st_ino)
+        # The time is that of its last confirmation, converted from the monotonic clock.
+        self.assertAlmostEqual(image.stat().st_mtime, written.st_mtime, delta=0.5)
         server.kill()
         client.start()
         for number in 0, 100, 101:

@@ -13,6 +13,8 @@ from tests.support.kernel_cache import KernelCacheTest
 
 STEPS = int(os.environ.get("PHAROS_TEST_STEPS", "200"))
 SERVICES, NODES, WWW = ["a", "b", "c"], ["n1", "n2", "n3"], "www.example.com"
+# Threads take a change of ACLs one after the other, so with several, the sockets would differ among themselves.
+DNS_CONFIG = {"kernel_cache": ["lo"], "threads": 1}
 DNS_TOKEN = "5ec5ec5e-0000-4000-8000-0000000000bb"
 QUERIES = [wire.query(f"{prefix}{service}.service.consul", qtype, edns=wire.opt())
            for prefix, service, qtype in itertools.product(["", "x."], SERVICES, ["A", "AAAA", "SRV"])]
@@ -33,7 +35,7 @@ class Changes(KernelCacheTest):
         self.chance = random.Random(seed)
         self.recursor = self.enterContext(upstream.Upstream())
         self.cluster = self.enterContext(support.Cluster())
-        shared = {"dns_config": {"kernel_cache": ["lo"]}, "recursors": [self.recursor.address]}
+        shared = {"dns_config": DNS_CONFIG, "recursors": [self.recursor.address]}
         self.server = secured.start_server(
             self.cluster, acl=secured.deny(initial_management=secured.MANAGER, dns=DNS_TOKEN), **shared)
         self.policy = secured.must(self.server, "PUT", "acl/policy", {"Name": "dns", "Rules": secured.READS})["ID"]
@@ -76,7 +78,7 @@ class Changes(KernelCacheTest):
     def reload(self):
         chance = self.chance
         self.assertEqual(secured.reload(chance.choice([self.server, self.client]), dns_config={
-            "kernel_cache": ["lo"], "only_passing": chance.random() < 0.5, "service_ttl": {"*": f"{chance.randrange(3)}s"},
+            **DNS_CONFIG, "only_passing": chance.random() < 0.5, "service_ttl": {"*": f"{chance.randrange(3)}s"},
             "profile": chance.choice(["consul", "standard"]), "rebind_protection": chance.random() < 0.3,
             "allow_recursion": [chance.choice(["127.0.0.0/8", "127.0.0.0/8", "10.0.0.0/8"])]})[0], 200)
 
