@@ -131,11 +131,17 @@ subdir('net')
 subdir('proto')
 subdir('client')
 subdir('registry')
+subdir('acl')
 subdir('kv')
 subdir('dns')
 subdir('cluster')
 subdir('http')
 subdir('rpc')
+subdir('config')
+agent_needs = [base, net_http, discover, proto, login, dns, xdp, cluster, http, rpc, config, grpc, json, ldns, nghttp2,
+               openssl, prometheus, re2]
+# The program is linked in agent/, from the libraries of both folders.
+subdir('cli')
 subdir('agent')
 subdir('examples/grpc-service')
 subdir('bench')

@@ -9,10 +9,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "agent/acl/acl_replication.h"
-#include "agent/acl/verifiers.h"
+#include "acl/login/verifiers.h"
 #include "agent/api/agent_api.h"
-#include "agent/config/load.h"
 #include "agent/listen/certificates.h"
 #include "agent/listen/dns_listener.h"
 #include "agent/listen/network_watch.h"
@@ -23,6 +21,7 @@
 #include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"
 #include "agent/role/role.h"
+#include "agent/tokens/acl_replication.h"
 #include "agent/watches.h"
 #include "agent/web_interface.h"
 #include "base/clock.h"
@@ -30,7 +29,8 @@
 #include "base/ip_address.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
+#include "config/load.h"
 #include "http/api/api.h"
 #include "http/server/server.h"
 #include "rpc/server.h"
@@ -137,7 +137,7 @@ class Agent {
   std::unique_ptr<acl::AccessControl> access_;
   http::CacheMarks cache_marks_;
   UserEvents events_;
-  Verifiers verifiers_{clock_};
+  acl::Verifiers verifiers_{clock_};
   // Of the thread `checks`: how often it was found wanting, one time after the other.
   int out_of_standing_ = 0;
   std::unique_ptr<Metrics> metrics_;

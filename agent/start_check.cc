@@ -15,8 +15,8 @@
 #include "agent/local/registration.h"
 #include "agent/role/cluster_setup.h"
 #include "base/status_macros.h"
-#include "base/tls_context.h"
 #include "cluster/peer/peer_tls.h"
+#include "net/tls/tls_context.h"
 
 namespace pharos::agent {
 

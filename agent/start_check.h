@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "agent/config/config.h"
+#include "config/config.h"
 
 namespace pharos::agent {
 

@@ -12,8 +12,8 @@
 #include "absl/strings/str_format.h"
 #include "agent/checks/command.h"
 #include "base/log.h"
-#include "net/http_transfer.h"
-#include "net/url.h"
+#include "net/http/http_transfer.h"
+#include "net/http/url.h"
 
 namespace pharos::agent {
 namespace {

@@ -7,13 +7,13 @@
 #include <vector>
 
 #include "agent/checks/children.h"
-#include "agent/config/watch.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
-#include "base/tls_client.h"
+#include "config/watch.h"
 #include "http/api/api.h"
 #include "http/server/server.h"
-#include "net/curl_multi.h"
+#include "net/http/curl_multi.h"
+#include "net/tls/tls_client.h"
 
 namespace pharos::agent {
 

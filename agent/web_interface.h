@@ -10,14 +10,14 @@
 #include <vector>
 
 #include "agent/api/agent_api.h"
-#include "agent/config/config.h"
-#include "agent/config/ui_settings.h"
 #include "agent/listen/dns_cache.h"
 #include "agent/metrics/asked_names.h"
 #include "agent/metrics/metrics.h"
 #include "base/clock.h"
 #include "base/mutex.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
+#include "config/config.h"
+#include "config/ui_settings.h"
 #include "http/ui/pages.h"
 #include "http/ui/routes.h"
 

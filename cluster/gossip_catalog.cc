@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/log.h"
-#include "cluster/gossip_tags.h"
+#include "cluster/members/gossip_tags.h"
 #include "registry/records.h"
 
 namespace pharos::cluster {

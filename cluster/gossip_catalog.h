@@ -13,9 +13,9 @@
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/times.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "cluster/gossip/serf.h"
-#include "cluster/node_claims.h"
+#include "cluster/members/node_claims.h"
 #include "registry/snapshot.h"
 
 namespace pharos::cluster {

@@ -4,7 +4,7 @@
 
 #include "absl/status/status.h"
 #include "base/clock.h"
-#include "cluster/server_catalog.h"
+#include "cluster/catalog/server_catalog.h"
 
 namespace pharos::cluster {
 

@@ -14,7 +14,7 @@ fast_path_lib = static_library('fast_path',
   cpp_args: dns_args,
   override_options: one_unit + query_path,
   include_directories: source_root,
-  dependencies: [base, proto, registry])
+  dependencies: [base, proto, registry, acl])
 
 dns_lib = static_library('dns',
   'answer/alias.cc',
@@ -92,8 +92,8 @@ dns_lib = static_library('dns',
   # GCC inlines less in a large unit, which adds up to 8 % to the instructions of a query.
   override_options: cpp.get_id() == 'gcc' ? ['unity=on', 'unity_size=8'] : one_unit,
   include_directories: source_root,
-  dependencies: [base, fstrm, openssl, proto, registry])
-dns = declare_dependency(link_with: [fast_path_lib, dns_lib], dependencies: [base, registry])
+  dependencies: [base, net, fstrm, openssl, proto, registry, acl])
+dns = declare_dependency(link_with: [fast_path_lib, dns_lib], dependencies: [base, net, registry, acl])
 
 if get_option('xdp')
   libbpf = dependency('libbpf', version: '>= 1.1', include_type: 'system')

@@ -14,17 +14,17 @@ Entry::Entry(const Fields& fields)
       create_index_(fields.create_index),
       modify_index_(fields.modify_index) {}
 
-registry::Ref<const Entry> Entry::Make(const Fields& fields) {
+Ref<const Entry> Entry::Make(const Fields& fields) {
   char* const memory = static_cast<char*>(::operator new(
       sizeof(Entry) + fields.key.size() + fields.session.size() + fields.value.size()));
   char* at = memory + sizeof(Entry);
   for (const std::string_view text : {fields.key, fields.session, fields.value}) {
     at = std::ranges::copy(text, at).out;
   }
-  return registry::Ref<const Entry>(new (memory) Entry(fields));
+  return Ref<const Entry>(new (memory) Entry(fields));
 }
 
-registry::Ref<const Entry> Entry::Make(const v1::Entry& message) { return Make(FieldsOf(message)); }
+Ref<const Entry> Entry::Make(const v1::Entry& message) { return Make(FieldsOf(message)); }
 
 void Entry::CopyTo(v1::Entry& message, bool with_value) const {
   message.set_key(key().data(), key_size_);

@@ -5,12 +5,12 @@
 #include <cstdint>
 #include <string_view>
 
+#include "base/ref.h"
 #include "proto/kv.pb.h"
-#include "registry/ref.h"
 
 namespace pharos::kv {
 
-class Entry : public registry::RefCounted {
+class Entry : public RefCounted {
  public:
   struct Fields {
     std::string_view key;
@@ -22,8 +22,8 @@ class Entry : public registry::RefCounted {
     uint64_t modify_index = 0;
   };
 
-  static registry::Ref<const Entry> Make(const Fields& fields);
-  static registry::Ref<const Entry> Make(const v1::Entry& message);
+  static Ref<const Entry> Make(const Fields& fields);
+  static Ref<const Entry> Make(const v1::Entry& message);
   static void operator delete(void* memory) { ::operator delete(memory); }
   Entry(const Entry&) = delete;
   Entry& operator=(const Entry&) = delete;

@@ -1,17 +1,17 @@
-// Entries sorted by key, in a list whose copies share structure (registry/persistent_list.h).
+// Entries sorted by key, in a list whose copies share structure (base/persistent_list.h).
 #pragma once
 
 #include <cstddef>
 #include <string_view>
 #include <vector>
 
+#include "base/persistent_list.h"
 #include "kv/entry.h"
-#include "registry/persistent_list.h"
 
 namespace pharos::kv {
 
-using EntryRef = registry::Ref<const Entry>;
-using Entries = registry::PersistentList<EntryRef>;
+using EntryRef = Ref<const Entry>;
+using Entries = PersistentList<EntryRef>;
 
 class EntryList {
  public:

@@ -8,16 +8,16 @@
 #include <string_view>
 #include <vector>
 
+#include "base/persistent_list.h"
 #include "kv/entry_list.h"
 #include "proto/kv.pb.h"
-#include "registry/persistent_list.h"
 
 namespace pharos::kv {
 
-struct Session : registry::RefCounted {
+struct Session : RefCounted {
   v1::Session definition;
 };
-using Sessions = registry::PersistentList<registry::Ref<const Session>>;
+using Sessions = PersistentList<Ref<const Session>>;
 
 struct Store {
   EntryList keys;

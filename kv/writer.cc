@@ -260,7 +260,7 @@ Outcome Writer::CreateSession(const v1::Session& given, const Context& context) 
   session->definition.set_create_index(IndexAt(context));
   store_.session_bytes += session->definition.ByteSizeLong();
   store_.sessions.Insert(LowerBound(store_.sessions, given.id()).position,
-                         registry::Ref<const Session>(session.release()));
+                         Ref<const Session>(session.release()));
   sessions_by_node_[registry::LowerCase(given.node())].insert(given.id());
   if (given.ttl_ms() > 0) events_.sessions.emplace_back(given.id(), given.ttl_ms());
   store_.sessions_index = IndexAt(context);

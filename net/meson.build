@@ -1,19 +1,70 @@
 net_lib = static_library('net',
-  'curl_multi.cc',
-  'http_client.cc',
-  'http_exchange.cc',
-  'http_redirect.cc',
-  'http_transfer.cc',
-  'url.cc',
+  'host_lookup.cc',
+  'tls/certificate_authority.cc',
+  'tls/system_authorities.cc',
+  'tls/tls_client.cc',
+  'tls/tls_context.cc',
+  'tls/tls_server.cc',
+  'tls/tls_source.cc',
   override_options: one_unit,
   include_directories: source_root,
-  dependencies: [base, curl, openssl])
-net = declare_dependency(link_with: net_lib, dependencies: [base, curl, openssl])
+  dependencies: [base, openssl])
+net = declare_dependency(link_with: net_lib, dependencies: [base, openssl])
+
+net_http_lib = static_library('net_http',
+  'http/curl_multi.cc',
+  'http/http_client.cc',
+  'http/http_exchange.cc',
+  'http/http_redirect.cc',
+  'http/http_transfer.cc',
+  'http/url.cc',
+  override_options: one_unit,
+  include_directories: source_root,
+  dependencies: [net, curl])
+net_http = declare_dependency(link_with: net_http_lib, dependencies: [net, curl])
+
+net_grpc_lib = static_library('net_grpc',
+  'grpc/callback_threads.cc',
+  'grpc/first_octet.cc',
+  'grpc/grpc_ports.cc',
+  'grpc/grpc_tls.cc',
+  'grpc/handshake_queue.cc',
+  'grpc/open_connections.cc',
+  override_options: one_unit,
+  include_directories: source_root,
+  cpp_args: one_file ? ['-DPHAROS_STATIC=1'] : [],
+  dependencies: [net, grpc])
+net_grpc = declare_dependency(link_with: net_grpc_lib,
+  link_args: one_file ? ['-Wl,--wrap=SSL_new'] : [],  # grpc/grpc_tls.cc
+  dependencies: [net, grpc])
+
+# Apart, as a build for tests must not reach what it looks for: net/discover/request.h.
+for_use = get_option('buildtype') in ['release', 'plain', 'minsize']
+discover_lib = static_library('discover',
+  'discover/aws.cc',
+  'discover/aws_credentials.cc',
+  'discover/aws_metadata.cc',
+  'discover/command.cc',
+  'discover/discover.cc',
+  'discover/kubernetes.cc',
+  'discover/request.cc',
+  override_options: one_unit,
+  include_directories: source_root,
+  cpp_args: '-DPHAROS_LOOPBACK_ONLY=' + (for_use ? '0' : '1'),
+  dependencies: [net_http, json, pugixml, yaml])
+discover = declare_dependency(link_with: discover_lib, dependencies: [net_http])
 
 net_test = executable('net_test',
-  'http_client_test.cc',
-  'http_redirect_test.cc',
-  'url_test.cc',
+  'discover/discover_test.cc',
+  'grpc/grpc_ports_test.cc',
+  'grpc/handshake_queue_test.cc',
+  'grpc/open_connections_test.cc',
+  'host_lookup_test.cc',
+  'http/http_client_test.cc',
+  'http/http_redirect_test.cc',
+  'http/url_test.cc',
+  'tls/certificate_authority_test.cc',
+  'tls/tls_context_test.cc',
   override_options: one_unit,
-  dependencies: [net, gtest, gmock])
+  dependencies: [discover, net_grpc, gtest, gmock])
 test('net', net_test, protocol: 'gtest')

@@ -15,8 +15,6 @@
 namespace pharos::acl {
 namespace {
 
-using registry::Ref;
-
 constexpr size_t kPolicyNameMax = 128;
 constexpr size_t kRoleNameMax = 256;
 constexpr size_t kDeletedDigestsMax = 1024;
@@ -87,15 +85,13 @@ const PolicyRecord* ReadOnlyPolicy() {
 }
 
 template <typename T>
-const T* FindIn(const registry::PersistentMap<std::string, Ref<const T>>& map,
-                std::string_view key) {
+const T* FindIn(const PersistentMap<std::string, Ref<const T>>& map, std::string_view key) {
   const Ref<const T>* found = map.Find(key);
   return found == nullptr ? nullptr : found->get();
 }
 
 template <typename T, typename KeyOf>
-std::vector<const T*> Sorted(const registry::PersistentMap<std::string, Ref<const T>>& map,
-                             KeyOf key_of) {
+std::vector<const T*> Sorted(const PersistentMap<std::string, Ref<const T>>& map, KeyOf key_of) {
   std::vector<const T*> all;
   map.ForEach(
       [&all](const std::string&, const Ref<const T>& record) { all.push_back(record.get()); });

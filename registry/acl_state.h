@@ -9,10 +9,10 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "base/persistent_map.h"
+#include "base/ref.h"
 #include "proto/acl.pb.h"
 #include "registry/acl_rule.h"
-#include "registry/persistent_map.h"
-#include "registry/ref.h"
 
 namespace pharos::acl {
 
@@ -28,7 +28,7 @@ inline constexpr char kReservedIds[] = "00000000-0000-0000-0000-0000000000";
 inline constexpr char kByName[] = "name:";
 
 template <typename Definition>
-struct Record : registry::RefCounted {
+struct Record : RefCounted {
   Definition definition;
   uint64_t create_index = 0;
   uint64_t modify_index = 0;
@@ -106,7 +106,7 @@ class State {
 
  private:
   template <typename T>
-  using Map = registry::PersistentMap<std::string, registry::Ref<const T>>;
+  using Map = PersistentMap<std::string, Ref<const T>>;
 
   void AddBuiltins(uint64_t index);
   absl::Status SetPolicy(uint64_t index, const v1::SetPolicy& change);
@@ -121,9 +121,9 @@ class State {
   bool IsReplicated(const v1::Change& change) const;
   // Links become ids.
   absl::Status ResolveLinks(v1::Grants& grants) const;
-  void PutPolicy(registry::Ref<const PolicyRecord> policy);
-  void PutRole(registry::Ref<const RoleRecord> role);
-  void PutToken(registry::Ref<const TokenRecord> token);
+  void PutPolicy(Ref<const PolicyRecord> policy);
+  void PutRole(Ref<const RoleRecord> role);
+  void PutToken(Ref<const TokenRecord> token);
 
   uint64_t index_ = 0, rules_index_ = 0, replicated_index_ = 0;
   uint64_t bootstrap_index_ = 0;

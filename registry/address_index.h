@@ -1,6 +1,6 @@
 // Who has an IP address, for reverse look-ups. Nearly every address has one holder, so that the
 // index points at it and has no record of its own; copies share structure
-// (registry/persistent_map.h).
+// (base/persistent_map.h).
 #pragma once
 
 #include <cstdint>
@@ -8,9 +8,9 @@
 #include <variant>
 
 #include "base/ip_address.h"
-#include "registry/persistent_list.h"
-#include "registry/persistent_map.h"
-#include "registry/ref.h"
+#include "base/persistent_list.h"
+#include "base/persistent_map.h"
+#include "base/ref.h"
 #include "registry/types.h"
 
 namespace pharos::registry {

@@ -4,8 +4,8 @@
 #include <cstddef>
 #include <vector>
 
+#include "base/ref.h"
 #include "registry/instances.h"
-#include "registry/ref.h"
 #include "registry/types.h"
 
 namespace pharos::registry {

@@ -4,8 +4,8 @@
 #include <cstddef>
 #include <vector>
 
-#include "registry/persistent_list.h"
-#include "registry/ref.h"
+#include "base/persistent_list.h"
+#include "base/ref.h"
 #include "registry/types.h"
 
 namespace pharos::registry {

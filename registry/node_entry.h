@@ -5,9 +5,9 @@
 #include <cstdint>
 #include <string_view>
 
-#include "registry/persistent_list.h"
+#include "base/persistent_list.h"
+#include "base/ref.h"
 #include "registry/records.h"
-#include "registry/ref.h"
 #include "registry/types.h"
 
 namespace pharos::registry {

@@ -10,7 +10,7 @@
 
 #include "base/octets.h"
 #include "base/prefetch.h"
-#include "registry/ref.h"
+#include "base/ref.h"
 
 namespace pharos::registry {
 

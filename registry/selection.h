@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "base/prefetch.h"
+#include "base/ref.h"
 #include "registry/identity.h"
 #include "registry/instances.h"
-#include "registry/ref.h"
 #include "registry/selection_tree.h"
 
 namespace pharos::registry {
@@ -37,7 +37,7 @@ inline const Instance& InstanceAt(const InstanceList& instances, const Selection
 }
 
 // The passing instances, then the warning ones, then the critical ones, so that those who want
-// fewer take the first. Immutable; made, copied and destroyed on one thread (registry/ref.h), read
+// fewer take the first. Immutable; made, copied and destroyed on one thread (base/ref.h), read
 // by reference on any.
 //
 // A "position" names one of them for At. In the array form it is a position in the list of

@@ -8,9 +8,9 @@
 #include <string>
 #include <string_view>
 
+#include "base/persistent_list.h"
 #include "registry/identity.h"
 #include "registry/instances.h"
-#include "registry/persistent_list.h"
 #include "registry/ready_records.h"
 #include "registry/selection.h"
 

@@ -13,12 +13,12 @@
 #include <vector>
 
 #include "base/ip_address.h"
+#include "base/persistent_map.h"
 #include "proto/catalog.pb.h"
 #include "registry/acl_state.h"
 #include "registry/address_index.h"
 #include "registry/identity.h"
 #include "registry/node_entry.h"
-#include "registry/persistent_map.h"
 #include "registry/prepared_query.h"
 #include "registry/service_entry.h"
 #include "registry/types.h"

@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
+#include "base/ref.h"
 #include "registry/compact_string.h"
 #include "registry/rare.h"
-#include "registry/ref.h"
 
 namespace pharos::registry {
 

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "acl/access_control.h"
 #include "base/loop_mailbox.h"
-#include "cluster/catalog_access.h"
-#include "registry/acl/access_control.h"
+#include "cluster/catalog/catalog_access.h"
 #include "registry/topic.h"
 #include "rpc/counters.h"
 #include "rpc/registrar.h"

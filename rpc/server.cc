@@ -21,9 +21,9 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "cluster/peer/grpc_ports.h"
 #include "cluster/peer/peer_tls.h"
 #include "http/server/unix_socket.h"
+#include "net/grpc/grpc_ports.h"
 #include "rpc/admin_service.h"
 #include "rpc/context.h"
 #include "rpc/discovery_service.h"
@@ -155,7 +155,7 @@ absl::Status Server::Listen(const ServerOptions& options) {
   InitGrpc(context_->access == nullptr || !context_->access->enabled());
   ::grpc::ServerBuilder builder;
   SetLimits(options, builder);
-  ports_ = std::make_unique<cluster::GrpcPorts>(cluster::GrpcPorts::Options{
+  ports_ = std::make_unique<net::GrpcPorts>(net::GrpcPorts::Options{
       .thread = "grpc-accept",
       .connections_max = static_cast<size_t>(DescriptorsForClients(DescriptorLimit())),
       .silence_max = options.keepalive_timeout});

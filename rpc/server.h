@@ -9,10 +9,10 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/loop.h"
-#include "base/tls_source.h"
-#include "cluster/catalog_access.h"
-#include "cluster/peer/grpc_ports.h"
+#include "cluster/catalog/catalog_access.h"
 #include "http/server/server.h"
+#include "net/grpc/grpc_ports.h"
+#include "net/tls/tls_source.h"
 #include "rpc/admin_source.h"
 #include "rpc/counters.h"
 #include "rpc/registrar.h"
@@ -65,7 +65,7 @@ class Server {
   // Null without TLS.
   TlsSource* tls() const { return tls_.get(); }
   const RpcCounters& counters() const { return counters_; }
-  cluster::GrpcPorts::Counts connections() const { return ports_->counts(); }
+  net::GrpcPorts::Counts connections() const { return ports_->counts(); }
 
  private:
   Server(const ServerOptions& options, cluster::CatalogAccess& catalog, Registrar& registrar,
@@ -88,7 +88,7 @@ class Server {
   std::unique_ptr<XdsService> xds_;
   std::unique_ptr<::grpc::Server> server_;
   std::shared_ptr<TlsSource> tls_;
-  std::unique_ptr<cluster::GrpcPorts> ports_;
+  std::unique_ptr<net::GrpcPorts> ports_;
   std::vector<std::string> unix_paths_;  // Removed at the end.
   bool stopped_ = false;
 };

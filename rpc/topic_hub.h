@@ -10,7 +10,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
-#include "cluster/change_feed.h"
+#include "cluster/catalog/change_feed.h"
 #include "registry/topic.h"
 
 namespace pharos::rpc {

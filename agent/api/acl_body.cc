@@ -9,17 +9,16 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "agent/acl/acl_rules.h"
-#include "agent/acl/binding_rules.h"
+#include "acl/login/binding_rules.h"
 #include "base/go_duration.h"
+#include "base/json_body.h"
 #include "base/status_macros.h"
-#include "http/json/json_body.h"
+#include "config/acl_rules.h"
 #include "http/server/access.h"
 
 namespace pharos::agent {
 namespace {
 
-using http::ObjectReader;
 using nlohmann::json;
 
 constexpr absl::Duration kExpiryLeast = absl::Minutes(1);
@@ -44,7 +43,7 @@ absl::Status ReadServiceIdentity(const json& value, const char* what,
     return absl::FailedPreconditionError(
         absl::StrFormat("Service identity is missing the service name field on this %s", what));
   }
-  if (!IsIdentityName(identity.service())) {
+  if (!acl::IsIdentityName(identity.service())) {
     return absl::FailedPreconditionError(
         absl::StrFormat("Service identity \"%s\" has an invalid name. Only alphanumeric "
                         "characters, '-' and '_' are allowed",
@@ -67,7 +66,7 @@ absl::Status ReadNodeIdentity(const json& value, const char* what,
     return absl::FailedPreconditionError(
         absl::StrFormat("Node identity is missing the datacenter field on this %s", what));
   }
-  if (!IsIdentityName(identity.node())) {
+  if (!acl::IsIdentityName(identity.node())) {
     return absl::FailedPreconditionError(
         "Node identity has an invalid name. Only alphanumeric characters, '-' and '_' are allowed");
   }
@@ -88,7 +87,7 @@ absl::Status ReadTemplatedPolicy(const json& value, acl::v1::TemplatedPolicy& po
                       .Strings("Datacenters", datacenters)
                       .Finish());
   policy.mutable_datacenters()->Assign(datacenters.begin(), datacenters.end());
-  return CheckTemplatedPolicy(policy);
+  return acl::CheckTemplatedPolicy(policy);
 }
 
 ObjectReader::ReadMember LinkReader(google::protobuf::RepeatedPtrField<std::string>& links) {
@@ -313,7 +312,7 @@ absl::Status CheckId(const std::string& id) {
 }
 
 absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body) {
-  const absl::StatusOr<json> value = http::ParseJsonBody(body);
+  const absl::StatusOr<json> value = ParseJsonBody(body);
   if (!value.ok()) return Undecodable("Policy", value.status());
   acl::v1::Policy policy;
   std::vector<std::string> datacenters;
@@ -335,7 +334,7 @@ absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body) {
 }
 
 absl::StatusOr<acl::v1::Role> ParseRoleBody(const std::string& body) {
-  const absl::StatusOr<json> value = http::ParseJsonBody(body);
+  const absl::StatusOr<json> value = ParseJsonBody(body);
   if (!value.ok()) return Undecodable("Role", value.status());
   acl::v1::Role role;
   ObjectReader reader(*value, "ACLRole");
@@ -349,7 +348,7 @@ absl::StatusOr<acl::v1::Role> ParseRoleBody(const std::string& body) {
 
 absl::StatusOr<acl::v1::Token> ParseTokenBody(const std::string& body, absl::Time now) {
   const absl::StatusOr<json> value =
-      body.empty() ? absl::StatusOr<json>(json::object()) : http::ParseJsonBody(body);
+      body.empty() ? absl::StatusOr<json>(json::object()) : ParseJsonBody(body);
   if (!value.ok()) return Undecodable("Token", value.status());
   acl::v1::Token token;
   bool local = false;
@@ -384,7 +383,7 @@ absl::StatusOr<acl::v1::Token> ParseTokenBody(const std::string& body, absl::Tim
 absl::StatusOr<acl::v1::Token> ParseBootstrapBody(const std::string& body) {
   acl::v1::Token token;
   if (body.empty()) return token;
-  const absl::StatusOr<json> value = http::ParseJsonBody(body);
+  const absl::StatusOr<json> value = ParseJsonBody(body);
   if (!value.ok()) return Undecodable("Bootstrap", value.status());
   RETURN_IF_ERROR(Explain("Bootstrap", ObjectReader(*value, "BootstrapRequest")
                                            .String("BootstrapSecret", *token.mutable_secret())

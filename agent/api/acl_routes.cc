@@ -12,6 +12,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "acl/replication.h"
 #include "agent/api/acl_body.h"
 #include "agent/api/acl_router.h"
 #include "agent/api/acl_templates.h"
@@ -20,11 +21,10 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/times.h"
-#include "cluster/raft/log_version.h"
+#include "cluster/compat/log_version.h"
 #include "http/api/forward.h"
 #include "http/server/errors.h"
 #include "http/server/unsupported.h"
-#include "registry/acl/replication.h"
 
 namespace pharos::agent {
 namespace {

@@ -6,9 +6,9 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
-#include "agent/acl/binding_rules.h"
+#include "acl/login/binding_rules.h"
+#include "base/json_body.h"
 #include "base/status_macros.h"
-#include "http/json/json_body.h"
 #include "registry/acl_state.h"
 
 namespace pharos::agent {
@@ -40,7 +40,7 @@ std::string TemplateRules(const std::string& name, const std::string& variable) 
 
 void WriteTemplates(JsonWriter& json) {
   json.BeginObject();
-  for (const char* name : kPolicyTemplates) {
+  for (const char* name : acl::kPolicyTemplates) {
     json.Key(name);
     WriteTemplate(name, json).IgnoreError();
   }
@@ -63,11 +63,11 @@ absl::Status WriteTemplatePreview(const std::string& name, const std::string& bo
   constexpr size_t kIdBytes = 16;
   acl::v1::TemplatedPolicy policy;
   policy.set_template_(name);
-  ASSIGN_OR_RETURN(const nlohmann::json given, http::ParseJsonBody(body.empty() ? "{}" : body));
-  RETURN_IF_ERROR(http::ObjectReader(given, "ACLTemplatedPolicyVariables")
+  ASSIGN_OR_RETURN(const nlohmann::json given, ParseJsonBody(body.empty() ? "{}" : body));
+  RETURN_IF_ERROR(ObjectReader(given, "ACLTemplatedPolicyVariables")
                       .String("Name", *policy.mutable_name())
                       .Finish());
-  if (const absl::Status valid = CheckTemplatedPolicy(policy); !valid.ok()) {
+  if (const absl::Status valid = acl::CheckTemplatedPolicy(policy); !valid.ok()) {
     return absl::InvalidArgumentError(valid.message());
   }
   const std::string rules = TemplateRules(name, policy.name());

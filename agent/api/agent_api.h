@@ -7,17 +7,17 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "agent/acl/acl_replication.h"
-#include "agent/config/config.h"
+#include "acl/access_control.h"
 #include "agent/listen/dns_cache.h"
 #include "agent/local/local_agent.h"
 #include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"
+#include "agent/tokens/acl_replication.h"
 #include "base/times.h"
+#include "config/config.h"
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/zone_problem.h"
 #include "http/api/api.h"
-#include "registry/acl/access_control.h"
 #include "registry/freshness.h"
 
 namespace pharos::dns {
@@ -28,11 +28,14 @@ namespace pharos::cluster {
 class ReplicaCatalog;
 }
 
+namespace pharos::acl {
+class Verifiers;
+}  // namespace pharos::acl
+
 namespace pharos::agent {
 
 class AclRouter;
 class UnresolvedHosts;
-class Verifiers;
 class VisibleCatalog;
 
 // What the routes are about; outlives the HTTP server.
@@ -58,7 +61,7 @@ struct AgentApi {
   const cluster::ReplicaCatalog* replica;  // Null: this agent is a server.
   // Of a server whose access control is another datacenter's; else null.
   const AclReplication* acl_replication;
-  Verifiers& verifiers;
+  acl::Verifiers& verifiers;
   // Any thread: calls `listener` with that of each interval as one line, on the thread `checks`,
   // until it returns false.
   std::function<void(std::function<bool(const std::string&)> listener)> follow_metrics;

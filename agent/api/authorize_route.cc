@@ -7,8 +7,8 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
+#include "base/json_body.h"
 #include "base/status_macros.h"
-#include "http/json/json_body.h"
 #include "http/server/errors.h"
 
 namespace pharos::agent {
@@ -23,7 +23,7 @@ struct RightAsked {
 
 absl::StatusOr<RightAsked> ReadRightAsked(const nlohmann::json& value, const http::Access& access) {
   RightAsked question;
-  RETURN_IF_ERROR(http::ObjectReader(value, "ACLAuthorizationRequest")
+  RETURN_IF_ERROR(ObjectReader(value, "ACLAuthorizationRequest")
                       .String("Resource", question.resource)
                       .String("Segment", question.segment)
                       .String("Access", question.access)
@@ -41,7 +41,7 @@ absl::StatusOr<RightAsked> ReadRightAsked(const nlohmann::json& value, const htt
 }
 
 absl::StatusOr<std::vector<RightAsked>> ReadRightsAsked(const http::Exchange& exchange) {
-  ASSIGN_OR_RETURN(const nlohmann::json body, http::ParseJsonBody(exchange.request().body));
+  ASSIGN_OR_RETURN(const nlohmann::json body, ParseJsonBody(exchange.request().body));
   if (!body.is_array() || body.size() > kRightsAskedMax) {
     return absl::InvalidArgumentError(absl::StrFormat(
         "Bad request: expected a list of at most %d authorization requests", kRightsAskedMax));

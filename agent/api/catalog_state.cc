@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "base/times.h"
-#include "cluster/replica_catalog.h"
+#include "cluster/catalog/replica_catalog.h"
 
 namespace pharos::agent {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "absl/time/time.h"
 #include "agent/api/agent_api.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 
 namespace pharos::agent {
 

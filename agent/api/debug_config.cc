@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "agent/discover/discover.h"
-#include "agent/version.h"
 #include "base/go_duration.h"
+#include "base/version.h"
+#include "net/discover/discover.h"
 
 namespace pharos::agent {
 namespace {
@@ -22,7 +22,7 @@ void WriteList(std::string_view key, const std::vector<std::string>& texts, Json
 
 // Entries that have agents looked up may hold keys of a cloud.
 std::vector<std::string> WithoutSecrets(std::vector<std::string> joins) {
-  for (std::string& join : joins) join = HideSecrets(join);
+  for (std::string& join : joins) join = net::HideSecrets(join);
   return joins;
 }
 

@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "agent/config/config.h"
 #include "base/json_writer.h"
+#include "config/config.h"
 
 namespace pharos::agent {
 

@@ -17,6 +17,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "acl/sees.h"
 #include "agent/api/agent_api.h"
 #include "agent/api/catalog_state.h"
 #include "agent/api/lookup_message.h"
@@ -40,7 +41,6 @@
 #include "http/server/errors.h"
 #include "http/ui/in_dns.h"
 #include "http/ui/row_parts.h"
-#include "registry/acl/sees.h"
 #include "registry/records.h"
 
 namespace pharos::agent {

@@ -17,12 +17,12 @@
 #include "absl/strings/str_replace.h"
 #include "agent/api/agent_api.h"
 #include "agent/pool/pools.h"
+#include "base/filter/schema.h"
+#include "base/json_body.h"
 #include "base/random.h"
-#include "cluster/gossip_tags.h"
+#include "cluster/members/gossip_tags.h"
 #include "http/api/read_options.h"
 #include "http/filter/read_filter.h"
-#include "http/filter/schema.h"
-#include "http/json/json_body.h"
 #include "http/server/errors.h"
 
 namespace pharos::agent {
@@ -78,7 +78,7 @@ Pool* ChoosePool(const AgentApi& agent, const Shared& exchange) {
 }
 
 // Clients tell servers from others by the role that Consul's agents have, which ours have not (see
-// cluster/gossip_tags.h).
+// cluster/members/gossip_tags.h).
 gossip::Tags ShownTags(const Member& member) {
   gossip::Tags tags = member.tags;
   const auto role = tags.find(cluster::kRoleTag);
@@ -96,11 +96,11 @@ struct MemberView {
   TextPairs tags;
   int port = 0, status = 0;
 };
-constexpr auto kMemberFields = http::FilterFields<MemberView>(
-    http::FilterField<&MemberView::name>("Name"), http::FilterField<&MemberView::address>("Addr"),
-    http::FilterField<&MemberView::port>("Port"), http::FilterField<&MemberView::tags>("Tags"),
-    http::FilterField<&MemberView::status>("Status"));
-constexpr http::RecordSchema<MemberView> kMemberSchema(kMemberFields);
+constexpr auto kMemberFields = FilterFields<MemberView>(
+    FilterField<&MemberView::name>("Name"), FilterField<&MemberView::address>("Addr"),
+    FilterField<&MemberView::port>("Port"), FilterField<&MemberView::tags>("Tags"),
+    FilterField<&MemberView::status>("Status"));
+constexpr RecordSchema<MemberView> kMemberSchema(kMemberFields);
 
 MemberView ViewOf(const Member& member) {
   const gossip::Tags tags = ShownTags(member);
@@ -329,10 +329,9 @@ std::shared_ptr<const Coordinates> ReadCoordinates(const AgentApi& agent) {
 struct CoordinateView {
   std::string_view node, segment;
 };
-constexpr auto kCoordinateFields =
-    http::FilterFields<CoordinateView>(http::FilterField<&CoordinateView::node>("Node"),
-                                       http::FilterField<&CoordinateView::segment>("Segment"));
-constexpr http::RecordSchema<CoordinateView> kCoordinateSchema(kCoordinateFields);
+constexpr auto kCoordinateFields = FilterFields<CoordinateView>(
+    FilterField<&CoordinateView::node>("Node"), FilterField<&CoordinateView::segment>("Segment"));
+constexpr RecordSchema<CoordinateView> kCoordinateSchema(kCoordinateFields);
 
 Response CoordinatesOfNodes(http::Api& api, const AgentApi& agent, const http::Request& request,
                             const http::Access& access) {
@@ -347,7 +346,7 @@ Response CoordinatesOfNodes(http::Api& api, const AgentApi& agent, const http::R
   const auto coordinates = ReadCoordinates(agent);
   for (const auto& [name, coordinate] : *coordinates) {
     const std::string node = NodeName(api, name);
-    if (any && access.SeesNode(node) && http::Fits(*filter, CoordinateView{node, ""})) {
+    if (any && access.SeesNode(node) && http::PassesFilter(*filter, CoordinateView{node, ""})) {
       WriteNodeCoordinate(node, coordinate, json);
     }
   }
@@ -447,12 +446,12 @@ void AnswerDatacenters(http::Api& api, const AgentApi& agent, const Shared& exch
 Response UpdateCoordinate(const AgentApi& agent, const http::Exchange& exchange) {
   const http::Request& request = exchange.request();
   if (agent.gossip == nullptr) return NoGossip();
-  const absl::StatusOr<nlohmann::json> body = http::ParseJsonBody(request.body);
+  const absl::StatusOr<nlohmann::json> body = ParseJsonBody(request.body);
   if (!body.ok()) return http::ErrorResponse(body.status());
   std::string node, segment;
   gossip::Coordinate coordinate;
   bool given = false;
-  http::ObjectReader reader(*body, "");
+  ObjectReader reader(*body, "");
   const absl::Status status =
       reader.String("Node", node)
           .String("Segment", segment)
@@ -595,10 +594,10 @@ void AnswerKeys(http::Api& api, const AgentApi& agent, const Shared& exchange,
   }
   std::string key;
   if (operation != KeyOperation::kList) {
-    const absl::StatusOr<nlohmann::json> body = http::ParseJsonBody(request.body);
+    const absl::StatusOr<nlohmann::json> body = ParseJsonBody(request.body);
     if (!body.ok()) return exchange->Respond(http::ErrorResponse(body.status()));
     std::string base64;
-    http::ObjectReader reader(*body, "");
+    ObjectReader reader(*body, "");
     if (const absl::Status status = reader.String("Key", base64).IgnoreOthers().Finish();
         !status.ok()) {
       return exchange->Respond(http::ErrorResponse(status));

@@ -84,7 +84,8 @@ absl::StatusOr<std::string> WriteServices(const LocalAgent& local, const std::st
   json.BeginObject();
   for (const auto& [id, service] : local.state().services) {
     const std::unique_ptr<registry::Service> record = RecordOf(service);
-    if (!access.SeesService(service.definition.name) || !http::Fits(filter, *record)) continue;
+    if (!access.SeesService(service.definition.name) || !http::PassesFilter(filter, *record))
+      continue;
     json.Key(id);
     WriteService(*record, service.definition.proxy, local.node().datacenter(), "", json);
   }
@@ -105,7 +106,7 @@ absl::StatusOr<std::string> WriteChecks(const LocalAgent& local, const std::stri
   for (const auto& [id, check] : local.state().checks) {
     const CheckRecord record = RecordOf(check, local.state());
     const http::CheckView view{record.check.get(), local.node_name(), record.tags};
-    if (!Sees(access, *record.check, local) || !http::Fits(filter, view)) continue;
+    if (!Sees(access, *record.check, local) || !http::PassesFilter(filter, view)) continue;
     json.Key(id);
     http::WriteCheck(*record.check, local.node_name(), record.tags, json);
   }

@@ -7,8 +7,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/go_duration.h"
+#include "base/json_body.h"
 #include "base/status_macros.h"
-#include "http/json/json_body.h"
 #include "http/server/access.h"
 
 namespace pharos::agent {
@@ -16,7 +16,7 @@ namespace {
 
 constexpr size_t kLoginMetaBytesMax = size_t{8} << 10;  // Every agent has the description.
 
-absl::Status FinishLoginObject(http::ObjectReader& reader) {
+absl::Status FinishLoginObject(ObjectReader& reader) {
   for (const char* unused : {"CreateIndex", "ModifyIndex", "Namespace", "Partition"})
     reader.Ignore(unused);
   return reader.Finish();
@@ -36,13 +36,13 @@ std::string WithoutKubernetesToken(const std::string& config) {
 
 absl::StatusOr<acl::v1::AuthMethod> ParseAuthMethodBody(const std::string& body) {
   constexpr absl::Duration kTtlMin = absl::Minutes(1);
-  ASSIGN_OR_RETURN(nlohmann::json value, http::ParseJsonBody(body));
+  ASSIGN_OR_RETURN(nlohmann::json value, ParseJsonBody(body));
   if (value.is_object() && value.value("MaxTokenTTL", nlohmann::json()) == nlohmann::json(""))
     value.erase("MaxTokenTTL");
   acl::v1::AuthMethod method;
   method.set_config("{}");
   absl::Duration ttl;
-  http::ObjectReader reader(value, "ACLAuthMethod");
+  ObjectReader reader(value, "ACLAuthMethod");
   reader.String("Name", *method.mutable_name())
       .String("Type", *method.mutable_type())
       .String("DisplayName", *method.mutable_display_name())
@@ -74,9 +74,9 @@ absl::StatusOr<acl::v1::AuthMethod> ParseAuthMethodBody(const std::string& body)
 }
 
 absl::StatusOr<acl::v1::BindingRule> ParseBindingRuleBody(const std::string& body) {
-  ASSIGN_OR_RETURN(const nlohmann::json value, http::ParseJsonBody(body));
+  ASSIGN_OR_RETURN(const nlohmann::json value, ParseJsonBody(body));
   acl::v1::BindingRule rule;
-  http::ObjectReader reader(value, "ACLBindingRule");
+  ObjectReader reader(value, "ACLBindingRule");
   reader.String("ID", *rule.mutable_id())
       .String("Description", *rule.mutable_description())
       .String("AuthMethod", *rule.mutable_auth_method())
@@ -84,7 +84,7 @@ absl::StatusOr<acl::v1::BindingRule> ParseBindingRuleBody(const std::string& bod
       .String("BindType", *rule.mutable_bind_type())
       .String("BindName", *rule.mutable_bind_name())
       .With("BindVars", [&rule](const nlohmann::json& variables) {
-        return http::ObjectReader(variables, "BindVars")
+        return ObjectReader(variables, "BindVars")
             .String("Name", *rule.mutable_bind_var_name())
             .Finish();
       });
@@ -93,11 +93,11 @@ absl::StatusOr<acl::v1::BindingRule> ParseBindingRuleBody(const std::string& bod
 }
 
 absl::StatusOr<LoginRequest> ParseLoginBody(const std::string& body) {
-  ASSIGN_OR_RETURN(const nlohmann::json value, http::ParseJsonBody(body));
+  ASSIGN_OR_RETURN(const nlohmann::json value, ParseJsonBody(body));
   LoginRequest login{
       .auth_method = {}, .bearer_token = {}, .description = "token created via login"};
-  http::TextPairs meta;
-  http::ObjectReader reader(value, "ACLLoginParams");
+  TextPairs meta;
+  ObjectReader reader(value, "ACLLoginParams");
   reader.String("AuthMethod", login.auth_method)
       .String("BearerToken", login.bearer_token)
       .Pairs("Meta", meta);

@@ -6,8 +6,8 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "agent/acl/binding_rules.h"
-#include "agent/acl/verifiers.h"
+#include "acl/login/binding_rules.h"
+#include "acl/login/verifiers.h"
 #include "agent/api/acl_router.h"
 #include "agent/api/login_body.h"
 #include "base/log.h"
@@ -129,8 +129,8 @@ class LoginHandlers {
         return absl::InvalidArgumentError(
             absl::StrFormat("cannot find auth method with name \"%s\"", rule.auth_method()));
       }
-      ASSIGN_OR_RETURN(const AuthConfig config, ParseAuthConfig(method->definition));
-      RETURN_IF_ERROR(CheckBindingRule(rule, ExampleIdentity(config)));
+      ASSIGN_OR_RETURN(const acl::AuthConfig config, acl::ParseAuthConfig(method->definition));
+      RETURN_IF_ERROR(acl::CheckBindingRule(rule, acl::ExampleIdentity(config)));
     }
     acl::v1::Change change;
     change.mutable_set_binding_rule()->set_create(path_id.empty());
@@ -158,7 +158,7 @@ class LoginHandlers {
     agent_.verifiers.Verify(
         snapshot->acl(), method->definition, login.bearer_token,
         [*this, mailbox = api_.mailbox(), exchange, login,
-         index = method->modify_index](const absl::StatusOr<LoginIdentity>& identity) {
+         index = method->modify_index](const absl::StatusOr<acl::LoginIdentity>& identity) {
           LoopMailbox::Post(mailbox, [*this, exchange, login, index, identity] {
             const absl::Status made = MakeToken(exchange, login, index, identity);
             if (!made.ok()) Refuse(exchange, login, made);
@@ -190,7 +190,7 @@ class LoginHandlers {
  private:
   // `verified_index` is the version of the auth method that verified the bearer token.
   absl::Status MakeToken(const Shared& exchange, const LoginRequest& login, uint64_t verified_index,
-                         const absl::StatusOr<LoginIdentity>& identity) const {
+                         const absl::StatusOr<acl::LoginIdentity>& identity) const {
     if (absl::IsInvalidArgument(identity.status())) {
       return absl::PermissionDeniedError("Permission denied: the bearer token is refused: " +
                                          std::string(identity.status().message()));
@@ -212,8 +212,9 @@ class LoginHandlers {
       if (method == nullptr || method->modify_index != verified_index) {
         return absl::UnavailableError("the auth method changed during the login; try again");
       }
-      ASSIGN_OR_RETURN(*token.mutable_grants(), Bind(snapshot->acl(), login.auth_method, *identity,
-                                                     api_.context().defaults.datacenter));
+      ASSIGN_OR_RETURN(*token.mutable_grants(),
+                       acl::Bind(snapshot->acl(), login.auth_method, *identity,
+                                 api_.context().defaults.datacenter));
       token.set_local(method->definition.token_locality() != "global");
       const int64_t ttl_ms = method->definition.max_token_ttl_ms();
       if (ttl_ms != 0) token.set_expires_unix_ms(token.created_unix_ms() + ttl_ms);
@@ -234,7 +235,7 @@ class LoginHandlers {
   }
 
   void Refuse(const Shared& exchange, const LoginRequest& login, const absl::Status& why) const {
-    LoginCounters& counters = agent_.verifiers.counters();
+    acl::LoginCounters& counters = agent_.verifiers.counters();
     ++(absl::IsPermissionDenied(why) ? counters.refused : counters.failed);
     PHAROS_LOG(kInfo, "agent.server", "A login with auth method \"%s\" failed: %s",
                login.auth_method, std::string(why.message()));

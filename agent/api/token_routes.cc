@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "agent/acl/own_tokens.h"
 #include "agent/api/agent_api.h"
-#include "http/json/json_body.h"
+#include "agent/tokens/own_tokens.h"
+#include "base/json_body.h"
 #include "http/server/errors.h"
 
 namespace pharos::agent {
@@ -27,10 +27,10 @@ void SetToken(http::Api& api, const AgentApi& agent, const Shared& exchange,
     return exchange->Respond(
         http::TextResponse(404, absl::StrFormat("Token \"%s\" is unknown", kind)));
   }
-  const absl::StatusOr<nlohmann::json> body = http::ParseJsonBody(exchange->request().body);
+  const absl::StatusOr<nlohmann::json> body = ParseJsonBody(exchange->request().body);
   if (!body.ok()) return exchange->Respond(http::ErrorResponse(body.status()));
   std::string secret;
-  const absl::Status read = http::ObjectReader(*body, "").String("Token", secret).Finish();
+  const absl::Status read = ObjectReader(*body, "").String("Token", secret).Finish();
   if (!read.ok()) return exchange->Respond(http::ErrorResponse(read));
   agent.access.SetOwnToken(*which, secret);
   const absl::Status kept = KeepOwnToken(agent.config, *which, secret);

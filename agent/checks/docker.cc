@@ -8,7 +8,7 @@
 #include "agent/checks/output.h"
 #include "agent/checks/probe.h"
 #include "base/go_duration.h"
-#include "net/http_transfer.h"
+#include "net/http/http_transfer.h"
 
 namespace pharos::agent {
 namespace {

@@ -13,8 +13,8 @@
 #include "agent/checks/probe.h"
 #include "base/mutex.h"
 #include "base/status_macros.h"
-#include "cluster/peer/callback_threads.h"
-#include "cluster/peer/grpc_tls.h"
+#include "net/grpc/callback_threads.h"
+#include "net/grpc/grpc_tls.h"
 #include "proto/health.pb.h"
 
 namespace pharos::agent {
@@ -40,7 +40,7 @@ absl::StatusOr<Credentials> CredentialsFor(const CheckDefinition& definition,
   if (!definition.tls_server_name.empty()) host = definition.tls_server_name;
   const TlsRequest request = {
       .server_name = host, .skip_verify = definition.tls_skip_verify, .http2 = true};
-  return cluster::GrpcChannelCredentials([context = std::move(context), request] {
+  return net::GrpcChannelCredentials([context = std::move(context), request] {
     return NewClientSsl(context.get(), request).value_or(nullptr);
   });
 }
@@ -62,8 +62,8 @@ std::shared_ptr<::grpc::Channel> MakeChannel(const std::string& target, absl::Du
   if (!definition.tls_server_name.empty()) {
     arguments.SetSslTargetNameOverride(definition.tls_server_name);
   }
-  cluster::KeepCallbackThreads();
-  return cluster::MakeGrpcChannel(target, credentials, arguments);
+  net::KeepCallbackThreads();
+  return net::MakeGrpcChannel(target, credentials, arguments);
 }
 
 // One call. Shared by the probe and gRPC, whose threads may hold it when the probe is gone.

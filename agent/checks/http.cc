@@ -5,8 +5,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "agent/checks/probe.h"
-#include "net/http_transfer.h"
-#include "net/url.h"
+#include "net/http/http_transfer.h"
+#include "net/http/url.h"
 
 namespace pharos::agent {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/time/time.h"
-#include "base/tls_settings.h"
+#include "net/tls/tls_settings.h"
 
 namespace pharos::agent {
 

@@ -13,9 +13,9 @@
 #include "agent/checks/children.h"
 #include "agent/checks/options.h"
 #include "agent/checks/tls.h"
-#include "agent/config/definition.h"
 #include "base/loop.h"
-#include "net/curl_multi.h"
+#include "config/definition.h"
+#include "net/http/curl_multi.h"
 #include "registry/types.h"
 
 namespace pharos::agent {

@@ -12,7 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "agent/checks/endpoint.h"
-#include "base/host_lookup.h"
+#include "net/host_lookup.h"
 
 namespace pharos::agent {
 

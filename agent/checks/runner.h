@@ -18,11 +18,11 @@
 #include "agent/checks/options.h"
 #include "agent/checks/probe.h"
 #include "agent/checks/tls.h"
-#include "agent/config/definition.h"
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/random.h"
-#include "net/curl_multi.h"
+#include "config/definition.h"
+#include "net/http/curl_multi.h"
 #include "registry/check_definition.h"
 #include "registry/types.h"
 

@@ -3,7 +3,7 @@
 
 #include <optional>
 
-#include "agent/config/definition.h"
+#include "config/definition.h"
 #include "registry/types.h"
 
 namespace pharos::agent {

@@ -3,8 +3,8 @@
 
 #include "agent/checks/endpoint.h"
 #include "agent/checks/options.h"
-#include "agent/config/definition.h"
-#include "base/tls_client.h"
+#include "config/definition.h"
+#include "net/tls/tls_client.h"
 
 namespace pharos::agent {
 

@@ -9,8 +9,8 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "agent/config/address_template.h"
 #include "base/socket.h"
+#include "config/address_template.h"
 
 namespace pharos::agent {
 namespace {

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "agent/config/config.h"
-#include "agent/config/interface_list.h"
 #include "base/ip_address.h"
+#include "config/config.h"
+#include "config/interface_list.h"
 
 namespace pharos::agent {
 

@@ -8,9 +8,9 @@
 #include <string_view>
 #include <vector>
 
-#include "agent/config/config.h"
 #include "base/loop.h"
 #include "base/times.h"
+#include "config/config.h"
 
 namespace pharos::agent {
 

@@ -2,12 +2,12 @@
 
 #include <utility>
 
-#include "agent/config/build_zone.h"
 #include "agent/listen/dns_setup.h"
 #include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "config/build_zone.h"
 
 namespace pharos::agent {
 namespace {

@@ -10,7 +10,6 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "agent/config/load.h"
 #include "agent/listen/dns_cache.h"
 #include "agent/listen/dns_network.h"
 #include "agent/listen/network_watch.h"
@@ -23,8 +22,9 @@
 #include "base/ip_address.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "cluster/follow/part_cache.h"
+#include "config/load.h"
 #include "dns/answer/answer_config.h"
 #include "dns/forward/shared_resolver.h"
 #include "dns/kernel_cache/kernel_cache.h"

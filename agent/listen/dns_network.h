@@ -7,12 +7,12 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "agent/config/config.h"
 #include "agent/listen/host_lookups.h"
 #include "agent/listen/network_watch.h"
 #include "base/cidr.h"
 #include "base/ip_address.h"
 #include "base/subscription.h"
+#include "config/config.h"
 #include "dns/forward/uv_resolver.h"
 
 namespace pharos::agent {

@@ -8,13 +8,13 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "agent/config/load.h"
 #include "base/cores.h"
 #include "base/descriptors.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "base/tls_client.h"
+#include "config/load.h"
 #include "dns/forward/own_address.h"
+#include "net/tls/tls_client.h"
 #include "registry/records.h"
 
 namespace pharos::agent {

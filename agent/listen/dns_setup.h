@@ -6,8 +6,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "agent/config/config.h"
 #include "base/ip_address.h"
+#include "config/config.h"
 #include "dns/answer/answer_config.h"
 #include "dns/forward/uv_resolver.h"
 #include "dns/transport/server.h"

@@ -1,7 +1,7 @@
 // The gRPC server's options, from the configuration.
 #pragma once
 
-#include "agent/config/config.h"
+#include "config/config.h"
 #include "rpc/server.h"
 
 namespace pharos::agent {

@@ -11,9 +11,9 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/host_lookup.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
+#include "net/host_lookup.h"
 
 namespace pharos::agent {
 

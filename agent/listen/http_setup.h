@@ -1,7 +1,7 @@
 // From the agent's configuration to that of the HTTP server.
 #pragma once
 
-#include "agent/config/config.h"
+#include "config/config.h"
 #include "http/api/key_options.h"
 #include "http/api/read_options.h"
 #include "http/server/router.h"

@@ -7,10 +7,10 @@
 #include <functional>
 #include <memory>
 
-#include "agent/config/interface_list.h"
 #include "base/loop.h"
 #include "base/socket.h"
 #include "base/subscription.h"
+#include "config/interface_list.h"
 
 namespace pharos::agent {
 

@@ -8,8 +8,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "agent/config/config.h"
 #include "base/mutex.h"
+#include "config/config.h"
 #include "dns/querylog/dnstap.h"
 #include "dns/querylog/query_log.h"
 #include "dns/querylog/query_observer.h"

@@ -14,7 +14,7 @@
 #include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "dns/answer/answer_config.h"
 
 namespace pharos::agent {

@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "agent/config/build_zone.h"
 #include "base/clock.h"
 #include "base/loop.h"
+#include "config/build_zone.h"
 #include "dns/forward/upstream_socket.h"
 #include "dns/transfer/zone_problem.h"
 #include "dns/transfer/zone_updater.h"

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "agent/config/interface_list.h"
 #include "base/ip_address.h"
+#include "config/interface_list.h"
 #include "dns/forward/upstream.h"
 
 namespace pharos::agent {

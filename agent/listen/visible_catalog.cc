@@ -2,8 +2,8 @@
 
 #include <utility>
 
+#include "acl/sees.h"
 #include "base/log.h"
-#include "registry/acl/sees.h"
 
 namespace pharos::agent {
 namespace {

@@ -9,15 +9,15 @@
 #include <string>
 #include <utility>
 
+#include "acl/access_control.h"
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "dns/answer/question_rights.h"
-#include "registry/acl/access_control.h"
 #include "registry/filtered_catalog.h"
 #include "registry/freshness.h"
 #include "registry/snapshot.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "cluster/server_catalog.h"
+#include "cluster/catalog/server_catalog.h"
 
 namespace pharos::agent {
 namespace {

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "acl/sees.h"
 #include "agent/listen/notify_sender.h"
 #include "agent/listen/update_sender.h"
 #include "base/log.h"
@@ -14,7 +15,6 @@
 #include "base/loop_mailbox.h"
 #include "base/random.h"
 #include "base/subscription.h"
-#include "registry/acl/sees.h"
 #include "registry/filtered_catalog.h"
 #include "registry/serial.h"
 

@@ -10,13 +10,13 @@
 #include <utility>
 #include <vector>
 
-#include "agent/config/build_zone.h"
 #include "agent/listen/visible_catalog.h"
 #include "agent/listen/zone_settings.h"
 #include "base/clock.h"
 #include "base/ip_address.h"
 #include "base/mutex.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
+#include "config/build_zone.h"
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/notify.h"
 #include "dns/transfer/transfer.h"

@@ -11,9 +11,9 @@
 #include "absl/strings/str_format.h"
 #include "agent/local/sidecars.h"
 #include "base/ip_address.h"
+#include "base/json_body.h"
 #include "base/status_macros.h"
 #include "http/json/check_body.h"
-#include "http/json/json_body.h"
 #include "http/json/mesh_body.h"
 #include "http/json/ports_body.h"
 #include "registry/named_ports.h"
@@ -21,7 +21,6 @@
 namespace pharos::agent {
 namespace {
 
-using http::ObjectReader;
 using nlohmann::json;
 
 constexpr int64_t kPortMax = 65535;
@@ -120,7 +119,7 @@ absl::Status CheckService(const ServiceDefinition& service, int64_t port) {
 }  // namespace
 
 absl::StatusOr<ServiceDefinition> ParseServiceBody(std::string_view body, bool scripts_enabled) {
-  ASSIGN_OR_RETURN(const json value, http::ParseJsonBody(body));
+  ASSIGN_OR_RETURN(const json value, ParseJsonBody(body));
   ServiceDefinition service;
   int64_t port = 0;
   const auto read_check = [&service](const json& given) {
@@ -182,7 +181,7 @@ absl::StatusOr<ServiceDefinition> ParseServiceBody(std::string_view body, bool s
 }
 
 absl::StatusOr<CheckDefinition> ParseCheckBody(std::string_view body, bool scripts_enabled) {
-  ASSIGN_OR_RETURN(const json value, http::ParseJsonBody(body));
+  ASSIGN_OR_RETURN(const json value, ParseJsonBody(body));
   ASSIGN_OR_RETURN(CheckDefinition check, http::ReadCheckDefinition(value));
   if (check.name.empty()) return absl::InvalidArgumentError("Missing check name");
   if (check.id.empty()) check.id = check.name;
@@ -195,7 +194,7 @@ absl::StatusOr<CheckDefinition> ParseCheckBody(std::string_view body, bool scrip
 }
 
 std::optional<std::string> WithoutChecks(std::string_view service_body) {
-  absl::StatusOr<json> value = http::ParseJsonBody(service_body);
+  absl::StatusOr<json> value = ParseJsonBody(service_body);
   if (!value.ok() || !value->is_object()) return std::nullopt;
   bool found = false;
   for (auto entry = value->begin(); entry != value->end();) {
@@ -213,7 +212,7 @@ std::optional<std::string> WithoutChecks(std::string_view service_body) {
 
 std::string WithToken(const std::string& body, const std::string& token) {
   if (token.empty() && !absl::StrContains(body, "oken")) return body;  // However it is written.
-  absl::StatusOr<json> value = http::ParseJsonBody(body);
+  absl::StatusOr<json> value = ParseJsonBody(body);
   if (!value.ok() || !value->is_object()) return body;
   for (auto entry = value->begin(); entry != value->end();) {
     entry = absl::EqualsIgnoreCase(entry.key(), "token") ? value->erase(entry) : std::next(entry);
@@ -223,7 +222,7 @@ std::string WithToken(const std::string& body, const std::string& token) {
 }
 
 std::optional<CheckAsRead> ParseCheckAsRead(std::string_view body) {
-  const absl::StatusOr<json> value = http::ParseJsonBody(body);
+  const absl::StatusOr<json> value = ParseJsonBody(body);
   if (!value.ok() || !value->is_object() || !value->contains("Type")) return std::nullopt;
   CheckAsRead check;
   ObjectReader reader(*value, "HealthCheck");
@@ -241,7 +240,7 @@ std::optional<CheckAsRead> ParseCheckAsRead(std::string_view body) {
 }
 
 absl::StatusOr<CheckUpdate> ParseCheckUpdateBody(std::string_view body) {
-  ASSIGN_OR_RETURN(const json value, http::ParseJsonBody(body));
+  ASSIGN_OR_RETURN(const json value, ParseJsonBody(body));
   CheckUpdate update;
   std::string status;
   RETURN_IF_ERROR(ObjectReader(value, "checkUpdate")

@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
-#include "agent/config/definition.h"
+#include "config/definition.h"
 #include "registry/types.h"
 
 namespace pharos::agent {

@@ -6,8 +6,8 @@
 #include "absl/strings/str_format.h"
 #include "agent/local/registration.h"
 #include "base/log.h"
-#include "cluster/node_claims.h"
-#include "cluster/raft/log_version.h"
+#include "cluster/compat/log_version.h"
+#include "cluster/members/node_claims.h"
 #include "cluster/raft/state_full.h"
 #include "cluster/raft/state_size.h"
 #include "registry/records.h"
@@ -31,7 +31,7 @@ bool Registers(const catalog::v1::Command& command) {
 }
 
 // Who removes something puts a registration of its own node beside it, by which the leader knows
-// whether that is for it to remove (cluster/node_claims.h).
+// whether that is for it to remove (cluster/members/node_claims.h).
 void SayWhoAsks(const catalog::v1::Node& self, catalog::v1::Command& command) {
   if (Registers(command)) return;
   if (!command.has_batch()) {

@@ -22,7 +22,7 @@
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/random.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "proto/catalog.pb.h"
 #include "registry/snapshot.h"
 

@@ -2,8 +2,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "agent/config/names.h"
 #include "base/log.h"
+#include "config/names.h"
 #include "registry/records.h"
 
 namespace pharos::agent {

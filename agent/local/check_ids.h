@@ -8,8 +8,8 @@
 #include <string_view>
 
 #include "absl/status/status.h"
-#include "agent/config/definition.h"
 #include "agent/local/state.h"
+#include "config/definition.h"
 
 namespace pharos::agent {
 

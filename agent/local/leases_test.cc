@@ -15,7 +15,7 @@
 #include "agent/local/body.h"
 #include "base/check.h"
 #include "base/clock.h"
-#include "cluster/server_catalog.h"
+#include "cluster/catalog/server_catalog.h"
 #include "rpc/validate.h"
 
 namespace pharos::agent {

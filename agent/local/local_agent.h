@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "acl/access_control.h"
 #include "agent/checks/runner.h"
-#include "agent/config/config.h"
 #include "agent/local/catalog_sync.h"
 #include "agent/local/gathered_changes.h"
 #include "agent/local/registration_tokens.h"
@@ -25,9 +25,9 @@
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/subscription.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
+#include "config/config.h"
 #include "proto/catalog.pb.h"
-#include "registry/acl/access_control.h"
 
 namespace pharos::agent {
 

@@ -12,7 +12,7 @@
 #include "agent/local/body.h"
 #include "agent/local/store.h"
 #include "base/check.h"
-#include "cluster/server_catalog.h"
+#include "cluster/catalog/server_catalog.h"
 
 namespace pharos::agent {
 namespace {

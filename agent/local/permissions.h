@@ -6,8 +6,8 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "agent/config/definition.h"
 #include "agent/local/local_agent.h"
+#include "config/definition.h"
 #include "http/server/access.h"
 
 namespace pharos::agent {

@@ -7,10 +7,10 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_format.h"
-#include "agent/version.h"
 #include "base/go_duration.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
+#include "base/version.h"
 #include "http/json/mesh_body.h"
 #include "registry/command.h"
 #include "registry/make_records.h"
@@ -50,8 +50,7 @@ std::string DurationText(absl::Duration duration) {
 
 // The records of a list by id in lower case.
 template <typename T>
-absl::flat_hash_map<std::string, const T*> ById(
-    const registry::PersistentList<registry::Ref<const T>>& list) {
+absl::flat_hash_map<std::string, const T*> ById(const PersistentList<Ref<const T>>& list) {
   absl::flat_hash_map<std::string, const T*> by_id;
   for (const auto& record : list) by_id.emplace(registry::LowerCase(record->id), record.get());
   return by_id;

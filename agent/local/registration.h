@@ -6,8 +6,8 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "agent/config/config.h"
 #include "agent/local/state.h"
+#include "config/config.h"
 #include "proto/catalog.pb.h"
 #include "registry/snapshot.h"
 

@@ -6,11 +6,11 @@
 #include <set>
 #include <string>
 
+#include "acl/access_control.h"
 #include "agent/local/state.h"
 #include "base/clock.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "proto/catalog.pb.h"
-#include "registry/acl/access_control.h"
 
 namespace pharos::agent {
 

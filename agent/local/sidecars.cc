@@ -6,10 +6,10 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "agent/config/sidecar.h"
 #include "agent/local/body.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "config/sidecar.h"
 #include "http/json/check_body.h"
 
 namespace pharos::agent {
@@ -17,7 +17,7 @@ namespace {
 
 using nlohmann::json;
 
-// As http::ObjectReader compares names.
+// As ObjectReader compares names.
 std::string Folded(std::string_view name) {
   std::string folded;
   for (const char c : name) {

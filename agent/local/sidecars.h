@@ -1,4 +1,4 @@
-// Sidecars (agent/config/sidecar.h) of services that are registered at this agent: each is a
+// Sidecars (config/sidecar.h) of services that are registered at this agent: each is a
 // service of its own, which is kept like any other and goes with the one it stands beside.
 #pragma once
 
@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "agent/config/config.h"
 #include "agent/local/local_agent.h"
 #include "agent/local/state.h"
+#include "config/config.h"
 
 namespace pharos::agent {
 

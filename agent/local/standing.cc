@@ -1,7 +1,7 @@
 #include "agent/local/standing.h"
 
 #include "absl/strings/str_format.h"
-#include "cluster/node_claims.h"
+#include "cluster/members/node_claims.h"
 #include "registry/records.h"
 
 namespace pharos::agent {

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "agent/config/definition.h"
 #include "base/times.h"
+#include "config/definition.h"
 #include "registry/types.h"
 
 namespace pharos::agent {

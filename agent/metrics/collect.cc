@@ -12,9 +12,9 @@
 
 #include "absl/strings/ascii.h"
 #include "agent/local/leases.h"
-#include "agent/version.h"
 #include "base/blob.h"
 #include "base/log.h"
+#include "base/version.h"
 #include "dns/forward/uv_resolver.h"
 #include "dns/worker.h"
 #include "http/api/api.h"
@@ -460,7 +460,7 @@ void CollectHttp(http::Server& http, Families& families) {
 }
 
 void CollectGrpc(const rpc::Server& server, Families& families) {
-  const cluster::GrpcPorts::Counts connections = server.connections();
+  const net::GrpcPorts::Counts connections = server.connections();
   if (connections.open) {
     families.Gauge("pharos_grpc_connections", "Open gRPC connections.",
                    static_cast<double>(*connections.open));

@@ -7,7 +7,7 @@
 #include "agent/local/local_agent.h"
 #include "agent/metrics/families.h"
 #include "base/times.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "cluster/follow/part_cache.h"
 #include "dns/forward/shared_resolver.h"
 #include "dns/transport/server.h"

@@ -8,7 +8,7 @@
 #include <system_error>
 
 #include "absl/strings/str_replace.h"
-#include "cluster/key_access.h"
+#include "cluster/catalog/key_access.h"
 #include "dns/worker.h"
 #include "http/api/api.h"
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "cluster/key_access.h"
+#include "cluster/catalog/key_access.h"
 
 namespace pharos::agent {
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/metrics/families.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 
 namespace pharos::agent {
 

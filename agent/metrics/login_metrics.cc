@@ -4,7 +4,7 @@
 
 namespace pharos::agent {
 
-void CollectLogins(const LoginCounters& counters, const cluster::CatalogAccess& catalog,
+void CollectLogins(const acl::LoginCounters& counters, const cluster::CatalogAccess& catalog,
                    Families& families) {
   const std::pair<const char*, uint64_t> results[] = {
       {"ok", counters.succeeded}, {"refused", counters.refused}, {"error", counters.failed}};

@@ -17,7 +17,7 @@
 #include "base/clock.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "dns/forward/shared_resolver.h"
 #include "dns/kernel_cache/kernel_cache.h"
 #include "dns/transport/server.h"
@@ -27,13 +27,14 @@
 namespace pharos::discovery::v1 {
 class GetMetricsResponse;
 }
+namespace pharos::acl {
+struct LoginCounters;
+}
 namespace pharos::rpc {
 class Server;
 }
 
 namespace pharos::agent {
-
-struct LoginCounters;
 
 class Metrics {
  public:
@@ -55,7 +56,7 @@ class Metrics {
     dns::XdpFrontEnd* xdp = nullptr;
     dns::KernelCache* kernel_cache = nullptr;
     const cluster::PartCacheCounters* parts = nullptr;
-    const LoginCounters* logins = nullptr;  // On servers.
+    const acl::LoginCounters* logins = nullptr;  // On servers.
     // What the pools counted last.
     std::function<std::vector<PoolFigures>()> pools = [] { return std::vector<PoolFigures>(); };
   };

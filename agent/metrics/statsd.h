@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "agent/config/config.h"
 #include "agent/metrics/families.h"
-#include "base/host_lookup.h"
+#include "config/config.h"
+#include "net/host_lookup.h"
 
 namespace pharos::agent {
 

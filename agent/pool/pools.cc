@@ -8,15 +8,15 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "agent/discover/discover.h"
-#include "agent/version.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/times.h"
+#include "base/version.h"
 #include "cluster/gossip/coordinate.h"
 #include "cluster/gossip/keyring_file.h"
 #include "cluster/gossip/snapshot_file.h"
-#include "cluster/gossip_tags.h"
+#include "cluster/members/gossip_tags.h"
+#include "net/discover/discover.h"
 
 namespace pharos::agent {
 namespace {
@@ -71,8 +71,8 @@ PoolOptions MakeOptions(const Config& config, const PoolConfig& pool, const std:
   options.discover =
       [](const std::string& given,
          const std::function<bool()>& wanted) -> absl::StatusOr<std::vector<std::string>> {
-    if (!IsDiscovery(given)) return std::vector<std::string>{given};
-    return Discover(given, wanted);
+    if (!net::IsDiscovery(given)) return std::vector<std::string>{given};
+    return net::Discover(given, wanted);
   };
   options.retry_interval = pool.retry_interval;
   options.retry_max = pool.retry_max;

@@ -10,13 +10,13 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "agent/config/config.h"
 #include "agent/metrics/gossip_metrics.h"
 #include "agent/pool/wan_watch.h"
 #include "base/loop.h"
 #include "base/mutex.h"
 #include "base/times.h"
 #include "cluster/gossip/pool.h"
+#include "config/config.h"
 #include "http/api/near.h"
 
 namespace pharos::agent {

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
-#include "cluster/gossip_tags.h"
+#include "cluster/members/gossip_tags.h"
 
 namespace pharos::agent {
 namespace {

@@ -2,11 +2,11 @@
 
 #include <utility>
 
-#include "agent/acl/servers_policy.h"
 #include "agent/role/cluster_setup.h"
+#include "agent/tokens/servers_policy.h"
 #include "base/loop_mailbox.h"
 #include "base/status_macros.h"
-#include "cluster/on_demand_catalog.h"
+#include "cluster/catalog/on_demand_catalog.h"
 
 namespace pharos::agent {
 

@@ -4,11 +4,11 @@
 #include <optional>
 #include <string>
 
-#include "agent/config/config.h"
+#include "cluster/catalog/replica_catalog.h"
+#include "cluster/catalog/server_catalog.h"
 #include "cluster/follow/part_cache.h"
 #include "cluster/gossip/serf.h"
-#include "cluster/replica_catalog.h"
-#include "cluster/server_catalog.h"
+#include "config/config.h"
 
 namespace pharos::agent {
 

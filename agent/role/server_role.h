@@ -5,12 +5,12 @@
 #include <string>
 #include <vector>
 
-#include "agent/acl/token_keeper.h"
 #include "agent/role/role.h"
+#include "agent/tokens/token_keeper.h"
+#include "cluster/catalog/server_catalog.h"
 #include "cluster/follow/wan_paths.h"
 #include "cluster/gossip_catalog.h"
 #include "cluster/peer/member_addresses.h"
-#include "cluster/server_catalog.h"
 
 namespace pharos::agent {
 

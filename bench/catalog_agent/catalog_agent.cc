@@ -16,8 +16,8 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/agent.h"
-#include "agent/config/load.h"
 #include "base/status_macros.h"
+#include "config/load.h"
 
 namespace pharos::agent {
 namespace {

@@ -7,10 +7,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/monotonic.h"
+#include "cluster/catalog/replica_catalog.h"
 #include "cluster/follow/older_follower.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/raft/image_file.h"
-#include "cluster/replica_catalog.h"
 
 namespace pharos::bench {
 namespace {

@@ -9,11 +9,11 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/persistent_map.h"
 #include "base/published.h"
 #include "base/random.h"
 #include "registry/catalog.h"
 #include "registry/image.h"
-#include "registry/persistent_map.h"
 
 namespace pharos::registry {
 namespace {

@@ -8,10 +8,10 @@
 #include "absl/strings/numbers.h"
 #include "base/mutex.h"
 #include "base/status_macros.h"
+#include "cluster/compat/log_version.h"
 #include "cluster/follow/older_follower.h"
-#include "cluster/peer/grpc_status.h"
 #include "cluster/peer/peer_grpc.h"
-#include "cluster/raft/log_version.h"
+#include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
 namespace {
@@ -84,7 +84,7 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
           if (const auto alive = weak.lock()) alive->Send();
         });
     if (!source.ok()) {
-      call->End(ToGrpc(source.status()));
+      call->End(net::ToGrpc(source.status()));
       return call.get();
     }
     {
@@ -162,7 +162,7 @@ class AnswerCall : public grpc::ServerUnaryReactor {
     return call;
   }
   void Answer(absl::StatusOr<Response> response) {
-    const grpc::Status status = ToGrpc(response.status());
+    const grpc::Status status = net::ToGrpc(response.status());
     {
       const MutexLock lock(mutex_);
       if (std::exchange(ended_, true)) return;

@@ -6,10 +6,10 @@
 #include <memory>
 
 #include "absl/status/statusor.h"
+#include "acl/policy.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/follow/part_watcher.h"
 #include "proto/peer.pb.h"
-#include "registry/acl/policy.h"
 
 namespace grpc {
 class Service;

@@ -6,9 +6,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/log.h"
+#include "cluster/compat/log_version.h"
 #include "cluster/follow/image_messages.h"
 #include "cluster/raft/cluster_id.h"
-#include "cluster/raft/log_version.h"
 
 namespace pharos::cluster {
 namespace {

@@ -11,7 +11,7 @@
 #include "base/mutex.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/server_connection.h"
-#include "cluster/peer/grpc_status.h"
+#include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
 namespace {
@@ -137,7 +137,7 @@ void HttpRelay::Try(const std::shared_ptr<Call>& call, const std::string& except
         } else if (status.ok()) {
           call->done(std::move(attempt->response));
         } else {
-          call->done(FromGrpc(status));
+          call->done(net::FromGrpc(status));
         }
         calls_.End(&attempt->context);
       });

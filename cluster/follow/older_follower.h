@@ -1,5 +1,5 @@
 // The catalog for agents of older versions, without what they cannot read
-// (cluster/raft/log_version.h). The first release knows no ACLs.
+// (cluster/compat/log_version.h). The first release knows no ACLs.
 #pragma once
 
 #include <deque>

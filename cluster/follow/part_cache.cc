@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <utility>
-#include "cluster/raft/log_version.h"
+#include "cluster/compat/log_version.h"
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
@@ -379,7 +379,7 @@ void PartCache::SetUnreached(const std::string& datacenter, const Path& path,
   if (why.ok()) {
     unreached_.erase(datacenter);
   } else if (auto& servers = unreached_[datacenter]; servers.size() < ServerChoice::kServersMax) {
-    servers[path.address] = LastCause(why);
+    servers[path.address] = net::LastCause(why);
   }
 }
 

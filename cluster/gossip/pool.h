@@ -16,7 +16,6 @@
 #include "absl/status/statusor.h"
 #include "base/cidr.h"
 #include "base/data_file.h"
-#include "base/host_lookup.h"
 #include "base/loop.h"
 #include "base/socket.h"
 #include "base/times.h"
@@ -25,6 +24,7 @@
 #include "cluster/gossip/snapshot_file.h"
 #include "cluster/gossip/stream.h"
 #include "cluster/gossip/stream_socket.h"
+#include "net/host_lookup.h"
 
 namespace pharos::gossip {
 

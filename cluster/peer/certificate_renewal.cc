@@ -7,14 +7,14 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
-#include "base/certificate_authority.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "base/trouble.h"
 #include "cluster/peer/certificate_service.h"
-#include "cluster/peer/grpc_status.h"
 #include "cluster/peer/peer_grpc.h"
+#include "net/grpc/grpc_status.h"
+#include "net/tls/certificate_authority.h"
 
 namespace pharos::cluster {
 namespace {
@@ -110,7 +110,7 @@ absl::Status CertificateRenewal::RenewAt(const std::string& address) {
   context.AddMetadata(kCertificateRequestKey, request.SerializeAsString());
   if (!calls_.Begin(&context)) return absl::CancelledError("the agent is stopping");
   peer::v1::CertificateResponse response;
-  const absl::Status issued = FromGrpc(stub->Issue(&context, &response)->Finish());
+  const absl::Status issued = net::FromGrpc(stub->Issue(&context, &response)->Finish());
   calls_.End(&context);
   if (!issued.ok()) {
     // A server that gives none and has verify_incoming ends the handshake.
@@ -118,10 +118,10 @@ absl::Status CertificateRenewal::RenewAt(const std::string& address) {
                             absl::EndsWith(issued.message(), "certificate required") ||
                             absl::EndsWith(issued.message(), "Socket closed");
     return {issued.code(),
-            absl::StrFormat(
-                "%s: %s%s", address,
-                absl::IsUnavailable(issued) ? LastCause(issued) : std::string(issued.message()),
-                may_be_off ? "; the servers need auto_encrypt.allow_tls" : "")};
+            absl::StrFormat("%s: %s%s", address,
+                            absl::IsUnavailable(issued) ? net::LastCause(issued)
+                                                        : std::string(issued.message()),
+                            may_be_off ? "; the servers need auto_encrypt.allow_tls" : "")};
   }
   // One file, so that the certificate and its key change together.
   RETURN_IF_ERROR(options_.file.Write(response.chain() + keys.private_key));

@@ -7,8 +7,8 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "base/certificate_authority.h"
-#include "base/tls_source.h"
+#include "net/tls/certificate_authority.h"
+#include "net/tls/tls_source.h"
 
 namespace grpc {
 class Service;

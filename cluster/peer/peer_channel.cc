@@ -2,8 +2,8 @@
 
 #include <grpcpp/grpcpp.h>
 
-#include "cluster/peer/callback_threads.h"
-#include "cluster/peer/grpc_tls.h"
+#include "net/grpc/callback_threads.h"
+#include "net/grpc/grpc_tls.h"
 
 namespace pharos::cluster {
 namespace {
@@ -18,7 +18,7 @@ constexpr int kChannelKeepaliveMs = 2000;
 std::shared_ptr<grpc::Channel> MakePeerChannel(
     const std::string& address, const std::shared_ptr<grpc::ChannelCredentials>& credentials,
     const std::string& purpose, absl::Duration connect_timeout) {
-  KeepCallbackThreads();
+  net::KeepCallbackThreads();
   grpc::ChannelArguments arguments;
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kChannelReconnectFirstMs);
   // In spite of its name: for how long an attempt to connect may last.
@@ -36,7 +36,7 @@ std::shared_ptr<grpc::Channel> MakePeerChannel(
   // A connection of its own, not one that is shared with what else goes to this address.
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetString("pharos.purpose", purpose);
-  return MakeGrpcChannel(address, credentials, arguments);
+  return net::MakeGrpcChannel(address, credentials, arguments);
 }
 
 bool PeerCalls::Begin(grpc::ClientContext* context) {

@@ -7,7 +7,7 @@
 #include <latch>
 #include <string_view>
 
-#include "cluster/peer/grpc_status.h"
+#include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
 namespace {
@@ -55,7 +55,7 @@ TEST(LastCause, IsWhatAnOperatorCanActOn) {
       {"no answer", "no answer"},
   };
   for (const auto& row : kRows) {
-    EXPECT_EQ(LastCause(absl::UnavailableError(std::string(row.said))), row.cause) << row.said;
+    EXPECT_EQ(net::LastCause(absl::UnavailableError(std::string(row.said))), row.cause) << row.said;
   }
 }
 

@@ -14,9 +14,9 @@
 #include "base/monotonic.h"
 #include "base/mutex.h"
 #include "base/status_macros.h"
-#include "cluster/peer/grpc_status.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_grpc.h"
+#include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
 namespace {
@@ -24,7 +24,8 @@ namespace {
 // Of a connection that stood, gRPC's words say enough; of one that did not, its cause comes last.
 std::string WhyEnded(const grpc::Status& status) {
   const bool stood = !absl::StrContains(status.error_message(), "failed to connect");
-  return stood ? absl::AsciiStrToLower(status.error_message()) : LastCause(FromGrpc(status));
+  return stood ? absl::AsciiStrToLower(status.error_message())
+               : net::LastCause(net::FromGrpc(status));
 }
 
 constexpr int kReconnectFirstMs = 50;

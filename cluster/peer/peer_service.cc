@@ -12,9 +12,9 @@
 #include "base/log.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
-#include "cluster/peer/grpc_ports.h"
-#include "cluster/peer/grpc_status.h"
 #include "cluster/peer/peer_grpc.h"
+#include "net/grpc/grpc_ports.h"
+#include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
 namespace {
@@ -34,7 +34,7 @@ class PipeReader : public grpc::ServerReadReactor<peer::v1::Envelope> {
       if (const absl::Status known =
               events_.OnPeer(envelope_.from(), envelope_.to(), envelope_.cluster_id());
           !known.ok()) {
-        return Finish(ToGrpc(known));
+        return Finish(net::ToGrpc(known));
       }
       from_ = envelope_.from().raft_id();
     }
@@ -69,15 +69,15 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
   void OnReadDone(bool ok) override {
     if (!ok) return End();
     if (from_ == 0) {
-      if (const absl::Status begun = Begin(); !begun.ok()) return Finish(ToGrpc(begun));
+      if (const absl::Status begun = Begin(); !begun.ok()) return Finish(net::ToGrpc(begun));
     }
     const std::string& data = chunk_.data();
     if (data.size() > info_.octets() - image_->size()) {
-      return Finish(
-          ToGrpc(absl::InvalidArgumentError("received more data than the declared snapshot size")));
+      return Finish(net::ToGrpc(
+          absl::InvalidArgumentError("received more data than the declared snapshot size")));
     }
     if (const absl::Status stored = image_->Append(data); !stored.ok())
-      return Finish(ToGrpc(stored));
+      return Finish(net::ToGrpc(stored));
     chunk_.Clear();
     StartRead(&chunk_);
   }
@@ -101,10 +101,10 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
   }
   void End() {
     if (from_ == 0 || image_->size() != info_.octets()) {
-      return Finish(ToGrpc(absl::DataLossError("the snapshot is truncated")));
+      return Finish(net::ToGrpc(absl::DataLossError("the snapshot is truncated")));
     }
     events_.OnSnapshot(from_, std::move(info_), std::move(image_),
-                       [this](const absl::Status& status) { Finish(ToGrpc(status)); });
+                       [this](const absl::Status& status) { Finish(net::ToGrpc(status)); });
   }
 
   PeerEvents& events_;
@@ -178,14 +178,14 @@ class GrpcPeerService : public PeerService {
           absl::StrFormat("%s, for other servers (ports.server)", bound.status().message()));
     }
     port_ = BoundAddress(*bound).port;
-    ports_ = std::make_unique<GrpcPorts>(
-        GrpcPorts::Options{.thread = "peer-accept",
-                           // Client agents come here, too, and are what the others are open for.
-                           .connections_max = static_cast<size_t>(DescriptorLimit() / 2),
-                           .silence_max = absl::Milliseconds(kKeepaliveMs),
-                           .admits = options.admits,
-                           .connections_per_client_max = options.connections_per_client_max,
-                           .waiting = options.waiting});
+    ports_ = std::make_unique<net::GrpcPorts>(net::GrpcPorts::Options{
+        .thread = "peer-accept",
+        // Client agents come here, too, and are what the others are open for.
+        .connections_max = static_cast<size_t>(DescriptorLimit() / 2),
+        .silence_max = absl::Milliseconds(kKeepaliveMs),
+        .admits = options.admits,
+        .connections_per_client_max = options.connections_per_client_max,
+        .waiting = options.waiting});
     RETURN_IF_ERROR(ports_->Add(*std::move(bound), *credentials, builder, or_plain));
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, kPingMinMs);
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);
@@ -214,7 +214,7 @@ class GrpcPeerService : public PeerService {
   Service service_;
   std::vector<std::unique_ptr<grpc::Service>> others_;
   std::unique_ptr<grpc::Server> server_;
-  std::unique_ptr<GrpcPorts> ports_;
+  std::unique_ptr<net::GrpcPorts> ports_;
   int port_ = 0;
 };
 

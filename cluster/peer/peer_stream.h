@@ -11,8 +11,8 @@
 
 #include "absl/status/status.h"
 #include "base/loop.h"
-#include "cluster/peer/grpc_status.h"
 #include "cluster/peer/peer_channel.h"
+#include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
 
@@ -61,7 +61,7 @@ class PeerStream : public grpc::ClientReadReactor<Response> {
     if (!posted) this->RemoveHold();
   }
   void OnDone(const grpc::Status& status) override {
-    loop_.Post([on_ended = listener_.on_ended, why = FromGrpc(status)] { on_ended(why); });
+    loop_.Post([on_ended = listener_.on_ended, why = net::FromGrpc(status)] { on_ended(why); });
     calls_.End(context.get());
     delete this;
   }

@@ -10,11 +10,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/certificate_authority.h"
 #include "base/log.h"
 #include "base/status_macros.h"
-#include "base/tls_client.h"
-#include "cluster/peer/grpc_tls.h"
+#include "net/grpc/grpc_tls.h"
+#include "net/tls/certificate_authority.h"
+#include "net/tls/tls_client.h"
 
 namespace pharos::cluster {
 namespace {
@@ -85,7 +85,7 @@ absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> ServerCredentialsOf(
   RETURN_IF_ERROR(CheckTlsFiles(settings));
   // Reports what is wrong with the files now, not at the first connection.
   source->ContextFor(role).IgnoreError();
-  return GrpcServerCredentials([source, role]() -> SSL* {
+  return net::GrpcServerCredentials([source, role]() -> SSL* {
     const absl::StatusOr<TlsContext> context = source->ContextFor(role);
     return context.ok() ? SSL_new(context->get()) : nullptr;
   });
@@ -112,7 +112,7 @@ absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> PeerChannelCredentials
   const TlsRequest request = {.server_name = tls.ServerName(target.datacenter),
                               .skip_verify = !tls.verify_outgoing,
                               .http2 = true};
-  return GrpcChannelCredentials([source = tls.source, role, request]() -> SSL* {
+  return net::GrpcChannelCredentials([source = tls.source, role, request]() -> SSL* {
     const absl::StatusOr<TlsContext> context = source->ContextFor(role);
     return context.ok() ? NewClientSsl(context->get(), request).value_or(nullptr) : nullptr;
   });

@@ -6,7 +6,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/tls_source.h"
+#include "net/tls/tls_source.h"
 
 namespace grpc {
 class ChannelCredentials;

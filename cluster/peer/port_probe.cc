@@ -9,11 +9,11 @@
 #include "absl/time/clock.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
-#include "base/tls_client.h"
-#include "cluster/peer/grpc_status.h"
-#include "cluster/peer/grpc_tls.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_grpc.h"
+#include "net/grpc/grpc_status.h"
+#include "net/grpc/grpc_tls.h"
+#include "net/tls/tls_client.h"
 
 namespace pharos::cluster {
 namespace {
@@ -43,7 +43,7 @@ absl::StatusOr<bool> Answers(const SocketAddress& server,
   context.set_deadline(std::chrono::system_clock::now() +
                        absl::ToChronoMilliseconds(kPortProbeTimeout));
   peer::v1::WriteResult result;
-  absl::Status status = FromGrpc(stub->Write(&context, {}, &result));
+  absl::Status status = net::FromGrpc(stub->Write(&context, {}, &result));
   if (status.ok()) return true;
   if (absl::IsUnavailable(status) || absl::IsUnauthenticated(status)) return false;
   return status;
@@ -57,7 +57,7 @@ absl::StatusOr<bool> AnswersWithoutCertificate(const SocketAddress& server) {
   ASSIGN_OR_RETURN(const TlsContext context,
                    MakeTlsContext({}, {.is_server = false, .http2 = true}));
   ASSIGN_OR_RETURN(
-      const auto credentials, GrpcChannelCredentials([context] {
+      const auto credentials, net::GrpcChannelCredentials([context] {
         return NewClientSsl(context.get(), {.skip_verify = true, .http2 = true}).value_or(nullptr);
       }));
   return Answers(server, credentials);

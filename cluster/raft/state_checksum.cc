@@ -124,12 +124,11 @@ uint64_t SumOfGateways(const registry::IngressTable& table) {
 
 // `key_of` gives what the lists are sorted by.
 template <typename Record, typename KeyOf>
-uint64_t ListDifference(const registry::PersistentList<registry::Ref<const Record>>& before,
-                        const registry::PersistentList<registry::Ref<const Record>>& after,
-                        KeyOf key_of) {
-  using Element = registry::Ref<const Record>;
+uint64_t ListDifference(const PersistentList<Ref<const Record>>& before,
+                        const PersistentList<Ref<const Record>>& after, KeyOf key_of) {
+  using Element = Ref<const Record>;
   uint64_t sum = 0;
-  registry::PersistentList<Element>::Diff(
+  PersistentList<Element>::Diff(
       before, after,
       [&](const Element& a, const Element& b) { return key_of(*a).compare(key_of(*b)); },
       [&sum](const Element* was, const Element* is) {

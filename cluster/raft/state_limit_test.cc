@@ -4,8 +4,8 @@
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
+#include "cluster/catalog/state_limit_watch.h"
 #include "cluster/raft/state_full.h"
-#include "cluster/state_limit_watch.h"
 
 namespace pharos::cluster {
 namespace {

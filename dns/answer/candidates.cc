@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "acl/sees.h"
 #include "dns/answer/answerer.h"
-#include "registry/acl/sees.h"
 #include "registry/named_ports.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"

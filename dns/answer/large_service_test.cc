@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
+#include "acl/sees.h"
 #include "dns/answer/instance_choice.h"
 #include "dns/answer/prepared_choice.h"
 #include "dns/testing/answer_test_world.h"
-#include "registry/acl/sees.h"
 #include "registry/records.h"
 #include "registry/testing/random_change.h"
 

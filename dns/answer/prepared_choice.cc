@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "registry/acl/sees.h"
+#include "acl/sees.h"
 #include "registry/records.h"
 
 namespace pharos::dns {

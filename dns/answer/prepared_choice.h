@@ -12,10 +12,10 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
+#include "acl/authorizer.h"
 #include "base/counter.h"
 #include "dns/answer/chosen_instances.h"
 #include "dns/answer/near_order.h"
-#include "registry/acl/authorizer.h"
 #include "registry/prepared_query.h"
 #include "registry/snapshot.h"
 

@@ -4,9 +4,9 @@
 
 #include <atomic>
 
+#include "acl/access_control.h"
 #include "base/clock.h"
 #include "base/published.h"
-#include "registry/acl/access_control.h"
 #include "registry/freshness.h"
 #include "registry/snapshot.h"
 

@@ -72,7 +72,7 @@ class TreePopulation {
     size_t first, size;
     uint64_t weight_before, weight;  // In the whole selection, and of this range.
   };
-  const registry::PersistentList<registry::SelectionTree::Entry>& entries_;
+  const PersistentList<registry::SelectionTree::Entry>& entries_;
   bool weighted_;
   size_t size_ = 0;
   absl::InlinedVector<Range, 6> ranges_;

@@ -15,9 +15,9 @@
 #include "base/loop.h"
 #include "base/octets.h"
 #include "base/times.h"
-#include "base/tls_client.h"
 #include "dns/forward/upstream.h"
 #include "dns/forward/upstream_socket.h"
+#include "net/tls/tls_client.h"
 
 namespace pharos::dns {
 

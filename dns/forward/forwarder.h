@@ -25,13 +25,13 @@
 #include "base/ip_address.h"
 #include "base/octets.h"
 #include "base/times.h"
-#include "base/tls_client.h"
 #include "dns/forward/answer_cache.h"
 #include "dns/forward/loop_detection.h"
 #include "dns/forward/resolv_conf.h"
 #include "dns/forward/resolver.h"
 #include "dns/forward/upstream_list.h"
 #include "dns/forward/upstream_message.h"
+#include "net/tls/tls_client.h"
 
 namespace pharos::dns {
 

@@ -22,7 +22,7 @@ bool LargeRrsets::CanHold(const registry::RecordSet& records) {
 std::set<size_t> LargeRrsets::Update(const registry::RecordSet& before,
                                      const registry::RecordSet& after, const Zone& zone) {
   using Entry = registry::SelectionTree::Entry;
-  using Entries = registry::PersistentList<Entry>;
+  using Entries = PersistentList<Entry>;
   const Entries none;
   const auto entries_of = [&none](const registry::Selection& selection) -> const Entries& {
     return selection.tree() == nullptr ? none : selection.tree()->entries;

@@ -132,8 +132,8 @@ void ZoneContent::UpdateService(NameForm form, const std::string& name,
   };
   update({}, before == nullptr ? nullptr : &before->all, after == nullptr ? nullptr : &after->all);
   if (form != NameForm::kService) return;
-  const registry::PersistentList<TagRecords> none;
-  registry::PersistentList<TagRecords>::Diff(
+  const PersistentList<TagRecords> none;
+  PersistentList<TagRecords>::Diff(
       before == nullptr ? none : before->by_tag, after == nullptr ? none : after->by_tag,
       [](const TagRecords& a, const TagRecords& b) { return a.tag.compare(b.tag); },
       [&update](const TagRecords* was, const TagRecords* is) {

@@ -15,6 +15,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/node_hash_map.h"
+#include "acl/authorizer.h"
 #include "base/counter.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/answer_config.h"
@@ -24,7 +25,6 @@
 #include "dns/transfer/zone_options.h"
 #include "dns/transfer/zone_record.h"
 #include "dns/wire/types.h"
-#include "registry/acl/authorizer.h"
 #include "registry/snapshot.h"
 
 namespace pharos::dns {

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "acl/sees.h"
 #include "dns/transfer/zone_content.h"
-#include "registry/acl/sees.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
 

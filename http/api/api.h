@@ -12,7 +12,7 @@
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/random.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "http/api/cache_marks.h"
 #include "http/api/failed_logins.h"
 #include "http/api/key_options.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "absl/strings/match.h"
+#include "acl/sees.h"
 #include "base/check.h"
-#include "registry/acl/sees.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
 

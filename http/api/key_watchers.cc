@@ -2,7 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/random.h"
-#include "cluster/key_access.h"
+#include "cluster/catalog/key_access.h"
 #include "http/api/read_response.h"
 #include "http/server/errors.h"
 

@@ -16,7 +16,7 @@
 #include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "http/api/read_options.h"
 #include "http/api/wait_list.h"
 #include "kv/store.h"

@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "acl/access_control.h"
 #include "base/loop.h"
 #include "base/published.h"
 #include "http/server/exchange.h"
-#include "registry/acl/access_control.h"
 #include "registry/snapshot.h"
 
 namespace pharos::http {

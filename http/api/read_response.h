@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "http/api/read_options.h"
 #include "http/server/message.h"
 

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "base/check.h"
-#include "cluster/server_catalog.h"
+#include "cluster/catalog/server_catalog.h"
 #include "http/testing/test_exchange.h"
 #include "proto/catalog.pb.h"
 

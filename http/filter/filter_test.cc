@@ -1,10 +1,10 @@
-#include "http/filter/filter.h"
+#include "base/filter/filter.h"
 
 #include <string>
 #include <vector>
 
+#include "base/filter/parse.h"
 #include "gtest/gtest.h"
-#include "http/filter/parse.h"
 #include "http/filter/record_schemas.h"
 
 namespace pharos::http {

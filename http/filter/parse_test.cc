@@ -1,4 +1,4 @@
-#include "http/filter/parse.h"
+#include "base/filter/parse.h"
 
 #include <string>
 

@@ -7,8 +7,8 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_format.h"
-#include "http/filter/filter.h"
-#include "http/filter/parse.h"
+#include "base/filter/filter.h"
+#include "base/filter/parse.h"
 
 namespace pharos::http {
 
@@ -28,7 +28,7 @@ absl::StatusOr<ReadFilter<Record>> ParseReadFilter(const std::string& expression
 }
 
 template <typename Record>
-bool Fits(const ReadFilter<Record>& filter, const Record& record) {
+bool PassesFilter(const ReadFilter<Record>& filter, const Record& record) {
   return filter == nullptr || filter->Matches(record);
 }
 

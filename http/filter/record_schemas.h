@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "http/filter/schema.h"
+#include "base/filter/schema.h"
 #include "registry/types.h"
 
 namespace pharos::http {

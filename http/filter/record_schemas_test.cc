@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
+#include "base/filter/parse.h"
 #include "gtest/gtest.h"
-#include "http/filter/parse.h"
 
 namespace pharos::http {
 namespace {

@@ -7,10 +7,10 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
+#include "base/json_body.h"
 #include "base/json_writer.h"
 #include "base/status_macros.h"
 #include "http/json/check_body.h"
-#include "http/json/json_body.h"
 #include "http/json/mesh_body.h"
 #include "http/json/ports_body.h"
 #include "http/json/read_shape.h"

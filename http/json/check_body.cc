@@ -4,10 +4,10 @@
 
 #include "absl/strings/str_format.h"
 #include "base/go_duration.h"
+#include "base/json_body.h"
 #include "base/json_writer.h"
 #include "base/overloaded.h"
 #include "base/status_macros.h"
-#include "http/json/json_body.h"
 
 namespace pharos::http {
 namespace {

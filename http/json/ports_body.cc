@@ -3,8 +3,8 @@
 #include <cstdint>
 
 #include "absl/strings/str_format.h"
+#include "base/json_body.h"
 #include "base/status_macros.h"
-#include "http/json/json_body.h"
 
 namespace pharos::http {
 

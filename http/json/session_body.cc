@@ -7,8 +7,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/go_duration.h"
+#include "base/json_body.h"
 #include "base/status_macros.h"
-#include "http/json/json_body.h"
 
 namespace pharos::http {
 namespace {

@@ -10,9 +10,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
+#include "base/json_body.h"
 #include "base/status_macros.h"
 #include "http/json/catalog_write.h"
-#include "http/json/json_body.h"
 #include "http/json/mesh_body.h"
 #include "kv/operations.h"
 

@@ -35,7 +35,7 @@ absl::StatusOr<Reading> ReadNodes(Api& api, const ReadOptions& options) {
                            nodes, [](const auto* entry) -> const auto& { return *entry->node; });
                        json.BeginArray();
                        for (const registry::NodeEntry* entry : nodes) {
-                         if (Fits(filter, *entry->node)) WriteNode(*entry->node, json);
+                         if (PassesFilter(filter, *entry->node)) WriteNode(*entry->node, json);
                        }
                        json.EndArray();
                        return absl::OkStatus();
@@ -65,7 +65,7 @@ std::map<std::string, std::set<std::string>> TagsByName(
           scope.access->May(acl::Resource::kNode, acl::Level::kRead, instance->node->name);
       const registry::Node& node = sees_node ? *instance->node : hidden_node;
       const CatalogServiceView view{&node, instance->service.get()};
-      if (!HasMeta(node, scope.node_meta) || !Fits(filter, view)) continue;
+      if (!HasMeta(node, scope.node_meta) || !PassesFilter(filter, view)) continue;
       std::set<std::string>& tags = tags_by_name[instance->service->name.str()];
       tags.insert(instance->service->tags.begin(), instance->service->tags.end());
     }
@@ -128,7 +128,7 @@ absl::StatusOr<Reading> ReadService(Api& api, const ReadOptions& options, const 
             json.BeginArray();
             for (const auto* instance : instances) {
               const CatalogServiceView view{instance->node.get(), instance->service.get()};
-              if (!Fits(filter, view)) continue;
+              if (!PassesFilter(filter, view)) continue;
               WriteCatalogService(*instance->node, *instance->service, json);
             }
             json.EndArray();
@@ -158,7 +158,7 @@ void WriteNodeServices(const registry::NodeEntry* entry, ServicesAs as,
   }
   as == ServicesAs::kMap ? json.BeginObject() : json.BeginArray();
   for (const auto& service : entry->services) {
-    if (!access.SeesService(service->name.str()) || !Fits(filter, *service)) continue;
+    if (!access.SeesService(service->name.str()) || !PassesFilter(filter, *service)) continue;
     if (as == ServicesAs::kMap) json.Key(service->id);
     WriteService(*service, json);
   }

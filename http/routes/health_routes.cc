@@ -35,7 +35,7 @@ void WriteChecksOf(const NodeEntry& node, const ReadFilter<CheckView>& filter, T
   for (const auto& check : node.checks) {
     if (!takes(*check)) continue;
     const std::vector<std::string>& tags = TagsOf(node, *check);
-    if (!Fits(filter, CheckView{check.get(), node.node->name, tags})) continue;
+    if (!PassesFilter(filter, CheckView{check.get(), node.node->name, tags})) continue;
     WriteCheck(*check, node.node->name, tags, json);
   }
 }
@@ -88,7 +88,7 @@ absl::StatusOr<Reading> ReadServiceChecks(const Api& api, const ReadOptions& opt
               for (const HealthCheck* check : ChecksOf(node, *instance->service)) {
                 if (check->service_id.empty()) continue;
                 const CheckView view{check, node.node->name, instance->service->tags};
-                if (!Fits(filter, view)) continue;
+                if (!PassesFilter(filter, view)) continue;
                 WriteCheck(*check, node.node->name, instance->service->tags, json);
               }
             }

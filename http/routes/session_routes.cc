@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "base/random.h"
 #include "base/utf8.h"
-#include "cluster/key_access.h"
+#include "cluster/catalog/key_access.h"
 #include "http/api/key_requests.h"
 #include "http/json/key_shapes.h"
 #include "http/json/session_body.h"

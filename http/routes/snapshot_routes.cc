@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/blob.h"
 #include "base/times.h"
-#include "cluster/server_admin.h"
+#include "cluster/catalog/server_admin.h"
 #include "http/api/api.h"
 #include "http/json/shapes.h"
 #include "http/routes/routes.h"

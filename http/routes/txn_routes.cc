@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "cluster/key_access.h"
+#include "cluster/catalog/key_access.h"
 #include "http/api/key_requests.h"
 #include "http/json/key_shapes.h"
 #include "http/json/transaction_body.h"

@@ -10,9 +10,9 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "acl/access_control.h"
 #include "base/clock.h"
 #include "proto/acl.pb.h"
-#include "registry/acl/access_control.h"
 #include "registry/snapshot.h"
 
 namespace pharos::http {

@@ -7,11 +7,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/json_size.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/url.h"
 #include "http/server/errors.h"
-#include "http/server/json_size.h"
 #include "http/server/server.h"
 #include "http/server/server_thread.h"
 

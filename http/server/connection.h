@@ -9,10 +9,10 @@
 #include <string>
 #include <string_view>
 
-#include "base/tls_server.h"
 #include "http/server/exchange.h"
 #include "http/server/request_parser.h"
 #include "http/server/response_writer.h"
+#include "net/tls/tls_server.h"
 
 namespace pharos::http {
 

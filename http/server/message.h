@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/blob.h"
+#include "base/text_pairs.h"
 
 namespace pharos::http {
 
@@ -17,9 +18,6 @@ enum class Method : uint8_t { kGet, kPut, kPost, kDelete, kHead, kOptions, kOthe
 
 // The method's name as it stands in a request line; empty for kOther.
 std::string_view MethodName(Method method);
-
-// Names and values in the order given; names are not unique.
-using TextPairs = std::vector<std::pair<std::string, std::string>>;
 
 struct Request {
   Method method = Method::kGet;

@@ -13,8 +13,8 @@
 #include "absl/time/time.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
-#include "base/tls_source.h"
 #include "http/server/exchange.h"
+#include "net/tls/tls_source.h"
 
 namespace pharos::http {
 

@@ -10,7 +10,7 @@
 #include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
-#include "cluster/catalog_access.h"
+#include "cluster/catalog/catalog_access.h"
 #include "http/ui/history.h"
 
 namespace pharos::http {

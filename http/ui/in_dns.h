@@ -5,9 +5,9 @@
 
 #include <cstddef>
 
+#include "acl/sees.h"
 #include "dns/answer/answer_config.h"
 #include "http/ui/seen.h"
-#include "registry/acl/sees.h"
 #include "registry/snapshot.h"
 
 namespace pharos::http {

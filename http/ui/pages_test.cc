@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
-#include "cluster/server_catalog.h"
+#include "cluster/catalog/server_catalog.h"
 #include "http/testing/test_exchange.h"
 #include "http/ui/files.h"
 

@@ -7,8 +7,8 @@
 
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "acl/sees.h"
 #include "base/status_macros.h"
-#include "registry/acl/sees.h"
 #include "registry/records.h"
 
 namespace pharos::http {

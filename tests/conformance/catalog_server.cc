@@ -10,9 +10,9 @@
 #include <string>
 
 #include "agent/agent.h"
-#include "agent/config/load.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "config/load.h"
 
 namespace pharos::agent {
 namespace {

@@ -9,8 +9,8 @@
 #include <string_view>
 #include <vector>
 
-#include "agent/acl/acl_rules.h"
-#include "registry/acl/authorizer.h"
+#include "acl/authorizer.h"
+#include "config/acl_rules.h"
 
 namespace {
 

@@ -3,10 +3,10 @@
 #include <cstdint>
 #include <string>
 
-#include "agent/config/build.h"
-#include "agent/config/schema.h"
-#include "agent/syntax/json_reader.h"
-#include "agent/syntax/source_text.h"
+#include "config/build.h"
+#include "config/schema.h"
+#include "config/syntax/json_reader.h"
+#include "config/syntax/source_text.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace pharos::agent;  // NOLINT(google-build-using-namespace): one function, no header.

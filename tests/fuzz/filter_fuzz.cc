@@ -7,13 +7,13 @@
 #include <string_view>
 #include <vector>
 
-#include "http/filter/parse.h"
+#include "base/filter/parse.h"
 #include "http/filter/record_schemas.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace pharos;  // NOLINT(google-build-using-namespace): one function, no header.
   const std::string_view text(reinterpret_cast<const char*>(data), size);
-  const auto filter = http::ParseFilter(text, http::kHealthServiceSchema);
+  const auto filter = ParseFilter(text, http::kHealthServiceSchema);
   if (!filter.ok()) return 0;
 
   registry::Node node;
@@ -33,8 +33,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       {.check = &check, .node = node.name, .service_tags = service.tags}};
   const http::HealthServiceView entry = {.node = &node, .service = &service, .checks = checks};
   const bool fits = filter->Matches(entry);
-  const auto opposite =
-      http::ParseFilter("not (" + std::string(text) + ")", http::kHealthServiceSchema);
+  const auto opposite = ParseFilter("not (" + std::string(text) + ")", http::kHealthServiceSchema);
   if (opposite.ok() && opposite->Matches(entry) == fits) std::abort();
   return 0;
 }

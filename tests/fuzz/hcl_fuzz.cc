@@ -3,9 +3,9 @@
 #include <cstdint>
 #include <string>
 
-#include "agent/config/build.h"
-#include "agent/config/schema.h"
-#include "agent/syntax/hcl.h"
+#include "config/build.h"
+#include "config/schema.h"
+#include "config/syntax/hcl.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace pharos::agent;  // NOLINT(google-build-using-namespace): one function, no header.

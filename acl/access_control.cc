@@ -1,0 +1,161 @@
+#include "acl/access_control.h"
+
+#include <openssl/crypto.h>
+
+#include <utility>
+
+#include "registry/acl_state.h"
+
+namespace pharos::acl {
+namespace {
+
+absl::Status NotFound() { return absl::PermissionDeniedError("ACL not found"); }
+
+// Words that Consul has never taken for tokens.
+bool IsRootWord(std::string_view secret) {
+  return secret == "allow" || secret == "deny" || secret == "manage";
+}
+
+bool IsSame(std::string_view a, std::string_view b) {
+  return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
+}
+
+}  // namespace
+
+Policy AccessControl::own_policy() const {
+  if (!options_.enabled) return Policy::kOff;
+  return options_.otherwise == Authorizer::Otherwise::kDeny ? Policy::kDeny : Policy::kAllow;
+}
+
+std::optional<Policy> AccessControl::servers_policy() const {
+  return knows_servers_ ? std::optional(servers_.load()) : std::nullopt;
+}
+
+void AccessControl::SetServersPolicy(Policy policy) {
+  const bool changes = servers_.exchange(policy) != policy;
+  knows_servers_ = true;
+  if (!changes) return;
+  ++version_;
+  policy_set_.Emit();
+}
+
+void AccessControl::SetOwnToken(OwnToken which, std::string secret) {
+  const MutexLock lock(mutex_);
+  own_tokens_[static_cast<size_t>(which)] = std::move(secret);
+  ++own_tokens_version_;
+}
+
+std::string AccessControl::own_token_alone(OwnToken which) const {
+  const MutexLock lock(mutex_);
+  return own_tokens_[static_cast<size_t>(which)];
+}
+
+std::string AccessControl::own_token(OwnToken which) const {
+  const MutexLock lock(mutex_);
+  const std::string& own = own_tokens_[static_cast<size_t>(which)];
+  const bool replaced = which == OwnToken::kAgent || which == OwnToken::kDns ||
+                        which == OwnToken::kConfigFileServiceRegistration;
+  return own.empty() && replaced ? own_tokens_[static_cast<size_t>(OwnToken::kDefault)] : own;
+}
+
+AccessControl::Result AccessControl::Resolve(const registry::Snapshot& catalog,
+                                             std::string_view secret, absl::Time now,
+                                             Policy at_least) const {
+  const Policy counts = std::max(policy(), at_least);
+  if (counts == Policy::kOff) return Authorizer::Everything();
+  if (down_ && options_.down == AccessOptions::Down::kAllow) return Authorizer::Everything();
+  if (down_ && options_.down == AccessOptions::Down::kDeny) return Authorizer::Nothing();
+  if (IsRootWord(secret)) return absl::PermissionDeniedError("Cannot resolve root ACL");
+  return ResolveDigest(catalog.acl(), DigestOf(secret.empty() ? kAnonymousSecret : secret), counts,
+                       now);
+}
+
+AccessControl::Result AccessControl::ResolveDigest(const State& state, const std::string& digest,
+                                                   Policy policy, absl::Time now) const {
+  const std::pair key(digest, policy);
+  const auto otherwise =
+      policy == Policy::kDeny ? Authorizer::Otherwise::kDeny : Authorizer::Otherwise::kAllow;
+  const TokenRecord* const token = state.FindTokenByDigest(digest);
+  const uint64_t token_index = token == nullptr ? 0 : token->modify_index;
+  {
+    const MutexLock lock(mutex_);
+    const auto found = known_.find(key);
+    if (found != known_.end() && found->second.rules_index == state.rules_index() &&
+        found->second.token_index == token_index && now < found->second.expires) {
+      return found->second.authorizer;
+    }
+  }
+  Known known{.rules_index = state.rules_index(),
+              .token_index = token_index,
+              .expires = absl::InfiniteFuture(),
+              .authorizer = nullptr};
+  if (token != nullptr) {
+    const v1::Token& definition = token->definition;
+    if (definition.expires_unix_ms() != 0) {
+      known.expires = absl::FromUnixMillis(definition.expires_unix_ms());
+    }
+    if (now < known.expires) {
+      known.authorizer = std::make_shared<const Authorizer>(
+          RulesOf(state, definition.grants(), options_.datacenter), otherwise,
+          definition.accessor_id());
+    }
+  } else if (digest == DigestOf(kAnonymousSecret)) {
+    // Before anybody has made a token.
+    known.authorizer =
+        std::make_shared<const Authorizer>(std::vector<Rule>(), otherwise, kAnonymousTokenId);
+  }
+  if (known.authorizer == nullptr) {
+    ++unknown_tokens_;
+    return NotFound();
+  }
+  const MutexLock lock(mutex_);
+  const auto before = known_.find(key);
+  if (before != known_.end() && before->second.authorizer->IsLike(*known.authorizer)) {
+    // Whoever holds it sees that nothing has changed for them.
+    known.authorizer = before->second.authorizer;
+  }
+  if (known_.size() >= kKnownMax) known_.clear();
+  return known_.insert_or_assign(key, std::move(known)).first->second.authorizer;
+}
+
+AccessControl::Result AccessControl::ResolveHere(const registry::Snapshot& catalog,
+                                                 std::string_view secret, absl::Time now) const {
+  const std::string recovery = own_token(OwnToken::kAgentRecovery);
+  if (enabled() && !recovery.empty() && IsSame(secret, recovery)) {
+    return std::make_shared<const Authorizer>(
+        std::vector<Rule>{{Resource::kAgent, false, options_.node_name, Level::kWrite},
+                          {Resource::kNode, true, "", Level::kRead}},
+        Authorizer::Otherwise::kDeny, "agent-recovery");
+  }
+  return Resolve(catalog, secret, now);
+}
+
+std::shared_ptr<const Authorizer> AccessControl::ForQuestions(const registry::Snapshot& catalog,
+                                                              absl::Time now) const {
+  return Resolve(catalog, own_token(OwnToken::kDns), now).value_or(Authorizer::Nothing());
+}
+
+absl::Status AccessControl::CheckChange(const registry::Snapshot& catalog, const v1::Author& author,
+                                        const catalog::v1::Command& change, absl::Time now) const {
+  const Policy at_least = author.default_deny() ? Policy::kDeny : Policy::kOff;
+  if (!enabled() && !author.default_deny()) return absl::OkStatus();
+  std::vector<std::shared_ptr<const Authorizer>> holders;
+  absl::Status unknown;
+  for (const std::string& secret : author.secrets()) {
+    Result holder = Resolve(catalog, secret, now, at_least);
+    if (holder.ok()) {
+      holders.push_back(*std::move(holder));
+    } else {
+      unknown = holder.status();
+    }
+  }
+  if (holders.empty() && !unknown.ok()) return unknown;
+  if (holders.empty()) {
+    Result anybody = Resolve(catalog, "", now, at_least);
+    if (!anybody.ok()) return anybody.status();
+    holders.push_back(*std::move(anybody));
+  }
+  return CheckRights(catalog, holders, change);
+}
+
+}  // namespace pharos::acl

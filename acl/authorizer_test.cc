@@ -1,0 +1,101 @@
+#include "acl/authorizer.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace pharos::acl {
+namespace {
+
+using enum Resource;
+using enum Level;
+
+TEST(Authorizer, DecidesByTheClosestRule) {
+  const struct {
+    std::string_view shows;
+    std::vector<Rule> rules;
+    std::string_view name;
+    Level deny, allow;  // By what is so without a rule.
+  } kRows[] = {
+      {"without a rule, the default counts", {}, "web", kDeny, kWrite},
+      {"a rule is for its very name", {{kService, false, "web", kRead}}, "web2", kDeny, kWrite},
+      {"a prefix fits its own text", {{kService, true, "web", kRead}}, "web", kRead, kRead},
+      {"and all that begin with it", {{kService, true, "web", kRead}}, "webhook", kRead, kRead},
+      {"the exact rule goes before every prefix",
+       {{kService, true, "web", kDeny}, {kService, false, "web-a", kWrite}},
+       "web-a",
+       kWrite,
+       kWrite},
+      {"also where it allows less",
+       {{kService, true, "", kWrite}, {kService, false, "web", kDeny}},
+       "web",
+       kDeny,
+       kDeny},
+      {"of prefixes the longest counts",
+       {{kService, true, "", kWrite}, {kService, true, "web", kRead}, {kService, true, "w", kDeny}},
+       "webhook",
+       kRead,
+       kRead},
+      {"of two rules for the same, deny counts",
+       {{kService, false, "web", kWrite}, {kService, false, "web", kDeny}},
+       "web",
+       kDeny,
+       kDeny},
+      {"else the higher level",
+       {{kService, true, "web", kRead}, {kService, true, "web", kWrite}},
+       "web",
+       kWrite,
+       kWrite},
+      {"letter case matters", {{kService, false, "WEB", kRead}}, "web", kDeny, kWrite},
+      {"nodes are no services", {{kNode, true, "", kRead}}, "web", kDeny, kWrite},
+  };
+  for (const auto& row : kRows) {
+    const Authorizer deny(row.rules, Authorizer::Otherwise::kDeny, "id");
+    const Authorizer allow(row.rules, Authorizer::Otherwise::kAllow, "id");
+    EXPECT_EQ(deny.LevelOf(kService, row.name), row.deny) << row.shows;
+    EXPECT_EQ(allow.LevelOf(kService, row.name), row.allow) << row.shows;
+  }
+}
+
+TEST(Authorizer, GivesTokensToNobodyByDefault) {
+  const Authorizer anybody({}, Authorizer::Otherwise::kAllow, "id");
+  EXPECT_FALSE(anybody.May(kAcl, kRead));
+  EXPECT_TRUE(anybody.May(kOperator, kWrite));
+  EXPECT_TRUE(Authorizer::Everything()->May(kAcl, kWrite));
+  EXPECT_FALSE(Authorizer::Nothing()->May(kNode, kRead, "a"));
+}
+
+TEST(Authorizer, KnowsWhetherAllNamesAreAllowed) {
+  const struct {
+    std::string_view shows;
+    std::vector<Rule> rules;
+    bool deny, allow;
+  } kRows[] = {
+      {"no rule", {}, false, true},
+      {"the prefix of all", {{kService, true, "", kRead}}, true, true},
+      {"but for one", {{kService, true, "", kRead}, {kService, false, "db", kDeny}}, false, false},
+      {"one only", {{kService, false, "web", kRead}}, false, true},
+      {"but for some", {{kService, true, "", kRead}, {kService, true, "d", kDeny}}, false, false},
+      {"none", {{kService, true, "", kDeny}}, false, false},
+  };
+  for (const auto& row : kRows) {
+    EXPECT_EQ(Authorizer(row.rules, Authorizer::Otherwise::kDeny, "").MayAll(kService, kRead),
+              row.deny)
+        << row.shows;
+    EXPECT_EQ(Authorizer(row.rules, Authorizer::Otherwise::kAllow, "").MayAll(kService, kRead),
+              row.allow)
+        << row.shows;
+  }
+}
+
+TEST(Authorizer, SaysWhatIsMissing) {
+  const Authorizer token({}, Authorizer::Otherwise::kDeny, "a1");
+  EXPECT_EQ(token.Check(kService, kWrite, "web").message(),
+            "Permission denied: token with AccessorID 'a1' lacks permission 'service:write' on "
+            "\"web\"");
+}
+
+}  // namespace
+}  // namespace pharos::acl

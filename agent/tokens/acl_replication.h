@@ -1,0 +1,90 @@
+// Access control that is written in another datacenter (`primary_datacenter`): a server copies it
+// from there, by the token `acl.tokens.replication`, which needs `acl = "read"`.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "acl/access_control.h"
+#include "base/clock.h"
+#include "base/loop.h"
+#include "base/loop_mailbox.h"
+#include "base/mutex.h"
+#include "cluster/catalog/catalog_access.h"
+#include "cluster/follow/part_cache.h"
+#include "proto/image.pb.h"
+#include "registry/acl_state.h"
+
+namespace pharos::agent {
+
+// Where the primary datacenter tells all that counts elsewhere, and what says since when it is so.
+inline constexpr char kAclCopyPath[] = "/v1/acl/replication/copy";
+inline constexpr char kAclCopyVersion[] = "log-version";  // A parameter, since version 4.
+inline constexpr char kAclIndexHeader[] = "X-Consul-Index";
+
+// Whether a request changes what is written in the primary datacenter. `state` is what was copied
+// from there, with the local tokens of this one.
+bool IsForPrimary(const peer::v1::HttpRequest& request, const acl::State& state);
+
+class AclReplication {
+ public:
+  struct Options {
+    std::string primary;  // In lower case.
+    // Whether tokens count for as long as it takes, when the primary cannot be reached
+    // (`acl.enable_token_replication`); else `acl.down_policy` does after a while.
+    bool tokens_stay = false;
+  };
+  struct Status {
+    bool running = false;
+    uint64_t index = 0;  // Of the primary's access control, as it is here.
+    absl::Time last_success = absl::InfinitePast(), last_error = absl::InfinitePast();
+    std::string error;  // The last one.
+  };
+
+  // Asks every second, on the loop's thread, at every server; the one that leads makes the changes.
+  // What is borrowed outlives this.
+  AclReplication(Loop& loop, cluster::CatalogAccess& catalog, cluster::PartCache& remote,
+                 const acl::AccessControl& access, const Clock& clock, Options options);
+  // From another thread.
+  ~AclReplication();
+
+  const Options& options() const { return options_; }
+  // Any thread.
+  Status status() const;
+  // Any thread: whether the primary has not answered for so long that tokens may have changed.
+  bool IsPrimaryLost() const;
+
+ private:
+  void Look();
+  void OnCopy(absl::StatusOr<peer::v1::HttpResponse> response);
+  absl::Status Take(const peer::v1::HttpResponse& response);
+  void MakeChanges();
+  void Fail(const std::string& why);
+
+  Loop& loop_;
+  cluster::CatalogAccess& catalog_;
+  cluster::PartCache& remote_;
+  const acl::AccessControl& access_;
+  const Clock& clock_;
+  const Options options_;
+  MonotonicTime last_contact_ ABSL_GUARDED_BY(mutex_);  // With the primary, or else the start.
+  std::shared_ptr<LoopMailbox> mailbox_;
+  // Of the loop.
+  std::unique_ptr<LoopTimer> timer_;
+  bool asking_ = false;
+  int pause_ = 0;     // Looks that are left out after a failure.
+  int changing_ = 0;  // Changes under way.
+  uint64_t index_ = 0;
+  int older_ = 0;  // Answers, one after the other, of servers that are behind.
+  catalog::v1::ImageChunk copy_;
+  // Of the copy and of the own state that say the same.
+  std::pair<uint64_t, uint64_t> equal_ = {0, 0};
+  mutable Mutex mutex_;
+  Status status_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace pharos::agent

@@ -1,0 +1,162 @@
+#include "agent/tokens/own_tokens.h"
+
+#include <algorithm>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "base/data_file.h"
+#include "base/log.h"
+#include "base/mutex.h"
+
+namespace pharos::agent {
+namespace {
+
+using acl::OwnToken;
+
+struct Kind {
+  std::string_view name;
+  OwnToken token;
+};
+
+// The first of a token is the one that it is kept by.
+constexpr Kind kKinds[] = {
+    {"default", OwnToken::kDefault},
+    {"acl_token", OwnToken::kDefault},
+    {"agent", OwnToken::kAgent},
+    {"acl_agent_token", OwnToken::kAgent},
+    {"agent_recovery", OwnToken::kAgentRecovery},
+    {"agent_master", OwnToken::kAgentRecovery},
+    {"acl_agent_master_token", OwnToken::kAgentRecovery},
+    {"replication", OwnToken::kReplication},
+    {"acl_replication_token", OwnToken::kReplication},
+    {"dns", OwnToken::kDns},
+    {"dns_token", OwnToken::kDns},
+    {"config_file_service_registration", OwnToken::kConfigFileServiceRegistration},
+};
+
+constexpr size_t kTokensOctetsMax = 64 << 10;
+
+DataFile TokensFile(const Config& config) {
+  const auto is_valid = [](std::string_view text) {
+    return nlohmann::json::parse(text, nullptr, false).is_object();
+  };
+  return {config.acl.keep_tokens ? config.data_dir : "",
+          "acl-tokens.json",
+          {.bytes_max = kTokensOctetsMax, .is_valid = is_valid, .editable = true}};
+}
+
+// Requests and reloads come on several threads.
+Mutex& TokensFileMutex() {
+  static Mutex mutex;
+  return mutex;
+}
+
+using Tokens = std::map<OwnToken, std::string>;
+
+std::string NameOf(OwnToken token) {
+  return std::string(std::ranges::find(kKinds, token, &Kind::token)->name);
+}
+
+Tokens TokensOf(const AclConfig& acl) {
+  return {{OwnToken::kDefault, acl.default_token},
+          {OwnToken::kAgent, acl.agent_token},
+          {OwnToken::kAgentRecovery, acl.agent_recovery_token},
+          {OwnToken::kReplication, acl.replication_token},
+          {OwnToken::kDns, acl.dns_token},
+          {OwnToken::kConfigFileServiceRegistration, acl.file_registration_token}};
+}
+
+Tokens ReadStoredTokens(const Config& config) {
+  const absl::StatusOr<std::string> text = TokensFile(config).Read();
+  if (absl::IsNotFound(text.status())) return {};
+  const nlohmann::json kept =
+      text.ok() ? nlohmann::json::parse(*text, nullptr, false) : nlohmann::json();
+  if (!kept.is_object()) {
+    PHAROS_LOG(kError, "agent",
+               "Cannot read the tokens in %s; using the tokens from the configuration",
+               TokensFile(config).path());
+    return {};
+  }
+  Tokens stored;
+  for (const auto& [name, secret] : kept.items()) {
+    const std::optional<OwnToken> token = ParseOwnToken(name);
+    if (token && secret.is_string()) stored[*token] = secret.get<std::string>();
+  }
+  return stored;
+}
+
+absl::Status StoreTokens(const Config& config, const Tokens& tokens) {
+  nlohmann::json kept = nlohmann::json::object();
+  for (const auto& [token, secret] : tokens) {
+    if (!secret.empty()) kept[NameOf(token)] = secret;
+  }
+  return TokensFile(config).Write(kept.dump(1) + "\n");
+}
+
+void WarnOfStoredToken(const Config& config, OwnToken token) {
+  PHAROS_LOG(
+      kWarn, "agent",
+      "acl.tokens.%s is ignored: the token set through the API, stored in %s, takes precedence",
+      NameOf(token), TokensFile(config).path());
+}
+
+}  // namespace
+
+std::optional<OwnToken> ParseOwnToken(std::string_view kind) {
+  for (const auto& [name, token] : kKinds) {
+    if (name == kind) return token;
+  }
+  return std::nullopt;
+}
+
+acl::AccessOptions MakeAccessOptions(const Config& config) {
+  using Down = acl::AccessOptions::Down;
+  acl::AccessOptions options;
+  options.enabled = config.acl.enabled;
+  options.otherwise =
+      config.acl.deny ? acl::Authorizer::Otherwise::kDeny : acl::Authorizer::Otherwise::kAllow;
+  options.down = config.acl.down == DownPolicy::kDeny    ? Down::kDeny
+                 : config.acl.down == DownPolicy::kAllow ? Down::kAllow
+                                                         : Down::kAsKnown;
+  options.datacenter = config.datacenter;
+  options.node_name = config.node_name;
+  return options;
+}
+
+void TakeOwnTokens(const Config& config, acl::AccessControl& access) {
+  Tokens stored = ReadStoredTokens(config);
+  const size_t count = stored.size();
+  for (const auto& [token, secret] : TokensOf(config.acl)) {
+    // Earlier versions stored the tokens of the files, too, which then hid new ones.
+    if (stored.contains(token) && stored[token] == secret) stored.erase(token);
+    if (stored.contains(token) && !secret.empty()) WarnOfStoredToken(config, token);
+    access.SetOwnToken(token, stored.contains(token) ? stored[token] : secret);
+  }
+  if (stored.size() == count) return;
+  if (const absl::Status written = StoreTokens(config, stored); !written.ok()) {
+    PHAROS_LOG(kWarn, "agent", "Cannot update the stored tokens: %s", written.message());
+  }
+}
+
+void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessControl& access) {
+  const MutexLock lock(TokensFileMutex());
+  const Tokens stored = ReadStoredTokens(next), old = TokensOf(before.acl);
+  for (const auto& [token, secret] : TokensOf(next.acl)) {
+    if (secret == old.at(token)) continue;
+    if (!stored.contains(token)) {
+      access.SetOwnToken(token, secret);
+    } else if (!secret.empty() && secret != stored.at(token)) {
+      WarnOfStoredToken(next, token);
+    }
+  }
+}
+
+absl::Status KeepOwnToken(const Config& config, OwnToken which, const std::string& secret) {
+  const MutexLock lock(TokensFileMutex());
+  Tokens stored = ReadStoredTokens(config);
+  stored[which] = secret;
+  return StoreTokens(config, stored);
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,197 @@
+#include "cli/client/api_client.h"
+
+#include <cstdlib>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_format.h"
+#include "base/file.h"
+#include "base/status_macros.h"
+#include "base/url.h"
+#include "http/api/read_options.h"
+#include "net/http/http_client.h"
+
+namespace pharos::agent {
+namespace {
+
+constexpr size_t kTokenOctetsMax = 4096;
+constexpr absl::Duration kApiConnectTimeout = absl::Seconds(5);
+
+constexpr Flag kApiFlags[] = {
+    {"http-addr", "address", "Address of the agent: HOST:PORT, a URL or unix:///path."},
+    {"token", "value", "ACL token to use."},
+    {"token-file", "path", "File containing the ACL token."},
+    {"ca-file", "path", "File of CA certificates to trust."},
+    {"ca-path", "path", "Directory of CA certificates to trust."},
+    {"client-cert", "path", "Client certificate file."},
+    {"client-key", "path", "Private key file for the client certificate."},
+    {"tls-server-name", "name", "Name to expect in the agent's certificate."},
+    {"datacenter", "name", "Datacenter to query. Default: the agent's datacenter."},
+    {"stale", "", "Allow any server to answer, even with stale data."},
+};
+
+// What a variable of the environment turns on or off.
+absl::StatusOr<bool> Switch(std::string_view name, std::string_view text, bool otherwise) {
+  if (text.empty()) return otherwise;
+  const std::optional<bool> on = http::ParseBool(text);
+  if (on) return *on;
+  return absl::InvalidArgumentError(
+      absl::StrFormat("%s is \"%s\"; expected true or false", name, text));
+}
+
+absl::Status Unexpected(const ApiReply& reply) {
+  return absl::InternalError(absl::StrFormat("Unexpected response code: %d (%s)", reply.status,
+                                             std::string(absl::StripAsciiWhitespace(reply.body))));
+}
+
+void SetAddress(const std::string& given, bool tls, ApiOptions& options) {
+  if (given.starts_with("unix://")) {
+    options.unix_path = given.substr(7);
+    options.base_url = "http://localhost";
+  } else if (given.find("://") != std::string::npos) {
+    options.base_url = given;
+  } else {
+    options.base_url = (tls ? "https://" : "http://") + given;
+  }
+  while (options.base_url.ends_with('/')) options.base_url.pop_back();
+}
+
+}  // namespace
+
+uint64_t ApiReply::index() const {
+  const auto found = headers.find("x-consul-index");
+  uint64_t number = 0;
+  return found != headers.end() && absl::SimpleAtoi(found->second, &number) ? number : 0;
+}
+
+std::vector<Flag> WithApiFlags(std::vector<Flag> own) {
+  own.insert(own.end(), std::begin(kApiFlags), std::end(kApiFlags));
+  return own;
+}
+
+std::string ReadProcessEnvironment(const char* name) {
+  const char* value = std::getenv(name);
+  return value == nullptr ? "" : value;
+}
+
+absl::StatusOr<ApiOptions> ReadApiOptions(const ParsedFlags& parsed, const ReadEnvironment& read) {
+  const auto variable = [&read](const char* name) {
+    const std::string ours = read((std::string("PHAROS_") + name).c_str());
+    return ours.empty() ? read((std::string("CONSUL_") + name).c_str()) : ours;
+  };
+  const auto value = [&](const char* flag, const char* name) {
+    const std::string given(parsed.Last(flag));
+    return given.empty() ? variable(name) : given;
+  };
+  ApiOptions options;
+  const std::string address = value("http-addr", "HTTP_ADDR");
+  ASSIGN_OR_RETURN(const bool tls, Switch("HTTP_SSL", variable("HTTP_SSL"), false));
+  SetAddress(address.empty() ? "127.0.0.1:8500" : address, tls, options);
+  options.token = value("token", "HTTP_TOKEN");
+  const std::string token_file = value("token-file", "HTTP_TOKEN_FILE");
+  if (!token_file.empty()) {
+    ASSIGN_OR_RETURN(const std::string token, ReadFile(token_file, kTokenOctetsMax));
+    options.token = std::string(absl::StripAsciiWhitespace(token));
+  }
+  options.user_and_password = variable("HTTP_AUTH");
+  options.ca_file = value("ca-file", "CACERT");
+  options.ca_path = value("ca-path", "CAPATH");
+  options.client_cert = value("client-cert", "CLIENT_CERT");
+  options.client_key = value("client-key", "CLIENT_KEY");
+  options.tls_server_name = value("tls-server-name", "TLS_SERVER_NAME");
+  ASSIGN_OR_RETURN(options.verify_tls,
+                   Switch("HTTP_SSL_VERIFY", variable("HTTP_SSL_VERIFY"), true));
+  options.datacenter = std::string(parsed.Last("datacenter"));
+  options.stale = parsed.Has("stale");
+  return options;
+}
+
+absl::StatusOr<ApiReply> ApiClient::Perform(std::string_view method, const std::string& path,
+                                            const QueryPairs& query, const std::string& body,
+                                            const std::function<bool(std::string_view)>& take,
+                                            const Blob* upload) const {
+  // What an agent says of itself it says of no other datacenter.
+  if (!options_.datacenter.empty() && (path.starts_with("agent/") || path.starts_with("dns/"))) {
+    return absl::InvalidArgumentError(
+        "-datacenter has no effect on this command, which applies to a single agent; use "
+        "-http-addr to select an agent in that datacenter");
+  }
+  std::string url = options_.base_url + "/v1/" + path;
+  QueryPairs all = query;
+  if (!options_.datacenter.empty()) all.emplace_back("dc", options_.datacenter);
+  if (options_.stale) all.emplace_back("stale", "");
+  char separator = '?';
+  for (const auto& [name, value] : all) {
+    url += separator + EncodePathPart(name) + (value.empty() ? "" : "=" + EncodePathPart(value));
+    separator = '&';
+  }
+
+  net::HttpRequest request{.url = std::move(url),
+                           .path_as_is = true,  // An ID may be `.` or `..`.
+                           .method = std::string(method),
+                           .body = body,
+                           .upload = upload,
+                           .credentials = options_.user_and_password,
+                           .unix_socket = options_.unix_path,
+                           .connect_timeout = kApiConnectTimeout,
+                           .timeout = options_.timeout,
+                           .tls_skip_verify = !options_.verify_tls,
+                           .tls_server_name = options_.tls_server_name,
+                           .reply_bytes_max = SIZE_MAX,  // A command may ask for the whole store.
+                           .on_body = take};
+  if (!options_.token.empty()) request.headers = {"X-Consul-Token: " + options_.token};
+  TlsSettings tls;
+  tls.ca_file = options_.ca_file;
+  tls.ca_path = options_.ca_path;
+  tls.cert_file = options_.client_cert;
+  // One file may have both.
+  if (!tls.cert_file.empty())
+    tls.key_file = options_.client_key.empty() ? tls.cert_file : options_.client_key;
+  ASSIGN_OR_RETURN(net::HttpReply reply, net::SendHttp(request, tls, options_.is_cancelled));
+  return ApiReply{reply.code, std::move(reply.headers), std::move(reply.body)};
+}
+
+absl::StatusOr<ApiReply> ApiClient::Ask(std::string_view method, const std::string& path,
+                                        const QueryPairs& query, const std::string& body) const {
+  return Perform(method, path, query, body, nullptr);
+}
+
+absl::StatusOr<ApiReply> ApiClient::Send(std::string_view method, const std::string& path,
+                                         const QueryPairs& query, const std::string& body) const {
+  ASSIGN_OR_RETURN(ApiReply reply, Ask(method, path, query, body));
+  if (reply.status != 200) return Unexpected(reply);
+  return reply;
+}
+
+absl::StatusOr<ApiReply> ApiClient::Get(const std::string& path, const QueryPairs& query) const {
+  return Send("GET", path, query);
+}
+
+absl::StatusOr<ApiReply> ApiClient::GetOrMissing(const std::string& path,
+                                                 const QueryPairs& query) const {
+  ASSIGN_OR_RETURN(ApiReply reply, Ask("GET", path, query));
+  // Without an index, it comes from an agent that does not know the route, or from a proxy.
+  if (reply.status == 200 || (reply.status == 404 && reply.index() > 0)) return reply;
+  return Unexpected(reply);
+}
+
+absl::Status ApiClient::Put(const std::string& path, const QueryPairs& query,
+                            const std::string& body) const {
+  return Send("PUT", path, query, body).status();
+}
+
+absl::Status ApiClient::Upload(const std::string& path, const Blob& body) const {
+  ASSIGN_OR_RETURN(const ApiReply reply, Perform("PUT", path, {}, "", nullptr, &body));
+  return reply.status == 200 ? absl::OkStatus() : Unexpected(reply);
+}
+
+absl::Status ApiClient::Stream(const std::string& path, const QueryPairs& query,
+                               const std::function<bool(std::string_view)>& take) const {
+  ASSIGN_OR_RETURN(const ApiReply reply, Perform("GET", path, query, "", take));
+  return reply.status == 200 ? absl::OkStatus() : Unexpected(reply);
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,86 @@
+// The HTTP API of an agent as commands use it. Blocks.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "base/blob.h"
+#include "cli/client/flags.h"
+
+namespace pharos::agent {
+
+// The options that every command which asks an agent takes, behind the command's own.
+std::vector<Flag> WithApiFlags(std::vector<Flag> own);
+
+// Reads an environment variable; empty if it is not set. Tests give their own.
+using ReadEnvironment = std::function<std::string(const char* name)>;
+std::string ReadProcessEnvironment(const char* name);
+
+// Where the agent is and who asks.
+struct ApiOptions {
+  std::string base_url = "http://127.0.0.1:8500";  // Without a final slash.
+  std::string unix_path;                           // Empty: over TCP.
+  std::string token, user_and_password;
+  std::string ca_file, ca_path, client_cert, client_key, tls_server_name;
+  bool verify_tls = true;
+  std::string datacenter;
+  bool stale = false;
+  absl::Duration timeout = absl::ZeroDuration();  // Of each request; 0: none.
+  std::function<bool()> is_cancelled;             // Asked during a request, if set.
+};
+
+// From the options, else from PHAROS_HTTP_ADDR and the like, else from CONSUL_HTTP_ADDR and the
+// like. InvalidArgument for a token file that cannot be read.
+absl::StatusOr<ApiOptions> ReadApiOptions(const ParsedFlags& parsed, const ReadEnvironment& read);
+
+struct ApiReply {
+  int status = 0;
+  std::map<std::string, std::string> headers;  // Names in lower case.
+  std::string body;
+
+  uint64_t index() const;  // X-Consul-Index, or 0.
+  bool is_filtered() const { return headers.contains("x-consul-results-filtered-by-acls"); }
+};
+
+using QueryPairs = std::vector<std::pair<std::string, std::string>>;
+
+class ApiClient {
+ public:
+  explicit ApiClient(ApiOptions options) : options_(std::move(options)) {}
+  const ApiOptions& options() const { return options_; }
+
+  // `path` stands behind /v1/ and is encoded already; `query` is not. Unavailable when nobody
+  // answers, in the form `Get "URL": REASON`.
+  absl::StatusOr<ApiReply> Ask(std::string_view method, const std::string& path,
+                               const QueryPairs& query = {}, const std::string& body = "") const;
+  // The same, and any status but 200 is an error: `Unexpected response code: 500 (TEXT)`.
+  absl::StatusOr<ApiReply> Get(const std::string& path, const QueryPairs& query = {}) const;
+  absl::StatusOr<ApiReply> Send(std::string_view method, const std::string& path,
+                                const QueryPairs& query = {}, const std::string& body = "") const;
+  // Also accepts the 404 of a missing key.
+  absl::StatusOr<ApiReply> GetOrMissing(const std::string& path, const QueryPairs& query) const;
+  absl::Status Put(const std::string& path, const QueryPairs& query = {},
+                   const std::string& body = "") const;
+  // As Put, and reads the body while it is sent.
+  absl::Status Upload(const std::string& path, const Blob& body) const;
+  // Hands on what comes as it comes, until `take` returns false or the agent ends it.
+  absl::Status Stream(const std::string& path, const QueryPairs& query,
+                      const std::function<bool(std::string_view)>& take) const;
+
+ private:
+  absl::StatusOr<ApiReply> Perform(std::string_view method, const std::string& path,
+                                   const QueryPairs& query, const std::string& body,
+                                   const std::function<bool(std::string_view)>& take,
+                                   const Blob* upload = nullptr) const;
+
+  ApiOptions options_;
+};
+
+}  // namespace pharos::agent

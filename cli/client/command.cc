@@ -1,0 +1,83 @@
+#include "cli/client/command.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_format.h"
+#include "base/nearest_word.h"
+
+namespace pharos::agent {
+namespace {
+
+std::string Usage(std::span<const Command> commands) {
+  std::string text =
+      "Usage: pharos [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n";
+  size_t width = 0;
+  for (const Command& command : commands) width = std::max(width, command.name.size());
+  for (const Command& command : commands) {
+    absl::StrAppendFormat(&text, "    %-*s    %s\n", static_cast<int>(width), command.name,
+                          command.synopsis);
+  }
+  return text;
+}
+
+bool IsOneOf(std::string_view word, std::initializer_list<std::string_view> words) {
+  return std::find(words.begin(), words.end(), word) != words.end();
+}
+
+}  // namespace
+
+std::string UnknownCommandMessage(std::string_view parent, std::string_view word,
+                                  std::span<const Command> commands) {
+  if (word.empty()) return "";
+  if (word.starts_with('-')) {
+    return absl::StrFormat(
+        "\"%s\" is an option; expected a command after \"%s\", followed by its options\n\n", word,
+        parent);
+  }
+  const std::string lower = absl::AsciiStrToLower(std::string(word));
+  std::vector<std::string_view> names, completions;
+  for (const Command& command : commands) {
+    names.push_back(command.name);
+    if (command.name.starts_with(lower)) completions.push_back(command.name);
+  }
+  const std::string_view nearest =
+      completions.size() == 1 ? completions[0] : NearestWord(lower, names);
+  const std::string hint =
+      nearest.empty() ? "" : absl::StrFormat("; did you mean \"%s %s\"?", parent, nearest);
+  return absl::StrFormat("Unknown command \"%s %s\"%s\n\n", parent, word, hint);
+}
+
+int RunCommandLine(std::span<const Command> commands, Arguments arguments, const Streams& streams) {
+  std::string_view name = arguments.empty() ? std::string_view() : arguments[0];
+  if (IsOneOf(name, {"-h", "-help", "--help"})) {
+    streams.out << Usage(commands);
+    return kExitOk;
+  }
+  if (IsOneOf(name, {"-v", "-version", "--version"})) name = "version";
+  for (const Command& command : commands) {
+    if (command.name == name) return command.run(arguments.subspan(1), streams);
+  }
+  streams.err << UnknownCommandMessage("pharos", name, commands) << Usage(commands);
+  return kExitUnknownCommand;
+}
+
+std::optional<int> ReadCommandFlags(std::string_view usage, std::span<const Flag> flags,
+                                    Arguments arguments, const Streams& streams,
+                                    ParsedFlags& parsed, Operands operands) {
+  absl::StatusOr<ParsedFlags> result = ParseFlags(flags, arguments, operands);
+  if (result.ok() && !result->help) {
+    parsed = *std::move(result);
+    return std::nullopt;
+  }
+  std::ostream& target = result.ok() ? streams.out : streams.err;
+  if (!result.ok()) target << std::string(result.status().message()) << "\n";
+  target << usage << "\n";
+  if (!flags.empty()) target << "\nOptions:\n\n" << FlagsHelp(flags);
+  return result.ok() ? kExitOk : kExitError;
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,118 @@
+#include "cli/client/key_client.h"
+
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "base/status_macros.h"
+#include "base/url.h"
+
+namespace pharos::agent {
+namespace {
+
+// Within the default limits of every Consul version, after base64.
+constexpr size_t kBatchKeysMax = 64, kBatchBytesMax = size_t{256} << 10;
+
+size_t CountBatch(std::span<const KeyEntry> entries) {
+  size_t count = 0;
+  for (size_t bytes = 0; count < std::min(entries.size(), kBatchKeysMax); ++count) {
+    bytes += entries[count].key.size() + entries[count].value.size();
+    if (bytes > kBatchBytesMax) break;
+  }
+  return count;
+}
+
+absl::Status WriteKeyBatch(const ApiClient& client, std::span<const KeyEntry> batch) {
+  nlohmann::json operations;
+  for (const KeyEntry& entry : batch) {
+    operations.emplace_back()["KV"] = {{"Verb", "set"},
+                                       {"Key", entry.key},
+                                       {"Flags", entry.flags},
+                                       {"Value", absl::Base64Escape(entry.value)}};
+  }
+  return client.Put("txn", {},
+                    operations.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+}
+
+}  // namespace
+
+std::optional<KeyEntry> ParseKeyEntry(const nlohmann::json& object) {
+  if (!object.is_object()) return std::nullopt;
+  KeyEntry entry;
+  std::string encoded;
+  const std::pair<std::string_view, std::string*> texts[] = {
+      {"key", &entry.key}, {"value", &encoded}, {"session", &entry.session}};
+  const std::pair<std::string_view, uint64_t*> numbers[] = {{"flags", &entry.flags},
+                                                            {"lockindex", &entry.lock_index},
+                                                            {"createindex", &entry.create_index},
+                                                            {"modifyindex", &entry.modify_index}};
+  for (const auto& [given, value] : object.items()) {
+    if (value.is_null()) continue;
+    const std::string name = absl::AsciiStrToLower(given);
+    for (const auto& [field, target] : texts) {
+      if (name != field) continue;
+      if (!value.is_string()) return std::nullopt;
+      *target = value.get<std::string>();
+    }
+    for (const auto& [field, target] : numbers) {
+      if (name != field) continue;
+      if (!value.is_number_unsigned()) return std::nullopt;
+      *target = value.get<uint64_t>();
+    }
+  }
+  if (entry.key.empty() || !absl::Base64Unescape(encoded, &entry.value)) return std::nullopt;
+  return entry;
+}
+
+std::string ExactKeyPath(std::string_view key) {
+  return "kv/" + absl::StrReplaceAll(EncodePathPart(key), {{"%2F", "/"}});
+}
+
+absl::StatusOr<KeyList> ReadKeys(const ApiClient& client, std::string_view key,
+                                 const QueryPairs& query) {
+  using nlohmann::json;
+  ASSIGN_OR_RETURN(const ApiReply reply, client.GetOrMissing(ExactKeyPath(key), query));
+  KeyList list{.entries = {}, .index = reply.index(), .is_filtered = reply.is_filtered()};
+  if (reply.status != 200) return list;
+  bool is_valid = true;
+  // Each object is dropped once it is read: a million of them would take a gigabyte.
+  const auto take = [&](int depth, json::parse_event_t event, const json& object) {
+    if (depth != 1 || event != json::parse_event_t::object_end) return true;
+    std::optional<KeyEntry> entry = ParseKeyEntry(object);
+    is_valid = is_valid && entry.has_value();
+    if (entry) list.entries.push_back(*std::move(entry));
+    return false;
+  };
+  if (json::parse(reply.body, take, false).is_array() && is_valid) return list;
+  return absl::DataLossError("the response is not a list of keys");
+}
+
+absl::StatusOr<bool> ChangeKey(const ApiClient& client, std::string_view method,
+                               std::string_view key, const QueryPairs& query,
+                               const std::string& value) {
+  ASSIGN_OR_RETURN(const ApiReply reply, client.Send(method, ExactKeyPath(key), query, value));
+  return reply.body.starts_with("true");
+}
+
+void WriteKeys(const ApiClient& client, std::span<const KeyEntry> entries,
+               const std::function<bool(const KeyEntry&, const absl::Status&)>& report) {
+  while (!entries.empty()) {
+    const size_t count = CountBatch(entries);
+    const std::span<const KeyEntry> batch = entries.first(std::max<size_t>(count, 1));
+    entries = entries.subspan(batch.size());
+    const bool is_written = count > 0 && WriteKeyBatch(client, batch).ok();
+    // Otherwise one by one, which takes larger values and shows which key is refused.
+    for (const KeyEntry& entry : batch) {
+      const QueryPairs flags = {{"flags", absl::StrCat(entry.flags)}};
+      const absl::Status status =
+          is_written ? absl::OkStatus()
+                     : ChangeKey(client, "PUT", entry.key, flags, entry.value).status();
+      if (!report(entry, status)) return;
+    }
+  }
+}
+
+}  // namespace pharos::agent

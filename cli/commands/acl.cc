@@ -1,0 +1,569 @@
+// `pharos acl`: tokens, and the policies and roles that say what they allow.
+
+#include <algorithm>
+#include <iostream>
+#include <iterator>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "base/file.h"
+#include "base/status_macros.h"
+#include "cli/client/api_command.h"
+#include "registry/acl_state.h"
+
+namespace pharos::agent {
+namespace {
+
+using nlohmann::json;
+
+constexpr size_t kRulesOctetsMax = size_t{1} << 20;
+
+// The objects there are: where the API has them, and what names one.
+struct AclKind {
+  const char* word;     // `token`
+  const char* list;     // `acl/tokens`
+  const char* id_name;  // Of the member that is its id.
+};
+constexpr AclKind kToken = {"token", "acl/tokens", "AccessorID"};
+constexpr AclKind kPolicy = {"policy", "acl/policies", "ID"};
+constexpr AclKind kRole = {"role", "acl/roles", "ID"};
+
+std::string PathOf(const AclKind& kind, const std::string& id = "") {
+  return absl::StrFormat("acl/%s%s%s", kind.word, id.empty() ? "" : "/", id);
+}
+
+absl::StatusOr<json> Ask(const ApiClient& client, std::string_view method, const std::string& path,
+                         const json& body = nullptr) {
+  ASSIGN_OR_RETURN(const ApiReply reply,
+                   client.Ask(method, path, {}, body.is_null() ? "" : body.dump()));
+  if (reply.status != 200) {
+    return absl::InternalError(
+        absl::StrFormat("Unexpected response code: %d (%s)", reply.status, reply.body));
+  }
+  return json::parse(reply.body, nullptr, false);
+}
+
+// The whole id that a beginning of it, or a name, stands for.
+absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
+                                   const std::string& id, const std::string& name) {
+  if (id.empty() && name.empty()) {
+    return absl::InvalidArgumentError(absl::StrFormat("no %s specified; expected -id%s", kind.word,
+                                                      &kind == &kToken ? "" : " or -name"));
+  }
+  if (&kind == &kToken && id == acl::kAnonymousSecret) return std::string(acl::kAnonymousTokenId);
+  ASSIGN_OR_RETURN(const json all, Ask(client, "GET", kind.list));
+  std::string found;
+  for (const json& each : all) {
+    const std::string its = each.value(kind.id_name, "");
+    const bool fits =
+        each.value("Name", "") == (id.empty() ? name : id) || (!id.empty() && its.starts_with(id));
+    if (!fits) continue;
+    if (!found.empty()) {
+      return absl::InvalidArgumentError(
+          absl::StrFormat("more than one %s has an ID starting with \"%s\"", kind.word, id));
+    }
+    found = its;
+  }
+  if (found.empty()) {
+    return absl::NotFoundError(
+        absl::StrFormat("%s \"%s\" not found", kind.word, id.empty() ? name : id));
+  }
+  return found;
+}
+
+absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
+                                   const ParsedFlags& parsed) {
+  return FindId(client, kind, std::string(parsed.Last("accessor-id", parsed.Last("id"))),
+                std::string(parsed.Last("name")));
+}
+
+// Text ----------------------------------------------------------------------------------------
+
+void PrintLinks(const char* title, const json& object, const char* key, std::ostream& out) {
+  const json links = object.value(key, json::array());
+  if (links.empty()) return;
+  out << title << ":\n";
+  for (const json& link : links) {
+    out << "   " << link.value("ID", "") << " - " << link.value("Name", "") << "\n";
+  }
+}
+
+void PrintGrants(const json& object, std::ostream& out) {
+  PrintLinks("Policies", object, "Policies", out);
+  PrintLinks("Roles", object, "Roles", out);
+  const json services = object.value("ServiceIdentities", json::array());
+  if (!services.empty()) out << "Service Identities:\n";
+  for (const json& each : services) {
+    const auto datacenters = each.value("Datacenters", std::vector<std::string>());
+    out << "   " << each.value("ServiceName", "")
+        << " (Datacenters: " << (datacenters.empty() ? "all" : absl::StrJoin(datacenters, ", "))
+        << ")\n";
+  }
+  const json nodes = object.value("NodeIdentities", json::array());
+  if (!nodes.empty()) out << "Node Identities:\n";
+  for (const json& each : nodes) {
+    out << "   " << each.value("NodeName", "") << " (Datacenter: " << each.value("Datacenter", "")
+        << ")\n";
+  }
+  const json templated = object.value("TemplatedPolicies", json::array());
+  if (!templated.empty()) out << "Templated Policies:\n";
+  for (const json& each : templated) {
+    const std::string name = each.value("TemplateVariables", json::object()).value("Name", "");
+    out << "   " << each.value("TemplateName", "") << (name.empty() ? "" : " for " + name) << "\n";
+  }
+}
+
+void PrintToken(const json& token, std::ostream& out) {
+  out << "AccessorID:       " << token.value("AccessorID", "") << "\n";
+  if (token.contains("SecretID"))
+    out << "SecretID:         " << token.value("SecretID", "") << "\n";
+  out << "Description:      " << token.value("Description", "") << "\n"
+      << "Local:            " << (token.value("Local", false) ? "true" : "false") << "\n"
+      << "Create Time:      " << token.value("CreateTime", "") << "\n";
+  if (token.contains("AuthMethod")) {
+    out << "Auth Method:      " << token.value("AuthMethod", "") << "\n";
+  }
+  if (token.contains("ExpirationTime")) {
+    out << "Expiration Time:  " << token.value("ExpirationTime", "") << "\n";
+  }
+  PrintGrants(token, out);
+}
+
+void PrintPolicy(const json& policy, std::ostream& out) {
+  out << "ID:           " << policy.value("ID", "") << "\n"
+      << "Name:         " << policy.value("Name", "") << "\n"
+      << "Description:  " << policy.value("Description", "") << "\n"
+      << "Datacenters:  "
+      << absl::StrJoin(policy.value("Datacenters", std::vector<std::string>()), ", ") << "\n";
+  if (policy.contains("Rules")) out << "Rules:\n" << policy.value("Rules", "") << "\n";
+}
+
+void PrintRole(const json& role, std::ostream& out) {
+  out << "ID:           " << role.value("ID", "") << "\n"
+      << "Name:         " << role.value("Name", "") << "\n"
+      << "Description:  " << role.value("Description", "") << "\n";
+  PrintGrants(role, out);
+}
+
+void Print(const AclKind& kind, const json& object, const ParsedFlags& parsed, std::ostream& out) {
+  (&kind == &kToken ? PrintToken : &kind == &kPolicy ? PrintPolicy : PrintRole)(object, out);
+  if (parsed.Has("meta")) {
+    out << "Hash:         " << object.value("Hash", "") << "\n"
+        << "Create Index: " << object.value("CreateIndex", uint64_t{0}) << "\n"
+        << "Modify Index: " << object.value("ModifyIndex", uint64_t{0}) << "\n";
+  }
+  for (const json& role : object.value("ExpandedRoles", json::array()))
+    PrintRole(role, out << "\nRole\n");
+  for (const json& policy : object.value("ExpandedPolicies", json::array()))
+    PrintPolicy(policy, out << "\nPolicy\n");
+}
+
+absl::StatusOr<int> Show(const AclKind& kind, const json& answer, const ParsedFlags& parsed,
+                         std::ostream& out) {
+  ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
+  if (as_json) {
+    out << answer.dump(4) << "\n";
+  } else if (answer.is_array()) {
+    const char* between = "";
+    for (const json& each : answer) {
+      out << std::exchange(between, "\n");
+      Print(kind, each, parsed, out);
+    }
+  } else {
+    Print(kind, answer, parsed, out);
+  }
+  return kExitOk;
+}
+
+// Options --------------------------------------------------------------------------------------
+
+constexpr Flag kId = {"id", "id", "ID, or a unique prefix of it."};
+constexpr Flag kAccessorId = {"accessor-id", "id", "Alias for -id."};
+constexpr Flag kAclMeta = {"meta", "", "Also show the hash and Raft indexes."};
+constexpr Flag kNameFlag = {"name", "name", "Name of the policy or role."};
+constexpr Flag kDescription = {"description", "text", "Free-form description."};
+constexpr Flag kGrantFlags[] = {
+    {"policy-id", "id", "ID of a policy to attach. Repeatable."},
+    {"policy-name", "name", "Name of a policy to attach. Repeatable."},
+    {"service-identity", "service[:dc1,dc2]",
+     "Allow registering this service and discovering all others. Repeatable."},
+    {"node-identity", "node:datacenter",
+     "Grant the permissions that this node's agent needs. Repeatable."},
+    {"templated-policy", "name",
+     "Templated policy to attach, such as builtin/service or builtin/dns."},
+    {"var", "name:value", "Variable for the templated policy, such as name:web."},
+};
+constexpr Flag kRoleFlags[] = {
+    {"role-id", "id", "ID of a role to attach. Repeatable."},
+    {"role-name", "name", "Name of a role to attach. Repeatable."},
+};
+
+std::vector<Flag> With(std::vector<Flag> flags, std::span<const Flag> more) {
+  flags.insert(flags.end(), more.begin(), more.end());
+  return flags;
+}
+
+std::vector<std::string> All(const ParsedFlags& parsed, std::string_view name) {
+  std::vector<std::string> values;
+  for (const auto& [flag, value] : parsed.values) {
+    if (flag == name || flag == "append-" + std::string(name)) values.push_back(value);
+  }
+  return values;
+}
+
+absl::Status AddGrants(const ApiClient& client, const ParsedFlags& parsed, json& object) {
+  for (const auto& [kind, list] : {std::pair(&kPolicy, "Policies"), std::pair(&kRole, "Roles")}) {
+    for (const std::string& given : All(parsed, std::string(kind->word) + "-id")) {
+      ASSIGN_OR_RETURN(const std::string id, FindId(client, *kind, given, ""));
+      object[list].push_back({{"ID", id}});
+    }
+    for (const std::string& name : All(parsed, std::string(kind->word) + "-name")) {
+      object[list].push_back({{"Name", name}});
+    }
+  }
+  for (const std::string& name : All(parsed, "templated-policy")) {
+    json policy = {{"TemplateName", name}};
+    for (const std::string& value : All(parsed, "var")) {
+      const std::pair<std::string, std::string> parts =
+          absl::StrSplit(value, absl::MaxSplits(':', 1));
+      policy["TemplateVariables"][parts.first] = parts.second;
+    }
+    object["TemplatedPolicies"].push_back(std::move(policy));
+  }
+  for (const std::string& value : All(parsed, "service-identity")) {
+    const std::vector<std::string> parts = absl::StrSplit(value, absl::MaxSplits(':', 1));
+    json identity = {{"ServiceName", parts[0]}};
+    if (parts.size() > 1) {
+      identity["Datacenters"] = std::vector<std::string>(absl::StrSplit(parts[1], ','));
+    }
+    object["ServiceIdentities"].push_back(std::move(identity));
+  }
+  for (const std::string& value : All(parsed, "node-identity")) {
+    const std::vector<std::string> parts = absl::StrSplit(value, absl::MaxSplits(':', 1));
+    if (parts.size() < 2) {
+      return absl::InvalidArgumentError(
+          absl::StrFormat("-node-identity is \"%s\"; expected NODE:DATACENTER", value));
+    }
+    object["NodeIdentities"].push_back({{"NodeName", parts[0]}, {"Datacenter", parts[1]}});
+  }
+  return absl::OkStatus();
+}
+
+void AddText(const ParsedFlags& parsed, std::string_view flag, const char* member, json& object) {
+  const std::vector<std::string> values = All(parsed, flag);
+  if (!values.empty()) object[member] = values.back();
+}
+
+// `-` is standard input.
+absl::StatusOr<std::string> ReadAclInput(const std::string& path) {
+  if (path == "-") return std::string(std::istreambuf_iterator<char>(std::cin), {});
+  return ReadFile(path, kRulesOctetsMax);
+}
+
+// Rules stand in the option itself, in a file (`@FILE`), or on standard input (`-`).
+absl::Status AddRules(const ParsedFlags& parsed, json& policy) {
+  const std::vector<std::string> values = All(parsed, "rules");
+  if (values.empty()) return absl::OkStatus();
+  std::string rules = values.back();
+  if (rules == "-" || rules.starts_with('@')) {
+    ASSIGN_OR_RETURN(rules, ReadAclInput(rules == "-" ? rules : rules.substr(1)));
+  }
+  policy["Rules"] = std::move(rules);
+  return absl::OkStatus();
+}
+
+absl::Status AddMembers(const ApiClient& client, const AclKind& kind, const ParsedFlags& parsed,
+                        json& object) {
+  AddText(parsed, "name", "Name", object);
+  AddText(parsed, "description", "Description", object);
+  AddText(parsed, "accessor", "AccessorID", object);
+  AddText(parsed, "secret", "SecretID", object);
+  AddText(parsed, "expires-ttl", "ExpirationTTL", object);
+  if (parsed.Has("local")) object["Local"] = true;
+  if (&kind != &kPolicy) return AddGrants(client, parsed, object);
+  const std::vector<std::string> datacenters = All(parsed, "valid-datacenter");
+  if (!datacenters.empty()) object["Datacenters"] = datacenters;
+  return AddRules(parsed, object);
+}
+
+// Commands -------------------------------------------------------------------------------------
+
+int List(const AclKind& kind, Arguments arguments, const Streams& streams) {
+  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s list [options]", kind.word),
+                       {kFormatFlag, kAclMeta}, "Error listing", arguments, streams,
+                       [&kind](const ApiClient& client, const ParsedFlags& parsed,
+                               std::ostream& out) -> absl::StatusOr<int> {
+                         ASSIGN_OR_RETURN(const json all, Ask(client, "GET", kind.list));
+                         return Show(kind, all, parsed, out);
+                       });
+}
+
+int Read(const AclKind& kind, Arguments arguments, const Streams& streams) {
+  std::vector<Flag> flags = {kFormatFlag, kAclMeta, kId};
+  flags.push_back(&kind == &kToken ? kAccessorId : kNameFlag);
+  if (&kind == &kToken) {
+    flags.push_back({"self", "", "Show the token used for this request."});
+    flags.push_back({"expanded", "", "With -id, also show the token's roles and policy rules."});
+  }
+  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s read [options]", kind.word), flags,
+                       "Error reading", arguments, streams,
+                       [&kind](const ApiClient& client, const ParsedFlags& parsed,
+                               std::ostream& out) -> absl::StatusOr<int> {
+                         std::string id = "self";
+                         if (!parsed.Has("self")) {
+                           ASSIGN_OR_RETURN(id, FindId(client, kind, parsed));
+                         }
+                         QueryPairs query;
+                         if (parsed.Has("expanded")) query.emplace_back("expanded", "true");
+                         ASSIGN_OR_RETURN(const ApiReply one, client.Get(PathOf(kind, id), query));
+                         return Show(kind, json::parse(one.body, nullptr, false), parsed, out);
+                       });
+}
+
+int Create(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
+           const Streams& streams) {
+  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s create [options]", kind.word),
+                       std::move(flags), "Failed to create", arguments, streams,
+                       [&kind](const ApiClient& client, const ParsedFlags& parsed,
+                               std::ostream& out) -> absl::StatusOr<int> {
+                         json object = json::object();
+                         RETURN_IF_ERROR(AddMembers(client, kind, parsed, object));
+                         ASSIGN_OR_RETURN(const json made,
+                                          Ask(client, "PUT", PathOf(kind), object));
+                         return Show(kind, made, parsed, out);
+                       });
+}
+
+// As in Consul: links are added to those of a role, and replace those of a token unless an option
+// says otherwise.
+void KeepLinks(const AclKind& kind, const ParsedFlags& parsed, const json& before, json& given) {
+  constexpr struct {
+    const char *list, *merge, *append;
+  } kLists[] = {{"Policies", "merge-policies", "append-policy"},
+                {"Roles", "merge-roles", "append-role"},
+                {"ServiceIdentities", "merge-service-identities", "append-service"},
+                {"NodeIdentities", "merge-node-identities", "append-node"},
+                {"TemplatedPolicies", "", "append-templated"}};
+  for (const auto& each : kLists) {
+    const bool keeps = &kind == &kRole || parsed.Has(each.merge) ||
+                       std::ranges::any_of(parsed.values, [&each](const auto& flag) {
+                         return flag.first.starts_with(each.append);
+                       });
+    if (!keeps || !given.contains(each.list)) continue;
+    json& links = given[each.list];
+    for (const json& link : before.value(each.list, json::array())) {
+      if (std::find(links.begin(), links.end(), link) == links.end()) links.push_back(link);
+    }
+  }
+}
+
+// Members that no option names stay as they are.
+int Update(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
+           const Streams& streams) {
+  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s update -id ID [options]", kind.word),
+                       std::move(flags), "Error updating", arguments, streams,
+                       [&kind](const ApiClient& client, const ParsedFlags& parsed,
+                               std::ostream& out) -> absl::StatusOr<int> {
+                         ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
+                         ASSIGN_OR_RETURN(json object, Ask(client, "GET", PathOf(kind, id)));
+                         json given = json::object();
+                         RETURN_IF_ERROR(AddMembers(client, kind, parsed, given));
+                         if (parsed.Has("no-merge"))
+                           object = {{"ID", id}, {"Name", object["Name"]}};
+                         KeepLinks(kind, parsed, object, given);
+                         object.update(given);
+                         object.erase("ExpirationTime");  // Which cannot be changed.
+                         ASSIGN_OR_RETURN(const json made,
+                                          Ask(client, "PUT", PathOf(kind, id), object));
+                         return Show(kind, made, parsed, out);
+                       });
+}
+
+int Delete(const AclKind& kind, Arguments arguments, const Streams& streams) {
+  std::vector<Flag> flags = {kId};
+  flags.push_back(&kind == &kToken ? kAccessorId : kNameFlag);
+  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s delete [options]", kind.word), flags,
+                       "Error deleting", arguments, streams,
+                       [&kind](const ApiClient& client, const ParsedFlags& parsed,
+                               std::ostream& out) -> absl::StatusOr<int> {
+                         ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
+                         RETURN_IF_ERROR(Ask(client, "DELETE", PathOf(kind, id)).status());
+                         out << absl::StrFormat("Deleted %s \"%s\"\n", kind.word, id);
+                         return kExitOk;
+                       });
+}
+
+std::vector<Flag> TokenFlags(std::vector<Flag> own) {
+  return With(With(With({kFormatFlag, kAclMeta, kDescription}, kGrantFlags), kRoleFlags), own);
+}
+
+constexpr Flag kPolicyFlags[] = {
+    kNameFlag,
+    kDescription,
+    {"rules", "text|@file|-", "Policy rules, in HCL or JSON."},
+    {"valid-datacenter", "name",
+     "Datacenter in which the policy applies. Repeatable. Default: all."},
+};
+
+constexpr Flag kMergeFlags[] = {
+    {"merge-policies", "", "Add to the existing policies instead of replacing them."},
+    {"merge-service-identities", "",
+     "Add to the existing service identities instead of replacing them."},
+    {"merge-node-identities", "", "Add to the existing node identities instead of replacing them."},
+    {"merge-roles", "", "Add to the existing roles instead of replacing them."},
+    {"append-policy-id", "id", "ID of a policy to add to the existing ones. Repeatable."},
+    {"append-policy-name", "name", "Name of a policy to add to the existing ones. Repeatable."},
+    {"append-role-id", "id", "ID of a role to add to the existing ones. Repeatable."},
+    {"append-role-name", "name", "Name of a role to add to the existing ones. Repeatable."},
+    {"append-service-identity", "service[:dc1,dc2]",
+     "Service identity to add to the existing ones. Repeatable."},
+    {"append-node-identity", "node:datacenter",
+     "Node identity to add to the existing ones. Repeatable."},
+    {"append-templated-policy", "name",
+     "Templated policy to add to the existing ones. Repeatable."},
+};
+constexpr Flag kNoMerge = {"no-merge", "", "Discard all existing settings except the name."};
+
+int CloneToken(Arguments arguments, const Streams& streams) {
+  return RunApiCommand("Usage: pharos acl token clone -id ID [options]",
+                       {kFormatFlag, kAclMeta, kId, kAccessorId, kDescription},
+                       "Error cloning token", arguments, streams,
+                       [](const ApiClient& client, const ParsedFlags& parsed,
+                          std::ostream& out) -> absl::StatusOr<int> {
+                         ASSIGN_OR_RETURN(const std::string id, FindId(client, kToken, parsed));
+                         json body = json::object();
+                         AddText(parsed, "description", "Description", body);
+                         ASSIGN_OR_RETURN(const json made,
+                                          Ask(client, "PUT", PathOf(kToken, id) + "/clone", body));
+                         return Show(kToken, made, parsed, out);
+                       });
+}
+
+int RunTokens(Arguments arguments, const Streams& streams) {
+  constexpr Command kCommands[] = {
+      {"clone", "Creates a token with the same permissions as another", CloneToken},
+      {"create", "Creates a token",
+       [](Arguments a, const Streams& s) {
+         return Create(
+             kToken,
+             TokenFlags({{"accessor", "uuid", "Accessor ID of the token. Default: generated."},
+                         {"secret", "uuid", "Secret ID of the token. Default: generated."},
+                         {"expires-ttl", "duration", "Token lifetime, at least 1m."},
+                         {"local", "", "Mark the token as local to this datacenter."}}),
+             a, s);
+       }},
+      {"delete", "Deletes a token",
+       [](Arguments a, const Streams& s) { return Delete(kToken, a, s); }},
+      {"list", "Lists tokens", [](Arguments a, const Streams& s) { return List(kToken, a, s); }},
+      {"read", "Shows a token", [](Arguments a, const Streams& s) { return Read(kToken, a, s); }},
+      {"update", "Updates a token",
+       [](Arguments a, const Streams& s) {
+         return Update(kToken, With(TokenFlags({kId, kAccessorId}), kMergeFlags), a, s);
+       }},
+  };
+  return RunSubcommand("acl token", kCommands, arguments, streams);
+}
+
+int RunPolicies(Arguments arguments, const Streams& streams) {
+  constexpr Command kCommands[] = {
+      {"create", "Creates a policy",
+       [](Arguments a, const Streams& s) {
+         return Create(kPolicy, With({kFormatFlag, kAclMeta}, kPolicyFlags), a, s);
+       }},
+      {"delete", "Deletes a policy",
+       [](Arguments a, const Streams& s) { return Delete(kPolicy, a, s); }},
+      {"list", "Lists policies", [](Arguments a, const Streams& s) { return List(kPolicy, a, s); }},
+      {"read", "Shows a policy", [](Arguments a, const Streams& s) { return Read(kPolicy, a, s); }},
+      {"update", "Updates a policy",
+       [](Arguments a, const Streams& s) {
+         return Update(kPolicy, With({kFormatFlag, kAclMeta, kId, kNoMerge}, kPolicyFlags), a, s);
+       }},
+  };
+  return RunSubcommand("acl policy", kCommands, arguments, streams);
+}
+
+int RunRoles(Arguments arguments, const Streams& streams) {
+  constexpr Command kCommands[] = {
+      {"create", "Creates a role",
+       [](Arguments a, const Streams& s) {
+         return Create(kRole, With({kFormatFlag, kAclMeta, kNameFlag, kDescription}, kGrantFlags),
+                       a, s);
+       }},
+      {"delete", "Deletes a role",
+       [](Arguments a, const Streams& s) { return Delete(kRole, a, s); }},
+      {"list", "Lists roles", [](Arguments a, const Streams& s) { return List(kRole, a, s); }},
+      {"read", "Shows a role", [](Arguments a, const Streams& s) { return Read(kRole, a, s); }},
+      {"update", "Updates a role",
+       [](Arguments a, const Streams& s) {
+         return Update(
+             kRole,
+             With({kFormatFlag, kAclMeta, kId, kNameFlag, kDescription, kNoMerge}, kGrantFlags), a,
+             s);
+       }},
+  };
+  return RunSubcommand("acl role", kCommands, arguments, streams);
+}
+
+int Bootstrap(Arguments arguments, const Streams& streams) {
+  return RunApiCommand(
+      "Usage: pharos acl bootstrap [options] [FILE]\n\n"
+      "  Creates the initial management token. The secret is read from FILE (- for\n"
+      "  standard input), or generated if FILE is omitted.",
+      {kFormatFlag, kAclMeta}, "Failed ACL bootstrapping", arguments, streams,
+      [](const ApiClient& client, const ParsedFlags& parsed,
+         std::ostream& out) -> absl::StatusOr<int> {
+        json body;
+        if (!parsed.arguments.empty()) {
+          ASSIGN_OR_RETURN(const std::string secret, ReadAclInput(parsed.arguments[0]));
+          body["BootstrapSecret"] = std::string(absl::StripAsciiWhitespace(secret));
+        }
+        ASSIGN_OR_RETURN(const json made, Ask(client, "PUT", "acl/bootstrap", body));
+        return Show(kToken, made, parsed, out);
+      },
+      Operands::kAnywhere);
+}
+
+int SetAgentToken(Arguments arguments, const Streams& streams) {
+  return RunApiCommand(
+      "Usage: pharos acl set-agent-token [options] TYPE TOKEN", {}, "Failed to set the token",
+      arguments, streams,
+      [](const ApiClient& client, const ParsedFlags& parsed,
+         std::ostream& out) -> absl::StatusOr<int> {
+        if (parsed.arguments.size() != 2) {
+          return absl::InvalidArgumentError(
+              "expected a type (default, agent, dns, recovery, replication or "
+              "config_file_service_registration) and a token");
+        }
+        std::string kind = parsed.arguments[0];
+        if (kind == "recovery") kind = "agent_recovery";
+        if (kind == "master") kind = "agent_master";
+        RETURN_IF_ERROR(
+            client.Put("agent/token/" + kind, {}, json({{"Token", parsed.arguments[1]}}).dump()));
+        out << absl::StrFormat("ACL token \"%s\" set successfully\n", parsed.arguments[0]);
+        return kExitOk;
+      },
+      Operands::kAnywhere);
+}
+
+}  // namespace
+
+int RunAcl(Arguments arguments, const Streams& streams) {
+  constexpr Command kCommands[] = {
+      {"auth-method", "Manages auth methods, with which workloads log in", RunAuthMethods},
+      {"binding-rule", "Manages the rules that say what a login gets", RunBindingRules},
+      {"bootstrap", "Creates the initial management token", Bootstrap},
+      {"policy", "Manages ACL policies", RunPolicies},
+      {"role", "Manages ACL roles (named sets of policies)", RunRoles},
+      {"set-agent-token", "Sets a token that the agent uses for its own requests", SetAgentToken},
+      {"templated-policy", "Shows the built-in policy templates", RunAclTemplates},
+      {"token", "Manages ACL tokens", RunTokens},
+  };
+  return RunSubcommand("acl", kCommands, arguments, streams);
+}
+
+}  // namespace pharos::agent

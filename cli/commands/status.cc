@@ -1,0 +1,201 @@
+// `pharos status`: one screen that says whether this node is healthy, and why not.
+
+#include <map>
+#include <nlohmann/json.hpp>
+#include <string>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "agent/listen/absent_addresses.h"
+#include "base/status_macros.h"
+#include "cli/client/api_command.h"
+#include "cli/doctor/diagnosis.h"
+#include "registry/check_output.h"
+
+namespace pharos::agent {
+namespace {
+
+using nlohmann::json;
+
+constexpr int kSyncAgeMaxS = 300;
+// A member's status (/v1/agent/members).
+
+using Reasons = std::vector<std::string>;
+
+// The answer to a question; an object without members where it is none.
+absl::StatusOr<json> GetOrEmpty(const ApiClient& client, const std::string& path) {
+  ASSIGN_OR_RETURN(const ApiReply reply, client.Get(path));
+  json answer = json::parse(reply.body, nullptr, false);
+  return answer.is_discarded() ? json::object() : answer;
+}
+
+std::string Statistic(const json& self, const char* section, const char* name) {
+  return self.value("Stats", json::object()).value(section, json::object()).value(name, "");
+}
+
+// What speaks against the node's health is added to `reasons`, here and below.
+void ShowChecks(const json& checks, std::ostream& out, Reasons& reasons) {
+  std::map<std::string, int> counts = {{"passing", 0}, {"warning", 0}, {"critical", 0}};
+  std::vector<std::vector<std::string>> failing;
+  int critical = 0;
+  for (const auto& [id, check] : checks.items()) {
+    const std::string status = check.value("Status", "");
+    ++counts[status];
+    if (status == "passing") continue;
+    const std::string service = check.value("ServiceName", "");
+    const std::string cause = registry::CauseOf(check.value("Output", ""));
+    const std::string notes = check.value("Notes", "");
+    failing.push_back(
+        {"  " + status, id, service.empty() ? "(node)" : service, cause.empty() ? notes : cause});
+    if (id == "_node_maintenance") {
+      reasons.push_back("the node is in maintenance: " + notes);
+    } else if (id.starts_with("_service_maintenance:")) {
+      reasons.push_back(absl::StrFormat("service %s is in maintenance: %s", service, notes));
+    } else if (status == "critical") {
+      ++critical;
+    }
+  }
+  out << absl::StrFormat("Checks:   %d passing, %d warning, %d critical\n", counts["passing"],
+                         counts["warning"], counts["critical"]);
+  out << FormatProse(failing);
+  if (critical > 0)
+    reasons.push_back(absl::StrFormat("%d critical check%s", critical, critical == 1 ? "" : "s"));
+}
+
+// How the agent does with the servers: its catalog, who leads, and who is in its pool.
+void ShowCluster(const json& self, const json& leader, const json& members, std::ostream& out,
+                 Reasons& reasons) {
+  const std::string leads = leader.is_string() ? leader.get<std::string>() : "";
+  const std::string state = Statistic(self, "catalog", "state");
+  const std::string age = Statistic(self, "catalog", "age_s");
+  const std::string why = Statistic(self, "catalog", "why");
+  Reasons lost;
+  int servers = 0, alive = 0;
+  for (const json& member : members) {
+    const int status = member.value("Status", 0);
+    const json tags = member.value("Tags", json::object());
+    if (tags.value("role", "") != "consul" || status == kLeft) continue;
+    ++servers;
+    if (status == kAlive) {
+      ++alive;
+    } else {
+      lost.push_back(absl::StrCat(member.value("Name", ""), " at ", member.value("Addr", "")));
+    }
+  }
+  out << FormatProse({{"Leader: ", leads.empty() ? "none known" : leads}});
+  if (!state.empty()) {
+    out << FormatProse(
+        {{"Catalog:",
+          absl::StrCat(state, age.empty() || age == "never" ? "" : ", " + age + " s old")}});
+  }
+  if (!why.empty()) {
+    reasons.push_back(why);
+  } else if (leads.empty()) {
+    reasons.emplace_back("no server leads the cluster");
+  }
+  if (!lost.empty()) {
+    out << FormatProse({{"Servers:", absl::StrFormat("%d of %d alive; down: %s", alive, servers,
+                                                     absl::StrJoin(lost, ", "))}});
+    if (leads.empty()) {
+      reasons.push_back(absl::StrFormat("servers down: %s", absl::StrJoin(lost, ", ")));
+    }
+  }
+  const std::string others = Statistic(self, "catalog", "other_clusters");
+  if (!others.empty()) reasons.push_back(others);
+  const bool in_pools = !Statistic(self, "serf_lan", "members").empty();
+  if (in_pools && alive == 0) {
+    reasons.emplace_back(
+        "this agent's gossip pool contains no server: check encrypt, retry_join and "
+        "ports.serf_lan");
+  }
+}
+
+void ShowTroubles(const json& self, std::ostream& out, Reasons& reasons) {
+  const json troubles = self.value("Stats", json::object()).value("troubles", json::object());
+  for (const auto& [what, why] : troubles.items()) {
+    const std::string text = absl::StrCat(what, ": ", why.get<std::string>());
+    if (StopsServer(what) || what == kAdvertisedAddressLost) {
+      reasons.push_back(text);
+    } else {
+      out << FormatProse({{"Warning:", text}});
+    }
+  }
+}
+
+void ShowRecursors(const json& cache, std::ostream& out, Reasons& reasons) {
+  Reasons down;
+  const json upstreams = cache.value("Upstreams", json::array());
+  for (const json& upstream : upstreams) {
+    const std::string state = upstream.value("State", "");
+    if (state != "up") down.push_back(upstream.value("Address", "") + " is " + state);
+  }
+  if (upstreams.empty()) return;
+  out << FormatProse(
+      {{"Forward:",
+        absl::StrFormat("%d of %d recursors responding%s%s", upstreams.size() - down.size(),
+                        upstreams.size(), down.empty() ? "" : "; ", absl::StrJoin(down, ", "))}});
+  if (down.size() == upstreams.size()) reasons.emplace_back("no recursor is responding");
+}
+
+absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
+  ASSIGN_OR_RETURN(const json self, GetOrEmpty(client, "agent/self"));
+  ASSIGN_OR_RETURN(const json leader, GetOrEmpty(client, "status/leader"));
+  // An agent without pools has none to tell of.
+  const json members = GetOrEmpty(client, "agent/members").value_or(json::array());
+  ASSIGN_OR_RETURN(const json cache, GetOrEmpty(client, "dns/cache"));
+  ASSIGN_OR_RETURN(const json services, GetOrEmpty(client, "agent/services"));
+  ASSIGN_OR_RETURN(const json checks, GetOrEmpty(client, "agent/checks"));
+  Reasons reasons;
+
+  const json config = self.value("Config", json::object());
+  const json debug = self.value("DebugConfig", json::object());
+  out << absl::StrFormat("Node:     %s in %s (%s), version %s\n", config.value("NodeName", ""),
+                         config.value("Datacenter", ""),
+                         config.value("Server", false) ? "server" : "client",
+                         config.value("Version", ""));
+  ShowTroubles(self, out, reasons);
+  ShowCluster(self, leader, members, out, reasons);
+  out << absl::StrFormat("DNS:      port %d, zone %s\n", debug.value("DNSPort", -1),
+                         debug.value("DNSDomain", ""));
+  ShowRecursors(cache, out, reasons);
+  out << absl::StrFormat("Services: %d\n", services.size());
+
+  const json statistics = self.value("Stats", json::object());
+  const json of_agent = statistics.value("agent", json::object());
+  for (const char* key : {"not_healthy", "dns_token_error", "permission_error"}) {
+    if (const std::string why = of_agent.value(key, ""); !why.empty()) reasons.push_back(why);
+  }
+  // A server may be the first of its pool; a client has nobody to notice its end.
+  const std::string join = statistics.value("serf_lan", json::object()).value("join_error", "");
+  if (!config.value("Server", false) && !join.empty()) {
+    reasons.push_back("the agent has not joined a gossip pool: " + join);
+  }
+  const std::string age = of_agent.value("last_sync_s", "never");
+  int age_s = 0;
+  const bool synced = absl::SimpleAtoi(age, &age_s);
+  out << "Synced:   " << (synced ? absl::StrCat(age_s, " s ago") : "never") << "\n";
+  if (!synced || age_s > kSyncAgeMaxS) {
+    reasons.emplace_back("this agent has not synced with the catalog recently");
+  }
+  ShowChecks(checks, out, reasons);
+  if (reasons.empty()) {
+    out << "healthy\n";
+    return kExitOk;
+  }
+  out << FormatProse({{"NOT healthy: " + absl::StrJoin(reasons, "; ")}});
+  return kExitError;
+}
+
+}  // namespace
+
+int RunStatus(Arguments arguments, const Streams& streams) {
+  return RunApiCommand(
+      "Usage: pharos status [options]\n\n"
+      "  Summarizes the health of this node and lists any problems. The exit status is\n"
+      "  0 if the node is healthy.",
+      {}, "NOT healthy: cannot get the agent's status", arguments, streams, ShowStatus);
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,613 @@
+#include "cli/doctor/diagnosis.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "agent/listen/absent_addresses.h"
+#include "base/ip_address.h"
+#include "base/shell_word.h"
+#include "cluster/catalog/state_limit_watch.h"
+#include "cluster/raft/troubles.h"
+#include "config/load.h"
+#include "dns/transfer/zone_problem.h"
+
+namespace pharos::agent {
+namespace {
+
+constexpr int64_t kRoomOctets = int64_t{256} << 20;
+constexpr double kFilesNearLimit = 0.9;
+
+using Findings = std::vector<Finding>;
+
+std::string FixForStartError(const Evidence& seen) {
+  const std::string path = PathInError(seen.start_error);
+  if (!path.empty() && SandboxHides(seen.unit, path)) {
+    return absl::StrFormat("grep -rn %s %s  # the unit's sandbox hides this path; move it to %s",
+                           path, seen.config_path, seen.config_path);
+  }
+  if (!path.empty() &&
+      absl::StrContains(absl::AsciiStrToLower(seen.start_error), "permission denied")) {
+    return absl::StrFormat(
+        "namei -l %1$s; chgrp pharos %1$s && chmod g+rX %1$s  # user pharos needs access", path);
+  }
+  return "journalctl -u pharos -n 20";
+}
+
+// What only the service runs into: doctor itself has another user, and no sandbox.
+void JudgeService(const Evidence& seen, bool down, Findings& findings) {
+  if ((down ? seen.unit.loaded : seen.unit.in_use) && seen.data_dir.starts_with('/') &&
+      SandboxForbidsWriting(seen.unit, seen.data_dir)) {
+    findings.push_back(
+        {true, "sandbox",
+         absl::StrFormat("data_dir %s is outside the sandbox of the systemd unit", seen.data_dir),
+         "The service cannot keep its data there, whatever the permissions are.",
+         SandboxHides(seen.unit, seen.data_dir)
+             ? absl::StrFormat("grep -rn data_dir %s  # use /var/lib/pharos", seen.config_path)
+             : absl::StrFormat("install -d -o pharos -g pharos %1$s; systemctl edit pharos  # "
+                               "[Service] ReadWritePaths=%1$s",
+                               ShellWord(seen.data_dir))});
+  } else if (!seen.start_error.empty() && seen.config_error.empty() && seen.listen_error.empty() &&
+             seen.taken.empty() && seen.data_error.empty()) {
+    findings.push_back({true, "start-error",
+                        absl::StrCat("The service failed to start: ", seen.start_error),
+                        "Service names do not resolve on this node.", FixForStartError(seen)});
+  }
+}
+
+// The fix for a line of a script's output; empty if the sandbox is not the cause.
+std::string FixForScript(const ServiceUnit& unit, const std::string& line) {
+  const auto says = [&](const char* words) { return absl::StrContains(line, words); };
+  if (says("no new privileges")) {
+    return "systemctl cat pharos  # sudo cannot work here; use a TTL check that a timer updates";
+  }
+  if (says("Operation not permitted") || says("cap_net_raw")) {
+    return "systemctl edit pharos  # for ping: [Service] CapabilityBoundingSet=CAP_NET_RAW and "
+           "AmbientCapabilities=CAP_NET_RAW";
+  }
+  if (says("Read-only file system")) {
+    return "systemctl edit pharos  # [Service] ReadWritePaths=DIRECTORY";
+  }
+  const std::string path = PathInError(line);
+  return (says("Permission denied") || says("No such file")) && SandboxHides(unit, path)
+             ? absl::StrFormat("cp %s /usr/local/bin  # and change the path in the check", path)
+             : "";
+}
+
+void JudgeScripts(const Evidence& seen, Findings& findings) {
+  if (!seen.unit.in_use) return;
+  for (const Evidence::File& check : seen.script_outputs) {
+    for (const absl::string_view line : absl::StrSplit(check.error, '\n')) {
+      const std::string fix = FixForScript(seen.unit, std::string(line));
+      if (fix.empty()) continue;
+      findings.push_back(
+          {false, "check-sandbox",
+           absl::StrFormat("The sandbox of the systemd unit blocks check %s: %s", check.path, line),
+           "Scripts have no privileges, cannot read /home or /tmp, and cannot write to most "
+           "directories.",
+           fix});
+      break;
+    }
+  }
+}
+
+// What keeps an agent from starting. `down`: none answers.
+void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
+  if (!seen.config_error.empty()) {
+    findings.push_back(
+        {true, "configuration", absl::StrCat("The configuration is invalid: ", seen.config_error),
+         "The agent cannot start with it, and a reload keeps the current configuration.",
+         absl::StrCat("pharos validate ", seen.config_path)});
+  }
+  if (!seen.recursors_error.empty()) {
+    findings.push_back({true, "dns-loop", seen.recursors_error,
+                        "Queries for external names would fail in a forwarding loop.",
+                        absl::StrFormat("grep -rn recursors %s", seen.config_path)});
+  }
+  if (!seen.listen_error.empty()) {
+    findings.push_back({true, "listen-address", seen.listen_error,
+                        "The agent cannot start until this machine has that address.",
+                        absl::StrFormat("ip -brief address; grep -rnE 'client_addr|addresses' %s",
+                                        seen.config_path)});
+  }
+  for (const Evidence::Port& port : seen.taken) {
+    const std::string holder = port.holder.empty() ? "another process" : port.holder;
+    const std::string program = holder.substr(0, holder.find(' '));
+    std::string fix = absl::StrFormat("ss -lntup 'sport = :%d'  # stop that program, or change %s",
+                                      port.port, port.key);
+    if (program == "consul") fix = "systemctl disable --now consul";
+    if (port.key == "ports.dns" && port.port == 53) fix = "pharos setup";
+    findings.push_back({true, "port-taken",
+                        absl::StrFormat("%s: port %d is in use by %s", port.key, port.port, holder),
+                        "The agent cannot start because it cannot listen on that port.", fix});
+  }
+  if (!seen.data_error.empty()) {
+    findings.push_back(
+        {true, "data-dir", absl::StrFormat("data_dir %s: %s", seen.data_dir, seen.data_error),
+         "A server cannot start, and a client agent loses its copy of the catalog when it stops.",
+         absl::StrFormat("chown -R pharos:pharos %s", ShellWord(seen.data_dir))});
+  }
+  if (seen.free_octets >= 0 && seen.free_octets < kRoomOctets) {
+    findings.push_back(
+        {seen.server, "disk-full",
+         absl::StrFormat("The disk that holds %s has %d MiB free", seen.data_dir,
+                         seen.free_octets >> 20),
+         "A server cannot take part in the cluster without disk space for its Raft log.",
+         "journalctl --vacuum-size=100M"});
+  }
+  if (down) {
+    findings.push_back({true, "agent-down",
+                        absl::StrCat("The agent is not responding: ", seen.agent_error),
+                        "Service names do not resolve on this node.",
+                        "systemctl restart pharos; journalctl -u pharos -n 20"});
+  }
+  if (!seen.clock_synchronized) {
+    findings.push_back(
+        {false, "clock", "The clock is not synchronized",
+         "Certificates may be rejected, and log timestamps will differ between nodes.",
+         "timedatectl set-ntp true"});
+  }
+  for (const Evidence::File& file : seen.certificates) {
+    const bool over =
+        absl::StrContains(file.error, "expired") || absl::StrContains(file.error, "not valid");
+    findings.push_back(
+        {over, "certificate", absl::StrCat(file.path, " ", file.error),
+         "Other agents reject this agent once the certificate has expired.",
+         absl::StrFormat("pharos tls cert create %s", seen.server ? "-server" : "-client")});
+  }
+}
+
+void JudgeDns(const Evidence& seen, Findings& findings) {
+  if (!seen.dns_error.empty()) {
+    findings.push_back({true, "dns-silent",
+                        absl::StrCat("The agent is not answering DNS queries: ", seen.dns_error),
+                        "The agent is running, but DNS clients cannot use it.",
+                        "pharos info; journalctl -u pharos -n 20"});
+  }
+  if (!seen.dns_token_error.empty()) {
+    findings.push_back(
+        {true, "dns-token", absl::StrCat("DNS has no read permission: ", seen.dns_token_error),
+         "Service names do not resolve on this node.", "pharos acl set-agent-token dns SECRET"});
+  }
+  if (!seen.recursors_down.empty()) {
+    const bool all = seen.recursors_down.size() >= seen.recursors.size();
+    findings.push_back(
+        {all, "recursors-down",
+         absl::StrCat("Recursors not responding: ", absl::StrJoin(seen.recursors_down, ", ")),
+         all ? "External names do not resolve."
+             : "The remaining recursors answer, but queries may take longer.",
+         absl::StrFormat(
+             "dig @%s debian.org",
+             seen.recursors_down[0].substr(0, seen.recursors_down[0].find_first_of(" :")))});
+  }
+  if (!seen.unresolved_service.empty()) {
+    findings.push_back(
+        {false, "host-name",
+         absl::StrFormat("The service %s has the host name %s as its address, and the agent has no "
+                         "recursors to resolve it",
+                         seen.unresolved_service, seen.unresolved_host),
+         "The answer is a CNAME that this machine's resolver does not follow, so local programs "
+         "get no address.",
+         absl::StrFormat("echo 'recursors = [\"ADDRESS\"]' >%s/recursors.hcl; pharos reload  # a "
+                         "name server for external names",
+                         seen.config_path.ends_with(".hcl") || seen.config_path.ends_with(".json")
+                             ? "CONFIG_DIR"
+                             : seen.config_path)});
+  }
+  if (seen.dns_error.empty() && !seen.resolver_asks_us) {
+    findings.push_back(
+        {false, "resolver",
+         absl::StrFormat(
+             "This machine's resolver (nameserver %s) does not forward queries to the agent",
+             absl::StrJoin(seen.nameservers, ", ")),
+         absl::StrFormat("Programs on this machine cannot resolve names under %s", seen.domain),
+         "pharos setup"});
+  }
+}
+
+// A new cluster in which no server is told to hold the first election. All else follows from that.
+void JudgeBootstrap(const Evidence& seen, Findings& findings) {
+  if (!seen.leader_asked || !seen.leader.empty() || seen.voters > 0) return;
+  if (seen.server && !seen.lacks_bootstrap) return;
+  // A server that cannot join, or that does not show its members, may belong to a running cluster.
+  if (!seen.join_error.empty() || (seen.joins_others && !seen.refusal.empty())) return;
+  bool has_server = seen.server;
+  for (const Evidence::Member& member : seen.members) {
+    if (member.server && (member.bootstrap || member.expect > 0)) return;
+    has_server |= member.server;
+  }
+  if (!has_server) return;
+  findings.push_back(
+      {true, "no-bootstrap",
+       seen.members.size() > 1
+           ? "No server has bootstrap_expect, so the first election cannot start"
+           : "This server has no bootstrap_expect and no peers, so the first election cannot start",
+       "There is no leader, and nothing can be registered. Set bootstrap_expect on each server to "
+       "the number of servers (1 for a single one) and restart it, or join an existing cluster "
+       "with retry_join.",
+       absl::StrFormat("grep -rnE 'bootstrap|retry_join' %s  # add bootstrap_expect = 1, or 3 on "
+                       "each of three servers",
+                       seen.config_path)});
+}
+
+void JudgeServers(const Evidence& seen, Findings& findings) {
+  std::vector<std::string> gone;
+  std::set<int> expected;
+  std::vector<std::string> first;  // Those that elect themselves.
+  std::string firewalled;
+  std::map<std::string, int> versions;
+  for (const Evidence::Member& member : seen.members) {
+    ++versions[member.version];
+    if (!member.unreachable.empty() && member.alive) {
+      firewalled = absl::StrFormat("%s at %s: %s", member.name, member.address, member.unreachable);
+    }
+    if (!member.server) continue;
+    if (!member.alive) gone.push_back(absl::StrFormat("%s at %s", member.name, member.address));
+    if (member.expect > 0) expected.insert(member.expect);
+    if (member.bootstrap) first.push_back(member.name);
+  }
+  const bool no_quorum = seen.voters > 0 && seen.voters_alive * 2 <= seen.voters;
+  if (no_quorum) {
+    findings.push_back({true, "no-quorum",
+                        absl::StrFormat("%d of %d servers are alive; down: %s", seen.voters_alive,
+                                        seen.voters, absl::StrJoin(gone, ", ")),
+                        "Nothing can be registered; DNS answers from the last known catalog.",
+                        "systemctl start pharos  # on those servers; if they are permanently lost: "
+                        "pharos operator raft recover"});
+  } else if (!gone.empty()) {
+    findings.push_back({false, "server-gone",
+                        absl::StrCat("Servers down: ", absl::StrJoin(gone, ", ")),
+                        "The cluster's failure tolerance is reduced.",
+                        "systemctl start pharos  # on those servers; if one is permanently lost: "
+                        "pharos force-leave NODE"});
+  }
+  if (expected.size() > 1) {
+    findings.push_back(
+        {seen.leader.empty(), "bootstrap-expect",
+         absl::StrFormat("Servers have different bootstrap_expect values: %s",
+                         absl::StrJoin(expected, ", ")),
+         "A new cluster may never elect a leader, or may split in two.",
+         absl::StrFormat("grep -rn bootstrap_expect %s  # use the same value on every server",
+                         seen.config_path)});
+  }
+  if (first.size() > 1) {
+    findings.push_back(
+        {false, "two-bootstraps",
+         absl::StrCat("Multiple servers are in bootstrap mode: ", absl::StrJoin(first, ", ")),
+         "Each forms a separate cluster and does not see the others' services.",
+         absl::StrFormat("grep -rn bootstrap %s  # set bootstrap_expect = %d on each, and empty "
+                         "data_dir on all but one",
+                         seen.config_path, first.size())});
+  }
+  if (!firewalled.empty()) {
+    findings.push_back(
+        {false, "firewall", absl::StrCat("Cannot connect to agent ", firewalled),
+         "Nodes may mark each other as failed, or servers may be unable to communicate.",
+         "nft add rule inet filter input tcp dport '{ 8300, 8301, 8302 }' accept && nft add rule "
+         "inet filter input udp dport '{ 8301, 8302 }' accept  # on that node"});
+  }
+  if (versions.size() > 1) {
+    std::vector<std::string> texts;
+    texts.reserve(versions.size());
+    for (const auto& [version, count] : versions)
+      texts.push_back(absl::StrFormat("%s (%d)", version, count));
+    findings.push_back(
+        {false, "versions",
+         absl::StrCat("Agents are running different versions: ", absl::StrJoin(texts, ", ")),
+         "New features are unavailable until every server is upgraded.",
+         "pharos members  # then upgrade the older agents, one server at a time"});
+  }
+}
+
+// One agent cannot tell that the whole cluster has no leader.
+Finding NoLeaderFinding(const Evidence& seen) {
+  if (!seen.server && !seen.catalog_why.empty() &&
+      !seen.catalog_why.starts_with("no server leads")) {
+    return {true, "no-connection",
+            absl::StrCat("This agent cannot follow the servers: ", seen.catalog_why),
+            "Nothing can be registered through this agent. The servers may be healthy.",
+            "journalctl -u pharos -n 20  # and check TLS, tokens and ports.server"};
+  }
+  return {true, "no-leader", "No leader is known here",
+          "Nothing can be registered through this agent until it has contact with a leader.",
+          "pharos operator raft list-peers -stale; journalctl -u pharos -n 20  # also on another "
+          "server, which may have one"};
+}
+
+// The command that makes a server start again without its Raft log.
+std::string MoveRaftAside(const Evidence& seen) {
+  return absl::StrFormat(
+      "systemctl stop pharos && mv %1$s/raft %1$s/raft.$(date +%%s) && systemctl start pharos",
+      seen.data_dir.empty() ? "/var/lib/pharos" : ShellWord(seen.data_dir));
+}
+
+std::string FixForStoppedServer(const Evidence& seen, const std::string& what,
+                                const std::string& error) {
+  if (absl::StrContains(error, "raft recover")) {
+    return absl::StrFormat(
+        "systemctl stop pharos && pharos operator raft recover -data-dir %s -yes && "
+        "systemctl start pharos  # loses the changes after the damage",
+        ShellWord(seen.data_dir));
+  }
+  if (absl::StrContains(what, "recovered") || absl::StrContains(what, "damaged")) {
+    return MoveRaftAside(seen) +
+           "  # only if other servers or a snapshot have the data: see the recovery guide";
+  }
+  return absl::StrFormat("df -h %s; journalctl -u pharos -n 20", ShellWord(seen.data_dir));
+}
+
+void JudgeCluster(const Evidence& seen, Findings& findings) {
+  if (!seen.other_clusters.empty()) {
+    findings.push_back(
+        {true, "split-cluster", absl::StrCat("The cluster is split: ", seen.other_clusters),
+         "Each part has its own catalog, so some services do not resolve on this node.",
+         MoveRaftAside(seen) + "  # on the servers whose catalog you give up"});
+  }
+  JudgeServers(seen, findings);
+  const auto is_server = [](const Evidence::Member& member) {
+    return member.server && member.alive;
+  };
+  const bool server_known = std::any_of(seen.members.begin(), seen.members.end(), is_server);
+  const bool alone = !seen.join_error.empty();
+  // Who cannot read what it gets says so, or ends the connection without a word.
+  const auto joining_said = [&](const char* words) {
+    return absl::StrContains(seen.join_error, words);
+  };
+  const bool not_understood =
+      seen.gossip_refused > 0 || joining_said("no installed key") || joining_said("encrypted") ||
+      joining_said("closed by the other side") || joining_said("reset by peer");
+  if (alone && not_understood) {
+    findings.push_back(
+        {true, "key",
+         absl::StrFormat(
+             "Cannot exchange gossip with other agents, because this agent %s: %s",
+             seen.encrypts ? "uses a different encryption key" : "has no encryption key",
+             seen.join_error),
+         "This agent has not joined a cluster.",
+         absl::StrFormat(
+             "grep -rn encrypt %s  # use the same key on every node; it is also stored in %s/serf",
+             seen.config_path, seen.data_dir)});
+  } else if (alone) {
+    findings.push_back(
+        {!seen.server, "join", absl::StrCat("Could not join any agent: ", seen.join_error),
+         "This agent has not joined a cluster, or is the first member of a new one.",
+         absl::StrFormat("grep -rn retry_join %s; pharos join ADDRESS", seen.config_path)});
+  }
+  if (seen.in_pool && !seen.server && !server_known) {
+    findings.push_back({true, "no-server", "This agent's gossip pool contains no server",
+                        "Nothing can be registered; DNS answers from the last known catalog.",
+                        "pharos members; pharos join ADDRESS  # the address of a server"});
+  } else if (seen.leader.empty() && (seen.voters == 0 || seen.voters_alive * 2 > seen.voters)) {
+    findings.push_back(NoLeaderFinding(seen));
+  }
+  if (seen.joins_others && seen.advertises_loopback) {
+    findings.push_back(
+        {true, "loopback", "This agent advertises a loopback address",
+         "Other nodes cannot reach it and will mark it as failed.",
+         absl::StrFormat("grep -rn bind_addr %s  # bind_addr = \"{{ GetPrivateIP }}\"",
+                         seen.config_path)});
+  }
+  if (!seen.catalog_why.empty()) {
+    findings.push_back({false, "catalog-stale",
+                        absl::StrCat("The catalog is stale: ", seen.catalog_why),
+                        seen.catalog_served ? "DNS answers from the last known catalog."
+                                            : "DNS returns SERVFAIL for services and nodes.",
+                        "pharos status"});
+  }
+}
+
+void JudgeAgent(const Evidence& seen, Findings& findings) {
+  if (seen.open_files_max > 0 && static_cast<double>(seen.open_files) >
+                                     kFilesNearLimit * static_cast<double>(seen.open_files_max)) {
+    findings.push_back({false, "descriptors",
+                        absl::StrFormat("%d of %d file descriptors are in use", seen.open_files,
+                                        seen.open_files_max),
+                        "New connections are refused when the limit is reached.",
+                        "systemctl edit pharos  # [Service] LimitNOFILE=65536"});
+  }
+  if (seen.node_in_maintenance) {
+    findings.push_back({false, "maintenance", "The node is in maintenance mode",
+                        "Its services are excluded from DNS answers.", "pharos maint -disable"});
+  }
+  if (!seen.failing_checks.empty()) {
+    findings.push_back({false, "checks",
+                        absl::StrCat("Failing checks: ", absl::StrJoin(seen.failing_checks, ", ")),
+                        "The affected services are excluded from DNS answers.", "pharos status"});
+  }
+  for (const Evidence::File& trouble : seen.troubles) {
+    if (StopsServer(trouble.path) || trouble.path == kAdvertisedAddressLost ||
+        trouble.path.starts_with(dns::kXdpTroublePrefix) ||
+        trouble.path.starts_with(dns::kKernelCacheTroublePrefix)) {
+      continue;
+    }
+    const std::string what = absl::StrCat(trouble.path, ": ", trouble.error);
+    if (trouble.path == cluster::kStateNearlyFull) {
+      findings.push_back({false, "state-size", what,
+                          "At the limit, new keys, sessions and services are refused. Delete some, "
+                          "or give the servers more memory or a higher limit.",
+                          "pharos snapshot save state.snap && pharos snapshot inspect state.snap"});
+      continue;
+    }
+    findings.push_back(
+        trouble.path == kRestartNeeded
+            ? Finding{false, "restart-needed", what, "The agent still uses their old values.",
+                      "pharos reload -restart"}
+            : Finding{false, "trouble", what, "The agent keeps running despite this fault.",
+                      "journalctl -u pharos -n 20"});
+  }
+}
+
+void JudgeZones(const Evidence& seen, Findings& findings) {
+  using dns::ZoneProblem;
+  for (const Evidence::File& problem : seen.zone_problems) {
+    std::vector<std::string> words = absl::StrSplit(problem.path, ' ');
+    words.resize(3);
+    const std::string &kind = words[0], zone = ShellWord(words[2]);
+    const SocketAddress server = ParseSocketAddress(words[1], 0).value_or(SocketAddress());
+    Finding finding{false, kind, problem.error, "Its clients may get outdated addresses.",
+                    absl::StrFormat("dig @%s -p %d %s SOA  # and read that server's log",
+                                    server.ip.ToString(), server.port, zone)};
+    if (kind == ZoneProblem::kMissing) {
+      finding.means = "Other name servers get no changes from this agent.";
+      finding.mend = absl::StrContains(problem.error, "DNS token")
+                         ? "pharos acl set-agent-token dns SECRET  # a token that can read "
+                           "node_prefix \"\" and service_prefix \"\""
+                         : absl::StrFormat("pharos status; grep -rnE 'zone_(transfer|update)' %s",
+                                           ShellWord(seen.config_path));
+    } else if (kind == ZoneProblem::kNotify) {
+      finding.means =
+          "It gets changes only at the SOA refresh interval. It must have the zone, list this "
+          "agent's DNS address as a primary, and have the key that zone_transfer.notify names.";
+    } else if (kind == ZoneProblem::kSerial) {
+      finding.means = "It ignores all changes until it is made to transfer the whole zone.";
+      finding.mend = absl::StrFormat(
+          "rndc retransfer %s  # on the secondary; or nsd-control force_transfer, knotc "
+          "zone-retransfer, or with IXFR off, pdns_control retrieve",
+          zone);
+    } else if (absl::StrContains(problem.error, "its transfer was refused") ||
+               absl::StrContains(problem.error, "zone_update.")) {
+      finding.mend = absl::StrFormat(
+          "grep -rnE -A8 'zone_(transfer|update)' %s  # and compare with that server's settings",
+          ShellWord(seen.config_path));
+    } else if (kind == ZoneProblem::kRefused) {
+      finding.means = "Those records are missing from the zone. Pharos keeps retrying.";
+      finding.mend = "journalctl -u named -g 'update'  # on the primary, for the reason";
+    }
+    findings.push_back(std::move(finding));
+  }
+}
+
+std::string DescribePassed(const dns::XdpStatus& status) {
+  std::vector<std::string> parts;
+  for (size_t i = 0; i < status.passed.size(); ++i) {
+    if (status.passed[i] == 0) continue;
+    const dns::XdpReasonText& text = dns::kXdpReasonTexts[i];
+    parts.push_back(absl::StrFormat("%d %s (%s)", status.passed[i], text.name, text.meaning));
+  }
+  return parts.empty() ? "none" : absl::StrJoin(parts, ", ");
+}
+
+void JudgeXdp(const Evidence& seen, Findings& findings) {
+  for (const dns::XdpStatus& status : seen.xdp) {
+    const bool in_use = status.mode != dns::kXdpFallback;
+    if (!status.problem.reason.empty()) {
+      findings.push_back(
+          {false, "xdp-fallback",
+           absl::StrFormat("AF_XDP is %s on %s: %s", in_use ? "only partly in use" : "not in use",
+                           status.interface, status.problem.reason),
+           "Queries that reach a DNS address are answered by sockets, with less throughput.",
+           status.problem.fix});
+    }
+    if (!in_use) continue;
+    findings.push_back(
+        {.name = "xdp",
+         .what = absl::StrFormat("AF_XDP has taken %d queries on %s (%s mode, %d of %d queues)",
+                                 status.queries, status.interface, status.mode, status.bound_queues,
+                                 status.queues),
+         .means = absl::StrCat("Warning: these queries bypass the firewall, NAT and tcpdump. "
+                               "Packets passed to the kernel: ",
+                               DescribePassed(status), "."),
+         .mend = "curl -s 'localhost:8500/v1/agent/metrics?format=prometheus' | grep xdp",
+         .is_note = true});
+  }
+}
+
+void JudgeKernelCache(const dns::KernelCacheStatus& status, Findings& findings) {
+  std::vector<std::string> in_use;
+  for (const dns::KernelCacheInterface& interface : status.interfaces) {
+    if (interface.problem.reason.empty()) {
+      in_use.push_back(
+          interface.attached == 1
+              ? interface.name
+              : absl::StrFormat("%s (%d interfaces)", interface.name, interface.attached));
+      continue;
+    }
+    findings.push_back({false, "kernel-cache-unused",
+                        absl::StrFormat("The kernel cache is not in use on %s: %s", interface.name,
+                                        interface.problem.reason),
+                        "The sockets answer those queries, which takes longer.",
+                        interface.problem.fix});
+  }
+  if (in_use.empty()) return;
+  findings.push_back(
+      {.name = "kernel-cache",
+       .what = absl::StrFormat("The kernel cache has answered %d queries on %s", status.answers,
+                               absl::StrJoin(in_use, ", ")),
+       .means = absl::StrFormat("These queries bypass the firewall's input rules. Left to the "
+                                "agent: %d not cached yet, %d that cannot be cached, %d from "
+                                "clients outside allow_recursion.",
+                                status.missed, status.uncacheable, status.no_recursion),
+       .mend = "pharos explain NAME  # says whether the kernel answers a name",
+       .is_note = true});
+}
+
+void JudgeSecurity(const Evidence& seen, Findings& findings) {
+  if (!seen.permission_error.empty()) {
+    findings.push_back(
+        {false, "permission", absl::StrCat("Missing permission: ", seen.permission_error),
+         "Rejected registrations do not appear in DNS. A service defined in a file uses its own "
+         "`token`, or else acl.tokens.config_file_service_registration.",
+         "pharos acl token create -service-identity NAME"});
+  }
+  for (const std::string& warning : seen.unenforced) {
+    findings.push_back({false, "not-enforced", warning,
+                        "This setting does not provide the protection it implies.",
+                        absl::StrCat("pharos validate ", seen.config_path)});
+  }
+  findings.insert(findings.end(), seen.probed.begin(), seen.probed.end());
+}
+
+}  // namespace
+
+bool StopsServer(std::string_view trouble) {
+  return trouble == cluster::kDiskTakesNothing || trouble.starts_with(cluster::kRunsAsClient);
+}
+
+std::vector<Finding> Diagnose(const Evidence& seen) {
+  Findings findings;
+  const bool down = !seen.agent_error.empty();
+  JudgeService(seen, down, findings);
+  JudgeScripts(seen, findings);
+  // Early, as it is the cause of most that follows.
+  bool has_address = true;
+  for (const Evidence::File& trouble : seen.troubles) {
+    if (trouble.path == kAdvertisedAddressLost) {
+      has_address = false;
+      findings.push_back({true, "address-lost", absl::StrCat(trouble.path, ": ", trouble.error),
+                          "Other agents mark this node as failed.",
+                          "ip -brief address; pharos reload -restart"});
+    }
+    if (!StopsServer(trouble.path)) continue;
+    findings.push_back({true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
+                        "This server cannot store changes. Nothing can be registered unless the "
+                        "other servers form a quorum.",
+                        FixForStoppedServer(seen, trouble.path, trouble.error)});
+  }
+  if (!down) JudgeBootstrap(seen, findings);
+  JudgeMachine(seen, down, findings);
+  if (!seen.refusal.empty()) {
+    findings.push_back({false, "token",
+                        absl::StrCat("The agent is running but denied the request: ", seen.refusal),
+                        "Without a token that has agent:read, only this machine can be checked.",
+                        "pharos doctor -token-file FILE"});
+  } else if (!down) {
+    JudgeDns(seen, findings);
+    if (has_address) JudgeCluster(seen, findings);  // Otherwise it would blame the others.
+    JudgeAgent(seen, findings);
+    JudgeZones(seen, findings);
+    JudgeXdp(seen, findings);
+    JudgeKernelCache(seen.kernel_cache, findings);
+  }
+  JudgeSecurity(seen, findings);
+  std::stable_partition(findings.begin(), findings.end(),
+                        [](const Finding& finding) { return finding.critical; });
+  return findings;
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,226 @@
+#include "cli/doctor/diagnosis.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <functional>
+#include <set>
+
+namespace pharos::agent {
+namespace {
+
+using testing::HasSubstr;
+using testing::IsEmpty;
+
+// A server of three, of which all is well.
+Evidence Healthy() {
+  Evidence seen;
+  seen.server = seen.in_pool = seen.joins_others = true;
+  seen.data_dir = "/var/lib/pharos";
+  seen.leader = "10.0.0.1:8300";
+  seen.voters = seen.voters_alive = 3;
+  for (const char* const name : {"one", "two", "three"}) {
+    seen.members.push_back({.name = name,
+                            .address = "10.0.0.1",
+                            .version = "1.0.0",
+                            .server = true,
+                            .alive = true,
+                            .bootstrap = false,
+                            .expect = 3,
+                            .unreachable = ""});
+  }
+  seen.recursors = {"10.0.0.53:53", "10.0.1.53:53"};
+  return seen;
+}
+
+TEST(Diagnose, FindsNothingOnAHealthyNode) { EXPECT_THAT(Diagnose(Healthy()), IsEmpty()); }
+
+TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
+  const struct {
+    std::string_view name;
+    bool critical;
+    std::function<void(Evidence&)> breaks;
+    std::string_view mend;
+  } kRows[] = {
+      {"configuration", true, [](Evidence& seen) { seen.config_error = "pharos.hcl:1:1: x"; },
+       "pharos validate /etc/pharos.d"},
+      {"agent-down", true, [](Evidence& seen) { seen.agent_error = "connection refused"; },
+       "systemctl restart pharos"},
+      {"port-taken", true,
+       [](Evidence& seen) {
+         seen.taken = {{"ports.http", 8500, "consul (pid 7)"}};
+       },
+       "systemctl disable --now consul"},
+      {"port-taken", true,
+       [](Evidence& seen) {
+         seen.taken = {{"ports.dns", 53, "dnsmasq (pid 7)"}};
+       },
+       "pharos setup"},
+      {"data-dir", true, [](Evidence& seen) { seen.data_error = "it belongs to root"; },
+       "chown -R pharos:pharos /var/lib/pharos"},
+      {"disk-full", true, [](Evidence& seen) { seen.free_octets = 1 << 20; },
+       "journalctl --vacuum"},
+      {"clock", false, [](Evidence& seen) { seen.clock_synchronized = false; }, "timedatectl"},
+      {"certificate", false,
+       [](Evidence& seen) {
+         seen.certificates = {{"/etc/a.pem", "expires on 2026-01-01"}};
+       },
+       "pharos tls cert create -server"},
+      {"certificate", true,
+       [](Evidence& seen) {
+         seen.certificates = {{"/etc/a.pem", "expired on 2026-01-01"}};
+       },
+       "pharos tls cert create -server"},
+      {"dns-silent", true, [](Evidence& seen) { seen.dns_error = "no answer"; }, "pharos info"},
+      {"dns-loop", true, [](Evidence& seen) { seen.recursors_error = "recursors: ourselves"; },
+       "grep -rn recursors"},
+      {"recursors-down", false, [](Evidence& seen) { seen.recursors_down = {"10.0.0.53:53"}; },
+       "dig @10.0.0.53 "},
+      {"recursors-down", true, [](Evidence& seen) { seen.recursors_down = seen.recursors; },
+       "dig @10.0.0.53 "},
+      {"resolver", false, [](Evidence& seen) { seen.resolver_asks_us = false; }, "pharos setup"},
+      {"server-gone", false,
+       [](Evidence& seen) {
+         seen.members[0].alive = false;
+         seen.voters_alive = 2;
+       },
+       "pharos force-leave"},
+      {"no-quorum", true,
+       [](Evidence& seen) {
+         seen.members[0].alive = seen.members[1].alive = false;
+         seen.voters_alive = 1;
+         seen.leader = "";
+       },
+       "pharos operator raft recover"},
+      {"no-leader", true, [](Evidence& seen) { seen.leader = ""; }, "list-peers"},
+      {"bootstrap-expect", false, [](Evidence& seen) { seen.members[0].expect = 5; },
+       "grep -rn bootstrap_expect"},
+      {"two-bootstraps", false,
+       [](Evidence& seen) { seen.members[0].bootstrap = seen.members[1].bootstrap = true; },
+       "bootstrap_expect = 2"},
+      {"firewall", false,
+       [](Evidence& seen) {
+         seen.members[2].unreachable = "nothing comes back from TCP port 8300";
+       },
+       "nft add rule"},
+      {"versions", false, [](Evidence& seen) { seen.members[2].version = "0.9.0"; },
+       "pharos members"},
+      {"key", true,
+       [](Evidence& seen) { seen.join_error = "10.0.0.9: no installed key decrypts the stream"; },
+       "grep -rn encrypt"},
+      {"join", false, [](Evidence& seen) { seen.join_error = "10.0.0.9 refuses"; }, "pharos join"},
+      {"no-server", true,
+       [](Evidence& seen) {
+         seen.server = false;
+         seen.members.clear();
+       },
+       "pharos join"},
+      {"loopback", true, [](Evidence& seen) { seen.advertises_loopback = true; },
+       "grep -rn bind_addr"},
+      {"catalog-stale", false, [](Evidence& seen) { seen.catalog_why = "no server answers"; },
+       "pharos status"},
+      {"descriptors", false, [](Evidence& seen) { seen.open_files = seen.open_files_max = 1024; },
+       "LimitNOFILE"},
+      {"maintenance", false, [](Evidence& seen) { seen.node_in_maintenance = true; },
+       "pharos maint -disable"},
+      {"checks", false, [](Evidence& seen) { seen.failing_checks = {"service:web"}; },
+       "pharos status"},
+      {"host-name", false, [](Evidence& seen) { seen.unresolved_service = "db"; }, "recursors"},
+      {"listen-address", true, [](Evidence& seen) { seen.listen_error = "absent"; },
+       "ip -brief address"},
+      {"trouble", false,
+       [](Evidence& seen) {
+         seen.troubles = {{"The log goes to standard output", "disk full"}};
+       },
+       "journalctl"},
+      {"address-lost", true,
+       [](Evidence& seen) {
+         seen.troubles = {{"The advertised address is gone", "10.0.0.4"}};
+       },
+       "ip -brief address"},
+      {"state-size", false,
+       [](Evidence& seen) {
+         seen.troubles = {{"The servers' state is nearly full", "85%"}};
+       },
+       "pharos snapshot inspect"},
+      {"restart-needed", false,
+       [](Evidence& seen) {
+         seen.troubles = {{"Changes to these keys require a restart", "dns_config.xdp"}};
+       },
+       "pharos reload -restart"},
+  };
+  std::set<std::string_view> names;
+  for (const auto& row : kRows) {
+    Evidence seen = Healthy();
+    row.breaks(seen);
+    const std::vector<Finding> findings = Diagnose(seen);
+    ASSERT_EQ(findings.size(), 1U) << row.name;
+    EXPECT_EQ(findings[0].name, row.name);
+    EXPECT_EQ(findings[0].critical, row.critical) << row.name;
+    EXPECT_THAT(findings[0].mend, HasSubstr(row.mend));
+    EXPECT_FALSE(findings[0].what.empty() || findings[0].means.empty()) << row.name;
+    names.insert(row.name);
+  }
+  EXPECT_GE(names.size(), 20U);
+}
+
+TEST(Diagnose, DoesNotBlameTheClusterForAClientsConnection) {
+  Evidence seen = Healthy();
+  seen.leader = "";
+  seen.server = false;
+  seen.catalog_why = "no server is reachable: 10.0.0.1:8300 certificate verify failed";
+  const std::vector<Finding> findings = Diagnose(seen);
+  ASSERT_EQ(findings.size(), 2U);
+  EXPECT_EQ(findings[0].name, "no-connection");
+  EXPECT_THAT(findings[0].what, HasSubstr("certificate verify failed"));
+  EXPECT_EQ(findings[1].name, "catalog-stale");
+}
+
+TEST(Diagnose, NamesAMissingBootstrapExpectFirst) {
+  const struct {
+    std::string_view shows;
+    std::function<void(Evidence&)> change;
+    bool named;
+  } kRows[] = {
+      {"a single server", [](Evidence&) {}, true},
+      {"before other critical faults", [](Evidence& seen) { seen.data_error = "read-only"; }, true},
+      {"without a token", [](Evidence& seen) { seen.refusal = "Permission denied"; }, true},
+      {"at a client of such a server", [](Evidence& seen) { seen.server = false; }, true},
+      {"it has bootstrap_expect", [](Evidence& seen) { seen.lacks_bootstrap = false; }, false},
+      {"another server has it", [](Evidence& seen) { seen.members[0].expect = 3; }, false},
+      {"it has been in a cluster", [](Evidence& seen) { seen.voters = 3; }, false},
+      {"it cannot reach its cluster", [](Evidence& seen) { seen.join_error = "refused"; }, false},
+      {"the leader is unknown", [](Evidence& seen) { seen.leader_asked = false; }, false},
+  };
+  for (const auto& row : kRows) {
+    Evidence seen = Healthy();
+    seen.lacks_bootstrap = seen.leader_asked = true;
+    seen.joins_others = false;
+    seen.leader.clear();
+    seen.voters = seen.voters_alive = 0;
+    seen.members.resize(1);
+    seen.members[0].expect = 0;
+    row.change(seen);
+    const std::vector<Finding> findings = Diagnose(seen);
+    ASSERT_FALSE(findings.empty()) << row.shows;
+    EXPECT_EQ(findings[0].name == "no-bootstrap", row.named) << row.shows;
+  }
+}
+
+TEST(Diagnose, DoesNotSayThatAMissingCatalogIsServed) {
+  Evidence seen = Healthy();
+  seen.catalog_why = "no server answers";
+  EXPECT_THAT(Diagnose(seen).at(0).means, HasSubstr("last known"));
+  seen.catalog_served = false;
+  EXPECT_THAT(Diagnose(seen).at(0).means, HasSubstr("SERVFAIL"));
+}
+
+TEST(Diagnose, PutsTheGravestFirst) {
+  Evidence seen = Healthy();
+  seen.clock_synchronized = false;
+  seen.dns_error = "no answer";
+  EXPECT_EQ(Diagnose(seen)[0].name, "dns-silent");
+}
+
+}  // namespace
+}  // namespace pharos::agent

@@ -1,0 +1,55 @@
+#include "cli/doctor/port_holder.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_split.h"
+#include "base/file.h"
+
+namespace pharos::agent {
+namespace {
+
+// Which process has a socket, found by its inode; empty: unknown, or not ours to know.
+std::string FindOwner(const std::string& inode) {
+  const std::string link = absl::StrCat("socket:[", inode, "]");
+  std::error_code ignored;
+  for (const auto& process : std::filesystem::directory_iterator("/proc", ignored)) {
+    const std::string pid = process.path().filename();
+    if (!std::all_of(pid.begin(), pid.end(), [](char c) { return c >= '0' && c <= '9'; })) continue;
+    std::error_code hidden;
+    for (const auto& file : std::filesystem::directory_iterator(process.path() / "fd", hidden)) {
+      std::error_code gone;
+      if (std::filesystem::read_symlink(file.path(), gone) != link) continue;
+      std::string name = ReadFile(process.path() / "comm", 64).value_or("");
+      if (name.ends_with('\n')) name.pop_back();
+      return absl::StrFormat("%s (pid %s)", name, pid);
+    }
+  }
+  return "";
+}
+
+}  // namespace
+
+// /proc/net lists the sockets, by local address in hexadecimal.
+std::string FindPortHolder(int port) {
+  const std::string suffix = absl::StrFormat(":%04X", port);
+  for (const char* const table : {"udp", "tcp", "udp6", "tcp6"}) {
+    std::ifstream lines(absl::StrCat("/proc/net/", table));
+    std::string line;
+    while (std::getline(lines, line)) {
+      const std::vector<std::string> fields = absl::StrSplit(line, ' ', absl::SkipEmpty());
+      constexpr size_t kLocal = 1, kState = 3, kInode = 9;
+      if (fields.size() <= kInode || !fields[kLocal].ends_with(suffix)) continue;
+      const bool listens = fields[kState] == "0A" || fields[kState] == "07";
+      if (!listens) continue;
+      if (std::string holder = FindOwner(fields[kInode]); !holder.empty()) return holder;
+    }
+  }
+  return "";
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,87 @@
+#include "cli/doctor/service_unit.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <map>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "re2/re2.h"
+
+namespace pharos::agent {
+namespace {
+
+bool IsUnderAny(const std::vector<std::string>& directories, const std::string& path) {
+  const std::string normal = std::filesystem::path(path).lexically_normal().string() + "/";
+  return std::ranges::any_of(directories, [&](const std::string& directory) {
+    return normal.starts_with(absl::StrCat(absl::StripSuffix(directory, "/"), "/"));
+  });
+}
+
+}  // namespace
+
+ServiceUnit ParseServiceUnit(const std::string& properties) {
+  std::map<std::string, std::string> values;
+  for (const absl::string_view line : absl::StrSplit(properties, '\n')) {
+    values.insert(
+        std::pair<std::string, std::string>(absl::StrSplit(line, absl::MaxSplits('=', 1))));
+  }
+  ServiceUnit unit;
+  unit.loaded = values["LoadState"] == "loaded";
+  unit.in_use = unit.loaded && values["ActiveState"] != "inactive";
+  unit.read_only = values["ProtectSystem"] == "strict";
+  const auto allow = [&](const char* key, const char* parent) {
+    for (const absl::string_view entry : absl::StrSplit(values[key], ' ', absl::SkipEmpty())) {
+      // ReadWritePaths has the prefixes - and +, and BindPaths is SOURCE:DESTINATION:OPTIONS.
+      const std::vector<std::string> parts = absl::StrSplit(entry, ':');
+      const std::string& path = parts[parts.size() > 1 ? 1 : 0];
+      const size_t begin = std::min(path.find_first_not_of("-+"), path.size());
+      unit.writable.push_back(parent + path.substr(begin));
+    }
+  };
+  allow("ReadWritePaths", "");
+  allow("BindPaths", "");
+  allow("StateDirectory", "/var/lib/");
+  allow("LogsDirectory", "/var/log/");
+  allow("CacheDirectory", "/var/cache/");
+  allow("RuntimeDirectory", "/run/");
+  if (values["ProtectHome"] == "yes") unit.hidden = {"/home", "/root", "/run/user"};
+  if (values["PrivateTmp"] == "yes") {
+    unit.hidden.insert(unit.hidden.end(), {"/tmp", "/var/tmp"});
+  }
+  return unit;
+}
+
+bool SandboxHides(const ServiceUnit& unit, const std::string& path) {
+  return IsUnderAny(unit.hidden, path) && !IsUnderAny(unit.writable, path);
+}
+
+bool SandboxForbidsWriting(const ServiceUnit& unit, const std::string& path) {
+  return SandboxHides(unit, path) || (unit.read_only && !IsUnderAny(unit.writable, path));
+}
+
+std::string LastStartError(const std::string& output) {
+  const RE2 starting("Starting Pharos agent|Log data will now");
+  const RE2 started(
+      "Pharos agent running|Caught signal|Gracefully shutting|did not stop in time|log lines were");
+  std::string error;
+  for (absl::string_view line : absl::StrSplit(output, '\n')) {
+    // systemd's own message, if it cannot even run the agent.
+    if (absl::StrContains(line, "Failed to set up ")) error = std::string(line);
+    if (!absl::ConsumePrefix(&line, "==> ")) continue;
+    const std::string text(line);
+    if (RE2::PartialMatch(text, starting)) continue;
+    error = RE2::PartialMatch(text, started) ? "" : text;
+  }
+  return error;
+}
+
+std::string PathInError(const std::string& error) {
+  std::string path;
+  RE2::PartialMatch(error, R"((?:^|[\s"(])(/[\w./+@-]*[\w/]))", &path);
+  return path;
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,39 @@
+#include "cli/doctor/service_unit.h"
+
+#include <gtest/gtest.h>
+
+namespace pharos::agent {
+namespace {
+
+TEST(ServiceUnit, KnowsWhereTheSandboxAllowsWriting) {
+  const ServiceUnit unit = ParseServiceUnit(
+      "LoadState=loaded\nActiveState=activating\nProtectSystem=strict\nProtectHome=yes\n"
+      "StateDirectory=pharos\nReadWritePaths=-/opt/consul/ /srv\nBindPaths=/mnt/a:/home/a:rbind\n");
+  EXPECT_TRUE(unit.in_use);
+  for (const char* path : {"/var/lib/pharos", "/var/lib/pharos/a/", "/opt/consul", "/home/a/b"}) {
+    EXPECT_FALSE(SandboxForbidsWriting(unit, path)) << path;
+  }
+  for (const char* path : {"/var/lib/pharos2", "/srv/../opt", "/home/b"}) {
+    EXPECT_TRUE(SandboxForbidsWriting(unit, path)) << path;
+  }
+  EXPECT_TRUE(SandboxHides(unit, "/root/key.pem"));
+  EXPECT_FALSE(SandboxHides(unit, "/etc/key.pem"));
+  EXPECT_FALSE(SandboxForbidsWriting(ParseServiceUnit(""), "/opt"));
+}
+
+TEST(ServiceUnit, FindsTheErrorOfTheLastStart) {
+  const std::string failed = "==> no such file\nStopped pharos.\n==> Starting Pharos agent...\n";
+  EXPECT_EQ(LastStartError(failed), "no such file");
+  EXPECT_EQ(LastStartError(failed + "==> Pharos agent running!\n"), "");
+  EXPECT_EQ(LastStartError(failed + "Failed to set up mount namespacing"),
+            "Failed to set up mount namespacing");
+}
+
+TEST(ServiceUnit, TakesNoShellSyntaxFromAnError) {
+  EXPECT_EQ(PathInError("and/or key_file \"/etc/a.pem\": denied"), "/etc/a.pem");
+  EXPECT_EQ(PathInError("/etc/a;reboot"), "/etc/a");
+  EXPECT_EQ(PathInError("no path"), "");
+}
+
+}  // namespace
+}  // namespace pharos::agent

@@ -1,0 +1,79 @@
+// The program: picks the subcommand.
+#include <cstdlib>
+#include <iostream>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/deadlock_detection.h"
+#include "base/process_arguments.h"
+#include "cli/client/command.h"
+#include "cli/client/node_commands.h"
+#include "cli/completion.h"
+#include "cli/image_entry.h"
+#include "cli/process_one.h"
+
+namespace pharos::agent {
+namespace {
+
+constexpr Command kCommands[] = {
+    {"acl", "Manages ACL tokens, policies and roles", RunAcl},
+    {"agent", "Runs a Pharos agent", RunAgent},
+    {"cache", "Inspects or flushes the DNS cache", RunCache},
+    {"catalog", "Lists datacenters, nodes and services", RunCatalog},
+    {"discover", "Prints the addresses that cloud auto-join finds", RunDiscover},
+    {"doctor", "Diagnoses problems on this node and suggests fixes", RunDoctor},
+    {"event", "Sends a custom event to the cluster", RunEvent},
+    {"explain", "Explains how a DNS query is answered", RunExplain},
+    {"force-leave", "Marks a failed node as left", RunForceLeave},
+    {"import", "Copies data from a Consul cluster", RunImport},
+    {"info", "Shows agent statistics", RunInfo},
+    {"join", "Joins the agent to a cluster", RunJoin},
+    {"keygen", "Generates a gossip encryption key", RunKeygen},
+    {"keyring", "Manages gossip encryption keys", RunKeyring},
+    {"kv", "Reads and writes keys", RunKv},
+    {"leave", "Leaves the cluster gracefully and stops the agent", RunLeave},
+    {"lock", "Runs a command while holding a lock", RunLock},
+    {"login", "Exchanges a workload's identity for an ACL token", RunLogin},
+    {"logout", "Deletes a token that came from a login", RunLogout},
+    {"lookup", "Queries a DNS server, like dig", RunLookup},
+    {"maint", "Controls maintenance mode for a node or service", RunMaint},
+    {"members", "Lists the members of the cluster", RunMembers},
+    {"monitor", "Streams the agent's log", RunMonitor},
+    {"operator", "Manages Raft peers and Autopilot", RunOperator},
+    {"reload", "Reloads the agent's configuration", RunReload},
+    {"rtt", "Estimates the round-trip time between two nodes", RunRtt},
+    {"services", "Registers and deregisters services", RunServices},
+    {"setup", "Configures this machine's resolver, or secures a cluster", RunSetup},
+    {"snapshot", "Saves, restores and inspects snapshots", RunSnapshot},
+    {"status", "Summarizes the health of this node", RunStatus},
+    {"tls", "Creates a CA and certificates for a cluster", RunTls},
+    {"validate", "Validates configuration files and directories", RunValidate},
+    {"version", "Prints the Pharos version", RunVersion},
+    {"watch", "Runs a command whenever the watched data changes", RunWatch},
+};
+
+}  // namespace
+}  // namespace pharos::agent
+
+int main(int argc, char** argv) {
+  // A shell asks how the line that is being typed may go on (bash's `complete -C`).
+  if (const char* line = std::getenv("COMP_LINE"); line != nullptr) {
+    for (const auto& word : pharos::agent::Complete(pharos::agent::kCommands, line)) {
+      std::cout << word << "\n";
+    }
+    return pharos::agent::kExitOk;
+  }
+  pharos::DisableDeadlockDetection();
+  pharos::TakeProcessArguments(argc, argv);
+  const std::vector<std::string>& all = pharos::ProcessArguments();
+  std::vector<std::string> words(all.begin() + (all.empty() ? 0 : 1), all.end());
+  if (!all.empty() && pharos::agent::IsImageEntry(all[0])) {
+    words = pharos::agent::ImageArguments(std::move(words));
+  }
+  if (!words.empty() && words[0] == "agent") pharos::agent::ForkIfProcessOne();
+  const std::vector<std::string_view> arguments(words.begin(), words.end());
+  return pharos::agent::RunCommandLine(pharos::agent::kCommands, arguments,
+                                       {.out = std::cout, .err = std::cerr});
+}

@@ -1,0 +1,164 @@
+#include "cluster/catalog/agent_desk.h"
+
+#include <utility>
+
+#include "base/mutex.h"
+#include "base/utf8.h"
+#include "cluster/follow/part_cache.h"
+
+namespace pharos::cluster {
+
+AgentDesk::AgentDesk(Server server)
+    : server_(std::move(server)),
+      stream_(server_.datacenter, server_.make_image),
+      parts_(server_.catalog.published()),
+      loop_("catalog-stream") {
+  loop_.PostAndWait([this] { timer_ = std::make_unique<LoopTimer>(loop_.uv()); });
+}
+
+void AgentDesk::Stop() {
+  loop_.Post([this] { timer_.reset(); });
+  loop_.Stop();
+}
+
+void AgentDesk::OnPublished(const registry::Changes& changes) {
+  const bool watched = parts_.OnChanges(changes);
+  if (watched || stream_.counters().followers > 0) Wake();
+}
+
+void AgentDesk::Tell(peer::v1::Pulse pulse) {
+  {
+    const MutexLock lock(mutex_);
+    if (remote_ != nullptr) {
+      for (const std::string& name : remote_->paths().Datacenters()) {
+        // Names come from gossip. One that is not UTF-8 would make the message unreadable.
+        if (IsUtf8(name)) pulse.add_datacenters(name);
+      }
+      pulse.set_complete(remote_->is_complete());
+    }
+  }
+  stream_.SetPulse(pulse);
+  if (stream_.counters().followers > 0) Wake();
+}
+
+void AgentDesk::Wake() {
+  // However much is published before it gets its turn, it is told once.
+  if (wake_posted_.exchange(true)) return;
+  loop_.Post([this] {
+    wake_posted_ = false;
+    WakeFollowers();
+  });
+}
+
+void AgentDesk::WakeFollowers() {
+  std::optional<uint64_t> again_ms = stream_.Wake();
+  if (const auto held_ms = parts_.Wake())
+    again_ms = std::min(*held_ms, again_ms.value_or(*held_ms));
+  if (!again_ms || timer_ == nullptr) return;
+  timer_->Once(absl::Milliseconds(*again_ms), [this] { WakeFollowers(); });
+}
+
+void AgentDesk::OnClientWaits(const std::string& connection) {
+  if (stream_.Hurry(connection)) Wake();
+}
+
+Subscription AgentDesk::ServeRemote(PartCache& remote) {
+  const MutexLock lock(mutex_);
+  remote_ = &remote;
+  return Subscription([this] {
+    const MutexLock ending(mutex_);
+    remote_ = nullptr;
+  });
+}
+
+Subscription AgentDesk::ServeHttp(HttpHandler handler) {
+  const MutexLock lock(mutex_);
+  http_ = std::move(handler);
+  return Subscription([this] {
+    // What it holds ends without the lock.
+    HttpHandler ended;
+    const MutexLock ending(mutex_);
+    ended.swap(http_);
+  });
+}
+
+std::function<void()> AgentDesk::OnHttp(
+    peer::v1::HttpRequest request, bool only_direct,
+    std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) {
+  {
+    // Held until the request is handed over, so that who takes it is there.
+    const MutexLock lock(mutex_);
+    const bool ours = request.datacenter() == server_.datacenter;
+    if (ours && http_) return http_(std::move(request), std::move(done));
+    if (!ours && remote_ != nullptr) {
+      return remote_->Http(std::move(request), std::move(done), only_direct);
+    }
+  }
+  done(absl::UnavailableError("this server is not accepting forwarded requests"));
+  return nullptr;
+}
+
+absl::StatusOr<std::unique_ptr<PartWatcher>> AgentDesk::OnWatch(
+    const peer::v1::WatchRequest& request, bool only_direct, std::function<void()> ready) {
+  if (request.datacenter() == server_.datacenter) {
+    if (server_.freshness.load() != registry::Freshness::kFresh) {
+      return absl::UnavailableError("this server has not caught up with a leader");
+    }
+    return parts_.Watch(registry::Topic(request.topic()), std::move(ready));
+  }
+  const MutexLock lock(mutex_);
+  if (remote_ == nullptr) return absl::NotFoundError("No path to datacenter");
+  return remote_->Watch(request.datacenter(), registry::Topic(request.topic()), only_direct,
+                        std::move(ready));
+}
+
+void AgentDesk::OnClientWrite(peer::v1::WriteRequest request,
+                              std::function<void(peer::v1::WriteResult)> done) {
+  // Answers once all have their outcome.
+  struct Collected {
+    Mutex mutex;
+    peer::v1::WriteResult result ABSL_GUARDED_BY(mutex);
+    int missing ABSL_GUARDED_BY(mutex) = 0;
+  };
+  auto collected = std::make_shared<Collected>();
+  const int count = request.commands_size();
+  {
+    const MutexLock lock(collected->mutex);
+    collected->missing = count;
+    for (int i = 0; i < count; ++i) collected->result.add_outcomes();
+  }
+  if (count == 0) return done({});
+  for (int i = 0; i < count; ++i) {
+    // Who says nothing of itself is nobody in particular.
+    const acl::v1::Author author =
+        i < request.authors_size() ? std::move(*request.mutable_authors(i)) : acl::v1::Author();
+    server_.catalog.Propose(
+        std::move(*request.mutable_commands(i)), author,
+        [i, collected, done](const absl::StatusOr<uint64_t>& outcome) {
+          peer::v1::WriteResult result;
+          {
+            const MutexLock lock(collected->mutex);
+            auto& to = *collected->result.mutable_outcomes(i);
+            to.mutable_status()->set_code(outcome.status().raw_code());
+            to.mutable_status()->set_message(ToUtf8(std::string(outcome.status().message())));
+            if (outcome.ok()) to.set_index(*outcome);
+            if (--collected->missing > 0) return;
+            result = std::move(collected->result);
+          }
+          done(std::move(result));
+        });
+  }
+}
+
+void AgentDesk::OnClientRead(bool consistent, std::function<void(peer::v1::ReadIndexResult)> done) {
+  server_.read_index(consistent ? ReadMode::kConsistent : ReadMode::kDefault,
+                     [done = std::move(done)](const absl::StatusOr<uint64_t>& index) {
+                       peer::v1::ReadIndexResult result;
+                       result.mutable_status()->set_code(index.status().raw_code());
+                       result.mutable_status()->set_message(std::string(index.status().message()));
+                       if (index.ok()) result.set_index(*index);
+                       done(std::move(result));
+                     });
+}
+
+}  // namespace pharos::cluster

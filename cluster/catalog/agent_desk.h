@@ -1,0 +1,102 @@
+// What a server does for other agents: those of its datacenter that are no servers follow its
+// catalog, propose changes and ask how new their reads have to be; those of other datacenters watch
+// parts of it; both send HTTP requests on. Has a thread of its own, `catalog-stream`, which tells
+// them that there is something new.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "base/loop.h"
+#include "base/mutex.h"
+#include "base/octets.h"
+#include "base/subscription.h"
+#include "cluster/catalog/catalog_access.h"
+#include "cluster/follow/catalog_service.h"
+#include "cluster/follow/catalog_stream.h"
+#include "cluster/follow/local_parts.h"
+#include "registry/freshness.h"
+
+namespace pharos::cluster {
+
+class PartCache;
+
+class AgentDesk : private CatalogEvents {
+ public:
+  using HttpHandler = std::function<std::function<void()>(
+      peer::v1::HttpRequest, std::function<void(absl::StatusOr<peer::v1::HttpResponse>)>)>;
+
+  // The server that it works for; all of it outlives this.
+  struct Server {
+    std::string datacenter;
+    CatalogAccess& catalog;
+    const registry::SharedFreshness& freshness;
+    acl::Policy policy = acl::Policy::kOff;
+    // Makes an image of the catalog without secrets, and calls back on any thread.
+    std::function<void(CatalogStream::ImageDone)> make_image;
+    // Calls back on any thread with the index that a read in this mode has to see.
+    std::function<void(ReadMode, std::function<void(absl::StatusOr<uint64_t>)>)> read_index;
+  };
+  explicit AgentDesk(Server server);
+  // Tells nobody anything any more; not from the thread.
+  void Stop();
+
+  // To be added to a gRPC server, which ends before this.
+  std::unique_ptr<grpc::Service> MakeService() {
+    return MakeCatalogService(stream_, *this, server_.policy);
+  }
+
+  // As ServerCatalog has them. From any thread.
+  Subscription ServeRemote(PartCache& remote);
+  Subscription ServeHttp(HttpHandler handler);
+
+  // What happens to the catalog; on its thread.
+  void SetClusterId(const std::string& cluster_id) { stream_.SetClusterId(cluster_id); }
+  void OnApplied(uint64_t index, Octets entry, uint64_t previous_fingerprint) {
+    stream_.OnApplied(index, entry, previous_fingerprint);
+  }
+  void OnRestored(uint64_t index) { stream_.OnRestored(index); }
+  void OnEarlierEntries(const EarlierEntries& earlier) { stream_.OnEarlierEntries(earlier); }
+  void OnPublished(const registry::Changes& changes);
+  // As LocalParts::SetStaleSince.
+  void SetStaleSince(uint64_t since_ms) {
+    if (parts_.SetStaleSince(since_ms)) Wake();
+  }
+  // How the server stands, but for what is known of other datacenters, which is added.
+  void Tell(peer::v1::Pulse pulse);
+
+  const CatalogStreamCounters& counters() const { return stream_.counters(); }
+  CatalogStreamCounters& counters() { return stream_.counters(); }
+
+ private:
+  // CatalogEvents; on gRPC's threads.
+  std::function<void()> OnHttp(
+      peer::v1::HttpRequest request, bool only_direct,
+      std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) override;
+  absl::StatusOr<std::unique_ptr<PartWatcher>> OnWatch(const peer::v1::WatchRequest& request,
+                                                       bool only_direct,
+                                                       std::function<void()> ready) override;
+  void OnClientWrite(peer::v1::WriteRequest request,
+                     std::function<void(peer::v1::WriteResult)> done) override;
+  void OnClientRead(bool consistent, std::function<void(peer::v1::ReadIndexResult)> done) override;
+  void OnClientWaits(const std::string& connection) override;
+
+  void Wake();
+  void WakeFollowers();  // On the thread.
+
+  const Server server_;
+  CatalogStream stream_;
+  LocalParts parts_;
+  Mutex mutex_;
+  PartCache* remote_ ABSL_GUARDED_BY(mutex_) = nullptr;
+  HttpHandler http_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<bool> wake_posted_{false};
+  std::unique_ptr<LoopTimer> timer_;  // Of the thread; null once it is stopping.
+  Loop loop_;
+};
+
+}  // namespace pharos::cluster

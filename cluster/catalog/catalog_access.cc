@@ -1,0 +1,45 @@
+#include "cluster/catalog/catalog_access.h"
+
+#include <algorithm>
+#include <latch>
+#include <utility>
+
+#include "registry/topic.h"
+
+namespace pharos::cluster {
+
+absl::StatusOr<uint64_t> CatalogAccess::ProposeAndWait(catalog::v1::Command command,
+                                                       Author author) {
+  std::latch finished(1);
+  absl::StatusOr<uint64_t> result;
+  Propose(std::move(command), std::move(author), [&](absl::StatusOr<uint64_t> outcome) {
+    result = std::move(outcome);
+    finished.count_down();
+  });
+  finished.wait();
+  return result;
+}
+
+void CatalogAccess::Fetch(const std::vector<registry::Topic>& topics, StatusDone done) {
+  const auto has = [this, topics] {
+    const Knowledge known = knowledge();
+    if (known != Knowledge::kWhatItHas) return known == Knowledge::kAll;
+    const Published<registry::Snapshot>::ReadGuard snapshot(published());
+    return std::all_of(topics.begin(), topics.end(), [&snapshot](const registry::Topic& topic) {
+      return HasAnyOf(*snapshot, topic);
+    });
+  };
+  if (has()) return done(absl::OkStatus());
+  WhenReadable(ReadMode::kDefault, [has, done = std::move(done)](const absl::Status& status) {
+    done(has() ? absl::OkStatus() : status);
+  });
+}
+
+// NOLINTNEXTLINE(performance-unnecessary-value-param): an override keeps it.
+Subscription CatalogAccess::OnCaughtUp(std::function<void()>) { return Subscription(); }
+
+std::shared_ptr<void> CatalogAccess::KeepFetched(const std::vector<registry::Topic>&) {
+  return nullptr;
+}
+
+}  // namespace pharos::cluster

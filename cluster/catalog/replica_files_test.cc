@@ -1,0 +1,114 @@
+#include "cluster/catalog/replica_files.h"
+
+#include <gtest/gtest.h>
+#include <unistd.h>
+
+#include <filesystem>
+#include <memory>
+#include <string>
+
+#include "absl/strings/str_join.h"
+#include "base/file.h"
+#include "registry/testing/random_change.h"
+
+namespace pharos::cluster {
+namespace {
+
+absl::Time At(int64_t seconds) { return absl::FromUnixSeconds(1'700'000'000 + seconds); }
+
+class ReplicaFilesTest : public testing::Test {
+ protected:
+  void SetUp() override {
+    ChangeOnServer(1000);
+    ASSERT_TRUE(follower_.Load(AsOctets(ServerImage())).ok());
+    ASSERT_TRUE(files_.WriteImage(ServerImage(), At(0)).ok());
+  }
+  void TearDown() override { std::filesystem::remove_all(directory_); }
+
+  peer::v1::FollowResponse ChangeOnServer(int count) {
+    peer::v1::FollowResponse response;
+    for (int i = 0; i < count; ++i) {
+      log::v1::Entry entry;
+      entry.set_batch(random_.Next());
+      *entry.add_commands() = registry::RandomChange("web", 1000, 0, random_);
+      EXPECT_TRUE(server_.Apply(server_.last_index() + 1, entry).ok());
+      peer::v1::Change& change = *response.add_changes();
+      change.set_index(server_.last_index());
+      change.set_entry(EncodeEntry(entry));
+      change.set_previous_fingerprint(server_.previous_fingerprint());
+    }
+    server_.Publish();
+    return response;
+  }
+  std::string ServerImage() { return absl::StrJoin(server_.TakeImage(0, 0)(), ""); }
+  void SaveChanges(int count, absl::Time time) {
+    ASSERT_TRUE(follower_.Take(ChangeOnServer(count)).ok());
+    const std::string changes = follower_.TakeUnsaved().value();
+    ASSERT_TRUE(files_.CanAppend(changes.size()));
+    ASSERT_TRUE(files_.Append(changes, time).ok());
+  }
+  struct Loaded {
+    uint64_t index;
+    std::optional<absl::Time> time;
+    bool can_append;
+    friend bool operator==(const Loaded&, const Loaded&) = default;
+  };
+  Loaded Restart() const {
+    CatalogFollower follower("dc1", "client");
+    ReplicaFiles files(directory_);
+    const std::optional<absl::Time> time = files.Load(follower).value();
+    return {follower.index(), time, files.CanAppend(1)};
+  }
+
+  const std::string directory_ = testing::TempDir() + "replica-" + std::to_string(getpid());
+  const std::string changes_path_ = directory_ + "/replica/changes";
+  Random random_{1};
+  StateMachine server_{"dc1"};
+  CatalogFollower follower_{"dc1", "client"};
+  ReplicaFiles files_{directory_};
+};
+
+TEST_F(ReplicaFilesTest, SmallChangesLeaveTheImageAndItsTimeAlone) {
+  const auto written = std::filesystem::last_write_time(files_.image_path());
+  SaveChanges(2, At(10));
+  SaveChanges(3, At(20));
+  files_.SetCurrentAt(At(30));
+  EXPECT_EQ(std::filesystem::last_write_time(files_.image_path()), written);
+  EXPECT_LT(std::filesystem::file_size(changes_path_), 2000U);
+  EXPECT_EQ(Restart(), (Loaded{server_.last_index(), At(30), true}));
+  EXPECT_FALSE(files_.CanAppend(std::filesystem::file_size(files_.image_path()) / 2));
+
+  ASSERT_TRUE(files_.WriteImage(ServerImage(), At(40)).ok());
+  EXPECT_FALSE(std::filesystem::exists(changes_path_));
+  EXPECT_EQ(Restart(), (Loaded{server_.last_index(), At(40), true}));
+}
+
+TEST_F(ReplicaFilesTest, ADamagedRecordEndsTheChangesAndTheirTimeIsNotBelieved) {
+  SaveChanges(1, At(10));
+  const Loaded expected{server_.last_index(), At(0), false};
+  const size_t first_end = std::filesystem::file_size(changes_path_);
+  SaveChanges(1, At(20));
+  const std::string whole = ReadFile(changes_path_, 10'000).value();
+  for (const size_t at : {first_end + 1, first_end + 5, first_end + 8, whole.size() - 1}) {
+    ASSERT_TRUE(ReplaceFileLoosely(changes_path_, whole.substr(0, at)).ok());
+    EXPECT_EQ(Restart(), expected) << "cut at " << at;
+    std::string flipped = whole;
+    flipped[at] ^= 1;
+    ASSERT_TRUE(ReplaceFileLoosely(changes_path_, flipped).ok());
+    EXPECT_EQ(Restart(), expected) << "changed at " << at;
+  }
+}
+
+// As after a downgrade, when an earlier version has replaced the image.
+TEST_F(ReplicaFilesTest, ChangesOfAnotherImageAreIgnored) {
+  SaveChanges(2, At(10));
+  ChangeOnServer(1);
+  ASSERT_TRUE(DiscardCopies(directory_).ok());
+  ASSERT_TRUE(ReplaceFile(files_.image_path(), ServerImage()).ok());
+  const Loaded loaded = Restart();
+  EXPECT_EQ(loaded.index, server_.last_index());
+  EXPECT_FALSE(loaded.can_append);
+}
+
+}  // namespace
+}  // namespace pharos::cluster

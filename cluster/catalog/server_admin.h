@@ -1,0 +1,73 @@
+// What operators ask of a server and of no other agent: backups, autopilot's settings, and changes
+// of the servers.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "base/blob.h"
+#include "base/clock.h"
+#include "base/loop.h"
+#include "cluster/follow/catalog_stream.h"
+#include "cluster/members/membership.h"
+#include "cluster/raft/autopilot.h"
+#include "cluster/raft/raft_node.h"
+
+namespace pharos::cluster {
+
+// From any thread. `done` is called on the raft thread or on the thread `backup`.
+class ServerAdmin {
+ public:
+  using StatusDone = std::function<void(absl::Status)>;
+  // The whole catalog, as the parts of an image (cluster/raft/image_file.h).
+  using Backup = CatalogStream::Image;
+
+  // On the raft thread, whose loop `loop` is. Borrows all four. Starts the thread `backup`.
+  ServerAdmin(Loop& loop, RaftNode& node, Membership& membership, const Clock& clock);
+  // Ends the thread `backup`. Call it while the raft thread still runs.
+  void Stop();
+
+  // With keys and the secrets of tokens.
+  void TakeBackup(CatalogStream::ImageDone done) {
+    Take(registry::Secrets::kPlain, std::move(done));
+  }
+  // Without them, for client agents.
+  void TakeImage(CatalogStream::ImageDone done) {
+    Take(registry::Secrets::kDigests, std::move(done));
+  }
+  // Replaces the catalog on all servers. If the image is damaged or foreign: DataLoss or
+  // FailedPrecondition, and nothing changes. `image` is read once, on the thread `backup`.
+  void RestoreBackup(ByteSource image, StatusDone done);
+  // If `check_index` is given and the settings were last changed at another index: Aborted.
+  void SetAutopilot(const AutopilotOptions& options, std::optional<uint64_t> check_index,
+                    StatusDone done);
+  Membership& membership() { return membership_; }
+
+ private:
+  using Done = std::function<void(absl::StatusOr<uint64_t>)>;
+
+  void Take(registry::Secrets secrets, CatalogStream::ImageDone done);
+  void ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_version = 1);
+  void RestorePart(std::shared_ptr<const Blob> image, uint32_t log_version, std::string id,
+                   uint64_t offset, StatusDone done);
+  // Returns the log version that the restore needs.
+  absl::StatusOr<uint32_t> PrepareRestore(const ByteSource& image, Blob& prepared) const;
+  void CancelStalledRestore();
+
+  Loop& loop_;
+  RaftNode& node_;
+  Membership& membership_;
+  const Clock& clock_;
+  // Of the raft thread.
+  std::unique_ptr<LoopTimer> stall_timer_;
+  uint64_t restoring_bytes_ = 0;
+  int stalled_seconds_ = 0;
+  Loop backup_loop_{"backup"};  // Makes and checks backups, which takes a while.
+};
+
+}  // namespace pharos::cluster

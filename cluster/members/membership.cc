@@ -1,0 +1,299 @@
+#include "cluster/members/membership.h"
+
+#include <algorithm>
+#include <future>
+#include <latch>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "base/log.h"
+#include "base/monotonic.h"
+#include "base/times.h"
+#include "cluster/raft/cluster_id.h"
+
+namespace pharos::cluster {
+namespace {
+
+constexpr absl::Duration kSeekInterval = absl::Milliseconds(250);
+constexpr uint64_t kWatchPoolMs = 1000;
+// Servers seldom start at the same moment.
+constexpr uint64_t kFirstWarningMs = 10'000, kNextWarningMs = 60'000;
+constexpr uint64_t kOtherClusterForgottenMs = Joining::kAskMemberMs + Joining::kFreshMs;
+
+// A server of no cluster yet may become a member of any.
+bool MayBeOneCluster(const std::string& ours, const std::string& theirs) {
+  return ours.empty() || theirs.empty() || ours == theirs;
+}
+
+}  // namespace
+
+Membership::Membership(Parts parts, std::vector<std::string> join, bool bootstrap)
+    : loop_(parts.loop),
+      node_(parts.node),
+      claims_(parts.claims),
+      directory_(parts.directory),
+      client_(parts.client),
+      engine_(std::move(parts.engine)),
+      raft_id_(node_.self().raft_id()),
+      joining_(node_.self(), std::move(join), bootstrap) {
+  if (directory_ == nullptr) return;
+  for (const peer::v1::Server& peer : directory_->LoadPeers()) {
+    if (peer.raft_id() == raft_id_) last_address_ = peer.address();
+    node_.Learn(peer, false);
+  }
+}
+
+absl::Status Membership::CheckIsNoCopy() {
+  if (client_ == nullptr || last_address_.empty() || last_address_ == node_.self().address()) {
+    return absl::OkStatus();
+  }
+  const auto there = std::make_shared<std::promise<peer::v1::Server>>();
+  std::future<peer::v1::Server> answered = there->get_future();
+  client_->Introduce(last_address_, {},
+                     [there](const absl::StatusOr<peer::v1::IntroduceResponse>& answer) {
+                       there->set_value(answer.ok() ? answer->self() : peer::v1::Server());
+                     });
+  const peer::v1::Server other = answered.get();
+  if (other.raft_id() != raft_id_) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrFormat("data_dir is a copy from server %s, which is running at %s; the two would "
+                      "share one vote. Empty data_dir to join as a new server",
+                      other.name(), last_address_));
+}
+
+bool Membership::MayStartAtOnce() const {
+  return joining_.Decide(NowMs(), OwnState()) != Joining::Verdict::kWait;
+}
+
+void Membership::StartSeeking() {
+  if (client_ == nullptr) return;
+  warn_at_ms_ = NowMs() + kFirstWarningMs;
+  seeker_ = std::make_unique<LoopTimer>(loop_.uv());
+  seeker_->Every(kSeekInterval, [this] { Seek(); });
+  Seek();
+}
+
+void Membership::Stop() {
+  seeker_.reset();
+  client_ = nullptr;
+}
+
+void Membership::Introduce(const Joining::Ask& ask, OnAnswer on_answer) {
+  peer::v1::IntroduceRequest request;
+  *request.mutable_from() = node_.self();
+  request.set_cluster_id(OwnState().cluster_id);
+  request.set_claim(ask.claim);
+  client_->Introduce(ask.address, std::move(request),
+                     [this, on_answer = std::move(on_answer)](
+                         const absl::StatusOr<peer::v1::IntroduceResponse>& answer) {
+                       if (answer.ok())
+                         loop_.Post([on_answer, answer = *answer] { on_answer(answer); });
+                     });
+}
+
+peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest& request) {
+  if (leaving_) return {};  // Or who asks would take this server in again.
+  const Joining::Own own = OwnState();
+  const bool fits = MayBeOneCluster(own.cluster_id, request.cluster_id()) &&
+                    request.from().datacenter() == node_.self().datacenter();
+  if (fits && request.from().raft_id() != raft_id_) node_.Learn(request.from(), true);
+  return joining_.Answer(NowMs(), own, request);
+}
+
+void Membership::Learn(const std::string& address) {
+  loop_.Post([this, address] {
+    const std::vector<peer::v1::Server> known = node_.known_servers();
+    const bool is_known = std::any_of(known.begin(), known.end(),
+                                      [&](const auto& each) { return each.address() == address; });
+    if (is_known || client_ == nullptr || leaving_) return;
+    Introduce({.address = address}, [this](const peer::v1::IntroduceResponse& answer) {
+      const bool fits = MayBeOneCluster(OwnState().cluster_id, answer.cluster_id());
+      if (fits && answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
+      NoticeCluster(answer);
+    });
+  });
+}
+
+void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
+  const std::string who = absl::StrCat(answer.self().name(), " at ", answer.self().address());
+  if (IsLaterRecovery(answer.cluster_id(), OwnState().cluster_id)) {
+    why_superseded_ = absl::StrFormat("server %s has the recovered catalog. %s", who, kHowToRejoin);
+    return node_.Retire();
+  }
+  const PoolView pool = pool_view();
+  if (MayBeOneCluster(OwnState().cluster_id, answer.cluster_id()) || !pool.anybody ||
+      !pool.has(answer.self())) {
+    of_other_clusters_.erase(who);
+    return;
+  }
+  of_other_clusters_[who] = NowMs();
+  PHAROS_LOG(
+      kError, "agent.server",
+      "Services may be missing because %s. See \"another cluster\" in the troubleshooting guide",
+      DescribeOtherClusters());
+}
+
+std::string Membership::DescribeOtherClusters() const {
+  if (of_other_clusters_.empty()) return {};
+  return "the gossip pool has servers of another cluster: " +
+         absl::StrJoin(of_other_clusters_, ", ",
+                       [](std::string* out, const auto& each) { out->append(each.first); });
+}
+
+Joining::Own Membership::OwnState() const {
+  Joining::Own own;
+  own.started = engine_.is_started();
+  own.has_state = node_.engine().has_configuration();
+  for (const RaftServer& server : node_.engine().configuration()) {
+    own.is_member = own.is_member || server.id == raft_id_;
+  }
+  if (directory_ != nullptr) own.cluster_id = directory_->cluster_id();
+  own.leader = node_.engine().leader();
+  own.known = node_.known_servers();
+  return own;
+}
+
+void Membership::Seek() {
+  if (leaving_) return;  // A server that is asked would take this one in again.
+  const Joining::Own own = OwnState();
+  for (const Joining::Ask& ask : joining_.Due(NowMs(), own)) {
+    Introduce(ask, [this, address = ask.address](const peer::v1::IntroduceResponse& answer) {
+      joining_.OnAnswer(NowMs(), OwnState(), address, answer);
+      NoticeCluster(answer);
+      const std::string own_cluster = OwnState().cluster_id;
+      if (!MayBeOneCluster(own_cluster, answer.cluster_id())) {
+        PHAROS_LOG(kError, "agent.server", "The server at %s belongs to another cluster: %s",
+                   address, DescribeMismatch(own_cluster, answer.cluster_id()));
+        return;
+      }
+      if (answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
+      for (const peer::v1::Server& server : answer.servers()) node_.Learn(server, false);
+    });
+  }
+  KeepPeers();
+  if (NowMs() >= warn_at_ms_) {
+    warn_at_ms_ = NowMs() + kNextWarningMs;
+    const std::string why = WhyNoElection();
+    if (!why.empty()) PHAROS_LOG(kWarn, "agent.server", "No leader: %s", why);
+  }
+  const Joining::Verdict verdict = joining_.Decide(NowMs(), own);
+  if (verdict == Joining::Verdict::kWait) return;
+  const bool bootstrap = verdict == Joining::Verdict::kBootstrap;
+  if (bootstrap)
+    PHAROS_LOG(kInfo, "agent.server", "Found expected number of peers, attempting bootstrap");
+  engine_.start(bootstrap);
+}
+
+std::string Membership::WhyNoElection() const {
+  return joining_.WhyNoElection(NowMs(), OwnState());
+}
+
+void Membership::KeepPeers() {
+  const std::vector<peer::v1::Server> peers = node_.known_servers();
+  std::map<uint64_t, std::string> addresses;
+  std::string text;
+  for (const peer::v1::Server& peer : peers) {
+    addresses[peer.raft_id()] = peer.address();
+    text += peer.SerializeAsString();
+  }
+  for (const RaftServer& server : node_.engine().configuration()) addresses[server.id];
+  client_->KeepOnly(addresses);
+  if (directory_ == nullptr || text == kept_peers_) return;
+  kept_peers_ = text;
+  if (const absl::Status saved = directory_->SavePeers(peers); !saved.ok()) {
+    PHAROS_LOG(kWarn, "agent.server", "Cannot save the list of known servers: %s",
+               std::string(saved.message()));
+  }
+}
+
+PoolView Membership::pool_view() const {
+  return {.self = raft_id_,
+          .has =
+              [this](const peer::v1::Server& server) {
+                return claims_.Lives(server.name(), server.node_id());
+              },
+          .anybody = claims_.living_count() > 1};
+}
+
+void Membership::WatchPool() {
+  const uint64_t now = NowMs();
+  if (now - pool_watched_ms_ < kWatchPoolMs) return;
+  pool_watched_ms_ = now;
+  std::erase_if(of_other_clusters_,
+                [now](const auto& each) { return now - each.second > kOtherClusterForgottenMs; });
+  const AutopilotState state = node_.autopilot_state();
+  const PoolWatch::Step step = pool_watch_.Watch(now, state, pool_view());
+  for (const std::string& error : step.errors) PHAROS_LOG(kError, "agent.server", "%s", error);
+  if (!node_.is_ready() || step.hand_to == 0) return;
+  peer::v1::MembershipRequest request;
+  request.set_transfer_to(step.hand_to);
+  // What cannot be done just now is tried again.
+  node_.ChangeMembership(std::move(request), [](const absl::Status&) {});
+}
+
+void Membership::SetDeparted(std::set<std::string> node_ids) {
+  loop_.Post([this, node_ids = std::move(node_ids)] { node_.SetDeparted(node_ids); });
+}
+
+void Membership::Change(peer::v1::MembershipRequest request, StatusDone done) {
+  loop_.Post([this, request = std::move(request), done = std::move(done)]() mutable {
+    const AutopilotState state = node_.autopilot_state();
+    const PoolView pool = pool_view();
+    const uint64_t to = request.transfer_to();
+    const std::optional<peer::v1::Server> server = node_.FindServer(to);
+    if (to != 0 && to != raft_id_ && server && !pool.has(*server) && !IsOutsider(state, pool)) {
+      return done(absl::FailedPreconditionError(absl::StrFormat(
+          "server %s at %s cannot become leader because it is missing from the gossip pool and "
+          "cannot tell which nodes are alive; check its log and its gossip key (encrypt)",
+          server->name(), server->address())));
+    }
+    if (request.has_transfer_to() && to == 0) request.set_transfer_to(FindSuccessor(state, pool));
+    node_.ChangeMembership(request, done);
+  });
+}
+
+absl::Status Membership::Leave(absl::Duration timeout) {
+  const MonotonicTime deadline = MonotonicTime::Now() + timeout;
+  absl::Status outcome = absl::UnavailableError("No cluster leader");
+  while (MonotonicTime::Now() < deadline) {
+    // What to do next, asked again until nothing is left.
+    enum class Next { kNothing, kWait, kTransfer, kRemove } next = Next::kNothing;
+    loop_.PostAndWait([&] {
+      leaving_ = true;
+      const Joining::Own own = OwnState();
+      const RaftEngine& engine = node_.engine();
+      if (!own.is_member || engine.configuration().size() < 2) return;
+      next = engine.is_leader() ? Next::kTransfer : own.leader != 0 ? Next::kRemove : Next::kWait;
+    });
+    if (next == Next::kNothing) return absl::OkStatus();
+    if (next == Next::kWait) {
+      absl::SleepFor(absl::Milliseconds(50));
+      continue;
+    }
+    peer::v1::MembershipRequest request;
+    if (next == Next::kTransfer) {
+      request.set_transfer_to(0);
+    } else {
+      request.set_remove(raft_id_);
+    }
+    std::latch finished(1);
+    Change(std::move(request), [&](const absl::Status& status) {
+      outcome = status;
+      finished.count_down();
+    });
+    finished.wait();
+    // The removal of a server is not told to it: it hears of nothing any more.
+    if (next == Next::kRemove && (outcome.ok() || absl::IsNotFound(outcome))) {
+      loop_.PostAndWait([this] { node_.Retire(); });
+      return absl::OkStatus();
+    }
+    if (!outcome.ok()) absl::SleepFor(absl::Milliseconds(100));
+  }
+  return outcome;
+}
+
+}  // namespace pharos::cluster

@@ -1,0 +1,108 @@
+// Which servers make up the cluster, as one of them sees to it: finds the others, begins a cluster
+// with them, and leaves. The decisions are Joining's and PoolWatch's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "base/loop.h"
+#include "cluster/members/node_claims.h"
+#include "cluster/members/pool_watch.h"
+#include "cluster/peer/peer_client.h"
+#include "cluster/raft/data_directory.h"
+#include "cluster/raft/joining.h"
+#include "cluster/raft/raft_node.h"
+
+namespace pharos::cluster {
+
+// On the raft thread, unless a method says otherwise.
+class Membership {
+ public:
+  using StatusDone = std::function<void(absl::Status)>;
+  struct Engine {
+    std::function<bool()> is_started;
+    std::function<void(bool bootstrap)> start;  // Called once enough servers are found.
+  };
+  // All borrowed: `client` until Stop, the others for as long as the loop runs.
+  struct Parts {
+    Loop& loop;
+    RaftNode& node;
+    const NodeClaims& claims;
+    DataDirectory* directory;  // Null: in memory.
+    PeerClient* client;        // Null: this server stays alone.
+    Engine engine;
+  };
+
+  // `join` and `bootstrap` are Joining's.
+  Membership(Parts parts, std::vector<std::string> join, bool bootstrap);
+
+  // FailedPrecondition if a server with this one's Raft id runs where this one last did. If the
+  // address has changed, waits up to two seconds. From another thread, before this server listens.
+  absl::Status CheckIsNoCopy();
+  // Whether the engine may start before any other server has answered.
+  bool MayStartAtOnce() const;
+  // Looks for other servers until Stop.
+  void StartSeeking();
+  void Stop();
+  // The answer to a server that looks for others.
+  peer::v1::IntroduceResponse Answer(const peer::v1::IntroduceRequest& request);
+  // As Joining::WhyNoElection.
+  std::string WhyNoElection() const;
+  // Which servers the gossip pool has.
+  PoolView pool_view() const;
+  // Servers in that pool which have a catalog of their own, in words for operators; empty: none.
+  std::string DescribeOtherClusters() const;
+  // Empty unless another server has said that the cluster was recovered without this one.
+  const std::string& why_superseded() const { return why_superseded_; }
+  // Call it at least once a second. Deals with servers that are outside the pool.
+  void WatchPool();
+
+  // Asks the server that gossip names at IP:PORT who it is. From any thread.
+  void Learn(const std::string& address);
+  // The node IDs of the servers that have left the gossip pool. From any thread.
+  void SetDeparted(std::set<std::string> node_ids);
+  // Asks the leader for a change of the servers. From any thread; `done` on the raft thread.
+  // Unavailable without a leader, NotFound for a server that is no member.
+  void Change(peer::v1::MembershipRequest request, StatusDone done);
+  // Hands the lead over and takes this server out of the cluster; the only server stays. Waits for
+  // at most `timeout`. From any thread but the raft thread.
+  absl::Status Leave(absl::Duration timeout);
+
+ private:
+  using OnAnswer = std::function<void(const peer::v1::IntroduceResponse&)>;
+
+  Joining::Own OwnState() const;
+  void Seek();
+  // If the server answers, calls `on_answer` on the raft thread.
+  void Introduce(const Joining::Ask& ask, OnAnswer on_answer);
+  void NoticeCluster(const peer::v1::IntroduceResponse& answer);
+  void KeepPeers();
+
+  Loop& loop_;
+  RaftNode& node_;
+  const NodeClaims& claims_;
+  DataDirectory* const directory_;
+  PeerClient* client_;
+  const Engine engine_;
+  const uint64_t raft_id_;
+  Joining joining_;
+  PoolWatch pool_watch_;
+  uint64_t pool_watched_ms_ = 0;
+  uint64_t warn_at_ms_ = 0;  // Of WhyNoElection.
+  // `NAME at ADDRESS` of such servers, with when each last answered. No more than the pool has.
+  std::map<std::string, uint64_t> of_other_clusters_;
+  std::string why_superseded_;
+  bool leaving_ = false;
+  std::string last_address_;  // Of this server, before the start.
+  std::string kept_peers_;    // As they are on disk.
+  std::unique_ptr<LoopTimer> seeker_;
+};
+
+}  // namespace pharos::cluster

@@ -1,0 +1,60 @@
+#include "config/acl_rules.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+#include <string_view>
+
+#include "absl/strings/str_cat.h"
+
+namespace pharos::agent {
+namespace {
+
+// `service web read, key_prefix app/ write`, or the error.
+std::string ReadRules(std::string_view text) {
+  const auto rules = ParseAclRules(text);
+  if (!rules.ok()) return std::string(rules.status().message());
+  std::string read;
+  for (const acl::v1::Rule& rule : *rules) {
+    absl::StrAppend(&read, read.empty() ? "" : ", ", rule.resource(),
+                    rule.prefix() ? "_prefix" : "", " ", rule.name(),
+                    rule.name().empty() ? "" : " ", rule.level());
+  }
+  return read;
+}
+
+TEST(AclRules, AreReadInEveryFormThatPeopleWrite) {
+  const struct {
+    std::string_view text, want;
+  } kRows[] = {
+      {"", ""},
+      {R"(service "web" { policy = "read" })", "service web read"},
+      {R"(service "web" { policy = "read" } service "db" { policy = "deny" })",
+       "service web read, service db deny"},
+      {"# a\n// b\n/* c */ operator = \"read\"", "operator read"},
+      {R"(Service "Web" { Policy = "READ" })", "service Web read"},
+      {R"(service = { "web" = { policy = "read" } })", "service web read"},
+      {R"(key_prefix "app/" { policy = "list" })", "key_prefix app/ list"},
+      {R"(key "a" { policy = "read" } key "a" { policy = "write" })", "key a read, key a write"},
+      {R"(bogus "x" { policy = "read" } mesh = "read" acl = "write")", "acl write"},
+      {R"(service_prefix "" { policy = "read" intentions = "write" })", "service_prefix read"},
+      {R"({"service": {"web": {"policy": "read"}}})", "service web read"},
+      {R"({"service": [{"web": {"policy": "read"}}, {"db": {"policy": "write"}}]})",
+       "service web read, service db write"},
+      {R"({"node_prefix": {"": [{"policy": "read"}]}, "operator": "read"})",
+       "node_prefix read, operator read"},
+  };
+  for (const auto& row : kRows) EXPECT_EQ(ReadRules(row.text), row.want) << row.text;
+}
+
+TEST(AclRules, AreRefusedWithTheRuleThatIsWrong) {
+  EXPECT_EQ(ReadRules(R"(service "web" { policy = "rw" })"), "Invalid service policy");
+  EXPECT_EQ(ReadRules(R"(service "web" { policy = "list" })"), "Invalid service policy");
+  EXPECT_EQ(ReadRules(R"(key_prefix "a" { })"), "Invalid key_prefix policy");
+  EXPECT_EQ(ReadRules(R"(operator = "admin")"), R"(Invalid operator policy: "admin")");
+  EXPECT_TRUE(
+      ReadRules(R"(service "web" { policy = "read")").starts_with("Failed to parse ACL rules: "));
+}
+
+}  // namespace
+}  // namespace pharos::agent

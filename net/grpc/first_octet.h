@@ -1,0 +1,50 @@
+// Connections that may begin with TLS or without: their first octet says so.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <memory>
+
+#include "absl/time/time.h"
+#include "base/loop.h"
+#include "base/socket.h"
+
+namespace pharos::net {
+
+// All on the loop's thread.
+class FirstOctet {
+ public:
+  // Connections whose first octet has not come yet; one more is closed.
+  static constexpr size_t kWaitingMax = 1024;
+  // Whoever connects speaks first, in TLS as in HTTP/2. After so long without a word it is closed.
+  static constexpr absl::Duration kPatience = absl::Seconds(10);
+
+  using Take = std::function<void(Socket client, bool tls)>;
+
+  explicit FirstOctet(uv_loop_t* loop);
+  // Closes those that wait; libuv lets go of its handles in a later turn of the loop.
+  ~FirstOctet();
+  FirstOctet(const FirstOctet&) = delete;
+  FirstOctet& operator=(const FirstOctet&) = delete;
+
+  // Calls `take` once the octet is there. It is left in the kernel's queue.
+  void Await(Socket client, Take take);
+
+ private:
+  struct Waiting;
+
+  void OnReadable(Waiting& connection);
+  void CloseLate();
+  // Takes it out of the loop.
+  Waiting Forget(Waiting& connection);
+
+  uv_loop_t* loop_;
+  LoopTimer sweep_;
+  std::list<Waiting> waiting_;  // The oldest first.
+};
+
+}  // namespace pharos::net

@@ -1,0 +1,228 @@
+#include "net/grpc/grpc_ports.h"
+
+#include <grpcpp/security/server_credentials.h>
+#include <grpcpp/server_builder.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+#include <unistd.h>
+#include <uv.h>
+
+#include <cerrno>
+#include <system_error>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "base/log.h"
+#include "base/monotonic.h"
+#include "base/trouble.h"
+#include "net/grpc/first_octet.h"
+#include "net/grpc/handshake_queue.h"
+
+namespace pharos::net {
+namespace {
+
+constexpr int kBacklog = 4096;
+constexpr absl::Duration kRetry = absl::Milliseconds(200);
+// Taken in one go, before the other ports have their turn.
+constexpr int kAtOnce = 1024;
+constexpr absl::Duration kHandshakePoll = absl::Milliseconds(1);
+// A client is asked by TCP's own keepalive (RFC 9293 section 3.8.4) after so many seconds without a
+// word. Kernels answer for programs that are busy, and a machine that has started again says at
+// once that it knows nothing of the connection.
+constexpr int kIdleSeconds = 5;
+
+// What fails leaves it to gRPC's pings, which take longer.
+void SetTcpOptions(int fd, absl::Duration silence_max) {
+  const auto set = [fd](int level, int option, int value) {
+    setsockopt(fd, level, option, &value, sizeof value);
+  };
+  set(IPPROTO_TCP, TCP_NODELAY, 1);
+  set(IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(absl::ToInt64Milliseconds(silence_max)));
+  set(IPPROTO_TCP, TCP_KEEPIDLE, kIdleSeconds);
+  set(IPPROTO_TCP, TCP_KEEPINTVL, kIdleSeconds);
+  set(SOL_SOCKET, SO_KEEPALIVE, 1);
+}
+
+}  // namespace
+
+using Acceptor = grpc::experimental::ExternalConnectionAcceptor;
+
+struct GrpcPorts::Port {
+  GrpcPorts* ports = nullptr;
+  Socket socket;
+  std::shared_ptr<grpc::ServerCredentials> credentials;
+  std::unique_ptr<Acceptor> acceptor;
+  std::unique_ptr<Acceptor> plain;  // For who begins without TLS; null: there is one way.
+  uv_poll_t readable{};
+};
+
+GrpcPorts::GrpcPorts(Options options)
+    : options_(std::move(options)),
+      connections_(OpenConnections::Create()),
+      loop_(options_.thread) {
+  ReportTrouble("grpc", "The limits on gRPC connections are not enforced", connections_.status(),
+                LogLevel::kWarn);
+}
+
+GrpcPorts::~GrpcPorts() {
+  loop_.PostAndWait([this] {
+    if (retry_ == nullptr) return;
+    retry_.reset();
+    first_octet_.reset();
+    handshake_timer_.reset();
+    handshakes_.reset();
+    for (const auto& port : ports_)
+      uv_close(reinterpret_cast<uv_handle_t*>(&port->readable), nullptr);
+  });
+  loop_.Stop();
+}
+
+absl::Status GrpcPorts::Add(Socket bound,
+                            const std::shared_ptr<grpc::ServerCredentials>& credentials,
+                            grpc::ServerBuilder& builder, bool or_plain) {
+  if (listen(bound.fd(), kBacklog) != 0) {
+    return absl::UnavailableError(absl::StrFormat("cannot listen on %s: %s",
+                                                  BoundAddress(bound).ToString(),
+                                                  std::generic_category().message(errno)));
+  }
+  Port& port = *ports_.emplace_back(std::make_unique<Port>());
+  port.ports = this;
+  port.socket = std::move(bound);
+  const auto accept = [&builder](const std::shared_ptr<grpc::ServerCredentials>& by) {
+    return builder.experimental().AddExternalConnectionAcceptor(
+        grpc::ServerBuilder::experimental_type::ExternalConnectionType::FROM_FD, by);
+  };
+  port.credentials = credentials;
+  port.acceptor = accept(credentials);
+  if (or_plain) port.plain = accept(grpc::InsecureServerCredentials());
+  return absl::OkStatus();
+}
+
+void GrpcPorts::Start() {
+  loop_.PostAndWait([this] {
+    retry_ = std::make_unique<LoopTimer>(loop_.uv());
+    first_octet_ = std::make_unique<FirstOctet>(loop_.uv());
+    handshake_timer_ = std::make_unique<LoopTimer>(loop_.uv());
+    handshakes_ = std::make_unique<HandshakeQueue>();
+    for (const auto& port : ports_) {
+      uv_poll_init(loop_.uv(), &port->readable, port->socket.fd());
+      port->readable.data = port.get();
+    }
+    Watch();
+  });
+}
+
+void GrpcPorts::Watch() {
+  for (const auto& port : ports_) {
+    uv_poll_start(&port->readable, UV_READABLE, [](uv_poll_t* readable, int, int) {
+      Port& waiting = *static_cast<Port*>(readable->data);
+      waiting.ports->Accept(waiting);
+    });
+  }
+}
+
+void GrpcPorts::Accept(Port& port) {
+  bool recounted = false;
+  for (int i = 0; i < kAtOnce; ++i) {
+    sockaddr_storage from{};
+    socklen_t size = sizeof from;
+    Socket client(accept4(port.socket.fd(), reinterpret_cast<sockaddr*>(&from), &size,
+                          SOCK_NONBLOCK | SOCK_CLOEXEC));
+    if (client.fd() < 0) {
+      const int error = errno;
+      if (error == EAGAIN || error == EWOULDBLOCK) return;
+      if (error == EINTR || error == ECONNABORTED) continue;
+      // Who is not taken waits in the kernel's queue, and would wake this thread without end.
+      PHAROS_LOG(kWarn, "grpc", "Cannot accept gRPC connections for the moment: %s",
+                 std::generic_category().message(error));
+      for (const auto& each : ports_) uv_poll_stop(&each->readable);
+      retry_->Once(kRetry, [this] { Watch(); });
+      return;
+    }
+    const IpAddress address = SocketAddress::FromSockaddr(from).ip;
+    if (options_.admits && !options_.admits(address)) {
+      ++refused_;
+      PHAROS_LOG(kWarn, "grpc",
+                 "Refused a connection from %s: no member of the gossip pool has this address. Set "
+                 "verify_incoming to authenticate by certificate instead",
+                 address.ToString());
+      continue;
+    }
+    if (!Admit(client, address, recounted)) {
+      ++refused_;
+      continue;
+    }
+    ++accepted_;
+    SetTcpOptions(client.fd(), options_.silence_max);
+    if (port.plain == nullptr) {
+      HandOn(port, std::move(client), true);
+    } else {
+      first_octet_->Await(std::move(client), [this, &port](Socket spoken, bool tls) {
+        HandOn(port, std::move(spoken), tls);
+      });
+    }
+  }
+}
+
+void GrpcPorts::HandOn(const Port& port, Socket client, bool tls) {
+  handshakes_->Add(std::move(client), [&port, tls](Socket started) {
+    Acceptor::NewConnectionParameters taken;
+    taken.listener_fd = port.socket.fd();
+    taken.fd = started.Release();
+    (tls ? port.acceptor : port.plain)->HandleNewConnection(&taken);
+  });
+  // After all that the kernel has accepted, so that the newest is known.
+  if (handshakes_->waiting() == 1) {
+    handshake_timer_->Once(absl::ZeroDuration(), [this] { StartHandshakes(); });
+  }
+}
+
+void GrpcPorts::StartHandshakes() {
+  handshakes_->Advance(NowMs());
+  if (options_.waiting != nullptr) *options_.waiting = handshakes_->waiting();
+  if (handshakes_->waiting() == 0) return;
+  handshake_timer_->Once(kHandshakePoll, [this] { StartHandshakes(); });
+}
+
+bool GrpcPorts::Admit(const Socket& client, const IpAddress& address, bool& recounted) {
+  const MutexLock lock(mutex_);
+  if (!connections_.ok()) return true;
+  OpenConnections& open = *connections_;
+  const size_t per_client_max = options_.connections_per_client_max;
+  const auto is_full = [&] { return open.count() >= options_.connections_max; };
+  const auto has_too_many = [&] {
+    return per_client_max > 0 && open.count(address) >= per_client_max;
+  };
+  if ((is_full() || has_too_many()) && !std::exchange(recounted, true)) open.RemoveClosed();
+  if (is_full()) {
+    PHAROS_LOG(kWarn, "grpc",
+               "Refused a gRPC client: %d are connected, and the remaining file descriptors "
+               "are reserved for DNS (LimitNOFILE)",
+               options_.connections_max);
+    return false;
+  }
+  if (has_too_many()) {
+    PHAROS_LOG(kWarn, "grpc",
+               "Refused a connection from %s: it already has %d connections "
+               "(limits.rpc_max_conns_per_client)",
+               address.ToString(), per_client_max);
+    return false;
+  }
+  if (open.Add(client, address)) return true;
+  PHAROS_LOG(kWarn, "grpc", "Refused a gRPC client: epoll_ctl: %s",
+             std::generic_category().message(errno));
+  return false;
+}
+
+GrpcPorts::Counts GrpcPorts::counts() const {
+  Counts counts{.accepted = accepted_, .refused = refused_, .open = std::nullopt};
+  const MutexLock lock(mutex_);
+  if (connections_.ok()) {
+    connections_->RemoveClosed();
+    counts.open = connections_->count();
+  }
+  return counts;
+}
+
+}  // namespace pharos::net

@@ -1,0 +1,89 @@
+// Where a gRPC server takes its clients. gRPC's own listening sockets stop for good once the
+// process has had no file descriptor left; these wait until there is one. Clients have a bound, so
+// that the rest of the process keeps some.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "base/ip_address.h"
+#include "base/loop.h"
+#include "base/mutex.h"
+#include "base/socket.h"
+#include "net/grpc/open_connections.h"
+
+namespace grpc {
+class ServerBuilder;
+class ServerCredentials;
+}  // namespace grpc
+
+namespace pharos::net {
+
+class FirstOctet;
+class HandshakeQueue;
+
+class GrpcPorts {
+ public:
+  struct Options {
+    std::string thread;          // Its name, at most 15 octets.
+    size_t connections_max = 0;  // Open at once, of all ports together; who comes then is refused.
+    // What was sent to a client and is not acknowledged for so long ends its connection
+    // (TCP_USER_TIMEOUT).
+    absl::Duration silence_max;
+    // Whether somebody at the address may connect; null: everybody may. On the thread.
+    std::function<bool(const IpAddress&)> admits = nullptr;
+    size_t connections_per_client_max = 0;  // Of one address; 0: no limit.
+    // Null, or set to the number of connections that wait for their handshake.
+    std::atomic<uint64_t>* waiting = nullptr;
+  };
+  struct Counts {
+    uint64_t accepted = 0, refused = 0;
+    std::optional<uint64_t> open;  // Nullopt: they cannot be counted here.
+  };
+
+  explicit GrpcPorts(Options options);
+  // Takes no more clients, and must end before the server that they are handed to.
+  ~GrpcPorts();
+  GrpcPorts(const GrpcPorts&) = delete;
+  GrpcPorts& operator=(const GrpcPorts&) = delete;
+
+  // Has the server that `builder` makes serve the clients of a bound socket. Before Start.
+  // `or_plain`: the credentials are those of TLS, and who begins without it is served as well.
+  absl::Status Add(Socket bound, const std::shared_ptr<grpc::ServerCredentials>& credentials,
+                   grpc::ServerBuilder& builder, bool or_plain = false);
+  // Once the server is built.
+  void Start();
+
+  // From any thread.
+  Counts counts() const;
+
+ private:
+  struct Port;
+
+  void Watch();
+  void Accept(Port& port);
+  void HandOn(const Port& port, Socket client, bool tls);
+  void StartHandshakes();
+  // Counts the connection, or logs which limit refuses it. `recounted` spares a burst of refused
+  // clients all but one recount.
+  bool Admit(const Socket& client, const IpAddress& address, bool& recounted);
+
+  const Options options_;
+  std::vector<std::unique_ptr<Port>> ports_;
+  std::unique_ptr<LoopTimer> retry_, handshake_timer_;
+  std::unique_ptr<HandshakeQueue> handshakes_;
+  std::unique_ptr<FirstOctet> first_octet_;
+  std::atomic<uint64_t> accepted_{0}, refused_{0};
+  mutable Mutex mutex_;
+  mutable absl::StatusOr<OpenConnections> connections_ ABSL_GUARDED_BY(mutex_);
+  Loop loop_;
+};
+
+}  // namespace pharos::net

@@ -1,0 +1,54 @@
+#include "net/http/http_client.h"
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "net/http/http_exchange.h"
+#include "net/http/url.h"
+#include "net/tls/tls_client.h"
+
+namespace pharos::net {
+namespace {
+
+constexpr int kPollMs = 100;
+
+// nullopt if it was canceled.
+std::optional<CURLcode> PerformUntil(CURLM* multi, CURL* handle,
+                                     const std::function<bool()>& is_cancelled) {
+  curl_multi_add_handle(multi, handle);
+  int running = 0, queued = 0;
+  while (curl_multi_perform(multi, &running) == CURLM_OK && running > 0 &&
+         (is_cancelled == nullptr || !is_cancelled())) {
+    curl_multi_poll(multi, nullptr, 0, kPollMs, nullptr);
+  }
+  const CURLMsg* const done = curl_multi_info_read(multi, &queued);
+  const std::optional<CURLcode> code =
+      done == nullptr ? std::nullopt : std::optional(done->data.result);
+  curl_multi_remove_handle(multi, handle);
+  return code;
+}
+
+}  // namespace
+
+absl::StatusOr<HttpReply> SendHttp(const HttpRequest& request, const TlsSettings& tls,
+                                   const std::function<bool()>& is_cancelled) {
+  const std::unique_ptr<CURLM, decltype(&curl_multi_cleanup)> multi(NewCurlMulti(),
+                                                                    &curl_multi_cleanup);
+  TlsClient client(tls);
+  HttpExchange exchange(request, client);
+  std::optional<absl::StatusOr<HttpReply>> result;
+  while (!result) {
+    const std::optional<CURLcode> code = PerformUntil(multi.get(), exchange.handle(), is_cancelled);
+    if (!code)
+      return absl::CancelledError(DescribeFailure(request.method, request.url, "canceled"));
+    result = exchange.Finish(*code);
+  }
+  if (result->ok() && (*result)->cut.empty()) return *std::move(result);
+  const std::string reason =
+      result->ok() ? (*result)->cut : std::string(result->status().message());
+  return absl::UnavailableError(DescribeFailure(request.method, request.url, reason));
+}
+
+}  // namespace pharos::net

@@ -1,0 +1,45 @@
+// TLS of the server's side (RFC 8446, RFC 5246) by OpenSSL, over octets instead of sockets.
+#pragma once
+
+#include <openssl/ssl.h>
+
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "net/tls/tls_context.h"
+
+namespace pharos::http {
+
+// One connection. One thread.
+class TlsStream {
+ public:
+  explicit TlsStream(const TlsContext& context);
+
+  // Takes octets from the client and appends what they say to `plain`. What has to be sent for it
+  // is in TakeOutput. False when the connection has failed or the client has ended it; send what
+  // there is, and close.
+  bool Receive(std::string_view octets, std::string& plain);
+  // Encrypts; only after the handshake.
+  void Send(std::string_view plain);
+  // Says that nothing more will be sent (close_notify).
+  void Shutdown();
+  // What to send, which is then taken out.
+  std::string TakeOutput();
+
+  // After the handshake: why the client's certificate is not good; empty if it is, or if none was
+  // asked for. The handshake itself succeeds without one, so that the client can be told in words
+  // that it understands; whoever uses the stream refuses its requests.
+  std::string ClientProblem() const;
+
+  bool handshake_done() const { return SSL_is_init_finished(ssl_.get()) == 1; }
+
+ private:
+  struct Free {
+    void operator()(SSL* ssl) const { SSL_free(ssl); }
+  };
+  TlsContext context_;
+  std::unique_ptr<SSL, Free> ssl_;
+};
+
+}  // namespace pharos::http
