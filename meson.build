@@ -103,6 +103,7 @@ if cpp.get_id() == 'gcc'
   json = declare_dependency(dependencies: json, compile_args: '-Wno-shadow')
 endif
 ldns = dependency('ldns', version: '>= 1.8', include_type: 'system')
+libnl = dependency('libnl-3.0', version: '>= 3.7', include_type: 'system')
 # Debian 12 has the archive under another name.
 libuv = dependency(one_file ? ['libuv-static', 'libuv'] : 'libuv', version: '>= 1.44', include_type: 'system')
 openssl = dependency('openssl', version: '>= 3.0', include_type: 'system')

@@ -45,11 +45,6 @@ void AccessControl::SetOwnToken(OwnToken which, std::string secret) {
   ++own_tokens_version_;
 }
 
-std::string AccessControl::own_token_alone(OwnToken which) const {
-  const MutexLock lock(mutex_);
-  return own_tokens_[static_cast<size_t>(which)];
-}
-
 std::string AccessControl::own_token(OwnToken which) const {
   const MutexLock lock(mutex_);
   const std::string& own = own_tokens_[static_cast<size_t>(which)];

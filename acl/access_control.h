@@ -74,10 +74,6 @@ class AccessControl {
   void SetOwnToken(OwnToken which, std::string secret);
   // What stands in for one that is not set is given in its place.
   std::string own_token(OwnToken which) const;
-  // Without that: empty where it is not set itself.
-  std::string own_token_alone(OwnToken which) const;
-  // Grows whenever one of them changes.
-  uint64_t own_tokens_version() const { return own_tokens_version_; }
 
   // What the holder of `secret` may do (of an empty one: anybody). PermissionDenied ("ACL not
   // found") for a token that does not exist, or no longer: whoever has an old one is told. Under a

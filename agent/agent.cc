@@ -24,7 +24,6 @@
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "base/trouble.h"
-#include "config/build_acl.h"
 #include "http/routes/routes.h"
 #include "registry/records.h"
 #include "rpc/tls_failures.h"
@@ -68,30 +67,10 @@ absl::StatusOr<std::unique_ptr<Agent>> Agent::Start(LoadedConfig loaded, HandedS
   return agent;
 }
 
-// Any part may be missing, as the start can fail at each step.
+// Work in these mailboxes may use any part, so they close before `stops_` stops the first.
 Agent::~Agent() {
   if (to_checks_ != nullptr) to_checks_->Close();
   if (to_gossip_ != nullptr) to_gossip_->Close();
-  // Timers and listeners on other parts' threads end while those still run.
-  watches_.reset();
-  certificates_.reset();
-  counted_.End();
-  if (grpc_ != nullptr) grpc_->Stop();
-  if (http_ != nullptr) http_->Stop();
-  answering_.End();
-  verifiers_.Stop();
-  ticking_.End();
-  pushing_.End();
-  dns_.Stop();
-  listen_addresses_.End();
-  network_.Stop();
-  if (visible_ != nullptr) visible_->Stop();
-  duties_.End();
-  if (gossip_ != nullptr) gossip_->Stop();
-  acl_replication_.reset();
-  if (local_ != nullptr) local_->Stop();
-  if (web_ != nullptr) web_->Stop();
-  if (role_ != nullptr) role_->Stop();
 }
 
 absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
@@ -105,34 +84,40 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   access_ = std::make_unique<acl::AccessControl>(std::move(access));
   TakeOwnTokens(config, *access_);
   ASSIGN_OR_RETURN(role_, Role::Start(config, node_id_, clock_, *access_));
+  stops_.AddStopOf(*role_);
   cluster::CatalogAccess& catalog = role_->catalog();
   const bool goes_on = sockets != nullptr && !sockets->empty();
   ASSIGN_OR_RETURN(local_,
                    LocalAgent::Start(config, node_id_, catalog, clock_, access_.get(), goes_on));
+  stops_.AddStopOf(*local_);
   to_checks_ = std::make_shared<LoopMailbox>(local_->loop());
   if (!AclDatacenter().empty() && role_->replica() == nullptr) {
     acl_replication_ = std::make_unique<AclReplication>(
         local_->loop(), catalog, role_->remote(), *access_, clock_,
         AclReplication::Options{.primary = AclDatacenter(),
-                                .tokens_stay = ReadTokensStay(loaded_.settings)});
+                                .tokens_stay = config.acl.replicate_tokens});
+    stops_.AddResetOf(acl_replication_);
   }
   metrics_ = std::make_unique<Metrics>(catalog, *local_, clock_, MakeTelemetryOptions(config));
   if (access_->may_be_enabled()) {
     visible_ = std::make_unique<VisibleCatalog>(catalog, whole_catalog(), *access_, clock_,
                                                 role_->is_on_demand());
+    stops_.AddStopOf(*visible_);
     local_->AcknowledgeVia(visible_->mailbox());
   }
   web_ = std::make_unique<WebInterface>(
-      config, ReadUiSettings(loaded_.settings),
-      WebInterface::Parts{.catalog = catalog,
-                          .clock = clock_,
-                          .access = *access_,
-                          .dns_cache = dns_.cache(),
-                          .metrics = *metrics_,
-                          .answer_config = [this] { return dns_.answer_config(); }});
+      config, WebInterface::Parts{.catalog = catalog,
+                                  .clock = clock_,
+                                  .access = *access_,
+                                  .dns_cache = dns_.cache(),
+                                  .metrics = *metrics_,
+                                  .answer_config = [this] { return dns_.answer_config(); }});
+  stops_.AddStopOf(*web_);
   RETURN_IF_ERROR(StartGossip());
-  duties_ = role_->Begin(config, *local_, gossip_.get());
+  stops_.Add(role_->Begin(config, *local_, gossip_.get()));
   RETURN_IF_ERROR(CheckListenersHaveAnAddress(config));
+  stops_.AddStopOf(network_);
+  stops_.AddStopOf(dns_);
   // Scripts wait for DNS or for HTTP, and then use the other. So the DNS ports open first, and the
   // queries that arrive there are answered last.
   RETURN_IF_ERROR(dns_.Open(loaded_, {.catalog = catalog,
@@ -163,19 +148,21 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
       .parts = &role_->remote().counters(),
       .logins = role_->replica() == nullptr ? &verifiers_.counters() : nullptr};
   if (gossip_ != nullptr) sources.pools = [this] { return gossip_->figures(); };
-  counted_ = metrics_->ReadFrom(std::move(sources));
-  pushing_ = metrics_->PushTo(config.telemetry.statsd);
-  ticking_ = local_->Every(Metrics::kInterval, [this] {
+  stops_.Add(metrics_->ReadFrom(std::move(sources)));
+  stops_.Add(metrics_->PushTo(config.telemetry.statsd));
+  stops_.Add(local_->Every(Metrics::kInterval, [this] {
     metrics_->Tick();
     web_->Tick();
     WatchStanding();
     if (role_->replica() == nullptr) ReportServerName(role_->tls());
     access_->SetDown((role_->replica() != nullptr && !role_->catalog().has_leader()) ||
                      (acl_replication_ != nullptr && acl_replication_->IsPrimaryLost()));
-  });
+  }));
   certificates_ = std::make_unique<CertificateWatch>(local_->loop(), CertificatesOf(config));
+  stops_.AddResetOf(certificates_);
   if (http_ != nullptr) {
     watches_ = std::make_unique<Watches>(local_->loop(), *http_);
+    stops_.AddResetOf(watches_);
     watches_->Set(config.watches);
   } else if (!config.watches.empty()) {
     PHAROS_LOG(kWarn, "agent", "Watches are disabled: they require the HTTP API, which is off");
@@ -199,7 +186,7 @@ void Agent::WatchListenAddresses() {
                   absent.empty() ? absl::OkStatus() : absl::UnavailableError(absent),
                   LogLevel::kWarn);
   };
-  listen_addresses_ = network_.OnChange(report);
+  stops_.Add(network_.OnChange(report));
   network_.loop().PostAndWait(report);
 }
 
@@ -237,7 +224,9 @@ absl::Status Agent::StartGossip() {
     kill(getpid(), SIGTERM);
   };
   ASSIGN_OR_RETURN(gossip_, Pools::Start(loaded_.config, node_id_, events));
-  if (gossip_ != nullptr) to_gossip_ = std::make_shared<LoopMailbox>(gossip_->lan()->loop());
+  if (gossip_ == nullptr) return absl::OkStatus();
+  stops_.AddStopOf(*gossip_);
+  to_gossip_ = std::make_shared<LoopMailbox>(gossip_->lan()->loop());
   return absl::OkStatus();
 }
 
@@ -347,6 +336,7 @@ void Agent::AddCatalogRoutes(http::Api& api) const {
   AddAclRoutes(api, *api_);
   AddAuthorizeRoute(api);
   AddEventRoutes(api, *api_);
+  AddCoordinateRoutes(api, *api_);
   AddTargetRoutes(api);
   web_->AddCatalogRoutes(api);
   AddDatacenterRoutes(api);
@@ -405,7 +395,8 @@ absl::Status Agent::StartHttp() {
       .reload = [this](auto done) { RequestReload(std::move(done)); },
       .restart = [this](auto done) { RequestRestart(std::move(done)); },
       .leave = [this](auto done) { RequestLeave(std::move(done)); }});
-  answering_ = role_->Answer(context, [this](http::Api& api) { AddCatalogRoutes(api); });
+  stops_.AddStopOf(verifiers_);
+  stops_.Add(role_->Answer(context, [this](http::Api& api) { AddCatalogRoutes(api); }));
   http::ServerOptions options = MakeHttpOptions(config);
   options.changing_headers = MakeResponseHeaders(config, *access_);
   if (options.listen.empty()) return absl::OkStatus();
@@ -414,6 +405,7 @@ absl::Status Agent::StartHttp() {
                      AddRoutes(*api);
                      return api;
                    }));
+  stops_.AddStopOf(*http_);
   return absl::OkStatus();
 }
 
@@ -436,6 +428,7 @@ absl::Status Agent::StartGrpc() {
   };
   ASSIGN_OR_RETURN(grpc_, rpc::Server::Start(options, role_->catalog(), *registrar_,
                                              std::move(admin), access_.get()));
+  stops_.AddStopOf(*grpc_);
   return absl::OkStatus();
 }
 

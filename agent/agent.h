@@ -145,26 +145,22 @@ class Agent {
   // For work of the agent and its routes on the threads `checks` and `gossip`.
   std::shared_ptr<LoopMailbox> to_checks_, to_gossip_;
 
-  // Each member below uses some above it, and is stopped before them.
   std::unique_ptr<Role> role_;
   std::unique_ptr<WebInterface> web_;
   std::unique_ptr<LocalAgent> local_;
   // Of a server whose tokens, policies and roles are another datacenter's.
   std::unique_ptr<AclReplication> acl_replication_;
   std::unique_ptr<Pools> gossip_;            // Null: no pool.
-  Subscription duties_;                      // Of the role.
   std::unique_ptr<VisibleCatalog> visible_;  // Null: everybody may ask for everything.
   NetworkWatch network_;
-  Subscription listen_addresses_;
   DnsListener dns_;
-  Subscription ticking_, pushing_;
-  Subscription answering_;  // Other agents.
   std::unique_ptr<http::Server> http_;
   std::unique_ptr<GrpcRegistrar> registrar_;
   std::unique_ptr<rpc::Server> grpc_;
-  Subscription counted_;
   std::unique_ptr<CertificateWatch> certificates_;
   std::unique_ptr<Watches> watches_;
+  // Each part is added when it starts. This must stay the last member.
+  StopList stops_;
 };
 
 }  // namespace pharos::agent

@@ -12,6 +12,7 @@
 #include "base/file.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "base/text.h"
 #include "base/trouble.h"
 
 namespace pharos::agent {
@@ -20,17 +21,6 @@ namespace {
 constexpr size_t kNodeIdFileBytesMax = 256;
 constexpr size_t kServerFileOctetsMax = 64 << 10;
 constexpr char kNotKept[] = "Cannot save the node ID";
-
-bool IsUuid(std::string_view text) {
-  if (text.size() != 36) return false;
-  for (size_t i = 0; i < text.size(); ++i) {
-    const bool dash = i == 8 || i == 13 || i == 18 || i == 23;
-    const bool good =
-        dash ? text[i] == '-' : absl::ascii_isxdigit(static_cast<unsigned char>(text[i]));
-    if (!good) return false;
-  }
-  return true;
-}
 
 // The same at every start on this machine, for a disk that keeps none. UUIDs of version 8 are made
 // as one likes (RFC 9562).

@@ -17,9 +17,9 @@ using Shared = std::shared_ptr<http::Exchange>;
 
 }  // namespace
 
-WebInterface::WebInterface(const Config& config, UiSettings settings, Parts parts)
+WebInterface::WebInterface(const Config& config, Parts parts)
     : config_(config),
-      settings_(std::move(settings)),
+      settings_(config.ui),
       parts_(std::move(parts)),
       history_(parts_.catalog, parts_.clock),
       sources_{.history = history_,
@@ -87,8 +87,7 @@ std::string WebInterface::NamesJson(bool failures, JsonWriter json) {
   const double rate = parts_.metrics.query_rate();
   json.BeginObject();
   json.BoolField("Counted", settings_.count_names);
-  json.Key("Rows");
-  json.BeginArray();
+  json.BeginArray("Rows");
   for (const AskedNames::Row& row : names_.Most(failures)) {
     json.BeginObject();
     json.Field("Name", row.name.ToText());

@@ -17,7 +17,6 @@
 #include "base/mutex.h"
 #include "cluster/catalog/catalog_access.h"
 #include "config/config.h"
-#include "config/ui_settings.h"
 #include "http/ui/pages.h"
 #include "http/ui/routes.h"
 
@@ -35,7 +34,7 @@ class WebInterface {
     std::function<std::shared_ptr<const dns::AnswerConfig>()> answer_config;
   };
   // What is borrowed outlives this.
-  WebInterface(const Config& config, UiSettings settings, Parts parts);
+  WebInterface(const Config& config, Parts parts);
 
   // For a DNS thread that is about to start; null: names are not to be counted.
   std::shared_ptr<dns::NameSample> AddDnsThread();

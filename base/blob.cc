@@ -36,6 +36,15 @@ bool HasDiskSpace(int file, uint64_t bytes) {
 
 }  // namespace
 
+absl::StatusOr<std::string> ReadAll(const ByteSource& source) {
+  std::string bytes;
+  RETURN_IF_ERROR(source([&bytes](std::string_view piece) {
+    bytes += piece;
+    return absl::OkStatus();
+  }));
+  return bytes;
+}
+
 ByteSource SourceOf(std::string_view bytes) {
   return [bytes](const ByteSink& sink) { return sink(bytes); };
 }

@@ -19,6 +19,7 @@ using ByteSink = std::function<absl::Status(std::string_view)>;
 using ByteSource = std::function<absl::Status(const ByteSink&)>;
 // Borrows the bytes.
 ByteSource SourceOf(std::string_view bytes);
+absl::StatusOr<std::string> ReadAll(const ByteSource& source);
 
 // Any thread may read it once it is written. Errors are those of base/file.h.
 class Blob {

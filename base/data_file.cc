@@ -1,7 +1,6 @@
 #include "base/data_file.h"
 
 #include <unistd.h>
-#include <zlib.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -13,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/crc32.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -24,8 +24,7 @@ constexpr char kCopiesFolder[] = "/copies";
 constexpr size_t kChecksumLineBytes = sizeof "crc32 01234567\n" - 1;
 
 std::string ChecksumLine(std::string_view content) {
-  return absl::StrFormat(
-      "crc32 %08x\n", crc32_z(0, reinterpret_cast<const Bytef*>(content.data()), content.size()));
+  return absl::StrFormat("crc32 %08x\n", Crc32(content));
 }
 
 // A copy is the checksum line twice, then the content. The repetition tells a damaged checksum from

@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <filesystem>
 #include <system_error>
 
@@ -119,6 +118,11 @@ absl::Status CreateDirectories(const std::string& path) {
   umask(before);
   if (error) return FileError("create the directory", path, error.value());
   return absl::OkStatus();
+}
+
+bool Exists(const std::string& path) {
+  std::error_code ignored;
+  return std::filesystem::exists(path, ignored);
 }
 
 }  // namespace pharos

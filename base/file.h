@@ -41,4 +41,7 @@ absl::Status FileError(std::string_view doing, const std::string& path, int erro
 // Creates `path` and its missing parents (0700).
 absl::Status CreateDirectories(const std::string& path);
 
+// False also if the path cannot be examined.
+bool Exists(const std::string& path);
+
 }  // namespace pharos

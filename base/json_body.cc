@@ -18,15 +18,6 @@ absl::Status DecodeFailed(std::string_view what) {
   return absl::InvalidArgumentError(absl::StrFormat("Request decode failed: %s", what));
 }
 
-// A member's name without what its spelling may differ in.
-std::string Fold(std::string_view name) {
-  std::string folded;
-  for (const char c : name) {
-    if (c != '_') folded += absl::ascii_tolower(static_cast<unsigned char>(c));
-  }
-  return folded;
-}
-
 std::string_view GoTypeOf(const json& value) {
   if (value.is_string()) return "string";
   if (value.is_number()) return "number";
@@ -36,6 +27,14 @@ std::string_view GoTypeOf(const json& value) {
 }
 
 }  // namespace
+
+std::string FoldFieldName(std::string_view name) {
+  std::string folded;
+  for (const char c : name) {
+    if (c != '_') folded += absl::ascii_tolower(static_cast<unsigned char>(c));
+  }
+  return folded;
+}
 
 absl::StatusOr<json> ParseJsonBody(std::string_view body) {
   if (std::all_of(body.begin(), body.end(),
@@ -67,7 +66,7 @@ ObjectReader::ObjectReader(const json& value, std::string path) : path_(std::mov
   if (value.is_object()) {
     members_.reserve(value.size());
     for (const auto& [name, member] : value.items()) {
-      members_.push_back({.name = name, .folded = Fold(name), .value = &member});
+      members_.push_back({.name = name, .folded = FoldFieldName(name), .value = &member});
     }
   } else if (!value.is_null()) {
     Fail(DecodeFailed(absl::StrFormat("json: cannot unmarshal %s into Go value of type %s",
@@ -77,7 +76,7 @@ ObjectReader::ObjectReader(const json& value, std::string path) : path_(std::mov
 
 const json* ObjectReader::Take(std::string_view name) {
   if (members_.empty() || !error_.ok()) return nullptr;
-  const std::string folded = Fold(name);
+  const std::string folded = FoldFieldName(name);
   const json* first = nullptr;
   for (Member& member : members_) {
     if (member.folded != folded) continue;

@@ -21,6 +21,9 @@ namespace pharos {
 // Values nested deeper than this are refused.
 inline constexpr int kJsonDepthMax = 32;
 
+// A field's name without what its spelling may differ in: letter case and underscores.
+std::string FoldFieldName(std::string_view name);
+
 // The JSON value that a body is. InvalidArgument `Request decode failed: ...` for what is no JSON,
 // no UTF-8, or nested too deep.
 absl::StatusOr<nlohmann::json> ParseJsonBody(std::string_view body);

@@ -39,6 +39,20 @@ class JsonWriter {
   void BoolField(std::string_view name, bool value) { Key(name), Bool(value); }
   void RawField(std::string_view name, std::string_view json) { Key(name), Raw(json); }
 
+  void BeginObject(std::string_view name) { Key(name), BeginObject(); }
+  void BeginArray(std::string_view name) { Key(name), BeginArray(); }
+  // An array of strings, and an object whose members are strings.
+  void StringsField(std::string_view name, const auto& strings) {
+    BeginArray(name);
+    for (const auto& each : strings) String(each);
+    EndArray();
+  }
+  void PairsField(std::string_view name, const auto& pairs) {
+    BeginObject(name);
+    for (const auto& [key, value] : pairs) Field(key, value);
+    EndObject();
+  }
+
   // The text written, which is then taken out; indented text ends in a newline.
   std::string Take();
 

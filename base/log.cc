@@ -90,14 +90,14 @@ class LogFileSink : public spdlog::sinks::base_sink<std::mutex> {
   explicit LogFileSink(std::unique_ptr<LogFile> file) : file_(std::move(file)) {}
   absl::Status Reopen() {
     const std::scoped_lock lock(mutex_);
-    return file_->Reopen(WallTime::Now());
+    return file_->Reopen();
   }
 
  protected:
   void sink_it_(const spdlog::details::log_msg& message) override {
     spdlog::memory_buf_t line;
     formatter_->format(message, line);
-    file_->Write({line.data(), line.size()}, absl::FromChrono(message.time));
+    file_->Write({line.data(), line.size()});
   }
   void flush_() override {}  // Every line is.
 
@@ -199,7 +199,8 @@ absl::Status SetUpLog(const LogOptions& options) {
   if (options.file.path.empty()) {
     sinks.push_back(std::make_shared<StandardOutputSink>());
   } else {
-    absl::StatusOr<std::unique_ptr<LogFile>> file = LogFile::Open(options.file, WallTime::Now());
+    static const Clock& clock = *new RealClock;  // The log outlives static objects.
+    absl::StatusOr<std::unique_ptr<LogFile>> file = LogFile::Open(options.file, clock);
     RETURN_IF_ERROR(file.status());
     sinks.push_back(std::make_shared<LogFileSink>(*std::move(file)));
   }

@@ -4,7 +4,6 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
-#include <utility>
 #include <vector>
 
 #include "absl/strings/str_format.h"
@@ -41,15 +40,15 @@ bool IsPutAside(const std::string& name, const NameParts& parts) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<LogFile>> LogFile::Open(const LogFileOptions& options,
-                                                       absl::Time now) {
-  std::unique_ptr<LogFile> file(new LogFile(options));
+                                                       const Clock& clock) {
+  std::unique_ptr<LogFile> file(new LogFile(options, clock));
   std::string& path = file->options_.path;
   if (path.ends_with('/')) path += kFileName;
-  RETURN_IF_ERROR(file->OpenFile(now));
+  RETURN_IF_ERROR(file->OpenFile());
   return file;
 }
 
-absl::Status LogFile::OpenFile(absl::Time now) {
+absl::Status LogFile::OpenFile() {
   FILE* const opened = std::fopen(options_.path.c_str(), "ae");
   if (opened == nullptr) {
     const bool disk = errno == ENOSPC || errno == EDQUOT || errno == EROFS || errno == EIO;
@@ -61,40 +60,40 @@ absl::Status LogFile::OpenFile(absl::Time now) {
   std::error_code unknown;
   const auto octets = fs::file_size(options_.path, unknown);
   octets_ = unknown ? 0 : static_cast<int64_t>(octets);
-  begun_ = now;
+  begun_ = clock_.Monotonic();
   return absl::OkStatus();
 }
 
-absl::Status LogFile::Reopen(absl::Time now) {
-  const absl::Time begun = begun_;
-  RETURN_IF_ERROR(OpenFile(now));
+absl::Status LogFile::Reopen() {
+  const MonotonicTime begun = begun_;
+  RETURN_IF_ERROR(OpenFile());
   if (octets_ > 0) begun_ = begun;  // Reloads must not put off the rotation by age.
   return absl::OkStatus();
 }
 
-void LogFile::Write(std::string_view line, absl::Time now) {
+void LogFile::Write(std::string_view line) {
   const bool large = options_.octets_max > 0 && octets_ > 0 &&
                      octets_ + static_cast<int64_t>(line.size()) > options_.octets_max;
-  if (large || now - begun_ >= options_.age_max) Rotate(now);
+  if (large || clock_.Monotonic() - begun_ >= options_.age_max) Rotate();
   octets_ += static_cast<int64_t>(std::fwrite(line.data(), 1, line.size(), file_.get()));
   std::fflush(file_.get());
 }
 
-void LogFile::Rotate(absl::Time now) {
+void LogFile::Rotate() {
   const fs::path path = options_.path;
   std::error_code failed;
   if (octets_ > 0) {
     const NameParts parts = PartsOf(path);
     const fs::path aside =
         path.parent_path() /
-        absl::StrFormat("%s%d%s", parts.before, absl::ToUnixNanos(now), parts.behind);
+        absl::StrFormat("%s%d%s", parts.before, absl::ToUnixNanos(clock_.Now()), parts.behind);
     fs::rename(path, aside, failed);
     if (!failed) RemoveOld();
   }
   // Where it could not be put aside it is written on, and tried again after as long.
-  if (!OpenFile(now).ok()) {
+  if (!OpenFile().ok()) {
     octets_ = 0;
-    begun_ = now;
+    begun_ = clock_.Monotonic();
   }
 }
 

@@ -10,6 +10,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "base/clock.h"
+#include "base/owned.h"
 
 namespace pharos {
 
@@ -27,26 +29,24 @@ class LogFile {
  public:
   // Appends to what is there. The error says which file cannot be opened, and why.
   static absl::StatusOr<std::unique_ptr<LogFile>> Open(const LogFileOptions& options,
-                                                       absl::Time now);
+                                                       const Clock& clock);
   // For after another program has renamed the file. On an error it keeps the one that it has.
-  absl::Status Reopen(absl::Time now);
+  absl::Status Reopen();
   // What cannot be written is lost: there is no other place to say so.
-  void Write(std::string_view line, absl::Time now);
+  void Write(std::string_view line);
 
  private:
-  struct Close {
-    void operator()(FILE* file) const { std::fclose(file); }
-  };
-
-  explicit LogFile(LogFileOptions options) : options_(std::move(options)) {}
-  absl::Status OpenFile(absl::Time now);
-  void Rotate(absl::Time now);
+  LogFile(LogFileOptions options, const Clock& clock)
+      : options_(std::move(options)), clock_(clock) {}
+  absl::Status OpenFile();
+  void Rotate();
   void RemoveOld() const;
 
   LogFileOptions options_;
-  std::unique_ptr<FILE, Close> file_;
+  const Clock& clock_;
+  OwnedPtr<FILE, fclose> file_;
   int64_t octets_ = 0;
-  absl::Time begun_;
+  MonotonicTime begun_;
 };
 
 }  // namespace pharos

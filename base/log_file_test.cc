@@ -22,13 +22,13 @@ class LogFileTest : public testing::Test {
   ~LogFileTest() override { fs::remove_all(folder_); }
 
   void Open() {
-    auto file = LogFile::Open(options_, now_);
+    auto file = LogFile::Open(options_, clock_);
     ASSERT_TRUE(file.ok()) << file.status();
     file_ = *std::move(file);
   }
   void Write(const std::string& line) {
-    file_->Write(line, now_);
-    now_ += absl::Seconds(1);
+    file_->Write(line);
+    clock_.Advance(absl::Seconds(1));
   }
   std::map<std::string, std::string> Files() const {
     std::map<std::string, std::string> files;
@@ -42,7 +42,7 @@ class LogFileTest : public testing::Test {
   using FilesAre = std::map<std::string, std::string>;
   fs::path folder_;
   LogFileOptions options_;
-  absl::Time now_ = absl::FromUnixSeconds(1000000000);
+  ManualClock clock_{absl::FromUnixSeconds(1000000000)};
   std::unique_ptr<LogFile> file_;
 };
 
@@ -60,7 +60,7 @@ TEST_F(LogFileTest, BeginsAnewBeforeItIsTooLarge) {
   for (const char* line : {"one\n", "two\n", "three\n"}) Write(line);
   EXPECT_EQ(Files(),
             (FilesAre{{"agent.log", "three\n"}, {"agent-1000000002000000000.log", "one\ntwo\n"}}));
-  now_ = absl::FromUnixSeconds(1000000010);
+  clock_.Advance(absl::FromUnixSeconds(1000000010) - clock_.Now().date());
   Open();
   Write("4\n");
   Write("a line that is longer than a file may be\n");
@@ -73,7 +73,7 @@ TEST_F(LogFileTest, BeginsAnewWhenItIsOld) {
   options_.age_max = absl::Hours(24);
   Open();
   Write("one\n");
-  now_ += absl::Hours(24);
+  clock_.Advance(absl::Hours(24));
   Write("two\n");
   EXPECT_EQ(Files(),
             (FilesAre{{"agent.log", "two\n"}, {"agent-1000086401000000000.log", "one\n"}}));
@@ -104,9 +104,18 @@ TEST_F(LogFileTest, NamesAFileInAFolder) {
 
 TEST_F(LogFileTest, SaysWhichFileCannotBeOpened) {
   options_.path = (folder_ / "missing" / "agent.log").string();
-  const auto file = LogFile::Open(options_, now_);
+  const auto file = LogFile::Open(options_, clock_);
   EXPECT_EQ(file.status().message(),
             "log_file \"" + options_.path + "\" cannot be opened: No such file or directory");
+}
+
+TEST_F(LogFileTest, AStepOfTheWallClockDoesNotRotateIt) {
+  options_.age_max = absl::Hours(24);
+  Open();
+  Write("one\n");
+  clock_.StepWallClock(absl::Hours(48));
+  Write("two\n");
+  EXPECT_EQ(Files(), (FilesAre{{"agent.log", "one\ntwo\n"}}));
 }
 
 }  // namespace

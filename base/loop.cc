@@ -102,15 +102,7 @@ void Loop::Stop() {
   thread_.join();
 }
 
-LoopTimer::LoopTimer(uv_loop_t* loop) : handle_(new Handle) {
-  uv_timer_init(loop, &handle_->timer);
-  handle_->timer.data = handle_;
-}
-
-LoopTimer::~LoopTimer() {
-  uv_close(reinterpret_cast<uv_handle_t*>(&handle_->timer),
-           [](uv_handle_t* timer) { delete static_cast<Handle*>(timer->data); });
-}
+LoopTimer::LoopTimer(uv_loop_t* loop) { timer_.Init(this, uv_timer_init, loop); }
 
 void LoopTimer::Once(absl::Duration delay, std::function<void()> callback) {
   Start(delay, absl::ZeroDuration(), std::move(callback));
@@ -120,18 +112,18 @@ void LoopTimer::Every(absl::Duration interval, std::function<void()> callback) {
   Start(interval, interval, std::move(callback));
 }
 
-void LoopTimer::Cancel() { uv_timer_stop(&handle_->timer); }
+void LoopTimer::Cancel() { uv_timer_stop(timer_.get()); }
 
 void LoopTimer::Start(absl::Duration delay, absl::Duration repeat, std::function<void()> callback) {
-  handle_->callback = std::move(callback);
+  callback_ = std::move(callback);
   const auto milliseconds = [](absl::Duration d) {
     return static_cast<uint64_t>(std::max<int64_t>(0, absl::ToInt64Milliseconds(d)));
   };
   uv_timer_start(
-      &handle_->timer,
+      timer_.get(),
       [](uv_timer_t* timer) {
         // A copy, as the callback may set the timer anew or end it.
-        const std::function<void()> due = static_cast<Handle*>(timer->data)->callback;
+        const std::function<void()> due = static_cast<LoopTimer*>(timer->data)->callback_;
         due();
       },
       milliseconds(delay), milliseconds(repeat));

@@ -12,6 +12,7 @@
 
 #include "absl/time/time.h"
 #include "base/mutex.h"
+#include "base/uv_handle.h"
 
 namespace pharos {
 
@@ -65,10 +66,6 @@ class Loop {
 class LoopTimer {
  public:
   explicit LoopTimer(uv_loop_t* loop);
-  // Closing ends in a later turn of the loop; the callback is not called any more.
-  ~LoopTimer();
-  LoopTimer(const LoopTimer&) = delete;
-  LoopTimer& operator=(const LoopTimer&) = delete;
 
   // Calls `callback` once after `delay`; again takes the place of what was set before.
   void Once(absl::Duration delay, std::function<void()> callback);
@@ -79,12 +76,8 @@ class LoopTimer {
  private:
   void Start(absl::Duration delay, absl::Duration repeat, std::function<void()> callback);
 
-  // Apart from this, because libuv needs it until the handle is closed.
-  struct Handle {
-    uv_timer_t timer;
-    std::function<void()> callback;
-  };
-  Handle* handle_;
+  std::function<void()> callback_;
+  UvHandle<uv_timer_t> timer_;
 };
 
 }  // namespace pharos

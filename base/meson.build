@@ -49,7 +49,7 @@ base_lib = static_library('base',
   include_directories: source_root,
   dependencies: absl + [fmt, json, openssl, re2, spdlog, libuv, urcu, threads, zlib])
 base = declare_dependency(link_with: base_lib, include_directories: source_root,
-  dependencies: absl + [libuv, openssl, urcu, threads])
+  dependencies: absl + [libuv, openssl, urcu, threads, zlib])
 
 base_test = executable('base_test',
   'blob_test.cc',
@@ -80,6 +80,8 @@ base_test = executable('base_test',
   'json_size_test.cc',
   'persistent_list_test.cc',
   'persistent_map_test.cc',
+  'deadline_queue_test.cc',
+  'text_test.cc',
   override_options: one_unit,
   dependencies: [base, gtest, gmock])
 test('base', base_test, protocol: 'gtest')

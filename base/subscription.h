@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "base/mutex.h"
 
@@ -34,6 +35,32 @@ class [[nodiscard]] Subscription {
 
  private:
   std::function<void()> end_;
+};
+
+// Ends tokens in the reverse order of their addition. As the last member of an owner of several
+// threads, it stops each before those that were started earlier, and all before any member that
+// they use is destroyed. One thread.
+class StopList {
+ public:
+  StopList() = default;
+  StopList(const StopList&) = delete;
+  StopList& operator=(const StopList&) = delete;
+  ~StopList() {
+    while (!tokens_.empty()) tokens_.pop_back();
+  }
+
+  void Add(Subscription token) { tokens_.push_back(std::move(token)); }
+  // Calls part.Stop().
+  void AddStopOf(auto& part) {
+    Add(Subscription([&part] { part.Stop(); }));
+  }
+  // For a part that stops when it is destroyed, and that no other thread uses.
+  void AddResetOf(auto& pointer) {
+    Add(Subscription([&pointer] { pointer.reset(); }));
+  }
+
+ private:
+  std::vector<Subscription> tokens_;
 };
 
 // All calls from any thread, but not from within a listener of the same signal.

@@ -66,5 +66,19 @@ TEST(Subscription, EndsOnceAndWhenAnotherTakesItsPlace) {
   EXPECT_THAT(ended, ElementsAre("first", "second"));
 }
 
+TEST(StopList, StopsInReverseOrderBeforeEarlierMembersAreDestroyed) {
+  std::string events;
+  {
+    struct Owner {
+      Subscription part;
+      StopList stops;
+    } owner;
+    owner.part = Subscription([&] { events += "destroyed"; });
+    owner.stops.Add(Subscription([&] { events += "first "; }));
+    owner.stops.Add(Subscription([&] { events += "second "; }));
+  }
+  EXPECT_EQ(events, "second first destroyed");
+}
+
 }  // namespace
 }  // namespace pharos

@@ -6,6 +6,7 @@
 
 #include <uv.h>
 
+#include <atomic>
 #include <cstdint>
 #include <ostream>
 
@@ -28,6 +29,10 @@ class MonotonicTime {
     return MonotonicTime(absl::Nanoseconds(nanos));
   }
   int64_t nanos() const { return absl::ToInt64Nanoseconds(offset_); }
+  static MonotonicTime FromMillis(uint64_t millis) {
+    return MonotonicTime(absl::Milliseconds(millis));
+  }
+  uint64_t millis() const { return static_cast<uint64_t>(absl::ToInt64Milliseconds(offset_)); }
 
   MonotonicTime& operator+=(absl::Duration by) { return *this = *this + by; }
   MonotonicTime& operator-=(absl::Duration by) { return *this = *this - by; }
@@ -59,6 +64,24 @@ class MonotonicTime {
   constexpr explicit MonotonicTime(absl::Duration offset) : offset_(offset) {}
 
   absl::Duration offset_;
+};
+
+// The same clock, for protocol code that counts in milliseconds.
+inline uint64_t NowMs() { return MonotonicTime::Now().millis(); }
+
+// For a time that one thread sets and others read.
+class AtomicTime {
+ public:
+  explicit AtomicTime(MonotonicTime time = MonotonicTime::InfinitePast()) : nanos_(time.nanos()) {}
+  void store(MonotonicTime time) { nanos_.store(time.nanos(), std::memory_order_release); }
+  MonotonicTime load() const {
+    const int64_t nanos = nanos_.load(std::memory_order_acquire);
+    if (nanos == INT64_MAX) return MonotonicTime::InfiniteFuture();
+    return nanos == INT64_MIN ? MonotonicTime::InfinitePast() : MonotonicTime::FromNanos(nanos);
+  }
+
+ private:
+  std::atomic<int64_t> nanos_;
 };
 
 // A reading of the wall clock. It can be used as a date (absl::Time), but a deadline or an elapsed

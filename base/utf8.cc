@@ -38,6 +38,17 @@ size_t Utf8Length(std::string_view text) {
   return length;
 }
 
+bool AppendUtf8(uint32_t character, std::string& out) {
+  if (character > 0x10FFFF || (character >= 0xD800 && character < 0xE000)) return false;
+  const int following = character < 0x80 ? 0 : character < 0x800 ? 1 : character < 0x10000 ? 2 : 3;
+  constexpr uint32_t kLeads[] = {0x00, 0xC0, 0xE0, 0xF0};
+  out.push_back(static_cast<char>(kLeads[following] | (character >> (6 * following))));
+  for (int i = following - 1; i >= 0; --i) {
+    out.push_back(static_cast<char>(0x80 | ((character >> (6 * i)) & 0x3F)));
+  }
+  return true;
+}
+
 size_t FindInvalidUtf8(std::string_view text) {
   size_t at = 0;
   while (at < text.size()) {

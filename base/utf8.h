@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -9,6 +10,9 @@ namespace pharos {
 
 // The octets of the well-formed character that `text` begins with; 0 if it begins with none.
 size_t Utf8Length(std::string_view text);
+
+// False for what is no character: surrogates, and numbers beyond U+10FFFF.
+bool AppendUtf8(uint32_t character, std::string& out);
 
 // The offset of the first octet that does not belong to well-formed UTF-8; text.size() if all do.
 size_t FindInvalidUtf8(std::string_view text);

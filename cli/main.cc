@@ -17,7 +17,7 @@
 namespace pharos::agent {
 namespace {
 
-constexpr Command kCommands[] = {
+const Command kCommands[] = {
     {"acl", "Manages ACL tokens, policies and roles", RunAcl},
     {"agent", "Runs a Pharos agent", RunAgent},
     {"cache", "Inspects or flushes the DNS cache", RunCache},

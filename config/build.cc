@@ -1,54 +1,28 @@
 #include "config/build.h"
 
 #include <algorithm>
-#include <limits>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "config/build_acl.h"
-#include "config/build_cluster.h"
-#include "config/build_edns.h"
-#include "config/build_gossip.h"
-#include "config/build_grpc.h"
-#include "config/build_http.h"
-#include "config/build_limits.h"
-#include "config/build_recursion.h"
-#include "config/build_telemetry.h"
-#include "config/build_tls.h"
-#include "config/build_xdp.h"
-#include "config/build_zone.h"
+#include "base/text.h"
+#include "base/version.h"
 #include "config/home_path.h"
-#include "config/int_max.h"
 #include "config/names.h"
+#include "config/rules.h"
+#include "config/schema.h"
 #include "config/syntax/template_hint.h"
-#include "dns/wire/name.h"
 
 namespace pharos::agent {
 namespace {
 
-constexpr int64_t kSoaSecondsMax = std::numeric_limits<int32_t>::max();  // RFC 2181 section 8
-constexpr int kThreadsMax = 256;
-constexpr uint32_t kStandardNegativeTtl_s = 1;
-constexpr int kPercentMax = 100;
+constexpr absl::Duration kLogFileAgeDefault = absl::Hours(24);
 
 bool IsDatacenterOctet(char c) {
   return absl::ascii_isdigit(static_cast<unsigned char>(c)) || (c >= 'a' && c <= 'z') || c == '-' ||
          c == '_';
 }
 
-bool IsUuid(std::string_view text) {
-  if (text.size() != 36) return false;
-  for (size_t i = 0; i < text.size(); ++i) {
-    const bool dash = i == 8 || i == 13 || i == 18 || i == 23;
-    const auto octet = static_cast<unsigned char>(text[i]);
-    if (dash ? octet != '-' : absl::ascii_isxdigit(octet) == 0) return false;
-  }
-  return true;
-}
-
 void BuildDatacenter(const Settings& settings, Config& config) {
-  settings.Read("datacenter", config.datacenter);
   const std::string given = config.datacenter;
   absl::AsciiStrToLower(&config.datacenter);
   if (config.datacenter.empty()) {
@@ -61,52 +35,30 @@ void BuildDatacenter(const Settings& settings, Config& config) {
                                          given),
                          given));
   }
-  config.primary_datacenter = config.datacenter;
-  settings.Read("primary_datacenter", config.primary_datacenter);
   absl::AsciiStrToLower(&config.primary_datacenter);
 }
 
-void BuildNodeIdentity(const Settings& settings, const Machine& machine, Config& config,
-                       BuildNotes& notes) {
-  settings.Read("node_name", config.node_name);
-  if (config.node_name.empty()) config.node_name = machine.host_name;
+void BuildNodeIdentity(const Settings& settings, Config& config) {
   if (config.node_name.empty()) {
     settings.Problem("node_name", "node_name cannot be empty");
   } else if (const std::string why = WhyNodeNotInDns(config.node_name); !why.empty()) {
     const std::string warning = absl::StrFormat("Node name \"%s\" %s", config.node_name, why);
-    notes.warnings.push_back(
-        settings.Located("node_name", WithTemplateHint(warning, config.node_name)));
+    settings.Warn("node_name", WithTemplateHint(warning, config.node_name));
   }
-  settings.Read("node_id", config.node_id);
   if (!config.node_id.empty() && !IsUuid(config.node_id)) {
     settings.Problem("node_id", absl::StrFormat("node_id is \"%s\"; expected a UUID such as "
                                                 "11111111-2222-3333-4444-555555555555",
                                                 config.node_id));
   }
   absl::AsciiStrToLower(&config.node_id);
-  settings.Read("node_meta", config.node_meta);
   const std::string why_not = CheckMetadata(config.node_meta);
   if (!why_not.empty()) {
     settings.Problem("node_meta", absl::StrFormat("node_meta invalid: %s", why_not));
   }
-  settings.Read("locality.region", config.locality.region);
-  settings.Read("locality.zone", config.locality.zone);
-}
-
-void BuildFiles(const Settings& settings, Config& config) {
-  settings.Read("data_dir", config.data_dir);
-  settings.Read("pid_file", config.pid_file);
-  settings.Read("auto_reload_config", config.auto_reload);
-  if (config.dev_mode) {
-    config.data_dir.clear();  // -dev keeps everything in memory.
-  } else if (config.data_dir.empty()) {
-    settings.Problem("data_dir", "data_dir cannot be empty");
-  }
 }
 
 // The part of BuildServerMode about bootstrap_expect, the number of servers to wait for.
-void BuildBootstrapExpect(const Settings& settings, Config& config, BuildNotes& notes) {
-  settings.ReadInt("bootstrap_expect", 0, kIntMax, config.bootstrap_expect);
+void BuildBootstrapExpect(const Settings& settings, Config& config) {
   const int expected = config.bootstrap_expect;
   if (expected == 0) return;
   if (config.dev_mode) {
@@ -117,123 +69,54 @@ void BuildBootstrapExpect(const Settings& settings, Config& config, BuildNotes& 
   } else if (!config.server && !settings.MayBeElsewhere("server")) {
     settings.Problem("bootstrap_expect", "'bootstrap_expect > 0' requires 'server = true'");
   } else if (expected == 1) {
-    notes.warnings.emplace_back("BootstrapExpect is set to 1; this is the same as Bootstrap mode.");
+    settings.Warn("", "BootstrapExpect is set to 1; this is the same as Bootstrap mode.");
     config.bootstrap = true;
     config.bootstrap_expect = 0;
   } else {
     if (expected == 2) {
-      notes.warnings.emplace_back("A cluster with 2 servers will provide no failure tolerance.");
+      settings.Warn("", "A cluster with 2 servers will provide no failure tolerance.");
     } else if (expected % 2 == 0) {
-      notes.warnings.emplace_back(
-          "A cluster with an even number of servers does not achieve optimum fault tolerance.");
+      settings.Warn(
+          "", "A cluster with an even number of servers does not achieve optimum fault tolerance.");
     }
-    notes.warnings.push_back(
-        absl::StrFormat("bootstrap_expect > 0: expecting %d servers", expected));
+    settings.Warn("", absl::StrFormat("bootstrap_expect > 0: expecting %d servers", expected));
   }
 }
 
-void BuildServerMode(const Settings& settings, Config& config, BuildNotes& notes) {
-  settings.Read("server", config.server);
-  settings.Read("bootstrap", config.bootstrap);
+void BuildServerMode(const Settings& settings, Config& config) {
   if (config.bootstrap && !config.server && !settings.MayBeElsewhere("server")) {
     settings.Problem("bootstrap", "'bootstrap = true' requires 'server = true'");
   }
-  BuildBootstrapExpect(settings, config, notes);
+  BuildBootstrapExpect(settings, config);
   if (config.dev_mode) config.bootstrap = config.server;
-  config.leave_on_terminate = !config.server;
-  config.skip_leave_on_interrupt = config.server;
-  settings.Read("leave_on_terminate", config.leave_on_terminate);
-  settings.Read("skip_leave_on_interrupt", config.skip_leave_on_interrupt);
-}
-
-// A zone's name: lower case with the final dot.
-std::string BuildDomain(const Settings& settings, std::string_view path, std::string text) {
-  const std::optional<dns::Name> name = dns::Name::FromText(text);
-  if (!name || name->is_root()) {
-    const std::string message =
-        absl::StrFormat("%s is \"%s\"; expected a domain name such as \"consul\"", path, text);
-    settings.Problem(path, WithTemplateHint(message, text));
-    return text;
+  if (config.cluster.replica == CatalogReplica::kOnDemand && !IsClient(config)) {
+    settings.Complain("catalog_replica",
+                      "is \"on-demand\", but a server holds the full catalog; expected \"full\" or "
+                      "server = false");
   }
-  return name->Lower().ToText();
-}
-
-void BuildDomains(const Settings& settings, Config& config) {
-  std::string domain = config.dns.domain, alt_domain;
-  settings.Read("domain", domain);
-  settings.Read("alt_domain", alt_domain);
-  config.dns.domain = BuildDomain(settings, "domain", domain);
-  if (alt_domain.empty()) return;
-  config.dns.alt_domain = BuildDomain(settings, "alt_domain", alt_domain);
-  // Such a name would be read as one under the main domain (service.consul is below consul).
-  const std::string first = config.dns.alt_domain.substr(0, config.dns.alt_domain.find('.'));
-  for (const std::string_view keyword : {"service", "connect", "node", "query", "addr"}) {
-    if (first != keyword && first != config.datacenter) continue;
-    settings.Problem("alt_domain",
-                     absl::StrFormat("alt_domain cannot start with "
-                                     "{service,connect,node,query,addr,%s}; it is \"%s\"",
-                                     config.datacenter, alt_domain));
-    return;
+  if (config.dev_mode) {
+    config.data_dir.clear();  // -dev keeps everything in memory.
+  } else if (config.data_dir.empty()) {
+    settings.Problem("data_dir", "data_dir cannot be empty");
   }
 }
 
-void BuildProfile(const Settings& settings, DnsConfig& dns) {
-  std::string profile = "consul";
-  settings.Read("dns_config.profile", profile);
-  if (profile == "standard") {
-    dns.profile = DnsProfile::kStandard;
-    dns.soa.min_ttl_s = kStandardNegativeTtl_s;
-  } else if (profile != "consul") {
-    settings.Problem(
-        "dns_config.profile",
-        absl::StrFormat("dns_config.profile is \"%s\"; expected consul or standard", profile));
-  }
-}
-
-void BuildDns(const Settings& settings, const Machine& machine, Config& config) {
-  DnsConfig& dns = config.dns;
-  BuildProfile(settings, dns);
-  BuildEdns(settings, config);
-  BuildXdp(settings, config);
-  BuildKernelCache(settings, config);
-  BuildDomains(settings, config);
-  BuildZone(settings, config);  // Read again by who needs it.
-  BuildRecursion(settings, machine, config);
-  settings.Read("dns_config.node_ttl", dns.node_ttl);
-  settings.Read("dns_config.service_ttl", dns.service_ttl);
-  settings.Read("dns_config.only_passing", dns.only_passing);
-  settings.Read("dns_config.any_datacenter", dns.any_datacenter);
-  settings.Read("dns_config.enable_truncate", dns.enable_truncate);
-  settings.Read("dns_config.disable_compression", dns.disable_compression);
-  settings.Read("dns_config.enable_additional_node_meta_txt", dns.enable_additional_node_meta_txt);
-  settings.ReadInt("dns_config.udp_answer_limit", 0, kIntMax, dns.udp_answer_limit);
-  settings.ReadInt("dns_config.a_record_limit", 0, kIntMax, dns.a_record_limit);
-  settings.ReadInt("dns_config.soa.refresh", 0, kSoaSecondsMax, dns.soa.refresh_s);
-  settings.ReadInt("dns_config.soa.retry", 0, kSoaSecondsMax, dns.soa.retry_s);
-  settings.ReadInt("dns_config.soa.expire", 0, kSoaSecondsMax, dns.soa.expire_s);
-  settings.ReadInt("dns_config.soa.min_ttl", 0, kSoaSecondsMax, dns.soa.min_ttl_s);
-  settings.ReadInt("dns_config.threads", 0, kThreadsMax, dns.threads);
-  for (const char* key : {"dns_config.cache_octets", "dns_config.cache_bytes"}) {
-    settings.ReadInt(key, 0, std::numeric_limits<int64_t>::max(), dns.cache_octets);
-  }
-  settings.ReadInt("dns_config.tcp_connections_max", 1, kIntMax, dns.tcp_connections_max);
-
-  settings.Read("dns_config.max_stale", dns.max_stale);
-  settings.ReadInt("dns_config.panic_threshold", 0, kPercentMax, dns.panic_threshold);
-  std::string locality = "off";
-  settings.Read("dns_config.locality", locality);
-  dns.prefer_near = locality == "prefer";
-  if (locality != "off" && locality != "prefer") {
-    settings.Problem(
-        "dns_config.locality",
-        absl::StrFormat("dns_config.locality is \"%s\"; expected off or prefer", locality));
+void BuildSyslog(const Settings& settings, LogOptions& log) {
+  std::string facility = "LOCAL0";
+  settings.Read("syslog_facility", facility);
+  absl::AsciiStrToUpper(&facility);
+  if (!IsSyslogFacility(facility)) {
+    settings.Problem("syslog_facility",
+                     absl::StrFormat("syslog_facility is \"%s\"; expected USER, DAEMON, LOCAL0 to "
+                                     "LOCAL7 or another syslog facility",
+                                     facility));
+  } else if (settings.IsTrue("enable_syslog")) {
+    log.syslog_facility = facility;
   }
 }
 
 void BuildDefinitions(const Settings& settings, const SourceNames& names, Problems& problems,
                       Config& config, BuildNotes& notes) {
-  settings.Read("enable_script_checks", config.enable_script_checks);
-  settings.Read("enable_local_script_checks", config.enable_local_script_checks);
   config.enable_local_script_checks |= config.enable_script_checks;
   const bool scripts = config.enable_local_script_checks ||
                        settings.MayBeElsewhere("enable_local_script_checks") ||
@@ -260,29 +143,51 @@ void BuildDefinitions(const Settings& settings, const SourceNames& names, Proble
   notes.no_effect_keys = std::move(definition_notes.no_effect_keys);
 }
 
+// The defaults that config.h cannot give.
+Config MakeDefaults(const Machine& machine, bool dev_mode) {
+  Config config;
+  config.dev_mode = dev_mode;
+  config.node_name = machine.host_name;
+  config.dns.dnstap.version = absl::StrFormat("pharos %s", kVersion);
+  config.log.file.age_max = kLogFileAgeDefault;
+  config.gossip.wan.profile = gossip::Profile::Wan();
+  if (!dev_mode) return config;
+  // As in Consul, so that no test waits long for a failure to be noticed.
+  for (gossip::Profile* const profile : {&config.gossip.lan.profile, &config.gossip.wan.profile}) {
+    profile->gossip_interval = profile->probe_interval = profile->probe_timeout =
+        absl::Milliseconds(100);
+    profile->suspicion_multiplier = 3;
+  }
+  return config;
+}
+
 }  // namespace
 
 Config BuildConfig(const Value& tree, const SourceNames& names, const Machine& machine,
                    bool dev_mode, Problems& problems, BuildNotes& notes) {
-  const Settings settings(tree, names, problems);
-  Config config;
-  config.dev_mode = dev_mode;
+  const Settings settings(tree, names, machine, problems, notes);
+  Config config = MakeDefaults(machine, dev_mode);
+  for (const Key& key : KeysInOrderOfReading()) {
+    if (key.read && (key.path.empty() || settings.Has(key.path)))
+      key.read(settings, key.path, config);
+  }
   BuildDatacenter(settings, config);
-  BuildNodeIdentity(settings, machine, config, notes);
-  BuildFiles(settings, config);
-  BuildServerMode(settings, config, notes);
-  BuildCluster(settings, config);
-  BuildAcl(settings, config, notes);
-  BuildNetwork(settings, machine, config, notes);
-  BuildDns(settings, machine, config);
-  BuildDnsLimits(settings, config);
-  BuildQueryTaps(settings, config);
-  BuildHttp(settings, config);
-  BuildGrpc(settings, config);
-  BuildGossip(settings, machine, config);
-  BuildTls(settings, config, notes);
-  BuildLog(settings, config);
-  BuildTelemetry(settings, config, notes);
+  BuildNodeIdentity(settings, config);
+  BuildServerMode(settings, config);
+  if (config.acl.deny && !config.acl.enabled) {
+    settings.Warn(
+        "acl.default_policy",
+        "acl.default_policy is \"deny\" and has no effect: acl.enabled is not true, so anyone who "
+        "can reach this agent has full read and write access unless its servers enable ACLs");
+  }
+  BuildNetwork(settings, config);
+  BuildGossip(settings, config);
+  BuildDns(settings, config);
+  BuildZone(settings, config);
+  BuildTls(settings, config);
+  // As in Consul, 0 does not turn the rotation off.
+  if (config.log.file.age_max == absl::ZeroDuration()) config.log.file.age_max = kLogFileAgeDefault;
+  BuildSyslog(settings, config.log);
   BuildDefinitions(settings, names, problems, config, notes);
   ExpandHomePaths(machine.home, config, notes.warnings);
   return config;

@@ -5,26 +5,23 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "config/build.h"
+#include "config/rules.h"
 #include "config/syntax/template_hint.h"
 
 namespace pharos::agent {
 namespace {
 
 constexpr std::string_view kUnixPrefix = "unix://";
-constexpr int kGrpcTlsServerPort = 8503;
 
 // The words of an address key, templates expanded; nullopt if the key is not set or a template
 // gives nothing (which is then a problem). With `missing`, that is accepted if the key has other
 // words, and described there.
 std::optional<std::vector<std::string>> ReadWords(const Settings& settings, std::string_view path,
-                                                  const Machine& machine,
                                                   std::string* missing = nullptr) {
-  std::string text;
-  settings.Read(path, text);
+  const std::string text = settings.Text(path);
   if (text.empty()) return std::nullopt;
   const absl::StatusOr<PartialExpansion> expanded =
-      ExpandAvailableTemplates(text, machine.interfaces);
+      ExpandAvailableTemplates(text, settings.machine().interfaces);
   if (!expanded.ok()) {
     settings.Problem(path,
                      absl::StrFormat("%s: %s", path, std::string(expanded.status().message())));
@@ -41,7 +38,7 @@ std::optional<std::vector<std::string>> ReadWords(const Settings& settings, std:
 }
 
 std::optional<IpAddress> ParseIp(const Settings& settings, std::string_view path,
-                                 const Machine& machine, std::string_view text) {
+                                 std::string_view text) {
   std::string_view bare = text;
   if (bare.starts_with('[') && bare.ends_with(']')) bare = bare.substr(1, bare.size() - 2);
   const std::optional<IpAddress> ip = IpAddress::Parse(bare);
@@ -50,7 +47,7 @@ std::optional<IpAddress> ParseIp(const Settings& settings, std::string_view path
     if (ParseSocketAddress(std::string(text), 0).ok()) {
       message += " (set the port in the ports block)";
     }
-    for (const InterfaceAddress& interface : machine.interfaces) {
+    for (const InterfaceAddress& interface : settings.machine().interfaces) {
       if (interface.name != text) continue;
       message += absl::StrFormat(
           " (to use an interface's address, write {{ GetInterfaceIP `%s` }})", text);
@@ -62,26 +59,24 @@ std::optional<IpAddress> ParseIp(const Settings& settings, std::string_view path
 }
 
 // A key that holds one IP address. False if it is not set or wrong.
-bool ReadIp(const Settings& settings, std::string_view path, const Machine& machine,
-            IpAddress& target) {
-  const std::optional<std::vector<std::string>> words = ReadWords(settings, path, machine);
+bool ReadIp(const Settings& settings, std::string_view path, IpAddress& target) {
+  const std::optional<std::vector<std::string>> words = ReadWords(settings, path);
   if (!words) return false;
   if (words->size() != 1) {
     settings.Problem(
         path, absl::StrFormat("%s contains %d addresses; expected one", path, words->size()));
     return false;
   }
-  const std::optional<IpAddress> ip = ParseIp(settings, path, machine, words->front());
+  const std::optional<IpAddress> ip = ParseIp(settings, path, words->front());
   if (ip) target = *ip;
   return ip.has_value();
 }
 
 // A key that holds addresses with blanks between them, or paths of sockets.
-void ReadListeners(const Settings& settings, std::string_view path, const Machine& machine,
+void ReadListeners(const Settings& settings, std::string_view path,
                    std::vector<ListenAddress>& target, PendingAddresses& pending) {
   std::string missing;
-  const std::optional<std::vector<std::string>> words =
-      ReadWords(settings, path, machine, &missing);
+  const std::optional<std::vector<std::string>> words = ReadWords(settings, path, &missing);
   if (!words) return;
   target.clear();
   pending = {};
@@ -93,7 +88,7 @@ void ReadListeners(const Settings& settings, std::string_view path, const Machin
     ListenAddress listen;
     if (word.starts_with(kUnixPrefix)) {
       listen.unix_path = word.substr(kUnixPrefix.size());
-    } else if (const std::optional<IpAddress> ip = ParseIp(settings, path, machine, word)) {
+    } else if (const std::optional<IpAddress> ip = ParseIp(settings, path, word)) {
       listen.ip = *ip;
     } else {
       continue;
@@ -109,16 +104,15 @@ void AddPending(const PendingAddresses& pending, bool for_dns, std::vector<Pendi
   (for_dns ? known->for_dns : known->for_apis) = true;
 }
 
-// After the ports.
-void BuildAddresses(const Settings& settings, const Machine& machine, Config& config) {
+void BuildAddresses(const Settings& settings, Config& config) {
   std::vector<ListenAddress> client = {{IpAddress::V4({127, 0, 0, 1}), ""}};
   PendingAddresses client_pending;
-  ReadListeners(settings, "client_addr", machine, client, client_pending);
+  ReadListeners(settings, "client_addr", client, client_pending);
   std::vector<ListenAddress> dns;
   const auto read = [&](std::string_view path, int port, std::vector<ListenAddress>& target) {
     target = client;
     PendingAddresses pending = client_pending;
-    ReadListeners(settings, path, machine, target, pending);
+    ReadListeners(settings, path, target, pending);
     if (port > 0) AddPending(pending, &target == &dns, config.addresses.pending);
   };
   read("addresses.dns", config.ports.dns, dns);
@@ -140,7 +134,7 @@ void BuildAddresses(const Settings& settings, const Machine& machine, Config& co
 
 // Whoever comes from Consul expects IPv4 there too. It is not added: an API would open where its
 // operator has not asked for it.
-void WarnOfIpv6Alone(const Config& config, BuildNotes& notes) {
+void WarnOfIpv6Alone(const Settings& settings, const Config& config) {
   std::vector<IpAddress> http;
   for (const ListenAddress& at : config.addresses.http) {
     if (at.unix_path.empty()) http.push_back(at.ip);
@@ -150,39 +144,23 @@ void WarnOfIpv6Alone(const Config& config, BuildNotes& notes) {
            std::ranges::none_of(all, &IpAddress::is_v4);
   };
   if (!is_alone(http) && !is_alone(config.addresses.dns)) return;
-  notes.warnings.emplace_back(
+  settings.Warn(
+      "",
       "\"::\" in client_addr or addresses is IPv6 only, so connections to 127.0.0.1 are refused; "
       "use \"0.0.0.0 ::\" or \"127.0.0.1 ::\"");
 }
 
-void BuildPorts(const Settings& settings, Config& config) {
-  Ports& ports = config.ports;
-  if (config.server) ports.grpc_tls = kGrpcTlsServerPort;
-  settings.ReadPort("ports.dns", ports.dns);
-  settings.ReadPort("ports.dns_alt", ports.dns_alt);
-  settings.ReadPort("ports.http", ports.http);
-  settings.ReadPort("ports.https", ports.https);
-  settings.ReadPort("ports.grpc", ports.grpc);
-  settings.ReadPort("ports.grpc_tls", ports.grpc_tls);
-  settings.ReadPort("ports.serf_lan", ports.serf_lan);
-  settings.ReadPort("ports.serf_wan", ports.serf_wan);
-  settings.ReadPort("ports.server", ports.server);
-  settings.ReadPort("ports.sidecar_min_port", ports.sidecar_min);
-  settings.ReadPort("ports.sidecar_max_port", ports.sidecar_max);
-}
-
 // The address other machines reach this one at when none was given and it binds to all it has.
-IpAddress DetectAdvertiseAddress(const Settings& settings, const Machine& machine,
-                                 const IpAddress& bind, BuildNotes& notes) {
+IpAddress DetectAdvertiseAddress(const Settings& settings, const IpAddress& bind) {
   if (bind.is_v6()) {
-    for (const InterfaceList& list :
-         {PublicInterfaces(machine.interfaces), PrivateInterfaces(machine.interfaces)}) {
+    for (const InterfaceList& list : {PublicInterfaces(settings.machine().interfaces),
+                                      PrivateInterfaces(settings.machine().interfaces)}) {
       for (const InterfaceAddress& candidate : list) {
         if (candidate.address.is_v6()) return candidate.address;
       }
     }
   }
-  const std::vector<IpAddress> candidates = PrivateV4Addresses(machine.interfaces);
+  const std::vector<IpAddress> candidates = PrivateV4Addresses(settings.machine().interfaces);
   if (candidates.size() == 1) return candidates[0];
   if (candidates.size() > 1) {
     settings.Problem("bind_addr",
@@ -190,27 +168,27 @@ IpAddress DetectAdvertiseAddress(const Settings& settings, const Machine& machin
                      "and/or 'advertise'.");
     return candidates[0];
   }
-  for (const InterfaceAddress& candidate : machine.interfaces) {
+  for (const InterfaceAddress& candidate : settings.machine().interfaces) {
     if (candidate.up && candidate.address.is_v4() && !candidate.address.IsLoopback()) {
       return candidate.address;
     }
   }
-  notes.warnings.emplace_back(
+  settings.Warn(
+      "",
       "No private IPv4 address found: advertising 127.0.0.1, which other machines cannot reach; "
       "set advertise_addr");
   return IpAddress::V4({127, 0, 0, 1});
 }
 
-void BuildAdvertised(const Settings& settings, const Machine& machine, Config& config,
-                     BuildNotes& notes) {
-  ReadIp(settings, "bind_addr", machine, config.bind_addr);
-  if (!ReadIp(settings, "advertise_addr", machine, config.advertise_addr)) {
+void BuildAdvertised(const Settings& settings, Config& config) {
+  ReadIp(settings, "bind_addr", config.bind_addr);
+  if (!ReadIp(settings, "advertise_addr", config.advertise_addr)) {
     config.advertise_addr = config.bind_addr.IsUnspecified()
-                                ? DetectAdvertiseAddress(settings, machine, config.bind_addr, notes)
+                                ? DetectAdvertiseAddress(settings, config.bind_addr)
                                 : config.bind_addr;
   }
   config.advertise_addr_wan = config.advertise_addr;
-  ReadIp(settings, "advertise_addr_wan", machine, config.advertise_addr_wan);
+  ReadIp(settings, "advertise_addr_wan", config.advertise_addr_wan);
   // A socket has one family: "all addresses" are those of the one that the others are told.
   const bool v4 = config.advertise_addr.is_v4();
   if (config.bind_addr.IsUnspecified() && v4 == config.advertise_addr_wan.is_v4()) {
@@ -230,7 +208,7 @@ void BuildAdvertised(const Settings& settings, const Machine& machine, Config& c
 }
 
 // lan, wan and their forms by address family; what the operator gives under tagged_addresses wins.
-void BuildTaggedAddresses(const Settings& settings, const Machine& machine, Config& config) {
+void BuildTaggedAddresses(const Settings& settings, Config& config) {
   TextPairs& tagged = config.tagged_addresses;
   const auto set = [&](std::string_view tag, const std::string& address) {
     for (auto& [known, value] : tagged) {
@@ -258,7 +236,7 @@ void BuildTaggedAddresses(const Settings& settings, const Machine& machine, Conf
   };
   for (const auto& row : kRows) {
     IpAddress address;
-    if (!ReadIp(settings, row.path, machine, address)) continue;
+    if (!ReadIp(settings, row.path, address)) continue;
     if (address.is_v4() != row.v4) {
       settings.Problem(row.path, absl::StrFormat("%s is %s; expected an %s address", row.path,
                                                  address.ToString(), row.v4 ? "IPv4" : "IPv6"));
@@ -268,7 +246,6 @@ void BuildTaggedAddresses(const Settings& settings, const Machine& machine, Conf
   TextPairs given;
   settings.Read("tagged_addresses", given);
   for (const auto& [tag, address] : given) set(tag, address);
-  settings.Read("translate_wan_addrs", config.translate_wan_addrs);
 }
 
 // Complains of two listeners on one address and port.
@@ -324,13 +301,11 @@ void CheckClashes(const Settings& settings, const Config& config) {
 
 }  // namespace
 
-void BuildNetwork(const Settings& settings, const Machine& machine, Config& config,
-                  BuildNotes& notes) {
-  BuildPorts(settings, config);
-  BuildAddresses(settings, machine, config);
-  WarnOfIpv6Alone(config, notes);
-  BuildAdvertised(settings, machine, config, notes);
-  BuildTaggedAddresses(settings, machine, config);
+void BuildNetwork(const Settings& settings, Config& config) {
+  BuildAddresses(settings, config);
+  WarnOfIpv6Alone(settings, config);
+  BuildAdvertised(settings, config);
+  BuildTaggedAddresses(settings, config);
   CheckClashes(settings, config);
 }
 

@@ -1,5 +1,5 @@
 // The agent's configuration as typed values: checked, complete with defaults, and ready for use.
-// Keys without a member here are accepted by the schema and have no effect yet.
+// config/schema_table.cc says which key sets which member.
 #pragma once
 
 #include <cstdint>
@@ -18,8 +18,11 @@
 #include "dns/kernel_cache/options.h"
 #include "dns/querylog/observer_options.h"
 #include "dns/rate_limit.h"
+#include "dns/transfer/notify.h"
+#include "dns/transfer/zone_options.h"
 #include "dns/wire/cookie.h"
 #include "dns/wire/name.h"
+#include "dns/wire/tsig.h"
 #include "dns/xdp/options.h"
 #include "net/tls/tls_settings.h"
 #include "registry/types.h"
@@ -127,6 +130,34 @@ struct DnsConfig {
   dns::QueryLogOptions query_log;
 };
 
+// Who may have the zone as a whole (dns/transfer/transfer.h), and who is told when it changes.
+struct ZoneTransferConfig {
+  std::vector<Cidr> allow;
+  std::vector<dns::TsigKey> keys;
+  std::vector<dns::NotifyTarget> notify;
+  std::vector<dns::Name> zones;  // As AnswerConfig::transferred_zones.
+
+  bool enabled() const { return !allow.empty() || !keys.empty(); }
+};
+
+// The zone of somebody else's primary that is kept as the registry is
+// (dns/transfer/zone_updater.h).
+struct ZoneUpdateConfig {
+  std::optional<SocketAddress> server;  // nullopt: none.
+  dns::Name zone, domain;               // What is written is at or below `domain`.
+  std::optional<dns::TsigKey> key;
+};
+
+struct ZoneConfig {
+  ZoneTransferConfig transfer;
+  ZoneUpdateConfig update;
+  dns::ZoneOptions options;
+  // Differs whenever the same catalog may make other records.
+  std::string settings_digest;
+
+  bool enabled() const { return transfer.enabled() || update.server; }
+};
+
 struct HttpConfig {
   std::vector<std::string> block_endpoints;        // Path prefixes that are answered 403.
   TextPairs response_headers;                      // Added to every response.
@@ -146,6 +177,15 @@ struct HttpConfig {
   int threads = 2;
 };
 
+struct UiSettings {
+  bool enabled = false;
+  std::string content_path = "/ui/";  // Begins and ends with a slash.
+  // Where the link "Dashboard" of a service leads, with {{Service.Name}} and {{Datacenter}}; empty:
+  // there is none.
+  std::string dashboard_url;
+  bool count_names = true;  // Whether a sample of the names that are asked is kept.
+};
+
 struct KeysConfig {
   int value_bytes_max = 512 << 10;
   int transaction_bytes_max = 512 << 10;
@@ -158,8 +198,9 @@ struct GrpcConfig {
   TlsSettings tls;               // Of ports.grpc_tls.
   bool verify_incoming = false;  // Its clients need a certificate of ours.
   // A connection that is silent for so long is pinged, and given up when no answer comes in time.
-  absl::Duration keepalive_interval = absl::Milliseconds(400);
-  absl::Duration keepalive_timeout = absl::Milliseconds(400);
+  // Longer than a living program is silent. The death of one ends its connection anyway.
+  absl::Duration keepalive_interval = absl::Seconds(10);
+  absl::Duration keepalive_timeout = absl::Seconds(30);
 };
 
 struct ChecksConfig {
@@ -200,6 +241,7 @@ struct GossipConfig {
   PoolConfig lan, wan;
   std::string encrypt;  // Base64 of 16, 24 or 32 octets, or empty.
   bool verify_incoming = true, verify_outgoing = true;
+  bool disable_keyring_file = false;
   bool keep_keys = true;  // In files below data_dir.
   bool rejoin_after_leave = false;
 };
@@ -262,7 +304,8 @@ struct AclConfig {
   bool enabled = false;
   bool deny = false;  // `default_policy`: what no rule allows is denied.
   DownPolicy down = DownPolicy::kAsKnown;
-  bool keep_tokens = false;  // Those that are set by request outlast a restart.
+  bool keep_tokens = false;       // Those that are set by request outlast a restart.
+  bool replicate_tokens = false;  // Those of the primary datacenter go on while it is lost.
   std::string default_token, agent_token, agent_recovery_token, replication_token, dns_token;
   std::string file_registration_token;   // `config_file_service_registration`
   std::string initial_management_token;  // That the first leader makes.
@@ -298,7 +341,9 @@ struct Config {
   Ports ports;
 
   DnsConfig dns;
+  ZoneConfig zone;
   HttpConfig http;
+  UiSettings ui;
   KeysConfig keys;
   GrpcConfig grpc;
   ChecksConfig checks_config;

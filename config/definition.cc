@@ -2,16 +2,14 @@
 
 #include <algorithm>
 #include <initializer_list>
-#include <limits>
 #include <nlohmann/json.hpp>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/ascii.h"
-#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/overloaded.h"
+#include "base/text.h"
 #include "config/field_reader.h"
-#include "config/int_max.h"
 #include "config/names.h"
 #include "config/sidecar.h"
 #include "config/syntax/value_json.h"
@@ -29,8 +27,6 @@ constexpr size_t kLabelOctetsMax = 63;  // RFC 1035 section 2.3.4
 constexpr int kWeightMax = 65535;       // SRV's 16 bits (RFC 2782).
 // Of a check that is of no kind.
 constexpr std::string_view kDoesNothing = "Invalid check: TTL must be > 0 for TTL checks";
-
-bool IsLabelOctet(char c) { return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '-'; }
 
 void ReportControls(std::string_view what, std::string_view id, const Position& at,
                     Problems& problems) {
@@ -72,15 +68,8 @@ void PassUnusedParts(FieldReader& fields, std::string_view what,
 
 // False if there are fields that no check has.
 bool ReadCheckFields(FieldReader& fields, CheckDefinition& check, DefinitionNotes& notes) {
-  using Key = std::string_view;
-  const Overloaded read{
-      [&](Key, Key key, std::string& value) { fields.Text(key, value); },
-      [&](Key, Key key, bool& value) { fields.Bool(key, value); },
-      [&](Key, Key key, int& value) { fields.Int(key, value, 0, kIntMax); },
-      [&](Key, Key key, absl::Duration& value) { fields.Duration(key, value); },
-      [&](Key, Key key, std::vector<std::string>& value) { fields.TextList(key, value); },
-      [&](Key, Key key, registry::CheckHeader& value) { fields.TextListMap(key, value); }};
-  registry::VisitFieldsToRead(check, read);
+  registry::VisitFieldsToRead(
+      check, [&](auto, std::string_view key, auto& value) { fields.Read(key, value); });
   PassUnusedParts(fields, "check", {"namespace", "partition"}, notes);
   return fields.ReportUnknown();
 }
@@ -123,56 +112,20 @@ void ReadServiceChecks(FieldReader& fields, bool scripts_enabled, Problems& prob
     FieldReader check_fields(*values[i], path, problems);
     CheckDefinition check;
     const bool all_known = ReadCheckFields(check_fields, check, notes);
-    check.service_id = service.id;
     ReportControls("check", check.id, values[i]->at, problems);
-    if (check.id.empty()) {
-      check.id = absl::StrCat("service:", service.id);
-      if (values.size() > 1) absl::StrAppend(&check.id, ":", i + 1);
-    }
-    if (check.name.empty()) check.name = absl::StrFormat("Service '%s' check", service.name);
     const std::string_view why_not =
         WhyNotInAFile(check, all_known, check_fields.all_good(), scripts_enabled);
     if (!why_not.empty()) problems.Add(values[i]->at, absl::StrFormat("%s: %s", path, why_not));
     service.checks.push_back(std::move(check));
   }
-}
-
-void ReadTaggedAddresses(FieldReader& fields, Problems& problems, ServiceDefinition& service) {
-  const Value* addresses = fields.Any("tagged_addresses");
-  if (addresses == nullptr) return;
-  if (!addresses->is(Value::Kind::kMap)) {
-    problems.Add(addresses->at,
-                 absl::StrFormat("'%s' expected a map, got '%s'", fields.PathOf("tagged_addresses"),
-                                 addresses->TypeWord()));
-    return;
-  }
-  for (const Entry& entry : addresses->map) {
-    FieldReader one(entry.value,
-                    absl::StrFormat("%s[%s]", fields.PathOf("tagged_addresses"), entry.key),
-                    problems);
-    TaggedAddressDefinition tagged;
-    tagged.tag = entry.key;
-    one.Text("address", tagged.address);
-    one.Port("port", tagged.port);
-    one.ReportUnknown();
-    service.tagged_addresses.push_back(std::move(tagged));
-  }
-}
-
-void ReadWeights(FieldReader& fields, Problems& problems, ServiceDefinition& service) {
-  const Value* weights = fields.Any("weights");
-  if (weights == nullptr) return;
-  FieldReader one(*weights, fields.PathOf("weights"), problems);
-  one.Int("passing", service.weight_passing, 1, kWeightMax);
-  one.Int("warning", service.weight_warning, 0, kWeightMax);
-  one.ReportUnknown();
+  NameServiceChecks(service);
 }
 
 // What DNS needs of a proxy; the rest of it is the proxy's own, and kept for who reads it back.
 void ReadProxy(FieldReader& fields, Problems& problems, ServiceDefinition& service) {
   if (const Value* proxy = fields.Any("proxy")) {
     FieldReader(*proxy, fields.PathOf("proxy"), problems)
-        .Text("destination_service_name", service.proxy_destination);
+        .Read("destination_service_name", service.proxy_destination);
     service.proxy = http::ProxyJson(ToJson(*proxy));
   }
 }
@@ -195,15 +148,6 @@ void ReadNamedPorts(FieldReader& fields, DefinitionNotes& notes, ServiceDefiniti
   service.ports = std::move(ports);
 }
 
-void ReadLocality(FieldReader& fields, Problems& problems, ServiceDefinition& service) {
-  const Value* locality = fields.Any("locality");
-  if (locality == nullptr) return;
-  FieldReader one(*locality, fields.PathOf("locality"), problems);
-  one.Text("region", service.locality.region);
-  one.Text("zone", service.locality.zone);
-  one.ReportUnknown();
-}
-
 void ReadConnect(FieldReader& fields, bool scripts_enabled, Problems& problems,
                  DefinitionNotes& notes, ServiceDefinition& service);
 
@@ -211,21 +155,33 @@ void ReadConnect(FieldReader& fields, bool scripts_enabled, Problems& problems,
 ServiceDefinition ReadService(FieldReader& fields, const ServiceDefinition* beside,
                               bool scripts_enabled, Problems& problems, DefinitionNotes& notes) {
   ServiceDefinition service;
-  fields.Text("name", service.name);
-  fields.Text("id", service.id);
-  fields.TextList("tags", service.tags);
-  fields.Text("address", service.address);
-  fields.Port("port", service.port);
+  fields.Read("name", service.name);
+  const Overloaded read{[&](std::string_view key, auto& value) { fields.Read(key, value); },
+                        [&](std::string_view key, int& port) { fields.Port(key, port); },
+                        [&](std::string_view key, registry::Locality& locality) {
+                          fields.Object(key, [&locality](FieldReader& one) {
+                            one.Read("region", locality.region);
+                            one.Read("zone", locality.zone);
+                          });
+                        },
+                        [&](std::string_view key, std::vector<TaggedAddressDefinition>& addresses) {
+                          fields.ObjectMap(
+                              key, [&addresses](const std::string& tag, FieldReader& one) {
+                                TaggedAddressDefinition& tagged = addresses.emplace_back();
+                                tagged.tag = tag;
+                                one.Read("address", tagged.address);
+                                one.Port("port", tagged.port);
+                              });
+                        }};
+  VisitServiceFields(service,
+                     [&read](auto, std::string_view key, auto& value) { read(key, value); });
+  fields.Read("token", service.token);
+  fields.Object("weights", [&service](FieldReader& one) {
+    one.Read("passing", service.weight_passing, 1, kWeightMax);
+    one.Read("warning", service.weight_warning, 0, kWeightMax);
+  });
   ReadNamedPorts(fields, notes, service);
-  fields.TextMap("meta", service.meta);
-  ReadTaggedAddresses(fields, problems, service);
-  fields.Bool("enable_tag_override", service.enable_tag_override);
-  ReadWeights(fields, problems, service);
-  fields.Text("kind", service.kind);
-  fields.Text("socket_path", service.socket_path);
-  fields.Text("token", service.token);
   ReadProxy(fields, problems, service);
-  ReadLocality(fields, problems, service);
   if (beside != nullptr) {
     if (const std::string_view why = WhyNotASidecar(service); !why.empty()) {
       problems.Add(fields.at(), why);
@@ -246,7 +202,7 @@ void ReadConnect(FieldReader& fields, bool scripts_enabled, Problems& problems,
   const Value* connect = fields.Any("connect");
   if (connect == nullptr) return;
   FieldReader one(*connect, fields.PathOf("connect"), problems);
-  one.Bool("native", service.connect_native);
+  one.Read("native", service.connect_native);
   PassUnusedParts(one, "service.connect", {"proxy"}, notes);
   const Value* sidecar = one.Any("sidecar_service");
   if (sidecar == nullptr) return;
@@ -271,7 +227,10 @@ void WarnOfName(const ServiceDefinition& service, const Position& at, const Sour
 
 }  // namespace
 
-std::string_view WhyNotAProxy(const ServiceDefinition& service) {
+std::string WhyNotAService(const ServiceDefinition& service) {
+  if (service.name.empty()) return "Missing service name";
+  if (const std::string why = CheckMetadata(service.meta); !why.empty())
+    return "Invalid Service Meta: " + why;
   if (service.kind != "connect-proxy" || !service.proxy_destination.empty()) return {};
   return "Proxy.DestinationServiceName must be non-empty for Connect proxy services";
 }
@@ -286,17 +245,10 @@ std::vector<ServiceDefinition> ReadServices(const Value* services, bool scripts_
     const Value& value = services->list[i];
     FieldReader fields(value, absl::StrFormat("services[%d]", i), problems);
     ServiceDefinition service = ReadService(fields, nullptr, scripts_enabled, problems, notes);
-    if (service.name.empty()) {
-      problems.Add(value.at, absl::StrFormat("services[%d]: Missing service name", i));
-      continue;
-    }
-    const std::string why_not = CheckMetadata(service.meta);
-    if (!why_not.empty()) {
-      problems.Add(value.at, absl::StrFormat("services[%d]: Invalid Service Meta: %s", i, why_not));
-    }
-    if (const std::string_view why = WhyNotAProxy(service); !why.empty()) {
+    if (const std::string why = WhyNotAService(service); !why.empty()) {
       problems.Add(value.at, absl::StrFormat("services[%d]: %s", i, why));
     }
+    if (service.name.empty()) continue;
     ids.Add(service.id, value.at);
     WarnOfName(service, value.at, names, notes);
     definitions.push_back(std::move(service));
@@ -335,7 +287,7 @@ std::string_view WhyNotACheck(const CheckDefinition& check) {
     return kind.run != registry::CheckRun::kNothing && kind.fits(check);
   });
   const std::string& status = check.status;
-  if (!status.empty() && status != "passing" && status != "warning" && status != "critical") {
+  if (!status.empty() && !registry::ParseHealth(status)) {
     return "Status for checks must 'passing', 'warning', 'critical'";
   }
   if (is_alias &&
@@ -360,8 +312,7 @@ std::string CheckMetadata(const TextPairs& pairs) {
                            kMetaPairsMax);
   }
   for (const auto& [key, value] : pairs) {
-    const bool valid_key =
-        std::all_of(key.begin(), key.end(), [](char c) { return IsLabelOctet(c) || c == '_'; });
+    const bool valid_key = IsAlphanumericOr("-_", key);
     std::string why;
     if (key.empty()) {
       why = "Key cannot be blank";

@@ -3,24 +3,15 @@
 #include <algorithm>
 #include <optional>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/go_duration.h"
+#include "base/json_body.h"
 #include "config/schema.h"
 #include "config/syntax/template_hint.h"
 
 namespace pharos::agent {
 namespace {
-
-// enable_tag_override, EnableTagOverride and enabletagoverride are one.
-std::string Folded(std::string_view name) {
-  std::string folded;
-  for (const char c : name) {
-    if (c != '_') folded.push_back(absl::ascii_tolower(static_cast<unsigned char>(c)));
-  }
-  return folded;
-}
 
 const Value& EmptyObject() {
   static const Value kEmpty = Value::Map({});
@@ -43,10 +34,11 @@ std::string FieldReader::PathOf(std::string_view name) const {
 
 const Value* FieldReader::Any(std::string_view name) {
   asked_.push_back(name);
-  const std::string folded = Folded(name);
+  const std::string folded = FoldFieldName(name);
   const Value* found = nullptr;
   for (const Entry& entry : object_->map) {
-    if (Folded(entry.key) == folded && !entry.value.is(Value::Kind::kNull)) found = &entry.value;
+    if (FoldFieldName(entry.key) == folded && !entry.value.is(Value::Kind::kNull))
+      found = &entry.value;
   }
   return found;
 }
@@ -59,15 +51,15 @@ const Value* FieldReader::Take(std::string_view name, Value::Kind kind,
   return nullptr;
 }
 
-void FieldReader::Text(std::string_view name, std::string& target) {
+void FieldReader::Read(std::string_view name, std::string& target) {
   if (const Value* value = Take(name, Value::Kind::kText, "string")) target = value->text;
 }
 
-void FieldReader::Bool(std::string_view name, bool& target) {
+void FieldReader::Read(std::string_view name, bool& target) {
   if (const Value* value = Take(name, Value::Kind::kBool, "bool")) target = value->boolean;
 }
 
-void FieldReader::Int(std::string_view name, int& target, int min, int max) {
+void FieldReader::Read(std::string_view name, int& target, int min, int max) {
   const Value* value = Any(name);
   if (value == nullptr) return;
   const std::optional<int64_t> number = value->WholeNumber();
@@ -94,7 +86,7 @@ void FieldReader::Port(std::string_view name, int& target) {
   }
 }
 
-void FieldReader::Duration(std::string_view name, absl::Duration& target) {
+void FieldReader::Read(std::string_view name, absl::Duration& target) {
   const Value* value = Any(name);
   if (value == nullptr) return;
   if (!value->is(Value::Kind::kText)) {
@@ -126,14 +118,14 @@ void FieldReader::AppendTexts(const Value& list, const std::string& path,
   }
 }
 
-void FieldReader::TextList(std::string_view name, std::vector<std::string>& target) {
+void FieldReader::Read(std::string_view name, std::vector<std::string>& target) {
   if (const Value* value = Take(name, Value::Kind::kList, "slice")) {
     AppendTexts(*value, PathOf(name), target);
   }
 }
 
-void FieldReader::TextMap(std::string_view name,
-                          std::vector<std::pair<std::string, std::string>>& target) {
+void FieldReader::Read(std::string_view name,
+                       std::vector<std::pair<std::string, std::string>>& target) {
   const Value* value = Take(name, Value::Kind::kMap, "map");
   if (value == nullptr) return;
   for (const Entry& entry : value->map) {
@@ -146,8 +138,8 @@ void FieldReader::TextMap(std::string_view name,
   }
 }
 
-void FieldReader::TextListMap(
-    std::string_view name, std::vector<std::pair<std::string, std::vector<std::string>>>& target) {
+void FieldReader::Read(std::string_view name,
+                       std::vector<std::pair<std::string, std::vector<std::string>>>& target) {
   const Value* value = Take(name, Value::Kind::kMap, "map");
   if (value == nullptr) return;
   for (const Entry& entry : value->map) {
@@ -161,12 +153,32 @@ void FieldReader::TextListMap(
   }
 }
 
+void FieldReader::Object(std::string_view name, const std::function<void(FieldReader&)>& read) {
+  const Value* value = Any(name);
+  if (value == nullptr) return;
+  FieldReader inner(*value, PathOf(name), problems_);
+  read(inner);
+  inner.ReportUnknown();
+}
+
+void FieldReader::ObjectMap(std::string_view name,
+                            const std::function<void(const std::string& key, FieldReader&)>& read) {
+  const Value* value = Take(name, Value::Kind::kMap, "map");
+  if (value == nullptr) return;
+  for (const Entry& entry : value->map) {
+    FieldReader inner(entry.value, absl::StrFormat("%s[%s]", PathOf(name), entry.key), problems_);
+    read(entry.key, inner);
+    inner.ReportUnknown();
+  }
+}
+
 bool FieldReader::ReportUnknown() {
   bool all_known = true;
   for (const Entry& entry : object_->map) {
-    const std::string folded = Folded(entry.key);
-    const bool known = std::any_of(asked_.begin(), asked_.end(),
-                                   [&](std::string_view name) { return Folded(name) == folded; });
+    const std::string folded = FoldFieldName(entry.key);
+    const bool known = std::any_of(asked_.begin(), asked_.end(), [&](std::string_view name) {
+      return FoldFieldName(name) == folded;
+    });
     if (known) continue;
     all_known = false;
     Report(entry.at, problems_.full() ? "" : UnknownKeyMessage(path_, entry, asked_));

@@ -2,6 +2,8 @@
 // underscores, and complains about those that nobody asked for.
 #pragma once
 
+#include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -20,16 +22,20 @@ class FieldReader {
   // come as a list of one; anything else is a problem and reads as empty.
   FieldReader(const Value& object, std::string path, Problems& problems);
 
-  void Text(std::string_view name, std::string& target);
-  void Bool(std::string_view name, bool& target);
+  void Read(std::string_view name, std::string& target);
+  void Read(std::string_view name, bool& target);
   // In `min`..`max`.
-  void Int(std::string_view name, int& target, int min, int max);
+  void Read(std::string_view name, int& target, int min = 0, int max = INT32_MAX);
   void Port(std::string_view name, int& target);
-  void Duration(std::string_view name, absl::Duration& target);
-  void TextList(std::string_view name, std::vector<std::string>& target);
-  void TextMap(std::string_view name, std::vector<std::pair<std::string, std::string>>& target);
-  void TextListMap(std::string_view name,
-                   std::vector<std::pair<std::string, std::vector<std::string>>>& target);
+  void Read(std::string_view name, absl::Duration& target);
+  void Read(std::string_view name, std::vector<std::string>& target);
+  void Read(std::string_view name, std::vector<std::pair<std::string, std::string>>& target);
+  void Read(std::string_view name,
+            std::vector<std::pair<std::string, std::vector<std::string>>>& target);
+  // These call `read` for a nested object, or for each of a map of them, and then ReportUnknown.
+  void Object(std::string_view name, const std::function<void(FieldReader&)>& read);
+  void ObjectMap(std::string_view name,
+                 const std::function<void(const std::string& key, FieldReader&)>& read);
   // The raw value, or null.
   const Value* Any(std::string_view name);
   // Reports the fields that were never asked for; false if there are any. Call it last.

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "config/testing/load_texts.h"
 
 namespace pharos::agent {
 namespace {
@@ -17,12 +18,6 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::Pair;
-
-Machine FakeMachine() {
-  return {.host_name = "host-1",
-          .interfaces = {{.name = "lo", .address = *IpAddress::Parse("127.0.0.1")},
-                         {.name = "eth0", .address = *IpAddress::Parse("10.0.0.5")}}};
-}
 
 // A folder of files that goes away with it.
 class TestFiles {
@@ -42,13 +37,6 @@ class TestFiles {
  private:
   std::string folder_;
 };
-
-absl::StatusOr<LoadedConfig> LoadHcl(std::vector<std::string> texts, bool dev_mode = false) {
-  ConfigRequest request;
-  request.hcl = std::move(texts);
-  request.dev_mode = dev_mode;
-  return LoadConfig(request, FakeMachine());
-}
 
 // What is wrong with a text, `data_dir` being set.
 std::string Wrong(std::string_view hcl) {
@@ -386,8 +374,8 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "-hcl:2:14: datacenter cannot be \"${DC}\". Please use only [a-z0-9-_] (${DC} looks like a "
        "template placeholder that was not filled in; render the file first, e.g. with envsubst)"},
       {"a network that is none", "dns_config { rate_limit { exempt = [\"10.0.0\"] } }",
-       "-hcl:2:36: dns_config.rate_limit.exempt: \"10.0.0\" is not a CIDR block; expected one such "
-       "as 10.0.0.0/8 or 10.0.0.53"},
+       "-hcl:2:36: dns_config.rate_limit.exempt contains \"10.0.0\"; expected a network or an "
+       "address, such as 10.0.0.0/8, fd00::/8 or 192.0.2.1"},
       {"a prefix beyond the address", "dns_config { rate_limit { ipv4_prefix = 33 } }",
        "-hcl:2:41: dns_config.rate_limit.ipv4_prefix cannot be 33. Must be between 1 and 32"},
       {"a share of nothing", "query_log { sample = 0 }",
@@ -404,7 +392,7 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"bootstrap_expect on a client", "bootstrap_expect = 3",
        "-hcl:2:20: 'bootstrap_expect > 0' requires 'server = true'"},
       {"a replica of no kind", "catalog_replica = \"half\"",
-       "-hcl:2:19: catalog_replica is \"half\"; expected \"full\" or \"on-demand\""},
+       "-hcl:2:19: catalog_replica is \"half\"; expected full or on-demand"},
       {"a server on demand", "server = true catalog_replica = \"on-demand\"",
        "-hcl:2:33: catalog_replica is \"on-demand\", but a server holds the full catalog; expected "
        "\"full\" or server = false"},
@@ -442,15 +430,13 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"recursor_deadline", "dns_config { recursor_deadline = \"10ms\" }",
        "-hcl:2:34: dns_config.recursor_deadline is 10ms; expected at least 200ms"},
       {"allow_recursion", "dns_config { allow_recursion = [\"10.0.0.0/33\"] }",
-       "-hcl:2:32: dns_config.allow_recursion: \"10.0.0.0/33\" is not a network; expected one such "
-       "as 10.0.0.0/8, fd00::/8 or 192.0.2.1"},
+       "-hcl:2:32: dns_config.allow_recursion contains \"10.0.0.0/33\"; expected a network or an "
+       "address, such as 10.0.0.0/8, fd00::/8 or 192.0.2.1"},
       {"rebind_allow", "dns_config { rebind_allow = [\".\"] }",
-       "-hcl:2:29: dns_config.rebind_allow: \".\" is not a domain name; expected one such as "
+       "-hcl:2:29: dns_config.rebind_allow contains \".\"; expected a domain name, such as "
        "\"corp.example\""},
       {"recursor_strategy", "dns_config { recursor_strategy = \"best\" }",
-       "-hcl:2:34: dns_config.recursor_strategy: invalid strategy: \"best\"; expected sequential "
-       "or "
-       "random"},
+       "-hcl:2:34: dns_config.recursor_strategy is \"best\"; expected sequential or random"},
       {"profile", "dns_config { profile = \"best\" }",
        "-hcl:2:24: dns_config.profile is \"best\"; expected consul or standard"},
       {"a cookie secret that is too short", "dns_config { cookie_secret = [\"c0ffee\"] }",
@@ -526,7 +512,7 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"a host name as address", "addresses { http = \"localhost\" }",
        "-hcl:2:20: addresses.http: invalid ip address: localhost"},
       {"an origin without a scheme", "http_config { allowed_origins = [\"ui.example.com\"] }",
-       "-hcl:2:33: http_config.allowed_origins: \"ui.example.com\" is not a valid origin; expected "
+       "-hcl:2:33: http_config.allowed_origins contains \"ui.example.com\"; expected "
        "SCHEME://HOST or SCHEME://HOST:PORT, such as https://ui.example.com"},
       {"a template without address", "bind_addr = \"{{ GetPublicIP }}\"",
        "-hcl:2:13: bind_addr: {{ GetPublicIP }} returns no address on this machine, which has lo "
@@ -549,8 +535,8 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
       {"two listeners on one address", "ports { http = 8600 }",
        "-hcl:2:16: HTTP address 127.0.0.1:8600 already configured for DNS"},
       {"several at once", "domain = \"\"\nencrypt = \"?\"",
-       "2 errors occurred:\n  * -hcl:2:10: domain is \"\"; expected a domain name such as "
-       "\"consul\"\n  * -hcl:3:11: encrypt has invalid key: it is not valid base64"},
+       "2 errors occurred:\n  * -hcl:3:11: encrypt has invalid key: it is not valid base64\n"
+       "  * -hcl:2:10: domain is \"\"; expected a domain name such as \"consul\""},
   };
   for (const auto& row : kRows) EXPECT_EQ(Wrong(row.hcl), row.want) << row.shows;
 }
@@ -612,91 +598,6 @@ TEST(LoadConfig, LaysFilesOverTheDefaultsOfDev) {
   const auto expect = LoadHcl({"bootstrap_expect = 3"}, true);
   EXPECT_EQ(std::string(expect.status().message()),
             "-hcl:1:20: 'bootstrap_expect > 0' not allowed in dev mode");
-}
-
-TEST(KeysThatNeedRestart, ListsChangedKeysThatAReloadCannotChange) {
-  const auto before = LoadHcl({"data_dir = \"/d\" log_level = \"INFO\" ports { dns = 1 }"});
-  const auto after = LoadHcl(
-      {"data_dir = \"/d\" log_level = \"WARN\" ports { dns = 2 http = 3 } node_name = \"n\""});
-  ASSERT_TRUE(before.ok() && after.ok());
-  EXPECT_THAT(KeysThatNeedRestart(*before, *after),
-              ElementsAre("node_name", "ports.dns", "ports.http"));
-  EXPECT_THAT(KeysThatNeedRestart(*before, *before), IsEmpty());
-}
-
-TEST(ReloadedConfig, TakesWhatTheTableMarksAndLeavesTheRest) {
-  const auto running = LoadHcl({R"(
-    data_dir = "/d" node_name = "n" log_level = "INFO" recursors = ["10.0.0.1"]
-    dns_config { max_stale = "1h" only_passing = true node_ttl = "1s" }
-    acl { enabled = true default_policy = "deny" tokens { default = "a" } }
-    services { name = "old" }
-  )"});
-  const auto fresh = LoadHcl({R"(
-    data_dir = "/e" node_name = "m" log_level = "WARN" domain = "other"
-    dns_config { max_stale = "2h" node_ttl = "2s" soa { min_ttl = 3 } threads = 7 }
-    acl { tokens { default = "b" agent = "c" } }
-    services { name = "new" }
-  )"});
-  ASSERT_TRUE(running.ok() && fresh.ok()) << running.status() << fresh.status();
-  absl::StatusOr<LoadedConfig> next = *running;
-  // However often: what waits for a restart goes on waiting, and says so each time.
-  for (int i = 0; i < 2; ++i) {
-    next = ReloadedConfig(*next, *fresh);
-    ASSERT_TRUE(next.ok()) << next.status();
-    const Config& config = next->config;
-    EXPECT_EQ(config.data_dir, "/d");
-    EXPECT_EQ(config.node_name, "n");
-    EXPECT_EQ(config.dns.domain, "consul.");
-    EXPECT_EQ(config.dns.max_stale, absl::Hours(1));
-    EXPECT_EQ(config.dns.threads, 0);
-    EXPECT_TRUE(config.acl.enabled && config.acl.deny);
-    EXPECT_EQ(config.log.level, LogLevel::kWarn);
-    EXPECT_THAT(config.dns.recursors, IsEmpty());
-    EXPECT_FALSE(config.dns.only_passing);
-    EXPECT_EQ(config.dns.node_ttl, absl::Seconds(2));
-    EXPECT_EQ(config.dns.soa.min_ttl_s, 3U);
-    EXPECT_EQ(config.acl.default_token, "b");
-    EXPECT_EQ(config.acl.agent_token, "c");
-    ASSERT_EQ(config.services.size(), 1U);
-    EXPECT_EQ(config.services[0].name, "new");
-    EXPECT_THAT(KeysThatNeedRestart(*next, *fresh),
-                ElementsAre("acl.default_policy", "acl.enabled", "data_dir", "dns_config.max_stale",
-                            "dns_config.threads", "domain", "node_name"));
-  }
-  next = ReloadedConfig(*next, *running);
-  ASSERT_TRUE(next.ok());
-  EXPECT_THAT(KeysThatNeedRestart(*next, *running), IsEmpty());
-}
-
-TEST(ReloadedConfig, RefusesWhatNeedsARestartFirst) {
-  const auto running = LoadHcl({"data_dir = \"/d\""});
-  const auto fresh =
-      LoadHcl({"data_dir = \"/d\" enable_local_script_checks = true "
-               "check { name = \"c\" args = [\"true\"] interval = \"1s\" }"});
-  ASSERT_TRUE(running.ok() && fresh.ok()) << fresh.status();
-  const std::string message(ReloadedConfig(*running, *fresh).status().message());
-  EXPECT_THAT(message, HasSubstr("Scripts are disabled on this agent"));
-  EXPECT_THAT(message, HasSubstr("until a restart: enable_local_script_checks)"));
-}
-
-TEST(ReloadedConfig, LeavesWhatTheMachineGaveAtTheStart) {
-  ConfigRequest request;
-  request.hcl = {"data_dir = \"/d\" recursors = [\"{{ GetInterfaceIP \\\"eth0\\\" }}\"]"};
-  Machine machine = FakeMachine();
-  const auto running = LoadConfig(request, machine);
-  ASSERT_TRUE(running.ok()) << running.status();
-  machine.host_name = "renamed";
-  for (InterfaceAddress& interface : machine.interfaces) {
-    if (interface.name == "eth0") interface.address = *IpAddress::Parse("10.9.9.9");
-  }
-  const auto fresh = LoadConfig(request, machine);
-  ASSERT_TRUE(fresh.ok()) << fresh.status();
-  const auto next = ReloadedConfig(*running, *fresh);
-  ASSERT_TRUE(next.ok()) << next.status();
-  EXPECT_EQ(next->config.node_name, running->config.node_name);
-  EXPECT_EQ(next->config.advertise_addr.ToString(), running->config.advertise_addr.ToString());
-  ASSERT_EQ(next->config.dns.recursors.size(), 1U);
-  EXPECT_THAT(next->config.dns.recursors[0].ToString(), HasSubstr("10.9.9.9"));
 }
 
 }  // namespace

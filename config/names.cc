@@ -1,19 +1,12 @@
 #include "config/names.h"
 
-#include <algorithm>
 #include <vector>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_split.h"
 #include "config/definition.h"
 
 namespace pharos::agent {
-
-bool HasControls(std::string_view text) {
-  return std::any_of(text.begin(), text.end(),
-                     [](char c) { return absl::ascii_iscntrl(static_cast<unsigned char>(c)); });
-}
 
 std::string EscapeControls(std::string_view text) {
   return absl::Utf8SafeCEscape(absl::string_view(text.data(), text.size()));

@@ -6,8 +6,6 @@
 
 namespace pharos::agent {
 
-// Whether a text has control characters, which no id may: a path of the HTTP API could not name it.
-bool HasControls(std::string_view text);
 // The text with each of them as \n or \x1f.
 std::string EscapeControls(std::string_view text);
 

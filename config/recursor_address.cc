@@ -15,6 +15,7 @@
 #include "absl/strings/str_split.h"
 #include "base/cidr.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "dns/wire/name.h"
 
 namespace pharos::agent {
@@ -80,11 +81,8 @@ std::optional<IpAddress> ReadRecursorIp(const std::string& text) {
 // A name whose last label is a number is a mistyped IPv4 address (RFC 1123 section 2.1).
 bool IsRecursorHostName(std::string text) {
   if (text.ends_with('.')) text.pop_back();
-  const auto allowed = [](char c) {
-    return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '-' || c == '_' || c == '.';
-  };
   return !text.empty() && absl::ascii_isalnum(static_cast<unsigned char>(text.front())) &&
-         std::ranges::all_of(text, allowed) && dns::Name::FromText(text).has_value() &&
+         IsAlphanumericOr("-_.", text) && dns::Name::FromText(text).has_value() &&
          !IsDecimal(text.substr(text.rfind('.') + 1));
 }
 

@@ -1,5 +1,6 @@
 #include "config/schema.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
@@ -258,6 +259,22 @@ void JoinDefinitions(MapBuilder& map, const std::string& one, const std::string&
 }
 
 }  // namespace
+
+std::span<const Key> ConfigKeys() {
+  static const auto& sorted = *new std::vector<Key>([] {
+    std::vector<Key> keys = KeysInOrderOfReading();
+    std::erase_if(keys, [](const Key& key) { return key.path.empty(); });
+    std::ranges::sort(keys, {}, &Key::path);
+    return keys;
+  }());
+  return sorted;
+}
+
+const Key* FindKey(std::string_view path) {
+  const std::span<const Key> keys = ConfigKeys();
+  const auto found = std::ranges::lower_bound(keys, path, {}, &Key::path);
+  return found != keys.end() && found->path == path ? &*found : nullptr;
+}
 
 Value CheckAgainstSchema(const Value& tree, Problems& problems) {
   const Value checked = SchemaCheck(problems).CheckGroup("", tree);

@@ -2,8 +2,10 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <span>
 #include <string_view>
+#include <vector>
 
 #include "config/problems.h"
 #include "config/syntax/value.h"
@@ -33,12 +35,20 @@ enum class Effect : uint8_t { kNone, kYes };
 // Whether a changed key takes effect at a reload or only at the next start.
 enum class Change : uint8_t { kRestart, kReload };
 
+struct Config;
+class Settings;
+
 struct Key {
   std::string_view path;  // Keys joined by dots: dns_config.soa.refresh.
   KeyType type;
   Effect effect;
   Change change;
+  // Takes the key into the configuration. Called only if it is set; may be null.
+  std::function<void(const Settings&, std::string_view path, Config&)> read;
 };
+
+// The rows of config/schema_table.cc. One without a path derives a default, and is always applied.
+const std::vector<Key>& KeysInOrderOfReading();
 
 // The whole table, sorted by path. A path that others go through (dns_config) is a group and has no
 // row of its own.

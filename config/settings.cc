@@ -60,9 +60,9 @@ void Settings::Read(std::string_view path,
   }
 }
 
-void Settings::ReadInt(std::string_view path, int64_t min, int64_t max, int64_t& target) const {
+std::optional<int64_t> Settings::ReadInt(std::string_view path, int64_t min, int64_t max) const {
   const Value* value = FindKind(path, Value::Kind::kInt);
-  if (value == nullptr) return;
+  if (value == nullptr) return std::nullopt;
   if (value->integer < 0 && min == 0) {
     problems_.Add(value->at,
                   absl::StrFormat("%s cannot be %d. Must be greater than or equal to zero", path,
@@ -71,25 +71,30 @@ void Settings::ReadInt(std::string_view path, int64_t min, int64_t max, int64_t&
     problems_.Add(value->at, absl::StrFormat("%s cannot be %d. Must be between %d and %d", path,
                                              value->integer, min, max));
   } else {
-    target = value->integer;
+    return value->integer;
   }
+  return std::nullopt;
 }
 
-void Settings::ReadInt(std::string_view path, int64_t min, int64_t max, int& target) const {
-  int64_t wide = target;
-  ReadInt(path, min, max, wide);
-  target = static_cast<int>(wide);
+void Settings::ReadBetween(std::string_view path, absl::Duration min, absl::Duration max,
+                           absl::Duration& target) const {
+  Read(path, target);
+  if (target >= min && target <= max) return;
+  const std::string least = min == absl::ZeroDuration() ? "0s" : absl::FormatDuration(min);
+  Complain(path, absl::StrFormat("is %s; expected %s", absl::FormatDuration(target),
+                                 max == absl::InfiniteDuration()
+                                     ? "at least " + least
+                                     : least + " to " + absl::FormatDuration(max)));
 }
 
-void Settings::ReadInt(std::string_view path, int64_t min, int64_t max, uint32_t& target) const {
-  int64_t wide = target;
-  ReadInt(path, min, max, wide);
-  target = static_cast<uint32_t>(wide);
+std::string Settings::Text(std::string_view path) const {
+  const Value* value = FindKind(path, Value::Kind::kText);
+  return value == nullptr ? "" : value->text;
 }
 
-void Settings::ReadPort(std::string_view path, int& target) const {
-  const Value* value = FindKind(path, Value::Kind::kInt);
-  if (value != nullptr) target = value->integer <= 0 ? -1 : static_cast<int>(value->integer);
+bool Settings::IsTrue(std::string_view path) const {
+  const Value* value = FindKind(path, Value::Kind::kBool);
+  return value != nullptr && value->boolean;
 }
 
 void Settings::Problem(std::string_view path, std::string message) const {
@@ -98,10 +103,11 @@ void Settings::Problem(std::string_view path, std::string message) const {
   if (!problems_.incomplete()) problems_.Add(std::move(message));
 }
 
-std::string Settings::Located(std::string_view path, std::string message) const {
-  const Value* value = tree_.FindPath(path);
-  return value == nullptr ? std::move(message)
-                          : AtPosition(names_[value->at.source], value->at, message);
+void Settings::Warn(std::string_view path, std::string message) const {
+  const Value* value = path.empty() ? nullptr : tree_.FindPath(path);
+  notes_.warnings.push_back(value == nullptr
+                                ? std::move(message)
+                                : AtPosition(names_[value->at.source], value->at, message));
 }
 
 }  // namespace pharos::agent

@@ -72,11 +72,11 @@ void ReadHttpHandler(const Value& value, const std::string& path, Problems& prob
                      WatchHttpHandler& http) {
   FieldReader fields(value, path, problems);
   std::vector<std::pair<std::string, std::vector<std::string>>> headers;
-  fields.Text("path", http.url);
-  fields.Text("method", http.method);
-  fields.TextListMap("header", headers);
-  fields.Duration("timeout", http.timeout);
-  fields.Bool("tls_skip_verify", http.tls_skip_verify);
+  fields.Read("path", http.url);
+  fields.Read("method", http.method);
+  fields.Read("header", headers);
+  fields.Read("timeout", http.timeout);
+  fields.Read("tls_skip_verify", http.tls_skip_verify);
   fields.ReportUnknown();
   for (const auto& [name, values] : headers) {
     for (const std::string& one : values) http.headers.push_back(absl::StrCat(name, ": ", one));
@@ -90,9 +90,9 @@ void ReadHttpHandler(const Value& value, const std::string& path, Problems& prob
 // Reads who is called; why that cannot be, or nothing.
 std::string ReadHandler(FieldReader& fields, Problems& problems, WatchDefinition& watch) {
   std::string type, handler;
-  fields.Text("handler_type", type);
-  fields.Text("handler", handler);
-  fields.TextList("args", watch.args);
+  fields.Read("handler_type", type);
+  fields.Read("handler", handler);
+  fields.Read("args", watch.args);
   const Value* http = fields.Any("http_handler_config");
   if (!handler.empty() && !watch.args.empty()) return "accepts handler or args, not both";
   if (!handler.empty()) watch.args = {"/bin/sh", "-c", handler};
@@ -114,26 +114,26 @@ std::optional<WatchDefinition> ReadWatch(const Value& value, const std::string& 
   FieldReader fields(value, path, problems);
   WatchDefinition watch;
   Subject subject;
-  fields.Text("type", subject.type);
-  fields.Text("service", subject.service);
-  fields.Text("service_id", subject.service_id);
-  fields.Text("name", subject.name);
-  fields.Text("state", subject.state);
+  fields.Read("type", subject.type);
+  fields.Read("service", subject.service);
+  fields.Read("service_id", subject.service_id);
+  fields.Read("name", subject.name);
+  fields.Read("state", subject.state);
   const Value* tag = fields.Any("tag");
   if (tag != nullptr && tag->is(Value::Kind::kText)) {
     subject.tags.push_back(tag->text);
   } else {
-    fields.TextList("tag", subject.tags);
+    fields.Read("tag", subject.tags);
   }
-  fields.Bool("passingonly", subject.passing_only);
+  fields.Read("passingonly", subject.passing_only);
   for (const char* name : {"datacenter", "filter", "token"}) {
     std::string text;
-    fields.Text(name, text);
+    fields.Read(name, text);
     const bool is_datacenter = std::string_view(name) == "datacenter";
     if (!text.empty()) watch.query.emplace_back(is_datacenter ? "dc" : name, text);
   }
   bool stale = false;
-  fields.Bool("stale", stale);
+  fields.Read("stale", stale);
   if (stale) watch.query.emplace_back("stale", "");
   if (fields.Any("token_file") != nullptr)
     notes.no_effect_keys.push_back(fields.PathOf("token_file"));

@@ -22,10 +22,14 @@ dns_lib = static_library('dns',
   'answer/answer_config.cc',
   'answer/candidates.cc',
   'answer/chain.cc',
+  'answer/datacenters.cc',
   'answer/explain.cc',
   'answer/explain_missing.cc',
   'answer/instance_choice.cc',
+  'answer/lookup.cc',
   'answer/name_question.cc',
+  'answer/needed_parts.cc',
+  'answer/pending_reply.cc',
   'answer/prepared_choice.cc',
   'answer/reverse_name.cc',
   'answer/sample.cc',
@@ -40,6 +44,7 @@ dns_lib = static_library('dns',
   'forward/dot_connection.cc',
   'forward/forwarded_reply.cc',
   'forward/forwarder.cc',
+  'forward/forwarder_exchanges.cc',
   'forward/loop_detection.cc',
   'forward/own_address.cc',
   'forward/resolv_conf.cc',
@@ -98,7 +103,6 @@ dns = declare_dependency(link_with: [fast_path_lib, dns_lib], dependencies: [bas
 if get_option('xdp')
   libbpf = dependency('libbpf', version: '>= 1.1', include_type: 'system')
   libxdp = dependency('libxdp', version: '>= 1.3', include_type: 'system')
-  libnl = dependency('libnl-3.0', version: '>= 3.7', include_type: 'system')
   compile_bpf = [find_program('../scripts/compile-bpf'), find_program('clang-14', 'clang-19', 'clang')]
   bpf_headers = files('bpf/cache.bpf.h', 'bpf/cache_types.h', 'bpf/flow.h', 'bpf/packet.bpf.h')
   xdp_program = custom_target('xdp_program',
@@ -107,7 +111,7 @@ if get_option('xdp')
   kernel_cache_program = custom_target('kernel_cache_program',
     input: 'kernel_cache/program.bpf.c', output: 'kernel_cache_program_object.h', depend_files: bpf_headers,
     command: [compile_bpf, '@INPUT@', 'kKernelCacheProgramObject', '@OUTPUT@'])
-  xdp_libraries = [libxdp, libbpf, libnl]
+  xdp_libraries = [libxdp, libbpf]
   xdp_sources = [
     'xdp/queue.cc',
     'xdp/frame.cc',
@@ -150,6 +154,7 @@ dns_test = executable('dns_test',
   'answer/answer_test.cc',
   'answer/candidates_test.cc',
   'answer/handler_test.cc',
+  'answer/needed_parts_test.cc',
   'answer/parts_test.cc',
   'answer/large_service_test.cc',
   'answer/prepared_choice_test.cc',
@@ -161,6 +166,7 @@ dns_test = executable('dns_test',
   'forward/answer_cache_test.cc',
   'forward/forwarded_reply_test.cc',
   'forward/forwarder_test.cc',
+  'forward/forwarder_upstreams_test.cc',
   'forward/loop_detection_test.cc',
   'forward/own_address_test.cc',
   'forward/resolv_conf_test.cc',

@@ -5,6 +5,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/text.h"
 #include "registry/image.h"
 #include "registry/records.h"
 
@@ -59,7 +60,9 @@ bool IsWellFormed(const Operation& operation) {
     return false;
   }
   if (operation.target() == Operation::TARGET_KEY) return true;
-  return operation.verb() <= Operation::VERB_GET &&
+  return IsOneOf(operation.verb(),
+                 {Operation::VERB_SET, Operation::VERB_CAS, Operation::VERB_DELETE,
+                  Operation::VERB_DELETE_CAS, Operation::VERB_GET}) &&
          operation.record().services_size() == (operation.target() == Operation::TARGET_SERVICE) &&
          operation.record().checks_size() == (operation.target() == Operation::TARGET_CHECK);
 }
@@ -115,8 +118,10 @@ std::string Quote(std::string_view text) {
 }
 
 bool IsRead(const Operation& operation) {
-  return operation.verb() == Operation::VERB_GET ||
-         operation.verb() >= Operation::VERB_GET_OR_EMPTY;
+  return IsOneOf(operation.verb(),
+                 {Operation::VERB_GET, Operation::VERB_GET_OR_EMPTY, Operation::VERB_GET_TREE,
+                  Operation::VERB_CHECK_INDEX, Operation::VERB_CHECK_SESSION,
+                  Operation::VERB_CHECK_NOT_EXISTS});
 }
 
 bool IsKnown(const v1::Request& request) {
@@ -144,7 +149,8 @@ Outcome Read(const Store& store, const registry::Snapshot& catalog, const Operat
   if (entry == nullptr) {
     copy.set_key(operation.key());
   } else {
-    entry->CopyTo(copy, operation.verb() <= Operation::VERB_GET_OR_EMPTY);
+    entry->CopyTo(copy,
+                  IsOneOf(operation.verb(), {Operation::VERB_GET, Operation::VERB_GET_OR_EMPTY}));
   }
   return std::nullopt;
 }

@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "base/check.h"
 #include "base/mutex.h"
 
 namespace pharos {
@@ -80,15 +79,15 @@ HostLookup::Table& HostLookup::TheTable() {
 }
 
 HostLookup::HostLookup(uv_loop_t* loop, const std::string& name, Done done)
-    : name_(name), done_(std::move(done)), wake_(new uv_async_t) {
-  wake_->data = this;
-  CHECK(uv_async_init(loop, wake_, [](uv_async_t* wake) {
-          auto& self = *static_cast<HostLookup*>(wake->data);
-          MutexLock lock(TheTable().mutex);
-          HostAddresses found = std::move(self.found_);
-          lock.Unlock();
-          std::exchange(self.done_, nullptr)(std::move(found));
-        }) == 0);
+    : name_(name), done_(std::move(done)) {
+  wake_.Init(
+      this, uv_async_init, loop, +[](uv_async_t* wake) {
+        auto& self = *static_cast<HostLookup*>(wake->data);
+        MutexLock lock(TheTable().mutex);
+        HostAddresses found = std::move(self.found_);
+        lock.Unlock();
+        std::exchange(self.done_, nullptr)(std::move(found));
+      });
   Table& table = TheTable();
   const MutexLock lock(table.mutex);
   if (table.waiting.contains(name) || (table.waiting.size() < kNamesMax && RunDetached([name] {
@@ -98,7 +97,7 @@ HostLookup::HostLookup(uv_loop_t* loop, const std::string& name, Done done)
     return;
   }
   found_.error = EAI_AGAIN;
-  uv_async_send(wake_);
+  uv_async_send(wake_.get());
 }
 
 HostLookup::~HostLookup() {
@@ -107,8 +106,6 @@ HostLookup::~HostLookup() {
   if (const auto entry = table.waiting.find(name_); entry != table.waiting.end()) {
     entry->second.erase(this);
   }
-  uv_close(reinterpret_cast<uv_handle_t*>(wake_),
-           [](uv_handle_t* wake) { delete reinterpret_cast<uv_async_t*>(wake); });
 }
 
 void HostLookup::Deliver(const std::string& name, const HostAddresses& found) {
@@ -117,7 +114,7 @@ void HostLookup::Deliver(const std::string& name, const HostAddresses& found) {
   const auto entry = table.waiting.extract(name);
   for (HostLookup* const lookup : entry.mapped()) {
     lookup->found_ = found;
-    uv_async_send(lookup->wake_);
+    uv_async_send(lookup->wake_.get());
   }
 }
 

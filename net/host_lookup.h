@@ -12,6 +12,7 @@
 #include <memory>
 #include <string>
 #include <vector>
+#include "base/uv_handle.h"
 
 namespace pharos {
 
@@ -44,7 +45,7 @@ class HostLookup {
 
   const std::string name_;
   Done done_;
-  uv_async_t* const wake_;
+  UvHandle<uv_async_t> wake_;
   HostAddresses found_;  // Under the table's mutex.
 };
 

@@ -1,5 +1,6 @@
 net_lib = static_library('net',
   'host_lookup.cc',
+  'netlink_socket.cc',
   'tls/certificate_authority.cc',
   'tls/system_authorities.cc',
   'tls/tls_client.cc',
@@ -8,8 +9,8 @@ net_lib = static_library('net',
   'tls/tls_source.cc',
   override_options: one_unit,
   include_directories: source_root,
-  dependencies: [base, openssl])
-net = declare_dependency(link_with: net_lib, dependencies: [base, openssl])
+  dependencies: [base, libnl, openssl])
+net = declare_dependency(link_with: net_lib, dependencies: [base, libnl, openssl])
 
 net_http_lib = static_library('net_http',
   'http/curl_multi.cc',

@@ -3,14 +3,13 @@
 #include <openssl/sha.h>
 
 #include <algorithm>
-#include <array>
 #include <memory>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 
 namespace pharos::acl {
 namespace {
@@ -31,9 +30,7 @@ service_prefix "" { policy = "write" }
 session_prefix "" { policy = "write" })";
 
 bool IsName(std::string_view name, size_t octets_max) {
-  return name.size() <= octets_max && std::all_of(name.begin(), name.end(), [](char c) {
-           return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '-' || c == '_';
-         });
+  return name.size() <= octets_max && IsAlphanumericOr("-_", name);
 }
 
 v1::Policy ManagementPolicy() {

@@ -239,4 +239,26 @@ absl::Status PrepareCommand(Command& command) {
   return ValidateCommand(command);
 }
 
+catalog::v1::HealthStatus StatusOf(Health health) {
+  switch (health) {
+    case Health::kPassing:
+      return catalog::v1::HEALTH_STATUS_PASSING;
+    case Health::kWarning:
+      return catalog::v1::HEALTH_STATUS_WARNING;
+    case Health::kCritical:
+      break;
+  }
+  return catalog::v1::HEALTH_STATUS_CRITICAL;
+}
+
+catalog::v1::Command DeregisterOf(const std::string& node, const std::string& service_id,
+                                  const std::string& check_id) {
+  catalog::v1::Command command;
+  catalog::v1::Deregister& change = *command.mutable_deregister();
+  change.set_node(node);
+  change.set_service_id(service_id);
+  change.set_check_id(check_id);
+  return command;
+}
+
 }  // namespace pharos::registry

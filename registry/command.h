@@ -7,6 +7,7 @@
 
 #include "absl/status/status.h"
 #include "proto/catalog.pb.h"
+#include "registry/types.h"
 
 namespace pharos::registry {
 
@@ -23,5 +24,11 @@ absl::Status ValidateCommand(const catalog::v1::Command& command);
 // Repairs free text that is not UTF-8, refuses identifiers that are not (registry/message_text.h),
 // and validates the result. A command that passes can be read back from the log.
 absl::Status PrepareCommand(catalog::v1::Command& command);
+
+catalog::v1::HealthStatus StatusOf(Health health);
+
+// Removes the service or the check with that ID; with neither, the whole node.
+catalog::v1::Command DeregisterOf(const std::string& node, const std::string& service_id,
+                                  const std::string& check_id);
 
 }  // namespace pharos::registry

@@ -2,21 +2,11 @@
 
 #include <utility>
 
+#include "registry/command.h"
 #include "registry/image.h"
 
 namespace pharos::registry {
-namespace {
-
-catalog::v1::Command DeregisterOf(const std::string& node, const std::string& service_id,
-                                  const std::string& check_id) {
-  catalog::v1::Command command;
-  command.mutable_deregister()->set_node(node);
-  command.mutable_deregister()->set_service_id(service_id);
-  command.mutable_deregister()->set_check_id(check_id);
-  return command;
-}
-
-}  // namespace
+namespace {}  // namespace
 
 FilteredCatalog::FilteredCatalog(std::string datacenter, Filter filter)
     : filter_(std::move(filter)), copy_(std::move(datacenter)) {

@@ -8,6 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/status_macros.h"
+#include "registry/command.h"
 #include "registry/named_ports.h"
 #include "registry/records.h"
 
@@ -16,18 +17,6 @@ namespace {
 
 using catalog::v1::ImageChunk;
 using catalog::v1::ImageRecord;
-
-catalog::v1::HealthStatus StatusOf(Health health) {
-  switch (health) {
-    case Health::kPassing:
-      return catalog::v1::HEALTH_STATUS_PASSING;
-    case Health::kWarning:
-      return catalog::v1::HEALTH_STATUS_WARNING;
-    case Health::kCritical:
-      break;
-  }
-  return catalog::v1::HEALTH_STATUS_CRITICAL;
-}
 
 template <typename Map>
 void CopyPairs(const StringPairs& pairs, Map& map) {

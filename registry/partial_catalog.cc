@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/ip_address.h"
+#include "registry/command.h"
 #include "registry/records.h"
 #include "registry/remote_catalogs.h"
 
@@ -78,11 +79,7 @@ bool PartialCatalog::Apply(const catalog::v1::Command& command) {
 
 void PartialCatalog::Deregister(const std::string& node, const std::string& service,
                                 const std::string& check) {
-  catalog::v1::Command command;
-  command.mutable_deregister()->set_node(node);
-  command.mutable_deregister()->set_service_id(service);
-  command.mutable_deregister()->set_check_id(check);
-  Apply(command);
+  Apply(DeregisterOf(node, service, check));
 }
 
 bool PartialCatalog::HasNode(const Topic& except, const std::string& node) const {

@@ -6,7 +6,6 @@
 #include <limits>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
 #include "base/go_duration.h"
@@ -182,12 +181,6 @@ absl::StatusOr<ResolvedQuery> ResolveQuery(const Snapshot& snapshot, std::string
   if (query == nullptr) query = snapshot.FindQueryTemplate(lower);
   if (query == nullptr) return absl::NotFoundError("Query not found");
   return RenderQuery(*query, name_or_id);
-}
-
-bool HasTag(const Service& service, std::string_view tag) {
-  return std::any_of(service.tags.begin(), service.tags.end(), [tag](const std::string& has) {
-    return absl::EqualsIgnoreCase(has, absl::string_view(tag.data(), tag.size()));
-  });
 }
 
 bool IsSelected(const Snapshot& snapshot, const Instance& instance,

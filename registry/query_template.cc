@@ -3,19 +3,13 @@
 #include <charconv>
 #include <optional>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
+#include "base/text.h"
 
 namespace pharos::registry {
 namespace {
 
 constexpr std::string_view kMatch = "match(";
-
-std::string_view Trimmed(std::string_view text) {
-  const absl::string_view trimmed =
-      absl::StripAsciiWhitespace(absl::string_view(text.data(), text.size()));
-  return {trimmed.data(), trimmed.size()};
-}
 
 // What stands between `${` and `}`; nullopt for nothing we know.
 std::optional<std::string_view> ValueOf(std::string_view reference, const TemplateValues& values) {
@@ -25,7 +19,7 @@ std::optional<std::string_view> ValueOf(std::string_view reference, const Templa
   if (reference == "agent.segment") return values.segment;
   if (!reference.starts_with(kMatch) || !reference.ends_with(')')) return std::nullopt;
   const std::string_view digits =
-      Trimmed(reference.substr(kMatch.size(), reference.size() - kMatch.size() - 1));
+      TrimSpace(reference.substr(kMatch.size(), reference.size() - kMatch.size() - 1));
   size_t group = 0;
   const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), group);
   if (error != std::errc() || end != digits.data() + digits.size()) return std::nullopt;
@@ -49,7 +43,7 @@ absl::Status RenderTemplateText(std::string_view text, const TemplateValues& val
     const size_t end = text.find('}', dollar);
     const std::string_view reference = end == std::string_view::npos
                                            ? std::string_view()
-                                           : Trimmed(text.substr(dollar + 2, end - dollar - 2));
+                                           : TrimSpace(text.substr(dollar + 2, end - dollar - 2));
     const std::optional<std::string_view> value = ValueOf(reference, values);
     if (!value) {
       return absl::InvalidArgumentError(

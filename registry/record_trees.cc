@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/hash/hash.h"
+#include "base/text.h"
 #include "registry/record_keys.h"
 #include "registry/records.h"
 
@@ -22,8 +23,7 @@ constexpr uint64_t kRecordWeightMax = (uint64_t{1} << 25) - 1;
 
 // FNV-1a, reduced to 31 bits.
 uint64_t HashLocality(std::string_view text) {
-  uint64_t hash = 0xcbf29ce484222325;
-  for (const char c : text) hash = (hash ^ static_cast<uint8_t>(c)) * 0x100000001b3;
+  const uint64_t hash = StableHash(text);
   return (hash ^ (hash >> 32)) % kPlacesInRegion;
 }
 

@@ -1,7 +1,6 @@
 #include "registry/records.h"
 
 #include <algorithm>
-#include <functional>
 #include <optional>
 #include <utility>
 
@@ -9,6 +8,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/ascii.h"
 #include "base/ip_address.h"
+#include "base/text.h"
 #include "registry/record_keys.h"
 
 namespace pharos::registry {
@@ -228,10 +228,7 @@ std::string WireLabels(std::string_view text) {
 
 std::string HostNameWire(std::string_view text) {
   if (text.ends_with('.')) text.remove_suffix(1);
-  const auto plain = [](unsigned char c) {
-    return absl::ascii_isalnum(c) || c == '-' || c == '_' || c == '.';
-  };
-  if (text.empty() || !std::all_of(text.begin(), text.end(), plain)) return {};
+  if (text.empty() || !IsAlphanumericOr("-_.", text)) return {};
   const std::string_view last = text.substr(text.rfind('.') + 1);
   if (std::all_of(last.begin(), last.end(), absl::ascii_isdigit)) return {};
   std::string wire = WireLabels(text);

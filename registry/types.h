@@ -8,6 +8,10 @@
 #include <utility>
 #include <vector>
 
+#include <algorithm>
+#include <optional>
+#include <string_view>
+#include "absl/strings/match.h"
 #include "base/ref.h"
 #include "registry/compact_string.h"
 #include "registry/rare.h"
@@ -15,6 +19,18 @@
 namespace pharos::registry {
 
 enum class Health : uint8_t { kPassing, kWarning, kCritical };
+
+constexpr std::string_view HealthName(Health health) {
+  if (health == Health::kPassing) return "passing";
+  return health == Health::kWarning ? "warning" : "critical";
+}
+
+constexpr std::optional<Health> ParseHealth(std::string_view name) {
+  for (const Health health : {Health::kPassing, Health::kWarning, Health::kCritical}) {
+    if (name == HealthName(health)) return health;
+  }
+  return std::nullopt;
+}
 
 // Pairs sorted by key; a few entries each, so a vector beats a map.
 using StringPairs = std::vector<std::pair<std::string, std::string>>;
@@ -109,6 +125,13 @@ struct Service : RefCounted {
   uint64_t create_index = 0;
   uint64_t modify_index = 0;
 };
+
+// Tags match in any case, as in DNS.
+inline bool HasTag(const Service& service, std::string_view tag) {
+  return std::ranges::any_of(service.tags.get(), [tag](const std::string& has) {
+    return absl::EqualsIgnoreCase(has, {tag.data(), tag.size()});
+  });
+}
 
 struct HealthCheck : RefCounted {
   Health status = Health::kCritical;

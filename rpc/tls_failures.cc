@@ -12,13 +12,13 @@
 #include <array>
 #include <cstdlib>
 #include <limits>
-#include <memory>
 #include <tuple>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "base/log.h"
+#include "base/owned.h"
 
 namespace pharos::rpc {
 namespace {
@@ -79,7 +79,7 @@ bool TlsFailures::IsNews(const std::string& address, const std::string& reason, 
 }
 
 std::string NewestPeer() {
-  const std::unique_ptr<DIR, int (*)(DIR*)> open(opendir("/proc/self/fd"), closedir);
+  const OwnedPtr<DIR, closedir> open(opendir("/proc/self/fd"));
   if (open == nullptr) return "";
   // Of several that were heard just now it is the one that has said least: handshakes are short.
   constexpr uint32_t kNowMs = 5;

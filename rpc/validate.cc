@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/ip_address.h"
-#include "base/status_macros.h"
+#include "base/text.h"
 #include "registry/command.h"
 #include "rpc/errors.h"
 
@@ -36,9 +36,7 @@ bool IsPlain(std::string_view text) {
 
 bool IsMetaKey(std::string_view key) {
   if (key.empty() || key.size() > kMetaKeyOctetsMax || key.starts_with("consul-")) return false;
-  return std::all_of(key.begin(), key.end(), [](char octet) {
-    return absl::ascii_isalnum(static_cast<unsigned char>(octet)) || octet == '-' || octet == '_';
-  });
+  return IsAlphanumericOr("-_", key);
 }
 
 bool IsAddress(std::string_view text) {

@@ -7,11 +7,10 @@
 #include <utility>
 
 #include "absl/hash/hash.h"
-#include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/ip_address.h"
+#include "base/text.h"
 #include "proto/xds/cluster.pb.h"
 #include "proto/xds/endpoint.pb.h"
 #include "proto/xds/http_connection_manager.pb.h"
@@ -43,11 +42,7 @@ constexpr size_t kNameOctetsMax = 512;
 constexpr uint64_t kWeightsMax = uint64_t{1} << 31;
 
 bool IsClusterLabel(std::string_view text) {
-  return !text.empty() && text.size() <= 63 &&
-         std::all_of(text.begin(), text.end(), [](char octet) {
-           return absl::ascii_isalnum(static_cast<unsigned char>(octet)) || octet == '-' ||
-                  octet == '_';
-         });
+  return !text.empty() && text.size() <= 63 && IsAlphanumericOr("-_", text);
 }
 
 void SetFromUs(core::ConfigSource& source) {
@@ -90,13 +85,6 @@ Cluster MakeCluster(const std::string& name) {
   return cluster;
 }
 
-bool HasTag(const registry::Service& service, const std::string& lower_tag) {
-  return lower_tag.empty() ||
-         std::any_of(service.tags.begin(), service.tags.end(), [&](const std::string& tag) {
-           return absl::EqualsIgnoreCase(tag, lower_tag);
-         });
-}
-
 // Where and how much: instances of one place and one weight share a locality, as gRPC's round_robin
 // looks at the weights of localities only.
 using Place = std::tuple<std::string, std::string, uint32_t>;
@@ -114,7 +102,8 @@ std::map<Place, std::vector<core::SocketAddress>> FindPlaces(const XdsName& name
   for (const auto& instance : service->instances) {
     const registry::Service& its = *instance->service;
     const bool counts = instance->health != registry::Health::kCritical && its.port != 0 &&
-                        instance->srv_weight > 0 && HasTag(its, name.lower_tag) &&
+                        instance->srv_weight > 0 &&
+                        (name.lower_tag.empty() || HasTag(its, name.lower_tag)) &&
                         access.Sees(*instance);
     if (!counts) continue;
     // A client cannot do anything with a host name.

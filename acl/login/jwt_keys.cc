@@ -15,6 +15,7 @@
 #include "absl/strings/str_split.h"
 #include "base/json_body.h"
 #include "base/octets.h"
+#include "base/owned.h"
 #include "base/utf8.h"
 
 namespace pharos::acl {
@@ -22,11 +23,7 @@ namespace {
 
 constexpr size_t kKeySetMax = 256;
 
-template <auto kFree>
-struct FreeWith {
-  void operator()(auto* pointer) const { kFree(pointer); }
-};
-using PublicKey = std::unique_ptr<EVP_PKEY, FreeWith<EVP_PKEY_free>>;
+using PublicKey = OwnedPtr<EVP_PKEY, EVP_PKEY_free>;
 
 // Empty if it is absent or not a string.
 std::string JoseField(const nlohmann::json& object, const char* name) {
@@ -36,14 +33,13 @@ std::string JoseField(const nlohmann::json& object, const char* name) {
 
 PublicKey ReadPublicKey(const std::string& pem) {
   const auto open = [&pem] {
-    return std::unique_ptr<BIO, FreeWith<BIO_free>>(
-        BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
+    return OwnedPtr<BIO, BIO_free>(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
   };
   // Without this, OpenSSL would ask the terminal for the password of an encrypted key.
   pem_password_cb* const no_password = [](char*, int, int, void*) { return -1; };
   PublicKey key(PEM_read_bio_PUBKEY(open().get(), nullptr, no_password, nullptr));
   if (key == nullptr) {
-    const std::unique_ptr<X509, FreeWith<X509_free>> certificate(
+    const OwnedPtr<X509, X509_free> certificate(
         PEM_read_bio_X509(open().get(), nullptr, no_password, nullptr));
     if (certificate != nullptr) key.reset(X509_get_pubkey(certificate.get()));
   }
@@ -54,7 +50,7 @@ PublicKey ReadPublicKey(const std::string& pem) {
 std::string EncodedNumber(const EVP_PKEY* key, const char* name, int bytes_min = 0) {
   BIGNUM* raw = nullptr;
   if (EVP_PKEY_get_bn_param(key, name, &raw) != 1) return {};
-  const std::unique_ptr<BIGNUM, FreeWith<BN_free>> number(raw);
+  const OwnedPtr<BIGNUM, BN_free> number(raw);
   std::string bytes(static_cast<size_t>(std::max(BN_num_bytes(raw), bytes_min)), '\0');
   BN_bn2binpad(raw, reinterpret_cast<uint8_t*>(bytes.data()), static_cast<int>(bytes.size()));
   return absl::WebSafeBase64Escape(bytes);
@@ -123,7 +119,7 @@ struct JwtKeys::Key {
     return is_signed;
   }
   bool SignedWithJose(const std::string& jwt) const {
-    const std::unique_ptr<cjose_jws_t, FreeWith<cjose_jws_release>> jws(
+    const OwnedPtr<cjose_jws_t, cjose_jws_release> jws(
         cjose_jws_import(jwt.data(), jwt.size(), nullptr));
     return jws != nullptr && cjose_jws_verify(jws.get(), jose.get(), nullptr);
   }
@@ -131,7 +127,7 @@ struct JwtKeys::Key {
   bool SignedWithEdwards(const std::string& jwt) const {
     const size_t dot = jwt.rfind('.');
     std::string signature;
-    const std::unique_ptr<EVP_MD_CTX, FreeWith<EVP_MD_CTX_free>> context(EVP_MD_CTX_new());
+    const OwnedPtr<EVP_MD_CTX, EVP_MD_CTX_free> context(EVP_MD_CTX_new());
     return absl::WebSafeBase64Unescape(jwt.substr(dot + 1), &signature) &&
            EVP_DigestVerifyInit(context.get(), nullptr, nullptr, nullptr, edwards.get()) == 1 &&
            EVP_DigestVerify(context.get(), AsOctets(signature).data(), signature.size(),
@@ -139,7 +135,7 @@ struct JwtKeys::Key {
   }
 
   std::string id, type;
-  std::unique_ptr<cjose_jwk_t, FreeWith<cjose_jwk_release>> jose;
+  OwnedPtr<cjose_jwk_t, cjose_jwk_release> jose;
   PublicKey edwards;
 };
 

@@ -1,6 +1,5 @@
 #include "agent/api/acl_body.h"
 
-#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <vector>
@@ -13,6 +12,7 @@
 #include "base/go_duration.h"
 #include "base/json_body.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "config/acl_rules.h"
 #include "http/server/access.h"
 
@@ -23,8 +23,6 @@ using nlohmann::json;
 
 constexpr absl::Duration kExpiryLeast = absl::Minutes(1);
 constexpr int64_t kExpiryYearMax = 9999;  // RFC 3339 has four digits.
-constexpr size_t kUuidOctets = 36;
-
 absl::Status Undecodable(const char* what, const absl::Status& why) {
   return absl::InvalidArgumentError(
       absl::StrFormat("Bad request: %s decoding failed: %s", what, std::string(why.message())));
@@ -183,19 +181,8 @@ std::string ExpiryText(const acl::v1::Token& token) {
                           absl::FixedTimeZone(offset_s));
 }
 
-bool IsAccessorId(const std::string& text) {
-  if (text.size() != kUuidOctets) return false;
-  for (size_t i = 0; i < text.size(); ++i) {
-    const bool dash = i == 8 || i == 13 || i == 18 || i == 23;
-    if (dash ? text[i] != '-' : !absl::ascii_isxdigit(static_cast<unsigned char>(text[i]))) {
-      return false;
-    }
-  }
-  return true;
-}
-
 absl::Status CheckUuid(const char* what, const std::string& text) {
-  if (text.empty() || IsAccessorId(text)) return absl::OkStatus();
+  if (text.empty() || IsUuid(text)) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrFormat("Invalid Token: %s is not a valid UUID", what));
 }
 
@@ -207,8 +194,7 @@ void WriteLinks(std::string_view key, const google::protobuf::RepeatedPtrField<s
     const std::string* const name = name_of(id);
     if (name == nullptr) continue;
     if (!std::exchange(any, true)) {
-      json.Key(key);
-      json.BeginArray();
+      json.BeginArray(key);
     }
     json.BeginObject();
     json.Field("ID", id);
@@ -221,18 +207,14 @@ void WriteLinks(std::string_view key, const google::protobuf::RepeatedPtrField<s
 template <typename Texts>
 void WriteTexts(std::string_view key, const Texts& texts, JsonWriter& json) {
   if (texts.empty()) return;
-  json.Key(key);
-  json.BeginArray();
-  for (const std::string& text : texts) json.String(text);
-  json.EndArray();
+  json.StringsField(key, texts);
 }
 
 // A list of objects, left out when it is empty.
 template <typename List, typename Write>
 void WriteObjects(std::string_view key, const List& list, JsonWriter& json, Write write) {
   if (list.empty()) return;
-  json.Key(key);
-  json.BeginArray();
+  json.BeginArray(key);
   for (const auto& each : list) {
     json.BeginObject();
     write(each);
@@ -267,8 +249,7 @@ void WriteGrants(const acl::State& state, const acl::v1::Grants& grants, JsonWri
   WriteObjects("TemplatedPolicies", grants.templated_policies(), json, [&json](const auto& each) {
     json.Field("TemplateName", each.template_());
     if (!each.name().empty()) {
-      json.Key("TemplateVariables");
-      json.BeginObject();
+      json.BeginObject("TemplateVariables");
       json.Field("Name", each.name());
       json.EndObject();
     }
@@ -306,7 +287,7 @@ void WriteTokenMembers(const acl::State& state, const acl::TokenRecord& token, S
 }  // namespace
 
 absl::Status CheckId(const std::string& id) {
-  if (IsAccessorId(id)) return absl::OkStatus();
+  if (IsUuid(id)) return absl::OkStatus();
   return absl::InvalidArgumentError(
       absl::StrFormat("\"%s\" is not a valid ID; expected a UUID", id));
 }
@@ -428,8 +409,7 @@ void WriteExpandedToken(const acl::State& state, const acl::TokenRecord& token, 
   std::set<std::string> policies(grants.policies().begin(), grants.policies().end());
   json.BeginObject();
   WriteTokenMembers(state, token, secret, json);
-  json.Key("ExpandedRoles");
-  json.BeginArray();
+  json.BeginArray("ExpandedRoles");
   for (const std::string& id : grants.roles()) {
     const acl::RoleRecord* const role = state.FindRole(id);
     if (role == nullptr) continue;
@@ -437,8 +417,7 @@ void WriteExpandedToken(const acl::State& state, const acl::TokenRecord& token, 
     for (const std::string& policy : role->definition.grants().policies()) policies.insert(policy);
   }
   json.EndArray();
-  json.Key("ExpandedPolicies");
-  json.BeginArray();
+  json.BeginArray("ExpandedPolicies");
   for (const std::string& id : policies) {
     if (const auto* policy = state.FindPolicy(id)) WritePolicy(*policy, Detail::kAll, json);
   }

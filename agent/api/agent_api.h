@@ -106,6 +106,7 @@ void AddDatacenterRoutes(http::Api& api);
 void AddGossipRoutes(http::Api& api, const AgentApi& agent);
 // User events and network coordinates, which other datacenters may be asked about.
 void AddEventRoutes(http::Api& api, const AgentApi& agent);
+void AddCoordinateRoutes(http::Api& api, const AgentApi& agent);
 
 // As objects of Consul's API.
 void WriteMember(const gossip::Member& member, JsonWriter& json);

@@ -13,9 +13,7 @@
 #include <thread>
 #include <utility>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/api/catalog_state.h"
 #include "agent/api/debug_config.h"
@@ -29,7 +27,6 @@
 #include "base/trouble.h"
 #include "base/version.h"
 #include "dns/xdp/front_end.h"
-#include "http/server/errors.h"
 #include "http/ui/pages.h"
 
 namespace pharos::agent {
@@ -219,8 +216,7 @@ Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& po
   } else {
     json.Null();
   }
-  json.Key("Stats");
-  json.BeginObject();
+  json.BeginObject("Stats");
   std::map<std::string, Texts> statistics = Statistics(agent, local, raft, catalog, against);
   if (agent.config.server) {
     statistics["consul"]["known_datacenters"] = absl::StrCat(pools.datacenters);
@@ -236,8 +232,7 @@ Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& po
     WriteTexts(texts, json);
   }
   json.EndObject();
-  json.Key("Meta");
-  json.BeginObject();
+  json.BeginObject("Meta");
   const std::map<std::string, std::string> meta(local.node().meta().begin(),
                                                 local.node().meta().end());
   for (const auto& [key, value] : meta) json.Field(key, value);
@@ -261,15 +256,13 @@ std::map<std::string, uint64_t> ReadMemory() {
 Response Host(const Config& config, JsonWriter json) {
   json.BeginObject();
   std::map<std::string, uint64_t> memory = ReadMemory();
-  json.Key("Memory");
-  json.BeginObject();
+  json.BeginObject("Memory");
   json.UintField("total", memory["MemTotal"]);
   json.UintField("available", memory["MemAvailable"]);
   json.UintField("free", memory["MemFree"]);
   json.UintField("used", memory["MemTotal"] - memory["MemAvailable"]);
   json.EndObject();
-  json.Key("CPU");
-  json.BeginArray();
+  json.BeginArray("CPU");
   for (unsigned i = 0; i < std::thread::hardware_concurrency(); ++i) {
     json.BeginObject();
     json.IntField("cpu", i);
@@ -278,8 +271,7 @@ Response Host(const Config& config, JsonWriter json) {
   json.EndArray();
   utsname system{};
   uname(&system);
-  json.Key("Host");
-  json.BeginObject();
+  json.BeginObject("Host");
   json.Field("hostname", system.nodename);
   json.Field("os", "linux");
   json.Field("kernelVersion", system.release);
@@ -287,8 +279,7 @@ Response Host(const Config& config, JsonWriter json) {
   json.EndObject();
   struct statvfs disk {};
   const std::string path = config.data_dir.empty() ? "/" : config.data_dir;
-  json.Key("Disk");
-  json.BeginObject();
+  json.BeginObject("Disk");
   if (statvfs(path.c_str(), &disk) == 0) {
     json.Field("path", path);
     json.UintField("total", disk.f_blocks * disk.f_frsize);

@@ -36,7 +36,7 @@ std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach,
                           const cluster::ConsensusStatus& status) {
   if (reach.unreached.empty()) return "no server is known: no retry_join address has responded";
   const bool leaderless = std::ranges::any_of(reach.unreached, [](const auto& server) {
-    return server.second == cluster::ReplicaCatalog::kKnowsNoLeader;
+    return server.second == cluster::ServerLink::kKnowsNoLeader;
   });
   return absl::StrCat(leaderless ? "no server leads: " : "no server is reachable: ",
                       absl::StrJoin(reach.unreached, ", ", absl::PairFormatter(" ")),

@@ -1,13 +1,11 @@
 // /v1/dns/datacenters: what keeps the servers from other datacenters. A client agent asks its
 // server for it when it explains an answer.
 
-#include <map>
 #include <memory>
 #include <string>
 
 #include "agent/api/agent_api.h"
 #include "cluster/follow/part_cache.h"
-#include "http/server/errors.h"
 
 namespace pharos::agent {
 
@@ -18,8 +16,7 @@ void AddDatacenterRoutes(http::Api& api) {
                      JsonWriter json = api.MakeJson(exchange->request());
                      json.BeginObject();
                      for (const std::string& name : remote.paths().Datacenters()) {
-                       json.Key(name);
-                       json.BeginObject();
+                       json.BeginObject(name);
                        for (const auto& [server, why] : remote.Unreached(name)) {
                          json.Field(server, why);
                        }

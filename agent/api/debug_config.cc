@@ -13,13 +13,6 @@
 namespace pharos::agent {
 namespace {
 
-void WriteList(std::string_view key, const std::vector<std::string>& texts, JsonWriter& json) {
-  json.Key(key);
-  json.BeginArray();
-  for (const std::string& text : texts) json.String(text);
-  json.EndArray();
-}
-
 // Entries that have agents looked up may hold keys of a cloud.
 std::vector<std::string> WithoutSecrets(std::vector<std::string> joins) {
   for (std::string& join : joins) join = net::HideSecrets(join);
@@ -27,10 +20,7 @@ std::vector<std::string> WithoutSecrets(std::vector<std::string> joins) {
 }
 
 void WritePairs(std::string_view key, const TextPairs& pairs, JsonWriter& json) {
-  json.Key(key);
-  json.BeginObject();
-  for (const auto& [name, value] : std::map(pairs.begin(), pairs.end())) json.Field(name, value);
-  json.EndObject();
+  json.PairsField(key, std::map(pairs.begin(), pairs.end()));
 }
 
 void WriteDuration(std::string_view key, absl::Duration duration, JsonWriter& json) {
@@ -75,12 +65,12 @@ void WriteAddresses(const Config& config, JsonWriter& json) {
     const bool known = std::find(clients.begin(), clients.end(), ip) != clients.end();
     if (address.unix_path.empty() && !known) clients.push_back(ip);
   }
-  WriteList("ClientAddrs", clients, json);
-  WriteList("DNSAddrs", dns, json);
-  WriteList("GRPCAddrs", Urls(addresses.grpc, ports.grpc), json);
-  WriteList("GRPCTLSAddrs", Urls(addresses.grpc_tls, ports.grpc_tls), json);
-  WriteList("HTTPAddrs", Urls(addresses.http, ports.http), json);
-  WriteList("HTTPSAddrs", Urls(addresses.https, ports.https), json);
+  json.StringsField("ClientAddrs", clients);
+  json.StringsField("DNSAddrs", dns);
+  json.StringsField("GRPCAddrs", Urls(addresses.grpc, ports.grpc));
+  json.StringsField("GRPCTLSAddrs", Urls(addresses.grpc_tls, ports.grpc_tls));
+  json.StringsField("HTTPAddrs", Urls(addresses.http, ports.http));
+  json.StringsField("HTTPSAddrs", Urls(addresses.https, ports.https));
   json.Field("RPCAdvertiseAddr", Url("tcp", config.advertise_addr, ports.server));
   json.Field("RPCBindAddr", Url("tcp", config.bind_addr, ports.server));
   json.Field("SerfAdvertiseAddrLAN", Url("tcp", config.advertise_addr, ports.serf_lan));
@@ -118,26 +108,24 @@ void WriteDns(const DnsConfig& dns, JsonWriter& json) {
   std::vector<std::string> recursors;
   recursors.reserve(dns.recursors.size());
   for (const dns::Upstream& recursor : dns.recursors) recursors.push_back(recursor.ToString());
-  WriteList("DNSRecursors", recursors, json);
-  json.Key("DNSSOA");
-  json.BeginObject();
+  json.StringsField("DNSRecursors", recursors);
+  json.BeginObject("DNSSOA");
   json.UintField("Expire", dns.soa.expire_s);
   json.UintField("Minttl", dns.soa.min_ttl_s);
   json.UintField("Refresh", dns.soa.refresh_s);
   json.UintField("Retry", dns.soa.retry_s);
   json.EndObject();
-  json.Key("DNSServiceTTL");
-  json.BeginObject();
+  json.BeginObject("DNSServiceTTL");
   for (const auto& [service, ttl] : dns.service_ttl) WriteDuration(service, ttl, json);
   json.EndObject();
   json.IntField("DNSUDPAnswerLimit", dns.udp_answer_limit);
 }
 
 void WriteHttp(const HttpConfig& http, JsonWriter& json) {
-  WriteList("AllowWriteHTTPFrom", http.allow_write_http_from, json);
+  json.StringsField("AllowWriteHTTPFrom", http.allow_write_http_from);
   WriteDuration("DefaultQueryTime", http.query_time, json);
   WriteDuration("DiscoveryMaxStale", http.discovery_max_stale, json);
-  WriteList("HTTPBlockEndpoints", http.block_endpoints, json);
+  json.StringsField("HTTPBlockEndpoints", http.block_endpoints);
   json.IntField("HTTPMaxConnsPerClient", http.connections_per_client_max);
   WritePairs("HTTPResponseHeaders", http.response_headers, json);
   json.BoolField("HTTPUseCache", http.use_cache);
@@ -151,11 +139,11 @@ void WriteMembership(const Config& config, JsonWriter& json) {
   json.BoolField("EncryptVerifyOutgoing", gossip.verify_outgoing);
   json.BoolField("LeaveOnTerm", config.leave_on_terminate);
   json.BoolField("RejoinAfterLeave", gossip.rejoin_after_leave);
-  WriteList("RetryJoinLAN", WithoutSecrets(gossip.lan.retry_join), json);
-  WriteList("RetryJoinWAN", WithoutSecrets(gossip.wan.retry_join), json);
+  json.StringsField("RetryJoinLAN", WithoutSecrets(gossip.lan.retry_join));
+  json.StringsField("RetryJoinWAN", WithoutSecrets(gossip.wan.retry_join));
   json.BoolField("SkipLeaveOnInt", config.skip_leave_on_interrupt);
-  WriteList("StartJoinAddrsLAN", WithoutSecrets(gossip.lan.start_join), json);
-  WriteList("StartJoinAddrsWAN", WithoutSecrets(gossip.wan.start_join), json);
+  json.StringsField("StartJoinAddrsLAN", WithoutSecrets(gossip.lan.start_join));
+  json.StringsField("StartJoinAddrsWAN", WithoutSecrets(gossip.wan.start_join));
 }
 
 void WriteTls(const Config& config, JsonWriter& json) {

@@ -6,7 +6,6 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
-#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -272,8 +271,7 @@ void WriteInstances(const dns::NameQuestion& question, const dns::AnswerConfig& 
                     const registry::Snapshot& snapshot, const http::Access& asker,
                     const acl::Authorizer& questions, JsonWriter& json) {
   constexpr size_t kInstancesMax = 64;
-  json.Key("Instances");
-  json.BeginArray();
+  json.BeginArray("Instances");
   const bool here = question.datacenter.empty() || question.datacenter == config.datacenter;
   const registry::ServiceEntry* service = question.form == dns::NameForm::kService && here
                                               ? snapshot.FindService(question.name)
@@ -443,8 +441,7 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
 
   json.BeginObject();
   json.Field("Name", query.qname.ToText());
-  json.Key("Steps");
-  json.BeginArray();
+  json.BeginArray("Steps");
   for (const dns::Explanation::Step& step : StepsFor(asker, question, sees_records, explanation)) {
     json.BeginObject();
     json.Field("Topic", step.topic);

@@ -1,5 +1,6 @@
-// The members of the pools and what goes through them: joining and leaving, user events, network
-// coordinates, keys.
+// The routes about the members of the pools: listing, joining and leaving, and their keys.
+
+#include "agent/api/gossip_routes.h"
 
 #include <algorithm>
 #include <map>
@@ -7,23 +8,15 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_replace.h"
-#include "agent/api/agent_api.h"
-#include "agent/pool/pools.h"
 #include "base/filter/schema.h"
 #include "base/json_body.h"
-#include "base/random.h"
+#include "base/text.h"
 #include "cluster/members/gossip_tags.h"
-#include "http/api/read_options.h"
-#include "http/filter/read_filter.h"
-#include "http/server/errors.h"
 
 namespace pharos::agent {
 namespace {
@@ -37,30 +30,6 @@ using http::Response;
 using Shared = std::shared_ptr<http::Exchange>;
 
 constexpr int kRelayFactorMax = 5;
-
-// Answers from the thread that has the answer.
-class Answer {
- public:
-  Answer(http::Api& api, Shared exchange)
-      : mailbox_(api.mailbox()), exchange_(std::move(exchange)) {}
-  void operator()(Response response) const {
-    LoopMailbox::Post(mailbox_, [exchange = exchange_, response = std::move(response)]() mutable {
-      exchange->Respond(std::move(response));
-    });
-  }
-
- private:
-  std::shared_ptr<LoopMailbox> mailbox_;
-  Shared exchange_;
-};
-
-Response NoGossip() {
-  return http::TextResponse(500, "gossip is disabled on this agent: ports.serf_lan is off");
-}
-
-std::string TextParameter(const http::Request& request, std::string_view name) {
-  return std::string(request.Parameter(name).value_or(""));
-}
 
 bool WantsWan(const http::Request& request) {
   // As in Consul, a bare `wan` is not enough.
@@ -172,323 +141,6 @@ void AnswerForceLeave(http::Api& api, const AgentApi& agent, const Shared& excha
   });
 }
 
-// User events.
-
-void WriteEvent(const AgentEvent& event, JsonWriter& json) {
-  json.BeginObject();
-  json.Field("ID", event.id);
-  json.Field("Name", event.name);
-  json.Key("Payload");
-  if (event.payload.empty()) {
-    json.Null();
-  } else {
-    json.String(absl::Base64Escape(event.payload));
-  }
-  json.Field("NodeFilter", event.node_filter);
-  json.Field("ServiceFilter", event.service_filter);
-  json.Field("TagFilter", event.tag_filter);
-  json.IntField("Version", 1);
-  json.UintField("LTime", event.time);
-  json.EndObject();
-}
-
-void FireEvent(http::Api& api, const AgentApi& agent, const Shared& exchange,
-               const std::string& name) {
-  const http::Request& request = exchange->request();
-  if (agent.gossip == nullptr) return exchange->Respond(NoGossip());
-  const AgentEvent event{.id = NewUuid(),
-                         .name = name,
-                         .payload = request.body,
-                         .node_filter = TextParameter(request, "node"),
-                         .service_filter = TextParameter(request, "service"),
-                         .tag_filter = TextParameter(request, "tag")};
-  absl::Status status = exchange->access()->Check(acl::Resource::kEvent, acl::Level::kWrite, name);
-  if (status.ok()) status = CheckEvent(event);
-  if (!status.ok()) return exchange->Respond(http::ErrorResponse(status));
-  Pool* const pool = agent.gossip->lan();
-  LoopMailbox::Post(agent.to_gossip, [pool, event, answer = Answer(api, exchange),
-                                      json = api.MakeJson(request)]() mutable {
-    absl::Status fired;
-    pool->Run([&](gossip::Serf& serf, MonotonicTime now) {
-      fired = serf.FireEvent(EventNameInPool(event.name), PackEvent(event), false, now);
-    });
-    if (!fired.ok()) return answer(http::TextResponse(500, std::string(fired.message())));
-    WriteEvent(event, json);
-    answer(JsonResponse(json.Take()));
-  });
-}
-
-// Those that the request asks for.
-std::vector<AgentEvent> EventsFor(const AgentApi& agent, const http::Request& request,
-                                  const http::Access& access) {
-  const auto fits = [&request](const char* parameter, const std::string& has) {
-    const std::string wanted = TextParameter(request, parameter);
-    return wanted.empty() || wanted == has;
-  };
-  std::vector<AgentEvent> events = agent.events.List();
-  std::erase_if(events, [&](const AgentEvent& event) {
-    return !access.Sees(acl::Resource::kEvent, event.name) || !fits("name", event.name) ||
-           !fits("node", event.node_filter) || !fits("service", event.service_filter) ||
-           !fits("tag", event.tag_filter);
-  });
-  return events;
-}
-
-// What stands for the newest event, as events have no index in the catalog. Consul's clients make
-// it from the ID of an event that they know: the one half of its UUID xor the other.
-uint64_t IndexOf(const std::vector<AgentEvent>& events) {
-  if (events.empty()) return 1;
-  constexpr size_t kDigits = 32;
-  const std::string hex = absl::StrReplaceAll(events.back().id, {{"-", ""}});
-  uint64_t low = 0, high = 0;
-  if (hex.size() != kDigits || !absl::SimpleHexAtoi(hex.substr(0, kDigits / 2), &low) ||
-      !absl::SimpleHexAtoi(hex.substr(kDigits / 2), &high)) {
-    return 1;
-  }
-  return std::max<uint64_t>(low ^ high, 1);
-}
-
-Response ListEvents(const std::vector<AgentEvent>& events, JsonWriter json) {
-  json.BeginArray();
-  for (const AgentEvent& event : events) WriteEvent(event, json);
-  json.EndArray();
-  Response response = JsonResponse(json.Take());
-  response.headers.emplace_back("X-Consul-Index", absl::StrCat(IndexOf(events)));
-  return response;
-}
-
-// Answers once, when a further event has come or the time is over.
-struct EventWait {
-  template <typename Answer>
-  void End(const Answer& answer) {
-    timer.reset();
-    if (const Shared asker = std::exchange(exchange, nullptr)) answer(asker);
-  }
-
-  Shared exchange;
-  std::unique_ptr<LoopTimer> timer;
-};
-
-void AnswerEvents(http::Api& api, const AgentApi& agent, const Shared& exchange) {
-  const absl::StatusOr<http::ReadOptions> options =
-      http::ParseReadOptions(exchange->request(), api.context().defaults);
-  if (!options.ok()) return exchange->Respond(http::ErrorResponse(options.status()));
-  const auto answer = [&api, &agent](const Shared& asker) {
-    asker->Respond(ListEvents(EventsFor(agent, asker->request(), *asker->access()),
-                              api.MakeJson(asker->request())));
-  };
-  if (options->index == 0 ||
-      options->index != IndexOf(EventsFor(agent, exchange->request(), *exchange->access()))) {
-    return answer(exchange);
-  }
-  const auto wait = std::make_shared<EventWait>();
-  wait->exchange = exchange;
-  wait->timer = std::make_unique<LoopTimer>(exchange->loop().uv());
-  wait->timer->Once(options->wait, [wait, answer] { wait->End(answer); });
-  exchange->OnGone([wait] {
-    wait->timer.reset();
-    wait->exchange.reset();
-  });
-  const uint64_t index = options->index;
-  agent.events.Listen(wait, [mailbox = api.mailbox(), weak = std::weak_ptr(wait), answer, &agent,
-                             index, request = exchange->request(), access = exchange->access()] {
-    if (IndexOf(EventsFor(agent, request, *access)) == index) return true;
-    LoopMailbox::Post(mailbox, [weak, answer] {
-      if (const auto still = weak.lock()) still->End(answer);
-    });
-    return false;
-  });
-}
-
-// Coordinates.
-
-void WriteNodeCoordinate(const std::string& node, const gossip::Coordinate& coordinate,
-                         JsonWriter& json) {
-  json.BeginObject();
-  json.Field("Node", node);
-  json.Field("Segment", "");
-  json.Key("Coord");
-  WriteCoordinate(coordinate, json);
-  json.EndObject();
-}
-
-// Under the name that the catalog has, which may differ in the case of letters.
-std::string NodeName(http::Api& api, const std::string& lower_name) {
-  const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
-  const registry::NodeEntry* const entry = snapshot->FindNode(lower_name);
-  return entry == nullptr ? lower_name : entry->node->name;
-}
-
-std::shared_ptr<const Coordinates> ReadCoordinates(const AgentApi& agent) {
-  static const auto kNone = std::make_shared<const Coordinates>();
-  const auto coordinates = agent.gossip == nullptr ? nullptr : agent.gossip->coordinates();
-  return coordinates == nullptr ? kNone : coordinates;
-}
-
-// What filters may name of a node's coordinate.
-struct CoordinateView {
-  std::string_view node, segment;
-};
-constexpr auto kCoordinateFields = FilterFields<CoordinateView>(
-    FilterField<&CoordinateView::node>("Node"), FilterField<&CoordinateView::segment>("Segment"));
-constexpr RecordSchema<CoordinateView> kCoordinateSchema(kCoordinateFields);
-
-Response CoordinatesOfNodes(http::Api& api, const AgentApi& agent, const http::Request& request,
-                            const http::Access& access) {
-  const auto options = http::ParseReadOptions(request, api.context().defaults);
-  if (!options.ok()) return http::ErrorResponse(options.status());
-  const auto filter = http::ParseReadFilter(options->filter, kCoordinateSchema);
-  if (!filter.ok()) return http::ErrorResponse(filter.status());
-  // Segments are networks of an enterprise's; there is the one without a name.
-  const bool any = TextParameter(request, "segment").empty();
-  JsonWriter json = api.MakeJson(request);
-  json.BeginArray();
-  const auto coordinates = ReadCoordinates(agent);
-  for (const auto& [name, coordinate] : *coordinates) {
-    const std::string node = NodeName(api, name);
-    if (any && access.SeesNode(node) && http::PassesFilter(*filter, CoordinateView{node, ""})) {
-      WriteNodeCoordinate(node, coordinate, json);
-    }
-  }
-  json.EndArray();
-  return JsonResponse(json.Take());
-}
-
-Response CoordinatesOfNode(http::Api& api, const AgentApi& agent, const http::Request& request,
-                           std::string node) {
-  absl::AsciiStrToLower(&node);
-  const auto coordinates = ReadCoordinates(agent);
-  const auto found = coordinates->find(node);
-  if (found == coordinates->end()) return http::EmptyResponse(404);
-  JsonWriter json = api.MakeJson(request);
-  json.BeginArray();
-  WriteNodeCoordinate(NodeName(api, node), found->second, json);
-  json.EndArray();
-  return JsonResponse(json.Take());
-}
-
-// Coordinates are gossiped and not in the catalog, so nobody tells of their changes: while a client
-// waits for one, it is looked for.
-struct CoordinateWait {
-  static constexpr absl::Duration kInterval = absl::Milliseconds(500);
-
-  LoopTimer timer;
-  MonotonicTime deadline;
-};
-
-using AnswerCoordinates = std::function<Response(const http::Request&)>;
-
-void WhenCoordinatesChange(http::Api& api, const AgentApi& agent, const Shared& exchange,
-                           const AnswerCoordinates& make) {
-  const absl::StatusOr<http::ReadOptions> options =
-      http::ParseReadOptions(exchange->request(), api.context().defaults);
-  if (!options.ok()) return exchange->Respond(http::ErrorResponse(options.status()));
-  const auto read_index = [&agent] {
-    return agent.gossip == nullptr ? 1 : agent.gossip->coordinates_index();
-  };
-  const auto answer = [&api, make, read_index](const Shared& asker) {
-    // Read first: what changes meanwhile is told by the next answer.
-    const uint64_t index = read_index();
-    Response response = make(asker->request());
-    const auto& catalog = api.context().catalog;
-    response.headers.emplace_back("X-Consul-Index", absl::StrCat(index));
-    response.headers.emplace_back("X-Consul-Knownleader", catalog.has_leader() ? "true" : "false");
-    response.headers.emplace_back("X-Consul-Lastcontact", "0");
-    asker->Respond(std::move(response));
-  };
-  if (options->index == 0 || read_index() != options->index) return answer(exchange);
-  const auto wait = std::make_shared<std::unique_ptr<CoordinateWait>>(
-      new CoordinateWait{.timer = LoopTimer(exchange->loop().uv()),
-                         .deadline = api.context().clock.Monotonic() + options->wait});
-  exchange->OnGone([wait] { wait->reset(); });
-  (*wait)->timer.Every(CoordinateWait::kInterval, [&api, wait, exchange, answer, read_index,
-                                                   index = options->index] {
-    if (read_index() == index && api.context().clock.Monotonic() < (*wait)->deadline) return;
-    const auto [asker, reply] = std::pair(exchange, answer);
-    wait->reset();  // With what this has captured.
-    reply(asker);
-  });
-}
-
-void AnswerDatacenters(http::Api& api, const AgentApi& agent, const Shared& exchange) {
-  JsonWriter json = api.MakeJson(exchange->request());
-  Pool* const wan = agent.gossip == nullptr ? nullptr : agent.gossip->wan();
-  if (wan == nullptr) {
-    json.BeginArray();
-    json.EndArray();
-    return exchange->Respond(JsonResponse(json.Take()));
-  }
-  LoopMailbox::Post(agent.to_gossip, [wan, json, answer = Answer(api, exchange)]() mutable {
-    const gossip::Serf& serf = wan->serf();
-    std::map<std::string, std::vector<std::pair<std::string, gossip::Coordinate>>> datacenters;
-    for (const auto& [name, member] : serf.members()) {
-      const auto known = serf.member_coordinates().find(name);
-      const bool self = name == serf.self().name;
-      if (!self && known == serf.member_coordinates().end()) continue;
-      datacenters[member.Tag("dc")].emplace_back(name, self ? serf.coordinate() : known->second);
-    }
-    json.BeginArray();
-    for (const auto& [datacenter, nodes] : datacenters) {
-      json.BeginObject();
-      json.Field("Datacenter", datacenter);
-      json.Field("AreaID", "wan");
-      json.Key("Coordinates");
-      json.BeginArray();
-      for (const auto& [name, coordinate] : nodes) WriteNodeCoordinate(name, coordinate, json);
-      json.EndArray();
-      json.EndObject();
-    }
-    json.EndArray();
-    answer(JsonResponse(json.Take()));
-  });
-}
-
-Response UpdateCoordinate(const AgentApi& agent, const http::Exchange& exchange) {
-  const http::Request& request = exchange.request();
-  if (agent.gossip == nullptr) return NoGossip();
-  const absl::StatusOr<nlohmann::json> body = ParseJsonBody(request.body);
-  if (!body.ok()) return http::ErrorResponse(body.status());
-  std::string node, segment;
-  gossip::Coordinate coordinate;
-  bool given = false;
-  ObjectReader reader(*body, "");
-  const absl::Status status =
-      reader.String("Node", node)
-          .String("Segment", segment)
-          .With("Coord",
-                [&](const nlohmann::json& value) {
-                  const auto number = [&value](const char* name, double otherwise) {
-                    const auto found = value.is_object() ? value.find(name) : value.end();
-                    return found != value.end() && found->is_number() ? found->get<double>()
-                                                                      : otherwise;
-                  };
-                  given = value.is_object();
-                  coordinate.error = number("Error", coordinate.error);
-                  coordinate.adjustment = number("Adjustment", 0);
-                  coordinate.height = number("Height", coordinate.height);
-                  coordinate.vec.clear();
-                  if (given && value.contains("Vec") && value["Vec"].is_array()) {
-                    for (const nlohmann::json& part : value["Vec"]) {
-                      coordinate.vec.push_back(part.is_number() ? part.get<double>() : 0);
-                    }
-                  }
-                  return absl::OkStatus();
-                })
-          .IgnoreOthers()
-          .Finish();
-  if (!status.ok()) return http::ErrorResponse(status);
-  if (!given || !coordinate.IsValid()) {
-    return http::TextResponse(400, absl::StrFormat("Coord is not a valid coordinate; expected Vec "
-                                                   "with %d numbers, Error, Adjustment and Height",
-                                                   gossip::Coordinate::kDimensions));
-  }
-  if (node.empty()) return http::TextResponse(400, "Node is missing");
-  const absl::Status may = exchange.access()->Check(acl::Resource::kNode, acl::Level::kWrite, node);
-  if (!may.ok()) return http::ErrorResponse(may);
-  agent.gossip->SetCoordinate(node, coordinate);
-  return http::EmptyResponse(200);
-}
-
 // Keys.
 
 // A request about keys goes to each pool that is encrypted, and is answered with all of them.
@@ -516,10 +168,7 @@ void WriteRings(const std::string& datacenter, const std::vector<KeyJob::Ring>& 
     json.Field("Datacenter", datacenter);
     json.Field("Segment", "");
     if (!outcome.messages.empty()) {
-      json.Key("Messages");
-      json.BeginObject();
-      for (const auto& [node, message] : outcome.messages) json.Field(node, message);
-      json.EndObject();
+      json.PairsField("Messages", outcome.messages);
     }
     json.Key("Keys");
     WriteCounts(outcome.keys, json);
@@ -609,7 +258,7 @@ void AnswerKeys(http::Api& api, const AgentApi& agent, const Shared& exchange,
     }
     key = *std::move(parsed);
   }
-  const auto local_only = http::ParseBool(TextParameter(request, "local-only"));
+  const auto local_only = ParseBool(TextParameter(request, "local-only"));
   Pool* const lan = agent.gossip->lan();
   Pool* const wan = local_only.value_or(false) ? nullptr : agent.gossip->wan();
   LoopMailbox::Post(
@@ -640,30 +289,12 @@ void AnswerKeys(http::Api& api, const AgentApi& agent, const Shared& exchange,
 
 }  // namespace
 
-void WriteCoordinate(const gossip::Coordinate& coordinate, JsonWriter& json) {
-  json.BeginObject();
-  json.Key("Vec");
-  json.BeginArray();
-  for (const double part : coordinate.vec) json.Double(part);
-  json.EndArray();
-  json.Key("Error");
-  json.Double(coordinate.error);
-  json.Key("Adjustment");
-  json.Double(coordinate.adjustment);
-  json.Key("Height");
-  json.Double(coordinate.height);
-  json.EndObject();
-}
-
 void WriteMember(const Member& member, JsonWriter& json) {
   json.BeginObject();
   json.Field("Name", member.name);
   json.Field("Addr", member.address.ip.ToString());
   json.IntField("Port", member.address.port);
-  json.Key("Tags");
-  json.BeginObject();
-  for (const auto& [key, value] : ShownTags(member)) json.Field(key, value);
-  json.EndObject();
+  json.PairsField("Tags", ShownTags(member));
   json.IntField("Status", static_cast<int>(member.status));
   json.IntField("ProtocolMin", member.versions.protocol_min);
   json.IntField("ProtocolMax", member.versions.protocol_max);
@@ -674,33 +305,13 @@ void WriteMember(const Member& member, JsonWriter& json) {
   json.EndObject();
 }
 
-namespace {
-
-using A = http::Api&;
-using B = const AgentApi&;
-using E = const Shared&;
-using T = const std::string&;
-
-// Adds routes whose answers are given the agent, too.
-auto RouteAdder(http::Api& api, const AgentApi& agent) {
-  return [&](http::Method method, const char* path, http::Right right, auto answer) {
-    api.router().Add(method, path, right,
-                     [&api, &agent, answer](const Shared& exchange, const std::string& argument) {
-                       answer(api, agent, exchange, argument);
-                     });
-  };
-}
-
-}  // namespace
-
 void AddGossipRoutes(http::Api& api, const AgentApi& agent) {
   using http::Method;
   using http::Right;
-  const auto add = RouteAdder(api, agent);
-  add(Method::kGet, "/v1/agent/members", Right::Known(),
-      [](A a, B b, E e, T) { AnswerMembers(a, b, e); });
-  add(Method::kPut, "/v1/agent/join/", http::kWriteAgent, AnswerJoin);
-  add(Method::kPut, "/v1/agent/force-leave/", http::kWriteOperator, AnswerForceLeave);
+  AddAgentRoute(api, agent, Method::kGet, "/v1/agent/members", Right::Known(), AnswerMembers);
+  AddAgentRoute(api, agent, Method::kPut, "/v1/agent/join/", http::kWriteAgent, AnswerJoin);
+  AddAgentRoute(api, agent, Method::kPut, "/v1/agent/force-leave/", http::kWriteOperator,
+                AnswerForceLeave);
   const std::pair<Method, KeyOperation> kOperations[] = {{Method::kGet, KeyOperation::kList},
                                                          {Method::kPost, KeyOperation::kInstall},
                                                          {Method::kPut, KeyOperation::kUse},
@@ -708,35 +319,13 @@ void AddGossipRoutes(http::Api& api, const AgentApi& agent) {
   for (const auto& [method, operation] : kOperations) {
     const acl::Level level =
         operation == KeyOperation::kList ? acl::Level::kRead : acl::Level::kWrite;
-    add(method, "/v1/operator/keyring", Right::To(level, acl::Resource::kKeyring),
-        [operation = operation](A a, B b, E e, T) { AnswerKeys(a, b, e, operation); });
+    AddAgentRoute(api, agent, method, "/v1/operator/keyring",
+                  Right::To(level, acl::Resource::kKeyring),
+                  [operation = operation](http::Api& its_api, const AgentApi& its_agent,
+                                          const Shared& exchange) {
+                    AnswerKeys(its_api, its_agent, exchange, operation);
+                  });
   }
-}
-
-void AddEventRoutes(http::Api& api, const AgentApi& agent) {
-  using http::Method;
-  using http::Right;
-  const auto add = RouteAdder(api, agent);
-  add(Method::kPut, "/v1/event/fire/", Right::Known(), FireEvent);
-  add(Method::kGet, "/v1/event/list", Right::Known(),
-      [](A a, B b, E e, T) { AnswerEvents(a, b, e); });
-  add(Method::kGet, "/v1/coordinate/datacenters", Right::None(),
-      [](A a, B b, E e, T) { AnswerDatacenters(a, b, e); });
-  add(Method::kGet, "/v1/coordinate/nodes", Right::Known(), [](A a, B b, E e, T) {
-    WhenCoordinatesChange(a, b, e, [&a, &b, access = e->access()](const http::Request& request) {
-      return CoordinatesOfNodes(a, b, request, *access);
-    });
-  });
-  add(Method::kGet, "/v1/coordinate/node/", Right::Known(), [](A a, B b, E e, T node) {
-    const absl::Status may =
-        e->access()->Check(acl::Resource::kNode, acl::Level::kRead, NodeName(a, node));
-    if (!may.ok()) return e->Respond(http::ErrorResponse(may));
-    WhenCoordinatesChange(a, b, e, [&a, &b, node](const http::Request& request) {
-      return CoordinatesOfNode(a, b, request, node);
-    });
-  });
-  add(Method::kPut, "/v1/coordinate/update", Right::Known(),
-      [](A, B b, E e, T) { e->Respond(UpdateCoordinate(b, *e)); });
 }
 
 }  // namespace pharos::agent

@@ -54,10 +54,8 @@ void WriteService(const registry::Service& service, const std::string& proxy,
   if (!service.details->kind.empty()) json.Field("Kind", service.details->kind);
   json.Field("ID", service.id);
   json.Field("Service", service.name);
-  json.Key("Tags");
-  http::WriteStrings(service.tags, json);
-  json.Key("Meta");
-  http::WritePairs(service.meta, http::Nothing::kEmpty, json);
+  json.StringsField("Tags", service.tags);
+  json.PairsField("Meta", service.meta);
   json.IntField("Port", service.port);
   http::WriteNamedPorts("Ports", service.details->ports, json);
   json.Field("Address", service.address);
@@ -66,8 +64,7 @@ void WriteService(const registry::Service& service, const std::string& proxy,
     http::WriteTaggedAddresses(service.details->tagged_addresses, json);
   }
   if (!service.details->socket_path.empty()) json.Field("SocketPath", service.details->socket_path);
-  json.Key("Weights");
-  json.BeginObject();
+  json.BeginObject("Weights");
   json.IntField("Passing", service.weight_passing);
   json.IntField("Warning", service.weight_warning);
   json.EndObject();
@@ -152,7 +149,7 @@ Aggregate AggregateOf(const LocalState& state, const std::string& service_id) {
       aggregate.checks.push_back(check);
     }
   }
-  aggregate.word = maintenance ? "maintenance" : std::string(http::HealthName(worst));
+  aggregate.word = maintenance ? "maintenance" : std::string(HealthName(worst));
   if (worst == registry::Health::kWarning) aggregate.status = 429;
   if (worst == registry::Health::kCritical || maintenance) aggregate.status = 503;
   return aggregate;
@@ -164,8 +161,7 @@ void WriteAggregate(const LocalService& service, const Aggregate& aggregate,
   json.Field("AggregatedStatus", aggregate.word);
   json.Key("Service");
   WriteService(*RecordOf(service), service.definition.proxy, local.node().datacenter(), "", json);
-  json.Key("Checks");
-  json.BeginArray();
+  json.BeginArray("Checks");
   for (const LocalCheck* check : aggregate.checks) {
     const CheckRecord record = RecordOf(*check, local.state());
     http::WriteCheck(*record.check, local.node_name(), record.tags, json);

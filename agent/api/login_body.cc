@@ -4,7 +4,6 @@
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/go_duration.h"
 #include "base/json_body.h"
@@ -146,8 +145,7 @@ void WriteBindingRule(const acl::BindingRuleRecord& rule, JsonWriter& json) {
   json.Field("BindType", definition.bind_type());
   json.Field("BindName", definition.bind_name());
   if (!definition.bind_var_name().empty()) {
-    json.Key("BindVars");
-    json.BeginObject();
+    json.BeginObject("BindVars");
     json.Field("Name", definition.bind_var_name());
     json.EndObject();
   }

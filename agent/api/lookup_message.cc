@@ -1,7 +1,6 @@
 #include "agent/api/lookup_message.h"
 
 #include <iterator>
-#include <memory>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
@@ -10,6 +9,7 @@
 // Last, as it redefines bool, true and false.
 #define HAVE_STDBOOL_H 1  // Or ldns defines bool as a macro.
 #include <ldns/ldns.h>
+#include "base/owned.h"
 
 namespace pharos::agent {
 namespace {
@@ -17,16 +17,9 @@ namespace {
 constexpr uint16_t kUdpOctets = 1232;
 constexpr uint16_t kExtendedErrorOption = 15;
 
-template <auto kFree>
-struct Freer {
-  template <typename T>
-  void operator()(T* value) const {
-    kFree(value);
-  }
-};
-using Packet = std::unique_ptr<ldns_pkt, Freer<ldns_pkt_free>>;
-using Rdf = std::unique_ptr<ldns_rdf, Freer<ldns_rdf_deep_free>>;
-using Text = std::unique_ptr<char, Freer<free>>;
+using Packet = OwnedPtr<ldns_pkt, ldns_pkt_free>;
+using Rdf = OwnedPtr<ldns_rdf, ldns_rdf_deep_free>;
+using Text = OwnedPtr<char, free>;
 
 void AppendRecords(const ldns_rr_list* records, std::string& text) {
   for (size_t i = 0; i < ldns_rr_list_rr_count(records); ++i) {
@@ -170,7 +163,7 @@ absl::StatusOr<std::vector<uint8_t>> MakeLookupQuery(std::string_view name, std:
   if (ldns_pkt2wire(&wire, packet.get(), &octets) != LDNS_STATUS_OK) {
     return absl::InvalidArgumentError(absl::StrFormat("cannot build a query for \"%s\"", name));
   }
-  const std::unique_ptr<uint8_t, Freer<free>> freed(wire);
+  const OwnedPtr<uint8_t, free> freed(wire);
   return std::vector<uint8_t>(wire, wire + octets);
 }
 

@@ -9,7 +9,6 @@
 #include "absl/strings/str_join.h"
 #include "agent/api/agent_api.h"
 #include "agent/local/state.h"
-#include "base/status_macros.h"
 #include "http/api/catalog_read.h"
 #include "http/json/shapes.h"
 #include "http/server/errors.h"
@@ -77,7 +76,7 @@ std::string_view HealthOf(const registry::NodeEntry& node, const registry::Insta
       return "maintenance";
     }
   }
-  return http::HealthName(instance.health);
+  return HealthName(instance.health);
 }
 
 void WriteTarget(const registry::NodeEntry& node, const registry::Instance& instance,
@@ -87,13 +86,11 @@ void WriteTarget(const registry::NodeEntry& node, const registry::Instance& inst
   const bool is_v6 = address.find(':') != std::string::npos;
   const std::string tags = "," + absl::StrJoin(instance.service->tags, ",") + ",";
   json.BeginObject();
-  json.Key("targets");
-  json.BeginArray();
+  json.BeginArray("targets");
   json.String((is_v6 ? "[" + address + "]" : address) + ":" +
               std::to_string(instance.service->port));
   json.EndArray();
-  json.Key("labels");
-  json.BeginObject();
+  json.BeginObject("labels");
   // The names of Prometheus' own discovery for Consul, so that its relabelling rules fit.
   json.Field("__meta_consul_address", instance.node->address);
   json.Field("__meta_consul_dc", instance.node->datacenter);

@@ -9,6 +9,7 @@
 #include "agent/local/body.h"
 #include "agent/local/permissions.h"
 #include "agent/local/sidecars.h"
+#include "base/text.h"
 #include "cluster/raft/state_full.h"
 #include "http/server/errors.h"
 
@@ -174,7 +175,7 @@ void SetMaintenance(http::Api& api, const AgentApi& agent, const Shared& exchang
   const http::Request& request = exchange->request();
   const std::string_view enable = request.Parameter("enable").value_or("");
   if (enable.empty()) return exchange->Respond(http::TextResponse(400, "Missing value for enable"));
-  const std::optional<bool> enabled = http::ParseBool(enable);
+  const std::optional<bool> enabled = ParseBool(enable);
   if (!enabled) {
     return exchange->Respond(
         http::TextResponse(400, absl::StrFormat("Invalid value for enable: \"%s\"", enable)));

@@ -2,12 +2,12 @@
 // made, started, and asked for its exit code.
 #include <nlohmann/json.hpp>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "agent/checks/docker_stream.h"
 #include "agent/checks/output.h"
 #include "agent/checks/probe.h"
 #include "base/go_duration.h"
+#include "base/url.h"
 #include "net/http/http_transfer.h"
 
 namespace pharos::agent {
@@ -18,20 +18,6 @@ using Json = nlohmann::json;
 
 constexpr size_t kAnswerOctetsMax = size_t{64} * 1024;
 constexpr size_t kPrintedOctetsMax = size_t{1024} * 1024;
-
-// Text that may stand as one segment of a URL's path.
-std::string PathSegment(std::string_view text) {
-  std::string segment;
-  for (const char c : text) {
-    const auto octet = static_cast<unsigned char>(c);
-    if (absl::ascii_isalnum(octet) || c == '-' || c == '_' || c == '.') {
-      segment += c;
-    } else {
-      segment += absl::StrFormat("%%%02X", octet);
-    }
-  }
-  return segment;
-}
 
 class DockerProbe : public Probe {
  public:
@@ -51,7 +37,7 @@ class DockerProbe : public Probe {
                        {"Tty", false},
                        {"Cmd", definition_.args}};
     Ask("POST",
-        absl::StrFormat("/containers/%s/exec", PathSegment(definition_.docker_container_id)),
+        absl::StrFormat("/containers/%s/exec", EncodePathPart(definition_.docker_container_id)),
         body.dump(-1, ' ', false, Json::error_handler_t::replace), kAnswerOctetsMax, 201,
         [this](const net::HttpReply& reply) { TakeCreated(reply); });
     return std::nullopt;
@@ -65,7 +51,7 @@ class DockerProbe : public Probe {
       FinishCritical("the daemon returned no exec ID");
       return;
     }
-    exec_id_ = PathSegment(id->get_ref<const std::string&>());
+    exec_id_ = EncodePathPart(id->get_ref<const std::string&>());
     Ask("POST", absl::StrFormat("/exec/%s/start", exec_id_), R"({"Detach":false,"Tty":false})",
         kPrintedOctetsMax, 200, [this](const net::HttpReply& started) { TakeStarted(started); });
   }

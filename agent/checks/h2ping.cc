@@ -9,6 +9,7 @@
 #include "agent/checks/probe.h"
 #include "agent/checks/stream.h"
 #include "base/check.h"
+#include "base/owned.h"
 #include "base/random.h"
 
 namespace pharos::agent {
@@ -21,7 +22,7 @@ constexpr size_t kPingOctets = 8;
 // The protocol, apart from any socket: the preface and a ping out, the answer in.
 class PingSession {
  public:
-  PingSession() : session_(nullptr, &nghttp2_session_del) {
+  PingSession() : session_(nullptr) {
     nghttp2_session_callbacks* callbacks = nullptr;
     CHECK(nghttp2_session_callbacks_new(&callbacks) == 0);
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, &PingSession::OnFrame);
@@ -65,7 +66,7 @@ class PingSession {
     return 0;
   }
 
-  std::unique_ptr<nghttp2_session, decltype(&nghttp2_session_del)> session_;
+  OwnedPtr<nghttp2_session, nghttp2_session_del> session_;
   std::array<uint8_t, kPingOctets> ping_{};
   bool answered_ = false;
 };

@@ -1,10 +1,9 @@
 // HTTP checks.
-#include <algorithm>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "agent/checks/probe.h"
+#include "base/text.h"
 #include "net/http/http_transfer.h"
 #include "net/http/url.h"
 
@@ -20,10 +19,7 @@ Health HealthOf(int code) {
 
 // RFC 9110 section 5.6.2.
 bool IsToken(std::string_view text) {
-  return !text.empty() && std::all_of(text.begin(), text.end(), [](char c) {
-    return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
-           std::string_view("!#$%&'*+-.^_`|~").find(c) != std::string_view::npos;
-  });
+  return !text.empty() && IsAlphanumericOr("!#$%&'*+-.^_`|~", text);
 }
 
 class HttpProbe : public Probe {

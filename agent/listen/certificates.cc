@@ -11,6 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "base/file.h"
 #include "base/log.h"
+#include "base/owned.h"
 #include "base/times.h"
 
 namespace pharos::agent {
@@ -71,12 +72,11 @@ std::vector<CertificateFile> CertificatesOf(const Config& config) {
 }
 
 std::string JudgeCertificates(std::string_view pem, bool authorities, absl::Time now) {
-  const std::unique_ptr<BIO, decltype(&BIO_free)> input(
-      BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())), BIO_free);
+  const OwnedPtr<BIO, BIO_free> input(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
   std::string wrong;
   while (true) {
-    const std::unique_ptr<X509, decltype(&X509_free)> certificate(
-        PEM_read_bio_X509(input.get(), nullptr, nullptr, nullptr), X509_free);
+    const OwnedPtr<X509, X509_free> certificate(
+        PEM_read_bio_X509(input.get(), nullptr, nullptr, nullptr));
     if (certificate == nullptr) break;
     std::string its_wrong = Judge(*certificate, now);
     if (authorities && its_wrong.empty()) return "";

@@ -6,10 +6,10 @@
 #include <openssl/pem.h>
 #include <openssl/x509.h>
 
-#include <memory>
 #include <string>
 
 #include "base/check.h"
+#include "base/owned.h"
 
 namespace pharos::agent {
 namespace {
@@ -19,13 +19,13 @@ using testing::StartsWith;
 
 // A certificate that is valid from `begin` to `end`, both relative to `now`.
 std::string MakePem(absl::Time now, absl::Duration begin, absl::Duration end) {
-  const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key(EVP_EC_gen("P-256"), EVP_PKEY_free);
-  const std::unique_ptr<X509, decltype(&X509_free)> certificate(X509_new(), X509_free);
+  const OwnedPtr<EVP_PKEY, EVP_PKEY_free> key(EVP_EC_gen("P-256"));
+  const OwnedPtr<X509, X509_free> certificate(X509_new());
   ASN1_TIME_set(X509_getm_notBefore(certificate.get()), absl::ToTimeT(now + begin));
   ASN1_TIME_set(X509_getm_notAfter(certificate.get()), absl::ToTimeT(now + end));
   X509_set_pubkey(certificate.get(), key.get());
   CHECK(X509_sign(certificate.get(), key.get(), EVP_sha256()) > 0);
-  const std::unique_ptr<BIO, decltype(&BIO_free)> out(BIO_new(BIO_s_mem()), BIO_free);
+  const OwnedPtr<BIO, BIO_free> out(BIO_new(BIO_s_mem()));
   CHECK(PEM_write_bio_X509(out.get(), certificate.get()) == 1);
   char* octets = nullptr;
   const auto count = static_cast<size_t>(BIO_get_mem_data(out.get(), &octets));

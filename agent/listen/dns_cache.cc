@@ -48,10 +48,7 @@ void WriteUpstream(const dns::UpstreamHealth& health, MonotonicTime now, JsonWri
   json.UintField("Queries", counters.queries.value());
   json.UintField("Replies", counters.replies.value());
   json.UintField("Failures", counters.failures.value());
-  json.Key("Lacks");
-  json.BeginArray();
-  for (const std::string& lack : health.Lacks(now)) json.String(lack);
-  json.EndArray();
+  json.StringsField("Lacks", health.Lacks(now));
   json.EndObject();
 }
 
@@ -84,16 +81,14 @@ std::string DnsCache::Stats(JsonWriter json) {
     });
     resolver_->Run([&](dns::UvResolver& resolver) {
       WriteCache(uses, resolver, json);
-      json.Key("Upstreams");
-      json.BeginArray();
+      json.BeginArray("Upstreams");
       for (const dns::UpstreamHandle& upstream : resolver.upstreams()) {
-        WriteUpstream(*upstream, resolver.Now(), json);
+        WriteUpstream(*upstream, MonotonicTime::Now(), json);
       }
       json.EndArray();
     });
   } else {
-    json.Key("Upstreams");
-    json.BeginArray();
+    json.BeginArray("Upstreams");
     json.EndArray();
   }
   json.EndObject();

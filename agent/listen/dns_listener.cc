@@ -7,7 +7,6 @@
 #include "base/mutex.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "config/build_zone.h"
 
 namespace pharos::agent {
 namespace {
@@ -38,7 +37,7 @@ struct DnsListener::Prepared {
 absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   const Config& config = loaded.config;
   dns::ServerOptions options = MakeServerOptions(config);
-  wants_zone_ = ZoneConfigOf(loaded).enabled();
+  wants_zone_ = loaded.config.zone.enabled();
   if (options.addresses.empty()) return absl::OkStatus();
   sources_ = std::make_unique<Sources>(std::move(sources));
   options.handed = std::exchange(sources_->handed, nullptr);
@@ -67,7 +66,7 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
                                    },
                                .visible = visible},
         config.data_dir);
-    zones_->Set(ZoneConfigOf(loaded), answers);
+    zones_->Set(loaded.config.zone, answers);
   }
   SetAnswerConfig(std::make_shared<const dns::AnswerConfig>(std::move(answers)));
   taps_ = std::make_unique<QueryTaps>(options.threads);
@@ -225,7 +224,7 @@ absl::StatusOr<std::function<void()>> DnsListener::Prepare(const LoadedConfig& n
   ASSIGN_OR_RETURN(prepared->answers, MakeAnswerConfig(config));
   const dns::ServerOptions options = MakeServerOptions(config);
   RETURN_IF_ERROR(CheckUpstreams(MakeResolverOptions(config), options.addresses, LocalAddresses()));
-  prepared->zone = ZoneConfigOf(next);
+  prepared->zone = next.config.zone;
   if (server_ == nullptr) {
     return std::function<void()>([this, prepared] { wants_zone_ = prepared->zone.enabled(); });
   }

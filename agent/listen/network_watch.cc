@@ -21,7 +21,7 @@ NetworkWatch::NetworkWatch() {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
     Subscribe();
-    if (poll_ == nullptr) timer_->Every(kNetworkPollInterval, [this] { Read(); });
+    if (!poll_) timer_->Every(kNetworkPollInterval, [this] { Read(); });
     Read();
   });
 }
@@ -30,35 +30,29 @@ void NetworkWatch::Stop() {
   if (std::exchange(stopped_, true)) return;
   loop_.PostAndWait([this] {
     timer_.reset();
-    if (poll_ == nullptr) return;
-    uv_close(reinterpret_cast<uv_handle_t*>(poll_),
-             [](uv_handle_t* poll) { delete reinterpret_cast<uv_poll_t*>(poll); });
+    poll_.Close();
   });
   loop_.Stop();
 }
 
 void NetworkWatch::Subscribe() {
-  notifications_ =
-      Socket(socket(AF_NETLINK, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, NETLINK_ROUTE));
-  const int fd = notifications_.fd();
-  sockaddr_nl address{};
-  address.nl_family = AF_NETLINK;
-  address.nl_groups = RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR;
-  if (fd < 0 || bind(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) return;
+  auto opened =
+      net::OpenNetlink(NETLINK_ROUTE, {RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR});
+  if (!opened.ok()) return;
+  notifications_ = *std::move(opened);
+  const int fd = nl_socket_get_fd(notifications_.get());
   // What a notification says is not read, so it does not matter if some are dropped.
   const int on = 1;
   if (setsockopt(fd, SOL_NETLINK, NETLINK_NO_ENOBUFS, &on, sizeof on) != 0) return;
-  poll_ = new uv_poll_t;
-  CHECK(uv_poll_init(loop_.uv(), poll_, fd) == 0);
-  poll_->data = this;
-  CHECK(uv_poll_start(poll_, UV_READABLE, [](uv_poll_t* poll, int, int) {
+  poll_.Init(this, uv_poll_init, loop_.uv(), fd);
+  CHECK(uv_poll_start(poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
           static_cast<NetworkWatch*>(poll->data)->OnNotification();
         }) == 0);
 }
 
 void NetworkWatch::OnNotification() {
   char ignored = 0;
-  while (recv(notifications_.fd(), &ignored, sizeof ignored, 0) > 0) {
+  while (recv(nl_socket_get_fd(notifications_.get()), &ignored, sizeof ignored, 0) > 0) {
   }
   if (!std::exchange(read_is_due_, true)) timer_->Once(kNetworkSettleTime, [this] { Read(); });
 }

@@ -8,9 +8,9 @@
 #include <memory>
 
 #include "base/loop.h"
-#include "base/socket.h"
 #include "base/subscription.h"
 #include "config/interface_list.h"
+#include "net/netlink_socket.h"
 
 namespace pharos::agent {
 
@@ -41,8 +41,8 @@ class NetworkWatch {
   Signal<> changed_;
   // Of the thread.
   InterfaceList interfaces_;
-  Socket notifications_;
-  uv_poll_t* poll_ = nullptr;  // Null: the kernel sends no notifications, so the timer polls.
+  net::NetlinkSocket notifications_;
+  UvHandle<uv_poll_t> poll_;  // Null: the kernel sends no notifications, so the timer polls.
   std::unique_ptr<LoopTimer> timer_;
   bool read_is_due_ = false;
   bool stopped_ = false;

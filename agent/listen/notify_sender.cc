@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/socket.h"
+#include "base/uv_handle.h"
 
 namespace pharos::agent {
 namespace {
@@ -82,10 +83,7 @@ class NotifySender::Datagrams {
               {reinterpret_cast<const uint8_t*>(buffer->base), static_cast<size_t>(octets)});
         });
   }
-  ~Datagrams() {
-    uv_close(reinterpret_cast<uv_handle_t*>(&handle_->udp),
-             [](uv_handle_t* handle) { delete static_cast<Handle*>(handle->data); });
-  }
+  ~Datagrams() { CloseAndDelete<Handle>(&handle_->udp); }
   Datagrams(const Datagrams&) = delete;
   Datagrams& operator=(const Datagrams&) = delete;
 

@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/loop.h"
-#include "config/build_zone.h"
+#include "config/config.h"
 #include "dns/forward/upstream_socket.h"
 #include "dns/transfer/zone_problem.h"
 #include "dns/transfer/zone_updater.h"
@@ -38,7 +38,6 @@ class UpdateSender final : public dns::UpstreamSocketOwner {
 
   void OnMessage(uint64_t exchange, const SocketAddress& source, MutableOctets message) override;
   void OnError(uint64_t exchange) override;
-  void OnClosed() override {}
   MutableOctets ReadBuffer() override { return read_buffer_; }
 
   uv_loop_t* const loop_;

@@ -16,7 +16,7 @@
 #include "base/ip_address.h"
 #include "base/mutex.h"
 #include "cluster/catalog/catalog_access.h"
-#include "config/build_zone.h"
+#include "config/config.h"
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/notify.h"
 #include "dns/transfer/transfer.h"

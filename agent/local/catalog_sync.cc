@@ -72,7 +72,7 @@ CatalogSync::CatalogSync(const Parts& parts, std::shared_ptr<LoopMailbox> mailbo
     : parts_(parts),
       mailbox_(std::move(mailbox)),
       random_(SecureRandomU64()),
-      waits_(parts.loop),
+      waits_(parts.loop.uv()),
       backoff_(kRetryMin),
       sync_timer_(parts.loop.uv()),
       repair_timer_(parts.loop.uv()),

@@ -2,7 +2,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "agent/local/registration.h"
 #include "base/log.h"
+#include "base/status_macros.h"
+#include "base/text.h"
 #include "config/names.h"
 #include "registry/records.h"
 
@@ -63,6 +66,36 @@ absl::Status IdTaken(const LocalCheck& there, const CheckDefinition& check) {
       "CheckID \"%s\" is already used by a check for %s; the check for %s needs an ID that is "
       "unique on this node",
       check.id, OwnerText(there.definition.service_id), OwnerText(check.service_id)));
+}
+
+absl::Status CheckOwner(const LocalState& state, const CheckDefinition& check) {
+  const LocalCheck* const there = state.FindCheckLike(check.id);
+  if (there == nullptr || there->definition.service_id == check.service_id) return absl::OkStatus();
+  return IdTaken(*there, check);
+}
+
+absl::Status TakeCheckIds(const LocalState& state, const catalog::v1::Node& node,
+                          ServiceDefinition& service) {
+  RETURN_IF_ERROR(ValidateId("Service ID", service.id));
+  RETURN_IF_ERROR(ValidateId("Service name", service.name));
+  RETURN_IF_ERROR(ValidateService(node, service));
+  const auto owner_of = [&state](const std::string& id) {
+    const LocalCheck* const check = state.FindCheckLike(id);
+    return check == nullptr ? nullptr : &check->definition.service_id;
+  };
+  for (CheckDefinition& check : service.checks) {
+    RETURN_IF_ERROR(ValidateId("CheckID", check.id));
+    RETURN_IF_ERROR(ValidateCheck(node, check));
+    if (check.ttl > absl::ZeroDuration()) {
+      // Who tells it goes by the id.
+      RETURN_IF_ERROR(CheckOwner(state, check));
+      continue;
+    }
+    const std::string id = FreeCheckId(check, owner_of);
+    if (id != check.id) LogKeptApart(check, id);
+    check.id = id;
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace pharos::agent

@@ -10,6 +10,7 @@
 #include "absl/status/status.h"
 #include "agent/local/state.h"
 #include "config/definition.h"
+#include "proto/catalog.pb.h"
 
 namespace pharos::agent {
 
@@ -41,5 +42,12 @@ absl::Status ValidateId(std::string_view what, std::string_view id);
 
 // InvalidArgument with both names: `check` has the id of the one that is there.
 absl::Status IdTaken(const LocalCheck& there, const CheckDefinition& check);
+
+// InvalidArgument where the check has the id of another service's.
+absl::Status CheckOwner(const LocalState& state, const CheckDefinition& check);
+
+// Validates a service that was requested, and gives each of its checks an id that is free.
+absl::Status TakeCheckIds(const LocalState& state, const catalog::v1::Node& node,
+                          ServiceDefinition& service);
 
 }  // namespace pharos::agent

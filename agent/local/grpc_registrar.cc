@@ -25,29 +25,24 @@ std::string MakeBody(const discovery::v1::RegisterRequest& request) {
   json.BeginObject();
   json.Field("ID", service.id);
   json.Field("Name", service.name);
-  json.Key("Tags");
-  http::WriteStrings(service.tags, json);
+  json.StringsField("Tags", service.tags);
   json.Field("Address", service.address);
   json.IntField("Port", service.port);
-  json.Key("Meta");
-  http::WritePairs(service.meta, http::Nothing::kEmpty, json);
-  json.Key("Weights");
-  json.BeginObject();
+  json.PairsField("Meta", service.meta);
+  json.BeginObject("Weights");
   json.IntField("Passing", service.weight_passing);
   json.IntField("Warning", service.weight_warning);
   json.EndObject();
   if (!service.locality.empty()) {
-    json.Key("Locality");
-    json.BeginObject();
+    json.BeginObject("Locality");
     json.Field("Region", service.locality.region);
     json.Field("Zone", service.locality.zone);
     json.EndObject();
   }
   if (request.ttl_ms() > 0) {
-    json.Key("Check");
-    json.BeginObject();
+    json.BeginObject("Check");
     json.Field("TTL", absl::StrFormat("%dms", request.ttl_ms()));
-    json.Field("Status", http::HealthName(rpc::FromMessage(request.instance().health())));
+    json.Field("Status", HealthName(rpc::FromMessage(request.instance().health())));
     json.EndObject();
   }
   json.EndObject();

@@ -7,7 +7,6 @@
 
 #include "absl/strings/str_format.h"
 #include "base/log.h"
-#include "base/status_macros.h"
 #include "cluster/raft/state_full.h"
 #include "registry/records.h"
 #include "rpc/errors.h"
@@ -85,7 +84,7 @@ Leases::Leases(LocalAgent& agent, Store& store, Loop& loop, uint64_t seed)
     : agent_(agent),
       store_(store),
       random_(seed),
-      expiry_timer_(loop.uv()),
+      expiries_(loop.uv(), [this](const auto& due) { Expire(due); }),
       keep_timer_(loop.uv()) {}
 
 void Leases::Restore() {
@@ -112,7 +111,7 @@ void Leases::Restore() {
       Put(lease, key, instance);
       held.push_back(MakeHeld(instance, ""));
     }
-    SetDeadline(lease, MonotonicTime::Now() + absl::Milliseconds(lease.ttl_ms));
+    expiries_.Set(lease.id, absl::Milliseconds(lease.ttl_ms));
   }
   if (leases_.empty()) return;
   PHAROS_LOG(kInfo, "agent", "Waiting for lease holders to reconnect: leases=%d instances=%d",
@@ -210,7 +209,7 @@ void Leases::Open(HoldOpen request, Registrar::Taken taken, Registrar::OpenDone 
     lease->taken(rpc::WithReason(absl::AbortedError("another stream has resumed this lease"),
                                  "LEASE_TAKEN"));
   }
-  SetDeadline(*lease, MonotonicTime::InfiniteFuture());
+  expiries_.Take(lease->id);
   lease->session = ++last_session_;
   sessions_[lease->session] = lease;
   lease->taken = std::move(taken);
@@ -362,8 +361,8 @@ void Leases::Lost(Registrar::Session session) {
   sessions_.erase(session);
   lease->session = 0;
   lease->taken = nullptr;
-  SetDeadline(*lease, MonotonicTime::Now() + absl::Milliseconds(lease->grace_ms));
-  if (lease->grace_ms == 0) Expire();
+  if (lease->grace_ms == 0) return Expire({{lease->id, {}}});
+  expiries_.Set(lease->id, absl::Milliseconds(lease->grace_ms));
 }
 
 std::vector<std::string> Leases::HeldBy(const std::string& lease_id) const {
@@ -396,8 +395,7 @@ void Leases::OnTaken(const std::string& id) {
   sessions_.erase(lease.session);
   lease.session = 0;
   const Registrar::Taken taken = std::exchange(lease.taken, nullptr);
-  SetDeadline(lease,
-              MonotonicTime::Now() + std::max(absl::Milliseconds(lease.grace_ms), kReturnDelay));
+  expiries_.Set(lease.id, std::max(absl::Milliseconds(lease.grace_ms), kReturnDelay));
   taken(InUse(id, "an agent configuration file"));
 }
 
@@ -418,7 +416,7 @@ std::vector<std::string> Leases::Erase(const std::string& lease_id) {
     ids.push_back(rpc::IdOf(instance));
   }
   if (lease.session != 0) sessions_.erase(lease.session);
-  SetDeadline(lease, MonotonicTime::InfiniteFuture());
+  expiries_.Take(lease.id);
   unkept_.erase(lease_id);
   if (const absl::Status removed = store_.Remove(Kept::kLease, lease_id); !removed.ok()) {
     PHAROS_LOG(kError, "agent", "%s", std::string(removed.message()));
@@ -460,24 +458,9 @@ void Leases::KeepLater(Lease& lease) {
   unkept_.insert(lease.id);
 }
 
-void Leases::SetDeadline(Lease& lease, MonotonicTime deadline) {
-  deadlines_.erase({lease.deadline, lease.id});
-  lease.deadline = deadline;
-  if (deadline != MonotonicTime::InfiniteFuture()) deadlines_.emplace(deadline, lease.id);
-  SetTimer();
-}
-
-void Leases::SetTimer() {
-  if (deadlines_.empty()) return expiry_timer_.Cancel();
-  const absl::Duration left = deadlines_.begin()->first - MonotonicTime::Now();
-  expiry_timer_.Once(std::max(left, absl::ZeroDuration()), [this] { Expire(); });
-}
-
-void Leases::Expire() {
-  const MonotonicTime now = MonotonicTime::Now();
+void Leases::Expire(const DeadlineTimer<std::string>::Items& due) {
   std::vector<std::string> removed;
-  while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
-    const std::string id = deadlines_.begin()->second;
+  for (const auto& [id, nothing] : due) {
     for (std::string& instance : Erase(id)) {
       PHAROS_LOG(kInfo, "agent",
                  "Deregistered a service whose lease holder disconnected: service=%s", instance);
@@ -485,7 +468,6 @@ void Leases::Expire() {
     }
     ++expired_;
   }
-  SetTimer();  // It may have come a little early.
   if (removed.empty()) return;
   agent_.ChangeHeld({}, removed, [](const absl::StatusOr<uint64_t>&) {});
 }

@@ -17,6 +17,7 @@
 #include "agent/local/local_agent.h"
 #include "agent/local/store.h"
 #include "base/clock.h"
+#include "base/deadline_timer.h"
 #include "base/loop.h"
 #include "base/random.h"
 #include "proto/discovery.pb.h"
@@ -85,8 +86,7 @@ class Leases {
     size_t octets = 0;                    // Of these, as a message that names all of them has it.
     rpc::Registrar::Session session = 0;  // 0: its holder is away.
     rpc::Registrar::Taken taken;
-    MonotonicTime deadline = MonotonicTime::InfiniteFuture();  // Without a holder.
-    bool unkept = false;                                       // What is on disk lacks a report.
+    bool unkept = false;  // What is on disk lacks a report.
   };
 
   Lease* FindSession(rpc::Registrar::Session session);
@@ -109,20 +109,18 @@ class Leases {
   void Keep(Lease& lease);
   void KeepChange(Lease& lease);
   void KeepLater(Lease& lease);
-  void SetDeadline(Lease& lease, MonotonicTime deadline);
-  void SetTimer();
-  void Expire();
+  void Expire(const DeadlineTimer<std::string>::Items& due);
 
   LocalAgent& agent_;
   Store& store_;
   Random random_;
-  LoopTimer expiry_timer_, keep_timer_;
+  DeadlineTimer<std::string> expiries_;  // Of leases without a holder, by ID.
+  LoopTimer keep_timer_;
   absl::flat_hash_map<std::string, std::unique_ptr<Lease>> leases_;
   absl::flat_hash_map<rpc::Registrar::Session, Lease*> sessions_;
   absl::flat_hash_map<std::string, Lease*> owners_;  // By the instance's id in lower case.
-  std::set<std::pair<MonotonicTime, std::string>> deadlines_;
-  std::set<std::string> unkept_;  // Ids of leases.
-  bool keeping_fails_ = false;    // Which the log has been told.
+  std::set<std::string> unkept_;                     // Ids of leases.
+  bool keeping_fails_ = false;                       // Which the log has been told.
   rpc::Registrar::Session last_session_ = 0;
   uint64_t expired_ = 0, refused_ = 0;
 };

@@ -2,11 +2,9 @@
 // and the catalog kept in step with both. Owns the thread `checks`.
 #pragma once
 
-#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
-#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -16,9 +14,10 @@
 #include "acl/access_control.h"
 #include "agent/checks/runner.h"
 #include "agent/local/catalog_sync.h"
+#include "agent/local/check_reports.h"
 #include "agent/local/gathered_changes.h"
+#include "agent/local/local_registry.h"
 #include "agent/local/registration_tokens.h"
-#include "agent/local/service_waits.h"
 #include "agent/local/state.h"
 #include "agent/local/store.h"
 #include "base/clock.h"
@@ -135,108 +134,58 @@ class LocalAgent {
   const Leases& leases() const { return *leases_; }
 
   // Calls `tell` once, when the service of that id has changed, come or gone, or after `wait`.
-  void WaitForService(const std::string& id, absl::Duration wait, ServiceWaits::Tell tell) {
-    service_waits_.Add(id, wait, std::move(tell));
-  }
+  void WaitForService(const std::string& id, absl::Duration wait, std::function<void()> tell);
 
  private:
   LocalAgent(const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
              const Clock& clock, const acl::AccessControl* access);
 
   // On the thread.
-  void Open();
+  void Open(bool goes_on);
   void Close();
-  void TakeDefinitions(const Config& config);
-  void LoadKeptServices();
-  void LoadKeptChecks();
-  // Maintenance is restored in two steps: before leases are, and once all services are known.
-  void LoadKeptMaintenance();
-  // These two replace a file that is damaged beyond repair, so that no instance returns to DNS.
-  void ReplaceDamagedCheck(const std::string& file_name);
-  void ReplaceDamagedMaintenance(const std::string& service_id);
-  void ResumeMaintenance();
+  // Stored checks and maintenance, once all services are known.
+  void RestoreChecks();
   // How long a report of health may wait for the catalog, if it has to be repeated within `ttl`.
   absl::Duration ReportWait(absl::Duration ttl) const;
-  // Whether a check is one of the files that stands outside of a service.
-  bool IsOfFiles(const std::string& check_id) const;
-  // InvalidArgument where the check has the id of another service's.
-  absl::Status CheckOwner(const CheckDefinition& check) const;
-  // The checks that a service has and that go when it is registered anew: those that are not named,
-  // if `all`, and those that had to have other ids before.
-  std::vector<std::string> ReplacedChecks(const ServiceDefinition& definition, bool all) const;
-  // Validates a service that was requested, and gives each of its checks an id that is free.
-  absl::Status TakeCheckIds(ServiceDefinition& service) const;
-  void AddService(ServiceDefinition definition, Source source);
-  void AddCheck(const CheckDefinition& definition, Source source);
   // A check of this node as the catalog has it.
   std::optional<registry::HealthCheck> FindInCatalog(const std::string& check_id) const;
-  void AddMaintenance(const std::string& service_id, const std::string& reason);
-  absl::Status RemoveKept(const LocalCheck& check);
-  // A service is kept as it was requested, with its checks. These keep it as it is when it is
-  // registered anew without naming all of them, and when one of them is removed.
-  absl::Status KeepUnnamedChecks(const ServiceDefinition& definition, bool replace_checks);
-  absl::Status KeepServiceWithout(const LocalCheck& check);
-  void RemoveCheck(const std::string& id);
-  void RemoveService(const std::string& id);
-  // Something else takes the place of what a lease holds, or takes it away.
-  void TakeFromLease(const std::string& id);
   bool IsOfLease(const std::string& check_id) const;
-  void OnReport(CheckReport report);
   AliasResult ReadAlias(const CheckDefinition& definition) const;
   void DeregisterLongCritical();
+  void OnServiceChanged(const std::string& id);
+  void AdoptTags(const registry::NodeEntry& entry);
 
   // Proposes, behind all that was asked for before (CatalogSync::Propose).
   void Push(catalog::v1::Command command, Done done, std::string synced = "");
-  // An operator's word outlives the program's connection, and its restart.
-  void RemoveHeld(const std::string& service_id);
-  void ForgetMaintenance(const std::string& service_id);
-  void ForgetOldMaintenance();
-  void RenewMaintenance(const std::string& service_id, catalog::v1::Register& change);
+  void PushRegistration(catalog::v1::Register change, Done done);
   void PushCheck(const LocalCheck& check, Done done);
-  void PushOutputLater(const std::string& id, bool is_first);
-  void PushOutputs();
-  void AdoptTags(const registry::NodeEntry& entry);
 
   cluster::CatalogAccess& catalog_;
   const Clock& clock_;
   const acl::AccessControl* const access_;  // Null: everybody may register everything.
-  bool starting_ = true;
-  bool goes_on_ = false;
-  const bool keeps_nothing_;  // -dev
-  const bool is_on_demand_;   // Then the catalog lacks other nodes.
+  const bool is_on_demand_;                 // Then the catalog lacks other nodes.
   const bool remote_scripts_;
-  bool discard_output_ = false;
-  absl::Duration output_delay_;  // For which a change of what a check says waits for further ones.
   const std::string node_id_;
   catalog::v1::Register node_;
   RunnerOptions runner_options_;
   Store store_;
   LocalState state_;
   RegistrationTokens tokens_;
-  // Those of the files that stand outside of a service; one whose service is not there waits.
-  std::vector<CheckDefinition> file_checks_;
-  uint64_t outputs_due_ms_ = 0;  // When changed outputs are pushed; 0: none wait.
+  Maintenance maintenance_{state_, store_, clock_};
   GatheredChanges held_changes_{[this](catalog::v1::Command command, Done done) {
     sync_->Propose(std::move(command), std::move(done));
   }};
-  struct PastMaintenance {
-    std::string reason;
-    MonotonicTime end;
-  };
-  static constexpr absl::Duration kMaintenanceKept = absl::Minutes(10);
-  static constexpr size_t kMaintenanceKeptMax = 1024;
-  std::map<std::string, PastMaintenance> past_maintenance_;  // By the id of what is not held now.
-  std::set<std::string> damaged_maintenance_;  // File names that no service has matched yet.
-  bool has_kept_checks_ = false;               // Those kept on disk have been loaded.
-  std::atomic<int> alias_checks_ = 0;  // Read by the raft thread, for which nothing depends on it.
+  bool has_kept_checks_ = false;  // Those kept on disk have been loaded.
   Subscription subscription_, caught_up_;
   std::unique_ptr<Loop> loop_;
-  ServiceWaits service_waits_;
+  std::multimap<std::string, TimedWaits::Id> service_waits_;  // By service ID.
   std::shared_ptr<LoopMailbox> mailbox_;
+  std::unique_ptr<CheckReports> reports_;
   std::unique_ptr<CheckRunner> runner_;
+  std::unique_ptr<LocalRegistry> registry_;
   std::unique_ptr<Leases> leases_;
   std::unique_ptr<CatalogSync> sync_;
-  std::unique_ptr<LoopTimer> output_timer_, reap_timer_;
+  std::unique_ptr<LoopTimer> reap_timer_;
   bool stopped_ = false;
 };
 

@@ -11,10 +11,8 @@
 #include "base/status_macros.h"
 #include "base/utf8.h"
 #include "base/version.h"
-#include "http/json/mesh_body.h"
 #include "registry/command.h"
 #include "registry/make_records.h"
-#include "registry/named_ports.h"
 #include "registry/records.h"
 
 namespace pharos::agent {
@@ -26,18 +24,6 @@ constexpr std::pair<std::string_view, std::string_view> kServerMeta[] = {
     {"non_voter", "false"},     {"raft_version", "3"},      {"serf_protocol_current", "2"},
     {"serf_protocol_max", "5"}, {"serf_protocol_min", "1"}, {"version", kApiVersion},
 };
-
-catalog::v1::HealthStatus ToMessage(registry::Health health) {
-  switch (health) {
-    case registry::Health::kPassing:
-      return catalog::v1::HEALTH_STATUS_PASSING;
-    case registry::Health::kWarning:
-      return catalog::v1::HEALTH_STATUS_WARNING;
-    case registry::Health::kCritical:
-      break;
-  }
-  return catalog::v1::HEALTH_STATUS_CRITICAL;
-}
 
 void SetLocality(const registry::Locality& from, catalog::v1::Locality& to) {
   to.set_region(from.region);
@@ -120,39 +106,13 @@ catalog::v1::Register MakeNodeRegistration(const Config& config, const std::stri
   return change;
 }
 
-catalog::v1::Service MakeServiceRecord(const ServiceDefinition& definition) {
-  catalog::v1::Service service;
-  service.set_id(definition.id);
-  service.set_name(definition.name);
-  for (const std::string& tag : definition.tags) service.add_tags(tag);
-  service.set_address(definition.address);
-  service.set_port(static_cast<uint32_t>(definition.port));
-  for (const auto& [key, value] : definition.meta) (*service.mutable_meta())[key] = value;
-  for (const TaggedAddressDefinition& tagged : definition.tagged_addresses) {
-    catalog::v1::TaggedAddress& address = (*service.mutable_tagged_addresses())[tagged.tag];
-    address.set_address(tagged.address);
-    address.set_port(static_cast<uint32_t>(tagged.port));
-  }
-  service.mutable_weights()->set_passing(static_cast<uint32_t>(definition.weight_passing));
-  service.mutable_weights()->set_warning(static_cast<uint32_t>(definition.weight_warning));
-  service.set_enable_tag_override(definition.enable_tag_override);
-  service.set_kind(definition.kind);
-  service.set_socket_path(definition.socket_path);
-  service.set_proxy_destination(definition.proxy_destination);
-  service.set_proxy(http::ProxyForCatalog(definition.proxy));
-  registry::SetPorts(definition.ports, service);
-  service.set_connect_native(definition.connect_native);
-  SetLocality(definition.locality, *service.mutable_locality());
-  return service;
-}
-
 catalog::v1::HealthCheck MakeCheckRecord(const LocalCheck& local) {
   const CheckDefinition& definition = local.definition;
   catalog::v1::HealthCheck check;
   check.set_id(definition.id);
   check.set_name(definition.name);
   check.set_notes(definition.notes);
-  check.set_status(ToMessage(local.status));
+  check.set_status(registry::StatusOf(local.status));
   // Repairing output can triple its size, and one check over the limit would block the whole sync.
   check.set_output(ToUtf8(local.output, registry::kTextOctetsMax));
   check.set_service_id(definition.service_id);
@@ -236,14 +196,10 @@ std::optional<catalog::v1::Command> MakeSync(const registry::NodeEntry* entry,
   TakeWanted(own_checks, checks, *missing.mutable_checks());
 
   for (const auto& [id, service] : services) {
-    catalog::v1::Deregister& gone = *batch.add_commands()->mutable_deregister();
-    gone.set_node(wanted.node().name());
-    gone.set_service_id(service->id.str());
+    *batch.add_commands() = registry::DeregisterOf(wanted.node().name(), service->id.str(), "");
   }
   for (const auto& [id, check] : checks) {
-    catalog::v1::Deregister& gone = *batch.add_commands()->mutable_deregister();
-    gone.set_node(wanted.node().name());
-    gone.set_check_id(check->id);
+    *batch.add_commands() = registry::DeregisterOf(wanted.node().name(), "", check->id);
   }
   const bool same_node =
       entry != nullptr &&
@@ -261,9 +217,7 @@ catalog::v1::Command MakeMaintenanceSync(const registry::NodeEntry& entry,
   for (const auto& there : entry.checks) {
     const bool is_maintenance = there->id == MaintenanceCheckId(there->service_id.get());
     if (!is_maintenance || state.FindCheckLike(there->id) != nullptr) continue;
-    catalog::v1::Deregister& ended = *command.mutable_batch()->add_commands()->mutable_deregister();
-    ended.set_node(node.name());
-    ended.set_check_id(there->id);
+    *command.mutable_batch()->add_commands() = registry::DeregisterOf(node.name(), "", there->id);
   }
   const auto checks = ById(entry.checks);
   for (const auto& service : entry.services) {

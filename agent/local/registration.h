@@ -8,6 +8,7 @@
 #include "absl/status/status.h"
 #include "agent/local/state.h"
 #include "config/config.h"
+#include "http/json/service_body.h"
 #include "proto/catalog.pb.h"
 #include "registry/snapshot.h"
 
@@ -20,7 +21,7 @@ inline constexpr const char* kSerfHealth = "serfHealth";
 // which the zone's name servers are taken from; and that its agent is alive.
 catalog::v1::Register MakeNodeRegistration(const Config& config, const std::string& node_id);
 
-catalog::v1::Service MakeServiceRecord(const ServiceDefinition& definition);
+using http::MakeServiceRecord;
 catalog::v1::HealthCheck MakeCheckRecord(const LocalCheck& check);
 
 // Whether the catalog takes what the configuration registers, the node with its services and

@@ -4,9 +4,9 @@
 #include <set>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "agent/local/body.h"
+#include "base/json_body.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "config/sidecar.h"
@@ -17,20 +17,11 @@ namespace {
 
 using nlohmann::json;
 
-// As ObjectReader compares names.
-std::string Folded(std::string_view name) {
-  std::string folded;
-  for (const char c : name) {
-    if (c != '_') folded.push_back(absl::ascii_tolower(static_cast<unsigned char>(c)));
-  }
-  return folded;
-}
-
 // The member of an object, however its name is spelled; null if it is not there.
 const json* FindMember(const json* object, std::string_view name) {
   if (object == nullptr || !object->is_object()) return nullptr;
   for (auto member = object->begin(); member != object->end(); ++member) {
-    if (Folded(member.key()) == Folded(name) && !member->is_null()) return &*member;
+    if (FoldFieldName(member.key()) == FoldFieldName(name) && !member->is_null()) return &*member;
   }
   return nullptr;
 }
@@ -40,7 +31,7 @@ bool IsGiven(const json* text) { return text != nullptr && *text != json(""); }
 void SetMember(json& object, const std::string& name, json value) {
   std::vector<std::string> before;
   for (const auto& [key, given] : object.items()) {
-    if (Folded(key) == Folded(name)) before.push_back(key);
+    if (FoldFieldName(key) == FoldFieldName(name)) before.push_back(key);
   }
   for (const std::string& key : before) object.erase(key);
   object[name] = std::move(value);

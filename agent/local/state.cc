@@ -54,10 +54,16 @@ std::vector<const LocalCheck*> LocalState::ChecksOf(const std::string& service_i
   return found;
 }
 
-registry::Health InitialStatus(const CheckDefinition& definition) {
-  if (definition.status == "passing") return registry::Health::kPassing;
-  if (definition.status == "warning") return registry::Health::kWarning;
-  return registry::Health::kCritical;
+std::set<std::string> LocalState::LongCritical(MonotonicTime now) const {
+  std::set<std::string> gone;
+  for (const auto& [id, check] : checks) {
+    const absl::Duration after = check.definition.deregister_critical_service_after;
+    if (after <= absl::ZeroDuration() || check.definition.service_id.empty()) continue;
+    if (now - check.critical_since > std::max(after, absl::Minutes(1))) {
+      gone.insert(check.definition.service_id);
+    }
+  }
+  return gone;
 }
 
 std::string MaintenanceCheckId(const std::string& service_id) {

@@ -49,10 +49,9 @@ struct LocalState {
   const LocalCheck* FindCheckLike(const std::string& id) const;
   // Those of a service, or (of an empty id) of the node, by id.
   std::vector<const LocalCheck*> ChecksOf(const std::string& service_id) const;
+  // The IDs of the services that deregister_critical_service_after removes now.
+  std::set<std::string> LongCritical(MonotonicTime now) const;
 };
-
-// The status of a definition; critical where it says none.
-registry::Health InitialStatus(const CheckDefinition& definition);
 
 // The checks that put a service, or with an empty id the node, into maintenance.
 std::string MaintenanceCheckId(const std::string& service_id);

@@ -13,7 +13,6 @@
 #include "base/json_writer.h"
 #include "base/log.h"
 #include "base/trouble.h"
-#include "http/json/shapes.h"
 
 namespace pharos::agent {
 namespace {
@@ -21,12 +20,6 @@ namespace {
 using nlohmann::json;
 
 constexpr size_t kStoredFileBytesMax = size_t{64} << 20;
-
-registry::Health HealthOf(const std::string& name) {
-  if (name == "passing") return registry::Health::kPassing;
-  if (name == "warning") return registry::Health::kWarning;
-  return registry::Health::kCritical;
-}
 
 // {"ID": ..., "Body": ...}
 std::string Encode(const std::string& id, std::string_view body) {
@@ -147,7 +140,7 @@ void Store::PutTtl(const std::string& id, const KeptTtl& ttl) {
   JsonWriter writer;
   writer.BeginObject();
   writer.Field("CheckID", id);
-  writer.Field("Status", http::HealthName(ttl.status));
+  writer.Field("Status", HealthName(ttl.status));
   writer.Field("Output", ttl.output);
   writer.IntField("ExpiresUnixMs", absl::ToUnixMillis(ttl.deadline));
   writer.EndObject();
@@ -167,9 +160,11 @@ std::optional<KeptTtl> Store::LoadTtl(const std::string& id) const {
   if (!text.ok()) return std::nullopt;
   const json value = json::parse(*text, nullptr, false);
   if (!value.is_object() || value.value("CheckID", "") != id) return std::nullopt;
-  return KeptTtl{.status = HealthOf(value.value("Status", "")),
-                 .output = value.value("Output", ""),
-                 .deadline = absl::FromUnixMillis(value.value("ExpiresUnixMs", int64_t{0}))};
+  return KeptTtl{
+      .status =
+          registry::ParseHealth(value.value("Status", "")).value_or(registry::Health::kCritical),
+      .output = value.value("Output", ""),
+      .deadline = absl::FromUnixMillis(value.value("ExpiresUnixMs", int64_t{0}))};
 }
 
 }  // namespace pharos::agent

@@ -72,8 +72,7 @@ void FillQuantiles(const Families& before, const Families& last, MetricFamily& f
 template <typename Write>
 void WriteFamilies(const Families& families, std::string_view key,
                    std::initializer_list<MetricType> types, Write write, JsonWriter& json) {
-  json.Key(key);
-  json.BeginArray();
+  json.BeginArray(key);
   for (const Families::Family& family : families.all()) {
     if (!family.shown || std::count(types.begin(), types.end(), family.metrics.type) == 0) continue;
     for (size_t i = 0; i < family.metrics.metric.size(); ++i) write(family, i);
@@ -81,12 +80,7 @@ void WriteFamilies(const Families& families, std::string_view key,
   json.EndArray();
 }
 
-void WriteLabels(const Labels& labels, JsonWriter& json) {
-  json.Key("Labels");
-  json.BeginObject();
-  for (const auto& [name, value] : labels) json.Field(name, value);
-  json.EndObject();
-}
+void WriteLabels(const Labels& labels, JsonWriter& json) { json.PairsField("Labels", labels); }
 
 void DoubleField(std::string_view name, double value, JsonWriter& json) {
   json.Key(name);
@@ -316,8 +310,7 @@ void WriteMetricsJson(const Families& before, const Families& now, double second
         WriteGauge(family, family.metrics.metric[i], json);
       },
       json);
-  json.Key("Points");
-  json.BeginArray();
+  json.BeginArray("Points");
   json.EndArray();
   WriteFamilies(
       now, "Counters", {MetricType::Counter},

@@ -57,7 +57,7 @@ void CollectFailureDetection(const PoolFigures& pool, Families& families) {
   // There is none in a healthy pool.
   families.Declare(accusations, "pharos.gossip.accusations", help, prometheus::MetricType::Counter);
   for (const auto& [who, count] : pool.accusations) {
-    families.Counter(accusations, help, static_cast<double>(count),
+    families.Counter(accusations, help, count,
                      {{"pool", pool.pool}, {"from", who.first}, {"about", who.second}});
   }
 }
@@ -99,7 +99,7 @@ void CollectTraffic(const PoolFigures& pool, Families& families) {
                                                     {"event", pool.events_queued},
                                                     {"query", pool.queries_queued}};
   for (const auto& [queue, size] : kQueues) {
-    families.Gauge("pharos_gossip_queue", "Messages queued for gossip.", static_cast<double>(size),
+    families.Gauge("pharos_gossip_queue", "Messages queued for gossip.", size,
                    {{"pool", pool.pool}, {"queue", queue}});
   }
   families.Counter("pharos_gossip_queue_dropped_total", "Messages dropped from full queues.",

@@ -83,11 +83,9 @@ void MetricsHistory::Add(const Families& before, const Families& now, double sec
 }
 
 void MetricsHistory::Write(JsonWriter& json) const {
-  json.Key("Series");
-  json.BeginObject();
+  json.BeginObject("Series");
   for (size_t i = 0; i < kSeries; ++i) {
-    json.Key(kNames[i]);
-    json.BeginArray();
+    json.BeginArray(kNames[i]);
     for (const Point& point : points_) {
       if (point[i]) {
         json.Double(std::round(*point[i] * 100) / 100);

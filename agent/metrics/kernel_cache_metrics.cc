@@ -11,26 +11,25 @@ void CollectKernelCache(const dns::KernelCacheStatus& status, Families& families
                    interface.problem.reason.empty() ? 1 : 0, {{"interface", interface.name}});
   }
   families.Counter("pharos_dns_kernel_cache_hits_total", "Queries answered in the kernel.",
-                   static_cast<double>(status.answers));
+                   status.answers);
   for (const auto& [reason, count] : {std::pair{"miss", status.missed},
                                       {"uncacheable", status.uncacheable},
                                       {"no_recursion", status.no_recursion}}) {
     families.Counter("pharos_dns_kernel_cache_passed_total",
                      "Queries that the kernel cache looked up and left to the agent, by reason.",
-                     static_cast<double>(count), {{"reason", reason}});
+                     count, {{"reason", reason}});
   }
   families.Counter("pharos_dns_kernel_cache_send_failed_total",
-                   "Responses that the kernel could not build.",
-                   static_cast<double>(status.send_failed));
+                   "Responses that the kernel could not build.", status.send_failed);
   families.Counter("pharos_dns_kernel_cache_reports_dropped_total",
                    "Reports of misses and hits that did not fit into their queue.",
-                   static_cast<double>(status.reports_dropped));
+                   status.reports_dropped);
   families.Counter("pharos_dns_kernel_cache_stored_total", "Responses stored in the kernel cache.",
-                   static_cast<double>(status.stored));
+                   status.stored);
   families.Gauge("pharos_dns_kernel_cache_bytes", "Bytes of entries, outdated ones included.",
-                 static_cast<double>(status.bytes));
+                 status.bytes);
   families.Gauge("pharos_dns_kernel_cache_bytes_max", "The most bytes that entries can take.",
-                 static_cast<double>(status.bytes_max));
+                 status.bytes_max);
 }
 
 }  // namespace pharos::agent

@@ -1,7 +1,5 @@
 #include "agent/metrics/key_metrics.h"
 
-#include <utility>
-
 #include "cluster/catalog/key_access.h"
 
 namespace pharos::agent {
@@ -21,10 +19,10 @@ void CollectKeys(const cluster::CatalogAccess& catalog, Families& families) {
                {"session", store->sessions.size(), store->session_bytes},
                {"lock", store->locks.size(), store->locks.bytes()}};
   for (const auto& [kind, count, bytes] : sizes) {
-    families.Gauge("pharos_kv_objects", "Keys, tombstones, sessions and locks, by kind.",
-                   static_cast<double>(count), {{"kind", kind}});
-    families.Gauge("pharos_kv_bytes", "Bytes in their names and values, by kind.",
-                   static_cast<double>(bytes), {{"kind", kind}});
+    families.Gauge("pharos_kv_objects", "Keys, tombstones, sessions and locks, by kind.", count,
+                   {{"kind", kind}});
+    families.Gauge("pharos_kv_bytes", "Bytes in their names and values, by kind.", bytes,
+                   {{"kind", kind}});
   }
   constexpr char kPrefixKeys[] = "pharos_kv_prefix_keys";
   constexpr char kPrefixHelp[] = "Keys in the largest top-level folders.";
@@ -33,14 +31,13 @@ void CollectKeys(const cluster::CatalogAccess& catalog, Families& families) {
   for (const kv::PrefixSize& largest : kv::LargestPrefixes(*store, kPrefixesShown)) {
     // A key outside any folder is not named.
     if (!largest.prefix.ends_with('/')) continue;
-    families.Gauge(kPrefixKeys, kPrefixHelp, static_cast<double>(largest.keys),
-                   {{"prefix", largest.prefix}});
+    families.Gauge(kPrefixKeys, kPrefixHelp, largest.keys, {{"prefix", largest.prefix}});
   }
   families.Gauge("pharos_kv_blocking_queries", "Blocking reads of keys and sessions in progress.",
-                 static_cast<double>(keys->waiting()));
+                 keys->waiting());
   families.Counter("pharos_kv_expired_sessions_total",
                    "Sessions that this server ended because their TTL ran out.",
-                   static_cast<double>(catalog.counters().expired_sessions));
+                   catalog.counters().expired_sessions);
 }
 
 }  // namespace pharos::agent

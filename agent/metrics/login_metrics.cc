@@ -10,16 +10,15 @@ void CollectLogins(const acl::LoginCounters& counters, const cluster::CatalogAcc
       {"ok", counters.succeeded}, {"refused", counters.refused}, {"error", counters.failed}};
   for (const auto& [result, count] : results) {
     families.Counter("pharos_acl_logins_total", "Logins that this server handled, by result.",
-                     static_cast<double>(count), {{"result", result}});
+                     count, {{"result", result}});
   }
   families.Counter("pharos_acl_key_fetches_total", "Times the keys of an auth method were fetched.",
-                   static_cast<double>(counters.key_fetches));
+                   counters.key_fetches);
   families.Gauge("pharos_acl_login_queue_bytes",
-                 "Bytes in logins that wait for an identity provider.",
-                 static_cast<double>(counters.queued_bytes));
+                 "Bytes in logins that wait for an identity provider.", counters.queued_bytes);
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
   families.Gauge("pharos_acl_tokens", "ACL tokens in this datacenter.",
-                 static_cast<double>(snapshot->acl().token_count()));
+                 snapshot->acl().token_count());
 }
 
 }  // namespace pharos::agent

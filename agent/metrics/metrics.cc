@@ -69,7 +69,7 @@ Families Metrics::Collect() {
   uint64_t failures = 0;
   for (const StatsdSender& sender : statsd_) failures += sender.failures();
   families.Counter("pharos_statsd_failures_total", "Intervals whose metrics could not be pushed.",
-                   static_cast<double>(failures));
+                   failures);
   CollectLocal(local_, clock_.Monotonic(), families);
   CollectProcess(started_, families);
   return families;

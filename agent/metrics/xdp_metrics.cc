@@ -1,7 +1,5 @@
 #include "agent/metrics/xdp_metrics.h"
 
-#include <string>
-
 namespace pharos::agent {
 namespace {
 
@@ -11,7 +9,7 @@ void CollectXdpInterface(const dns::XdpStatus& status, Families& families) {
     return Labels{interface[0], {label, value}};
   };
   const auto count = [&](const char* name, const char* help, uint64_t value, const Labels& labels) {
-    families.Counter(name, help, static_cast<double>(value), labels);
+    families.Counter(name, help, value, labels);
   };
   for (const char* mode : {dns::kXdpZeroCopy, dns::kXdpCopy, dns::kXdpGeneric, dns::kXdpFallback}) {
     families.Gauge("pharos_dns_xdp_mode", "1 for the mode in use; sockets is the fallback.",
@@ -22,8 +20,8 @@ void CollectXdpInterface(const dns::XdpStatus& status, Families& families) {
                  status.bound_queues, with("state", "bound"));
   families.Gauge(queues, "", static_cast<double>(status.queues) - status.bound_queues,
                  with("state", "unbound"));
-  families.Gauge("pharos_dns_xdp_frame_bytes", "Locked memory for frames.",
-                 static_cast<double>(status.frame_bytes), interface);
+  families.Gauge("pharos_dns_xdp_frame_bytes", "Locked memory for frames.", status.frame_bytes,
+                 interface);
   count("pharos_dns_xdp_queries_total", "Queries received through AF_XDP.", status.queries,
         interface);
   count("pharos_dns_xdp_responses_total", "Responses sent through AF_XDP.", status.responses,

@@ -2,6 +2,7 @@
 
 #include <charconv>
 #include <cstdint>
+#include "base/utf8.h"
 
 namespace pharos {
 namespace {
@@ -16,18 +17,6 @@ std::optional<uint32_t> ReadDigits(std::string_view digits, size_t count, int ba
   const auto [end, error] = std::from_chars(digits.data(), digits.data() + count, value, base);
   if (error != std::errc() || end != digits.data() + count) return std::nullopt;
   return value;
-}
-
-// RFC 3629 section 3; false for what is no character: surrogates and beyond the last plane.
-bool AppendUtf8(uint32_t character, std::string& out) {
-  if (character > 0x10FFFF || (character >= 0xD800 && character < 0xE000)) return false;
-  const int following = character < 0x80 ? 0 : character < 0x800 ? 1 : character < 0x10000 ? 2 : 3;
-  constexpr uint32_t kLeads[] = {0x00, 0xC0, 0xE0, 0xF0};
-  out.push_back(static_cast<char>(kLeads[following] | (character >> (6 * following))));
-  for (int i = following - 1; i >= 0; --i) {
-    out.push_back(static_cast<char>(0x80 | ((character >> (6 * i)) & 0x3F)));
-  }
-  return true;
 }
 
 // One octet by its number in digits.

@@ -11,6 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 
 namespace pharos {
 namespace {
@@ -59,13 +60,6 @@ absl::StatusOr<std::vector<FilterStep>> ResolveSelector(const FilterSchema& sche
     below = SchemaBelow(*field);
   }
   return path;
-}
-
-bool IsOneOf(FilterOperator op, std::initializer_list<FilterOperator> fitting) {
-  for (const FilterOperator candidate : fitting) {
-    if (op == candidate) return true;
-  }
-  return false;
 }
 
 // A text here is also what a key of a map leads to.
@@ -120,16 +114,6 @@ std::optional<int64_t> ParseInteger(std::string_view text) {
   const auto max = static_cast<uint64_t>(std::numeric_limits<int64_t>::max());
   if (magnitude > max + (negative ? 1 : 0)) return std::nullopt;
   return static_cast<int64_t>(negative ? 0 - magnitude : magnitude);
-}
-
-std::optional<bool> ParseBool(std::string_view text) {
-  for (const std::string_view word : {"1", "t", "T", "true", "TRUE", "True"}) {
-    if (text == word) return true;
-  }
-  for (const std::string_view word : {"0", "f", "F", "false", "FALSE", "False"}) {
-    if (text == word) return false;
-  }
-  return std::nullopt;
 }
 
 absl::Status NotCoerced(const WrittenMatch& written, std::string_view expected) {

@@ -2,12 +2,12 @@
 
 #include <grpcpp/support/client_callback.h>
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "base/monotonic.h"
-#include "cluster/catalog/replica_catalog.h"
+#include "base/times.h"
+#include "cluster/catalog/server_link.h"
+#include "cluster/compat/log_version.h"
 #include "cluster/follow/older_follower.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/raft/image_file.h"
@@ -58,7 +58,8 @@ Follower::Follower(Fleet& fleet, std::string name)
 void Follower::Tick(uint64_t now_ms) {
   MutexLock lock(mutex_);
   if (const auto stream = stream_) {
-    const bool silent = now_ms > heard_ms_ + cluster::ReplicaCatalog::kSilentMs;
+    const bool silent = absl::Milliseconds(now_ms) >
+                        absl::Milliseconds(heard_ms_) + cluster::ServerLink::kSilenceMax;
     lock.Unlock();
     if (silent) stream->TryCancel();
     return;

@@ -68,7 +68,7 @@ void FillCache(const Kind& kind, UvResolver& resolver) {
     UpstreamAnswer answer;
     answer.rcode = Rcode::kNoError;
     answer.answer = {{.owner = NameOf(kind, i), .ttl_s = 3600, .rdata = {192, 0, 2, 1}}};
-    resolver.cache().Insert({.qname = NameOf(kind, i)}, answer, resolver.Now());
+    resolver.cache().Insert({.qname = NameOf(kind, i)}, answer, MonotonicTime::Now());
   }
 }
 

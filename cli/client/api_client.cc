@@ -5,11 +5,11 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "base/url.h"
 #include "http/api/read_options.h"
 #include "net/http/http_client.h"
@@ -36,7 +36,7 @@ constexpr Flag kApiFlags[] = {
 // What a variable of the environment turns on or off.
 absl::StatusOr<bool> Switch(std::string_view name, std::string_view text, bool otherwise) {
   if (text.empty()) return otherwise;
-  const std::optional<bool> on = http::ParseBool(text);
+  const std::optional<bool> on = ParseBool(text);
   if (on) return *on;
   return absl::InvalidArgumentError(
       absl::StrFormat("%s is \"%s\"; expected true or false", name, text));
@@ -168,6 +168,22 @@ absl::StatusOr<ApiReply> ApiClient::Send(std::string_view method, const std::str
 
 absl::StatusOr<ApiReply> ApiClient::Get(const std::string& path, const QueryPairs& query) const {
   return Send("GET", path, query);
+}
+
+absl::StatusOr<nlohmann::json> ApiClient::GetJson(const std::string& path,
+                                                  const QueryPairs& query) const {
+  return SendJson("GET", path, nullptr, query);
+}
+
+absl::StatusOr<nlohmann::json> ApiClient::SendJson(std::string_view method, const std::string& path,
+                                                   const nlohmann::json& body,
+                                                   const QueryPairs& query) const {
+  const std::string text =
+      body.is_null() ? "" : body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  ASSIGN_OR_RETURN(const ApiReply reply, Send(method, path, query, text));
+  nlohmann::json value = nlohmann::json::parse(reply.body, nullptr, false);
+  if (value.is_discarded()) return absl::DataLossError("/v1/" + path + " does not return JSON");
+  return value;
 }
 
 absl::StatusOr<ApiReply> ApiClient::GetOrMissing(const std::string& path,

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include <nlohmann/json.hpp>
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -64,6 +65,12 @@ class ApiClient {
   absl::StatusOr<ApiReply> Get(const std::string& path, const QueryPairs& query = {}) const;
   absl::StatusOr<ApiReply> Send(std::string_view method, const std::string& path,
                                 const QueryPairs& query = {}, const std::string& body = "") const;
+  // As Get and Send, for a response in JSON; DataLoss if it is none. A null `body` is not sent.
+  absl::StatusOr<nlohmann::json> GetJson(const std::string& path,
+                                         const QueryPairs& query = {}) const;
+  absl::StatusOr<nlohmann::json> SendJson(std::string_view method, const std::string& path,
+                                          const nlohmann::json& body = nullptr,
+                                          const QueryPairs& query = {}) const;
   // Also accepts the 404 of a missing key.
   absl::StatusOr<ApiReply> GetOrMissing(const std::string& path, const QueryPairs& query) const;
   absl::Status Put(const std::string& path, const QueryPairs& query = {},

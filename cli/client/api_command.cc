@@ -10,11 +10,26 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "base/text.h"
 
 namespace pharos::agent {
 namespace {
 
 constexpr size_t kColumns = 80;
+
+int RunSubcommand(std::string_view name, const std::vector<Command>& commands, Arguments arguments,
+                  const Streams& streams) {
+  const std::string_view wanted = arguments.empty() ? std::string_view() : arguments[0];
+  for (const Command& command : commands) {
+    if (command.name == wanted) return command.run(arguments.subspan(1), streams);
+  }
+  const bool help = IsOneOf(wanted, {"-h", "-help", "--help"});
+  std::ostream& target = help ? streams.out : streams.err;
+  if (!help) target << UnknownCommandMessage(absl::StrFormat("pharos %s", name), wanted, commands);
+  target << "Usage: pharos " << name << " <subcommand> [options] [args]\n\nSubcommands:\n"
+         << ListCommands(commands);
+  return help ? kExitOk : kExitUnknownCommand;
+}
 
 }  // namespace
 
@@ -36,6 +51,14 @@ int RunApiCommand(std::string_view usage, std::vector<Flag> flags, std::string_v
   if (status.ok()) return *status;
   streams.err << failed << colon << std::string(status.status().message()) << "\n";
   return kExitError;
+}
+
+Runner ApiCommand(std::string usage, std::vector<Flag> flags, std::string failed, ApiBody body,
+                  Operands operands) {
+  return [usage = std::move(usage), flags = std::move(flags), failed = std::move(failed),
+          body = std::move(body), operands](Arguments arguments, const Streams& streams) {
+    return RunApiCommand(usage, flags, failed, arguments, streams, body, operands);
+  };
 }
 
 absl::StatusOr<bool> WantsJson(const ParsedFlags& parsed) {
@@ -115,23 +138,8 @@ void PrintTable(const std::vector<std::vector<std::string>>& rows, std::ostream&
   }
 }
 
-int RunSubcommand(std::string_view name, std::span<const Command> commands, Arguments arguments,
-                  const Streams& streams) {
-  const std::string_view wanted = arguments.empty() ? std::string_view() : arguments[0];
-  for (const Command& command : commands) {
-    if (command.name == wanted) return command.run(arguments.subspan(1), streams);
-  }
-  const bool help = wanted == "-h" || wanted == "-help" || wanted == "--help";
-  std::ostream& target = help ? streams.out : streams.err;
-  if (!help) target << UnknownCommandMessage(absl::StrFormat("pharos %s", name), wanted, commands);
-  target << "Usage: pharos " << name << " <subcommand> [options] [args]\n\nSubcommands:\n";
-  size_t width = 0;
-  for (const Command& command : commands) width = std::max(width, command.name.size());
-  for (const Command& command : commands) {
-    target << absl::StrFormat("    %-*s    %s\n", static_cast<int>(width), command.name,
-                              command.synopsis);
-  }
-  return help ? kExitOk : kExitUnknownCommand;
+Runner Subcommands(std::string name, std::vector<Command> commands) {
+  return std::bind_front(RunSubcommand, std::move(name), std::move(commands));
 }
 
 }  // namespace pharos::agent

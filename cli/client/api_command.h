@@ -24,6 +24,10 @@ int RunApiCommand(std::string_view usage, std::vector<Flag> flags, std::string_v
                   Arguments arguments, const Streams& streams, const ApiBody& body,
                   Operands operands = Operands::kNone);
 
+// The same as a row of a table of subcommands.
+Runner ApiCommand(std::string usage, std::vector<Flag> flags, std::string failed, ApiBody body,
+                  Operands operands = Operands::kNone);
+
 // The option of commands that also print JSON, for programs; whether it asks for that.
 // InvalidArgument for another value.
 inline constexpr Flag kFormatFlag = {"format", "pretty|json", "Output format. Default: pretty."};
@@ -41,7 +45,6 @@ std::string FormatProse(const std::vector<std::vector<std::string>>& rows);
 void PrintTable(const std::vector<std::vector<std::string>>& rows, std::ostream& out);
 
 // Picks one of the subcommands of `name`; without one, or with an unknown one, prints them.
-int RunSubcommand(std::string_view name, std::span<const Command> commands, Arguments arguments,
-                  const Streams& streams);
+Runner Subcommands(std::string name, std::vector<Command> commands);
 
 }  // namespace pharos::agent

@@ -8,13 +8,20 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "base/nearest_word.h"
+#include "base/text.h"
 
 namespace pharos::agent {
 namespace {
 
 std::string Usage(std::span<const Command> commands) {
-  std::string text =
-      "Usage: pharos [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n";
+  return "Usage: pharos [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n" +
+         ListCommands(commands);
+}
+
+}  // namespace
+
+std::string ListCommands(std::span<const Command> commands) {
+  std::string text;
   size_t width = 0;
   for (const Command& command : commands) width = std::max(width, command.name.size());
   for (const Command& command : commands) {
@@ -23,12 +30,6 @@ std::string Usage(std::span<const Command> commands) {
   }
   return text;
 }
-
-bool IsOneOf(std::string_view word, std::initializer_list<std::string_view> words) {
-  return std::find(words.begin(), words.end(), word) != words.end();
-}
-
-}  // namespace
 
 std::string UnknownCommandMessage(std::string_view parent, std::string_view word,
                                   std::span<const Command> commands) {

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include <functional>
 #include "cli/client/flags.h"
 
 namespace pharos::agent {
@@ -24,17 +25,22 @@ inline constexpr int kExitOk = 0;
 inline constexpr int kExitError = 1;
 inline constexpr int kExitUnknownCommand = 127;
 
+// Runs a command; `arguments` are those behind its name.
+using Runner = std::function<int(Arguments arguments, const Streams& streams)>;
+
 struct Command {
   std::string_view name;
   std::string_view synopsis;  // One line for the list of commands.
-  // Runs it; `arguments` are those behind the command's name.
-  int (*run)(Arguments arguments, const Streams& streams);
+  Runner run;
 };
 
 // Runs the command that `arguments` (without the program's own name) starts with. Without one, and
 // for an unknown one (which is named), prints the usage and returns kExitUnknownCommand; -h, -help
 // and --help print it too, and -v, -version and --version run the command `version`.
 int RunCommandLine(std::span<const Command> commands, Arguments arguments, const Streams& streams);
+
+// One line for each, with its synopsis.
+std::string ListCommands(std::span<const Command> commands);
 
 // The line that names `word` as unknown after `parent` ("pharos", "pharos acl"), with the nearest
 // of `commands` if one is near. Empty for an empty word.

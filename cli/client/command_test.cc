@@ -18,7 +18,7 @@ namespace {
 using testing::HasSubstr;
 using testing::StartsWith;
 
-constexpr Command kCommands[] = {
+const Command kCommands[] = {
     {"keygen", "Makes a key", RunKeygen},
     {"validate", "Checks", RunValidate},
     {"version", "Prints the version", RunVersion},
@@ -79,9 +79,9 @@ TEST(RunCommandLine, NamesAnUnknownCommandAndTheNearestOne) {
 }
 
 TEST(Complete, FindsWhatTheLastWordMayBecome) {
-  constexpr Command kSome[] = {{"snapshot", "Saves", RunSnapshot},
-                               {"services", "Registers", RunServices},
-                               {"validate", "Checks", RunValidate}};
+  const Command kSome[] = {{"snapshot", "Saves", RunSnapshot},
+                           {"services", "Registers", RunServices},
+                           {"validate", "Checks", RunValidate}};
   const struct {
     std::string_view line;
     std::vector<std::string> want;

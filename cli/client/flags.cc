@@ -4,20 +4,10 @@
 #include <optional>
 
 #include "absl/strings/str_format.h"
+#include "base/text.h"
 
 namespace pharos::agent {
 namespace {
-
-// As Go's strconv.ParseBool.
-std::optional<bool> ParseBool(std::string_view text) {
-  for (const std::string_view yes : {"1", "t", "T", "true", "TRUE", "True"}) {
-    if (text == yes) return true;
-  }
-  for (const std::string_view no : {"0", "f", "F", "false", "FALSE", "False"}) {
-    if (text == no) return false;
-  }
-  return std::nullopt;
-}
 
 const Flag* FindFlag(std::span<const Flag> flags, std::string_view name) {
   const auto found =

@@ -13,8 +13,8 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/go_duration.h"
-#include "base/monotonic.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "cli/client/command.h"
 
 namespace pharos::agent {

@@ -37,17 +37,6 @@ std::string PathOf(const AclKind& kind, const std::string& id = "") {
   return absl::StrFormat("acl/%s%s%s", kind.word, id.empty() ? "" : "/", id);
 }
 
-absl::StatusOr<json> Ask(const ApiClient& client, std::string_view method, const std::string& path,
-                         const json& body = nullptr) {
-  ASSIGN_OR_RETURN(const ApiReply reply,
-                   client.Ask(method, path, {}, body.is_null() ? "" : body.dump()));
-  if (reply.status != 200) {
-    return absl::InternalError(
-        absl::StrFormat("Unexpected response code: %d (%s)", reply.status, reply.body));
-  }
-  return json::parse(reply.body, nullptr, false);
-}
-
 // The whole id that a beginning of it, or a name, stands for.
 absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
                                    const std::string& id, const std::string& name) {
@@ -56,7 +45,7 @@ absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
                                                       &kind == &kToken ? "" : " or -name"));
   }
   if (&kind == &kToken && id == acl::kAnonymousSecret) return std::string(acl::kAnonymousTokenId);
-  ASSIGN_OR_RETURN(const json all, Ask(client, "GET", kind.list));
+  ASSIGN_OR_RETURN(const json all, client.GetJson(kind.list));
   std::string found;
   for (const json& each : all) {
     const std::string its = each.value(kind.id_name, "");
@@ -293,50 +282,49 @@ absl::Status AddMembers(const ApiClient& client, const AclKind& kind, const Pars
 
 // Commands -------------------------------------------------------------------------------------
 
-int List(const AclKind& kind, Arguments arguments, const Streams& streams) {
-  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s list [options]", kind.word),
-                       {kFormatFlag, kAclMeta}, "Error listing", arguments, streams,
-                       [&kind](const ApiClient& client, const ParsedFlags& parsed,
-                               std::ostream& out) -> absl::StatusOr<int> {
-                         ASSIGN_OR_RETURN(const json all, Ask(client, "GET", kind.list));
-                         return Show(kind, all, parsed, out);
-                       });
+Runner List(const AclKind& kind) {
+  return ApiCommand(absl::StrFormat("Usage: pharos acl %s list [options]", kind.word),
+                    {kFormatFlag, kAclMeta}, "Error listing",
+                    [&kind](const ApiClient& client, const ParsedFlags& parsed,
+                            std::ostream& out) -> absl::StatusOr<int> {
+                      ASSIGN_OR_RETURN(const json all, client.GetJson(kind.list));
+                      return Show(kind, all, parsed, out);
+                    });
 }
 
-int Read(const AclKind& kind, Arguments arguments, const Streams& streams) {
+Runner Read(const AclKind& kind) {
   std::vector<Flag> flags = {kFormatFlag, kAclMeta, kId};
   flags.push_back(&kind == &kToken ? kAccessorId : kNameFlag);
   if (&kind == &kToken) {
     flags.push_back({"self", "", "Show the token used for this request."});
     flags.push_back({"expanded", "", "With -id, also show the token's roles and policy rules."});
   }
-  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s read [options]", kind.word), flags,
-                       "Error reading", arguments, streams,
-                       [&kind](const ApiClient& client, const ParsedFlags& parsed,
-                               std::ostream& out) -> absl::StatusOr<int> {
-                         std::string id = "self";
-                         if (!parsed.Has("self")) {
-                           ASSIGN_OR_RETURN(id, FindId(client, kind, parsed));
-                         }
-                         QueryPairs query;
-                         if (parsed.Has("expanded")) query.emplace_back("expanded", "true");
-                         ASSIGN_OR_RETURN(const ApiReply one, client.Get(PathOf(kind, id), query));
-                         return Show(kind, json::parse(one.body, nullptr, false), parsed, out);
-                       });
+  return ApiCommand(absl::StrFormat("Usage: pharos acl %s read [options]", kind.word), flags,
+                    "Error reading",
+                    [&kind](const ApiClient& client, const ParsedFlags& parsed,
+                            std::ostream& out) -> absl::StatusOr<int> {
+                      std::string id = "self";
+                      if (!parsed.Has("self")) {
+                        ASSIGN_OR_RETURN(id, FindId(client, kind, parsed));
+                      }
+                      QueryPairs query;
+                      if (parsed.Has("expanded")) query.emplace_back("expanded", "true");
+                      ASSIGN_OR_RETURN(const json one, client.GetJson(PathOf(kind, id), query));
+                      return Show(kind, one, parsed, out);
+                    });
 }
 
-int Create(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
-           const Streams& streams) {
-  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s create [options]", kind.word),
-                       std::move(flags), "Failed to create", arguments, streams,
-                       [&kind](const ApiClient& client, const ParsedFlags& parsed,
-                               std::ostream& out) -> absl::StatusOr<int> {
-                         json object = json::object();
-                         RETURN_IF_ERROR(AddMembers(client, kind, parsed, object));
-                         ASSIGN_OR_RETURN(const json made,
-                                          Ask(client, "PUT", PathOf(kind), object));
-                         return Show(kind, made, parsed, out);
-                       });
+Runner Create(const AclKind& kind, std::vector<Flag> flags) {
+  return ApiCommand(absl::StrFormat("Usage: pharos acl %s create [options]", kind.word),
+                    std::move(flags), "Failed to create",
+                    [&kind](const ApiClient& client, const ParsedFlags& parsed,
+                            std::ostream& out) -> absl::StatusOr<int> {
+                      json object = json::object();
+                      RETURN_IF_ERROR(AddMembers(client, kind, parsed, object));
+                      ASSIGN_OR_RETURN(const json made,
+                                       client.SendJson("PUT", PathOf(kind), object));
+                      return Show(kind, made, parsed, out);
+                    });
 }
 
 // As in Consul: links are added to those of a role, and replace those of a token unless an option
@@ -363,39 +351,37 @@ void KeepLinks(const AclKind& kind, const ParsedFlags& parsed, const json& befor
 }
 
 // Members that no option names stay as they are.
-int Update(const AclKind& kind, std::vector<Flag> flags, Arguments arguments,
-           const Streams& streams) {
-  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s update -id ID [options]", kind.word),
-                       std::move(flags), "Error updating", arguments, streams,
-                       [&kind](const ApiClient& client, const ParsedFlags& parsed,
-                               std::ostream& out) -> absl::StatusOr<int> {
-                         ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
-                         ASSIGN_OR_RETURN(json object, Ask(client, "GET", PathOf(kind, id)));
-                         json given = json::object();
-                         RETURN_IF_ERROR(AddMembers(client, kind, parsed, given));
-                         if (parsed.Has("no-merge"))
-                           object = {{"ID", id}, {"Name", object["Name"]}};
-                         KeepLinks(kind, parsed, object, given);
-                         object.update(given);
-                         object.erase("ExpirationTime");  // Which cannot be changed.
-                         ASSIGN_OR_RETURN(const json made,
-                                          Ask(client, "PUT", PathOf(kind, id), object));
-                         return Show(kind, made, parsed, out);
-                       });
+Runner Update(const AclKind& kind, std::vector<Flag> flags) {
+  return ApiCommand(absl::StrFormat("Usage: pharos acl %s update -id ID [options]", kind.word),
+                    std::move(flags), "Error updating",
+                    [&kind](const ApiClient& client, const ParsedFlags& parsed,
+                            std::ostream& out) -> absl::StatusOr<int> {
+                      ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
+                      ASSIGN_OR_RETURN(json object, client.GetJson(PathOf(kind, id)));
+                      json given = json::object();
+                      RETURN_IF_ERROR(AddMembers(client, kind, parsed, given));
+                      if (parsed.Has("no-merge")) object = {{"ID", id}, {"Name", object["Name"]}};
+                      KeepLinks(kind, parsed, object, given);
+                      object.update(given);
+                      object.erase("ExpirationTime");  // Which cannot be changed.
+                      ASSIGN_OR_RETURN(const json made,
+                                       client.SendJson("PUT", PathOf(kind, id), object));
+                      return Show(kind, made, parsed, out);
+                    });
 }
 
-int Delete(const AclKind& kind, Arguments arguments, const Streams& streams) {
+Runner Delete(const AclKind& kind) {
   std::vector<Flag> flags = {kId};
   flags.push_back(&kind == &kToken ? kAccessorId : kNameFlag);
-  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s delete [options]", kind.word), flags,
-                       "Error deleting", arguments, streams,
-                       [&kind](const ApiClient& client, const ParsedFlags& parsed,
-                               std::ostream& out) -> absl::StatusOr<int> {
-                         ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
-                         RETURN_IF_ERROR(Ask(client, "DELETE", PathOf(kind, id)).status());
-                         out << absl::StrFormat("Deleted %s \"%s\"\n", kind.word, id);
-                         return kExitOk;
-                       });
+  return ApiCommand(absl::StrFormat("Usage: pharos acl %s delete [options]", kind.word), flags,
+                    "Error deleting",
+                    [&kind](const ApiClient& client, const ParsedFlags& parsed,
+                            std::ostream& out) -> absl::StatusOr<int> {
+                      ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
+                      RETURN_IF_ERROR(client.Send("DELETE", PathOf(kind, id)).status());
+                      out << absl::StrFormat("Deleted %s \"%s\"\n", kind.word, id);
+                      return kExitOk;
+                    });
 }
 
 std::vector<Flag> TokenFlags(std::vector<Flag> own) {
@@ -429,92 +415,67 @@ constexpr Flag kMergeFlags[] = {
 };
 constexpr Flag kNoMerge = {"no-merge", "", "Discard all existing settings except the name."};
 
-int CloneToken(Arguments arguments, const Streams& streams) {
-  return RunApiCommand("Usage: pharos acl token clone -id ID [options]",
-                       {kFormatFlag, kAclMeta, kId, kAccessorId, kDescription},
-                       "Error cloning token", arguments, streams,
-                       [](const ApiClient& client, const ParsedFlags& parsed,
-                          std::ostream& out) -> absl::StatusOr<int> {
-                         ASSIGN_OR_RETURN(const std::string id, FindId(client, kToken, parsed));
-                         json body = json::object();
-                         AddText(parsed, "description", "Description", body);
-                         ASSIGN_OR_RETURN(const json made,
-                                          Ask(client, "PUT", PathOf(kToken, id) + "/clone", body));
-                         return Show(kToken, made, parsed, out);
-                       });
+Runner CloneTokenCommand() {
+  return ApiCommand("Usage: pharos acl token clone -id ID [options]",
+                    {kFormatFlag, kAclMeta, kId, kAccessorId, kDescription}, "Error cloning token",
+                    [](const ApiClient& client, const ParsedFlags& parsed,
+                       std::ostream& out) -> absl::StatusOr<int> {
+                      ASSIGN_OR_RETURN(const std::string id, FindId(client, kToken, parsed));
+                      json body = json::object();
+                      AddText(parsed, "description", "Description", body);
+                      ASSIGN_OR_RETURN(const json made,
+                                       client.SendJson("PUT", PathOf(kToken, id) + "/clone", body));
+                      return Show(kToken, made, parsed, out);
+                    });
 }
 
-int RunTokens(Arguments arguments, const Streams& streams) {
-  constexpr Command kCommands[] = {
-      {"clone", "Creates a token with the same permissions as another", CloneToken},
-      {"create", "Creates a token",
-       [](Arguments a, const Streams& s) {
-         return Create(
-             kToken,
-             TokenFlags({{"accessor", "uuid", "Accessor ID of the token. Default: generated."},
-                         {"secret", "uuid", "Secret ID of the token. Default: generated."},
-                         {"expires-ttl", "duration", "Token lifetime, at least 1m."},
-                         {"local", "", "Mark the token as local to this datacenter."}}),
-             a, s);
-       }},
-      {"delete", "Deletes a token",
-       [](Arguments a, const Streams& s) { return Delete(kToken, a, s); }},
-      {"list", "Lists tokens", [](Arguments a, const Streams& s) { return List(kToken, a, s); }},
-      {"read", "Shows a token", [](Arguments a, const Streams& s) { return Read(kToken, a, s); }},
-      {"update", "Updates a token",
-       [](Arguments a, const Streams& s) {
-         return Update(kToken, With(TokenFlags({kId, kAccessorId}), kMergeFlags), a, s);
-       }},
-  };
-  return RunSubcommand("acl token", kCommands, arguments, streams);
+Runner TokenCommands() {
+  return Subcommands(
+      "acl token",
+      {{"clone", "Creates a token with the same permissions as another", CloneTokenCommand()},
+       {"create", "Creates a token",
+        Create(kToken,
+               TokenFlags({{"accessor", "uuid", "Accessor ID of the token. Default: generated."},
+                           {"secret", "uuid", "Secret ID of the token. Default: generated."},
+                           {"expires-ttl", "duration", "Token lifetime, at least 1m."},
+                           {"local", "", "Mark the token as local to this datacenter."}}))},
+       {"delete", "Deletes a token", Delete(kToken)},
+       {"list", "Lists tokens", List(kToken)},
+       {"read", "Shows a token", Read(kToken)},
+       {"update", "Updates a token",
+        Update(kToken, With(TokenFlags({kId, kAccessorId}), kMergeFlags))}});
 }
 
-int RunPolicies(Arguments arguments, const Streams& streams) {
-  constexpr Command kCommands[] = {
-      {"create", "Creates a policy",
-       [](Arguments a, const Streams& s) {
-         return Create(kPolicy, With({kFormatFlag, kAclMeta}, kPolicyFlags), a, s);
-       }},
-      {"delete", "Deletes a policy",
-       [](Arguments a, const Streams& s) { return Delete(kPolicy, a, s); }},
-      {"list", "Lists policies", [](Arguments a, const Streams& s) { return List(kPolicy, a, s); }},
-      {"read", "Shows a policy", [](Arguments a, const Streams& s) { return Read(kPolicy, a, s); }},
-      {"update", "Updates a policy",
-       [](Arguments a, const Streams& s) {
-         return Update(kPolicy, With({kFormatFlag, kAclMeta, kId, kNoMerge}, kPolicyFlags), a, s);
-       }},
-  };
-  return RunSubcommand("acl policy", kCommands, arguments, streams);
+Runner PolicyCommands() {
+  return Subcommands(
+      "acl policy",
+      {{"create", "Creates a policy", Create(kPolicy, With({kFormatFlag, kAclMeta}, kPolicyFlags))},
+       {"delete", "Deletes a policy", Delete(kPolicy)},
+       {"list", "Lists policies", List(kPolicy)},
+       {"read", "Shows a policy", Read(kPolicy)},
+       {"update", "Updates a policy",
+        Update(kPolicy, With({kFormatFlag, kAclMeta, kId, kNoMerge}, kPolicyFlags))}});
 }
 
-int RunRoles(Arguments arguments, const Streams& streams) {
-  constexpr Command kCommands[] = {
-      {"create", "Creates a role",
-       [](Arguments a, const Streams& s) {
-         return Create(kRole, With({kFormatFlag, kAclMeta, kNameFlag, kDescription}, kGrantFlags),
-                       a, s);
-       }},
-      {"delete", "Deletes a role",
-       [](Arguments a, const Streams& s) { return Delete(kRole, a, s); }},
-      {"list", "Lists roles", [](Arguments a, const Streams& s) { return List(kRole, a, s); }},
-      {"read", "Shows a role", [](Arguments a, const Streams& s) { return Read(kRole, a, s); }},
-      {"update", "Updates a role",
-       [](Arguments a, const Streams& s) {
-         return Update(
-             kRole,
-             With({kFormatFlag, kAclMeta, kId, kNameFlag, kDescription, kNoMerge}, kGrantFlags), a,
-             s);
-       }},
-  };
-  return RunSubcommand("acl role", kCommands, arguments, streams);
+Runner RoleCommands() {
+  return Subcommands(
+      "acl role",
+      {{"create", "Creates a role",
+        Create(kRole, With({kFormatFlag, kAclMeta, kNameFlag, kDescription}, kGrantFlags))},
+       {"delete", "Deletes a role", Delete(kRole)},
+       {"list", "Lists roles", List(kRole)},
+       {"read", "Shows a role", Read(kRole)},
+       {"update", "Updates a role",
+        Update(kRole, With({kFormatFlag, kAclMeta, kId, kNameFlag, kDescription, kNoMerge},
+                           kGrantFlags))}});
 }
 
-int Bootstrap(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
+Runner BootstrapCommand() {
+  return ApiCommand(
       "Usage: pharos acl bootstrap [options] [FILE]\n\n"
       "  Creates the initial management token. The secret is read from FILE (- for\n"
       "  standard input), or generated if FILE is omitted.",
-      {kFormatFlag, kAclMeta}, "Failed ACL bootstrapping", arguments, streams,
+      {kFormatFlag, kAclMeta}, "Failed ACL bootstrapping",
       [](const ApiClient& client, const ParsedFlags& parsed,
          std::ostream& out) -> absl::StatusOr<int> {
         json body;
@@ -522,16 +483,15 @@ int Bootstrap(Arguments arguments, const Streams& streams) {
           ASSIGN_OR_RETURN(const std::string secret, ReadAclInput(parsed.arguments[0]));
           body["BootstrapSecret"] = std::string(absl::StripAsciiWhitespace(secret));
         }
-        ASSIGN_OR_RETURN(const json made, Ask(client, "PUT", "acl/bootstrap", body));
+        ASSIGN_OR_RETURN(const json made, client.SendJson("PUT", "acl/bootstrap", body));
         return Show(kToken, made, parsed, out);
       },
       Operands::kAnywhere);
 }
 
-int SetAgentToken(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
+Runner SetAgentTokenCommand() {
+  return ApiCommand(
       "Usage: pharos acl set-agent-token [options] TYPE TOKEN", {}, "Failed to set the token",
-      arguments, streams,
       [](const ApiClient& client, const ParsedFlags& parsed,
          std::ostream& out) -> absl::StatusOr<int> {
         if (parsed.arguments.size() != 2) {
@@ -553,17 +513,16 @@ int SetAgentToken(Arguments arguments, const Streams& streams) {
 }  // namespace
 
 int RunAcl(Arguments arguments, const Streams& streams) {
-  constexpr Command kCommands[] = {
-      {"auth-method", "Manages auth methods, with which workloads log in", RunAuthMethods},
-      {"binding-rule", "Manages the rules that say what a login gets", RunBindingRules},
-      {"bootstrap", "Creates the initial management token", Bootstrap},
-      {"policy", "Manages ACL policies", RunPolicies},
-      {"role", "Manages ACL roles (named sets of policies)", RunRoles},
-      {"set-agent-token", "Sets a token that the agent uses for its own requests", SetAgentToken},
-      {"templated-policy", "Shows the built-in policy templates", RunAclTemplates},
-      {"token", "Manages ACL tokens", RunTokens},
-  };
-  return RunSubcommand("acl", kCommands, arguments, streams);
+  return Subcommands(
+      "acl", {{"auth-method", "Manages auth methods, with which workloads log in", RunAuthMethods},
+              {"binding-rule", "Manages the rules that say what a login gets", RunBindingRules},
+              {"bootstrap", "Creates the initial management token", BootstrapCommand()},
+              {"policy", "Manages ACL policies", PolicyCommands()},
+              {"role", "Manages ACL roles (named sets of policies)", RoleCommands()},
+              {"set-agent-token", "Sets a token that the agent uses for its own requests",
+               SetAgentTokenCommand()},
+              {"templated-policy", "Shows the built-in policy templates", RunAclTemplates},
+              {"token", "Manages ACL tokens", TokenCommands()}})(arguments, streams);
 }
 
 }  // namespace pharos::agent

@@ -67,27 +67,20 @@ absl::StatusOr<int> PreviewTemplate(const ApiClient& client, const ParsedFlags& 
 }  // namespace
 
 int RunAclTemplates(Arguments arguments, const Streams& streams) {
-  constexpr Command kCommands[] = {
-      {"list", "Lists the templates",
-       [](Arguments a, const Streams& s) {
-         return RunApiCommand("Usage: pharos acl templated-policy list [options]", {kFormatFlag},
-                              "Error listing", a, s, ListTemplates);
-       }},
-      {"preview", "Shows the rules that a template gives",
-       [](Arguments a, const Streams& s) {
-         return RunApiCommand(
-             "Usage: pharos acl templated-policy preview -name=NAME [options]",
-             {kFormatFlag, kTemplateNameFlag, {"var", "name:value", "The template's variable."}},
-             "Error previewing", a, s, PreviewTemplate);
-       }},
-      {"read", "Shows a template",
-       [](Arguments a, const Streams& s) {
-         return RunApiCommand("Usage: pharos acl templated-policy read -name=NAME [options]",
-                              {kFormatFlag, kTemplateNameFlag}, "Error reading", a, s,
-                              ShowTemplate);
-       }},
-  };
-  return RunSubcommand("acl templated-policy", kCommands, arguments, streams);
+  return Subcommands(
+      "acl templated-policy",
+      {{"list", "Lists the templates",
+        ApiCommand("Usage: pharos acl templated-policy list [options]", {kFormatFlag},
+                   "Error listing", ListTemplates)},
+       {"preview", "Shows the rules that a template gives",
+        ApiCommand(
+            "Usage: pharos acl templated-policy preview -name=NAME [options]",
+            {kFormatFlag, kTemplateNameFlag, {"var", "name:value", "The template's variable."}},
+            "Error previewing", PreviewTemplate)},
+       {"read", "Shows a template",
+        ApiCommand("Usage: pharos acl templated-policy read -name=NAME [options]",
+                   {kFormatFlag, kTemplateNameFlag}, "Error reading", ShowTemplate)}})(arguments,
+                                                                                       streams);
 }
 
 }  // namespace pharos::agent

@@ -23,12 +23,7 @@ absl::StatusOr<int> Flush(const ApiClient& client, const ParsedFlags& parsed, st
   }
   QueryPairs query;
   if (!parsed.arguments.empty()) query.emplace_back("name", parsed.arguments[0]);
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Ask("DELETE", kPath, query));
-  if (reply.status != 200) {
-    return absl::UnknownError(
-        absl::StrFormat("Unexpected response code: %d (%s)", reply.status, reply.body));
-  }
-  const json flushed = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json flushed, client.SendJson("DELETE", kPath, nullptr, query));
   out << absl::StrFormat("Flushed %d cached answers\n", flushed.value("Flushed", uint64_t{0}));
   return kExitOk;
 }
@@ -40,8 +35,7 @@ std::string Share(uint64_t part, uint64_t whole) {
 }
 
 absl::StatusOr<int> Stats(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get(kPath));
-  const json stats = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json stats, client.GetJson(kPath));
   const auto number = [&stats](const char* key) { return stats.value(key, uint64_t{0}); };
   const uint64_t hits = number("Hits"), misses = number("Misses");
   Rows rows = {
@@ -74,30 +68,21 @@ absl::StatusOr<int> Stats(const ApiClient& client, const ParsedFlags&, std::ostr
   return kExitOk;
 }
 
-int RunFlush(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos cache flush [options] [NAME]\n\n"
-      "  Removes the cached answers for NAME and all names below it. Without NAME,\n"
-      "  flushes the entire cache.",
-      {}, "Error flushing the cache", arguments, streams, Flush, Operands::kAnywhere);
-}
-
-int RunStats(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos cache stats [options]\n\n"
-      "  Shows the size and hit rate of the DNS cache, and the state of each recursor.",
-      {}, "Error reading cache statistics", arguments, streams, Stats);
-}
-
-constexpr Command kSubcommands[] = {
-    {"flush", "Removes cached answers", RunFlush},
-    {"stats", "Shows cache statistics and the state of each recursor", RunStats},
-};
-
 }  // namespace
 
 int RunCache(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("cache", kSubcommands, arguments, streams);
+  return Subcommands(
+      "cache",
+      {{"flush", "Removes cached answers",
+        ApiCommand("Usage: pharos cache flush [options] [NAME]\n\n"
+                   "  Removes the cached answers for NAME and all names below it. Without NAME,\n"
+                   "  flushes the entire cache.",
+                   {}, "Error flushing the cache", Flush, Operands::kAnywhere)},
+       {"stats", "Shows cache statistics and the state of each recursor",
+        ApiCommand(
+            "Usage: pharos cache stats [options]\n\n"
+            "  Shows the size and hit rate of the DNS cache, and the state of each recursor.",
+            {}, "Error reading cache statistics", Stats)}})(arguments, streams);
 }
 
 }  // namespace pharos::agent

@@ -43,8 +43,8 @@ json JsonMember(const json& object, const char* name) {
 
 absl::StatusOr<int> ListDatacenters(const ApiClient& client, const ParsedFlags&,
                                     std::ostream& out) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("catalog/datacenters"));
-  for (const json& name : json::parse(reply.body, nullptr, false)) {
+  ASSIGN_OR_RETURN(const json reply, client.GetJson("catalog/datacenters"));
+  for (const json& name : reply) {
     out << name.get<std::string>() << "\n";
   }
   return kExitOk;
@@ -55,11 +55,11 @@ absl::StatusOr<int> ListNodes(const ApiClient& client, const ParsedFlags& parsed
   const std::string service(parsed.Last("service"));
   const std::string path =
       service.empty() ? "catalog/nodes" : "catalog/service/" + EncodePathPart(service);
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get(path, CommonQuery(parsed)));
+  ASSIGN_OR_RETURN(const json reply, client.GetJson(path, CommonQuery(parsed)));
   const bool detailed = parsed.Has("detailed");
   Rows rows;
   std::set<std::string> seen;  // A node may have several instances.
-  for (const json& node : json::parse(reply.body, nullptr, false)) {
+  for (const json& node : reply) {
     const std::string name = node.value("Node", ""), id = node.value("ID", "");
     if (!seen.insert(name).second) continue;
     std::vector<std::string> row = {name, detailed ? id : id.substr(0, 8),
@@ -90,14 +90,13 @@ absl::StatusOr<int> ListServices(const ApiClient& client, const ParsedFlags& par
   };
   const std::string node(parsed.Last("node"));
   if (node.empty()) {
-    ASSIGN_OR_RETURN(const ApiReply reply, client.Get("catalog/services", CommonQuery(parsed)));
-    const json services = json::parse(reply.body, nullptr, false);
+    ASSIGN_OR_RETURN(const json services, client.GetJson("catalog/services", CommonQuery(parsed)));
     for (const auto& [name, tags] : services.items()) {
       add_tags(name, tags);
     }
   } else {
-    ASSIGN_OR_RETURN(const ApiReply reply, client.Get("catalog/node/" + EncodePathPart(node)));
-    const json services = JsonMember(json::parse(reply.body, nullptr, false), "Services");
+    ASSIGN_OR_RETURN(const json reply, client.GetJson("catalog/node/" + EncodePathPart(node)));
+    const json services = JsonMember(reply, "Services");
     for (const auto& [id, service] : services.items()) {
       add_tags(service.value("Service", ""), service.value("Tags", json::array()));
     }
@@ -111,42 +110,30 @@ absl::StatusOr<int> ListServices(const ApiClient& client, const ParsedFlags& par
   return kExitOk;
 }
 
-int RunDatacenters(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos catalog datacenters [options]\n\n  Lists all known datacenters.", {},
-      "Error listing datacenters", arguments, streams, ListDatacenters);
-}
-
-int RunNodes(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos catalog nodes [options]\n\n  Lists the nodes in the catalog.",
-      {{"detailed", "", "Show full IDs, tagged addresses and metadata."},
-       {"near", "node", "Sort by estimated round-trip time from this node."},
-       {"node-meta", "key=value", "List only nodes with this metadata. Repeatable."},
-       {"service", "name", "List only nodes that provide this service."},
-       {"filter", "expression", "Filter the results with this expression."}},
-      "Error listing nodes", arguments, streams, ListNodes);
-}
-
-int RunServiceNames(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos catalog services [options]\n\n  Lists the services in the catalog.",
-      {{"node", "name", "List only services on this node."},
-       {"node-meta", "key=value", "List only services on nodes with this metadata. Repeatable."},
-       {"tags", "", "Show each service's tags."}},
-      "Error listing services", arguments, streams, ListServices);
-}
-
-constexpr Command kCatalogSubcommands[] = {
-    {"datacenters", "Lists datacenters", RunDatacenters},
-    {"nodes", "Lists nodes", RunNodes},
-    {"services", "Lists services", RunServiceNames},
-};
-
 }  // namespace
 
 int RunCatalog(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("catalog", kCatalogSubcommands, arguments, streams);
+  return Subcommands(
+      "catalog",
+      {{"datacenters", "Lists datacenters",
+        ApiCommand("Usage: pharos catalog datacenters [options]\n\n  Lists all known datacenters.",
+                   {}, "Error listing datacenters", ListDatacenters)},
+       {"nodes", "Lists nodes",
+        ApiCommand("Usage: pharos catalog nodes [options]\n\n  Lists the nodes in the catalog.",
+                   {{"detailed", "", "Show full IDs, tagged addresses and metadata."},
+                    {"near", "node", "Sort by estimated round-trip time from this node."},
+                    {"node-meta", "key=value", "List only nodes with this metadata. Repeatable."},
+                    {"service", "name", "List only nodes that provide this service."},
+                    {"filter", "expression", "Filter the results with this expression."}},
+                   "Error listing nodes", ListNodes)},
+       {"services", "Lists services",
+        ApiCommand(
+            "Usage: pharos catalog services [options]\n\n  Lists the services in the catalog.",
+            {{"node", "name", "List only services on this node."},
+             {"node-meta", "key=value",
+              "List only services on nodes with this metadata. Repeatable."},
+             {"tags", "", "Show each service's tags."}},
+            "Error listing services", ListServices)}})(arguments, streams);
 }
 
 }  // namespace pharos::agent

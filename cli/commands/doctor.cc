@@ -57,9 +57,7 @@ constexpr size_t kMembersAsked = 32;  // One after the other; a firewall shows a
 constexpr int kExitWarning = 1, kExitCritical = 2;
 
 json Ask(const ApiClient& client, const std::string& path) {
-  const absl::StatusOr<ApiReply> reply = client.Get(path);
-  json answer = reply.ok() ? json::parse(reply->body, nullptr, false) : json();
-  return answer.is_discarded() ? json() : answer;
+  return client.GetJson(path).value_or(json());
 }
 
 // Text of a member of an object that may be missing, or be no object.

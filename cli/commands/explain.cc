@@ -25,8 +25,7 @@ absl::StatusOr<int> ShowExplanation(const ApiClient& client, const ParsedFlags& 
     const std::string value(parsed.Last(name));
     if (!value.empty()) query.emplace_back(name, value);
   }
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("dns/explain", query));
-  const json explained = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json explained, client.GetJson("dns/explain", query));
   if (as_json) {
     out << explained.dump(4) << "\n";
     return kExitOk;

@@ -1,12 +1,9 @@
 // Commands about the pools: `pharos event`, `pharos keyring`, `pharos rtt`.
 
-#include <algorithm>
-#include <map>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -128,15 +125,14 @@ absl::StatusOr<int> EstimateRtt(const ApiClient& client, const ParsedFlags& pars
   const bool wan = parsed.Has("wan");
   std::vector<std::string> names(parsed.arguments.begin(), parsed.arguments.end());
   if (names.size() == 1) {
-    ASSIGN_OR_RETURN(const ApiReply self, client.Get("agent/self"));
-    const json config = json::parse(self.body, nullptr, false).value("Config", json::object());
+    ASSIGN_OR_RETURN(const json self, client.GetJson("agent/self"));
+    const json config = self.value("Config", json::object());
     const std::string own = config.value("NodeName", "");
     names.push_back(wan ? absl::StrCat(own, ".", config.value("Datacenter", "")) : own);
   }
   json nodes = json::array();
-  ASSIGN_OR_RETURN(const ApiReply reply,
-                   client.Get(wan ? "coordinate/datacenters" : "coordinate/nodes"));
-  const json answer = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json answer,
+                   client.GetJson(wan ? "coordinate/datacenters" : "coordinate/nodes"));
   if (!answer.is_array()) return absl::InternalError("the agent's response is not a JSON array");
   if (wan) {
     for (const json& datacenter : answer) {

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "absl/strings/escaping.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/file.h"
@@ -241,27 +240,6 @@ int RunKvGet(Arguments arguments, const Streams& streams) {
 }
 
 // A value may begin with a dash, so the options end at the key.
-int RunKvPut(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos kv put [options] KEY [DATA]\n\n"
-      "  Writes DATA to KEY. DATA is the value, @FILE, or - for standard input.",
-      {{"acquire", "", "Lock the key for -session."},
-       {"base64", "", "Decode DATA from base64."},
-       kCasFlag,
-       {"flags", "number", "An unsigned number to store with the value."},
-       kModifyIndexFlag,
-       {"release", "", "Release the lock that -session holds."},
-       {"session", "id", "The session for -acquire and -release."}},
-      "Error!", arguments, streams, PutKey, Operands::kCommand);
-}
-
-int RunKvDelete(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos kv delete [options] KEY\n\n  Deletes KEY.",
-      {kCasFlag, kModifyIndexFlag, {"recurse", "", "Delete all keys that begin with KEY."}},
-      "Error!", arguments, streams, DeleteKey, Operands::kAnywhere);
-}
-
 int RunKvExport(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
       "Usage: pharos kv export [options] [PREFIX]\n\n"
@@ -273,27 +251,36 @@ int RunKvExport(Arguments arguments, const Streams& streams) {
       Operands::kAnywhere);
 }
 
-int RunKvImport(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos kv import [options] DATA\n\n"
-      "  Writes the keys that `pharos kv export` printed. DATA is the JSON text, @FILE,\n"
-      "  or - for standard input. Other keys are not deleted.",
-      {{"prefix", "folder", "Put the keys below this folder."}}, "Error!", arguments, streams,
-      ImportKeys, Operands::kAnywhere);
-}
-
-constexpr Command kKvCommands[] = {
-    {"delete", "Deletes a key, or all keys with a prefix", RunKvDelete},
-    {"export", "Prints keys as JSON", RunKvExport},
-    {"get", "Prints a value, or lists keys", RunKvGet},
-    {"import", "Writes keys from JSON", RunKvImport},
-    {"put", "Writes a key", RunKvPut},
-};
-
 }  // namespace
 
 int RunKv(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("kv", kKvCommands, arguments, streams);
+  return Subcommands(
+      "kv",
+      {{"delete", "Deletes a key, or all keys with a prefix",
+        ApiCommand(
+            "Usage: pharos kv delete [options] KEY\n\n  Deletes KEY.",
+            {kCasFlag, kModifyIndexFlag, {"recurse", "", "Delete all keys that begin with KEY."}},
+            "Error!", DeleteKey, Operands::kAnywhere)},
+       {"export", "Prints keys as JSON", RunKvExport},
+       {"get", "Prints a value, or lists keys", RunKvGet},
+       {"import", "Writes keys from JSON",
+        ApiCommand(
+            "Usage: pharos kv import [options] DATA\n\n"
+            "  Writes the keys that `pharos kv export` printed. DATA is the JSON text, @FILE,\n"
+            "  or - for standard input. Other keys are not deleted.",
+            {{"prefix", "folder", "Put the keys below this folder."}}, "Error!", ImportKeys,
+            Operands::kAnywhere)},
+       {"put", "Writes a key",
+        ApiCommand("Usage: pharos kv put [options] KEY [DATA]\n\n"
+                   "  Writes DATA to KEY. DATA is the value, @FILE, or - for standard input.",
+                   {{"acquire", "", "Lock the key for -session."},
+                    {"base64", "", "Decode DATA from base64."},
+                    kCasFlag,
+                    {"flags", "number", "An unsigned number to store with the value."},
+                    kModifyIndexFlag,
+                    {"release", "", "Release the lock that -session holds."},
+                    {"session", "id", "The session for -acquire and -release."}},
+                   "Error!", PutKey, Operands::kCommand)}})(arguments, streams);
 }
 
 }  // namespace pharos::agent

@@ -67,12 +67,7 @@ absl::StatusOr<nlohmann::json> SendLoginRequest(const ApiClient& client, std::st
                                                 const std::string& path,
                                                 const nlohmann::json& body = nullptr,
                                                 const QueryPairs& query = {}) {
-  const std::string text =
-      body.is_null() ? "" : body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Send(method, "acl/" + path, query, text));
-  nlohmann::json value = nlohmann::json::parse(reply.body, nullptr, false);
-  if (value.is_discarded()) return absl::DataLossError("the response is not JSON");
-  return value;
+  return client.SendJson(method, "acl/" + path, body, query);
 }
 
 absl::StatusOr<std::string> RequiredFlag(const ParsedFlags& parsed, const char* name) {
@@ -221,40 +216,19 @@ std::vector<Flag> LoginFlags(const LoginKind& kind, std::string_view verb) {
 using LoginVerb = absl::StatusOr<int>(const LoginKind&, const ApiClient&, const ParsedFlags&,
                                       std::ostream&);
 
-int RunLoginVerb(const LoginKind& kind, const char* verb, LoginVerb* run, Arguments arguments,
-                 const Streams& streams) {
-  return RunApiCommand(absl::StrFormat("Usage: pharos acl %s %s [options]", kind.word, verb),
-                       LoginFlags(kind, verb), absl::StrFormat("Failed to %s", verb), arguments,
-                       streams,
-                       [&kind, run](const ApiClient& client, const ParsedFlags& parsed,
-                                    std::ostream& out) { return run(kind, client, parsed, out); });
-}
-
-template <const LoginKind& kKind>
-int RunLoginKind(Arguments arguments, const Streams& streams) {
-  constexpr Command kCommands[] = {
-      {"create", "Creates one",
-       [](Arguments a, const Streams& s) {
-         return RunLoginVerb(kKind, "create", CreateLoginObject, a, s);
-       }},
-      {"delete", "Deletes one",
-       [](Arguments a, const Streams& s) {
-         return RunLoginVerb(kKind, "delete", DeleteLoginObject, a, s);
-       }},
-      {"list", "Lists them",
-       [](Arguments a, const Streams& s) {
-         return RunLoginVerb(kKind, "list", ListLoginObjects, a, s);
-       }},
-      {"read", "Shows one",
-       [](Arguments a, const Streams& s) {
-         return RunLoginVerb(kKind, "read", ReadLoginObject, a, s);
-       }},
-      {"update", "Updates one",
-       [](Arguments a, const Streams& s) {
-         return RunLoginVerb(kKind, "update", UpdateLoginObject, a, s);
-       }},
+Runner LoginCommands(const LoginKind& kind) {
+  const auto command = [&kind](const char* verb, const char* synopsis, LoginVerb* run) {
+    return Command{verb, synopsis,
+                   ApiCommand(absl::StrFormat("Usage: pharos acl %s %s [options]", kind.word, verb),
+                              LoginFlags(kind, verb), absl::StrFormat("Failed to %s", verb),
+                              std::bind_front(run, std::cref(kind)))};
   };
-  return RunSubcommand(std::string("acl ") + kKind.word, kCommands, arguments, streams);
+  return Subcommands(std::string("acl ") + kind.word,
+                     {command("create", "Creates one", CreateLoginObject),
+                      command("delete", "Deletes one", DeleteLoginObject),
+                      command("list", "Lists them", ListLoginObjects),
+                      command("read", "Shows one", ReadLoginObject),
+                      command("update", "Updates one", UpdateLoginObject)});
 }
 
 absl::StatusOr<int> LogIn(const ApiClient& client, const ParsedFlags& parsed, std::ostream&) {
@@ -285,11 +259,11 @@ absl::StatusOr<int> LogIn(const ApiClient& client, const ParsedFlags& parsed, st
 }  // namespace
 
 int RunAuthMethods(Arguments arguments, const Streams& streams) {
-  return RunLoginKind<kMethodKind>(arguments, streams);
+  return LoginCommands(kMethodKind)(arguments, streams);
 }
 
 int RunBindingRules(Arguments arguments, const Streams& streams) {
-  return RunLoginKind<kRuleKind>(arguments, streams);
+  return LoginCommands(kRuleKind)(arguments, streams);
 }
 
 int RunLogin(Arguments arguments, const Streams& streams) {

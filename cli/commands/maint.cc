@@ -17,8 +17,7 @@ using nlohmann::json;
 constexpr std::string_view kServicePrefix = "_service_maintenance:";
 
 absl::Status ListMaintenance(const ApiClient& client, std::ostream& out) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("agent/checks"));
-  const json checks = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json checks, client.GetJson("agent/checks"));
   for (const auto& [id, check] : checks.items()) {
     if (id == "_node_maintenance") {
       out << absl::StrFormat("Node:\n  Name:   %s\n  Reason: %s\n\n", check.value("Node", ""),
@@ -58,9 +57,8 @@ absl::StatusOr<int> Maintain(const ApiClient& client, const ParsedFlags& parsed,
 }
 
 absl::StatusOr<int> ShowInfo(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("agent/self"));
   // nlohmann's objects are sorted by key.
-  const json self = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json self, client.GetJson("agent/self"));
   const json sections = self.value("Stats", json::object());
   for (const auto& [section, values] : sections.items()) {
     out << section << ":\n";

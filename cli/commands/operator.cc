@@ -21,8 +21,7 @@ namespace {
 using nlohmann::json;
 
 absl::StatusOr<int> ListPeers(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("operator/raft/configuration"));
-  const json value = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json value, client.GetJson("operator/raft/configuration"));
   std::vector<std::vector<std::string>> rows = {
       {"Node", "ID", "Address", "State", "Voter", "RaftProtocol", "Commit Index"}};
   for (const json& server : value.value("Servers", json::array())) {
@@ -44,13 +43,10 @@ absl::StatusOr<int> RemovePeer(const ApiClient& client, const ParsedFlags& parse
   if (id.empty() == address.empty()) {
     return absl::InvalidArgumentError("expected either -id or -address");
   }
-  ASSIGN_OR_RETURN(const ApiReply reply,
-                   client.Ask("DELETE", "operator/raft/peer",
-                              {{id.empty() ? "address" : "id", id.empty() ? address : id}}));
-  if (reply.status != 200) {
-    return absl::InternalError(
-        absl::StrFormat("Unexpected response code: %d (%s)", reply.status, reply.body));
-  }
+  RETURN_IF_ERROR(client
+                      .Send("DELETE", "operator/raft/peer",
+                            {{id.empty() ? "address" : "id", id.empty() ? address : id}})
+                      .status());
   out << absl::StrFormat("Removed peer with %s \"%s\"\n", id.empty() ? "address" : "id",
                          id.empty() ? address : id);
   return kExitOk;
@@ -60,12 +56,7 @@ absl::StatusOr<int> TransferLeader(const ApiClient& client, const ParsedFlags& p
                                    std::ostream& out) {
   QueryPairs query;
   if (!parsed.Last("id").empty()) query.emplace_back("id", std::string(parsed.Last("id")));
-  ASSIGN_OR_RETURN(const ApiReply reply,
-                   client.Ask("POST", "operator/raft/transfer-leader", query));
-  if (reply.status != 200) {
-    return absl::InternalError(
-        absl::StrFormat("Unexpected response code: %d (%s)", reply.status, reply.body));
-  }
+  RETURN_IF_ERROR(client.Send("POST", "operator/raft/transfer-leader", query).status());
   out << "Success\n";
   return kExitOk;
 }
@@ -92,8 +83,7 @@ absl::StatusOr<int> Recover(const ApiClient&, const ParsedFlags& parsed, std::os
 }
 
 absl::StatusOr<int> GetConfig(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("operator/autopilot/configuration"));
-  const json value = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json value, client.GetJson("operator/autopilot/configuration"));
   for (const char* name : {"CleanupDeadServers", "LastContactThreshold", "MaxTrailingLogs",
                            "MinQuorum", "ServerStabilizationTime", "RedundancyZoneTag",
                            "DisableUpgradeMigration", "UpgradeVersionTag"}) {
@@ -107,8 +97,7 @@ absl::StatusOr<int> GetConfig(const ApiClient& client, const ParsedFlags&, std::
 
 absl::StatusOr<int> SetConfig(const ApiClient& client, const ParsedFlags& parsed,
                               std::ostream& out) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("operator/autopilot/configuration"));
-  json value = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(json value, client.GetJson("operator/autopilot/configuration"));
   if (!value.is_object()) return absl::InternalError("the agent's response is not a JSON object");
   const struct {
     const char *flag, *name;
@@ -128,12 +117,8 @@ absl::StatusOr<int> SetConfig(const ApiClient& client, const ParsedFlags& parsed
     }
   }
   const std::string index = absl::StrFormat("%d", value.value("ModifyIndex", uint64_t{0}));
-  ASSIGN_OR_RETURN(const ApiReply put, client.Ask("PUT", "operator/autopilot/configuration",
-                                                  {{"cas", index}}, value.dump()));
-  if (put.status != 200) {
-    return absl::InternalError(
-        absl::StrFormat("Unexpected response code: %d (%s)", put.status, put.body));
-  }
+  ASSIGN_OR_RETURN(const ApiReply put, client.Send("PUT", "operator/autopilot/configuration",
+                                                   {{"cas", index}}, value.dump()));
   if (!put.body.starts_with("true")) {
     return absl::AbortedError("the configuration was changed concurrently; try again");
   }
@@ -144,8 +129,7 @@ absl::StatusOr<int> SetConfig(const ApiClient& client, const ParsedFlags& parsed
 absl::StatusOr<int> ShowState(const ApiClient& client, const ParsedFlags& parsed,
                               std::ostream& out) {
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("operator/autopilot/state"));
-  const json value = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json value, client.GetJson("operator/autopilot/state"));
   if (as_json) {
     out << value.dump(4) << "\n";
     return kExitOk;
@@ -179,8 +163,7 @@ absl::StatusOr<int> ShowInstances(const ApiClient& client, const ParsedFlags& pa
     return absl::InvalidArgumentError("-billable and -connect cannot be used together");
   }
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("operator/usage"));
-  const json value = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json value, client.GetJson("operator/usage"));
   if (!value.is_object()) return absl::InternalError("the agent's response is not a JSON object");
   if (as_json) {
     out << value.dump(4) << "\n";
@@ -211,117 +194,87 @@ absl::StatusOr<int> ShowInstances(const ApiClient& client, const ParsedFlags& pa
   return kExitOk;
 }
 
-int RunInstances(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos operator usage instances [options]\n\n  Counts services and their instances.",
-      {{"billable", "", "Show only billable instances (all except the consul service)."},
-       {"connect", "", "Show only service mesh instances."},
-       kFormatFlag},
-      "Error fetching usage information", arguments, streams, ShowInstances);
+Runner RaftCommands() {
+  return Subcommands(
+      "operator raft",
+      {{"list-peers", "Lists the Raft peers",
+        ApiCommand("Usage: pharos operator raft list-peers [options]\n\n"
+                   "  Lists the servers in the Raft configuration.",
+                   {}, "Error getting peers", ListPeers)},
+       {"recover", "Recovers a cluster from a single surviving server",
+        ApiCommand(
+            "Usage: pharos operator raft recover -data-dir DIR -yes\n\n"
+            "  Recovers from the loss of a majority of servers by making one stopped server\n"
+            "  the only server in its cluster.",
+            {{"data-dir", "dir", "Data directory of the server with the most recent data."},
+             {"yes", "", "Confirm that the other servers are permanently lost."}},
+            "Error recovering", Recover)},
+       {"remove-peer", "Removes a failed server",
+        ApiCommand(
+            "Usage: pharos operator raft remove-peer [options]\n\n"
+            "  Removes a failed server from the Raft configuration.",
+            {{"id", "id", "ID of the server to remove."},
+             {"address", "ip:port", "Address of the server to remove, as an alternative to -id."}},
+            "Error removing peer", RemovePeer)},
+       {"transfer-leader", "Transfers leadership to another server",
+        ApiCommand("Usage: pharos operator raft transfer-leader [options]\n\n"
+                   "  Transfers leadership to another server.",
+                   {{"id", "id", "ID of the new leader. Default: any eligible server."}},
+                   "Error transferring leadership", TransferLeader)}});
 }
 
-int RunListPeers(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos operator raft list-peers [options]\n\n"
-      "  Lists the servers in the Raft configuration.",
-      {}, "Error getting peers", arguments, streams, ListPeers);
+Runner AutopilotCommands() {
+  return Subcommands(
+      "operator autopilot",
+      {{"get-config", "Shows the Autopilot configuration",
+        ApiCommand("Usage: pharos operator autopilot get-config [options]\n\n"
+                   "  Shows the Autopilot configuration.",
+                   {}, "Error querying Autopilot configuration", GetConfig)},
+       {"safe-to-stop", "Waits until a server can be stopped without losing quorum",
+        ApiCommand(
+            "Usage: pharos operator autopilot safe-to-stop [options]\n\n"
+            "  Waits until all other servers are healthy voters that form a quorum without the\n"
+            "  given one. The exit status is 1 if that does not happen in time.",
+            {{"node", "name", "Name of the server to stop. Default: the queried agent."},
+             kWaitTimeoutFlag},
+            "Not safe to stop", WaitUntilSafeToStop)},
+       {"set-config", "Updates the Autopilot configuration",
+        ApiCommand(
+            "Usage: pharos operator autopilot set-config [options]\n\n"
+            "  Updates the Autopilot configuration.",
+            {{"cleanup-dead-servers", "bool", "Remove dead servers automatically."},
+             {"last-contact-threshold", "duration",
+              "Maximum time a healthy server may go without contact with the leader."},
+             {"max-trailing-logs", "n",
+              "Maximum number of log entries by which a healthy server may trail the leader."},
+             {"min-quorum", "n", "Minimum number of voters to keep when removing dead servers."},
+             {"server-stabilization-time", "duration",
+              "Time a new server must be healthy before it becomes a voter."}},
+            "Error setting Autopilot configuration", SetConfig)},
+       {"state", "Shows the health of each server",
+        ApiCommand("Usage: pharos operator autopilot state [options]\n\n  Shows the health of "
+                   "each server.",
+                   {kFormatFlag}, "Error querying Autopilot state", ShowState)}});
 }
-int RunRemovePeer(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos operator raft remove-peer [options]\n\n"
-      "  Removes a failed server from the Raft configuration.",
-      {{"id", "id", "ID of the server to remove."},
-       {"address", "ip:port", "Address of the server to remove, as an alternative to -id."}},
-      "Error removing peer", arguments, streams, RemovePeer);
-}
-int RunTransferLeader(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos operator raft transfer-leader [options]\n\n"
-      "  Transfers leadership to another server.",
-      {{"id", "id", "ID of the new leader. Default: any eligible server."}},
-      "Error transferring leadership", arguments, streams, TransferLeader);
-}
-int RunRecover(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos operator raft recover -data-dir DIR -yes\n\n"
-      "  Recovers from the loss of a majority of servers by making one stopped server\n"
-      "  the only server in its cluster.",
-      {{"data-dir", "dir", "Data directory of the server with the most recent data."},
-       {"yes", "", "Confirm that the other servers are permanently lost."}},
-      "Error recovering", arguments, streams, Recover);
-}
-int RunGetConfig(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos operator autopilot get-config [options]\n\n"
-      "  Shows the Autopilot configuration.",
-      {}, "Error querying Autopilot configuration", arguments, streams, GetConfig);
-}
-int RunSetConfig(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos operator autopilot set-config [options]\n\n"
-      "  Updates the Autopilot configuration.",
-      {{"cleanup-dead-servers", "bool", "Remove dead servers automatically."},
-       {"last-contact-threshold", "duration",
-        "Maximum time a healthy server may go without contact with the leader."},
-       {"max-trailing-logs", "n",
-        "Maximum number of log entries by which a healthy server may trail the leader."},
-       {"min-quorum", "n", "Minimum number of voters to keep when removing dead servers."},
-       {"server-stabilization-time", "duration",
-        "Time a new server must be healthy before it becomes a voter."}},
-      "Error setting Autopilot configuration", arguments, streams, SetConfig);
-}
-int RunState(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos operator autopilot state [options]\n\n  Shows the health of each server.",
-      {kFormatFlag}, "Error querying Autopilot state", arguments, streams, ShowState);
-}
-int RunSafeToStop(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos operator autopilot safe-to-stop [options]\n\n"
-      "  Waits until all other servers are healthy voters that form a quorum without the\n"
-      "  given one. The exit status is 1 if that does not happen in time.",
-      {{"node", "name", "Name of the server to stop. Default: the queried agent."},
-       kWaitTimeoutFlag},
-      "Not safe to stop", arguments, streams, WaitUntilSafeToStop);
-}
-
-constexpr Command kRaftCommands[] = {
-    {"list-peers", "Lists the Raft peers", RunListPeers},
-    {"recover", "Recovers a cluster from a single surviving server", RunRecover},
-    {"remove-peer", "Removes a failed server", RunRemovePeer},
-    {"transfer-leader", "Transfers leadership to another server", RunTransferLeader},
-};
-constexpr Command kAutopilotCommands[] = {
-    {"get-config", "Shows the Autopilot configuration", RunGetConfig},
-    {"safe-to-stop", "Waits until a server can be stopped without losing quorum", RunSafeToStop},
-    {"set-config", "Updates the Autopilot configuration", RunSetConfig},
-    {"state", "Shows the health of each server", RunState},
-};
-
-constexpr Command kUsageCommands[] = {
-    {"instances", "Counts services and their instances", RunInstances},
-};
-
-int RunUsage(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("operator usage", kUsageCommands, arguments, streams);
-}
-int RunRaft(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("operator raft", kRaftCommands, arguments, streams);
-}
-int RunAutopilot(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("operator autopilot", kAutopilotCommands, arguments, streams);
-}
-
-constexpr Command kCommands[] = {
-    {"autopilot", "Manages Autopilot and shows server health", RunAutopilot},
-    {"raft", "Manages Raft peers", RunRaft},
-    {"usage", "Shows catalog usage", RunUsage},
-};
 
 }  // namespace
 
 int RunOperator(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("operator", kCommands, arguments, streams);
+  return Subcommands(
+      "operator",
+      {{"autopilot", "Manages Autopilot and shows server health", AutopilotCommands()},
+       {"raft", "Manages Raft peers", RaftCommands()},
+       {"usage", "Shows catalog usage",
+        Subcommands("operator usage",
+                    {{"instances", "Counts services and their instances",
+                      ApiCommand("Usage: pharos operator usage instances [options]\n\n  Counts "
+                                 "services and their instances.",
+                                 {{"billable", "",
+                                   "Show only billable instances (all except the consul service)."},
+                                  {"connect", "", "Show only service mesh instances."},
+                                  kFormatFlag},
+                                 "Error fetching usage information", ShowInstances)}})}})(arguments,
+                                                                                          streams);
 }
 
 }  // namespace pharos::agent

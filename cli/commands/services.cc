@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "base/json_writer.h"
+#include "base/overloaded.h"
 #include "base/status_macros.h"
 #include "base/url.h"
 #include "cli/client/api_command.h"
@@ -18,76 +18,60 @@
 namespace pharos::agent {
 namespace {
 
-void WriteText(std::string_view name, const std::string& value, JsonWriter& json) {
-  if (!value.empty()) json.Field(name, value);
-}
-
-void WriteStrings(std::string_view name, const std::vector<std::string>& values, JsonWriter& json) {
-  if (values.empty()) return;
-  json.Key(name);
-  json.BeginArray();
-  for (const std::string& value : values) json.String(value);
-  json.EndArray();
-}
-
 // The body of /v1/agent/service/register.
 std::string BodyOf(const ServiceDefinition& service) {
   JsonWriter json;
   json.BeginObject();
-  if (!service.is_sidecar) json.Field("ID", service.id);  // The agent names sidecars.
   json.Field("Name", service.name);
-  WriteStrings("Tags", service.tags, json);
-  WriteText("Address", service.address, json);
-  json.IntField("Port", service.port);
+  using Name = std::string_view;
+  VisitServiceFields(
+      service,
+      Overloaded{
+          [&](Name name, Name, const std::string& value) {
+            // The agent names sidecars.
+            if (!value.empty() && !(service.is_sidecar && name == "ID")) json.Field(name, value);
+          },
+          [&](Name name, Name, bool value) { json.BoolField(name, value); },
+          [&](Name name, Name, int value) { json.IntField(name, value); },
+          [&](Name name, Name, const std::vector<std::string>& value) {
+            if (!value.empty()) json.StringsField(name, value);
+          },
+          [&](Name name, Name, const TextPairs& value) { json.PairsField(name, value); },
+          [&](Name name, Name, const registry::Locality& value) {
+            if (!value.region.empty())
+              json.PairsField(name, TextPairs{{"Region", value.region}, {"Zone", value.zone}});
+          },
+          [&](Name name, Name, const std::vector<TaggedAddressDefinition>& value) {
+            json.BeginObject(name);
+            for (const TaggedAddressDefinition& tagged : value) {
+              json.BeginObject(tagged.tag);
+              json.Field("Address", tagged.address);
+              json.IntField("Port", tagged.port);
+              json.EndObject();
+            }
+            json.EndObject();
+          }});
   http::WriteNamedPorts("Ports", service.ports, json);
-  json.Key("Meta");
-  json.BeginObject();
-  for (const auto& [key, value] : service.meta) json.Field(key, value);
-  json.EndObject();
-  json.Key("TaggedAddresses");
-  json.BeginObject();
-  for (const TaggedAddressDefinition& tagged : service.tagged_addresses) {
-    json.Key(tagged.tag);
-    json.BeginObject();
-    json.Field("Address", tagged.address);
-    json.IntField("Port", tagged.port);
-    json.EndObject();
-  }
-  json.EndObject();
-  json.Key("Weights");
-  json.BeginObject();
+  json.BeginObject("Weights");
   json.IntField("Passing", service.weight_passing);
   json.IntField("Warning", service.weight_warning);
   json.EndObject();
-  json.BoolField("EnableTagOverride", service.enable_tag_override);
-  WriteText("Kind", service.kind, json);
-  WriteText("SocketPath", service.socket_path, json);
-  WriteText("Token", service.token, json);
+  if (!service.token.empty()) json.Field("Token", service.token);
   if (!service.proxy.empty()) {
     json.RawField("Proxy", service.proxy);
   } else if (!service.proxy_destination.empty()) {
-    json.Key("Proxy");
-    json.BeginObject();
+    json.BeginObject("Proxy");
     json.Field("DestinationServiceName", service.proxy_destination);
     json.EndObject();
   }
   if (service.connect_native || !service.sidecar.empty()) {
-    json.Key("Connect");
-    json.BeginObject();
+    json.BeginObject("Connect");
     json.BoolField("Native", service.connect_native);
     for (const ServiceDefinition& each : service.sidecar)
       json.RawField("SidecarService", BodyOf(each));
     json.EndObject();
   }
-  if (!service.locality.region.empty()) {
-    json.Key("Locality");
-    json.BeginObject();
-    json.Field("Region", service.locality.region);
-    json.Field("Zone", service.locality.zone);
-    json.EndObject();
-  }
-  json.Key("Checks");
-  json.BeginArray();
+  json.BeginArray("Checks");
   for (CheckDefinition check : service.checks) {
     // Within a service, a check has the service's.
     check.service_id.clear();
@@ -187,41 +171,32 @@ absl::StatusOr<int> Deregister(const ApiClient& client, const ParsedFlags& parse
   return kExitOk;
 }
 
-int RunRegister(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos services register [options] [FILE...]\n\n"
-      "  Registers services with the agent. With definition files, registers the\n"
-      "  services they define and applies the options to each. Otherwise, registers the\n"
-      "  service that the options describe.",
-      {{"id", "id", "Service ID. Default: the service name."},
-       {"name", "name", "Service name."},
-       {"address", "address", "Service address. Default: the node's address."},
-       {"port", "port", "Service port."},
-       {"socket", "path", "Unix socket of the service."},
-       {"tag", "tag", "Service tag. Repeatable."},
-       {"meta", "key=value", "Service metadata entry. Repeatable."},
-       {"kind", "kind", "Service kind, such as connect-proxy."},
-       {"tagged-address", "name=address:port", "Tagged address. Repeatable."}},
-      "Error registering service", arguments, streams, Register, Operands::kAnywhere);
-}
-
-int RunDeregister(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos services deregister [options] [FILE...]\n\n"
-      "  Deregisters services from the agent.",
-      {{"id", "id", "ID of the service to deregister."}}, "Error deregistering service", arguments,
-      streams, Deregister, Operands::kAnywhere);
-}
-
-constexpr Command kServicesCommands[] = {
-    {"deregister", "Deregisters services from the agent", RunDeregister},
-    {"register", "Registers services with the agent", RunRegister},
-};
-
 }  // namespace
 
 int RunServices(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("services", kServicesCommands, arguments, streams);
+  return Subcommands(
+      "services",
+      {{"deregister", "Deregisters services from the agent",
+        ApiCommand("Usage: pharos services deregister [options] [FILE...]\n\n"
+                   "  Deregisters services from the agent.",
+                   {{"id", "id", "ID of the service to deregister."}},
+                   "Error deregistering service", Deregister, Operands::kAnywhere)},
+       {"register", "Registers services with the agent",
+        ApiCommand(
+            "Usage: pharos services register [options] [FILE...]\n\n"
+            "  Registers services with the agent. With definition files, registers the\n"
+            "  services they define and applies the options to each. Otherwise, registers the\n"
+            "  service that the options describe.",
+            {{"id", "id", "Service ID. Default: the service name."},
+             {"name", "name", "Service name."},
+             {"address", "address", "Service address. Default: the node's address."},
+             {"port", "port", "Service port."},
+             {"socket", "path", "Unix socket of the service."},
+             {"tag", "tag", "Service tag. Repeatable."},
+             {"meta", "key=value", "Service metadata entry. Repeatable."},
+             {"kind", "kind", "Service kind, such as connect-proxy."},
+             {"tagged-address", "name=address:port", "Tagged address. Repeatable."}},
+            "Error registering service", Register, Operands::kAnywhere)}})(arguments, streams);
 }
 
 }  // namespace pharos::agent

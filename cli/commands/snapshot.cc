@@ -130,33 +130,23 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
   return kExitOk;
 }
 
-int RunSave(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos snapshot save [options] FILE\n\n  Saves a snapshot of the catalog to FILE.",
-      {}, "Error saving snapshot", arguments, streams, Save, Operands::kAnywhere);
-}
-int RunRestore(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos snapshot restore [options] FILE\n\n"
-      "  Replaces the current catalog with the snapshot in FILE.",
-      {}, "Error restoring snapshot", arguments, streams, Restore, Operands::kAnywhere);
-}
-int RunInspect(Arguments arguments, const Streams& streams) {
-  return RunApiCommand(
-      "Usage: pharos snapshot inspect FILE\n\n  Shows the metadata of a snapshot file.",
-      {kFormatFlag}, "Error inspecting snapshot", arguments, streams, Inspect, Operands::kAnywhere);
-}
-
-constexpr Command kSnapshotCommands[] = {
-    {"inspect", "Shows the metadata of a snapshot file", RunInspect},
-    {"restore", "Replaces the catalog with a snapshot", RunRestore},
-    {"save", "Saves a snapshot of the catalog", RunSave},
-};
-
 }  // namespace
 
 int RunSnapshot(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("snapshot", kSnapshotCommands, arguments, streams);
+  return Subcommands(
+      "snapshot",
+      {{"inspect", "Shows the metadata of a snapshot file",
+        ApiCommand(
+            "Usage: pharos snapshot inspect FILE\n\n  Shows the metadata of a snapshot file.",
+            {kFormatFlag}, "Error inspecting snapshot", Inspect, Operands::kAnywhere)},
+       {"restore", "Replaces the catalog with a snapshot",
+        ApiCommand("Usage: pharos snapshot restore [options] FILE\n\n"
+                   "  Replaces the current catalog with the snapshot in FILE.",
+                   {}, "Error restoring snapshot", Restore, Operands::kAnywhere)},
+       {"save", "Saves a snapshot of the catalog",
+        ApiCommand("Usage: pharos snapshot save [options] FILE\n\n  Saves a snapshot of the "
+                   "catalog to FILE.",
+                   {}, "Error saving snapshot", Save, Operands::kAnywhere)}})(arguments, streams);
 }
 
 }  // namespace pharos::agent

@@ -24,13 +24,6 @@ constexpr int kSyncAgeMaxS = 300;
 
 using Reasons = std::vector<std::string>;
 
-// The answer to a question; an object without members where it is none.
-absl::StatusOr<json> GetOrEmpty(const ApiClient& client, const std::string& path) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get(path));
-  json answer = json::parse(reply.body, nullptr, false);
-  return answer.is_discarded() ? json::object() : answer;
-}
-
 std::string Statistic(const json& self, const char* section, const char* name) {
   return self.value("Stats", json::object()).value(section, json::object()).value(name, "");
 }
@@ -140,13 +133,13 @@ void ShowRecursors(const json& cache, std::ostream& out, Reasons& reasons) {
 }
 
 absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
-  ASSIGN_OR_RETURN(const json self, GetOrEmpty(client, "agent/self"));
-  ASSIGN_OR_RETURN(const json leader, GetOrEmpty(client, "status/leader"));
+  ASSIGN_OR_RETURN(const json self, client.GetJson("agent/self"));
+  ASSIGN_OR_RETURN(const json leader, client.GetJson("status/leader"));
   // An agent without pools has none to tell of.
-  const json members = GetOrEmpty(client, "agent/members").value_or(json::array());
-  ASSIGN_OR_RETURN(const json cache, GetOrEmpty(client, "dns/cache"));
-  ASSIGN_OR_RETURN(const json services, GetOrEmpty(client, "agent/services"));
-  ASSIGN_OR_RETURN(const json checks, GetOrEmpty(client, "agent/checks"));
+  const json members = client.GetJson("agent/members").value_or(json::array());
+  ASSIGN_OR_RETURN(const json cache, client.GetJson("dns/cache"));
+  ASSIGN_OR_RETURN(const json services, client.GetJson("agent/services"));
+  ASSIGN_OR_RETURN(const json checks, client.GetJson("agent/checks"));
   Reasons reasons;
 
   const json config = self.value("Config", json::object());

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "base/url.h"
@@ -22,10 +21,7 @@ constexpr absl::Duration kTokenLifeMin = absl::Seconds(70);  // The target requi
 constexpr std::string_view kBuiltInIds = "00000000-0000-0000-0000-";
 
 absl::StatusOr<json> ReadConsistent(const ApiClient& client, const std::string& path) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get(path, {{"consistent", ""}}));
-  json value = json::parse(reply.body, nullptr, false);
-  if (value.is_discarded()) return absl::DataLossError("/v1/" + path + " does not return JSON");
-  return value;
+  return client.GetJson(path, {{"consistent", ""}});
 }
 
 json FieldOf(const json& object, const char* name) {

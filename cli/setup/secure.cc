@@ -10,7 +10,6 @@
 #include <array>
 #include <cerrno>
 #include <cstring>
-#include <filesystem>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
@@ -33,6 +32,7 @@
 #include "cli/client/api_command.h"
 #include "cli/client/node_commands.h"
 #include "cli/doctor/security_probes.h"
+#include "cli/setup/secure_files.h"
 #include "cli/setup/secure_steps.h"
 #include "cluster/members/gossip_tags.h"
 #include "net/tls/certificate_authority.h"
@@ -42,7 +42,6 @@ namespace {
 
 using nlohmann::json;
 
-constexpr size_t kSecureFileBytesMax = size_t{1} << 20;
 constexpr absl::Duration kBackWithin = absl::Seconds(60);
 constexpr absl::Duration kPollInterval = absl::Milliseconds(100);
 constexpr char kStateFolder[] = "/var/lib/pharos-setup/secure";
@@ -51,11 +50,6 @@ constexpr const char* kFilesOfNode[] = {"ca.pem", "agent.pem", "agent-key.pem", 
 constexpr const char* kStepNames[] = {
     "", "accept TLS, tokens and encrypted gossip without requiring them",
     "use TLS and encrypt gossip", "require TLS, certificates and tokens"};
-
-bool Exists(const std::string& path) {
-  std::error_code ignored;
-  return std::filesystem::exists(path, ignored);
-}
 
 // What the agent says of itself.
 struct OwnAgent {
@@ -140,15 +134,6 @@ const SecuredNode& Setup::self() const {
                        [this](const SecuredNode& node) { return node.name == agent_.name; });
 }
 
-absl::StatusOr<json> GetJson(const ApiClient& client, const std::string& path,
-                             const QueryPairs& query = {}) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get(path, query));
-  json answer = json::parse(reply.body, nullptr, false);
-  if (answer.is_discarded())
-    return absl::InternalError(path + ": the agent's response is not valid JSON");
-  return answer;
-}
-
 absl::Status PutJson(const ApiClient& client, const std::string& path, const json& body) {
   return client.Put(path, {}, body.dump());
 }
@@ -169,9 +154,9 @@ absl::Status Setup::ReadOwnSecrets() {
 absl::Status Setup::LookAtAgent() {
   // Accepted by this agent alone, and by that whatever its servers say.
   const std::string token = secrets_ ? secrets_->recovery_token : "";
-  absl::StatusOr<json> self = GetJson(Client(token), "agent/self");
+  absl::StatusOr<json> self = Client(token).GetJson("agent/self");
   // Before the first step nobody knows it.
-  if (!self.ok() && !token.empty()) self = GetJson(Client(), "agent/self");
+  if (!self.ok() && !token.empty()) self = Client().GetJson("agent/self");
   RETURN_IF_ERROR(self.status());
   const json config = self->value("DebugConfig", json::object());
   agent_ = {
@@ -196,9 +181,9 @@ absl::Status Setup::LookAtAgent() {
 // In the last step a request needs a token that may see all nodes.
 absl::StatusOr<json> Setup::GetAsAgent(const std::string& path, const QueryPairs& query) const {
   const std::string token = secrets_ && agent_.step >= kSecureSteps ? secrets_->agent_token : "";
-  absl::StatusOr<json> answer = GetJson(Client(token), path, query);
+  absl::StatusOr<json> answer = Client(token).GetJson(path, query);
   // The operator may have replaced that token since.
-  return answer.ok() || token.empty() ? answer : GetJson(Client(), path, query);
+  return answer.ok() || token.empty() ? answer : Client().GetJson(path, query);
 }
 
 absl::Status Setup::LookAtCluster() {
@@ -273,20 +258,8 @@ absl::Status Setup::MakeFolder(const CertificateAndKey& authority, const Secured
     secrets.default_token = NewUuid();
     secrets.recovery_token = NewUuid();
   }
-  CertificateOptions options;
-  // Consul's agents know a server by this name.
-  options.common_name =
-      absl::StrCat(node.server ? "server." : "client.", agent_.datacenter, ".", agent_.domain);
-  options.days = AuthorityOptions().days;
-  options.dns_names = {options.common_name, absl::StrCat(node.name, ".", options.common_name),
-                       "localhost"};
-  options.ip_addresses = {"127.0.0.1"};
-  if (!node.address.empty() && node.address != "127.0.0.1")
-    options.ip_addresses.push_back(node.address);
-  ASSIGN_OR_RETURN(const CertificateAndKey pem, CreateCertificate(authority, options));
-  RETURN_IF_ERROR(ReplaceFile(folder + "/ca.pem", authority.certificate));
-  RETURN_IF_ERROR(ReplaceFile(folder + "/agent.pem", pem.certificate));
-  RETURN_IF_ERROR(ReplaceFile(folder + "/agent-key.pem", pem.key));
+  RETURN_IF_ERROR(
+      WriteNodeCertificate(authority, node, agent_.datacenter + "." + agent_.domain, folder));
   return ReplaceFile(folder + "/secure.json", WriteNodeSecrets(secrets));
 }
 
@@ -298,17 +271,7 @@ absl::Status Setup::MakeFolders() {
     RETURN_IF_ERROR(ReplaceFile(state_ + "/gossip-key",
                                 agent_.gossip ? "" : absl::Base64Escape(std::string(AsText(key)))));
   }
-  CertificateAndKey authority;
-  if (is_first_machine()) {
-    ASSIGN_OR_RETURN(authority.certificate, ReadFile(state_ + "/ca.pem", kSecureFileBytesMax));
-    ASSIGN_OR_RETURN(authority.key, ReadFile(state_ + "/ca-key.pem", kSecureFileBytesMax));
-  } else {
-    AuthorityOptions options;
-    options.common_name = absl::StrFormat("Pharos Agent CA %x", SecureRandomU64());
-    ASSIGN_OR_RETURN(authority, CreateAuthority(options));
-    RETURN_IF_ERROR(ReplaceFile(state_ + "/ca.pem", authority.certificate));
-    RETURN_IF_ERROR(ReplaceFile(state_ + "/ca-key.pem", authority.key));
-  }
+  ASSIGN_OR_RETURN(const CertificateAndKey authority, LoadOrCreateAuthority(state_));
   for (const SecuredNode& node : nodes_) RETURN_IF_ERROR(MakeFolder(authority, node));
   if (!secrets_) {
     RETURN_IF_ERROR(CreateDirectories(folder_));
@@ -386,7 +349,7 @@ absl::Status Setup::MakeTokens() {
     // Its own entry, and the services that its files register now.
     std::string rules =
         absl::StrFormat("node \"%s\" { policy = \"write\" }\n%s", node.name, kReads);
-    ASSIGN_OR_RETURN(const json entry, GetJson(*client, "catalog/node/" + node.name));
+    ASSIGN_OR_RETURN(const json entry, client->GetJson("catalog/node/" + node.name));
     const json services =
         entry.is_object() ? entry.value("Services", json::object()) : json::object();
     for (const auto& [id, service] : services.items()) {

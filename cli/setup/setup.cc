@@ -234,8 +234,7 @@ void ShowChange(const FileChange& change, std::ostream& out) {
 }
 
 absl::StatusOr<ResolverSituation> LookAround(const ApiClient& client) {
-  ASSIGN_OR_RETURN(const ApiReply reply, client.Get("agent/self"));
-  const json self = json::parse(reply.body, nullptr, false);
+  ASSIGN_OR_RETURN(const json self, client.GetJson("agent/self"));
   const json config = self.is_object() ? self.value("DebugConfig", json::object()) : json::object();
   ResolverSituation found;
   found.domain = std::string(absl::StripSuffix(config.value("DNSDomain", "consul."), "."));

@@ -294,26 +294,16 @@ int RunCreate(Arguments arguments, const Streams& streams) {
   return done ? *done : Finish(DoAll(parsed, streams.out), streams);
 }
 
-constexpr Command kCaCommands[] = {{"create", "Creates a CA", RunCaCreate}};
-constexpr Command kCertCommands[] = {{"create", "Creates a certificate", RunCertCreate}};
-
-int RunCa(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("tls ca", kCaCommands, arguments, streams);
-}
-int RunCert(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("tls cert", kCertCommands, arguments, streams);
-}
-
-constexpr Command kTlsCommands[] = {
-    {"ca", "Creates a certificate authority (CA)", RunCa},
-    {"cert", "Creates certificates signed by the CA", RunCert},
-    {"create", "Creates a CA and all certificates for a cluster in one step", RunCreate},
-};
-
 }  // namespace
 
 int RunTls(Arguments arguments, const Streams& streams) {
-  return RunSubcommand("tls", kTlsCommands, arguments, streams);
+  return Subcommands(
+      "tls", {{"ca", "Creates a certificate authority (CA)",
+               Subcommands("tls ca", {{"create", "Creates a CA", RunCaCreate}})},
+              {"cert", "Creates certificates signed by the CA",
+               Subcommands("tls cert", {{"create", "Creates a certificate", RunCertCreate}})},
+              {"create", "Creates a CA and all certificates for a cluster in one step",
+               RunCreate}})(arguments, streams);
 }
 
 }  // namespace pharos::agent

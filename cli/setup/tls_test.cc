@@ -8,10 +8,10 @@
 #include <unistd.h>
 
 #include <filesystem>
-#include <memory>
 #include <sstream>
 
 #include "base/file.h"
+#include "base/owned.h"
 #include "cli/client/node_commands.h"
 #include "net/tls/certificate_authority.h"
 
@@ -20,10 +20,7 @@ namespace {
 
 using testing::HasSubstr;
 
-struct FreeX509 {
-  void operator()(X509* certificate) const { X509_free(certificate); }
-};
-using Certificate = std::unique_ptr<X509, FreeX509>;
+using Certificate = OwnedPtr<X509, X509_free>;
 
 Certificate ReadCertificate(const std::string& path) {
   const std::string pem = ReadFile(path, 1 << 20).value_or("");

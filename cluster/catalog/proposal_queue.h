@@ -12,6 +12,7 @@
 #include "base/mutex.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/peer/byte_limits.h"
+#include "cluster/raft/waiting_proposals.h"
 #include "proto/catalog.pb.h"
 
 namespace pharos::cluster {

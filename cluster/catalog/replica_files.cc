@@ -2,13 +2,12 @@
 
 #include <fcntl.h>
 #include <unistd.h>
-#include <zlib.h>
 
 #include <array>
 #include <cerrno>
-#include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "base/crc32.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -18,10 +17,6 @@ namespace pharos::cluster {
 namespace {
 
 constexpr size_t kRecordHeaderBytes = 8;
-
-uint32_t ChecksumOf(std::string_view data) {
-  return static_cast<uint32_t>(crc32_z(0, AsOctets(data).data(), data.size()));
-}
 
 absl::Status AppendDurably(const std::string& path, std::string_view data) {
   const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -70,7 +65,7 @@ bool ReplicaFiles::LoadChanges(CatalogFollower& follower) {
     if (rest.size() < kRecordHeaderBytes) return false;
     const uint8_t* const header = AsOctets(rest).data();
     const std::string_view changes = rest.substr(kRecordHeaderBytes, LoadU32(header));
-    if (changes.size() != LoadU32(header) || ChecksumOf(changes) != LoadU32(header + 4) ||
+    if (changes.size() != LoadU32(header) || Crc32(changes) != LoadU32(header + 4) ||
         !follower.LoadChanges(changes).ok()) {
       return false;
     }
@@ -88,7 +83,7 @@ bool ReplicaFiles::CanAppend(size_t bytes) const {
 absl::Status ReplicaFiles::Append(std::string_view changes, absl::Time current_at) {
   std::array<uint8_t, kRecordHeaderBytes> header{};
   StoreU32(header.data(), static_cast<uint32_t>(changes.size()));
-  StoreU32(header.data() + 4, ChecksumOf(changes));
+  StoreU32(header.data() + 4, Crc32(changes));
   intact_ = false;
   RETURN_IF_ERROR(AppendDurably(changes_path_, std::string(AsText(header)).append(changes)));
   intact_ = true;

@@ -4,10 +4,8 @@
 #include <unistd.h>
 
 #include <filesystem>
-#include <memory>
 #include <string>
 
-#include "absl/strings/str_join.h"
 #include "base/file.h"
 #include "registry/testing/random_change.h"
 
@@ -40,7 +38,7 @@ class ReplicaFilesTest : public testing::Test {
     server_.Publish();
     return response;
   }
-  std::string ServerImage() { return absl::StrJoin(server_.TakeImage(0, 0)(), ""); }
+  std::string ServerImage() { return ReadAll(server_.TakeImage(0, 0)).value(); }
   void SaveChanges(int count, absl::Time time) {
     ASSERT_TRUE(follower_.Take(ChangeOnServer(count)).ok());
     const std::string changes = follower_.TakeUnsaved().value();

@@ -1,30 +1,22 @@
 #include "cluster/catalog/server_catalog.h"
 
-#include <malloc.h>
 #include <unistd.h>
 #include <uv.h>
 
-#include <algorithm>
 #include <iostream>
 #include <latch>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_join.h"
 #include "base/check.h"
-#include "base/file.h"
 #include "base/log.h"
-#include "base/monotonic.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "base/trouble.h"
 #include "base/utf8.h"
+#include "cluster/catalog/server_port.h"
 #include "cluster/follow/freshness_limits.h"
-#include "cluster/peer/certificate_service.h"
-#include "cluster/raft/cluster_id.h"
 #include "cluster/raft/file_disk.h"
-#include "cluster/raft/image_file.h"
 #include "cluster/raft/memory_disk.h"
 #include "cluster/raft/open_log.h"
 #include "cluster/raft/troubles.h"
@@ -33,10 +25,7 @@ namespace pharos::cluster {
 namespace {
 
 constexpr absl::Duration kLastSnapshotMax = absl::Seconds(4);
-constexpr uint64_t kPulseMs = 1000;
-constexpr absl::Duration kStaleAfter = absl::Milliseconds(kStaleAfterMs);
-constexpr absl::Duration kOwnChangesAfter = absl::Milliseconds(kOwnChangesAfterMs);
-constexpr uint64_t kRecordContactMs = 10'000;
+constexpr absl::Duration kPulseInterval = absl::Seconds(1);
 
 ServerCatalogOptions InMemory(std::string datacenter) {
   ServerCatalogOptions options;
@@ -87,6 +76,8 @@ ServerCatalog::ServerCatalog(ServerCatalogOptions options, const Clock& clock,
     : options_(std::move(options)),
       clock_(clock),
       directory_(std::move(directory)),
+      freshness_(directory_ == nullptr ? "" : directory_->last_contact_path(), clock,
+                 options_.max_stale),
       loop_(std::make_unique<Loop>("raft")),
       proposals_(
           *loop_, clock_, counters_, [this] { Drain(); }, options_.queue_bytes) {}
@@ -105,40 +96,14 @@ absl::Status ServerCatalog::StartNode() {
   RETURN_IF_ERROR(started);
   RETURN_IF_ERROR(membership_->CheckIsNoCopy());
   if (!options_.listen.empty()) {
-    std::vector<std::unique_ptr<grpc::Service>> others;
-    others.push_back(desk_->MakeService());
-    if (options_.tls.issues) others.push_back(MakeIssuer());
-    ASSIGN_OR_RETURN(const SocketAddress address, ParseSocketAddress(options_.listen, 0));
-    auto service =
-        PeerService::Start({.address = address,
-                            .tls = options_.tls,
-                            .admits = options_.admits,
-                            .incoming_snapshot_bytes = options_.incoming_snapshot_bytes,
-                            .snapshot_directory = disk_->directory(),
-                            .connections_per_client_max = options_.connections_per_client_max,
-                            .handshake_timeout = options_.handshake_timeout,
-                            .waiting = &desk_->counters().connections_waiting},
-                           *this, std::move(others));
-    if (!service.ok() && !options_.alone) return service.status();
-    if (service.ok()) {
-      service_ = *std::move(service);
-    } else {
-      PHAROS_LOG(kWarn, "agent.server", "Other datacenters cannot query this agent: %s",
-                 std::string(service.status().message()));
-    }
+    ASSIGN_OR_RETURN(service_, OpenServerPort({options_, *this, clock_, *transport_, *desk_,
+                                               disk_->directory()}));
   }
   // Alone, it leads by the time that this returns.
   loop_->PostAndWait([&] {
     // Also before there is a cluster: who asks for something then is not kept waiting for ever.
     ticker_ = std::make_unique<LoopTimer>(loop_->uv());
-    ticker_->Every(absl::Milliseconds(options_.heartbeat_ms), [this] {
-      node_->RunKeyTimers(absl::ToUnixMillis(clock_.Now()));
-      node_->Tick();
-      Pulse();
-      if (!engine_started_) return;
-      UpdateGauges();
-      UpdateDirectory();
-    });
+    ticker_->Every(absl::Milliseconds(options_.heartbeat_ms), [this] { Tick(); });
     if (membership_->MayStartAtOnce()) started = StartEngine(options_.bootstrap);
     if (started.ok()) membership_->StartSeeking();
   });
@@ -153,15 +118,13 @@ absl::Status ServerCatalog::MakeNode() {
     disk_ = std::make_unique<FileDisk>(std::move(log->database), std::move(log->state),
                                        directory_->reserve_path(), *loop_);
     options.peak_size = directory_->peak_size();
-    const MutexLock lock(mutex_);
-    cluster_id_ = directory_->cluster_id();
   } else {
     disk_ = std::make_unique<MemoryDisk>(
         nullptr, NowMs, [this](std::function<void()> work) { loop_->Post(std::move(work)); });
   }
-  raft_id_ = directory_ != nullptr ? directory_->raft_id() : NewRaftId();
-  options.self = MakeSelf(options_, raft_id_);
-  options.engine = {.id = raft_id_,
+  const uint64_t raft_id = directory_ != nullptr ? directory_->raft_id() : NewRaftId();
+  options.self = MakeSelf(options_, raft_id);
+  options.engine = {.id = raft_id,
                     .election_timeout_ms = options_.election_timeout_ms,
                     .heartbeat_ms = options_.heartbeat_ms,
                     .snapshot_entries = options_.snapshot_entries,
@@ -179,7 +142,13 @@ absl::Status ServerCatalog::MakeNode() {
   node_->state_limit().SetOwn(state_limit_watch_.OwnBytesMax());
   published_ = &node_->state_machine().published();
   keys_ = std::make_unique<KeyAccess>(node_->state_machine().published_keys(), proposals_);
-  if (!options_.listen.empty() && !options_.alone) RETURN_IF_ERROR(MakeClient());
+  transport_ = std::make_unique<RaftTransport>(
+      options_, *loop_, *node_, counters_,
+      RaftTransport::Events{
+          .adopt_cluster = [this](const std::string& id) { return AdoptCluster(id); },
+          .introduce = [this](const auto& request) { return membership_->Answer(request); }});
+  if (!options_.listen.empty() && !options_.alone) RETURN_IF_ERROR(transport_->Connect());
+  if (directory_ != nullptr) transport_->SetClusterId(directory_->cluster_id());
   membership_ = MakeMembership();
   admin_ = std::make_unique<ServerAdmin>(*loop_, *node_, *membership_, clock_);
   if (!options_.listen.empty()) desk_ = MakeDesk();
@@ -197,29 +166,16 @@ std::unique_ptr<Membership> ServerCatalog::MakeMembership() {
           .node = *node_,
           .claims = claims_,
           .directory = directory_.get(),
-          .client = client_.get(),
+          .client = transport_->client(),
           .engine = {.is_started = [this] { return engine_started_; }, .start = start}},
       options_.join, options_.bootstrap);
-}
-
-absl::Status ServerCatalog::MakeClient() {
-  PeerClientOptions client;
-  client.self = node_->self();
-  client.tls = options_.tls;
-  client.queue_bytes = options_.queue_bytes;
-  client.on_lost = [this](uint64_t id) { loop_->Post([this, id] { node_->PeerLost(id); }); };
-  // Whatever comes to the loop, Settle follows it.
-  client.on_connected = [this](uint64_t) { loop_->Post([] {}); };
-  ASSIGN_OR_RETURN(client_, PeerClient::Make(std::move(client)));
-  if (directory_ != nullptr) client_->SetClusterId(directory_->cluster_id());
-  return absl::OkStatus();
 }
 
 std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
   return std::make_unique<AgentDesk>(AgentDesk::Server{
       .datacenter = options_.datacenter,
       .catalog = *this,
-      .freshness = freshness_,
+      .freshness = freshness(),
       .policy = options_.access == nullptr ? acl::Policy::kOff : options_.access->policy(),
       .make_image = [this](CatalogStream::ImageDone done) { admin_->TakeImage(std::move(done)); },
       .read_index =
@@ -234,23 +190,6 @@ std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
           }});
 }
 
-std::unique_ptr<grpc::Service> ServerCatalog::MakeIssuer() {
-  const auto may_have = [this](const std::string& token, const std::string& node) -> absl::Status {
-    if (options_.access == nullptr) return absl::OkStatus();
-    if (options_.access->enabled() && knowledge() == Knowledge::kNothing) {
-      return absl::FailedPreconditionError("the server has not loaded the ACL tokens yet");
-    }
-    const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
-    ASSIGN_OR_RETURN(const auto holder, options_.access->Resolve(*snapshot, token, clock_.Now()));
-    return holder->Check(acl::Resource::kNode, acl::Level::kWrite, node);
-  };
-  return MakeCertificateService(
-      {.own = options_.tls.source,
-       .authority = {.certificate = options_.tls.issuer, .key = options_.issuer_key},
-       .lifetime = options_.issued_lifetime,
-       .may_have = may_have});
-}
-
 Subscription ServerCatalog::ServeRemote(PartCache& remote) {
   return desk_ == nullptr ? Subscription() : desk_->ServeRemote(remote);
 }
@@ -260,18 +199,17 @@ Subscription ServerCatalog::ServeHttp(AgentDesk::HttpHandler handler) {
 }
 
 absl::Status ServerCatalog::StartEngine(bool bootstrap) {
-  uv_prepare_init(loop_->uv(), &prepare_);
-  uv_check_init(loop_->uv(), &check_);
-  prepare_.data = check_.data = this;
-  uv_prepare_start(
-      &prepare_, [](uv_prepare_t* handle) { static_cast<ServerCatalog*>(handle->data)->Settle(); });
-  uv_check_start(&check_,
-                 [](uv_check_t* handle) { static_cast<ServerCatalog*>(handle->data)->Settle(); });
+  // Before the loop waits, and after it has handled what woke it.
+  const auto settle = [](auto* handle) { static_cast<ServerCatalog*>(handle->data)->Settle(); };
+  uv_prepare_start(prepare_.Init(this, uv_prepare_init, loop_->uv()), settle);
+  uv_check_start(check_.Init(this, uv_check_init, loop_->uv()), settle);
   engine_started_ = true;
   // Who was part of a cluster begins no other, even when nothing is left of its log.
   const absl::Status begun =
       node_->Start(bootstrap && (directory_ == nullptr || directory_->cluster_id().empty()));
-  InspectStoredCatalog();
+  const int64_t changed = Published<registry::Snapshot>::ReadGuard(*published_)->changed_unix_s();
+  freshness_.OnStart(standing().has_catalog, PositionOf(node_->engine()),
+                     absl::FromUnixSeconds(changed));
   Settle();
   return directory_ == nullptr ? begun : MarkDiskFailure(ExplainDamage(*directory_, begun));
 }
@@ -283,45 +221,31 @@ void ServerCatalog::StopNode() {
   // So that the next start has the whole catalog before it has a leader.
   if (directory_ != nullptr && engine_started_) {
     const MonotonicTime deadline = MonotonicTime::Now() + kLastSnapshotMax;
+    const RaftEngine& engine = node_->engine();
+    const auto has_changed = [&engine] { return engine.snapshot_index() < engine.last_applied(); };
     bool pending = false;
     loop_->PostAndWait([&] {
-      pending = node_->snapshot_pending();
+      pending = has_changed();
       if (pending) node_->RequestSnapshot();
     });
     while (pending && MonotonicTime::Now() < deadline) {
       absl::SleepFor(absl::Milliseconds(5));
-      loop_->PostAndWait(
-          [&] { pending = node_->snapshot_pending() && node_->is_snapshot_under_way(); });
+      loop_->PostAndWait([&] { pending = has_changed() && engine.is_taking_snapshot(); });
     }
   }
   std::latch closed(1);
   loop_->PostAndWait([&] {
     if (node_ == nullptr) return closed.count_down();
     Drain();
-    if (caught_up_) confirmed_.StoreStop(PositionOf(node_->engine()));
+    freshness_.OnStop(PositionOf(node_->engine()));
     ticker_.reset();
     if (membership_ != nullptr) membership_->Stop();
-    if (engine_started_) {
-      uv_prepare_stop(&prepare_);
-      uv_check_stop(&check_);
-    }
+    prepare_.Close();
+    check_.Close();
     node_->Close([&] { closed.count_down(); });
   });
   closed.wait();
-  if (elsewhere_ != nullptr) elsewhere_->Stop();
-  loop_->PostAndWait([] {});  // What it has posted uses the client.
-  // It waits for gRPC's threads, which post to this one.
-  client_.reset();
-  loop_->PostAndWait([this] {
-    if (prepare_.data != nullptr) {
-      uv_close(reinterpret_cast<uv_handle_t*>(&prepare_), nullptr);
-      uv_close(reinterpret_cast<uv_handle_t*>(&check_), nullptr);
-    }
-  });
-}
-
-void ServerCatalog::Propose(catalog::v1::Command command, Author author, Done done) {
-  proposals_.Add(std::move(command), std::move(author), std::move(done));
+  if (transport_ != nullptr) transport_->Stop();
 }
 
 void ServerCatalog::Drain() {
@@ -366,91 +290,47 @@ void ServerCatalog::Settle() {
   const bool leads = node_->engine().is_leader();
   is_leader_.store(leads, std::memory_order_relaxed);
   has_leader_.store(node_->engine().leader() != 0, std::memory_order_relaxed);
-  lease_until_ms_.store(node_->lease_until_ms(), std::memory_order_release);
-  heard_leader_ms_.store(node_->heard_leader_ms(), std::memory_order_relaxed);
+  lease_end_.store(node_->reads().lease_end());
+  leader_heard_.store(node_->servers().leader_heard());
   const uint64_t leader = node_->engine().leader();
   if (leader != 0 && std::exchange(last_leader_, leader) != leader) ++counters_.leader_changes;
-  if (leader != 0) stored_age_ms_.store(0, std::memory_order_relaxed);
-  if (freshness_.load(std::memory_order_relaxed) != registry::Freshness::kFresh) CatchUp();
+  if (leader != 0) freshness_.OnLeaderKnown();
+  if (freshness().load(std::memory_order_relaxed) != registry::Freshness::kFresh) CatchUp();
   if (discards) on_caught_up_.Emit();
 }
 
 bool ServerCatalog::IsLed() const {
-  return node_->engine().leader() != 0 && node_->last_contact() <= kStaleAfter;
+  return node_->engine().leader() != 0 && node_->servers().last_contact() <= kStaleAfter;
 }
 
 void ServerCatalog::ApplyOwnChanges() {
-  if (IsLed() || freshness_.load() == registry::Freshness::kAbsent)
+  if (IsLed() || freshness().load() == registry::Freshness::kAbsent)
     return own_changes_.DropWaiting();
   StateMachine& state = node_->state_machine();
   // An election takes less, and the changes are then committed as usual.
-  if (state.has_unpublished() || (caught_up_ && node_->last_contact() < kOwnChangesAfter)) return;
+  if (state.has_unpublished() || (freshness_.knowledge() == Knowledge::kAll &&
+                                  node_->servers().last_contact() < kOwnChangesAfter))
+    return;
   own_changes_.ApplyWaiting(state);
   node_->Settle();
 }
 
-void ServerCatalog::InspectStoredCatalog() {
-  started_ms_ = NowMs();
-  has_stored_catalog_ = node_->state_machine().last_index() > 1;
-  // What is in the log beyond it is applied when a leader says so.
-  kept_whole_ =
-      has_stored_catalog_ && node_->engine().last_index() == node_->engine().last_applied();
-  if (directory_ == nullptr) return;
-  const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
-  confirmed_.Load(absl::FromUnixSeconds(snapshot->changed_unix_s()));
-  if (!has_stored_catalog_) return;
-  stored_age_ms_ =
-      std::max<int64_t>(0, absl::ToInt64Milliseconds(clock_.Monotonic() - confirmed_.time()));
-  // A leader that lost its majority stops with entries that were never committed.
-  if (confirmed_.StoppedAt(PositionOf(node_->engine()))) kept_whole_ = true;
-}
-
-registry::Freshness ServerCatalog::FreshnessWhileBehind() const {
-  using registry::Freshness;
-  if (!caught_up_ && !has_stored_catalog_) {
-    // A follower that replays the log from its beginning passes through states that are long gone.
-    const bool leads = is_leader() && node_->state_machine().last_index() > 1;
-    return leads ? Freshness::kCatchingUp : Freshness::kAbsent;
-  }
-  if (clock_.Monotonic() - confirmed_.time() > options_.max_stale) return Freshness::kExpired;
-  const bool is_starting = !caught_up_ && (!kept_whole_ || NowMs() - started_ms_ < kFindServerMs);
-  return IsLed() || is_starting ? Freshness::kCatchingUp : Freshness::kStale;
+ServerFreshness::Standing ServerCatalog::standing() const {
+  return {.is_leader = is_leader(),
+          .is_led = IsLed(),
+          .has_catalog = node_->state_machine().last_index() > 1};
 }
 
 void ServerCatalog::OnFresh() {
-  if (freshness_.Set(registry::Freshness::kFresh) == registry::Freshness::kFresh) return;
-  caught_up_ = true;
-  confirmed_.Set(clock_.Monotonic());
-  recorded_ms_ = pulsed_ms_ = 0;  // Both are due at the next tick.
+  if (!freshness_.OnConfirmed()) return;
+  next_pulse_ = {};
   if (desk_ != nullptr) desk_->SetStaleSince(0);
   on_caught_up_.Emit();
 }
 
-void ServerCatalog::WatchContact() {
-  if (freshness_.load() != registry::Freshness::kFresh) return;
-  const absl::Duration silence = node_->last_contact();
-  confirmed_.Set(clock_.Monotonic() - silence);
-  if (silence > kStaleAfter || NowMs() - recorded_ms_ >= kRecordContactMs) {
-    recorded_ms_ = NowMs();
-    confirmed_.Store();
-  }
-  if (silence <= kStaleAfter) return;
-  // Others may have gone on without this server.
-  freshness_.Set(FreshnessWhileBehind());
-  if (desk_ != nullptr) desk_->SetStaleSince(node_->heard_leader_ms());
-  PHAROS_LOG(kWarn, "agent.server", "The catalog is stale: no leader for %s",
-             absl::FormatDuration(kStaleAfter));
-}
-
 void ServerCatalog::CatchUp() {
   if (IsReadable(ReadMode::kDefault)) return OnFresh();
-  const registry::Freshness freshness = FreshnessWhileBehind();
-  if (freshness_.Set(freshness) != freshness && freshness == registry::Freshness::kExpired) {
-    PHAROS_LOG(kWarn, "agent.server",
-               "DNS has stopped answering from the catalog: no leader has confirmed it for more "
-               "than %s (dns_config.max_stale)",
-               absl::FormatDuration(options_.max_stale));
-  }
+  freshness_.OnBehind(standing());
   if (!has_leader() || std::exchange(catching_up_, true)) return;
   node_->Read(ReadMode::kDefault, [this](const absl::Status& status) {
     catching_up_ = false;
@@ -459,14 +339,10 @@ void ServerCatalog::CatchUp() {
 }
 
 Knowledge ServerCatalog::knowledge() const {
-  if (caught_up_ || IsReadable(ReadMode::kDefault)) return Knowledge::kAll;
-  return kept_whole_ ? Knowledge::kWhatItHas : Knowledge::kNothing;
+  return IsReadable(ReadMode::kDefault) ? Knowledge::kAll : freshness_.knowledge();
 }
 
 void ServerCatalog::Pulse() {
-  const uint64_t now = NowMs();
-  if (desk_ == nullptr || now - pulsed_ms_ < kPulseMs) return;
-  pulsed_ms_ = now;
   const ConsensusStatus status = MakeStatus();
   peer::v1::Pulse pulse;
   pulse.set_index(node_->state_machine().last_index());
@@ -496,68 +372,36 @@ void ServerCatalog::OnEarlierEntries(const EarlierEntries& earlier) {
   if (desk_ != nullptr) desk_->OnEarlierEntries(earlier);
 }
 
-void ServerCatalog::ReportHealth(const AutopilotState& state) {
-  counters_.healthy = state.healthy;
-  counters_.failure_tolerance = static_cast<uint64_t>(state.failure_tolerance);
-  ReportTrouble("agent.server", "The servers need attention",
-                state.faults.empty() ? absl::OkStatus()
-                                     : absl::UnavailableError(absl::StrJoin(state.faults, "; ")));
-}
-
-// Only the leader hears from all servers.
-void ServerCatalog::AskLeaderForHealth() {
-  if (is_leader() || NowMs() - health_asked_ms_ < kPulseMs) return;
-  health_asked_ms_ = NowMs();
-  node_->AskAutopilot([this](AutopilotState state) {
-    JudgePool(membership_->pool_view(), state);
-    ReportHealth(state);
-  });
-}
-
-void ServerCatalog::UpdateGauges() {
-  AskLeaderForHealth();
+void ServerCatalog::Tick() {
+  node_->RunKeyTimers(absl::ToUnixMillis(clock_.Now()));
+  node_->Tick();
+  const bool is_pulse_due = MonotonicTime::Now() >= next_pulse_;
+  if (is_pulse_due) next_pulse_ = MonotonicTime::Now() + kPulseInterval;
+  if (is_pulse_due && desk_ != nullptr) Pulse();
+  if (!engine_started_) return;
   membership_->WatchPool();
   if (const std::string& why = membership_->why_superseded(); !why.empty()) {
-    const MutexLock lock(mutex_);
-    unfit_ = {.cause = UnfitServer::Cause::kSuperseded, .why = why};
+    SetUnfit(UnfitServer::Cause::kSuperseded, why);
   }
-  WatchContact();
-  const RaftEngine& engine = node_->engine();
-  counters_.term = engine.term();
-  counters_.commit_index = engine.commit_index();
-  counters_.applied_index = engine.last_applied();
-  counters_.last_index = engine.last_index();
-  counters_.snapshot_index = engine.snapshot_index();
-  uint64_t voters = 0;
-  AutopilotState autopilot = node_->autopilot_state();
-  JudgePool(membership_->pool_view(), autopilot);
-  sees_pool_ = !IsOutsider(autopilot, membership_->pool_view());
-  for (const AutopilotServer& server : autopilot.servers) {
-    if (server.role == RaftRole::kVoter) ++voters;
+  if (freshness_.OnSilence(node_->servers().last_contact(), standing()) && desk_ != nullptr) {
+    desk_->SetStaleSince(node_->servers().leader_heard().millis());
   }
-  counters_.voters = voters;
-  if (autopilot.known) ReportHealth(autopilot);
-  counters_.verified_index = node_->divergence().verified_at();
-  counters_.messages_invalid = engine.counters().messages_invalid;
-  counters_.forwarded = node_->counters().forwarded;
-  counters_.unknown_outcomes = node_->counters().unknown_outcomes;
-  counters_.expired_sessions = node_->counters().expired_sessions;
-  counters_.confirm_rounds = node_->counters().confirm_rounds;
-  counters_.snapshots_taken = engine.counters().snapshots_taken;
-  counters_.snapshots_installed = engine.counters().snapshots_installed;
-  counters_.snapshots_sent = engine.counters().snapshots_sent;
-  counters_.snapshots_failed = engine.counters().snapshots_failed;
+  AutopilotState own = node_->servers().State();
+  JudgePool(membership_->pool_view(), own);
+  sees_pool_ = !IsOutsider(own, membership_->pool_view());
+  if (own.known) {
+    ReportClusterHealth(own, counters_);
+  } else if (is_pulse_due) {
+    // Only the leader hears from all servers.
+    node_->AskAutopilot([this](AutopilotState state) {
+      JudgePool(membership_->pool_view(), state);
+      ReportClusterHealth(state, counters_);
+    });
+  }
   state_limit_watch_.Tick(*node_);
-  const StateLimit& limit = node_->state_limit();
-  counters_.state_bytes = limit.bytes();
-  counters_.state_bytes_max = limit.bytes_max();
-  counters_.state_refused = limit.refused();
-  counters_.log_bytes = engine.log().Bytes(0, UINT64_MAX);
-  counters_.disk_full = engine.counters().disk_full;
-  if (client_ != nullptr) counters_.messages_dropped = client_->counters().dropped;
-}
-
-void ServerCatalog::UpdateDirectory() {
+  UpdateCounters(*node_, counters_);
+  if (const PeerClient* client = transport_->client())
+    counters_.messages_dropped = client->counters().dropped;
   if (directory_ == nullptr || node_->state_machine().cluster_id().empty()) return;
   const absl::Status kept = directory_->SetPeakSize(node_->peak_size());
   if (!kept.ok()) PHAROS_LOG(kWarn, "agent.raft", "%s", std::string(kept.message()));
@@ -565,9 +409,10 @@ void ServerCatalog::UpdateDirectory() {
 
 bool ServerCatalog::IsReadable(ReadMode mode) const {
   if (mode == ReadMode::kStale) return true;
-  const uint64_t lease = lease_until_ms_.load(std::memory_order_acquire);
+  const MonotonicTime end = lease_end_.load();
   // Alone there is nobody to ask, whatever the mode.
-  return lease == UINT64_MAX || (mode == ReadMode::kDefault && NowMs() < lease);
+  return end == MonotonicTime::InfiniteFuture() ||
+         (mode == ReadMode::kDefault && MonotonicTime::Now() < end);
 }
 
 void ServerCatalog::WhenReadable(ReadMode mode, StatusDone done) {
@@ -584,36 +429,8 @@ void ServerCatalog::WhenReadable(ReadMode mode, StatusDone done) {
 
 absl::Duration ServerCatalog::last_contact() const {
   if (is_leader()) return absl::ZeroDuration();
-  const uint64_t heard = heard_leader_ms_.load(std::memory_order_relaxed);
-  return absl::Milliseconds(static_cast<int64_t>(NowMs() - std::min(NowMs(), heard)) +
-                            stored_age_ms_.load(std::memory_order_relaxed));
-}
-
-ConsensusStatus ServerCatalog::MakeStatus() const {
-  ConsensusStatus status;
-  const RaftEngine& engine = node_->engine();
-  status.is_leader = engine.is_leader();
-  status.is_voter = node_->is_voter();
-  if (engine.leader() != 0) {
-    status.leader = node_->FindServer(engine.leader()).value_or(peer::v1::Server());
-    status.leader.set_raft_id(engine.leader());
-  }
-  status.term = engine.term();
-  status.commit_index = engine.commit_index();
-  status.applied_index = engine.last_applied();
-  status.last_index = engine.last_index();
-  status.snapshot_index = engine.snapshot_index();
-  status.state = engine.state();
-  status.last_contact = node_->last_contact();
-  status.autopilot = node_->autopilot_state();
-  JudgePool(membership_->pool_view(), status.autopilot);
-  status.cluster_id = node_->state_machine().cluster_id();
-  status.why_no_election = membership_->WhyNoElection();
-  status.other_clusters = membership_->DescribeOtherClusters();
-  status.autopilot_options = node_->autopilot();
-  status.autopilot_create_index = node_->state_machine().autopilot().create_index();
-  status.autopilot_modify_index = node_->state_machine().autopilot().modify_index();
-  return status;
+  const MonotonicTime heard = leader_heard_.load();
+  return MonotonicTime::Now() - heard + freshness_.stored_age();
 }
 
 void ServerCatalog::WithStatus(View view, std::function<void(ConsensusStatus)> done) {
@@ -634,79 +451,6 @@ ConsensusStatus ServerCatalog::status() {
   return status;
 }
 
-bool ServerCatalog::SendTo(uint64_t to, peer::v1::Message message) {
-  const std::optional<peer::v1::Server> server = node_->FindServer(to);
-  if (client_ == nullptr || !server || server->address().empty()) return false;
-  return client_->Send(to, server->address(), std::move(message));
-}
-
-bool ServerCatalog::Reaches(uint64_t to) {
-  const std::optional<peer::v1::Server> server = node_->FindServer(to);
-  if (client_ == nullptr || !server || server->address().empty()) return false;
-  return client_->Reaches(to, server->address());
-}
-
-void ServerCatalog::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
-                                   std::shared_ptr<const Blob> image) {
-  const auto verified = std::make_shared<absl::Status>();
-  const auto send = [this, to, info = std::move(info), image, verified] {
-    const std::optional<peer::v1::Server> server = node_->FindServer(to);
-    if (!verified->ok()) {
-      PHAROS_LOG(
-          kError, "agent.raft",
-          "The snapshot on this server's disk is damaged; writing a new one. Check the disk: %s",
-          std::string(verified->message()));
-      node_->ReplaceSnapshot();
-    }
-    if (!verified->ok() || client_ == nullptr || !server || server->address().empty()) {
-      return node_->SnapshotSent(to);
-    }
-    PHAROS_LOG(kInfo, "agent.server", "Sending a snapshot: server=%s octets=%d", server->name(),
-               image->size());
-    client_->SendSnapshot(to, server->address(), info, image,
-                          [this, to] { loop_->Post([this, to] { node_->SnapshotSent(to); }); });
-  };
-  // Receivers of earlier versions store it unchecked.
-  RunElsewhere([image, verified] { *verified = VerifyImageFile(*image); }, send);
-}
-
-absl::Status ServerCatalog::OnPeer(const peer::v1::Server& from, uint64_t to,
-                                   const std::string& cluster_id) {
-  if (options_.alone) {
-    return absl::FailedPreconditionError("this server is a standalone cluster");
-  }
-  if (to != raft_id_) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("this server has Raft ID %d, but the request is for %d", raft_id_, to));
-  }
-  if (from.datacenter() != options_.datacenter) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("this server is in datacenter \"%s\", but the peer is in \"%s\"",
-                        options_.datacenter, from.datacenter()));
-  }
-  std::string ours;
-  {
-    const MutexLock lock(mutex_);
-    ours = cluster_id_;
-  }
-  absl::Status known;
-  if (cluster_id.empty()) {
-    known = absl::FailedPreconditionError("the calling server does not belong to a cluster");
-  } else if (ours.empty()) {
-    // Holds up a thread of gRPC's, but only once, and before this server takes part in Raft.
-    loop_->PostAndWait([&] { known = AdoptCluster(cluster_id); });
-  } else if (cluster_id != ours) {
-    known = absl::FailedPreconditionError(DescribeMismatch(ours, cluster_id));
-  }
-  if (!known.ok()) {
-    PHAROS_LOG(kWarn, "agent.server", "Refused a server: server=%s address=%s: %s", from.name(),
-               from.address(), std::string(known.message()));
-    return known;
-  }
-  loop_->Post([this, from] { node_->Learn(from, true); });
-  return absl::OkStatus();
-}
-
 absl::Status ServerCatalog::AdoptCluster(const std::string& cluster_id) {
   if (directory_ == nullptr)
     return absl::FailedPreconditionError("this server is a standalone cluster");
@@ -714,71 +458,6 @@ absl::Status ServerCatalog::AdoptCluster(const std::string& cluster_id) {
   OnClusterId(cluster_id);
   if (engine_started_) return absl::OkStatus();
   return StartEngine(false);
-}
-
-void ServerCatalog::OnMessages(uint64_t from, peer::v1::Envelope envelope) {
-  const size_t octets = envelope.ByteSizeLong();
-  const MutexLock lock(mutex_);
-  // As a network would: what was lost is sent again.
-  if (inbox_octets_ + octets > options_.queue_bytes && !inbox_.empty()) {
-    ++counters_.inbox_dropped;
-    return;
-  }
-  inbox_octets_ += octets;
-  const bool wake = inbox_.empty();
-  inbox_.push_back({from, std::move(envelope)});
-  if (wake) loop_->Post([this] { ReadInbox(); });
-}
-
-void ServerCatalog::ReadInbox() {
-  std::vector<Received> inbox;
-  {
-    const MutexLock lock(mutex_);
-    inbox.swap(inbox_);
-    inbox_octets_ = 0;
-  }
-  for (Received& received : inbox) {
-    for (peer::v1::Message& message : *received.envelope.mutable_messages()) {
-      node_->Receive(received.from, std::move(message));
-    }
-  }
-}
-
-void ServerCatalog::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info,
-                               std::shared_ptr<Blob> image,
-                               std::function<void(absl::Status)> done) {
-  // Leaders of earlier versions send it unchecked.
-  if (const absl::Status sound = VerifyImageFile(*image); !sound.ok()) {
-    PHAROS_LOG(kError, "agent.raft", "Refused a damaged snapshot. Check the leader's disk: %s",
-               std::string(sound.message()));
-    return done(sound);
-  }
-  const bool posted =
-      loop_->Post([this, from, info = std::move(info), image = std::move(image), done] {
-        PHAROS_LOG(kInfo, "agent.server", "Received a snapshot: index=%d octets=%d",
-                   info.last_index(), image->size());
-        done(node_->ReceiveSnapshot(from, info, image)
-                 ? absl::OkStatus()
-                 : absl::UnavailableError("the server is busy taking its own snapshot"));
-      });
-  if (!posted) done(absl::UnavailableError("the agent is stopping"));
-}
-
-void ServerCatalog::OnIntroduce(peer::v1::IntroduceRequest request,
-                                std::function<void(peer::v1::IntroduceResponse)> done) {
-  if (options_.alone) return done({});
-  const bool posted = loop_->Post(
-      [this, request = std::move(request), done] { done(membership_->Answer(request)); });
-  if (!posted) done({});
-}
-
-void ServerCatalog::RunElsewhere(std::function<void()> work, std::function<void()> done) {
-  if (elsewhere_ == nullptr) elsewhere_ = std::make_unique<Loop>("raft-snapshot");
-  elsewhere_->Post([this, work = std::move(work), done = std::move(done)] {
-    work();
-    malloc_trim(0);
-    loop_->Post(done);
-  });
 }
 
 void ServerCatalog::OnPublished(const registry::Changes& changes) {
@@ -794,18 +473,12 @@ void ServerCatalog::OnPublished(const registry::Changes& changes) {
 void ServerCatalog::OnClusterId(const std::string& cluster_id) {
   if (desk_ != nullptr) desk_->SetClusterId(cluster_id);
   if (directory_ == nullptr) return;
-  {
-    const MutexLock lock(mutex_);
-    cluster_id_ = cluster_id;
-  }
-  if (client_ != nullptr) client_->SetClusterId(cluster_id);
+  transport_->SetClusterId(cluster_id);
   if (const absl::Status kept = directory_->SetClusterId(cluster_id); !kept.ok()) {
     if (absl::IsFailedPrecondition(kept)) OnFatal(std::string(kept.message()));
     OnDiskFailure(kept);
   }
 }
-
-std::string ServerCatalog::NewClusterId() { return NewUuid(); }
 
 void ServerCatalog::OnDiverged(uint64_t index) {
   const std::string why =
@@ -814,13 +487,12 @@ void ServerCatalog::OnDiverged(uint64_t index) {
   if (const absl::Status kept = directory_->DiscardLogAtNextOpen(); !kept.ok()) {
     return OnDiskFailure(absl::UnavailableError(absl::StrCat(why, ", and ", kept.message())));
   }
-  const MutexLock lock(mutex_);
-  unfit_ = {.cause = UnfitServer::Cause::kDiverged, .why = why};
+  SetUnfit(UnfitServer::Cause::kDiverged, why);
 }
 
-void ServerCatalog::OnDiskFailure(const absl::Status& status) {
+void ServerCatalog::SetUnfit(UnfitServer::Cause cause, std::string why) {
   const MutexLock lock(mutex_);
-  unfit_ = {.cause = UnfitServer::Cause::kDiskFails, .why = std::string(status.message())};
+  unfit_ = {.cause = cause, .why = std::move(why)};
 }
 
 std::optional<UnfitServer> ServerCatalog::unfit() const {

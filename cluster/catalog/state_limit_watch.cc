@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_format.h"
-#include "base/monotonic.h"
+#include "base/times.h"
 #include "base/trouble.h"
 #include "base/usable_memory.h"
 #include "cluster/raft/raft_node.h"

@@ -29,9 +29,9 @@ bool IsNew(const acl::v1::Grants& grants) {
 
 bool IsNew(const acl::v1::Change& change) {
   const acl::v1::Token& token = change.set_token().token();
-  return change.change_case() >= acl::v1::Change::kSetAuthMethod || change.set_token().login() ||
-         !token.auth_method().empty() || token.expires_utc_offset_s() != 0 ||
-         IsNew(token.grants()) || IsNew(change.set_role().role().grants()) ||
+  return IsAboutAuthMethods(change) || change.set_token().login() || !token.auth_method().empty() ||
+         token.expires_utc_offset_s() != 0 || IsNew(token.grants()) ||
+         IsNew(change.set_role().role().grants()) ||
          absl::StrContains(change.set_policy().policy().name(), '/');
 }
 
@@ -48,6 +48,12 @@ void DropDetails(catalog::v1::PreparedQuery& query) {
 void DropDetails(acl::v1::Token& token) {
   token.clear_auth_method();
   token.clear_expires_utc_offset_s();
+}
+
+void DropDetails(log::v1::Autopilot& autopilot) {
+  autopilot.clear_redundancy_zone_tag();
+  autopilot.clear_disable_upgrade_migration();
+  autopilot.clear_upgrade_version_tag();
 }
 
 void Rewrite(catalog::v1::Service& service) {
@@ -103,7 +109,23 @@ Command CreateReadOnlyPolicy(int64_t time_unix_ms) {
   return command;
 }
 
+template <typename Commands>
+void RemoveAccessControl(Commands& commands) {
+  for (int i = commands.size() - 1; i >= 0; --i) {
+    if (commands[i].has_acl()) {
+      commands.DeleteSubrange(i, 1);
+    } else if (commands[i].has_batch()) {
+      RemoveAccessControl(*commands[i].mutable_batch()->mutable_commands());
+    }
+  }
+}
+
 }  // namespace
+
+bool IsAboutAuthMethods(const acl::v1::Change& change) {
+  return change.has_set_auth_method() || change.has_delete_auth_method() ||
+         change.has_set_binding_rule() || change.has_delete_binding_rule();
+}
 
 uint32_t LogVersionOf(const Command& command) {
   const auto new_if = [](bool is_new) { return is_new ? kLoginsLogVersion : 1; };
@@ -117,7 +139,7 @@ uint32_t LogVersionOf(const Command& command) {
       return new_if(command.set_ingress_gateway().tls_enabled() ||
                     command.set_ingress_gateway().meta_size() > 0);
     case Command::kAcl:
-      return IsNew(command.acl()) ? kLoginsLogVersion : 2;
+      return IsNew(command.acl()) ? kLoginsLogVersion : kAclLogVersion;
     default:
       break;
   }
@@ -174,19 +196,16 @@ void DropNewDetails(Command& command) {
   }
 }
 
-void DropNewDetails(log::v1::Autopilot& autopilot) {
-  autopilot.clear_redundancy_zone_tag();
-  autopilot.clear_disable_upgrade_migration();
-  autopilot.clear_upgrade_version_tag();
-}
-
 void RewriteForOlder(Command& command) { Rewrite(command); }
 
-void RewriteForOlder(log::v1::Entry& entry) {
-  if (entry.has_set_autopilot()) {
-    DropNewDetails(*entry.mutable_set_autopilot()->mutable_autopilot());
-  }
+void DropNewDetails(log::v1::Entry& entry) {
+  if (entry.has_set_autopilot()) DropDetails(*entry.mutable_set_autopilot()->mutable_autopilot());
+}
+
+void RewriteForOlder(log::v1::Entry& entry, uint32_t log_version) {
+  DropNewDetails(entry);
   auto& commands = *entry.mutable_commands();
+  if (log_version < kAclLogVersion) RemoveAccessControl(commands);
   bool links = false;
   for (Command& command : commands) links |= Rewrite(command);
   if (!links) return;
@@ -212,6 +231,29 @@ void RewriteForOlder(catalog::v1::ImageChunk& chunk) {
       policy.set_name(OlderPolicyName(policy.name()));
     }
   }
+}
+
+absl::StatusOr<std::string> RewriteImageBlock(std::string_view block, bool is_first,
+                                              uint32_t log_version) {
+  const auto size = static_cast<int>(block.size());
+  if (is_first) {
+    log::v1::ImageInfo info;
+    if (!info.ParseFromArray(block.data(), size)) {
+      return absl::DataLossError("corrupt catalog header");
+    }
+    info.clear_log_version();
+    DropDetails(*info.mutable_autopilot());
+    return info.SerializeAsString();
+  }
+  catalog::v1::ImageChunk chunk;
+  if (!chunk.ParseFromArray(block.data(), size))
+    return absl::DataLossError("corrupt catalog chunk");
+  RewriteForOlder(chunk);
+  auto& records = *chunk.mutable_records();
+  for (int i = records.size() - 1; i >= 0 && log_version < kAclLogVersion; --i) {
+    if (records[i].has_acl()) records.DeleteSubrange(i, 1);
+  }
+  return chunk.SerializeAsString();
 }
 
 }  // namespace pharos::cluster

@@ -41,15 +41,16 @@ TEST(LogVersionTest, OlderServersGetNoDetailsAndRefuseFeatures) {
     SCOPED_TRACE(text);
     const log::v1::Entry entry = EntryWithCommand(text);
     EXPECT_EQ(LogVersionOf(entry), version);
-    EXPECT_EQ(IsNewEntry(AsOctets(EncodeEntry(entry))), version == 4);
+    EXPECT_EQ(MayContainNewEntry(EncodeEntry(entry)), version == 4);
     catalog::v1::Command command = entry.commands(0);
     DropNewDetails(command);
     EXPECT_EQ(LogVersionOf(command), without_details);
 
     const std::string for_clients = WithoutSecrets(entry).value_or(EncodeEntry(entry));
     EXPECT_THAT(for_clients, testing::Not(testing::HasSubstr("secret")));
-    const std::string older = EncodeForOlder(*DecodeEntry(AsOctets(for_clients)));
-    EXPECT_FALSE(IsNewEntry(AsOctets(older)));
+    std::string older = for_clients;
+    ASSERT_TRUE(RewriteEntryForOlder(older, kKeysLogVersion).ok());
+    EXPECT_FALSE(MayContainNewEntry(older));
     EXPECT_THAT(older, testing::Not(testing::AnyOf(testing::HasSubstr("a/b"),
                                                    testing::HasSubstr("builtin/"),
                                                    testing::HasSubstr("aaaaaaaaaa"))));

@@ -81,9 +81,7 @@ class CatalogFollower {
   // Makes what was taken visible; what that changed is good until the next call.
   const registry::Changes& Publish() { return state_.Publish(); }
   // What is published, as StateMachine::TakeImage.
-  std::function<std::vector<std::string>()> TakeImage(int64_t time_unix_ms) {
-    return state_.TakeImage(0, time_unix_ms);
-  }
+  ByteSource TakeImage(int64_t time_unix_ms) { return state_.TakeImage(0, time_unix_ms); }
 
  private:
   absl::Status TakeParts(const peer::v1::FollowResponse& response);

@@ -21,8 +21,8 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
-#include "base/monotonic.h"
 #include "base/mutex.h"
+#include "base/times.h"
 #include "cluster/follow/change_ring.h"
 #include "cluster/follow/image_messages.h"
 #include "cluster/raft/earlier_entries.h"

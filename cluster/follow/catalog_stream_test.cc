@@ -114,8 +114,7 @@ class Client {
     }
   }
   std::vector<std::string> Image() {
-    std::string image;
-    for (const std::string& part : follower.TakeImage(0)()) image += part;
+    std::string image = ReadAll(follower.TakeImage(0)).value();
     return ContentsOf(image);
   }
 
@@ -125,8 +124,7 @@ class Client {
 };
 
 std::vector<std::string> ImageOf(Server& server) {
-  std::string image;
-  for (const std::string& part : server.state.TakeImage(0, 0)()) image += part;
+  std::string image = ReadAll(server.state.TakeImage(0, 0)).value();
   return ContentsOf(image);
 }
 
@@ -135,7 +133,7 @@ absl::Status TakeImageOf(Server& server, CatalogFollower& follower) {
   peer::v1::FollowResponse response;
   peer::v1::ImagePart& part = *response.add_image();
   part.set_last(true);
-  for (const std::string& data : server.state.TakeImage(0, 0)()) part.mutable_data()->append(data);
+  part.set_data(ReadAll(server.state.TakeImage(0, 0)).value());
   return follower.Take(response);
 }
 

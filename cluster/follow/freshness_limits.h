@@ -2,17 +2,17 @@
 // all.
 #pragma once
 
-#include <cstdint>
+#include "absl/time/time.h"
 
 namespace pharos::cluster {
 
 // After this long without a leader, the catalog is stale.
-inline constexpr uint64_t kStaleAfterMs = 5'000;
+inline constexpr absl::Duration kStaleAfter = absl::Seconds(5);
 // Finding a server takes less. For this long after the start, missed changes may be about to
 // arrive.
-inline constexpr uint64_t kFindServerMs = 3'000;
+inline constexpr absl::Duration kFindServer = absl::Seconds(3);
 // After this long without anyone to commit them, changes of an agent's own node take effect
 // locally.
-inline constexpr uint64_t kOwnChangesAfterMs = 1'000;
+inline constexpr absl::Duration kOwnChangesAfter = absl::Seconds(1);
 
 }  // namespace pharos::cluster

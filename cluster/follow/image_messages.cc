@@ -24,15 +24,6 @@ SharedOctets ImageMessage(std::string data, size_t number, size_t count, uint32_
 
 }  // namespace
 
-std::vector<SharedOctets> ImageMessages(std::vector<std::string> parts) {
-  std::vector<SharedOctets> messages;
-  messages.reserve(parts.size());
-  for (size_t i = 0; i < parts.size(); ++i) {
-    messages.push_back(ImageMessage(std::move(parts[i]), i, parts.size(), 0));
-  }
-  return messages;
-}
-
 StreamedImage::StreamedImage(std::shared_ptr<const Blob> bytes, uint32_t log_version)
     : bytes_(std::move(bytes)),
       log_version_(log_version),

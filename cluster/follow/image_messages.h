@@ -12,11 +12,8 @@
 
 namespace pharos::cluster {
 
-// A serialized FollowResponse for each part, in order.
-std::vector<SharedOctets> ImageMessages(std::vector<std::string> parts);
-
-// The same messages, read from a blob when they are needed. All followers share one copy of a
-// message. One thread at a time.
+// A serialized FollowResponse for each part of a blob, read when it is needed. All followers share
+// one copy of a message. One thread at a time.
 class StreamedImage {
  public:
   StreamedImage(std::shared_ptr<const Blob> bytes, uint32_t log_version);

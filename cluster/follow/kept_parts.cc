@@ -1,25 +1,21 @@
 #include "cluster/follow/kept_parts.h"
 
-#include <utility>
-
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 
 namespace pharos::cluster {
 
 std::string EncodeKeptParts(const std::vector<ToldPart>& parts) {
-  ImageFileWriter writer;
+  std::vector<std::string> blocks;
   for (const ToldPart& part : parts) {
     peer::v1::KeptPart kept;
     kept.set_datacenter(part.datacenter);
     kept.set_topic(part.topic);
     kept.set_fresh_unix_ms(part.fresh_unix_ms);
     kept.set_response(*part.response);
-    writer.Add(kept.SerializeAsString());
+    blocks.push_back(kept.SerializeAsString());
   }
-  std::string file;
-  for (const std::string& octets : writer.Finish()) file += octets;
-  return file;
+  return MakeImageFile(blocks);
 }
 
 absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(Octets file) {

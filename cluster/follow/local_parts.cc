@@ -5,11 +5,10 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "base/monotonic.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "proto/peer.pb.h"
 #include "registry/image.h"
-#include "registry/records.h"
 #include "registry/remote_catalogs.h"
 
 namespace pharos::cluster {

@@ -6,38 +6,18 @@
 #include "base/log.h"
 #include "base/octets.h"
 #include "base/status_macros.h"
+#include "cluster/compat/entry_format.h"
+#include "cluster/compat/log_version.h"
 #include "cluster/follow/image_messages.h"
 #include "cluster/raft/image_file.h"
-#include "cluster/raft/state_machine.h"
 #include "proto/image.pb.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {
 namespace {
 
-// How an entry of log version 4 begins. A message without these bytes has none.
-constexpr std::string_view kNewEntry("PH\0\3", 4);
 // How a serialized FollowResponse with a part of an image begins (field 1, by its length).
 constexpr char kImagePart = '\x0a';
-
-template <typename Commands>
-void RemoveAccessControl(Commands& commands) {
-  for (int i = commands.size() - 1; i >= 0; --i) {
-    if (commands[i].has_acl()) {
-      commands.DeleteSubrange(i, 1);
-    } else if (commands[i].has_batch()) {
-      RemoveAccessControl(*commands[i].mutable_batch()->mutable_commands());
-    }
-  }
-}
-
-absl::Status RewriteChange(peer::v1::Change& change, bool reads_acls) {
-  if (reads_acls && !IsNewEntry(AsOctets(change.entry()))) return absl::OkStatus();
-  ASSIGN_OR_RETURN(log::v1::Entry entry, DecodeEntry(AsOctets(change.entry())));
-  if (!reads_acls) RemoveAccessControl(*entry.mutable_commands());
-  change.set_entry(EncodeForOlder(std::move(entry)));
-  return absl::OkStatus();
-}
 
 class OlderWatcher : public PartWatcher {
  public:
@@ -63,7 +43,7 @@ std::unique_ptr<PartWatcher> WatchForOlder(std::unique_ptr<PartWatcher> watcher)
 
 OlderFollower::OlderFollower(std::unique_ptr<CatalogStream::Follower> follower,
                              uint32_t log_version)
-    : follower_(std::move(follower)), reads_acls_(log_version >= 2) {}
+    : follower_(std::move(follower)), log_version_(log_version) {}
 
 std::vector<SharedOctets> OlderFollower::Next() {
   while (queue_.empty()) {
@@ -82,7 +62,7 @@ std::vector<SharedOctets> OlderFollower::Next() {
 
 void OlderFollower::Take(const SharedOctets& message) {
   const bool is_image = message->starts_with(kImagePart);
-  if (!is_image && reads_acls_ && message->find(kNewEntry) == std::string::npos) {
+  if (!is_image && log_version_ >= kAclLogVersion && !MayContainNewEntry(*message)) {
     return queue_.push_back(message);
   }
   peer::v1::FollowResponse response;
@@ -91,14 +71,14 @@ void OlderFollower::Take(const SharedOctets& message) {
   for (const peer::v1::ImagePart& part : response.image()) {
     if (part.first()) {
       image_.clear();
-      rewrites_image_ = !reads_acls_ || part.log_version() >= kLoginsLogVersion;
+      rewrites_image_ = log_version_ < kAclLogVersion || part.log_version() >= kLoginsLogVersion;
     }
     if (!rewrites_image_) return queue_.push_back(message);
     image_ += part.data();
     if (part.last()) status.Update(QueueImage());
   }
   for (peer::v1::Change& change : *response.mutable_changes()) {
-    status.Update(RewriteChange(change, reads_acls_));
+    status.Update(RewriteEntryForOlder(*change.mutable_entry(), log_version_));
   }
   if (!is_image) {
     queue_.push_back(std::make_shared<const std::string>(response.SerializeAsString()));
@@ -111,33 +91,14 @@ void OlderFollower::Take(const SharedOctets& message) {
 }
 
 absl::Status OlderFollower::QueueImage() {
-  ImageFileWriter writer;
-  bool is_first = true;  // It says of which entry the image is; the others are of the catalog.
-  RETURN_IF_ERROR(ReadImageFile(AsOctets(image_), [&](std::string_view block) {
-    if (std::exchange(is_first, false)) {
-      log::v1::ImageInfo info;
-      if (!info.ParseFromArray(block.data(), static_cast<int>(block.size()))) {
-        return absl::DataLossError("corrupt catalog header");
-      }
-      info.clear_log_version();
-      DropNewDetails(*info.mutable_autopilot());
-      writer.Add(info.SerializeAsString());
-      return absl::OkStatus();
-    }
-    catalog::v1::ImageChunk chunk;
-    if (!chunk.ParseFromArray(block.data(), static_cast<int>(block.size()))) {
-      return absl::DataLossError("corrupt catalog chunk");
-    }
-    RewriteForOlder(chunk);
-    auto& records = *chunk.mutable_records();
-    for (int i = records.size() - 1; i >= 0 && !reads_acls_; --i) {
-      if (records[i].has_acl()) records.DeleteSubrange(i, 1);
-    }
-    writer.Add(chunk.SerializeAsString());
+  std::vector<std::string> blocks;
+  RETURN_IF_ERROR(ReadImageFile(AsOctets(std::exchange(image_, {})), [&](std::string_view block) {
+    ASSIGN_OR_RETURN(std::string rewritten, RewriteImageBlock(block, blocks.empty(), log_version_));
+    blocks.push_back(std::move(rewritten));
     return absl::OkStatus();
   }));
-  image_ = {};
-  for (SharedOctets& message : ImageMessages(writer.Finish())) queue_.push_back(std::move(message));
+  StreamedImage image(std::make_shared<Blob>(MakeImageFile(std::exchange(blocks, {}))), 0);
+  for (size_t i = 0; i < image.size(); ++i) queue_.push_back(*image.Message(i));
   return absl::OkStatus();
 }
 

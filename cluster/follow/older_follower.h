@@ -29,7 +29,7 @@ class OlderFollower {
   absl::Status QueueImage();
 
   std::unique_ptr<CatalogStream::Follower> follower_;
-  const bool reads_acls_;
+  const uint32_t log_version_;
   bool rewrites_image_ = false;
   std::string image_;
   std::deque<SharedOctets> queue_;  // At most an image, and what came with its end.

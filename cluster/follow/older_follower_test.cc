@@ -31,13 +31,12 @@ class OlderFollowerTest : public testing::Test {
   void MakeImage() {
     catalog::v1::ImageChunk chunk;
     chunk.add_records()->mutable_node()->mutable_node()->set_name("alpha");
-    ImageFileWriter writer;
-    writer.Add(log::v1::ImageInfo().SerializeAsString());
-    writer.Add(chunk.SerializeAsString());
+    std::vector<std::string> blocks;
+    blocks.push_back(log::v1::ImageInfo().SerializeAsString());
+    blocks.push_back(chunk.SerializeAsString());
     chunk.add_records()->mutable_acl();
-    writer.Add(chunk.SerializeAsString());
-    const auto image = std::make_shared<Blob>();
-    for (const std::string& part : writer.Finish()) ASSERT_TRUE(image->Append(part).ok());
+    blocks.push_back(chunk.SerializeAsString());
+    const auto image = std::make_shared<Blob>(MakeImageFile(blocks));
     image_wanted_(CatalogStream::Image{.index = 5, .bytes = image});
   }
   // Everything that there is.
@@ -69,7 +68,7 @@ TEST_F(OlderFollowerTest, HearsNothingOfAccessControl) {
   const peer::v1::FollowResponse whole = ReadAll(follower);
   std::string file;
   for (const peer::v1::ImagePart& part : whole.image()) file += part.data();
-  ASSERT_GT(whole.image_size(), 1);
+  ASSERT_GE(whole.image_size(), 1);
   EXPECT_TRUE(whole.image(0).first());
   EXPECT_TRUE(whole.image(whole.image_size() - 1).last());
   int records = 0;

@@ -2,15 +2,13 @@
 
 #include <algorithm>
 #include <utility>
-#include "cluster/compat/log_version.h"
 
-#include "absl/strings/match.h"
-#include "absl/strings/str_format.h"
 #include "base/log.h"
-#include "base/monotonic.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "base/trouble.h"
 #include "base/utf8.h"
+#include "cluster/compat/log_version.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/freshness_limits.h"
 #include "cluster/follow/kept_parts.h"
@@ -37,46 +35,9 @@ constexpr size_t kEarlyMax = 64;
 constexpr size_t kKeptOctetsMax = size_t{1} << 30;
 // For so long without a word from a datacenter nothing is called stale: another of its servers is
 // found in less.
-constexpr uint64_t kMoveMs = kFindServerMs;
+const auto kMoveMs = static_cast<uint64_t>(absl::ToInt64Milliseconds(kFindServer));
 
 }  // namespace
-
-struct PartCache::Watcher : PartWatcher {
-  ~Watcher() override {
-    const MutexLock lock(telling->mutex);
-    const auto found = telling->told.find({datacenter, topic});
-    if (found == telling->told.end()) return;
-    found->second.watchers.erase(this);
-    if (found->second.watchers.empty() && found->second.response == nullptr) {
-      telling->told.erase(found);
-    }
-  }
-  SharedOctets Next() override {
-    const MutexLock lock(telling->mutex);
-    const auto found = telling->told.find({datacenter, topic});
-    if (found == telling->told.end() || found->second.version == seen) return nullptr;
-    seen = found->second.version;
-    const Told& told = found->second;
-    if (!only_direct || told.response == nullptr) return told.response;
-    const bool was_direct = std::exchange(given_direct, told.direct);
-    if (told.direct) return told.response;
-    return was_direct ? AsStale(*told.response) : nullptr;
-  }
-  static SharedOctets AsStale(const std::string& octets) {
-    peer::v1::WatchResponse response;
-    if (!response.ParseFromString(octets)) return nullptr;
-    response.set_stale(true);
-    return std::make_shared<const std::string>(response.SerializeAsString());
-  }
-
-  std::shared_ptr<Telling> telling;
-  std::string datacenter;
-  registry::Topic topic;
-  std::function<void()> ready;
-  uint64_t seen = 0;
-  bool only_direct = false;
-  bool given_direct = false;  // What was told last came from the datacenter itself.
-};
 
 absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(PartCacheOptions options,
                                                             PathFinder& paths, const Clock& clock) {
@@ -189,12 +150,6 @@ PartCache::Part& PartCache::Add(const std::string& datacenter, const registry::T
   return part;
 }
 
-bool PartCache::IsWatched(const std::string& datacenter, const registry::Topic& topic) {
-  const MutexLock lock(telling_->mutex);
-  const auto told = telling_->told.find({datacenter, topic});
-  return told != telling_->told.end() && !told->second.watchers.empty();
-}
-
 PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datacenter& of,
                                             Parts::iterator at) {
   const registry::Topic& topic = at->first;
@@ -208,15 +163,7 @@ PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datac
   auto uses = std::make_shared<registry::PartUses>(*of.uses);
   uses->erase(topic);
   of.uses = std::move(uses);
-  {
-    // Somebody may just have begun to watch it.
-    const MutexLock lock(telling_->mutex);
-    const auto told = telling_->told.find({datacenter, topic});
-    if (told != telling_->told.end()) {
-      told->second.response = nullptr;
-      if (told->second.watchers.empty()) telling_->told.erase(told);
-    }
-  }
+  relay_->Forget({datacenter, topic});
   // First that it is not there, then what is left.
   if (options_.own && datacenter == options_.datacenter) {
     PublishOwn(of);
@@ -236,7 +183,7 @@ bool PartCache::LetOldestGo() {
   for (auto& [name, of] : datacenters_) {
     for (auto at = of.parts.begin(); at != of.parts.end(); ++at) {
       const Part& part = at->second;
-      if (part.always || !part.waiters.empty() || IsWatched(name, at->first)) continue;
+      if (part.always || !part.waiters.empty() || relay_->IsWatched({name, at->first})) continue;
       if (from != nullptr && part.use->used_ns >= oldest->second.use->used_ns) continue;
       datacenter = name;
       from = &of;
@@ -323,7 +270,7 @@ void PartCache::OnResponse(uint64_t number, const std::string& datacenter,
   SetFreshness(datacenter, of);
   Publish();
   for (const Waiter& waiter : std::exchange(part.waiters, {})) waiter.done(absl::OkStatus());
-  Tell(datacenter, topic, !part.path.by_neighbour, response);
+  relay_->Set({datacenter, topic}, !part.path.by_neighbour, response);
   if (begins && part.always && !part.stale) caught_up_.Emit();
 }
 
@@ -469,14 +416,7 @@ void PartCache::SetFreshness(const std::string& datacenter, Datacenter& of) {
 }
 
 void PartCache::AddWatched() {
-  std::vector<std::pair<std::string, registry::Topic>> lacking;
-  {
-    const MutexLock lock(telling_->mutex);
-    for (const auto& [key, told] : telling_->told) {
-      if (told.response == nullptr && !told.watchers.empty()) lacking.push_back(key);
-    }
-  }
-  for (const auto& [datacenter, topic] : lacking) {
+  for (const auto& [datacenter, topic] : relay_->Lacking()) {
     absl::Status why;
     FindOrAdd(datacenter, topic, why);
   }
@@ -533,7 +473,7 @@ void PartCache::Tick() {
       } else if (now >= part.retry_ms) {
         Open(name, topic, part);
       }
-      const bool needed = part.always || !part.waiters.empty() || IsWatched(name, topic);
+      const bool needed = part.always || !part.waiters.empty() || relay_->IsWatched({name, topic});
       if (part.always || (is_known && (needed || part.use->used_ns > idle_since))) {
         ++at;
         continue;
@@ -661,7 +601,7 @@ void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
   part.age_ms = std::max<int64_t>(1, absl::ToUnixMillis(clock_.Now()) - kept.fresh_unix_ms());
   part.since_ms = NowMs();
   Take(kept.datacenter(), topic, datacenters_[kept.datacenter()], part, response);
-  Tell(kept.datacenter(), topic, true, response);
+  relay_->Set({kept.datacenter(), topic}, true, response);
 }
 
 void PartCache::Keep(bool last) {
@@ -677,10 +617,9 @@ void PartCache::Keep(bool last) {
       // A topic that is not UTF-8 would make the whole file unreadable.
       if (!part.there || !IsUtf8(topic.text())) continue;
       const int64_t fresh_unix_ms = now_unix_ms - AgeMs(part, now);
-      const MutexLock lock(telling_->mutex);
-      const auto told = telling_->told.find({name, topic});
-      if (told == telling_->told.end() || told->second.response == nullptr) continue;
-      parts.push_back({name, topic.text(), fresh_unix_ms, told->second.response});
+      SharedOctets response = relay_->Last({name, topic});
+      if (response != nullptr)
+        parts.push_back({name, topic.text(), fresh_unix_ms, std::move(response)});
     }
   }
   keeping_ = true;
@@ -696,49 +635,21 @@ void PartCache::Keep(bool last) {
 
 // Who passes it on --------------------------------------------------------------------------------
 
-void PartCache::Tell(const std::string& datacenter, const registry::Topic& topic, bool direct,
-                     const peer::v1::WatchResponse& response) {
-  auto octets = std::make_shared<const std::string>(response.SerializeAsString());
-  std::vector<std::function<void()>> ready;
-  {
-    const MutexLock lock(telling_->mutex);
-    Told& told = telling_->told[{datacenter, topic}];
-    told.response = std::move(octets);
-    ++told.version;
-    told.direct = direct;
-    for (Watcher* const watcher : told.watchers) ready.push_back(watcher->ready);
-  }
-  for (const auto& each : ready) each();
-}
-
 // Who watches the part by way of this agent is told how old it is.
 void PartCache::TellAge(const std::string& datacenter, const registry::Topic& topic, Part& part) {
   part.told_ms = NowMs();
   peer::v1::WatchResponse response;
-  {
-    const MutexLock lock(telling_->mutex);
-    const auto told = telling_->told.find({datacenter, topic});
-    if (told == telling_->told.end() || told->second.response == nullptr) return;
-    if (!response.ParseFromString(*told->second.response)) return;
-  }
+  const SharedOctets last = relay_->Last({datacenter, topic});
+  if (last == nullptr || !response.ParseFromString(*last)) return;
   response.set_stale(true);
   response.set_age_ms(AgeMs(part, part.told_ms));
-  Tell(datacenter, topic, !part.path.by_neighbour, response);
+  relay_->Set({datacenter, topic}, !part.path.by_neighbour, response);
 }
 
 std::unique_ptr<PartWatcher> PartCache::Watch(const std::string& datacenter,
                                               const registry::Topic& topic, bool only_direct,
                                               std::function<void()> ready) {
-  auto watcher = std::make_unique<Watcher>();
-  watcher->telling = telling_;
-  watcher->datacenter = datacenter;
-  watcher->topic = topic;
-  watcher->ready = std::move(ready);
-  watcher->only_direct = only_direct;
-  {
-    const MutexLock lock(telling_->mutex);
-    telling_->told[{datacenter, topic}].watchers.insert(watcher.get());
-  }
+  auto watcher = relay_->Watch({datacenter, topic}, only_direct, std::move(ready));
   Want(datacenter, topic, [](const absl::Status&) {});
   return watcher;
 }

@@ -24,7 +24,7 @@
 #include "base/subscription.h"
 #include "cluster/follow/change_ring.h"
 #include "cluster/follow/http_relay.h"
-#include "cluster/follow/part_watcher.h"
+#include "cluster/follow/part_relay.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/server_connections.h"
 #include "cluster/peer/byte_limits.h"
@@ -168,18 +168,6 @@ class PartCache {
     // Somebody has waited for it in vain, and it has said nothing since.
     bool lost = false;
   };
-  struct Watcher;
-  // What watchers are given; any thread. Shared with them.
-  struct Told {
-    SharedOctets response;
-    uint64_t version = 0;
-    bool direct = true;  // From the datacenter itself.
-    std::set<Watcher*> watchers;
-  };
-  struct Telling {
-    Mutex mutex;
-    std::map<std::pair<std::string, registry::Topic>, Told> told ABSL_GUARDED_BY(mutex);
-  };
 
   PartCache(PartCacheOptions options, PathFinder& paths, const Clock& clock);
 
@@ -198,7 +186,6 @@ class PartCache {
   // Takes records in the place of those that the part had.
   void Take(const std::string& datacenter, const registry::Topic& topic, Datacenter& of, Part& part,
             const peer::v1::WatchResponse& response);
-  bool IsWatched(const std::string& datacenter, const registry::Topic& topic);
   Parts::iterator LetGo(const std::string& datacenter, Datacenter& of, Parts::iterator part);
   // The part that was used longest ago, of those that nobody needs; false: all are needed.
   bool LetOldestGo();
@@ -217,8 +204,6 @@ class PartCache {
                   const peer::v1::WatchResponse& response);
   void OnEnded(uint64_t number, const std::string& datacenter, const registry::Topic& topic,
                const absl::Status& why);
-  void Tell(const std::string& datacenter, const registry::Topic& topic, bool direct,
-            const peer::v1::WatchResponse& response);
   void TellAge(const std::string& datacenter, const registry::Topic& topic, Part& part);
   // Of each part, and of all together.
   void SetFreshness(const std::string& datacenter, Datacenter& of);
@@ -235,7 +220,7 @@ class PartCache {
   HttpRelay http_;
   mutable Mutex mutex_;
   std::map<std::string, std::map<std::string, std::string>> unreached_ ABSL_GUARDED_BY(mutex_);
-  const std::shared_ptr<Telling> telling_ = std::make_shared<Telling>();
+  const std::shared_ptr<PartRelay> relay_ = std::make_shared<PartRelay>();
 
   Published<registry::RemoteCatalogs> published_;
   Published<registry::Snapshot> own_published_;

@@ -5,21 +5,13 @@
 #include <tuple>
 
 #include "base/random.h"
+#include "base/text.h"
 
 namespace pharos::cluster {
-namespace {
-
-// FNV-1a (Fowler, Noll and Vo), which is the same in every process.
-uint64_t HashText(const std::string& text) {
-  uint64_t hash = 0xcbf29ce484222325;
-  for (const char c : text) hash = (hash ^ static_cast<uint8_t>(c)) * 0x100000001b3;
-  return hash;
-}
-
-}  // namespace
+namespace {}  // namespace
 
 uint64_t ServerChoice::RankOf(const std::string& address) const {
-  return Random(HashText(name_ + '\n' + address)).Next();
+  return Random(StableHash(name_ + '\n' + address)).Next();
 }
 
 void ServerChoice::SetAlive(const std::string& address, bool alive, uint64_t now_ms) {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/monotonic.h"
+#include "base/times.h"
 
 namespace pharos::cluster {
 

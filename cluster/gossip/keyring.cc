@@ -3,21 +3,18 @@
 #include <openssl/evp.h>
 
 #include <algorithm>
-#include <memory>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/owned.h"
 
 namespace pharos::gossip {
 namespace {
 
 constexpr size_t kBlockOctets = 16;
 
-struct FreeContext {
-  void operator()(EVP_CIPHER_CTX* context) const { EVP_CIPHER_CTX_free(context); }
-};
-using Context = std::unique_ptr<EVP_CIPHER_CTX, FreeContext>;
+using Context = OwnedPtr<EVP_CIPHER_CTX, EVP_CIPHER_CTX_free>;
 
 bool IsKeySize(size_t octets) { return octets == 16 || octets == 24 || octets == 32; }
 

@@ -10,17 +10,21 @@ gossip_lib = static_library('gossip',
   'msgpack.cc',
   'packet.cc',
   'pool.cc',
+  'pool_joins.cc',
   'serf.cc',
   'serf_messages.cc',
+  'serf_queries.cc',
   'snapshot_file.cc',
   'stream.cc',
   'stream_socket.cc',
   'suspicion.cc',
   'swim.cc',
+  'swim_exchanges.cc',
+  'swim_probes.cc',
   override_options: one_unit,
   include_directories: source_root,
-  dependencies: [base, json, msgpack, re2, zlib])
-gossip = declare_dependency(link_with: gossip_lib, dependencies: [base, re2, zlib])
+  dependencies: [net, json, msgpack, re2, zlib])
+gossip = declare_dependency(link_with: gossip_lib, dependencies: [net, re2, zlib])
 
 # Simulated pools, for tests and for bench/gossip_sim.
 gossip_sim_sources = files('testing/swim_sim.cc')

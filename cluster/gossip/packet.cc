@@ -1,11 +1,10 @@
 #include "cluster/gossip/packet.h"
 
-#include <zlib.h>
-
 #include <optional>
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/crc32.h"
 #include "base/status_macros.h"
 #include "cluster/gossip/lzw.h"
 
@@ -15,10 +14,6 @@ namespace {
 constexpr size_t kCrcOctets = 5;
 constexpr int kNestingMax = 4;
 constexpr size_t kPlainOctetsMax = 1 << 20;
-
-uint32_t Crc32(Octets octets) {
-  return static_cast<uint32_t>(crc32(0, octets.data(), static_cast<uInt>(octets.size())));
-}
 
 bool TakeApart(Octets message, int nesting, const std::function<void(Octets)>& handle);
 
@@ -110,7 +105,7 @@ std::string SealPacket(Octets message, bool with_crc, const Nonce& nonce,
   if (packet.size() >= message.size()) packet.assign(AsText(message));
   if (with_crc) {
     uint8_t head[kCrcOctets] = {static_cast<uint8_t>(MessageType::kCrc)};
-    StoreU32(head + 1, Crc32(AsOctets(packet)));
+    StoreU32(head + 1, Crc32(packet));
     packet.insert(0, AsText(head));
   }
   if (security.encrypts() && security.verify_outgoing) {
@@ -136,7 +131,7 @@ bool ForEachMessage(Octets packet, const std::function<void(Octets message)>& ha
   if (packet.size() >= kCrcOctets && TypeOf(packet) == MessageType::kCrc) {
     const uint32_t wanted = LoadU32(&packet[1]);
     packet = packet.subspan(kCrcOctets);
-    if (Crc32(packet) != wanted) return false;
+    if (Crc32(AsText(packet)) != wanted) return false;
   }
   return TakeApart(packet, kNestingMax, handle);
 }

@@ -19,6 +19,7 @@
 #include "base/loop.h"
 #include "base/socket.h"
 #include "base/times.h"
+#include "base/uv_handle.h"
 #include "cluster/gossip/line_limit.h"
 #include "cluster/gossip/serf.h"
 #include "cluster/gossip/snapshot_file.h"
@@ -116,7 +117,6 @@ class Pool {
   void JoinAgain();
 
  private:
-  struct Poll;
   struct JoinJob;
   struct Discovery;
 
@@ -177,8 +177,8 @@ class Pool {
   PoolCounters counters_;
 
   Socket udp_;
-  Poll* udp_poll_ = nullptr;
-  uv_tcp_t* listener_ = nullptr;
+  UvHandle<uv_poll_t> udp_poll_;
+  UvHandle<uv_tcp_t> listener_;
   std::unique_ptr<LoopTimer> timer_, snapshot_timer_, retry_timer_;
   MonotonicTime timer_at_ = MonotonicTime::InfiniteFuture();
   struct Stream {

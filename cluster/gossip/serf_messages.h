@@ -13,6 +13,8 @@
 
 namespace pharos::gossip {
 
+inline constexpr std::string_view kConflictQuery = "_serf_conflict";
+
 enum class SerfType : uint8_t {
   kLeaveIntent = 0,
   kJoinIntent = 1,

@@ -2,12 +2,11 @@
 
 #include <utility>
 
-#include "absl/strings/str_format.h"
+#include "base/uv_handle.h"
 
 namespace pharos::gossip {
 namespace {
 
-uv_handle_t* AsHandle(uv_tcp_t* tcp) { return reinterpret_cast<uv_handle_t*>(tcp); }
 uv_stream_t* AsStream(uv_tcp_t* tcp) { return reinterpret_cast<uv_stream_t*>(tcp); }
 
 absl::Status UvError(int error) { return absl::UnavailableError(uv_strerror(error)); }
@@ -22,8 +21,7 @@ StreamSocket::StreamSocket(uv_loop_t* loop) : handle_(new Handle), timer_(loop) 
 
 StreamSocket::~StreamSocket() {
   handle_->owner = nullptr;
-  uv_close(AsHandle(&handle_->tcp),
-           [](uv_handle_t* handle) { delete static_cast<Handle*>(handle->data); });
+  CloseAndDelete<Handle>(&handle_->tcp);
 }
 
 void StreamSocket::Fail(absl::Status status) {

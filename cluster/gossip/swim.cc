@@ -4,8 +4,6 @@
 #include <cmath>
 
 #include "absl/strings/str_format.h"
-#include "base/check.h"
-#include "base/status_macros.h"
 #include "cluster/gossip/packet.h"
 
 namespace pharos::gossip {
@@ -18,10 +16,6 @@ constexpr int kExchangesUnscaled = 32;
 constexpr absl::Duration kSettling = absl::Minutes(1);
 // Strangers are met by whole exchanges of state.
 constexpr int kProbesBetweenMeetings = 5;
-
-bool IsUp(const SwimNode& node) {
-  return node.status == NodeStatus::kAlive || node.status == NodeStatus::kSuspect;
-}
 
 // A null version is one that nobody said.
 bool SpeaksOf(const std::optional<Versions>& versions) {
@@ -149,11 +143,10 @@ void Swim::ReceiveIndirectPing(const SocketAddress& from, const IndirectPing& pi
   const bool given = source && ping.source_port != 0;
   const uint32_t sequence = ++next_sequence_;
   const MonotonicTime deadline = now + options_.profile.probe_timeout;
-  relays_[sequence] = {.asker = given ? SocketAddress{*source, ping.source_port} : from,
-                       .asked_sequence = ping.sequence,
-                       .nack = ping.nack,
-                       .deadline = deadline};
-  relay_deadlines_.insert({deadline, sequence});
+  relays_.Set(sequence, deadline,
+              {.asker = given ? SocketAddress{*source, ping.source_port} : from,
+               .asked_sequence = ping.sequence,
+               .nack = ping.nack});
   const uint16_t port = ping.port != 0 ? ping.port : options_.address.port;
   SendWithBroadcasts(
       {*target, port},
@@ -179,14 +172,11 @@ void Swim::ReceiveAck(const Ack& ack, MonotonicTime now) {
     }
     return EndProbe(-1);
   }
-  const auto relay = relays_.find(ack.sequence);
-  if (relay == relays_.end()) return;
-  Send(relay->second.asker,
-       {EncodeMessage(MessageType::kAck,
-                      Ack{.sequence = relay->second.asked_sequence, .payload = {}})},
+  const std::optional<Relay> relay = relays_.Take(ack.sequence);
+  if (!relay) return;
+  Send(relay->asker,
+       {EncodeMessage(MessageType::kAck, Ack{.sequence = relay->asked_sequence, .payload = {}})},
        false);
-  relay_deadlines_.erase({relay->second.deadline, relay->first});
-  relays_.erase(relay);
 }
 
 void Swim::ReceiveNack(const Nack& nack) {
@@ -476,7 +466,7 @@ MonotonicTime Swim::next_deadline() const {
   MonotonicTime next = std::min({next_gossip_, next_probe_, next_push_pull_});
   if (former_place_ && !former_place_->taken) next = std::min(next, former_place_->deadline);
   if (probe_) next = std::min(next, probe_->widened ? probe_->deadline : probe_->timeout);
-  if (!relay_deadlines_.empty()) next = std::min(next, relay_deadlines_.begin()->first);
+  next = std::min(next, relays_.next_deadline());
   if (!suspects_.empty()) next = std::min(next, suspects_.begin()->first);
   return next;
 }
@@ -527,119 +517,6 @@ void Swim::Tick(MonotonicTime now) {
   if (now >= next_push_pull_) {
     next_push_pull_ = now + push_pull_interval();
     ExchangeState(now);
-  }
-}
-
-SwimNode* Swim::NextToProbe(MonotonicTime now) {
-  for (size_t checked = 0; checked <= probe_order_.size(); ++checked) {
-    if (next_to_probe_ >= probe_order_.size()) {
-      ForgetTheDead(now);
-      next_to_probe_ = 0;
-    }
-    if (probe_order_.empty()) return nullptr;
-    SwimNode* const node = probe_order_[next_to_probe_++];
-    if (node != self_ && IsUp(*node)) return node;
-  }
-  return nullptr;
-}
-
-void Swim::StartProbe(MonotonicTime now) {
-  SwimNode* const node = NextToProbe(now);
-  if (node == nullptr || leaving_) return;
-  const Profile& profile = options_.profile;
-  ++counters_.probes;
-  probe_ = Probe{.sequence = ++next_sequence_,
-                 .node = node->name,
-                 .start = now,
-                 .timeout = now + profile.probe_timeout,
-                 .deadline = now + profile.probe_interval * (1 + health_score_)};
-  std::string ping =
-      EncodeMessage(MessageType::kPing, Ping{.sequence = probe_->sequence,
-                                             .node = node->name,
-                                             .source_address = PackAddress(options_.address.ip),
-                                             .source_port = options_.address.port,
-                                             .source_node = options_.name});
-  const bool with_crc = node->versions.protocol_max >= kVersionOfCrc;
-  if (node->status == NodeStatus::kAlive) return SendWithBroadcasts(node->address, std::move(ping));
-  // Who is suspected hears of it at once, and can refute.
-  Send(node->address,
-       {std::move(ping),
-        EncodeMessage(
-            MessageType::kSuspect,
-            Suspect{.incarnation = node->incarnation, .node = node->name, .from = options_.name})},
-       with_crc);
-}
-
-void Swim::WidenProbe(MonotonicTime now) {
-  probe_->widened = true;
-  const SwimNode* const node = Find(probe_->node);
-  if (node == nullptr || !IsUp(*node)) return EndProbe(0);
-  const auto helpers =
-      Choose(static_cast<size_t>(options_.profile.indirect_checks), [&](const SwimNode& helper) {
-        return &helper != self_ && &helper != node && helper.status == NodeStatus::kAlive;
-      });
-  ++counters_.probes_indirect;
-  for (const SwimNode* helper : helpers) {
-    const bool nack = helper->versions.protocol_max >= kVersionOfNack;
-    if (nack) ++probe_->nacks_wanted;
-    SendWithBroadcasts(
-        helper->address,
-        EncodeMessage(MessageType::kIndirectPing,
-                      IndirectPing{.sequence = probe_->sequence,
-                                   .target = node->address_octets,
-                                   .port = node->address.port,
-                                   .node = node->name,
-                                   .nack = nack,
-                                   .source_address = PackAddress(options_.address.ip),
-                                   .source_port = options_.address.port,
-                                   .source_node = options_.name}));
-  }
-  if (!options_.profile.tcp_pings || node->versions.protocol_max < kVersionOfTcpPing) return;
-  probe_->dial = AddDial(
-      DialKind::kPing, node->address,
-      EncodeMessage(MessageType::kPing, Ping{.sequence = probe_->sequence,
-                                             .node = node->name,
-                                             .source_address = PackAddress(options_.address.ip),
-                                             .source_port = options_.address.port,
-                                             .source_node = options_.name}),
-      std::max(absl::Milliseconds(1), probe_->deadline - now));
-}
-
-void Swim::FailProbe(MonotonicTime now) {
-  const Probe probe = *probe_;
-  const auto found = nodes_.find(probe.node);
-  if (found == nodes_.end() || !IsUp(*found->second)) return EndProbe(0);
-  if (probe.tcp_answered) {
-    ++counters_.tcp_only;
-    AddNote(LogLevel::kWarn,
-            absl::StrFormat("Node is reachable over TCP but not UDP: from=%s to=%s", options_.name,
-                            probe.node));
-    return EndProbe(-1);
-  }
-  ++counters_.probes_failed;
-  // Helpers that do not even say that they heard nothing: the fault may be here.
-  EndProbe(probe.nacks_wanted > 0 ? std::max(0, probe.nacks_wanted - probe.nacks) : 1);
-  ++counters_.suspected_by_us;
-  AddNote(LogLevel::kInfo, absl::StrFormat("Suspect %s has failed, no acks received", probe.node));
-  HandleSuspect(
-      {.incarnation = found->second->incarnation, .node = probe.node, .from = options_.name}, now);
-}
-
-void Swim::EndProbe(int health_delta) {
-  AddHealth(health_delta);
-  probe_.reset();
-}
-
-void Swim::EndRelays(MonotonicTime now) {
-  while (!relay_deadlines_.empty() && relay_deadlines_.begin()->first <= now) {
-    const auto relay = relays_.find(relay_deadlines_.begin()->second);
-    if (relay->second.nack) {
-      SendWithBroadcasts(
-          relay->second.asker,
-          EncodeMessage(MessageType::kNack, Nack{.sequence = relay->second.asked_sequence}));
-    }
-    relays_.erase(relay);
-    relay_deadlines_.erase(relay_deadlines_.begin());
   }
 }
 
@@ -713,214 +590,6 @@ void Swim::ExchangeState(MonotonicTime) {
   if (chosen.empty()) return;
   AddDial(DialKind::kExchange, chosen[0]->address, EncodeState(false),
           options_.profile.tcp_timeout);
-}
-
-// Exchanges.
-
-uint64_t Swim::AddDial(DialKind kind, const SocketAddress& to, std::string request,
-                       absl::Duration timeout) {
-  const uint64_t id = next_dial_++;
-  dials_[id] = kind;
-  if (kind == DialKind::kExchange || kind == DialKind::kJoin) ++counters_.exchanges_out;
-  outputs_.dials.push_back({.id = id, .to = to, .request = std::move(request), .timeout = timeout});
-  return id;
-}
-
-uint64_t Swim::Join(const SocketAddress& address, MonotonicTime, const std::string& name) {
-  if (name.empty()) {
-    return AddDial(DialKind::kJoin, address, EncodeState(true), options_.profile.tcp_timeout);
-  }
-  // A node merges the state that it is sent before it says who it is, but refuses another's ping.
-  const uint64_t dial =
-      AddDial(DialKind::kIdentify, address,
-              EncodeMessage(MessageType::kPing, Ping{.sequence = 1, .node = name}),
-              options_.profile.tcp_timeout);
-  identifying_[dial] = address;
-  return dial;
-}
-
-void Swim::OnIdentified(uint64_t dial, Octets answer, MonotonicTime now) {
-  const SocketAddress address = identifying_.extract(dial).mapped();
-  if (answer.empty() || TypeOf(answer) != MessageType::kAck) {
-    return delegate_.OnExchanged(dial, absl::NotFoundError("the node is not at that address"), now);
-  }
-  // With the same ID, which the caller is waiting for.
-  dials_[dial] = DialKind::kJoin;
-  ++counters_.exchanges_out;
-  outputs_.dials.push_back({.id = dial,
-                            .to = address,
-                            .request = EncodeState(true),
-                            .timeout = options_.profile.tcp_timeout});
-}
-
-std::string Swim::EncodeState(bool join) {
-  PushPull state{.join = join, .nodes = {}, .user_state = delegate_.LocalState(join)};
-  state.nodes.reserve(nodes_.size());
-  for (const SwimNode* node : probe_order_) {
-    state.nodes.push_back({.name = node->name,
-                           .address = node->address_octets,
-                           .port = node->address.port,
-                           .meta = node->meta,
-                           .incarnation = node->incarnation,
-                           .state = static_cast<uint8_t>(node->status),
-                           .versions = node->versions.Pack()});
-  }
-  return EncodePushPull(state);
-}
-
-absl::StatusOr<std::string> Swim::ReceiveStream(Octets message, MonotonicTime now) {
-  NoticeStall(now);
-  switch (TypeOf(message)) {
-    case MessageType::kPing: {
-      const auto ping = Decode<Ping>(message);
-      if (!ping) return absl::InvalidArgumentError("malformed ping");
-      if (!ping->node.empty() && ping->node != options_.name) {
-        return absl::NotFoundError(absl::StrFormat(
-            "the ping is for \"%s\", but this node is \"%s\"", ping->node, options_.name));
-      }
-      return EncodeMessage(MessageType::kAck, Ack{.sequence = ping->sequence, .payload = {}});
-    }
-    case MessageType::kUser: {
-      MsgPackReader reader(message, 1);
-      UserStreamHeader header;
-      ReadValue(reader, header);
-      if (!reader.ok() || reader.remaining() < header.octets || header.octets == 0) {
-        return absl::InvalidArgumentError("malformed user message");
-      }
-      delegate_.OnUserMessage(message.subspan(reader.offset(), header.octets), now);
-      return std::string();
-    }
-    case MessageType::kPushPull: {
-      const std::optional<PushPull> state = DecodePushPull(message);
-      if (!state) {
-        ++counters_.messages_malformed;
-        return absl::InvalidArgumentError("malformed push/pull");
-      }
-      ++counters_.exchanges_in;
-      std::string answer = EncodeState(state->join);
-      if (const absl::Status merged = Merge(*state, now); !merged.ok()) {
-        ++counters_.exchanges_refused;
-        AddNote(LogLevel::kWarn, absl::StrFormat("Refused to merge the state of another node: %s",
-                                                 std::string(merged.message())));
-      }
-      return answer;
-    }
-    default:
-      ++counters_.messages_unknown;
-      return absl::InvalidArgumentError(
-          absl::StrFormat("unexpected message type %d in a stream", message[0]));
-  }
-}
-
-void Swim::OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answer,
-                          MonotonicTime now) {
-  NoticeStall(now);
-  const auto found = dials_.find(dial);
-  if (found == dials_.end()) return;
-  const DialKind kind = found->second;
-  dials_.erase(found);
-  const Octets message = answer.ok() ? AsOctets(*answer) : Octets();
-  if (kind == DialKind::kIdentify) return OnIdentified(dial, message, now);
-  if (kind == DialKind::kPing) {
-    if (!probe_ || probe_->dial != dial || message.empty() ||
-        TypeOf(message) != MessageType::kAck) {
-      return;
-    }
-    const auto ack = Decode<Ack>(message);
-    if (ack && ack->sequence == probe_->sequence) probe_->tcp_answered = true;
-    return;
-  }
-  absl::Status status = answer.status();
-  if (status.ok()) {
-    if (TypeOf(message) == MessageType::kError) {
-      const auto error = Decode<StreamError>(message);
-      status = absl::FailedPreconditionError(
-          absl::StrFormat("the other node refused: %s", error ? error->error : ""));
-    } else if (const std::optional<PushPull> state = TypeOf(message) == MessageType::kPushPull
-                                                         ? DecodePushPull(message)
-                                                         : std::nullopt) {
-      status = Merge(*state, now);
-    } else {
-      ++counters_.messages_malformed;
-      status = absl::InvalidArgumentError("malformed response");
-    }
-  }
-  if (kind == DialKind::kJoin) return delegate_.OnExchanged(dial, status, now);
-  if (!status.ok()) {
-    AddNote(LogLevel::kWarn,
-            absl::StrFormat("State exchange failed: %s", std::string(status.message())));
-  }
-}
-
-absl::Status Swim::CheckVersions(std::span<const NodeState> nodes) const {
-  int min = 0, max = 255, delegate_min = 0, delegate_max = 255;
-  struct Current {
-    const std::string* name;
-    Versions versions;
-  };
-  std::vector<Current> all;
-  const auto add = [&](const std::string& name, bool alive, const Versions& versions) {
-    all.push_back({&name, versions});
-    if (!alive) return;
-    min = std::max<int>(min, versions.protocol_min);
-    max = std::min<int>(max, versions.protocol_max);
-    delegate_min = std::max<int>(delegate_min, versions.delegate_min);
-    delegate_max = std::min<int>(delegate_max, versions.delegate_max);
-  };
-  for (const NodeState& node : nodes) {
-    const std::optional<Versions> versions = Versions::Parse(node.versions);
-    if (versions) add(node.name, node.state == 0, *versions);
-  }
-  for (const SwimNode* node : probe_order_) {
-    add(node->name, node->status == NodeStatus::kAlive, node->versions);
-  }
-  for (const auto& [name, versions] : all) {
-    if (versions.protocol_current < min || versions.protocol_current > max) {
-      return absl::FailedPreconditionError(
-          absl::StrFormat("node %s uses protocol version %d; expected %d to %d", *name,
-                          versions.protocol_current, min, max));
-    }
-    if (versions.delegate_current < delegate_min || versions.delegate_current > delegate_max) {
-      return absl::FailedPreconditionError(
-          absl::StrFormat("node %s uses Serf protocol version %d; expected %d to %d", *name,
-                          versions.delegate_current, delegate_min, delegate_max));
-    }
-  }
-  return absl::OkStatus();
-}
-
-absl::Status Swim::Merge(const PushPull& state, MonotonicTime now) {
-  RETURN_IF_ERROR(CheckVersions(state.nodes));
-  if (state.join) {
-    const std::string why = delegate_.WhyNotMerged(state.nodes);
-    if (!why.empty()) return absl::FailedPreconditionError(why);
-  }
-  for (const NodeState& node : state.nodes) {
-    switch (static_cast<NodeStatus>(node.state)) {
-      case NodeStatus::kAlive:
-        HandleAlive({.incarnation = node.incarnation,
-                     .node = node.name,
-                     .address = node.address,
-                     .port = node.port,
-                     .meta = node.meta,
-                     .versions = node.versions},
-                    now);
-        break;
-      case NodeStatus::kLeft:
-        HandleDead({.incarnation = node.incarnation, .node = node.name, .from = node.name}, now);
-        break;
-      case NodeStatus::kDead:
-      case NodeStatus::kSuspect:
-        // That another one thinks it dead is a suspicion here, and can be refuted.
-        HandleSuspect({.incarnation = node.incarnation, .node = node.name, .from = options_.name},
-                      now);
-        break;
-    }
-  }
-  if (!state.user_state.empty()) {
-    delegate_.MergeRemoteState(AsOctets(state.user_state), state.join, now);
-  }
-  return absl::OkStatus();
 }
 
 // Choices.

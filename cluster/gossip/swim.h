@@ -22,6 +22,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "base/deadline_queue.h"
 #include "base/ip_address.h"
 #include "base/log.h"
 #include "base/random.h"
@@ -46,6 +47,10 @@ struct SwimNode {
   // While it is suspect.
   std::unique_ptr<Suspicion> suspicion;
 };
+
+inline bool IsUp(const SwimNode& node) {
+  return node.status == NodeStatus::kAlive || node.status == NodeStatus::kSuspect;
+}
 
 // The layer above. Called from within the calls of Swim, whose state then is consistent.
 class SwimDelegate {
@@ -174,9 +179,6 @@ class Swim {
 
   // Outputs. Taken after every input.
   SwimOutputs TakeOutputs() { return std::exchange(outputs_, {}); }
-  bool has_outputs() const {
-    return !outputs_.packets.empty() || !outputs_.dials.empty() || !outputs_.notes.empty();
-  }
 
   // State.
   const SwimOptions& options() const { return options_; }
@@ -219,7 +221,6 @@ class Swim {
     SocketAddress asker;
     uint32_t asked_sequence = 0;
     bool nack = false;
-    MonotonicTime deadline;
   };
   enum class DialKind { kPing, kExchange, kIdentify, kJoin };
   // Suspected nodes by when they are dead; of one time, by name, so that a run can be repeated.
@@ -320,8 +321,7 @@ class Swim {
     bool taken = false;  // Somebody answered: this node is a copy of that one.
   };
   std::optional<FormerPlace> former_place_;
-  std::map<uint32_t, Relay> relays_;  // By our own sequence number.
-  std::set<std::pair<MonotonicTime, uint32_t>> relay_deadlines_;
+  DeadlineQueue<uint32_t, Relay> relays_;  // By our own sequence number.
   uint64_t next_dial_ = 1;
   std::map<uint64_t, DialKind> dials_;
   std::map<uint64_t, SocketAddress> identifying_;  // Where the dials of kIdentify go.

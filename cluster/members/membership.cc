@@ -11,7 +11,6 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/log.h"
-#include "base/monotonic.h"
 #include "base/times.h"
 #include "cluster/raft/cluster_id.h"
 
@@ -106,7 +105,7 @@ peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest&
 
 void Membership::Learn(const std::string& address) {
   loop_.Post([this, address] {
-    const std::vector<peer::v1::Server> known = node_.known_servers();
+    const std::vector<peer::v1::Server> known = node_.servers().known().All();
     const bool is_known = std::any_of(known.begin(), known.end(),
                                       [&](const auto& each) { return each.address() == address; });
     if (is_known || client_ == nullptr || leaving_) return;
@@ -153,7 +152,7 @@ Joining::Own Membership::OwnState() const {
   }
   if (directory_ != nullptr) own.cluster_id = directory_->cluster_id();
   own.leader = node_.engine().leader();
-  own.known = node_.known_servers();
+  own.known = node_.servers().known().All();
   return own;
 }
 
@@ -193,7 +192,7 @@ std::string Membership::WhyNoElection() const {
 }
 
 void Membership::KeepPeers() {
-  const std::vector<peer::v1::Server> peers = node_.known_servers();
+  const std::vector<peer::v1::Server> peers = node_.servers().known().All();
   std::map<uint64_t, std::string> addresses;
   std::string text;
   for (const peer::v1::Server& peer : peers) {
@@ -225,7 +224,7 @@ void Membership::WatchPool() {
   pool_watched_ms_ = now;
   std::erase_if(of_other_clusters_,
                 [now](const auto& each) { return now - each.second > kOtherClusterForgottenMs; });
-  const AutopilotState state = node_.autopilot_state();
+  const AutopilotState state = node_.servers().State();
   const PoolWatch::Step step = pool_watch_.Watch(now, state, pool_view());
   for (const std::string& error : step.errors) PHAROS_LOG(kError, "agent.server", "%s", error);
   if (!node_.is_ready() || step.hand_to == 0) return;
@@ -241,10 +240,10 @@ void Membership::SetDeparted(std::set<std::string> node_ids) {
 
 void Membership::Change(peer::v1::MembershipRequest request, StatusDone done) {
   loop_.Post([this, request = std::move(request), done = std::move(done)]() mutable {
-    const AutopilotState state = node_.autopilot_state();
+    const AutopilotState state = node_.servers().State();
     const PoolView pool = pool_view();
     const uint64_t to = request.transfer_to();
-    const std::optional<peer::v1::Server> server = node_.FindServer(to);
+    const std::optional<peer::v1::Server> server = node_.servers().Find(to);
     if (to != 0 && to != raft_id_ && server && !pool.has(*server) && !IsOutsider(state, pool)) {
       return done(absl::FailedPreconditionError(absl::StrFormat(
           "server %s at %s cannot become leader because it is missing from the gossip pool and "

@@ -11,11 +11,10 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "base/log.h"
-#include "base/monotonic.h"
 #include "base/mutex.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "cluster/peer/peer_channel.h"
-#include "cluster/peer/peer_grpc.h"
 #include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {

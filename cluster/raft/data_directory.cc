@@ -45,11 +45,6 @@ std::string TextOf(const json& object, const char* name) {
   return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
 }
 
-bool Exists(const std::string& path) {
-  std::error_code ignored;
-  return std::filesystem::exists(path, ignored);
-}
-
 bool IsEmpty(const std::string& path) {
   std::error_code failed;
   const std::filesystem::directory_iterator first(path, failed);

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/monotonic.h"
+#include "base/times.h"
 #include "base/trouble.h"
 #include "cluster/raft/troubles.h"
 

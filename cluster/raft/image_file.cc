@@ -1,12 +1,9 @@
 #include "cluster/raft/image_file.h"
 
-#include <zlib.h>
-
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/check.h"
+#include "base/crc32.h"
 #include "base/status_macros.h"
 
 namespace pharos::cluster {
@@ -18,11 +15,6 @@ constexpr size_t kBlockHeaderOctets = 8;
 // In the place of a block's length: the end, whose "CRC" is the number of blocks.
 constexpr uint32_t kEnd = 0xffffffff;
 constexpr size_t kAlignment = 8;
-
-uint32_t Crc(std::string_view block) {
-  return static_cast<uint32_t>(
-      crc32_z(0, reinterpret_cast<const uint8_t*>(block.data()), block.size()));
-}
 
 std::string Pair(uint32_t first, uint32_t second) {
   uint8_t octets[kBlockHeaderOctets];
@@ -51,7 +43,7 @@ void ImageStreamWriter::Add(std::string_view block) {
                         count_, block.size(), kImageBlockOctetsMax)));
   }
   if (!status_.ok()) return;
-  Write(Pair(static_cast<uint32_t>(block.size()), Crc(block)));
+  Write(Pair(static_cast<uint32_t>(block.size()), Crc32(block)));
   Write(block);
   ++count_;
 }
@@ -61,18 +53,12 @@ absl::Status ImageStreamWriter::Finish() {
   return status_;
 }
 
-std::vector<std::string> ImageFileWriter::Finish() {
-  const bool has_keys = std::ranges::any_of(
-      blocks_, [](const std::string& block) { return block.starts_with(kKeysBlock); });
-  std::vector<std::string> parts;
-  const auto keep = [&parts](std::string_view part) {
-    parts.emplace_back(part);
-    return absl::OkStatus();
-  };
-  ImageStreamWriter writer(keep, has_keys ? kImageVersion : 1);
-  for (std::string& block : blocks_) writer.Add(std::string(std::move(block)));
-  CHECK(writer.Finish().ok());
-  return parts;
+std::string MakeImageFile(const std::vector<std::string>& blocks, uint32_t version) {
+  return *ReadAll([&](const ByteSink& sink) {
+    ImageStreamWriter writer(sink, version);
+    for (const std::string& block : blocks) writer.Add(block);
+    return writer.Finish();
+  });
 }
 
 ImageStreamReader::ImageStreamReader(ByteSink take_block)
@@ -115,7 +101,7 @@ absl::Status ImageStreamReader::TakeField(std::string_view bytes) {
       return absl::DataLossError(absl::StrFormat(
           "the catalog snapshot has %d blocks, but its trailer declares %d", count_, crc_));
     case Field::kBlock:
-      if (Crc(bytes) != crc_) {
+      if (Crc32(bytes) != crc_) {
         return absl::DataLossError(absl::StrFormat(
             "block %d of the catalog snapshot is damaged: checksum mismatch", count_));
       }

@@ -46,15 +46,7 @@ class ImageStreamWriter {
 };
 
 // For a file that is small enough for memory.
-class ImageFileWriter {
- public:
-  void Add(std::string block) { blocks_.push_back(std::move(block)); }
-  // The parts of the file, in order.
-  std::vector<std::string> Finish();
-
- private:
-  std::vector<std::string> blocks_;
-};
+std::string MakeImageFile(const std::vector<std::string>& blocks, uint32_t version = 1);
 
 // Reads a file in pieces of any size, and holds one block at a time. Errors as for ReadImageFile.
 class ImageStreamReader {
@@ -77,7 +69,7 @@ class ImageStreamReader {
   uint32_t version_ = 0, count_ = 0, crc_ = 0;
 };
 
-// Whether the file begins as one that ImageFileWriter made.
+// Whether the file begins as an image file does.
 bool IsImageFile(Octets file);
 
 // Calls `take` with each block once its CRC-32 has been found right, and returns the first error:

@@ -8,14 +8,6 @@
 namespace pharos::cluster {
 namespace {
 
-std::string Make(const std::vector<std::string>& blocks) {
-  ImageFileWriter writer;
-  for (const std::string& block : blocks) writer.Add(block);
-  std::string file;
-  for (const std::string& part : writer.Finish()) file += part;
-  return file;
-}
-
 absl::Status Read(const std::string& file, std::vector<std::string>& blocks) {
   blocks.clear();
   return ReadImageFile(AsOctets(file), [&blocks](std::string_view block) {
@@ -27,7 +19,7 @@ absl::Status Read(const std::string& file, std::vector<std::string>& blocks) {
 TEST(ImageFile, BlocksComeBack) {
   for (const std::vector<std::string>& blocks :
        {std::vector<std::string>{}, {"one"}, {"", "two", std::string(100'000, 'x')}}) {
-    const std::string file = Make(blocks);
+    const std::string file = MakeImageFile(blocks);
     EXPECT_EQ(file.size() % 8, 0u);
     std::vector<std::string> read;
     EXPECT_TRUE(Read(file, read).ok());
@@ -37,7 +29,7 @@ TEST(ImageFile, BlocksComeBack) {
 
 TEST(ImageFile, IsReadInPiecesOfAnySize) {
   const std::vector<std::string> blocks = {"first block", "", "third block"};
-  const std::string file = Make(blocks);
+  const std::string file = MakeImageFile(blocks);
   for (size_t size = 1; size <= file.size(); ++size) {
     std::vector<std::string> read;
     ImageStreamReader reader([&read](std::string_view block) {
@@ -53,7 +45,7 @@ TEST(ImageFile, IsReadInPiecesOfAnySize) {
 }
 
 TEST(ImageFile, EveryDamageIsNoticed) {
-  const std::string file = Make({"first block", "second block"});
+  const std::string file = MakeImageFile({"first block", "second block"});
   std::vector<std::string> read;
   for (size_t length = 0; length + 8 <= file.size(); ++length) {
     EXPECT_FALSE(Read(file.substr(0, length), read).ok()) << "cut to " << length;
@@ -70,7 +62,7 @@ TEST(ImageFile, EveryDamageIsNoticed) {
 }
 
 TEST(ImageFile, ANewerVersionIsToldApartFromDamage) {
-  std::string file = Make({"block"});
+  std::string file = MakeImageFile({"block"});
   file[11] = 3;
   std::vector<std::string> read;
   const absl::Status status = Read(file, read);

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <zlib.h>
 
 #include <cerrno>
 #include <optional>
@@ -12,6 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/crc32.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -28,11 +28,7 @@ constexpr uint64_t kFreePagesMax = 32768;
 uint64_t RowChecksum(uint64_t index, uint64_t term, uint64_t type, std::string_view data) {
   std::string header;
   for (const uint64_t number : {index, term, type}) AppendLittleEndian(header, 8, number);
-  const auto add = [](uLong crc, std::string_view bytes) {
-    return bytes.empty() ? crc
-                         : crc32_z(crc, reinterpret_cast<const Bytef*>(bytes.data()), bytes.size());
-  };
-  return add(add(0, header), data);
+  return Crc32(data, Crc32(header));
 }
 
 absl::Status WriteRow(Sqlite& database, uint64_t index, uint64_t term, EntryType type,

@@ -27,4 +27,10 @@ inline absl::Status Stopping() {
   return absl::UnavailableError("the agent is stopping; nothing was changed");
 }
 
+inline absl::Status OutcomeUnknown() {
+  return absl::UnknownError(
+      "the leader was lost before the outcome was known; the change may or may not have been "
+      "applied");
+}
+
 }  // namespace pharos::cluster

@@ -18,6 +18,7 @@
 #include "absl/status/statusor.h"
 #include "base/blob.h"
 #include "base/octets.h"
+#include "base/times.h"
 #include "cluster/raft/earlier_entries.h"
 #include "cluster/raft/image_file.h"
 #include "cluster/raft/raft_configuration.h"
@@ -139,6 +140,7 @@ class RaftEngine {
   bool has_configuration() const { return !log_.configuration().empty(); }
   bool change_pending() const;
   uint64_t NowMs() const { return disk_.NowMs(); }
+  MonotonicTime Now() const { return MonotonicTime::FromMillis(NowMs()); }
 
   // Counted since the start.
   struct Counters {

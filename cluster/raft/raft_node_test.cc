@@ -152,8 +152,8 @@ class Trio {
   std::array<Server, kServers> servers_;
 };
 
-RaftNode::Proposal Change(std::optional<absl::StatusOr<uint64_t>>& outcome) {
-  RaftNode::Proposal proposal;
+Proposal Change(std::optional<absl::StatusOr<uint64_t>>& outcome) {
+  Proposal proposal;
   proposal.command.mutable_register_()->mutable_node()->set_name("alpha");
   proposal.command.mutable_register_()->mutable_node()->set_address("10.0.0.9");
   proposal.done = [&outcome](absl::StatusOr<uint64_t> status) { outcome = std::move(status); };
@@ -178,7 +178,7 @@ TEST(RaftNode, NothingIsPutIntoTheLogThatAServerCannotRead) {
   Trio trio;
   const auto propose = [&trio] {
     std::optional<absl::StatusOr<uint64_t>> outcome;
-    RaftNode::Proposal proposal = Change(outcome);
+    Proposal proposal = Change(outcome);
     proposal.command.mutable_acl()->mutable_delete_token()->set_id("a");
     // A follower hands it on.
     trio.node(trio.follower()).Propose(std::move(proposal));
@@ -213,7 +213,7 @@ TEST(RaftNode, KeysAreRefusedUntilEveryServerCanReadThem) {
       trio.node(trio.leader()).Learn(server, true);
     }
     std::optional<absl::StatusOr<uint64_t>> outcome;
-    RaftNode::Proposal proposal = Change(outcome);
+    Proposal proposal = Change(outcome);
     proposal.command.Clear();
     proposal.keys = std::make_shared<KeyCall>();
     kv::v1::Operation& set = *proposal.keys->request.mutable_transaction()->add_operations();
@@ -233,18 +233,18 @@ TEST(RaftNode, KeysAreRefusedUntilEveryServerCanReadThem) {
 TEST(RaftNode, AForwardedCommandOfAnUnknownKindStaysOutOfTheLog) {
   Trio trio;
   RaftNode& leader = trio.node(trio.leader());
-  const uint64_t entries = leader.counters().entries;
+  const uint64_t entries = leader.engine().last_index();
   peer::v1::Message message;
   message.mutable_write()->add_commands()->set_time_unix_ms(1);
   leader.Receive(trio.follower(), message);
   trio.Beat();
-  EXPECT_EQ(leader.counters().entries, entries);
+  EXPECT_EQ(leader.engine().last_index(), entries);
 }
 
 TEST(RaftNode, AForwardedEntryWithoutExactlyOneOutcomeStaysOutOfTheLog) {
   Trio trio;
   RaftNode& leader = trio.node(trio.leader());
-  const uint64_t entries = leader.counters().entries;
+  const uint64_t entries = leader.engine().last_index();
   peer::v1::Message message;
   log::v1::Entry& entry = *message.mutable_write()->mutable_entry();
   leader.Receive(trio.follower(), message);
@@ -252,7 +252,7 @@ TEST(RaftNode, AForwardedEntryWithoutExactlyOneOutcomeStaysOutOfTheLog) {
   entry.mutable_set_autopilot();
   leader.Receive(trio.follower(), message);
   trio.Beat();
-  EXPECT_EQ(leader.counters().entries, entries);
+  EXPECT_EQ(leader.engine().last_index(), entries);
 }
 
 TEST(RaftNode, AChangeThatNobodyCanBeHandedIsRefusedAfterTheHoldTimeAndNotDone) {
@@ -295,7 +295,9 @@ TEST(RaftNode, WhatWasForwardedToOneThatDoesNotLeadIsSentBackAndNotOn) {
   RaftNode& node = trio.node(trio.follower());
   std::optional<absl::StatusOr<uint64_t>> own, forwarded, last;
   node.Propose(Change(own));
-  node.Propose(Change(forwarded), /*from_peer=*/true);
+  Proposal from_peer = Change(forwarded);
+  from_peer.from_peer = true;
+  node.Propose(std::move(from_peer));
   node.Propose(Change(last));
   node.Settle();
   ASSERT_TRUE(forwarded.has_value());

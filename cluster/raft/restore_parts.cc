@@ -1,19 +1,14 @@
 #include "cluster/raft/restore_parts.h"
 
-#include <zlib.h>
-
 #include <string_view>
 
 #include "absl/strings/str_cat.h"
+#include "base/crc32.h"
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 
 namespace pharos::cluster {
 namespace {
-
-uint64_t ExtendCrc(uint64_t crc, std::string_view bytes) {
-  return crc32_z(crc, reinterpret_cast<const Bytef*>(bytes.data()), bytes.size());
-}
 
 absl::Status AsDiskFault(const absl::Status& status) {
   if (status.ok()) return status;
@@ -34,14 +29,14 @@ absl::Status RestoreParts::Add(const log::v1::RestorePart& part, const std::stri
     return absl::AbortedError("this restore was aborted because another one started");
   }
   ++count_;
-  crc_ = ExtendCrc(crc_, part.data());
+  crc_ = Crc32(part.data(), crc_);
   return AsDiskFault(data_->Append(part.data()));
 }
 
 absl::Status RestoreParts::Verify() const {
-  uint64_t crc = 0;
+  uint32_t crc = 0;
   RETURN_IF_ERROR(AsDiskFault(source()([&crc](std::string_view piece) {
-    crc = ExtendCrc(crc, piece);
+    crc = Crc32(piece, crc);
     return absl::OkStatus();
   })));
   return crc == crc_ ? absl::OkStatus()

@@ -29,7 +29,7 @@ class RestoreParts {
  private:
   std::string id_;
   uint32_t count_ = 0;
-  uint64_t crc_ = 0;
+  uint32_t crc_ = 0;
   std::shared_ptr<Blob> data_;
 };
 

@@ -21,8 +21,7 @@ log::v1::Entry Register(const std::string& name, int64_t unix_s) {
 }
 
 std::string ImageOf(StateMachine& machine) {
-  std::string image;
-  for (const std::string& part : machine.TakeImage(1, 0)()) image += part;
+  std::string image = ReadAll(machine.TakeImage(1, 0)).value();
   return image;
 }
 

@@ -2,11 +2,11 @@
 
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
-#include <zlib.h>
 
 #include <string>
 #include <string_view>
 
+#include "base/crc32.h"
 #include "registry/node_entry.h"
 
 namespace pharos::cluster {
@@ -30,7 +30,7 @@ class RecordHash {
     value_ ^= value_ >> 32;
   }
   void Add(std::string_view text) {
-    const uint64_t crc = crc32_z(0, reinterpret_cast<const Bytef*>(text.data()), text.size());
+    const uint64_t crc = Crc32(text);
     Add(crc << 32 | static_cast<uint32_t>(text.size()));
   }
   void Add(const std::vector<std::string>& texts) {

@@ -5,7 +5,6 @@
 
 #include <set>
 
-#include "absl/strings/str_join.h"
 #include "cluster/raft/state_machine.h"
 
 namespace pharos::cluster {
@@ -43,7 +42,7 @@ TEST(StateChecksum, FollowsEveryChangeAndSurvivesASnapshot) {
     machine.PublishKeys();
     machine.Publish();
     StateMachine restored("dc1");
-    ASSERT_TRUE(restored.Restore(AsOctets(absl::StrJoin(machine.TakeImage(1, 0)(), ""))).ok());
+    ASSERT_TRUE(restored.Restore(AsOctets(ReadAll(machine.TakeImage(1, 0)).value())).ok());
     EXPECT_EQ(restored.Checksum(), machine.Checksum()) << text;
   }
   EXPECT_EQ(machine.Checksum(), 10077741765088817462u)

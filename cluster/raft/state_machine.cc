@@ -13,19 +13,10 @@
 #include "cluster/raft/image_file.h"
 #include "kv/image.h"
 #include "registry/image.h"
-#include "registry/message_text.h"
 
 namespace pharos::cluster {
 namespace {
 
-constexpr uint32_t kEntryMagic = 0x50480001;  // "PH", form 1.
-// Has requests, which a server that knows only form 1 would skip without noticing.
-constexpr uint32_t kKeysEntryMagic = 0x50480002;
-// Has something of log version 4, which an older server would apply in part.
-constexpr uint32_t kNewEntryMagic = 0x50480003;
-constexpr uint32_t kEntryFamily = 0x50480000;
-constexpr size_t kEntryHeaderOctets = 8;
-constexpr size_t kEntryAlignment = 8;
 // A smaller store of keys stays readable while its replacement is loaded.
 constexpr size_t kLargeStoreBytes = size_t{4} << 20;
 constexpr int kReadersWaitMs = 200;
@@ -54,7 +45,7 @@ void HideSecret(acl::v1::Token& token) {
 void HideSecrets(catalog::v1::Command& command) {
   if (command.has_acl()) {
     acl::v1::Change& change = *command.mutable_acl();
-    if (change.change_case() >= acl::v1::Change::kSetAuthMethod) {
+    if (IsAboutAuthMethods(change)) {
       // Deleting no token changes nothing, and keeps the command's time and the ACL index.
       change.mutable_delete_token();
     }
@@ -84,29 +75,6 @@ void AddNames(const registry::Changes& changes, registry::Changes& all) {
   AddNames(changes.connect_names, all.connect_names);
 }
 
-// Earlier versions committed commands with strings that are not UTF-8, and then could not parse the
-// entry. Each command gets what a proposal gets today: free text is repaired, and a command with an
-// invalid identifier changes nothing. The result depends on the bytes alone, so all agents agree.
-absl::StatusOr<log::v1::Entry> DecodeWithInvalidText(std::string_view bytes) {
-  absl::Status damaged = absl::DataLossError("a log entry cannot be read");
-  log::v1::Entry entry;
-  if (!registry::MergeWithInvalidText(bytes, entry)) return damaged;
-  for (catalog::v1::Command& command : *entry.mutable_commands()) {
-    const absl::Status repaired = registry::RepairText(command);
-    if (repaired.ok()) continue;
-    if (!IsKnown(command)) {
-      command.clear_change();  // Still unknown, so applying it stops the server.
-      continue;
-    }
-    PHAROS_LOG(kWarn, "agent.raft", "Skipped an invalid command in the log: %s",
-               std::string(repaired.message()));
-    // An empty batch keeps the command's time, and so the entry's fingerprint.
-    command.mutable_batch()->Clear();
-  }
-  if (!registry::RepairText(entry).ok()) return damaged;
-  return entry;
-}
-
 }  // namespace
 
 uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry) {
@@ -118,15 +86,6 @@ uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry) {
     mixed ^= mixed >> 32;
   }
   return mixed;
-}
-
-bool IsKnown(const catalog::v1::Command& command) {
-  if (command.change_case() == catalog::v1::Command::CHANGE_NOT_SET) return false;
-  return std::all_of(command.batch().commands().begin(), command.batch().commands().end(), IsKnown);
-}
-
-bool IsNewEntry(Octets octets) {
-  return octets.size() >= kEntryHeaderOctets && LoadU32(octets.data()) == kNewEntryMagic;
 }
 
 std::optional<std::string> WithoutSecrets(const log::v1::Entry& entry) {
@@ -144,48 +103,6 @@ log::v1::Entry WithCatalogChanges(const log::v1::Entry& entry, const KeyEffects&
   changed.clear_requests();
   changed.mutable_commands()->Add(effects.catalog_changes.begin(), effects.catalog_changes.end());
   return changed;
-}
-
-std::string EncodeEntry(const log::v1::Entry& entry) {
-  std::string octets(kEntryHeaderOctets, '\0');
-  CHECK(entry.AppendToString(&octets));
-  auto* const header = reinterpret_cast<uint8_t*>(octets.data());
-  const uint32_t older_magic = entry.requests().empty() ? kEntryMagic : kKeysEntryMagic;
-  StoreU32(header, LogVersionOf(entry) >= kLoginsLogVersion ? kNewEntryMagic : older_magic);
-  StoreU32(header + 4, static_cast<uint32_t>(octets.size() - kEntryHeaderOctets));
-  octets.append((kEntryAlignment - octets.size() % kEntryAlignment) % kEntryAlignment, '\0');
-  return octets;
-}
-
-std::string EncodeForOlder(log::v1::Entry entry) {
-  RewriteForOlder(entry);
-  std::string octets = EncodeEntry(entry);
-  StoreU32(reinterpret_cast<uint8_t*>(octets.data()), kEntryMagic);
-  return octets;
-}
-
-absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired) {
-  if (octets.size() < kEntryHeaderOctets) return absl::DataLossError("a log entry is truncated");
-  const uint32_t magic = LoadU32(octets.data());
-  if (magic != kEntryMagic && magic != kKeysEntryMagic && magic != kNewEntryMagic) {
-    if ((magic & 0xffff0000) != kEntryFamily) {
-      return absl::DataLossError("a log entry was not written by Pharos");
-    }
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "a log entry has format %d; this version of Pharos supports up to 3. Upgrade this server",
-        magic & 0xffff));
-  }
-  const uint32_t size = LoadU32(octets.data() + 4);
-  if (size > octets.size() - kEntryHeaderOctets) {
-    return absl::DataLossError("a log entry is shorter than its declared length");
-  }
-  log::v1::Entry entry;
-  const std::string_view bytes(reinterpret_cast<const char*>(octets.data()) + kEntryHeaderOctets,
-                               size);
-  const bool parsed = entry.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
-  if (repaired != nullptr) *repaired = !parsed;
-  if (!parsed) return DecodeWithInvalidText(bytes);
-  return entry;
 }
 
 StateMachine::StateMachine(std::string datacenter)
@@ -333,8 +250,7 @@ void StateMachine::DiscardLocalChanges() {
   unpublished_ = true;
 }
 
-ByteSource StateMachine::ImageSource(uint64_t term, int64_t time_unix_ms,
-                                     registry::Secrets secrets) {
+ByteSource StateMachine::TakeImage(uint64_t term, int64_t time_unix_ms, registry::Secrets secrets) {
   CHECK(!unpublished_);
   log::v1::ImageInfo info;
   info.set_cluster_id(cluster_id_);
@@ -370,24 +286,10 @@ ByteSource StateMachine::ImageSource(uint64_t term, int64_t time_unix_ms,
   };
 }
 
-std::function<std::vector<std::string>()> StateMachine::TakeImage(uint64_t term,
-                                                                  int64_t time_unix_ms,
-                                                                  registry::Secrets secrets) {
-  return [image = ImageSource(term, time_unix_ms, secrets)] {
-    std::vector<std::string> parts;
-    const absl::Status written = image([&parts](std::string_view part) {
-      parts.emplace_back(part);
-      return absl::OkStatus();
-    });
-    CHECK(written.ok());
-    return parts;
-  };
-}
-
 ImageMaker StateMachine::StreamImage(uint64_t term, int64_t time_unix_ms,
                                      registry::Secrets secrets) {
   return
-      [image = ImageSource(term, time_unix_ms, secrets)](Blob& blob) { return image(blob.sink()); };
+      [image = TakeImage(term, time_unix_ms, secrets)](Blob& blob) { return image(blob.sink()); };
 }
 
 absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(const ByteSource& image,
@@ -503,7 +405,7 @@ absl::StatusOr<StateMachine::Contents> StateMachine::Check(const ByteSource& ima
   const auto take_keys = [&checker](std::string_view chunk) { return checker.Add(chunk).status(); };
   ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX, take_keys));
   ASSIGN_OR_RETURN(kv::ImageSummary keys, checker.Finish());
-  const uint32_t by_content = keys.is_in_use ? kKeysLogVersion : read.has_acl ? 2 : 1;
+  const uint32_t by_content = keys.is_in_use ? kKeysLogVersion : read.has_acl ? kAclLogVersion : 1;
   const uint32_t log_version = std::max(by_content, read.info.log_version());
   return Contents{.info = std::move(read.info),
                   .header = std::move(read.header),

@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "base/octets.h"
 #include "base/published.h"
+#include "cluster/compat/entry_format.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/raft/image_file.h"
 #include "cluster/raft/restore_parts.h"
@@ -31,25 +32,8 @@
 
 namespace pharos::cluster {
 
-// The octets of a log entry: its form and version, its length, the message, zeros up to a multiple
-// of 8. At most kEntryOctetsMax.
-inline constexpr size_t kEntryOctetsMax = size_t{64} << 20;
-std::string EncodeEntry(const log::v1::Entry& entry);
-// For an older client agent: after RewriteForOlder, and always in the oldest form.
-std::string EncodeForOlder(log::v1::Entry entry);
-// FailedPrecondition for an entry of a newer version of Pharos, DataLoss for what is none. Strings
-// that are not UTF-8, which earlier versions wrote, are repaired or their command is emptied;
-// `repaired` says whether that was needed.
-absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired = nullptr);
-
-// Whether an encoded entry has anything of log version 4.
-bool IsNewEntry(Octets octets);
-
 // The same in every version, and with and without secrets.
 uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry);
-
-// False for a kind of command that a newer version has added.
-bool IsKnown(const catalog::v1::Command& command);
 
 // The octets of an entry as agents get it that are no servers: tokens have the digests of their
 // secrets, auth methods and binding rules are left out, and so is a backup that is restored, as
@@ -107,12 +91,11 @@ class StateMachine {
   absl::Status ApplyLocally(const catalog::v1::Command& command);
   // Returns to the committed catalog with the next Publish.
   void DiscardLocalChanges();
-  bool has_local_changes() const { return local_ != nullptr; }
 
   // The committed catalog, all of which must be published, as an image (cluster/raft/image_file.h):
   // a function that may run on another thread, and once. Keys go only with plain secrets.
-  std::function<std::vector<std::string>()> TakeImage(
-      uint64_t term, int64_t time_unix_ms, registry::Secrets secrets = registry::Secrets::kPlain);
+  ByteSource TakeImage(uint64_t term, int64_t time_unix_ms,
+                       registry::Secrets secrets = registry::Secrets::kPlain);
   // The same, appended to a blob as it is made. A Raft snapshot, whose time is 0, includes the
   // parts of an unfinished restore. That takes memory, and fails beyond 256 MiB.
   ImageMaker StreamImage(uint64_t term, int64_t time_unix_ms,
@@ -175,7 +158,6 @@ class StateMachine {
   void CountEntry(uint64_t index, const log::v1::Entry& entry);
   absl::Status ApplyCommand(uint64_t index, const catalog::v1::Command& command,
                             KeyEffects& effects);
-  ByteSource ImageSource(uint64_t term, int64_t time_unix_ms, registry::Secrets secrets);
   // All but the keys, whose chunks go to `take_keys`.
   static absl::StatusOr<ReadImage> Read(const ByteSource& image, uint64_t index_max,
                                         const ByteSink& take_keys);

@@ -15,12 +15,6 @@ log::v1::Entry RegisterService(const std::string& name) {
   return entry;
 }
 
-std::string Join(const std::vector<std::string>& parts) {
-  std::string all;
-  for (const std::string& part : parts) all += part;
-  return all;
-}
-
 TEST(Entry, ComesBackAndHasALengthThatLibraftTakes) {
   for (int i = 0; i < 20; ++i) {
     log::v1::Entry entry = RegisterService(std::string(static_cast<size_t>(i), 'x'));
@@ -103,7 +97,7 @@ TEST(StateMachine, AnImageTakesAllOfItToAnother) {
   ASSERT_TRUE(machine.Apply(2, first).ok());
   ASSERT_TRUE(machine.Apply(3, RegisterService("web")).ok());
   machine.Publish();
-  const std::string image = Join(machine.TakeImage(5, 0)());
+  const std::string image = ReadAll(machine.TakeImage(5, 0)).value();
   StateMachine other("dc1");
   ASSERT_TRUE(other.Restore(AsOctets(image)).ok());
   other.Publish();
@@ -127,14 +121,14 @@ TEST(StateMachine, LocalChangesArePublishedButLeaveNoTrace) {
   ASSERT_TRUE(machine.ApplyLocally(RegisterService("own").commands(0)).ok());
   EXPECT_THAT(machine.Publish().service_names, testing::ElementsAre("own"));
   EXPECT_TRUE(has("own"));
-  EXPECT_EQ(Join(machine.TakeImage(1, 0)()), Join(other.TakeImage(1, 0)()));
+  EXPECT_EQ(ReadAll(machine.TakeImage(1, 0)).value(), ReadAll(other.TakeImage(1, 0)).value());
 
   ASSERT_TRUE(machine.Apply(3, RegisterService("db")).ok());
   EXPECT_THAT(machine.Publish().service_names, testing::ElementsAre("db", "own"));
   EXPECT_FALSE(has("own"));
   ASSERT_TRUE(other.Apply(3, RegisterService("db")).ok());
   other.Publish();
-  EXPECT_EQ(Join(machine.TakeImage(1, 0)()), Join(other.TakeImage(1, 0)()));
+  EXPECT_EQ(ReadAll(machine.TakeImage(1, 0)).value(), ReadAll(other.TakeImage(1, 0)).value());
 }
 
 TEST(StateMachine, OtherAgentsKnowATokenByItsDigestAlone) {
@@ -148,7 +142,7 @@ TEST(StateMachine, OtherAgentsKnowATokenByItsDigestAlone) {
   server.Publish();
   const std::optional<std::string> told = WithoutSecrets(entry);
   ASSERT_TRUE(told.has_value());
-  const std::string taken = Join(server.TakeImage(1, 0, registry::Secrets::kDigests)());
+  const std::string taken = ReadAll(server.TakeImage(1, 0, registry::Secrets::kDigests)).value();
   for (const std::string& octets : {*told, taken}) {
     EXPECT_EQ(octets.find("5ecret"), std::string::npos);
   }
@@ -166,7 +160,7 @@ TEST(StateMachine, ARestorationTakesEffectWithItsLastPart) {
   StateMachine from("dc1");
   ASSERT_TRUE(from.Apply(900, RegisterService("old")).ok());
   from.Publish();
-  const std::string image = Join(from.TakeImage(1, 0)());
+  const std::string image = ReadAll(from.TakeImage(1, 0)).value();
   StateMachine machine("dc1");
   ASSERT_TRUE(machine.Apply(2, RegisterService("new")).ok());
   machine.Publish();
@@ -183,7 +177,7 @@ TEST(StateMachine, ARestorationTakesEffectWithItsLastPart) {
   // What is under way is part of an image, too.
   machine.Publish();
   StateMachine later("dc1");
-  ASSERT_TRUE(later.Restore(AsOctets(Join(machine.TakeImage(1, 0)()))).ok());
+  ASSERT_TRUE(later.Restore(AsOctets(ReadAll(machine.TakeImage(1, 0)).value())).ok());
   for (StateMachine* each : {&machine, &later}) {
     const auto outcome = each->Apply(4, part(1, image.substr(half), true));
     ASSERT_TRUE(outcome.ok());
@@ -214,7 +208,7 @@ std::string FillWithKeys(StateMachine& machine, const std::string& prefix) {
   }
   EXPECT_TRUE(machine.Apply(2, entry).ok());
   machine.PublishKeys();
-  return Join(machine.TakeImage(1, 0)());
+  return ReadAll(machine.TakeImage(1, 0)).value();
 }
 
 TEST(StateMachine, ALargeStoreIsMarkedAsLoadingWhileItIsReplaced) {
@@ -234,16 +228,17 @@ TEST(StateMachine, ALargeStoreIsMarkedAsLoadingWhileItIsReplaced) {
 
 TEST(StateMachine, AnImageThatLacksKeysLeavesALargeStoreAsItWas) {
   StateMachine from("dc1"), machine("dc1");
-  ImageFileWriter incomplete;
+  std::vector<std::string> incomplete;
   int blocks = 0;
   const auto copy = [&](std::string_view block) {
-    if (++blocks != 5) incomplete.Add(std::string(block));
+    if (++blocks != 5) incomplete.emplace_back(block);
     return absl::OkStatus();
   };
   ASSERT_TRUE(ReadImageFile(AsOctets(FillWithKeys(from, "new/")), copy).ok());
   FillWithKeys(machine, "old/");
-  EXPECT_THAT(std::string(machine.Restore(Blob(Join(incomplete.Finish()))).message()),
-              testing::HasSubstr("some are missing"));
+  EXPECT_THAT(
+      std::string(machine.Restore(Blob(MakeImageFile(incomplete, kImageVersion))).message()),
+      testing::HasSubstr("some are missing"));
   EXPECT_NE(Published<kv::Store>::ReadGuard(machine.published_keys())->keys.Find("old/0"), nullptr);
   EXPECT_EQ(machine.keys().keys.size(), 16U);
 }
@@ -256,8 +251,8 @@ TEST(StateMachine, AnUnfinishedRestoreIsLeftOutOfBackupsAndCanBeCancelled) {
   ASSERT_TRUE(machine.Apply(2, part).ok());
   EXPECT_TRUE(machine.is_restoring());
   machine.Publish();
-  EXPECT_GT(Join(machine.TakeImage(1, 0)()).size(), 100'000U);
-  EXPECT_LT(Join(machine.TakeImage(1, 1'700'000'000'000)()).size(), 1'000U);
+  EXPECT_GT(ReadAll(machine.TakeImage(1, 0)).value().size(), 100'000U);
+  EXPECT_LT(ReadAll(machine.TakeImage(1, 1'700'000'000'000)).value().size(), 1'000U);
   ASSERT_TRUE(machine.Apply(3, cancel).ok());
   EXPECT_FALSE(machine.is_restoring());
   ASSERT_TRUE(machine.Apply(4, part).ok());

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
-#include "config/syntax/source_text.h"
+#include "base/utf8.h"
 
 namespace pharos::agent {
 namespace {

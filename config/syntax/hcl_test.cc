@@ -125,7 +125,7 @@ TEST(ReadHcl, SaysWhereAndWhatIsWrong) {
 TEST(ReadHcl, RemembersWhereKeysAndValuesStand) {
   const auto got = ReadHcl("a = 1\nports {\n  dns =\n   8600\n}", "f.hcl", 7);
   ASSERT_TRUE(got.ok()) << got.status();
-  const Entry& dns = got->Find("ports")->map.at(0);
+  const auto& dns = got->Find("ports")->map.at(0);
   EXPECT_EQ(AtPosition("f", dns.at, "key"), "f:3:3: key");
   EXPECT_EQ(AtPosition("f", dns.value.at, "value"), "f:4:4: value");
   EXPECT_EQ(dns.value.at.source, 7U);

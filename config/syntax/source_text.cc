@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "absl/status/status.h"
+#include "base/utf8.h"
 
 namespace pharos::agent {
 namespace {
@@ -74,29 +75,6 @@ absl::StatusOr<std::string> DecodeSourceText(std::string text) {
   while (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
   EndLinesInLf(text);
   return text;
-}
-
-bool AppendUtf8(uint32_t point, std::string& text) {
-  if (point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff)) return false;
-  const auto tail = [&](int shift) {
-    text.push_back(static_cast<char>(0x80 | ((point >> shift) & 0x3f)));
-  };
-  if (point < 0x80) {
-    text.push_back(static_cast<char>(point));
-  } else if (point < 0x800) {
-    text.push_back(static_cast<char>(0xc0 | (point >> 6)));
-    tail(0);
-  } else if (point < 0x10000) {
-    text.push_back(static_cast<char>(0xe0 | (point >> 12)));
-    tail(6);
-    tail(0);
-  } else {
-    text.push_back(static_cast<char>(0xf0 | (point >> 18)));
-    tail(12);
-    tail(6);
-    tail(0);
-  }
-  return true;
 }
 
 }  // namespace pharos::agent

@@ -18,7 +18,4 @@ namespace pharos::agent {
 // for UTF-32.
 absl::StatusOr<std::string> DecodeSourceText(std::string text);
 
-// Appends a code point as UTF-8 (RFC 3629). False: a surrogate, or beyond U+10FFFF.
-bool AppendUtf8(uint32_t point, std::string& text);
-
 }  // namespace pharos::agent

@@ -120,7 +120,7 @@ enum class Outcome : uint8_t {
 struct Handled {
   Outcome outcome = Outcome::kDrop;
   size_t reply_octets = 0;                     // kReply
-  std::vector<UpstreamQuestion> needed;        // kResolve; bounded by kExternalNamesMax
+  std::vector<UpstreamQuestion> needed = {};   // kResolve; bounded by kExternalNamesMax
   std::unique_ptr<NeededPart> part = nullptr;  // kNeedsPart
   // Which are needed if that one cannot be had, or says nothing: to be asked for beside it.
   std::vector<NeededPart> next_parts = {};

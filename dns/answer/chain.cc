@@ -1,10 +1,11 @@
-// Host names as addresses: CNAME chains inside our zones and out of them.
+#include "dns/answer/chain.h"
 
 #include <algorithm>
 #include <array>
 
-#include "dns/answer/alias.h"
-#include "dns/answer/answerer.h"
+#include "dns/answer/explain.h"
+#include "dns/answer/soa_record.h"
+#include "dns/answer/zone_answer.h"
 
 namespace pharos::dns {
 namespace {
@@ -22,9 +23,9 @@ RrType TypeToFollow(RrType qtype) { return qtype == RrType::kAny ? RrType::kA : 
 
 }  // namespace
 
-NameParts Answerer::TargetParts(Octets wire) const {
+NameParts ChainFollower::TargetParts(Octets wire) const {
   NameParts parts{.labels = {}, .suffix = wire};
-  const NameParts zone = ZoneOwner();
+  const NameParts zone = reply_.ZoneOwner();
   if (zone.suffix_offset == 0 || wire.size() <= zone.suffix.size()) return parts;
   const Octets end = wire.last(zone.suffix.size());
   if (!std::equal(end.begin(), end.end(), zone.suffix.begin())) return parts;
@@ -36,25 +37,26 @@ NameParts Answerer::TargetParts(Octets wire) const {
   return {wire.first(start), end, zone.suffix_offset};
 }
 
-void Answerer::AddChain(Octets target_wire, uint32_t cname_ttl_s, std::optional<uint32_t> ttl_s) {
+void ChainFollower::AddChain(Octets target_wire, uint32_t cname_ttl_s,
+                             std::optional<uint32_t> ttl_s) {
   const std::optional<Name> target = Name::FromWire(target_wire);
   if (!target) return;
-  if (explains()) ExplainTarget(*target);
-  if (!writer_.AddNameRecord(Section::kAnswer, RrType::kCname, writer_.QnameOwner(), cname_ttl_s,
-                             TargetParts(target_wire))) {
-    cut_partial_ = true;
+  if (reply_.explains()) ExplainTarget(reply_, *target);
+  if (!reply_.writer.AddNameRecord(Section::kAnswer, RrType::kCname, reply_.writer.QnameOwner(),
+                                   cname_ttl_s, TargetParts(target_wire))) {
+    reply_.must_truncate = true;
     return;
   }
   // Who asks for the CNAME itself is not led on (RFC 1034 section 3.6.2).
-  if (query_.qtype == RrType::kCname) return;
-  Follow(*target, writer_.last_target_offset(), query_.qtype, Section::kAnswer, ttl_s);
+  if (reply_.query.qtype == RrType::kCname) return;
+  Follow(*target, reply_.writer.last_target_offset(), reply_.query.qtype, Section::kAnswer, ttl_s);
 }
 
-void Answerer::Follow(Name target, uint16_t target_offset, RrType type, Section section,
-                      std::optional<uint32_t> ttl_s) {
+void ChainFollower::Follow(Name target, uint16_t target_offset, RrType type, Section section,
+                           std::optional<uint32_t> ttl_s) {
   std::array<Name, kNamesMax> seen;
   size_t seen_count = 0;
-  if (section == Section::kAnswer) seen[seen_count++] = query_.qname;
+  if (section == Section::kAnswer) seen[seen_count++] = reply_.query.qname;
   while (seen_count < kNamesMax) {
     if (std::find(seen.begin(), seen.begin() + static_cast<ptrdiff_t>(seen_count), target) !=
         seen.begin() + static_cast<ptrdiff_t>(seen_count)) {
@@ -62,7 +64,7 @@ void Answerer::Follow(Name target, uint16_t target_offset, RrType type, Section 
     }
     seen[seen_count++] = target;
     NameQuestion question;
-    ParseNameQuestion(target, type, config_, question);
+    ParseNameQuestion(target, type, reply_.config, question);
     if (question.zone == nullptr) {
       const std::optional<Name> back = FollowOutside(target, target_offset, type, section, ttl_s);
       if (!back) return;
@@ -75,15 +77,14 @@ void Answerer::Follow(Name target, uint16_t target_offset, RrType type, Section 
     const NameParts owner{{}, target.wire(), 0, target_offset};
     std::optional<Candidates> candidates;
     if (NamesInstances(question.form)) {
-      Found found = FindCandidates(question);
+      Found found = finder_.FindCandidates(question);
       // A query without instances here may fail over.
       const bool none = !found.candidates || found.candidates->AllFail();
-      if (none && question.form == NameForm::kPreparedQuery && context_.others != nullptr) {
+      if (none && question.form == NameForm::kPreparedQuery && reply_.context.others != nullptr) {
         return FollowElsewhere(target, target_offset, type, section, ttl_s);
       }
-      if (needed_part_ != nullptr) {
-        const bool lost = IsUnavailable(needed_part_->datacenter, needed_part_->part);
-        if (lost && section == Section::kAnswer) FailChain();
+      if (reply_.parts.is_missing()) {
+        if (!reply_.parts.should_wait() && section == Section::kAnswer) FailChain();
         return;
       }
       if (!found.candidates) {
@@ -93,23 +94,23 @@ void Answerer::Follow(Name target, uint16_t target_offset, RrType type, Section 
       candidates = found.candidates;
     }
     const uint32_t record_ttl_s =
-        ttl_s.value_or(candidates ? candidates->ttl_s : config_.node_ttl_s);
-    const size_t before = writer_.offset();
+        ttl_s.value_or(candidates ? candidates->ttl_s : reply_.config.node_ttl_s);
+    const size_t before = reply_.writer.offset();
     std::optional<Octets> next;
     if (question.form == NameForm::kNode) {
       // A service's ANY has the addresses of a node, and not what else is said of it.
       const bool with_meta = type == RrType::kAny && section == Section::kAnswer && !ttl_s;
       next = FollowNode(question, owner, type, section, record_ttl_s);
       const registry::NodeEntry* const entry =
-          with_meta ? snapshot_.FindNode(question.name) : nullptr;
-      if (entry != nullptr) AddNodeMeta(section, *entry->node, owner, record_ttl_s);
+          with_meta ? reply_.snapshot.FindNode(question.name) : nullptr;
+      if (entry != nullptr) AddNodeMeta(reply_, section, *entry->node, owner, record_ttl_s);
     } else if (candidates) {
       next = FollowInstances(*candidates, owner, type, section, record_ttl_s);
     } else if (question.form == NameForm::kAddress) {
-      AddSpelledAddress(question.name, owner, type, section, record_ttl_s);
+      AddSpelledAddress(reply_, question.name, owner, type, section, record_ttl_s);
     }
     if (!next) {
-      const bool nothing = section == Section::kAnswer && writer_.offset() == before;
+      const bool nothing = section == Section::kAnswer && reply_.writer.offset() == before;
       if (nothing) EndChain(question, RcodeAtEnd(question, candidates));
       return;
     }
@@ -117,12 +118,12 @@ void Answerer::Follow(Name target, uint16_t target_offset, RrType type, Section 
     if (!next_name) return;
     // The CNAMEs of a chain are written once, with the first type that is followed.
     if (section == Section::kAnswer || type == RrType::kA) {
-      if (!writer_.AddNameRecord(section, RrType::kCname, owner, record_ttl_s,
-                                 TargetParts(*next))) {
-        cut_partial_ = cut_partial_ || section == Section::kAnswer;
+      if (!reply_.writer.AddNameRecord(section, RrType::kCname, owner, record_ttl_s,
+                                       TargetParts(*next))) {
+        reply_.must_truncate = reply_.must_truncate || section == Section::kAnswer;
         return;
       }
-      target_offset = writer_.last_target_offset();
+      target_offset = reply_.writer.last_target_offset();
     } else {
       target_offset = 0;
     }
@@ -130,47 +131,48 @@ void Answerer::Follow(Name target, uint16_t target_offset, RrType type, Section 
   }
 }
 
-std::optional<Octets> Answerer::FollowNode(const NameQuestion& target, const NameParts& owner,
-                                           RrType type, Section section, uint32_t ttl_s) {
-  const registry::NodeEntry* entry = snapshot_.FindNode(target.name);
+std::optional<Octets> ChainFollower::FollowNode(const NameQuestion& target, const NameParts& owner,
+                                                RrType type, Section section, uint32_t ttl_s) {
+  const registry::NodeEntry* entry = reply_.snapshot.FindNode(target.name);
   if (entry == nullptr) return std::nullopt;
   const registry::DnsAddresses& addresses = entry->node->dns;
   const Octets address = AddressFor(addresses, type);
   const bool for_type = type == RrType::kA || type == RrType::kAaaa || type == RrType::kAny;
-  if (for_type && !address.empty() && !writer_.AddAddress(section, owner, address, ttl_s)) {
-    cut_partial_ = cut_partial_ || section == Section::kAnswer;
+  if (for_type && !address.empty() && !reply_.writer.AddAddress(section, owner, address, ttl_s)) {
+    reply_.must_truncate = reply_.must_truncate || section == Section::kAnswer;
   }
   if (KindFor(addresses, type) != registry::AddressKind::kName) return std::nullopt;
   return AsOctets(addresses.name_wire);
 }
 
-std::optional<Octets> Answerer::FollowInstances(const Candidates& candidates,
-                                                const NameParts& owner, RrType type,
-                                                Section section, uint32_t ttl_s) {
+std::optional<Octets> ChainFollower::FollowInstances(const Candidates& candidates,
+                                                     const NameParts& owner, RrType type,
+                                                     Section section, uint32_t ttl_s) {
   const registry::Selection* selection = SelectionFor(*candidates.records, type);
   const size_t available = selection == nullptr ? 0 : selection->Count(candidates.include);
   if (available > 0) {
-    const ReplyWriter::Mark before = writer_.mark();
+    const ReplyWriter::Mark before = reply_.writer.mark();
     size_t written = 0;
     // No more is drawn than could fit, and one that shows that the rest does not.
-    const size_t count = std::min(LimitCount(config_, limits_, available, true).count,
-                                  writer_.Room() / (kPointerOctets + kRecordFixedOctets + 4) + 1);
-    for (const uint32_t position : Pick(candidates, *selection, count)) {
+    const size_t count =
+        std::min(LimitCount(reply_.config, reply_.limits, available, true).count,
+                 reply_.writer.Room() / (kPointerOctets + kRecordFixedOctets + 4) + 1);
+    for (const uint32_t position : PickInstances(reply_.context, candidates, *selection, count)) {
       const Octets address = AddressFor(candidates.At(*selection, position).dns, type);
-      if (!writer_.AddAddress(section, owner, address, ttl_s)) break;
+      if (!reply_.writer.AddAddress(section, owner, address, ttl_s)) break;
       ++written;
     }
     // TC is for answers: what goes with them may be asked for by itself (RFC 2181 section 9).
-    const size_t wanted = WantedCount(config_, available, true);
-    cut_ = cut_ || (section == Section::kAnswer && written < wanted);
-    cut_partial_ = cut_partial_ || (section == Section::kAnswer && written == 0);
+    const size_t wanted = WantedCount(reply_.config, available, true);
+    reply_.cut = reply_.cut || (section == Section::kAnswer && written < wanted);
+    reply_.must_truncate = reply_.must_truncate || (section == Section::kAnswer && written == 0);
     // Half an RRset there would be taken for the whole; none at all is looked for.
     const bool half = section == Section::kAdditional && written < available;
-    if (half && config_.standard) writer_.Rewind(before);
+    if (half && reply_.config.standard) reply_.writer.Rewind(before);
     return std::nullopt;
   }
   std::optional<Octets> next;
-  TakeNamedInstance(context_, candidates, [&](const registry::Instance& instance) {
+  TakeNamedInstance(reply_.context, candidates, [&](const registry::Instance& instance) {
     if (KindFor(instance.dns, type) != registry::AddressKind::kName) return false;
     const Octets name = AsOctets(instance.dns.name_wire);
     if (Name::FromWire(name) != Name::FromWire(owner.suffix)) {
@@ -180,7 +182,7 @@ std::optional<Octets> Answerer::FollowInstances(const Candidates& candidates,
     // The instance's address is the very name it is found by: its node's address is meant.
     const Octets address = AddressFor(instance.node->dns, type);
     if (selection == nullptr || address.empty()) return false;
-    writer_.AddAddress(section, owner, address, ttl_s);
+    reply_.writer.AddAddress(section, owner, address, ttl_s);
     return true;
   });
   return next;
@@ -188,23 +190,24 @@ std::optional<Octets> Answerer::FollowInstances(const Candidates& candidates,
 
 // A name that is not ours: what the recursors said of it, or a question for them. What they say of
 // names of ours is left out: if that is where the chain leads, the name is returned.
-std::optional<Name> Answerer::FollowOutside(const Name& target, uint16_t target_offset, RrType type,
-                                            Section section, std::optional<uint32_t> ttl_s) {
-  if (!config_.CanForward(target)) return std::nullopt;
+std::optional<Name> ChainFollower::FollowOutside(const Name& target, uint16_t target_offset,
+                                                 RrType type, Section section,
+                                                 std::optional<uint32_t> ttl_s) {
+  if (!reply_.config.CanForward(target)) return std::nullopt;
   const UpstreamQuestion question{.qname = target, .qtype = TypeToFollow(type)};
-  const auto known = std::ranges::find_if(context_.external, [&question](const auto& external) {
-    return external.question == question;
-  });
-  if (known == context_.external.end()) {
+  const auto known = std::ranges::find_if(
+      reply_.context.external,
+      [&question](const auto& external) { return external.question == question; });
+  if (known == reply_.context.external.end()) {
     Need(question);
     return std::nullopt;
   }
   const UpstreamAnswer& answer = known->answer;
-  if (answer.extended_error) writer_.SetError(*answer.ErrorToTell());
+  if (answer.extended_error) reply_.writer.SetError(*answer.ErrorToTell());
   if (answer.truncated) {
     // Part of an RRset needs TC, which is only for the answer section (RFC 2181 section 9).
     if (section != Section::kAnswer) return std::nullopt;
-    cut_partial_ = true;
+    reply_.must_truncate = true;
   }
   std::optional<Name> back;
   std::vector<const Record*> records;
@@ -221,7 +224,8 @@ std::optional<Name> Answerer::FollowOutside(const Name& target, uint16_t target_
     return record->type == RrType::kA || record->type == RrType::kAaaa;
   });
   const auto count = static_cast<uint32_t>(records.end() - addresses);
-  if (count > 1) std::rotate(addresses, addresses + context_.random.Below(count), records.end());
+  if (count > 1)
+    std::rotate(addresses, addresses + reply_.context.random.Below(count), records.end());
   if (!AddFollowed(target, target_offset, records, type, section, ttl_s)) return std::nullopt;
   if (section == Section::kAnswer && !back && answer.rcode == Rcode::kNxDomain) {
     EndChainWith(answer);
@@ -229,55 +233,51 @@ std::optional<Name> Answerer::FollowOutside(const Name& target, uint16_t target_
   return back;
 }
 
-void Answerer::Need(const UpstreamQuestion& question) {
+void ChainFollower::Need(const UpstreamQuestion& question) {
   // Who wants no recursion follows the chain itself.
-  if (!query_.recursion_desired) return;
-  const bool asked = std::ranges::find(needed_, question) != needed_.end();
-  if (context_.may_resolve && !asked &&
-      needed_.size() + context_.external.size() < kExternalNamesMax) {
-    needed_.push_back(question);
+  if (!reply_.query.recursion_desired) return;
+  const bool asked = std::ranges::find(reply_.needed, question) != reply_.needed.end();
+  if (reply_.context.may_resolve && !asked &&
+      reply_.needed.size() + reply_.context.external.size() < kExternalNamesMax) {
+    reply_.needed.push_back(question);
   }
 }
 
-bool Answerer::IsElsewhere(const NameQuestion& target) {
-  if (context_.viewer != nullptr) return true;
+bool ChainFollower::IsElsewhere(const NameQuestion& target) {
+  if (reply_.context.viewer != nullptr) return true;
   // A name without a datacenter means the agent's own.
-  const bool other = target.datacenter.empty() ? context_.home != nullptr
-                                               : target.datacenter != config_.datacenter;
-  if (other || context_.parts == nullptr) return other;
+  const bool other = target.datacenter.empty() ? reply_.context.home != nullptr
+                                               : target.datacenter != reply_.config.datacenter;
+  if (other || reply_.context.parts == nullptr) return other;
   // Nodes come with the services on them.
-  if (target.form == NameForm::kNode && snapshot_.FindNode(target.name) != nullptr) return false;
-  // It may be wanted already for another name.
-  std::unique_ptr<NeededPart> wanted = std::move(needed_part_);
-  const registry::Topic part = PartOf(target);
-  const bool lacks = Lacks(part);
-  needed_part_ = std::move(wanted);
-  return lacks || part_freshness_ == registry::Freshness::kExpired;
+  if (target.form == NameForm::kNode && reply_.snapshot.FindNode(target.name) != nullptr)
+    return false;
+  return !reply_.parts.Has(PartOf(reply_.context, target));
 }
 
 // A name of ours that this catalog says nothing of: as the agent answers it when it is asked for by
 // itself.
-void Answerer::FollowElsewhere(const Name& target, uint16_t target_offset, RrType type,
-                               Section section, std::optional<uint32_t> ttl_s) {
-  if (context_.depth >= kDatacentersMax || ++followed_ > kExternalNamesMax) return;
-  AnswerContext context = context_.home != nullptr ? *context_.home : context_;
-  context.depth = context_.depth + 1;
+void ChainFollower::FollowElsewhere(const Name& target, uint16_t target_offset, RrType type,
+                                    Section section, std::optional<uint32_t> ttl_s) {
+  if (reply_.context.depth >= kDatacentersMax || ++followed_ > kExternalNamesMax) return;
+  AnswerContext context = reply_.context.home != nullptr ? *reply_.context.home : reply_.context;
+  context.depth = reply_.context.depth + 1;
   context.is_any = false;
   context.query_snapshot = nullptr;
   context.explanation = nullptr;
-  OwnAnswer own = AnswerOwnName(query_, target, type, context, limits_.octets_max);
+  OwnAnswer own = AnswerOwnName(reply_.query, target, type, context, reply_.limits.octets_max);
   // Once these are there, the whole query is answered again; addresses of targets do not keep it
   // waiting where others could not be had.
-  const bool waits = section == Section::kAnswer || context_.unavailable == nullptr ||
-                     context_.unavailable->empty();
-  if (own.handled.part != nullptr && waits) needed_part_ = std::move(own.handled.part);
+  const bool waits = section == Section::kAnswer || reply_.context.unavailable == nullptr ||
+                     reply_.context.unavailable->empty();
+  if (own.handled.part != nullptr && waits) reply_.parts.SetMissing(std::move(own.handled.part));
   for (const UpstreamQuestion& needed : own.handled.needed) Need(needed);
   if (own.handled.outcome != Outcome::kReply) return;
   const UpstreamAnswer& answer = own.answer;
-  cut_partial_ = cut_partial_ || (own.cut && section == Section::kAnswer);
+  reply_.must_truncate = reply_.must_truncate || (own.cut && section == Section::kAnswer);
   std::vector<const Record*> records;
   for (const Record& record : answer.answer) {
-    if (record.owner == query_.qname) break;  // A loop stops at its first repeat.
+    if (record.owner == reply_.query.qname) break;  // A loop stops at its first repeat.
     records.push_back(&record);
   }
   if (!AddFollowed(target, target_offset, records, type, section, ttl_s)) return;
@@ -288,11 +288,11 @@ void Answerer::FollowElsewhere(const Name& target, uint16_t target_offset, RrTyp
 }
 
 // Adds what a name leads to, of the type that is followed; false if not all of it has room.
-bool Answerer::AddFollowed(const Name& target, uint16_t target_offset,
-                           std::span<const Record* const> records, RrType type, Section section,
-                           std::optional<uint32_t> ttl_s) {
+bool ChainFollower::AddFollowed(const Name& target, uint16_t target_offset,
+                                std::span<const Record* const> records, RrType type,
+                                Section section, std::optional<uint32_t> ttl_s) {
   const Record* last = nullptr;
-  ReplyWriter::Mark rrset = writer_.mark();
+  ReplyWriter::Mark rrset = reply_.writer.mark();
   // The last CNAME target, which the following owners point at.
   Name written = target;
   uint16_t written_offset = target_offset;
@@ -304,7 +304,7 @@ bool Answerer::AddFollowed(const Name& target, uint16_t target_offset,
     if (!wanted || (section == Section::kAdditional && !address && type != RrType::kA)) continue;
     const bool same_rrset =
         last != nullptr && last->type == record.type && last->owner == record.owner;
-    if (!same_rrset) rrset = writer_.mark();
+    if (!same_rrset) rrset = reply_.writer.mark();
     last = &record;
     const NameParts owner{
         {}, record.owner.wire(), 0, record.owner == written ? written_offset : uint16_t{0}};
@@ -312,47 +312,48 @@ bool Answerer::AddFollowed(const Name& target, uint16_t target_offset,
     const std::optional<Name> next =
         record.type == RrType::kCname ? Name::FromWire(record.rdata) : std::nullopt;
     if (!(next
-              ? writer_.AddNameRecord(section, record.type, owner, record_ttl_s, {{}, next->wire()})
-              : writer_.AddRecord(section, record.type, owner, record_ttl_s, record.rdata))) {
+              ? reply_.writer.AddNameRecord(section, record.type, owner, record_ttl_s,
+                                            {{}, next->wire()})
+              : reply_.writer.AddRecord(section, record.type, owner, record_ttl_s, record.rdata))) {
       // RFC 2181 section 9: an RRset is whole, or TC is set, or in additional it is not there.
-      if (section == Section::kAdditional) writer_.Rewind(rrset);
-      cut_partial_ = cut_partial_ || section == Section::kAnswer;
+      if (section == Section::kAdditional) reply_.writer.Rewind(rrset);
+      reply_.must_truncate = reply_.must_truncate || section == Section::kAnswer;
       return false;
     }
     if (!next) continue;
     written = *next;
-    written_offset = writer_.last_target_offset();
+    written_offset = reply_.writer.last_target_offset();
   }
   return true;
 }
 
-void Answerer::FailChain() {
-  chain_end_ = Rcode::kServFail;
-  writer_.SetError(kTargetUnknown);
+void ChainFollower::FailChain() {
+  reply_.chain_end = Rcode::kServFail;
+  reply_.writer.SetError(kTargetUnknown);
 }
 
-void Answerer::EndChain(const NameQuestion& target, Rcode rcode) {
-  if (rcode == Rcode::kNxDomain && DoubtAboutDenial()) return FailChain();
-  if (!config_.standard || cut_partial_) return;
-  chain_end_ = rcode;
-  const bool added = AddSoaRecord(writer_, Section::kAuthority, {{}, target.zone->name.wire()},
-                                  *target.zone, context_);
-  cut_partial_ = cut_partial_ || !added;
+void ChainFollower::EndChain(const NameQuestion& target, Rcode rcode) {
+  if (rcode == Rcode::kNxDomain && reply_.parts.DoubtAboutDenial()) return FailChain();
+  if (!reply_.config.standard || reply_.must_truncate) return;
+  reply_.chain_end = rcode;
+  const bool added = AddSoaRecord(reply_.writer, Section::kAuthority,
+                                  {{}, target.zone->name.wire()}, *target.zone, reply_.context);
+  reply_.must_truncate = reply_.must_truncate || !added;
 }
 
-void Answerer::EndChainWith(const UpstreamAnswer& answer) {
-  if (!config_.standard || cut_partial_) return;
-  chain_end_ = answer.rcode;
+void ChainFollower::EndChainWith(const UpstreamAnswer& answer) {
+  if (!reply_.config.standard || reply_.must_truncate) return;
+  reply_.chain_end = answer.rcode;
   for (const Record& record : answer.authority) {
     if (record.type != RrType::kSoa) continue;
-    writer_.AddRecord(Section::kAuthority, RrType::kSoa, {{}, record.owner.wire()}, record.ttl_s,
-                      record.rdata);
+    reply_.writer.AddRecord(Section::kAuthority, RrType::kSoa, {{}, record.owner.wire()},
+                            record.ttl_s, record.rdata);
     return;
   }
 }
 
-Rcode Answerer::RcodeAtEnd(const NameQuestion& name,
-                           const std::optional<Candidates>& candidates) const {
+Rcode ChainFollower::RcodeAtEnd(const NameQuestion& name,
+                                const std::optional<Candidates>& candidates) const {
   bool exists = false;
   switch (name.form) {
     case NameForm::kApex:
@@ -361,10 +362,11 @@ Rcode Answerer::RcodeAtEnd(const NameQuestion& name,
       exists = true;
       break;
     case NameForm::kTag:
-      exists = snapshot_.HasTag(name.tag);
+      exists = reply_.snapshot.HasTag(name.tag);
       break;
     case NameForm::kNode:
-      exists = snapshot_.FindNode(name.name) != nullptr || snapshot_.HasNodeBelow(name.name);
+      exists =
+          reply_.snapshot.FindNode(name.name) != nullptr || reply_.snapshot.HasNodeBelow(name.name);
       break;
     case NameForm::kAddress:
       exists = IsSpelledAddress(name.name);
@@ -375,7 +377,5 @@ Rcode Answerer::RcodeAtEnd(const NameQuestion& name,
   }
   return exists ? Rcode::kNoError : Rcode::kNxDomain;
 }
-
-bool Answerer::IsOurs(const Name& name) const { return IsInZones(config_, name); }
 
 }  // namespace pharos::dns

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "dns/answer/answerer.h"
+#include "dns/answer/explain.h"
 #include "dns/answer/explanation.h"
 #include "registry/check_output.h"
 #include "registry/named_ports.h"
@@ -68,18 +68,13 @@ std::string WhyText(const ExtendedError& why) {
   return absl::StrFormat("extended error %d", static_cast<int>(why.code));
 }
 
-std::string_view HealthText(registry::Health health) {
-  if (health == registry::Health::kPassing) return "passing";
-  return health == registry::Health::kWarning ? "warning" : "critical";
-}
-
 std::string Describe(const Instance& instance, std::string_view port_name) {
   const registry::NamedPort* const named = registry::FindPort(*instance.service, port_name);
   const registry::CompactString& own = instance.service->address;
   return absl::StrFormat("%s on %s (%s port %d), %s", instance.service->id, instance.node->name,
                          own.empty() ? instance.node->address : own,
                          named == nullptr ? instance.service->port : named->port,
-                         HealthText(instance.health));
+                         HealthName(instance.health));
 }
 
 // The checks of the instance, or of its node, that do not pass.
@@ -102,30 +97,44 @@ std::string_view IncludeText(Include include) {
                                       : "all instances are included";
 }
 
+void ExplainOrder(const Lookup& lookup, const Candidates& candidates) {
+  std::string text = candidates.records->everyone.weighted() ? "weighted random" : "random";
+  if (candidates.nearest != nullptr) {
+    absl::StrAppendFormat(&text, "; instances on node %s first%s", candidates.nearest->name,
+                          lookup.config.round_trips == nullptr ? "" : ", then the nearest ones");
+  }
+  if (lookup.config.locality == LocalityPreference::kPrefer) {
+    absl::StrAppendFormat(
+        &text, "; instances in zone \"%s\" of region \"%s\" first, then the rest of the region",
+        lookup.config.zone_in_region, lookup.config.region);
+  }
+  lookup.Tell("order", std::move(text));
+}
+
 }  // namespace
 
-void Answerer::Tell(std::string_view topic, std::string text) const {
-  context_.explanation->Add(std::string(topic), std::move(text));
-}
-
-void Answerer::ExplainForm() const {
-  std::string text = absl::StrFormat("%s is %s", query_.qname.ToText(), FormText(question_.form));
-  if (!question_.name.empty()) absl::StrAppendFormat(&text, ": \"%s\"", question_.name);
-  if (!question_.tag.empty()) absl::StrAppendFormat(&text, ", with tag \"%s\"", question_.tag);
-  if (!question_.port.empty()) absl::StrAppendFormat(&text, ", with port \"%s\"", question_.port);
-  if (!question_.datacenter.empty()) {
-    absl::StrAppendFormat(&text, ", in datacenter \"%s\"", question_.datacenter);
+void ExplainForm(const Lookup& lookup) {
+  std::string text =
+      absl::StrFormat("%s is %s", lookup.query.qname.ToText(), FormText(lookup.question.form));
+  if (!lookup.question.name.empty()) absl::StrAppendFormat(&text, ": \"%s\"", lookup.question.name);
+  if (!lookup.question.tag.empty())
+    absl::StrAppendFormat(&text, ", with tag \"%s\"", lookup.question.tag);
+  if (!lookup.question.port.empty())
+    absl::StrAppendFormat(&text, ", with port \"%s\"", lookup.question.port);
+  if (!lookup.question.datacenter.empty()) {
+    absl::StrAppendFormat(&text, ", in datacenter \"%s\"", lookup.question.datacenter);
   }
   // A name of another datacenter is read here and there.
-  if (std::ranges::count(context_.explanation->steps(), text, &Explanation::Step::text) == 0) {
-    Tell("name", std::move(text));
+  if (std::ranges::count(lookup.context.explanation->steps(), text, &Explanation::Step::text) ==
+      0) {
+    lookup.Tell("name", std::move(text));
   }
-  const bool outside = question_.form == NameForm::kOutside;
-  if (outside || question_.form == NameForm::kNone) return ExplainZone();
-  if (question_.zone != nullptr && !KnowsDatacenter()) ExplainDatacenter();
+  const bool outside = lookup.question.form == NameForm::kOutside;
+  if (outside || lookup.question.form == NameForm::kNone) return ExplainZone(lookup);
+  if (lookup.question.zone != nullptr && !lookup.KnowsDatacenter()) ExplainDatacenter(lookup);
 }
 
-void Answerer::ExplainQuery(const registry::ResolvedQuery& resolved) const {
+void ExplainQuery(const Lookup& lookup, const registry::ResolvedQuery& resolved) {
   const auto& definition = resolved.definition();
   const auto& selection = definition.service();
   std::string text =
@@ -143,26 +152,28 @@ void Answerer::ExplainQuery(const registry::ResolvedQuery& resolved) const {
   }
   if (selection.only_passing()) text += ", only passing";
   if (!selection.near().empty()) {
-    const registry::Node* nearest = FindNearest(selection.near());
+    const registry::Node* nearest = lookup.FindNearest(selection.near());
     absl::StrAppendFormat(&text, ", near %s%s", selection.near(),
                           nearest == nullptr ? " (unknown node)" : "");
   }
-  Tell("query", std::move(text));
+  lookup.Tell("query", std::move(text));
 }
 
-void Answerer::ExplainCandidates(const Candidates& candidates) const {
+void ExplainCandidates(const Lookup& lookup, const Candidates& candidates) {
   const auto& everyone = candidates.records->everyone;
   const size_t total = std::max(candidates.instances.size(), everyone.size());
-  Tell("instances", absl::StrFormat("%d of %d instances match%s; %d healthy; %s", everyone.size(),
-                                    total, question_.tag.empty() ? "" : " the tag",
-                                    everyone.healthy_count(), IncludeText(candidates.include)));
-  const Include usual = config_.only_passing ? Include::kPassing : Include::kHealthy;
-  if (config_.panic_percent > 0 && candidates.include == Include::kAll &&
+  lookup.Tell("instances",
+              absl::StrFormat("%d of %d instances match%s; %d healthy; %s", everyone.size(), total,
+                              lookup.question.tag.empty() ? "" : " the tag",
+                              everyone.healthy_count(), IncludeText(candidates.include)));
+  const Include usual = lookup.config.only_passing ? Include::kPassing : Include::kHealthy;
+  if (lookup.config.panic_percent > 0 && candidates.include == Include::kAll &&
       everyone.Count(usual) < everyone.size()) {
-    Tell("panic",
-         absl::StrFormat(
-             "fewer than %d percent are healthy (panic_threshold), so all instances are included",
-             config_.panic_percent));
+    lookup.Tell(
+        "panic",
+        absl::StrFormat(
+            "fewer than %d percent are healthy (panic_threshold), so all instances are included",
+            lookup.config.panic_percent));
   }
   // Of a large service, only the matching instances are listed, the least healthy first.
   const bool is_large = everyone.tree() != nullptr;
@@ -171,84 +182,73 @@ void Answerer::ExplainCandidates(const Candidates& candidates) const {
   for (size_t i = 0; i < explained; ++i) {
     const Instance& instance =
         is_large ? everyone.Nth(candidates.instances, listed - 1 - i) : candidates.instances[i];
-    std::string text = Describe(instance, question_.port);
+    std::string text = Describe(instance, lookup.question.port);
     if (!is_large && std::ranges::count(everyone.positions(), i) == 0) {
-      absl::StrAppendFormat(&text, ": excluded, does not have the tag \"%s\"", question_.tag);
+      absl::StrAppendFormat(&text, ": excluded, does not have the tag \"%s\"", lookup.question.tag);
     } else if (!registry::IsIncluded(instance.health, candidates.include)) {
-      absl::StrAppend(&text, ": excluded, ", FailingChecks(snapshot_, instance));
-    } else if (query_.qtype == RrType::kSrv
+      absl::StrAppend(&text, ": excluded, ", FailingChecks(lookup.snapshot, instance));
+    } else if (lookup.query.qtype == RrType::kSrv
                    ? instance.srv_target == registry::SrvTarget::kNone
-                   : KindFor(instance.dns, query_.qtype) == registry::AddressKind::kNone) {
+                   : KindFor(instance.dns, lookup.query.qtype) == registry::AddressKind::kNone) {
       absl::StrAppend(&text, ": healthy, but has no address for this record type");
     } else {
       absl::StrAppend(&text, ": included");
     }
-    Tell("instance", std::move(text));
+    lookup.Tell("instance", std::move(text));
   }
-  if (explained < listed) Tell("instance", absl::StrFormat("and %d more", listed - explained));
-  ExplainOrder(candidates);
-  Tell("ttl", absl::StrFormat("the answer's TTL is %d s", candidates.ttl_s));
+  if (explained < listed)
+    lookup.Tell("instance", absl::StrFormat("and %d more", listed - explained));
+  ExplainOrder(lookup, candidates);
+  lookup.Tell("ttl", absl::StrFormat("the answer's TTL is %d s", candidates.ttl_s));
 }
 
-void Answerer::ExplainOrder(const Candidates& candidates) const {
-  std::string text = candidates.records->everyone.weighted() ? "weighted random" : "random";
-  if (candidates.nearest != nullptr) {
-    absl::StrAppendFormat(&text, "; instances on node %s first%s", candidates.nearest->name,
-                          config_.round_trips == nullptr ? "" : ", then the nearest ones");
-  }
-  if (config_.locality == LocalityPreference::kPrefer) {
-    absl::StrAppendFormat(
-        &text, "; instances in zone \"%s\" of region \"%s\" first, then the rest of the region",
-        config_.zone_in_region, config_.region);
-  }
-  Tell("order", std::move(text));
-}
-
-void Answerer::ExplainCut(size_t shown, size_t available, size_t count_limit) const {
-  if (shown == available) {
-    return Tell("limit", available == 1
-                             ? "the only record is returned"
-                             : absl::StrFormat("all %d records are returned", available));
-  }
-  std::string why = absl::StrFormat("the response is limited to %d bytes", limits_.octets_max);
-  if (shown >= count_limit) {
-    why = limits_.plain_udp
-              ? absl::StrFormat("the limit for UDP without EDNS is %d (udp_answer_limit %d)",
-                                count_limit, config_.udp_answer_limit)
-              : absl::StrFormat("the limit is %d (a_record_limit %d)", count_limit,
-                                config_.a_record_limit);
-  }
-  Tell("limit", absl::StrFormat("%d of %d records are returned: %s", shown, available, why));
-}
-
-void Answerer::ExplainTarget(const Name& target) const {
+void ExplainTarget(const Lookup& lookup, const Name& target) {
   NameQuestion question;
-  ParseNameQuestion(target, query_.qtype, config_, question);
+  ParseNameQuestion(target, lookup.query.qtype, lookup.config, question);
   const std::string_view source = question.zone != nullptr ? "is resolved locally"
-                                  : config_.recursion_available
+                                  : lookup.config.recursion_available
                                       ? "is resolved through the recursors"
                                       : "is external, and no recursors are configured";
-  Tell("chain",
-       absl::StrFormat("the address is the host name %s, which %s", target.ToText(), source));
+  lookup.Tell("chain", absl::StrFormat("the address is the host name %s, which %s", target.ToText(),
+                                       source));
 }
 
-void Answerer::ExplainReply(Rcode rcode, bool truncated, const ExtendedError* why) const {
+void ExplainCut(const PendingReply& reply, size_t shown, size_t available, size_t count_limit) {
+  if (shown == available) {
+    return reply.Tell("limit", available == 1
+                                   ? "the only record is returned"
+                                   : absl::StrFormat("all %d records are returned", available));
+  }
+  std::string why = absl::StrFormat("the response is limited to %d bytes", reply.limits.octets_max);
+  if (shown >= count_limit) {
+    why = reply.limits.plain_udp
+              ? absl::StrFormat("the limit for UDP without EDNS is %d (udp_answer_limit %d)",
+                                count_limit, reply.config.udp_answer_limit)
+              : absl::StrFormat("the limit is %d (a_record_limit %d)", count_limit,
+                                reply.config.a_record_limit);
+  }
+  reply.Tell("limit", absl::StrFormat("%d of %d records are returned: %s", shown, available, why));
+}
+
+void ExplainReply(const PendingReply& reply, Rcode rcode, bool truncated,
+                  const ExtendedError* why) {
   std::string text = rcode == Rcode::kNxDomain ? "NXDOMAIN: no such name"
                      : rcode != Rcode::kNoError
                          ? absl::StrCat(RcodeText(rcode), ": ", why == nullptr ? "" : WhyText(*why))
-                     : writer_.answer_count() == 0
+                     : reply.writer.answer_count() == 0
                          ? std::string("NODATA: the name exists but has no records of this type")
-                         : absl::StrFormat("NOERROR with %d answer%s", writer_.answer_count(),
-                                           writer_.answer_count() == 1 ? "" : "s");
-  if (rcode == Rcode::kNxDomain || (rcode == Rcode::kNoError && writer_.answer_count() == 0)) {
-    absl::StrAppendFormat(&text, "; may be cached for %d s (soa.min_ttl)", config_.soa.minimum_s);
+                         : absl::StrFormat("NOERROR with %d answer%s", reply.writer.answer_count(),
+                                           reply.writer.answer_count() == 1 ? "" : "s");
+  if (rcode == Rcode::kNxDomain || (rcode == Rcode::kNoError && reply.writer.answer_count() == 0)) {
+    absl::StrAppendFormat(&text, "; may be cached for %d s (soa.min_ttl)",
+                          reply.config.soa.minimum_s);
   }
   if (truncated) {
     text += "; truncated (TC), so the client retries over TCP";
-  } else if (cut_) {
+  } else if (reply.cut) {
     text += "; records were omitted without setting TC because enable_truncate is off";
   }
-  Tell("reply", std::move(text));
+  reply.Tell("reply", std::move(text));
 }
 
 }  // namespace pharos::dns

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <array>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -12,7 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/nearest_word.h"
-#include "dns/answer/answerer.h"
+#include "dns/answer/explain.h"
 #include "dns/answer/explanation.h"
 #include "registry/records.h"
 
@@ -45,108 +44,111 @@ std::string List(std::vector<std::string> names) {
 
 }  // namespace
 
-void Answerer::ExplainMissing() const {
-  if (context_.viewer != nullptr && context_.parts != nullptr) {
-    return Tell("access",
-                "the name does not exist in that datacenter, or the agent's DNS token "
-                "(acl.tokens.dns, or default) lacks permission to read it");
+void ExplainMissing(const Lookup& lookup) {
+  if (lookup.context.viewer != nullptr && lookup.context.parts != nullptr) {
+    return lookup.Tell("access",
+                       "the name does not exist in that datacenter, or the agent's DNS token "
+                       "(acl.tokens.dns, or default) lacks permission to read it");
   }
-  if (question_.form == NameForm::kNode) {
+  if (lookup.question.form == NameForm::kNode) {
     std::vector<std::string> names;
-    snapshot_.ForEachNode([&names](const registry::NodeEntry& entry) {
+    lookup.snapshot.ForEachNode([&names](const registry::NodeEntry& entry) {
       names.push_back(registry::LowerCase(entry.node->name));
     });
-    return Tell("node", "no node has this name" + Suggest(question_.name, names));
+    return lookup.Tell("node", "no node has this name" + Suggest(lookup.question.name, names));
   }
-  if (question_.form == NameForm::kPreparedQuery) {
+  if (lookup.question.form == NameForm::kPreparedQuery) {
     std::vector<std::string> names;
-    snapshot_.ForEachQuery([&names](const registry::PreparedQuery& query) {
+    lookup.snapshot.ForEachQuery([&names](const registry::PreparedQuery& query) {
       names.push_back(registry::LowerCase(query.definition.name()));
     });
-    return Tell("query",
-                "no prepared query has this name or ID, or no instance of its service matches" +
-                    Suggest(question_.name, names));
+    return lookup.Tell(
+        "query", "no prepared query has this name or ID, or no instance of its service matches" +
+                     Suggest(lookup.question.name, names));
   }
-  const registry::ServiceEntry* entry = snapshot_.FindService(question_.name);
+  const registry::ServiceEntry* entry = lookup.snapshot.FindService(lookup.question.name);
   if (entry == nullptr) {
     std::vector<std::string> names;
-    snapshot_.ForEachService(
+    lookup.snapshot.ForEachService(
         [&names](const registry::ServiceEntry& service) { names.push_back(service.name); });
-    return Tell("instances",
-                "nothing is registered under this name" + Suggest(question_.name, names));
+    return lookup.Tell("instances", "nothing is registered under this name" +
+                                        Suggest(lookup.question.name, names));
   }
   const size_t count = entry->instances.size();
   const std::string registered =
       count == 1 ? "1 instance is registered" : absl::StrCat(count, " instances are registered");
-  if (question_.form != NameForm::kService) {
-    return Tell("instances", absl::StrFormat("%s, none %s", registered,
-                                             question_.form == NameForm::kIngress
-                                                 ? "behind an ingress gateway"
-                                                 : "with a mesh proxy or native mesh support"));
+  if (lookup.question.form != NameForm::kService) {
+    return lookup.Tell("instances",
+                       absl::StrFormat("%s, none %s", registered,
+                                       lookup.question.form == NameForm::kIngress
+                                           ? "behind an ingress gateway"
+                                           : "with a mesh proxy or native mesh support"));
   }
-  if (!question_.port.empty() &&
-      (question_.tag.empty() || entry->FindTag(question_.tag) != nullptr)) {
-    return Tell("instances", absl::StrFormat("%s, no matching one with a port named \"%s\"",
-                                             registered, question_.port));
+  if (!lookup.question.port.empty() &&
+      (lookup.question.tag.empty() || entry->FindTag(lookup.question.tag) != nullptr)) {
+    return lookup.Tell("instances", absl::StrFormat("%s, no matching one with a port named \"%s\"",
+                                                    registered, lookup.question.port));
   }
   std::vector<std::string> tags;
   tags.reserve(entry->by_tag.size());
   for (const auto& [tag, records] : entry->by_tag) tags.push_back(tag);
-  Tell("instances", absl::StrFormat("%s, none with the tag \"%s\" (known tags: %s)%s", registered,
-                                    question_.tag, List(tags), Suggest(question_.tag, tags)));
+  lookup.Tell("instances",
+              absl::StrFormat("%s, none with the tag \"%s\" (known tags: %s)%s", registered,
+                              lookup.question.tag, List(tags), Suggest(lookup.question.tag, tags)));
 }
 
-void Answerer::ExplainDatacenter() const {
-  const std::string asked(question_.datacenter);
-  const bool can_ask = context_.others != nullptr;
-  if (can_ask && (context_.others->catalogs.Find(asked) != nullptr || asked == "any")) {
-    return Tell("datacenter",
-                absl::StrFormat(
-                    "not the local datacenter (\"%s\"); answered with data from the remote servers",
-                    config_.datacenter));
+void ExplainDatacenter(const Lookup& lookup) {
+  const std::string asked(lookup.question.datacenter);
+  const bool can_ask = lookup.context.others != nullptr;
+  if (can_ask && (lookup.context.others->catalogs.Find(asked) != nullptr || asked == "any")) {
+    return lookup.Tell(
+        "datacenter",
+        absl::StrFormat(
+            "not the local datacenter (\"%s\"); answered with data from the remote servers",
+            lookup.config.datacenter));
   }
-  std::vector<std::string> names = {config_.datacenter};
+  std::vector<std::string> names = {lookup.config.datacenter};
   if (can_ask) {
-    for (const auto& [name, known] : context_.others->catalogs.datacenters) {
-      if (name != config_.datacenter) names.push_back(name);
+    for (const auto& [name, known] : lookup.context.others->catalogs.datacenters) {
+      if (name != lookup.config.datacenter) names.push_back(name);
     }
   }
-  Tell("datacenter", absl::StrFormat("\"%s\" is unknown (known datacenters: %s)%s", asked,
-                                     List(names), Suggest(asked, names)));
+  lookup.Tell("datacenter", absl::StrFormat("\"%s\" is unknown (known datacenters: %s)%s", asked,
+                                            List(names), Suggest(asked, names)));
 }
 
-void Answerer::ExplainZone() const {
-  const std::string text = registry::LowerCase(query_.qname.ToText());
+void ExplainZone(const Lookup& lookup) {
+  const std::string text = registry::LowerCase(lookup.query.qname.ToText());
   const std::vector<std::string> labels = absl::StrSplit(text, '.', absl::SkipEmpty());
   const auto keyword = std::ranges::find_if(labels, IsKeyword);
-  if (question_.form == NameForm::kOutside) {
+  if (lookup.question.form == NameForm::kOutside) {
     if (keyword == labels.end()) {
-      if (labels.empty() || snapshot_.FindService(labels.front()) == nullptr) return;
-      return Tell("domain",
-                  absl::StrFormat("to look up the service with this name, query %s.service.%s",
-                                  labels.front(), config_.zones.front().name.ToText()));
+      if (labels.empty() || lookup.snapshot.FindService(labels.front()) == nullptr) return;
+      return lookup.Tell(
+          "domain", absl::StrFormat("to look up the service with this name, query %s.service.%s",
+                                    labels.front(), lookup.config.zones.front().name.ToText()));
     }
     std::vector<std::string> zones;
-    zones.reserve(config_.zones.size());
-    for (const Zone& zone : config_.zones) zones.push_back(zone.name.ToText());
-    return Tell("domain",
-                absl::StrFormat("this agent serves %s; did you mean %s.%s?", List(zones),
-                                absl::StrJoin(labels.begin(), keyword + 1, "."), zones.front()));
+    zones.reserve(lookup.config.zones.size());
+    for (const Zone& zone : lookup.config.zones) zones.push_back(zone.name.ToText());
+    return lookup.Tell(
+        "domain", absl::StrFormat("this agent serves %s; did you mean %s.%s?", List(zones),
+                                  absl::StrJoin(labels.begin(), keyword + 1, "."), zones.front()));
   }
   if (keyword != labels.end()) {
-    return Tell("form",
-                absl::StrFormat(
+    return lookup.Tell(
+        "form", absl::StrFormat(
                     "\"%s\" must be preceded by a name and can be followed only by %sa datacenter",
                     *keyword, *keyword == "service" ? "NAME.port and " : ""));
   }
   for (const std::string& label : labels) {
     const std::string_view near = NearestWord(label, kKeywords);
     if (near.empty()) continue;
-    return Tell("form",
-                absl::StrFormat("\"%s\" is not a lookup type; did you mean \"%s\"?", label, near));
+    return lookup.Tell(
+        "form", absl::StrFormat("\"%s\" is not a lookup type; did you mean \"%s\"?", label, near));
   }
-  Tell("form", absl::StrFormat("expected a name such as %s.service.%s", labels.front(),
-                               question_.zone->name.ToText()));
+  lookup.Tell("form", absl::StrFormat("expected a name such as %s.service.%s", labels.front(),
+                                      lookup.question.zone->name.ToText()));
 }
 
 }  // namespace pharos::dns

@@ -1,5 +1,5 @@
 // Which instances of a service an answer is made of, and in which order. Shared by the general
-// path (answerer.h) and the fast path (ready_answer.h).
+// path (answer.h) and the fast path (ready_answer.h).
 #pragma once
 
 #include <array>
@@ -49,7 +49,7 @@ inline const registry::Selection* SelectionFor(const registry::RecordSet& record
   }
 }
 
-// Which instances an answer is made of. Borrows from the snapshot or from the Answerer.
+// Which instances an answer is made of. Borrows from the snapshot or from a CandidateFinder.
 struct Candidates {
   registry::InstanceList instances;
   const registry::RecordSet* records;  // Of them.

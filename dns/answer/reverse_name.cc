@@ -6,6 +6,7 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include "base/text.h"
 
 namespace pharos::dns {
 namespace {
@@ -36,11 +37,7 @@ std::optional<uint8_t> DecimalLabel(Octets label) {
 }
 
 std::optional<uint8_t> HexLabel(Octets label) {
-  if (label.size() != 1) return std::nullopt;
-  const uint8_t c = LowerOctet(label[0]);
-  if (c >= '0' && c <= '9') return static_cast<uint8_t>(c - '0');
-  if (c >= 'a' && c <= 'f') return static_cast<uint8_t>(c - 'a' + 10);
-  return std::nullopt;
+  return label.size() == 1 ? HexDigit(static_cast<char>(label[0])) : std::nullopt;
 }
 
 constexpr size_t kDomainLabels = 2;  // Of in-addr.arpa and of ip6.arpa.

@@ -1,9 +1,13 @@
-// The addresses and SRV records of services: which instances, how many, in which order.
+#include "dns/answer/service_answer.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <optional>
+#include <utility>
 
-#include "dns/answer/answerer.h"
+#include "dns/answer/chain.h"
+#include "dns/answer/datacenters.h"
+#include "dns/answer/explain.h"
 #include "dns/answer/srv_records.h"
 
 namespace pharos::dns {
@@ -11,111 +15,112 @@ namespace {
 
 size_t AddressOctetsMin(RrType type) { return type == RrType::kAaaa ? 16 : 4; }
 
-}  // namespace
-
-Handled Answerer::AnswerInstances() {
-  Found found = FindCandidates(question_);
-  const bool filters = context_.viewer != nullptr || !question_.port.empty();
-  if (filters && question_.form != NameForm::kPreparedQuery) KeepSeen(found);
-  if (needed_part_ != nullptr) {
-    if (!IsUnavailable(needed_part_->datacenter, needed_part_->part)) return NeedsPart();
-    return Refuse(Rcode::kServFail, kUnreachable);
-  }
-  const bool none = !found.candidates || found.candidates->AllFail();
-  if (none && context_.is_any)
-    return {.outcome = Outcome::kElsewhere, .reply_octets = 0, .needed = {}};
-  if (none && question_.form == NameForm::kPreparedQuery) {
-    if (std::optional<Handled> elsewhere = FailOver()) return *std::move(elsewhere);
-  }
-  if (!found.candidates) {
-    if (explains()) ExplainMissing();
-    return Negative(found.otherwise);
-  }
-  const Candidates& candidates = *found.candidates;
-  if (explains()) ExplainCandidates(candidates);
-  if (candidates.AllFail()) return DenyFailing(candidates);
-  return query_.qtype == RrType::kSrv ? AnswerServiceSrv(candidates)
-                                      : AnswerServiceAddresses(candidates);
-}
-
 // They are registered, and yet the name is not there: who looks into it is told why (RFC 8914).
-Handled Answerer::DenyFailing(const Candidates& candidates) {
-  if (!query_.edns) return Negative(Rcode::kNxDomain);
+Handled DenyFailing(PendingReply& reply, const Candidates& candidates) {
+  if (!reply.query.edns) return reply.Negative(Rcode::kNxDomain);
   FailingText text;
-  if (const auto why = DescribeFailing(candidates, text)) writer_.SetError(*why);
-  return Negative(Rcode::kNxDomain);
+  if (const auto why = DescribeFailing(candidates, text)) reply.writer.SetError(*why);
+  return reply.Negative(Rcode::kNxDomain);
 }
 
-Handled Answerer::AnswerServiceSrv(const Candidates& candidates) {
-  SrvRecords records(context_, limits_, *question_.zone, candidates, writer_);
-  if (!records.Choose()) return Negative(Rcode::kNoError);
-  if (!question_.port.empty()) records.UsePort(question_.port);
-  cut_ = records.cut();
-  if (explains()) ExplainCut(records.size(), records.available(), records.count_limit());
+Handled AnswerServiceSrv(PendingReply& reply, const Candidates& candidates) {
+  SrvRecords records(reply.context, reply.limits, *reply.question.zone, candidates, reply.writer);
+  if (!records.Choose()) return reply.Negative(Rcode::kNoError);
+  if (!reply.question.port.empty()) records.UsePort(reply.question.port);
+  reply.cut = records.cut();
+  if (reply.explains())
+    ExplainCut(reply, records.size(), records.available(), records.count_limit());
+  ChainFollower chain(reply);
   records.Write([&](Octets host_name, uint16_t offset) {
     const std::optional<Name> target = Name::FromWire(host_name);
     if (!target) return;
     for (const RrType type : {RrType::kA, RrType::kAaaa}) {
-      Follow(*target, offset, type, Section::kAdditional, candidates.ttl_s);
+      chain.Follow(*target, offset, type, Section::kAdditional, candidates.ttl_s);
     }
   });
-  return Positive();
+  return reply.Positive();
 }
 
-Handled Answerer::AnswerServiceAddresses(const Candidates& candidates) {
-  const registry::Selection* selection = SelectionFor(*candidates.records, query_.qtype);
+bool IsAsked(PendingReply& reply, Octets name_wire) {
+  const std::optional<Name> name = Name::FromWire(name_wire);
+  return name && *name == reply.query.qname;
+}
+
+// No instance has an address of the type: the host name of one of them, whatever the type.
+Handled AnswerServiceName(PendingReply& reply, const Candidates& candidates) {
+  const uint32_t ttl_s = candidates.ttl_s;
+  const bool added =
+      TakeNamedInstance(reply.context, candidates, [&](const registry::Instance& instance) {
+        const registry::DnsAddresses& addresses = instance.dns;
+        if (KindFor(addresses, reply.query.qtype) != registry::AddressKind::kName) return false;
+        if (!IsAsked(reply, AsOctets(addresses.name_wire))) {
+          ChainFollower(reply).AddChain(AsOctets(addresses.name_wire), ttl_s, ttl_s);
+          return true;
+        }
+        // The instance's address is the very name asked: its node's address is meant.
+        const Octets address = AddressFor(instance.node->dns, reply.query.qtype);
+        if (SelectionFor(*candidates.records, reply.query.qtype) == nullptr || address.empty())
+          return false;
+        reply.writer.AddAddress(Section::kAnswer, reply.writer.QnameOwner(), address, ttl_s);
+        return true;
+      });
+  return added ? reply.Positive() : reply.Negative(Rcode::kNoError);
+}
+
+}  // namespace
+
+Handled AnswerInstances(PendingReply& reply) {
+  CandidateFinder finder(reply);
+  Found found = finder.FindCandidates(reply.question);
+  const bool filters = reply.context.viewer != nullptr || !reply.question.port.empty();
+  if (filters && reply.question.form != NameForm::kPreparedQuery) finder.KeepSeen(found);
+  if (reply.parts.should_wait()) return reply.parts.Request();
+  if (reply.parts.is_missing()) return reply.Refuse(Rcode::kServFail, kUnreachable);
+  const bool none = !found.candidates || found.candidates->AllFail();
+  if (none && reply.context.is_any) return {.outcome = Outcome::kElsewhere};
+  if (none && reply.question.form == NameForm::kPreparedQuery) {
+    if (std::optional<Handled> elsewhere = FailOver(reply)) return *std::move(elsewhere);
+  }
+  if (!found.candidates) {
+    if (reply.explains()) ExplainMissing(reply);
+    return reply.Negative(found.otherwise);
+  }
+  const Candidates& candidates = *found.candidates;
+  if (reply.explains()) ExplainCandidates(reply, candidates);
+  if (candidates.AllFail()) return DenyFailing(reply, candidates);
+  return reply.query.qtype == RrType::kSrv ? AnswerServiceSrv(reply, candidates)
+                                           : AnswerServiceAddresses(reply, candidates);
+}
+
+Handled AnswerServiceAddresses(PendingReply& reply, const Candidates& candidates) {
+  const registry::Selection* selection = SelectionFor(*candidates.records, reply.query.qtype);
   const size_t available = selection == nullptr ? 0 : selection->Count(candidates.include);
-  if (available == 0) return AnswerServiceName(candidates);
-  const CountLimit limit = LimitCount(config_, limits_, available, true);
-  const NameParts owner = writer_.QnameOwner();
-  size_t uncompressed_room = UncompressedRoom(query_.question.size());
+  if (available == 0) return AnswerServiceName(reply, candidates);
+  const CountLimit limit = LimitCount(reply.config, reply.limits, available, true);
+  const NameParts owner = reply.writer.QnameOwner();
+  size_t uncompressed_room = UncompressedRoom(reply.query.question.size());
   size_t written = 0;
   // No more than fit is drawn, were all as small as can be.
-  const size_t owner_octets = writer_.compression() ? kPointerOctets : query_.qname.size();
-  const size_t fitting =
-      writer_.Room() / (owner_octets + kRecordFixedOctets + AddressOctetsMin(query_.qtype));
+  const size_t owner_octets =
+      reply.writer.compression() ? kPointerOctets : reply.query.qname.size();
+  const size_t fitting = reply.writer.Room() /
+                         (owner_octets + kRecordFixedOctets + AddressOctetsMin(reply.query.qtype));
   const size_t drawn = std::max<size_t>(std::min(limit.count, fitting), 1);
   // Copies, which the compiler need not read again after each write.
   const registry::InstanceList instances = candidates.instances;
   const registry::SelectionTree* const tree = selection->tree();
-  const RrType type = query_.qtype;
-  for (const uint32_t position : Pick(candidates, *selection, drawn)) {
+  const RrType type = reply.query.qtype;
+  for (const uint32_t position : PickInstances(reply.context, candidates, *selection, drawn)) {
     const Octets address = AddressFor(registry::InstanceAt(instances, tree, position).dns, type);
     const size_t uncompressed = owner.suffix.size() + kRecordFixedOctets + address.size();
     if (limit.by_udp_limit && written > 0 && uncompressed > uncompressed_room) break;
-    if (!writer_.AddAddress(Section::kAnswer, owner, address, candidates.ttl_s)) break;
+    if (!reply.writer.AddAddress(Section::kAnswer, owner, address, candidates.ttl_s)) break;
     uncompressed_room -= std::min(uncompressed, uncompressed_room);
     ++written;
   }
-  cut_ = written < WantedCount(config_, available, true);
-  if (explains()) ExplainCut(written, available, limit.count);
-  return Positive();
-}
-
-// No instance has an address of the type: the host name of one of them, whatever the type.
-Handled Answerer::AnswerServiceName(const Candidates& candidates) {
-  const uint32_t ttl_s = candidates.ttl_s;
-  const bool added =
-      TakeNamedInstance(context_, candidates, [&](const registry::Instance& instance) {
-        const registry::DnsAddresses& addresses = instance.dns;
-        if (KindFor(addresses, query_.qtype) != registry::AddressKind::kName) return false;
-        if (!IsAsked(AsOctets(addresses.name_wire))) {
-          AddChain(AsOctets(addresses.name_wire), ttl_s, ttl_s);
-          return true;
-        }
-        // The instance's address is the very name asked: its node's address is meant.
-        const Octets address = AddressFor(instance.node->dns, query_.qtype);
-        if (SelectionFor(*candidates.records, query_.qtype) == nullptr || address.empty())
-          return false;
-        writer_.AddAddress(Section::kAnswer, writer_.QnameOwner(), address, ttl_s);
-        return true;
-      });
-  return added ? Positive() : Negative(Rcode::kNoError);
-}
-
-bool Answerer::IsAsked(Octets name_wire) const {
-  const std::optional<Name> name = Name::FromWire(name_wire);
-  return name && *name == query_.qname;
+  reply.cut = written < WantedCount(reply.config, available, true);
+  if (reply.explains()) ExplainCut(reply, written, available, limit.count);
+  return reply.Positive();
 }
 
 }  // namespace pharos::dns

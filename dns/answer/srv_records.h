@@ -1,5 +1,5 @@
 // The SRV records (RFC 2782) of one answer, with their targets' addresses and node metadata. Shared
-// by the general path (answerer.h) and the fast path (ready_answer.h).
+// by the general path (answer.h) and the fast path (ready_answer.h).
 #pragma once
 
 #include <cstddef>

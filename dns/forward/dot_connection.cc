@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/times.h"
+#include "base/uv_handle.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -235,8 +236,7 @@ void DotConnection::Drop() {
   if (link_ == nullptr) return;
   counters_.open.Set(counters_.open.value() - 1);
   link_->owner = nullptr;
-  uv_close(reinterpret_cast<uv_handle_t*>(&link_->tcp),
-           [](uv_handle_t* handle) { delete static_cast<Link*>(handle->data); });
+  CloseAndDelete<Link>(&link_->tcp);
   link_ = nullptr;
 }
 

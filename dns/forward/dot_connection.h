@@ -42,7 +42,7 @@ class DotConnection {
   // Queries under way; one more fails.
   static constexpr size_t kPendingMax = 4096;
 
-  // All but the upstream is borrowed. `owner` is told as by a socket, but for OnClosed: what is
+  // All but the upstream is borrowed. `owner` is told as by a socket. What is
   // left on the loop frees itself.
   DotConnection(uv_loop_t* loop, TlsClient& tls, UpstreamSocketOwner& owner, DotCounters& counters,
                 Upstream upstream);

@@ -50,6 +50,9 @@ inline constexpr absl::Duration kReturnPatience = absl::Milliseconds(100);
 // How long a question stays under way when its client has gone: it asks again, and the answer is
 // there then.
 inline constexpr absl::Duration kLateAnswers = absl::Seconds(5);
+// Handshakes take time, and a connection whose peer has gone is found out by a query that gets no
+// reply for a second (DotConnection::kSilenceMax).
+inline constexpr absl::Duration kTlsPatience = absl::Milliseconds(1100);
 // So many replies that do not match look like somebody guessing: TCP is harder to guess.
 inline constexpr int kMismatchesMax = 3;
 // Questions under way at one time; one more drops the oldest, whose client has waited longest and

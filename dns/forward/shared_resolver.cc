@@ -97,7 +97,7 @@ void ResolverClient::Ask(const UpstreamQuestion& question, Done done, bool if_up
   UpstreamAnswer answer;
   if (closed_) return done(answer);
   UvResolver& resolver = *shared_.resolver_;
-  const MonotonicTime now = resolver.Now();
+  const MonotonicTime now = MonotonicTime::Now();
   const CacheResult found = resolver.shared_cache().Find(question, now, answer, cache_counters_);
   if (found == CacheResult::kPopular) WantRenewal(question);
   if (found != CacheResult::kMiss) return done(answer);

@@ -71,7 +71,7 @@ class ResolverClient final : public Resolver, private CacheReader {
 
  private:
   const AnswerCache& cache() const override { return shared_.resolver_->shared_cache(); }
-  MonotonicTime Now() const override { return shared_.resolver_->Now(); }
+  MonotonicTime Now() const override { return MonotonicTime::Now(); }
   void WantRenewal(const UpstreamQuestion& question) override;
 
   void Ask(const UpstreamQuestion& question, Done done, bool if_up);

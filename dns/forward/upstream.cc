@@ -3,6 +3,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "dns/wire/name.h"
 #include "dns/wire/types.h"
 
@@ -16,10 +17,7 @@ constexpr uint16_t kTlsPort = 853;
 // A host name as certificates have them.
 bool IsHostName(std::string_view text) {
   const std::optional<Name> name = Name::FromText(text);
-  return name && !name->is_root() &&
-         text.find_first_not_of(
-             "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.") ==
-             std::string_view::npos;
+  return name && !name->is_root() && IsAlphanumericOr("-_.", text);
 }
 
 }  // namespace

@@ -23,7 +23,7 @@ bool IsFromIcmp(int error) {
 struct UpstreamPorts::Port : std::enable_shared_from_this<Port> {
   SocketAddress upstream;
   Socket socket;
-  uv_poll_t* poll = nullptr;  // Null: closed.
+  UvHandle<uv_poll_t> poll;  // Null: closed.
   UpstreamPorts* ports = nullptr;
   uint64_t old_at_ms = 0;  // By the loop's clock.
   bool taking = true;
@@ -53,11 +53,9 @@ UpstreamPorts::UpstreamPorts(uv_loop_t* loop, UpstreamSocketOwner& owner, absl::
     : loop_(loop),
       owner_(owner),
       age_max_(age_max),
-      before_wait_(new uv_prepare_t),
       sweep_(loop),
       buffer_(kBatch * kReplyOctetsMax) {
-  CHECK(uv_prepare_init(loop, before_wait_) == 0);
-  before_wait_->data = this;
+  before_wait_.Init(this, uv_prepare_init, loop);
   for (size_t i = 0; i < kBatch; ++i) {
     pieces_[i] = {&buffer_[i * kReplyOctetsMax], kReplyOctetsMax};
     received_[i].msg_hdr.msg_iov = &pieces_[i];
@@ -79,9 +77,7 @@ void UpstreamPorts::Close() {
   broken_.clear();
   unsent_.clear();
   sweep_.reset();
-  if (before_wait_ == nullptr) return;
-  uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(before_wait_, nullptr)),
-           [](uv_handle_t* prepare) { delete reinterpret_cast<uv_prepare_t*>(prepare); });
+  before_wait_.Close();
 }
 
 // Connected, so that the kernel picks a random port, takes replies from nobody else, and tells of
@@ -100,14 +96,9 @@ UpstreamPorts::PortRef UpstreamPorts::Open(const SocketAddress& upstream, size_t
   port->ports = this;
   port->slot = slot;
   port->old_at_ms = uv_now(loop_) + static_cast<uint64_t>(absl::ToInt64Milliseconds(age_max_));
-  port->poll = new uv_poll_t;
-  if (uv_poll_init(loop_, port->poll, port->socket.fd()) != 0) {
-    delete std::exchange(port->poll, nullptr);
-    return nullptr;
-  }
-  // There are no calls any more once it is closed, which is before it is gone.
-  port->poll->data = port.get();
-  CHECK(uv_poll_start(port->poll, UV_READABLE, [](uv_poll_t* poll, int status, int) {
+  const auto init = [&](uv_poll_t* poll) { return uv_poll_init(loop_, poll, port->socket.fd()); };
+  if (port->poll.Open(port.get(), init) != 0) return nullptr;
+  CHECK(uv_poll_start(port->poll.get(), UV_READABLE, [](uv_poll_t* poll, int status, int) {
           const PortRef readable = static_cast<Port*>(poll->data)->shared_from_this();
           readable->ports->OnReadable(readable, status);
         }) == 0);
@@ -161,7 +152,7 @@ bool UpstreamPorts::Send(uint64_t exchange, const SocketAddress& upstream, Octet
     SendBatch(taking);
     taking.batch_port = Choose(taking, upstream, id);
     if (taking.batch_port == nullptr) return false;
-    uv_prepare_start(before_wait_, [](uv_prepare_t* prepare) {
+    uv_prepare_start(before_wait_.get(), [](uv_prepare_t* prepare) {
       static_cast<UpstreamPorts*>(prepare->data)->Flush();
     });
   }
@@ -195,8 +186,8 @@ bool UpstreamPorts::SendAlone(Taking& taking, uint64_t exchange, const SocketAdd
 }
 
 void UpstreamPorts::Flush() {
-  if (before_wait_ == nullptr) return;
-  uv_prepare_stop(before_wait_);
+  if (!before_wait_) return;
+  uv_prepare_stop(before_wait_.get());
   for (auto& [upstream, taking] : taking_) SendBatch(taking);
 }
 
@@ -258,7 +249,7 @@ void UpstreamPorts::Cancel(uint64_t exchange) {
 // An error comes before the replies that were there already, which are still good.
 void UpstreamPorts::OnReadable(const PortRef& port, int status) {
   bool failed = status < 0;
-  for (int i = 0; i < kReadsMax && port->poll != nullptr; ++i) {
+  for (int i = 0; i < kReadsMax && port->poll; ++i) {
     const int received =
         recvmmsg(port->socket.fd(), received_.data(), kBatch, MSG_DONTWAIT, nullptr);
     if (received < 0) {
@@ -297,10 +288,7 @@ void UpstreamPorts::Retire(const PortRef& port) {
 
 void UpstreamPorts::ClosePort(Port& port) {
   port.taking = false;
-  if (port.poll == nullptr) return;
-  uv_poll_stop(port.poll);
-  uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(port.poll, nullptr)),
-           [](uv_handle_t* poll) { delete reinterpret_cast<uv_poll_t*>(poll); });
+  port.poll.Close();
   port.socket = Socket();
 }
 

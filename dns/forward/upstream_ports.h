@@ -24,6 +24,7 @@
 #include "base/octets.h"
 #include "base/random.h"
 #include "base/socket.h"
+#include "base/uv_handle.h"
 #include "dns/forward/upstream_socket.h"
 #include "dns/wire/types.h"
 
@@ -124,7 +125,7 @@ class UpstreamPorts {
   absl::flat_hash_map<uint64_t, Place> places_;  // By exchange.
   std::vector<PortRef> broken_;                  // Whose exchanges are to be told.
   std::vector<uint64_t> unsent_;                 // Exchanges of batches that are to be told so.
-  uv_prepare_t* before_wait_;                    // Runs while there are batches. Null: closed.
+  UvHandle<uv_prepare_t> before_wait_;           // Runs while there are batches. Null: closed.
   std::optional<LoopTimer> sweep_;               // None: closed.
   bool sweeping_ = false;
   std::vector<uint8_t> buffer_;

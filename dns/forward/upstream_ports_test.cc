@@ -3,7 +3,6 @@
 #include <gtest/gtest.h>
 #include <netinet/in.h>
 
-#include <algorithm>
 #include <map>
 #include <optional>
 #include <set>
@@ -85,7 +84,6 @@ class UpstreamPortsTest : public testing::Test, public UpstreamSocketOwner {
     if (cancel_on_message_) ports_->Cancel(exchange);
   }
   void OnError(uint64_t exchange) override { errors_.insert(exchange); }
-  void OnClosed() override { ADD_FAILURE() << "that is for connections"; }
   MutableOctets ReadBuffer() override { return {}; }
 
   // Sends the query of an exchange whose id is its number.

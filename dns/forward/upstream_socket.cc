@@ -45,12 +45,12 @@ bool UpstreamSocket::Connect() {
 }
 
 void UpstreamSocket::OnConnected(int status) {
-  if (status == UV_ECANCELED) return;  // We are closing it.
+  if (is_closing()) return;
   auto* const stream = reinterpret_cast<uv_stream_t*>(&tcp_);
   const uv_buf_t buffer = AsBuffer(outgoing_);
   const auto on_written = [](uv_write_t* write, int written) {
     auto* self = static_cast<UpstreamSocket*>(write->handle->data);
-    if (written != 0 && written != UV_ECANCELED) self->owner_.OnError(self->exchange_);
+    if (written != 0 && !self->is_closing()) self->owner_.OnError(self->exchange_);
   };
   const auto on_allocate = [](uv_handle_t* handle, size_t /*suggested*/, uv_buf_t* room) {
     *room = AsBuffer(static_cast<UpstreamSocket*>(handle->data)->owner_.ReadBuffer());
@@ -73,8 +73,7 @@ void UpstreamSocket::Take(Octets piece) {
   incoming_.insert(incoming_.end(), piece.begin(), piece.end());
   MutableOctets rest(incoming_);
   // The owner may close this socket in OnMessage. It is freed later.
-  while (replies_left_ > 0 && rest.size() >= kLengthOctets &&
-         uv_is_closing(reinterpret_cast<uv_handle_t*>(&tcp_)) == 0) {
+  while (replies_left_ > 0 && rest.size() >= kLengthOctets && !is_closing()) {
     const size_t size = LoadU16(rest.data());
     if (rest.size() < kLengthOctets + size) break;
     if (--replies_left_ == 0) uv_read_stop(reinterpret_cast<uv_stream_t*>(&tcp_));
@@ -82,15 +81,6 @@ void UpstreamSocket::Take(Octets piece) {
     rest = rest.subspan(kLengthOctets + size);
   }
   incoming_.erase(incoming_.begin(), incoming_.end() - static_cast<ptrdiff_t>(rest.size()));
-}
-
-void UpstreamSocket::BeginClose() {
-  uv_close(reinterpret_cast<uv_handle_t*>(&tcp_), [](uv_handle_t* closed) {
-    auto* self = static_cast<UpstreamSocket*>(closed->data);
-    UpstreamSocketOwner& owner = self->owner_;
-    delete self;
-    owner.OnClosed();
-  });
 }
 
 }  // namespace pharos::dns

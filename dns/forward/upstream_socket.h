@@ -11,6 +11,8 @@
 
 #include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/owned.h"
+#include "base/uv_handle.h"
 
 namespace pharos::dns {
 
@@ -21,8 +23,6 @@ class UpstreamSocketOwner {
   virtual void OnMessage(uint64_t exchange, const SocketAddress& source, MutableOctets message) = 0;
   // Nothing will come any more: refused, reset, closed. Not called from within what opens or sends.
   virtual void OnError(uint64_t exchange) = 0;
-  // The handle of a closed socket is gone from the loop.
-  virtual void OnClosed() = 0;
   // Room for what is read at a time, used until the next is: sockets of one loop read one after the
   // other.
   virtual MutableOctets ReadBuffer() = 0;
@@ -34,13 +34,11 @@ class UpstreamSocketOwner {
 class UpstreamSocket {
  public:
   // Closing is asynchronous in libuv, so a socket frees itself then.
-  struct Close {
-    void operator()(UpstreamSocket* socket) const { socket->BeginClose(); }
-  };
-  using Owned = std::unique_ptr<UpstreamSocket, Close>;
+  static void Close(UpstreamSocket* socket) { CloseAndDelete<UpstreamSocket>(&socket->tcp_); }
+  using Owned = OwnedPtr<UpstreamSocket, Close>;
 
   // Connects to `upstream`, and sends the message (without TCP's length) as soon as that is done.
-  // The owner is borrowed and outlives OnClosed, which is called even for what did not open.
+  // The owner is borrowed until the socket is closed.
   // nullptr: the system has no socket for us, or no route.
   static Owned Open(uv_loop_t* loop, UpstreamSocketOwner& owner, uint64_t exchange,
                     const SocketAddress& upstream, Octets message) {
@@ -53,14 +51,15 @@ class UpstreamSocket {
  private:
   UpstreamSocket(uv_loop_t* loop, UpstreamSocketOwner& owner, uint64_t exchange,
                  const SocketAddress& upstream, std::span<const Octets> messages);
-  ~UpstreamSocket() = default;
 
   bool Connect();
   void OnConnected(int status);
   void OnRead(ssize_t octets, const uv_buf_t* buffer);
   // Gathers pieces until a message is whole; what follows the last one was not asked for.
   void Take(Octets piece);
-  void BeginClose();
+  bool is_closing() const {
+    return uv_is_closing(reinterpret_cast<const uv_handle_t*>(&tcp_)) != 0;
+  }
 
   UpstreamSocketOwner& owner_;
   const uint64_t exchange_;

@@ -11,15 +11,13 @@ namespace pharos::dns {
 
 UvResolver::UvResolver(uv_loop_t* loop, const ResolverOptions& options)
     : loop_(loop),
+      timer_(loop),
       forwarder_(options, [this](MutableOctets target) { random_.Fill(target); }),
       ports_(loop, *this),
       tls_(options.tls),
-      read_buffer_(kMessageOctetsMax) {
-  CHECK(uv_timer_init(loop, &timer_) == 0);
-  timer_.data = this;
-}
+      read_buffer_(kMessageOctetsMax) {}
 
-UvResolver::~UvResolver() { CHECK(closing_ && handles_ == 0); }
+UvResolver::~UvResolver() { CHECK(!timer_); }
 
 void UvResolver::Resolve(const UpstreamQuestion& question, MonotonicTime /*now*/, Done done) {
   Ask(question, std::move(done), false);
@@ -32,7 +30,7 @@ void UvResolver::ResolveIfUp(const UpstreamQuestion& question, MonotonicTime /*n
 void UvResolver::Ask(const UpstreamQuestion& question, Done done, bool if_up) {
   if (closing_) return done(UpstreamAnswer());
   ForwarderOutput out;
-  forwarder_.Ask(question, Now(), std::move(done), out, if_up);
+  forwarder_.Ask(question, MonotonicTime::Now(), std::move(done), out, if_up);
   Perform(out);
 }
 
@@ -59,13 +57,13 @@ void UvResolver::Reconfigure(const ResolverOptions& options) {
 
 void UvResolver::OnMessage(uint64_t exchange, const SocketAddress& source, MutableOctets message) {
   ForwarderOutput out;
-  forwarder_.OnReply(exchange, source, message, Now(), out);
+  forwarder_.OnReply(exchange, source, message, MonotonicTime::Now(), out);
   Perform(out);
 }
 
 void UvResolver::OnError(uint64_t exchange) {
   ForwarderOutput out;
-  forwarder_.OnFailure(exchange, Now(), out);
+  forwarder_.OnFailure(exchange, MonotonicTime::Now(), out);
   Perform(out);
 }
 
@@ -76,7 +74,8 @@ void UvResolver::Perform(ForwarderOutput& out) {
     for (; closed < out.closes.size(); ++closed) EndExchange(out.closes[closed]);
     // Nothing would close the socket of an exchange that has already ended.
     if (!forwarder_.IsOpen(out.sends[sent].exchange)) continue;
-    if (!SendTo(out.sends[sent])) forwarder_.OnFailure(out.sends[sent].exchange, Now(), out);
+    if (!SendTo(out.sends[sent]))
+      forwarder_.OnFailure(out.sends[sent].exchange, MonotonicTime::Now(), out);
   }
   for (; closed < out.closes.size(); ++closed) EndExchange(out.closes[closed]);
   if (!closing_) SetTimer();
@@ -97,7 +96,6 @@ bool UvResolver::SendByTcp(const ForwarderOutput::Send& send) {
     tcp_refused_.Add();
     return false;
   }
-  ++handles_;  // Even one that fails to open goes through OnClosed.
   UpstreamSocket::Owned socket =
       UpstreamSocket::Open(loop_, *this, send.exchange, send.upstream.address, send.message);
   if (socket == nullptr) return false;
@@ -134,38 +132,32 @@ void UvResolver::SetTimer() {
   timer_deadline_ = deadline;
   // libuv counts whole milliseconds from the start of the loop's turn; early is of no use.
   uv_update_time(loop_);
-  const int64_t wait_ms = std::max<int64_t>(absl::ToInt64Milliseconds(deadline - Now()) + 1, 1);
-  uv_timer_start(
-      &timer_, [](uv_timer_t* timer) { static_cast<UvResolver*>(timer->data)->OnTimer(); },
-      static_cast<uint64_t>(wait_ms), 0);
+  timer_->Once(
+      std::max(deadline - MonotonicTime::Now(), absl::ZeroDuration()) + absl::Milliseconds(1),
+      [this] { OnTimer(); });
 }
 
 void UvResolver::OnTimer() {
   timer_deadline_ =
       MonotonicTime::InfiniteFuture();  // It has to be set anew, even for the same deadline.
   ForwarderOutput out;
-  forwarder_.OnTime(Now(), out);
+  forwarder_.OnTime(MonotonicTime::Now(), out);
   Perform(out);
 }
 
 void UvResolver::Close(std::function<void()> closed) {
   CHECK(!closing_);
   closing_ = true;
-  closed_ = std::move(closed);
   ForwarderOutput out;
   forwarder_.Abandon(out);
   Perform(out);
   dot_.clear();
   ports_.Close();
-  uv_close(reinterpret_cast<uv_handle_t*>(&timer_),
-           [](uv_handle_t* handle) { static_cast<UvResolver*>(handle->data)->OnClosed(); });
-}
-
-void UvResolver::OnClosed() {
-  if (--handles_ > 0 || !closing_) return;
-  // The callback may destroy this.
-  const std::function<void()> closed = std::move(closed_);
-  closed();
+  // In a later turn, as the callback may destroy this while a caller is still in it.
+  timer_->Once(absl::ZeroDuration(), [this, closed = std::move(closed)] {
+    timer_.reset();
+    closed();
+  });
 }
 
 }  // namespace pharos::dns

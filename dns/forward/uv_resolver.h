@@ -35,7 +35,7 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
   // Times are read from a clock of our own that no correction of the wall clock makes jump.
   void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
   void ResolveIfUp(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
-  // As Forwarder::AskUpstreams. `now` is from Now().
+  // As Forwarder::AskUpstreams.
   void AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Done done, bool if_up);
   // As Forwarder::WantRenewal.
   void WantRenewal(const UpstreamQuestion& question);
@@ -49,8 +49,7 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
   AnswerCache& cache() { return forwarder_.cache(); }
   std::span<const UpstreamHandle> upstreams() const { return forwarder_.upstreams(); }
 
-  // From any thread: the time that cached answers are kept by.
-  MonotonicTime Now() const { return MonotonicTime::Now(); }
+  // From any thread.
   const AnswerCache& shared_cache() const { return forwarder_.cache(); }
 
   const DotCounters& dot_counters() const { return dot_counters_; }
@@ -61,7 +60,6 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
  private:
   void OnMessage(uint64_t exchange, const SocketAddress& source, MutableOctets message) override;
   void OnError(uint64_t exchange) override;
-  void OnClosed() override;
   MutableOctets ReadBuffer() override { return read_buffer_; }
 
   void Ask(const UpstreamQuestion& question, Done done, bool if_up);
@@ -82,7 +80,7 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
   };
 
   uv_loop_t* loop_;
-  uv_timer_t timer_;
+  std::optional<LoopTimer> timer_;  // Gone once it is closed.
   MonotonicTime timer_deadline_ = MonotonicTime::InfiniteFuture();
   SecureRandomBuffer random_;
   Forwarder forwarder_;
@@ -93,8 +91,6 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
   TlsClient tls_;
   DotCounters dot_counters_;
   absl::flat_hash_map<Upstream, std::unique_ptr<DotConnection>> dot_;
-  size_t handles_ = 1;  // Not yet gone from the loop: TCP connections, the timer.
-  std::function<void()> closed_;
   bool closing_ = false;
   std::vector<uint8_t> read_buffer_;
 };

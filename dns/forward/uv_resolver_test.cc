@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include <list>
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "dns/testing/upstream_test_message.h"
@@ -38,10 +39,8 @@ class TestUpstream {
 
   // Closes both sockets, so that whoever asks is refused.
   void Close() {
-    if (udp_ == nullptr) return;
-    uv_close(reinterpret_cast<uv_handle_t*>(udp_), DeleteUdp);
-    uv_close(reinterpret_cast<uv_handle_t*>(tcp_), DeleteTcp);
-    for (uv_tcp_t* client : clients_) uv_close(reinterpret_cast<uv_handle_t*>(client), DeleteTcp);
+    udp_handle_.Close();
+    tcp_handle_.Close();
     clients_.clear();
     udp_ = nullptr;
   }
@@ -58,12 +57,8 @@ class TestUpstream {
 
  private:
   bool Bind(uv_loop_t* loop) {
-    udp_ = new uv_udp_t;
-    tcp_ = new uv_tcp_t;
-    uv_udp_init(loop, udp_);
-    uv_tcp_init(loop, tcp_);
-    udp_->data = this;
-    tcp_->data = this;
+    udp_ = udp_handle_.Init(this, uv_udp_init, loop);
+    tcp_ = tcp_handle_.Init(this, uv_tcp_init, loop);
     sockaddr_storage storage;
     SocketAddress{IpAddress::V4({127, 0, 0, 1}), 0}.ToSockaddr(storage);
     const auto* address = reinterpret_cast<const sockaddr*>(&storage);
@@ -76,8 +71,6 @@ class TestUpstream {
            uv_listen(reinterpret_cast<uv_stream_t*>(tcp_), 8, OnConnection) == 0;
   }
 
-  static void DeleteUdp(uv_handle_t* handle) { delete reinterpret_cast<uv_udp_t*>(handle); }
-  static void DeleteTcp(uv_handle_t* handle) { delete reinterpret_cast<uv_tcp_t*>(handle); }
   static void Allocate(uv_handle_t* /*handle*/, size_t /*suggested*/, uv_buf_t* buffer) {
     static char octets[4096];
     *buffer = uv_buf_init(octets, sizeof octets);
@@ -99,12 +92,9 @@ class TestUpstream {
 
   static void OnConnection(uv_stream_t* listener, int /*status*/) {
     auto* self = static_cast<TestUpstream*>(listener->data);
-    auto* client = new uv_tcp_t;
-    uv_tcp_init(listener->loop, client);
-    client->data = self;
+    uv_tcp_t* client = self->clients_.emplace_back().Init(self, uv_tcp_init, listener->loop);
     uv_accept(listener, reinterpret_cast<uv_stream_t*>(client));
     uv_tcp_nodelay(client, 1);
-    self->clients_.insert(client);
     uv_read_start(reinterpret_cast<uv_stream_t*>(client), Allocate, OnStream);
   }
 
@@ -126,14 +116,15 @@ class TestUpstream {
   }
 
   void CloseClient(uv_tcp_t* client) {
-    clients_.erase(client);
-    uv_close(reinterpret_cast<uv_handle_t*>(client), DeleteTcp);
+    clients_.remove_if([client](const auto& each) { return each.get() == client; });
   }
 
+  UvHandle<uv_udp_t> udp_handle_;
+  UvHandle<uv_tcp_t> tcp_handle_;
   uv_udp_t* udp_ = nullptr;
   uv_tcp_t* tcp_ = nullptr;
   uint16_t port_ = 0;
-  std::set<uv_tcp_t*> clients_;
+  std::list<UvHandle<uv_tcp_t>> clients_;
 };
 
 class UvResolverTest : public ::testing::Test {

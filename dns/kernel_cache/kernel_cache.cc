@@ -4,7 +4,6 @@
 
 #include <array>
 #include <map>
-#include <numeric>
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
@@ -50,7 +49,7 @@ class SharedCacheReader final : public CacheReader {
   }
 
   const AnswerCache& cache() const override { return resolver_->shared_cache(); }
-  MonotonicTime Now() const override { return resolver_->Now(); }
+  MonotonicTime Now() const override { return MonotonicTime::Now(); }
   void WantRenewal(const UpstreamQuestion& question) override { wanted_.push_back(question); }
   void SendRenewals() {
     if (wanted_.empty()) return;

@@ -4,24 +4,17 @@
 #include <ldns/ldns.h>
 
 #include <algorithm>
-#include <memory>
 
 #include "absl/strings/str_format.h"
+#include "base/owned.h"
 
 namespace pharos::dns {
 namespace {
 
-struct FreePacket {
-  void operator()(ldns_pkt* packet) const { ldns_pkt_free(packet); }
-};
-struct FreeText {
-  void operator()(char* text) const { free(text); }
-};
-
 std::vector<std::string> Records(const ldns_rr_list* list) {
   std::vector<std::string> records;
   for (size_t i = 0; i < ldns_rr_list_rr_count(list); ++i) {
-    const std::unique_ptr<char, FreeText> text(ldns_rr2str(ldns_rr_list_rr(list, i)));
+    const OwnedPtr<char, free> text(ldns_rr2str(ldns_rr_list_rr(list, i)));
     std::string record = text.get();
     std::replace(record.begin(), record.end(), '\t', ' ');
     while (!record.empty() && (record.back() == '\n' || record.back() == ' ')) record.pop_back();
@@ -43,7 +36,7 @@ std::string Judged::Status() const {
 std::optional<Judged> Judge(Octets message) {
   ldns_pkt* raw = nullptr;
   if (ldns_wire2pkt(&raw, message.data(), message.size()) != LDNS_STATUS_OK) return std::nullopt;
-  const std::unique_ptr<ldns_pkt, FreePacket> packet(raw);
+  const OwnedPtr<ldns_pkt, ldns_pkt_free> packet(raw);
   Judged judged;
   judged.octets = message.size();
   judged.has_edns = ldns_pkt_edns(raw);
@@ -68,7 +61,7 @@ std::optional<Judged> Judge(Octets message) {
 
 std::vector<uint8_t> MakeQuery(const std::string& name, RrType type, uint16_t edns_octets) {
   ldns_rdf* owner = ldns_dname_new_frm_str(name.c_str());
-  const std::unique_ptr<ldns_pkt, FreePacket> packet(
+  const OwnedPtr<ldns_pkt, ldns_pkt_free> packet(
       ldns_pkt_query_new(owner, static_cast<ldns_rr_type>(type), LDNS_RR_CLASS_IN, LDNS_RD));
   ldns_pkt_set_id(packet.get(), 0x1234);
   if (edns_octets > 0) ldns_pkt_set_edns_udp_size(packet.get(), edns_octets);

@@ -3,17 +3,11 @@
 #define HAVE_STDBOOL_H 1  // Or ldns defines bool as a macro.
 #include <ldns/ldns.h>
 
-#include <memory>
-
 #include "base/check.h"
+#include "base/owned.h"
 
 namespace pharos::dns {
 namespace {
-
-struct Free {
-  void operator()(ldns_pkt* packet) const { ldns_pkt_free(packet); }
-  void operator()(ldns_rr* record) const { ldns_rr_free(record); }
-};
 
 ldns_rr* Parse(const std::string& text) {
   ldns_rr* record = nullptr;
@@ -26,7 +20,7 @@ ldns_rr* Parse(const std::string& text) {
 std::vector<uint8_t> MakeReply(Octets query, const TestReply& reply) {
   ldns_pkt* raw = nullptr;
   CHECK(ldns_wire2pkt(&raw, query.data(), query.size()) == LDNS_STATUS_OK);
-  const std::unique_ptr<ldns_pkt, Free> packet(raw);
+  const OwnedPtr<ldns_pkt, ldns_pkt_free> packet(raw);
   raw->_edns_present = reply.edns;
   ldns_pkt_set_edns_udp_size(raw, reply.edns ? 1232 : 0);
   ldns_pkt_set_edns_extended_rcode(raw, reply.extended_rcode);
@@ -47,7 +41,7 @@ std::vector<uint8_t> MakeReply(Octets query, const TestReply& reply) {
 }
 
 Record MakeRecord(const std::string& text) {
-  const std::unique_ptr<ldns_rr, Free> parsed(Parse(text));
+  const OwnedPtr<ldns_rr, ldns_rr_free> parsed(Parse(text));
   uint8_t* wire = nullptr;
   size_t octets = 0;
   CHECK(ldns_rr2wire(&wire, parsed.get(), LDNS_SECTION_ANSWER, &octets) == LDNS_STATUS_OK);

@@ -7,14 +7,14 @@ namespace pharos::dns {
 template <typename Change>
 void RefusedRecords::Update(const std::string& labels, Change change) {
   Records& records = names_[labels];
-  schedule_.erase({records.due(), labels});
+  schedule_.Take(labels);
   size_ -= records.refused.size();
   change(records);
   size_ += records.refused.size();
   if (records.untried.empty() && records.refused.empty()) {
     names_.erase(labels);
   } else {
-    schedule_.emplace(records.due(), labels);
+    schedule_.Set(labels, records.due());
   }
 }
 
@@ -66,14 +66,10 @@ void RefusedRecords::Erase(const MarkedRecord& record) {
 
 std::optional<MarkedRecord> RefusedRecords::Next(MonotonicTime now) const {
   if (next_due() > now) return std::nullopt;
-  const Records& records = names_.at(schedule_.begin()->second);
+  const Records& records = names_.at(schedule_.next_key());
   if (!records.untried.empty()) return *records.untried.begin();
   const auto next = records.refused.upper_bound(records.last_refused);
   return next != records.refused.end() ? *next : *records.refused.begin();
-}
-
-MonotonicTime RefusedRecords::next_due() const {
-  return schedule_.empty() ? MonotonicTime::InfiniteFuture() : schedule_.begin()->first;
 }
 
 }  // namespace pharos::dns

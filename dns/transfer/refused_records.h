@@ -10,7 +10,7 @@
 #include <string>
 #include <utility>
 
-#include "base/times.h"
+#include "base/deadline_queue.h"
 #include "dns/transfer/update_markers.h"
 
 namespace pharos::dns {
@@ -36,7 +36,7 @@ class RefusedRecords {
 
   // The record to try now; nullopt if none is due.
   std::optional<MarkedRecord> Next(MonotonicTime now) const;
-  MonotonicTime next_due() const;
+  MonotonicTime next_due() const { return schedule_.next_deadline(); }
 
  private:
   struct Records {
@@ -53,7 +53,7 @@ class RefusedRecords {
   void Update(const std::string& labels, Change change);
 
   std::map<std::string, Records> names_;
-  std::set<std::pair<MonotonicTime, std::string>> schedule_;
+  DeadlineQueue<std::string> schedule_;
   size_t size_ = 0;
 };
 

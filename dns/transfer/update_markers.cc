@@ -6,6 +6,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "base/octets.h"
+#include "base/text.h"
 #include "dns/wire/name.h"
 
 namespace pharos::dns {
@@ -16,12 +17,9 @@ constexpr uint64_t kFanOut = 64;
 constexpr size_t kGroupDigits = 2, kBucketDigits = 4;
 constexpr size_t kTextBytesMax = 255;
 
-// FNV-1a: the same on every server and in every version.
+// The same on every server and in every version.
 std::string BucketOf(const MarkedRecord& record) {
-  uint64_t hash = 0xcbf29ce484222325;
-  for (const char c : record.ToMarker()) {
-    hash = (hash ^ static_cast<uint8_t>(c)) * 0x100000001b3;
-  }
+  uint64_t hash = StableHash(record.ToMarker());
   hash ^= hash >> 32;
   return absl::StrFormat("%02x%02x", hash / kFanOut % kFanOut, hash % kFanOut);
 }

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/uv_handle.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -53,12 +54,10 @@ TcpListener::TcpListener(uv_loop_t* loop, QueryHandler& handler, const TcpLimits
     : loop_(loop),
       handler_(handler),
       limits_(limits),
-      listening_(new uv_tcp_t),
       sweep_(loop),
       read_buffer_(kReadBufferOctets),
       reply_buffer_(kMessageOctetsMax) {
-  CHECK(uv_tcp_init(loop, listening_) == 0);
-  listening_->data = this;
+  listening_.Init(this, uv_tcp_init, loop);
   // As often as the shortest time-out.
   sweep_.Every(std::max(IdleTimeoutAt(limits, limits.connections_max), absl::Milliseconds(10)),
                [this] { Sweep(); });
@@ -68,19 +67,16 @@ TcpListener::~TcpListener() {
   std::vector<Connection*> open;
   for (const auto& [id, connection] : connections_) open.push_back(connection);
   for (Connection* connection : open) Close(*connection);
-  uv_close(reinterpret_cast<uv_handle_t*>(listening_),
-           [](uv_handle_t* handle) { delete reinterpret_cast<uv_tcp_t*>(handle); });
 }
 
 absl::Status TcpListener::Listen(Socket socket) {
   const SocketAddress address = bound_ = BoundAddress(socket);
-  int error = uv_tcp_open(listening_, socket.fd());
+  int error = uv_tcp_open(listening_.get(), socket.fd());
   if (error == 0) {
     socket.Release();
-    error = uv_listen(reinterpret_cast<uv_stream_t*>(listening_), kBacklog,
-                      [](uv_stream_t* stream, int status) {
-                        if (status == 0) static_cast<TcpListener*>(stream->data)->Accept();
-                      });
+    error = uv_listen(listening_.stream(), kBacklog, [](uv_stream_t* stream, int status) {
+      if (status == 0) static_cast<TcpListener*>(stream->data)->Accept();
+    });
   }
   if (error == 0) return absl::OkStatus();
   return absl::UnavailableError(
@@ -89,7 +85,7 @@ absl::Status TcpListener::Listen(Socket socket) {
 
 int TcpListener::descriptor() const {
   uv_os_fd_t fd = -1;
-  uv_fileno(reinterpret_cast<const uv_handle_t*>(listening_), &fd);
+  uv_fileno(reinterpret_cast<const uv_handle_t*>(listening_.get()), &fd);
   return fd;
 }
 
@@ -105,8 +101,7 @@ void TcpListener::Accept() {
   counters_.accepted.Add();
   counters_.open.Set(connections_.size());
   Touch(*connection);
-  if (uv_accept(reinterpret_cast<uv_stream_t*>(listening_),
-                reinterpret_cast<uv_stream_t*>(&connection->handle)) != 0) {
+  if (uv_accept(listening_.stream(), reinterpret_cast<uv_stream_t*>(&connection->handle)) != 0) {
     Close(*connection);
     return;
   }
@@ -326,8 +321,7 @@ void TcpListener::Close(Connection& connection) {
   by_activity_.erase(connection.position);
   if (connection.counted) clients_.Remove(connection.client.ip);
   counters_.open.Set(connections_.size());
-  uv_close(reinterpret_cast<uv_handle_t*>(&connection.handle),
-           [](uv_handle_t* handle) { delete static_cast<Connection*>(handle->data); });
+  CloseAndDelete<Connection>(&connection.handle);
 }
 
 TcpListener::Connection* TcpListener::FindLongestIdle(const IpAddress* client) {

@@ -14,6 +14,7 @@
 #include "base/counter.h"
 #include "base/loop.h"
 #include "base/socket.h"
+#include "base/uv_handle.h"
 #include "dns/transport/client_counts.h"
 #include "dns/transport/listener.h"
 #include "dns/transport/tcp_limits.h"
@@ -81,7 +82,7 @@ class TcpListener : public SocketListener {
   uv_loop_t* loop_;
   QueryHandler& handler_;
   const TcpLimits limits_;
-  uv_tcp_t* listening_;
+  UvHandle<uv_tcp_t> listening_;
   SocketAddress bound_;
   LoopTimer sweep_;
   absl::flat_hash_map<uint64_t, Connection*> connections_;

@@ -99,9 +99,7 @@ size_t WriteLocalAddress(const ReplyPath& path, MutableOctets control) {
 }  // namespace
 
 UdpListener::UdpListener(uv_loop_t* loop, Socket socket, QueryHandler& handler)
-    : poll_(new uv_poll_t),
-      before_wait_(new uv_prepare_t),
-      socket_(std::move(socket)),
+    : socket_(std::move(socket)),
       handler_(handler),
       bound_(BoundAddress(socket_)),
       wildcard_(bound_.ip.IsUnspecified()),
@@ -129,26 +127,20 @@ UdpListener::UdpListener(uv_loop_t* loop, Socket socket, QueryHandler& handler)
     received_[i].msg_hdr.msg_iovlen = 1;
     received_[i].msg_hdr.msg_control = &requests_[i].control;
   }
-  CHECK(uv_poll_init(loop, poll_, socket_.fd()) == 0);
-  poll_->data = this;
-  CHECK(uv_poll_start(poll_, UV_READABLE, [](uv_poll_t* poll, int, int) {
+  poll_.Init(this, uv_poll_init, loop, socket_.fd());
+  CHECK(uv_poll_start(poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
           static_cast<UdpListener*>(poll->data)->OnReadable();
         }) == 0);
-  CHECK(uv_prepare_init(loop, before_wait_) == 0);
-  before_wait_->data = this;
+  before_wait_.Init(this, uv_prepare_init, loop);
 }
 
 UdpListener::~UdpListener() {
   replies_.Flush();
-  uv_close(reinterpret_cast<uv_handle_t*>(before_wait_),
-           [](uv_handle_t* prepare) { delete reinterpret_cast<uv_prepare_t*>(prepare); });
-  uv_poll_stop(poll_);
-  uv_close(reinterpret_cast<uv_handle_t*>(poll_),
-           [](uv_handle_t* poll) { delete reinterpret_cast<uv_poll_t*>(poll); });
+  poll_.Close();  // Before the socket.
 }
 
 void UdpListener::OnReadable() {
-  const uint64_t began_ms = uv_now(poll_->loop);
+  const uint64_t began_ms = uv_now(poll_.get()->loop);
   const absl::Duration since_last =
       absl::Milliseconds(static_cast<int64_t>(began_ms - std::exchange(turn_began_ms_, began_ms)));
   bool emptied = false;
@@ -259,8 +251,8 @@ void UdpListener::Send(const ReplyPath& path, Octets message) {
     target.local = Octets(late.control.octets).first(octets);
   }
   replies_.Add(target, message.size());
-  if (uv_is_active(reinterpret_cast<uv_handle_t*>(before_wait_)) != 0) return;
-  uv_prepare_start(before_wait_, [](uv_prepare_t* prepare) {
+  if (uv_is_active(reinterpret_cast<uv_handle_t*>(before_wait_.get())) != 0) return;
+  uv_prepare_start(before_wait_.get(), [](uv_prepare_t* prepare) {
     static_cast<UdpListener*>(prepare->data)->replies_.Flush();
     uv_prepare_stop(prepare);
   });

@@ -14,6 +14,7 @@
 #include "base/counter.h"
 #include "base/ip_address.h"
 #include "base/socket.h"
+#include "base/uv_handle.h"
 #include "dns/transport/backlog.h"
 #include "dns/transport/listener.h"
 #include "dns/transport/overload.h"
@@ -78,9 +79,9 @@ class UdpListener : public SocketListener {
     ControlData control;
   };
 
-  uv_poll_t* poll_;
+  UvHandle<uv_poll_t> poll_;
   // Runs before the loop next waits, while there are late replies in the batch.
-  uv_prepare_t* before_wait_;
+  UvHandle<uv_prepare_t> before_wait_;
   Socket socket_;
   QueryHandler& handler_;
   const SocketAddress bound_;

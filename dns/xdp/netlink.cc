@@ -26,17 +26,16 @@
 namespace pharos::dns {
 namespace {
 
-constexpr int kChangesBufferBytes = 1 << 20;
 constexpr int kChangesPerCall = 1024;
 constexpr uint16_t kUsableNeighborStates =
     NUD_PERMANENT | NUD_NOARP | NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE;
 constexpr int kRuleSourcePortMask = 28;  // FRA_SPORT_MASK of Linux 6.15.
 
-using NetlinkMessage = std::unique_ptr<nl_msg, void (*)(nl_msg*)>;
+using NetlinkMessage = OwnedPtr<nl_msg, nlmsg_free>;
 
 template <typename Header>
 NetlinkMessage NewRequest(int type, int flags, Header header) {
-  NetlinkMessage message(nlmsg_alloc_simple(type, flags), nlmsg_free);
+  NetlinkMessage message(nlmsg_alloc_simple(type, flags));
   CHECK(message != nullptr && nlmsg_append(message.get(), &header, sizeof header, 4) == 0);
   return message;
 }
@@ -288,16 +287,10 @@ int ReceiveWith(nl_sock* socket, const std::function<void(nlmsghdr*)>& read) {
   return nl_recvmsgs_default(socket);
 }
 
-absl::Status NetlinkError(int error) {
-  const std::string message = absl::StrCat("netlink: ", nl_geterror(error));
-  if (error == -NLE_PROTO_MISMATCH) return absl::UnimplementedError(message);
-  return error == -NLE_NODEV ? absl::NotFoundError(message) : absl::UnavailableError(message);
-}
-
 absl::Status AskOn(nl_sock* socket, nl_msg* request, const std::function<void(nlmsghdr*)>& read) {
   int result = nl_send_auto(socket, request);
   if (result >= 0) result = ReceiveWith(socket, read);
-  return result < 0 ? NetlinkError(result) : absl::OkStatus();
+  return result < 0 ? net::NetlinkError(result) : absl::OkStatus();
 }
 
 // Returns false if notifications were lost.
@@ -315,21 +308,9 @@ bool ReceiveChanges(nl_sock* socket, const std::function<void(nlmsghdr*)>& read)
 
 absl::StatusOr<Netlink::Channel> Netlink::OpenChannel(int protocol,
                                                       std::initializer_list<int> groups) {
-  Channel channel{{nl_socket_alloc(), nl_socket_free}, {nl_socket_alloc(), nl_socket_free}};
-  nl_sock* const changes = channel.changes.get();
-  for (nl_sock* const socket : {channel.requests.get(), changes}) {
-    CHECK(socket != nullptr);
-    nl_socket_disable_auto_ack(socket);
-    nl_socket_disable_seq_check(socket);
-    if (const int error = nl_connect(socket, protocol); error < 0) return NetlinkError(error);
-  }
-  nl_socket_set_buffer_size(changes, kChangesBufferBytes, 0);
-  for (const int group : groups) {
-    if (const int error = nl_socket_add_membership(changes, group); error < 0) {
-      return NetlinkError(error);
-    }
-  }
-  if (const int error = nl_socket_set_nonblocking(changes); error < 0) return NetlinkError(error);
+  Channel channel;
+  ASSIGN_OR_RETURN(channel.requests, net::OpenNetlink(protocol));
+  ASSIGN_OR_RETURN(channel.changes, net::OpenNetlink(protocol, groups));
   return channel;
 }
 

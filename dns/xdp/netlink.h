@@ -14,9 +14,9 @@
 #include "base/ip_address.h"
 #include "dns/xdp/link.h"
 #include "dns/xdp/policy.h"
+#include "net/netlink_socket.h"
 
 struct nl_msg;
-struct nl_sock;
 struct nlmsghdr;
 
 namespace pharos::dns {
@@ -56,11 +56,10 @@ class Netlink {
   NetworkChanges TakeChanges();
 
  private:
-  using NetlinkSocket = std::unique_ptr<nl_sock, void (*)(nl_sock*)>;
   using Reader = std::function<void(nlmsghdr*)>;
 
   struct Channel {
-    NetlinkSocket requests, changes;
+    net::NetlinkSocket requests, changes;
   };
 
   static absl::StatusOr<Channel> OpenChannel(int protocol, std::initializer_list<int> groups);

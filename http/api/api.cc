@@ -33,16 +33,15 @@ Api::Api(Loop& loop, const ApiContext& context)
       mailbox_(std::make_shared<LoopMailbox>(loop)),
       random_(SecureRandomU64()),
       router_(context.router),
-      watchers_(loop, context.catalog, context.clock, context.cache_marks, SecureRandomU64()),
-      delays_(loop, context.clock, SecureRandomU64(),
+      watchers_(loop, context.catalog, context.cache_marks, SecureRandomU64()),
+      delays_(loop, SecureRandomU64(),
               {.expired =
                    [this](const std::vector<uint64_t>& ids) {
                      for (const uint64_t id : ids) delayed_.extract(id).mapped()();
                    },
                .gone = [this](uint64_t id) { delayed_.erase(id); }}) {
   if (context.catalog.keys() != nullptr) {
-    key_watchers_ =
-        std::make_unique<KeyWatchers>(loop, context.catalog, context.clock, context.keys.hold);
+    key_watchers_ = std::make_unique<KeyWatchers>(loop, context.catalog, context.keys.hold);
   }
   router_.SetGate(
       [this](Exchange& exchange, const Right& right) { return Admit(exchange, right); });
@@ -85,9 +84,16 @@ void Api::RouteNow(const std::shared_ptr<Exchange>& exchange) {
   if (open_ != nullptr && reads && needs_token && !exchange->gone()) open_->Add(exchange);
 }
 
-void Api::After(const std::shared_ptr<Exchange>& exchange, absl::Duration delay,
-                std::function<void()> then) {
-  if (!exchange->gone()) delayed_[delays_.Add(*exchange, delay)] = std::move(then);
+uint64_t Api::After(const std::shared_ptr<Exchange>& exchange, absl::Duration delay,
+                    std::function<void()> then) {
+  if (exchange->gone()) return UINT64_MAX;
+  const uint64_t id = delays_.Add(*exchange, delay);
+  delayed_[id] = std::move(then);
+  return id;
+}
+
+void Api::EndDelay(uint64_t id) {
+  if (delays_.Remove(id)) delayed_.extract(id).mapped()();
 }
 
 void Api::Handle(std::shared_ptr<Exchange> exchange) {
@@ -147,7 +153,8 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
       const Retry next = retry.value_or(Retry{sent, now + context_.keys.hold});
       if (of_keys && is_own && now < next.until &&
           cluster::MayBeSentAgain(request.method_name, request.path, response.status())) {
-        return After(exchange, kRetryDelay, [=, this] { Forward(exchange, datacenter, next); });
+        After(exchange, kRetryDelay, [=, this] { Forward(exchange, datacenter, next); });
+        return;
       }
       return exchange->Respond(ErrorResponse(absl::InternalError(response.status().message())));
     }

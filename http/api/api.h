@@ -104,8 +104,10 @@ class Api : public ThreadHandler {
   ServiceQueryCounts& service_queries() { return service_queries_; }
 
   // Calls `then` on this thread after `delay`, unless the client has left by then.
-  void After(const std::shared_ptr<Exchange>& exchange, absl::Duration delay,
-             std::function<void()> then);
+  uint64_t After(const std::shared_ptr<Exchange>& exchange, absl::Duration delay,
+                 std::function<void()> then);
+  // Calls it now, if it still waits. `id` is what After returned.
+  void EndDelay(uint64_t id);
   // Calls `then` on this thread with the state of the cluster.
   void WithStatus(std::function<void(cluster::ConsensusStatus)> then,
                   cluster::CatalogAccess::View view = cluster::CatalogAccess::View::kOwn);

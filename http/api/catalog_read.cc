@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "absl/strings/match.h"
 #include "acl/sees.h"
 #include "base/check.h"
 #include "registry/prepared_query.h"
@@ -91,10 +90,7 @@ bool HasMeta(const registry::Node& node, const TextPairs& wanted) {
 }
 
 bool HasTags(const registry::Service& service, const std::vector<std::string>& wanted) {
-  return std::all_of(wanted.begin(), wanted.end(), [&service](const std::string& tag) {
-    return std::any_of(service.tags.begin(), service.tags.end(),
-                       [&tag](const std::string& has) { return absl::EqualsIgnoreCase(has, tag); });
-  });
+  return std::ranges::all_of(wanted, [&](const std::string& tag) { return HasTag(service, tag); });
 }
 
 std::vector<const registry::NodeEntry*> NodesWith(const registry::Snapshot& snapshot,

@@ -76,11 +76,10 @@ class KeyWatchers::Round {
   absl::flat_hash_map<std::string, Response> responses_;
 };
 
-KeyWatchers::KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock,
-                         absl::Duration hold)
+KeyWatchers::KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, absl::Duration hold)
     : catalog_(catalog),
       hold_(hold),
-      wait_list_(loop, clock, SecureRandomU64(),
+      wait_list_(loop, SecureRandomU64(),
                  {.expired = [this](const std::vector<uint64_t>& ids) { WakeExpired(ids); },
                   .gone = [this](uint64_t id) { Take(id); }}),
       leader_timer_(loop.uv()),

@@ -11,7 +11,6 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "base/clock.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/mutex.h"
@@ -36,7 +35,7 @@ class KeyWatchers {
  public:
   // On the loop's thread. What is borrowed outlives this; `catalog` has keys(). Reads that are not
   // stale end once there has been no leader for `hold`.
-  KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock, absl::Duration hold);
+  KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, absl::Duration hold);
   ~KeyWatchers();
   KeyWatchers(const KeyWatchers&) = delete;
   KeyWatchers& operator=(const KeyWatchers&) = delete;

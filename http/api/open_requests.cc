@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/monotonic.h"
+#include "base/times.h"
 #include "http/server/errors.h"
 
 namespace pharos::http {

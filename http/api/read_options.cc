@@ -5,7 +5,6 @@
 #include <initializer_list>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
@@ -14,10 +13,6 @@
 
 namespace pharos::http {
 namespace {
-
-bool IsOneOf(std::string_view text, std::initializer_list<std::string_view> words) {
-  return std::find(words.begin(), words.end(), text) != words.end();
-}
 
 absl::Status CheckScope(const Request& request, const ReadDefaults& defaults) {
   const std::string_view dc = request.Parameter("dc").value_or("");
@@ -97,12 +92,6 @@ absl::Status ParseBlocking(const Request& request, const ReadDefaults& defaults,
 }
 
 }  // namespace
-
-std::optional<bool> ParseBool(std::string_view text) {
-  if (IsOneOf(text, {"1", "t", "T", "true", "TRUE", "True"})) return true;
-  if (IsOneOf(text, {"0", "f", "F", "false", "FALSE", "False"})) return false;
-  return std::nullopt;
-}
 
 bool WantsPretty(const Request& request, const ReadDefaults& defaults) {
   return defaults.pretty || request.HasParameter("pretty");

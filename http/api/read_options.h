@@ -65,8 +65,4 @@ absl::StatusOr<ReadOptions> ParseReadOptions(const Request& request, const ReadD
 // The request's `pretty`, or the default.
 bool WantsPretty(const Request& request, const ReadDefaults& defaults);
 
-// A bool as Go's strconv.ParseBool reads it: 1, t, T, true, TRUE, True and the like; nullopt for
-// anything else.
-std::optional<bool> ParseBool(std::string_view text);
-
 }  // namespace pharos::http

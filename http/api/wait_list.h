@@ -2,17 +2,13 @@
 // are removed first. It knows nothing of what they wait for.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
-#include <memory>
-#include <set>
 #include <utility>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
-#include "absl/time/time.h"
-#include "base/clock.h"
-#include "base/loop.h"
+#include "base/deadline_timer.h"
 #include "base/random.h"
 #include "http/server/exchange.h"
 
@@ -27,27 +23,33 @@ class WaitList {
     std::function<void(uint64_t id)> gone;
   };
 
-  // Borrows the loop and the clock.
-  WaitList(Loop& loop, const Clock& clock, uint64_t seed, Events events)
-      : clock_(clock), random_(seed), events_(std::move(events)), timer_(loop.uv()) {}
+  // Borrows the loop.
+  WaitList(Loop& loop, uint64_t seed, Events events)
+      : random_(seed), events_(std::move(events)), deadlines_(loop.uv(), [this](const auto& due) {
+          std::vector<uint64_t> ids(due.size());
+          std::ranges::transform(due, ids.begin(), [](const auto& item) { return item.first; });
+          events_.expired(ids);
+        }) {}
 
   // Holds it for `wait` and up to a sixteenth more, so that clients that began together do not come
   // back together. IDs grow.
-  uint64_t Add(Exchange& exchange, absl::Duration wait);
+  uint64_t Add(Exchange& exchange, absl::Duration wait) {
+    const auto jitter_ms = std::max<uint32_t>(absl::ToInt64Milliseconds(wait) / 16, 1);
+    const uint64_t id = next_id_++;
+    deadlines_.Set(id, wait + absl::Milliseconds(random_.Below(jitter_ms)));
+    exchange.OnGone([this, id] {
+      if (Remove(id)) events_.gone(id);
+    });
+    return id;
+  }
   // False if it is not in the list.
-  bool Remove(uint64_t id);
+  bool Remove(uint64_t id) { return deadlines_.Take(id).has_value(); }
 
  private:
-  void SetTimer();
-  void Expire();
-
-  const Clock& clock_;
   Random random_;
   const Events events_;
-  LoopTimer timer_;
+  DeadlineTimer<uint64_t> deadlines_;
   uint64_t next_id_ = 0;
-  absl::flat_hash_map<uint64_t, MonotonicTime> deadlines_;
-  std::set<std::pair<MonotonicTime, uint64_t>> by_deadline_;
 };
 
 }  // namespace pharos::http

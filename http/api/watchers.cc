@@ -25,12 +25,12 @@ bool IsNothing(std::string_view json) {
 
 }  // namespace
 
-Watchers::Watchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock,
-                   CacheMarks& cache_marks, uint64_t seed)
+Watchers::Watchers(Loop& loop, cluster::CatalogAccess& catalog, CacheMarks& cache_marks,
+                   uint64_t seed)
     : catalog_(catalog),
       cache_marks_(cache_marks),
       feed_(loop, catalog, [this](const std::set<Topic>& topics) { WakeChanged(topics); }),
-      wait_list_(loop, clock, seed,
+      wait_list_(loop, seed,
                  {.expired = [this](const std::vector<uint64_t>& ids) { WakeExpired(ids); },
                   .gone = [this](uint64_t id) { Remove(id); }}) {}
 

@@ -14,7 +14,6 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/clock.h"
 #include "base/json_writer.h"
 #include "base/loop.h"
 #include "cluster/catalog/catalog_access.h"
@@ -61,8 +60,7 @@ struct WatcherCounters {
 class Watchers {
  public:
   // On the loop's thread; what is borrowed outlives this.
-  Watchers(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock, CacheMarks& cache_marks,
-           uint64_t seed);
+  Watchers(Loop& loop, cluster::CatalogAccess& catalog, CacheMarks& cache_marks, uint64_t seed);
   // On the loop's thread, or once it has ended, this ends; those who wait are forgotten.
   Watchers(const Watchers&) = delete;
   Watchers& operator=(const Watchers&) = delete;

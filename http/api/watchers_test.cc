@@ -3,7 +3,6 @@
 #include <gtest/gtest.h>
 
 #include <latch>
-#include <optional>
 #include <string>
 
 #include "base/check.h"
@@ -19,7 +18,7 @@ class WatchersTest : public testing::Test {
  protected:
   WatchersTest() : catalog_("dc1", clock_), loop_("http-test") {
     loop_.PostAndWait(
-        [this] { watchers_ = std::make_unique<Watchers>(loop_, catalog_, clock_, marks_, 1); });
+        [this] { watchers_ = std::make_unique<Watchers>(loop_, catalog_, marks_, 1); });
   }
   ~WatchersTest() override {
     loop_.PostAndWait([this] { watchers_.reset(); });

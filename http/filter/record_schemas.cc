@@ -10,17 +10,7 @@ using registry::TaggedAddress;
 
 namespace {
 
-std::string_view StatusText(const registry::Health& health) {
-  switch (health) {
-    case registry::Health::kPassing:
-      return "passing";
-    case registry::Health::kWarning:
-      return "warning";
-    case registry::Health::kCritical:
-      return "critical";
-  }
-  return "";
-}
+std::string_view StatusText(const registry::Health& health) { return HealthName(health); }
 
 constexpr auto kTaggedAddressFields = FilterFields<TaggedAddress>(
     FilterField<&TaggedAddress::address>("Address"), FilterField<&TaggedAddress::port>("Port"));

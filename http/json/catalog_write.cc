@@ -1,9 +1,7 @@
 #include "http/json/catalog_write.h"
 
-#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <string_view>
-#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
@@ -12,9 +10,8 @@
 #include "base/status_macros.h"
 #include "http/json/check_body.h"
 #include "http/json/mesh_body.h"
-#include "http/json/ports_body.h"
 #include "http/json/read_shape.h"
-#include "registry/named_ports.h"
+#include "http/json/service_body.h"
 
 namespace pharos::http {
 namespace {
@@ -22,40 +19,11 @@ namespace {
 using catalog::v1::Command;
 using nlohmann::json;
 
-constexpr int64_t kPortMax = 65535;
 constexpr size_t kWrittenIdOctets = 36;
-
-absl::Status CheckPort(std::string_view what, int64_t port) {
-  if (port >= 0 && port <= kPortMax) return absl::OkStatus();
-  return absl::InvalidArgumentError(
-      absl::StrFormat("%s is %d; expected a port from 0 to 65535", what, port));
-}
 
 absl::Status CheckDatacenter(const std::string& given, const std::string& ours) {
   if (given.empty() || absl::AsciiStrToLower(given) == ours) return absl::OkStatus();
   return absl::InternalError("No path to datacenter");
-}
-
-absl::Status ReadTaggedAddress(const std::string& name, const json& value,
-                               catalog::v1::Service& service) {
-  std::string address;
-  int64_t port = 0;
-  RETURN_IF_ERROR(
-      ObjectReader(value, "ServiceAddress").String("Address", address).Int("Port", port).Finish());
-  RETURN_IF_ERROR(CheckPort(absl::StrFormat("TaggedAddresses[\"%s\"].Port", name), port));
-  catalog::v1::TaggedAddress& tagged = (*service.mutable_tagged_addresses())[name];
-  tagged.set_address(address);
-  tagged.set_port(static_cast<uint32_t>(port));
-  return absl::OkStatus();
-}
-
-absl::Status ReadWeights(const json& value, catalog::v1::Service& service) {
-  int64_t passing = 1, warning = 1;
-  RETURN_IF_ERROR(
-      ObjectReader(value, "Weights").Int("Passing", passing).Int("Warning", warning).Finish());
-  service.mutable_weights()->set_passing(static_cast<uint32_t>(std::max<int64_t>(passing, 0)));
-  service.mutable_weights()->set_warning(static_cast<uint32_t>(std::max<int64_t>(warning, 0)));
-  return absl::OkStatus();
 }
 
 // Any word may be a status; one that is neither passing nor critical counts as a warning.
@@ -65,9 +33,7 @@ catalog::v1::HealthStatus ParseStatus(std::string_view status) {
   return catalog::v1::HEALTH_STATUS_WARNING;
 }
 
-bool IsOther(std::string_view status) {
-  return !status.empty() && status != "passing" && status != "warning" && status != "critical";
-}
+bool IsOther(std::string_view status) { return !status.empty() && !registry::ParseHealth(status); }
 
 // Puts the word of another state where registry/other_state.h finds it.
 std::string WithOtherState(std::string definition, const std::string& status) {
@@ -96,51 +62,11 @@ absl::Status CheckNode(const catalog::v1::Register& change) {
 }  // namespace
 
 absl::Status ReadServiceBody(const json& value, catalog::v1::Service& service) {
-  std::vector<std::string> tags;
-  TextPairs meta;
-  int64_t port = 0;
-  std::vector<registry::NamedPort> ports;
-  bool enable_tag_override = false, connect_native = false;
+  registry::ServiceDefinition definition;
   ObjectReader reader(value, "NodeService");
-  reader.String("ID", *service.mutable_id())
-      .String("Service", *service.mutable_name())
-      .Strings("Tags", tags)
-      .String("Address", *service.mutable_address())
-      .Pairs("Meta", meta)
-      .Int("Port", port)
-      .Bool("EnableTagOverride", enable_tag_override)
-      .String("Kind", *service.mutable_kind())
-      .String("SocketPath", *service.mutable_socket_path())
-      .Each("TaggedAddresses",
-            [&](const std::string& name, const json& tagged) {
-              return ReadTaggedAddress(name, tagged, service);
-            })
-      .With("Weights", [&](const json& weights) { return ReadWeights(weights, service); })
-      .With("Proxy",
-            [&](const json& proxy) {
-              service.set_proxy(ProxyForCatalog(ProxyJson(proxy)));
-              return ReadProxy(proxy, *service.mutable_proxy_destination());
-            })
-      .Each("Ports",
-            [&](const std::string&, const json& each) { return ReadNamedPort(each, ports); })
-      .With("Connect", [&](const json& connect) { return ReadConnect(connect, connect_native); })
-      .With("Locality", [&](const json& locality) {
-        return ReadLocality(locality, *service.mutable_locality()->mutable_region(),
-                            *service.mutable_locality()->mutable_zone());
-      });
-  for (const char* unused : {"Namespace", "Partition", "PeerName", "Datacenter", "ContentHash",
-                             "CreateIndex", "ModifyIndex", "LocallyRegisteredAsSidecar"}) {
-    reader.Ignore(unused);
-  }
-  RETURN_IF_ERROR(reader.Finish());
-  service.set_connect_native(connect_native);
-  RETURN_IF_ERROR(CheckPort("Service.Port", port));
-  ASSIGN_OR_RETURN(port, registry::DefaultPort(ports, static_cast<int>(port)));
-  registry::SetPorts(ports, service);
-  service.set_port(static_cast<uint32_t>(port));
-  service.set_enable_tag_override(enable_tag_override);
-  for (std::string& tag : tags) service.add_tags(std::move(tag));
-  AddPairs(meta, *service.mutable_meta());
+  reader.String("Service", definition.name).Ignore("LocallyRegisteredAsSidecar");
+  RETURN_IF_ERROR(ReadServiceMembers(reader, "Service.Port", definition));
+  service = MakeServiceRecord(definition);
   if (service.name().empty() && !service.id().empty()) {
     return absl::InternalError("Must provide service name with ID");
   }

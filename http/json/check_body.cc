@@ -39,10 +39,7 @@ auto CheckFieldReader(ObjectReader& reader, absl::Status& range) {
 // Leaves out what is empty, zero or false.
 auto CheckFieldWriter(JsonWriter& writer) {
   const auto list = [&writer](FieldName name, const std::vector<std::string>& values) {
-    writer.Key(name);
-    writer.BeginArray();
-    for (const std::string& value : values) writer.String(value);
-    writer.EndArray();
+    writer.StringsField(name, values);
   };
   return Overloaded{
       [&](FieldName name, FieldName, const std::string& value) {
@@ -62,8 +59,7 @@ auto CheckFieldWriter(JsonWriter& writer) {
       },
       [&writer, list](FieldName name, FieldName, const registry::CheckHeader& header) {
         if (header.empty()) return;
-        writer.Key(name);
-        writer.BeginObject();
+        writer.BeginObject(name);
         for (const auto& [key, values] : header) list(key, values);
         writer.EndObject();
       }};

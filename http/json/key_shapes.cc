@@ -44,8 +44,7 @@ void WriteSession(const kv::v1::Session& session, JsonWriter& json) {
   json.IntField("LockDelay", session.lock_delay_ns());
   json.Field("Behavior", session.deletes_keys() ? "delete" : "release");
   json.Field("TTL", session.ttl());
-  json.Key("NodeChecks");
-  WriteStrings({session.node_checks().begin(), session.node_checks().end()}, json);
+  json.StringsField("NodeChecks", session.node_checks());
   json.Key("ServiceChecks");
   if (session.service_checks().empty()) {
     json.Null();
@@ -60,8 +59,7 @@ void WriteSession(const kv::v1::Session& session, JsonWriter& json) {
     json.EndArray();
   }
   if (!session.checks().empty()) {
-    json.Key("Checks");
-    WriteStrings({session.checks().begin(), session.checks().end()}, json);
+    json.StringsField("Checks", session.checks());
   }
   json.UintField("CreateIndex", session.create_index());
   json.UintField("ModifyIndex", session.create_index());

@@ -27,8 +27,7 @@ absl::Status ReadNamedPort(const nlohmann::json& value, std::vector<registry::Na
 void WriteNamedPorts(std::string_view key, const std::vector<registry::NamedPort>& ports,
                      JsonWriter& json) {
   if (ports.empty()) return;
-  json.Key(key);
-  json.BeginArray();
+  json.BeginArray(key);
   for (const registry::NamedPort& port : ports) {
     json.BeginObject();
     json.Field("Name", port.name);

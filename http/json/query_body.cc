@@ -139,11 +139,8 @@ absl::Status CheckQuery(const PreparedQuery& query) {
 // Null for none, as Go writes a list that nobody has made.
 template <typename List>
 void WriteList(std::string_view key, const List& list, JsonWriter& json) {
-  json.Key(key);
-  if (list.empty()) return json.Null();
-  json.BeginArray();
-  for (const std::string& text : list) json.String(text);
-  json.EndArray();
+  if (list.empty()) return json.RawField(key, "null");
+  json.StringsField(key, list);
 }
 
 void WriteMap(std::string_view key, const google::protobuf::Map<std::string, std::string>& map,
@@ -157,13 +154,11 @@ void WriteMap(std::string_view key, const google::protobuf::Map<std::string, std
 }
 
 void WriteFailover(const PreparedQuery::Failover& failover, JsonWriter& json) {
-  json.Key("Failover");
-  json.BeginObject();
+  json.BeginObject("Failover");
   json.IntField("NearestN", failover.nearest_n());
   if (failover.as_targets()) {
     json.RawField("Datacenters", "null");
-    json.Key("Targets");
-    json.BeginArray();
+    json.BeginArray("Targets");
     for (const std::string& datacenter : failover.datacenters()) {
       json.BeginObject();
       json.Field("Peer", "");
@@ -222,8 +217,7 @@ void WriteListener(const IngressGateway::Listener& listener, JsonWriter& json) {
   json.BeginObject();
   json.IntField("Port", listener.port());
   json.Field("Protocol", listener.protocol());
-  json.Key("Services");
-  json.BeginArray();
+  json.BeginArray("Services");
   for (const auto& service : listener.services()) {
     json.BeginObject();
     json.Field("Name", service.name());
@@ -272,16 +266,14 @@ void WriteQuery(const PreparedQuery& query, uint64_t create_index, uint64_t modi
   json.Field("Name", query.name());
   json.Field("Session", query.session());
   json.Field("Token", query.token());
-  json.Key("Template");
-  json.BeginObject();
+  json.BeginObject("Template");
   json.Field("Type", query.template_().type());
   json.Field("Regexp", query.template_().regexp());
   json.BoolField("RemoveEmptyTags", query.template_().remove_empty_tags());
   json.EndObject();
   json.Key("Service");
   WriteSelection(query.service(), json);
-  json.Key("DNS");
-  json.BeginObject();
+  json.BeginObject("DNS");
   json.Field("TTL", query.dns_ttl());
   json.EndObject();
   json.UintField("CreateIndex", create_index);
@@ -323,13 +315,11 @@ void WriteConfigEntry(const registry::IngressTable::Gateway& gateway, JsonWriter
   json.BeginObject();
   json.Field("Kind", kIngressGatewayKind);
   json.Field("Name", gateway.definition.name());
-  json.Key("TLS");
-  json.BeginObject();
+  json.BeginObject("TLS");
   json.BoolField("Enabled", gateway.definition.tls_enabled());
   json.EndObject();
   if (gateway.definition.meta_size() > 0) WriteMap("Meta", gateway.definition.meta(), json);
-  json.Key("Listeners");
-  json.BeginArray();
+  json.BeginArray("Listeners");
   for (const auto& listener : gateway.definition.listeners()) WriteListener(listener, json);
   json.EndArray();
   json.UintField("CreateIndex", gateway.create_index);

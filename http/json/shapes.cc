@@ -1,7 +1,5 @@
 #include "http/json/shapes.h"
 
-#include <algorithm>
-
 #include "absl/strings/str_cat.h"
 #include "http/json/ports_body.h"
 #include "registry/other_state.h"
@@ -16,8 +14,7 @@ using registry::NodeEntry;
 using registry::Service;
 
 void WriteWeights(std::string_view key, const Service& service, JsonWriter& json) {
-  json.Key(key);
-  json.BeginObject();
+  json.BeginObject(key);
   json.IntField("Passing", service.weight_passing);
   json.IntField("Warning", service.weight_warning);
   json.EndObject();
@@ -25,14 +22,12 @@ void WriteWeights(std::string_view key, const Service& service, JsonWriter& json
 
 void WriteProxy(std::string_view key, const registry::ServiceDetails& details, JsonWriter& json) {
   if (!details.proxy.empty()) return json.RawField(key, details.proxy);
-  json.Key(key);
-  json.BeginObject();
+  json.BeginObject(key);
   if (!details.proxy_destination.empty()) {
     json.Field("DestinationServiceName", details.proxy_destination);
   }
   for (const char* empty : {"MeshGateway", "Expose"}) {
-    json.Key(empty);
-    json.BeginObject();
+    json.BeginObject(empty);
     json.EndObject();
   }
   json.EndObject();
@@ -42,19 +37,22 @@ void WriteProxy(std::string_view key, const registry::ServiceDetails& details, J
 void WriteMesh(std::string_view proxy_key, std::string_view connect_key, const Service& service,
                JsonWriter& json) {
   WriteProxy(proxy_key, service.details.get(), json);
-  json.Key(connect_key);
-  json.BeginObject();
+  json.BeginObject(connect_key);
   if (service.connect_native) json.BoolField("Native", true);
   json.EndObject();
 }
 
 void WriteLocality(std::string_view key, const registry::Locality& locality, JsonWriter& json) {
   if (locality.empty()) return;
-  json.Key(key);
-  json.BeginObject();
+  json.BeginObject(key);
   json.Field("Region", locality.region);
   json.Field("Zone", locality.zone);
   json.EndObject();
+}
+
+void WritePairsOrNull(std::string_view key, const registry::StringPairs& pairs, JsonWriter& json) {
+  if (pairs.empty()) return json.RawField(key, "null");
+  json.PairsField(key, pairs);
 }
 
 void WriteIndexes(uint64_t create_index, uint64_t modify_index, JsonWriter& json) {
@@ -64,36 +62,10 @@ void WriteIndexes(uint64_t create_index, uint64_t modify_index, JsonWriter& json
 
 }  // namespace
 
-std::string_view HealthName(registry::Health health) {
-  switch (health) {
-    case registry::Health::kPassing:
-      return "passing";
-    case registry::Health::kWarning:
-      return "warning";
-    case registry::Health::kCritical:
-      break;
-  }
-  return "critical";
-}
-
-void WriteStrings(const std::vector<std::string>& list, JsonWriter& json) {
-  json.BeginArray();
-  for (const std::string& element : list) json.String(element);
-  json.EndArray();
-}
-
-void WritePairs(const registry::StringPairs& pairs, Nothing nothing, JsonWriter& json) {
-  if (pairs.empty() && nothing == Nothing::kNull) return json.Null();
-  json.BeginObject();
-  for (const auto& [key, value] : pairs) json.Field(key, value);
-  json.EndObject();
-}
-
 void WriteTaggedAddresses(const std::vector<registry::TaggedAddress>& addresses, JsonWriter& json) {
   json.BeginObject();
   for (const registry::TaggedAddress& tagged : addresses) {
-    json.Key(tagged.name);
-    json.BeginObject();
+    json.BeginObject(tagged.name);
     json.Field("Address", tagged.address);
     json.IntField("Port", tagged.port);
     json.EndObject();
@@ -105,14 +77,12 @@ void WriteMeshIfAny(const Service& service, std::string_view proxy, JsonWriter& 
   if (!proxy.empty()) {
     json.RawField("Proxy", proxy);
   } else if (!service.details->proxy_destination.empty()) {
-    json.Key("Proxy");
-    json.BeginObject();
+    json.BeginObject("Proxy");
     json.Field("DestinationServiceName", service.details->proxy_destination);
     json.EndObject();
   }
   if (service.connect_native) {
-    json.Key("Connect");
-    json.BeginObject();
+    json.BeginObject("Connect");
     json.BoolField("Native", true);
     json.EndObject();
   }
@@ -125,10 +95,8 @@ void WriteNode(const Node& node, JsonWriter& json) {
   json.Field("Node", node.name);
   json.Field("Address", node.address);
   json.Field("Datacenter", node.datacenter);
-  json.Key("TaggedAddresses");
-  WritePairs(node.tagged_addresses, Nothing::kNull, json);
-  json.Key("Meta");
-  WritePairs(node.meta, Nothing::kNull, json);
+  WritePairsOrNull("TaggedAddresses", node.tagged_addresses, json);
+  WritePairsOrNull("Meta", node.meta, json);
   WriteLocality("Locality", node.locality, json);
   WriteIndexes(node.create_index, node.modify_index, json);
   json.EndObject();
@@ -139,15 +107,13 @@ void WriteService(const Service& service, JsonWriter& json) {
   if (!service.details->kind.empty()) json.Field("Kind", service.details->kind);
   json.Field("ID", service.id);
   json.Field("Service", service.name);
-  json.Key("Tags");
-  WriteStrings(service.tags, json);
+  json.StringsField("Tags", service.tags);
   json.Field("Address", service.address);
   if (!service.details->tagged_addresses.empty()) {
     json.Key("TaggedAddresses");
     WriteTaggedAddresses(service.details->tagged_addresses, json);
   }
-  json.Key("Meta");
-  WritePairs(service.meta, Nothing::kNull, json);
+  WritePairsOrNull("Meta", service.meta, json);
   json.IntField("Port", service.port);
   WriteNamedPorts("Ports", service.details->ports, json);
   if (!service.details->socket_path.empty()) json.Field("SocketPath", service.details->socket_path);
@@ -165,23 +131,19 @@ void WriteCatalogService(const Node& node, const Service& service, JsonWriter& j
   json.Field("Node", node.name);
   json.Field("Address", node.address);
   json.Field("Datacenter", node.datacenter);
-  json.Key("TaggedAddresses");
-  WritePairs(node.tagged_addresses, Nothing::kNull, json);
-  json.Key("NodeMeta");
-  WritePairs(node.meta, Nothing::kNull, json);
+  WritePairsOrNull("TaggedAddresses", node.tagged_addresses, json);
+  WritePairsOrNull("NodeMeta", node.meta, json);
   json.Field("ServiceKind", service.details->kind);
   json.Field("ServiceID", service.id);
   json.Field("ServiceName", service.name);
-  json.Key("ServiceTags");
-  WriteStrings(service.tags, json);
+  json.StringsField("ServiceTags", service.tags);
   json.Field("ServiceAddress", service.address);
   if (!service.details->tagged_addresses.empty()) {
     json.Key("ServiceTaggedAddresses");
     WriteTaggedAddresses(service.details->tagged_addresses, json);
   }
   WriteWeights("ServiceWeights", service, json);
-  json.Key("ServiceMeta");
-  WritePairs(service.meta, Nothing::kEmpty, json);
+  json.PairsField("ServiceMeta", service.meta);
   json.IntField("ServicePort", service.port);
   WriteNamedPorts("ServicePorts", service.details->ports, json);
   if (!service.details->socket_path.empty())
@@ -208,8 +170,7 @@ void WriteCheck(const HealthCheck& check, std::string_view node,
   json.Field("Output", check.output);
   json.Field("ServiceID", check.service_id);
   json.Field("ServiceName", check.service_name);
-  json.Key("ServiceTags");
-  WriteStrings(tags, json);
+  json.StringsField("ServiceTags", tags);
   json.Field("Type", check.type);
   json.Field("Interval", check.interval);
   json.Field("Timeout", check.timeout);
@@ -232,8 +193,7 @@ void WriteHealthEntry(const NodeEntry& node, const Service& service, JsonWriter&
   WriteNode(*node.node, json);
   json.Key("Service");
   WriteService(service, json);
-  json.Key("Checks");
-  json.BeginArray();
+  json.BeginArray("Checks");
   for (const HealthCheck* check : ChecksOf(node, service)) {
     WriteCheck(*check, node.node->name, check->service_id.empty() ? kNoTags : service.tags.get(),
                json);

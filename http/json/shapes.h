@@ -10,17 +10,10 @@
 
 namespace pharos::http {
 
-// passing, warning, critical.
-std::string_view HealthName(registry::Health health);
-
-// Values the same shape has different names for, or none.
-enum class Nothing { kNull, kEmpty };
-void WriteStrings(const std::vector<std::string>& list, JsonWriter& json);
-void WritePairs(const registry::StringPairs& pairs, Nothing nothing, JsonWriter& json);
-// {"lan_ipv4": {"Address": "10.0.0.1", "Port": 80}, ...}
 // `Proxy`, `Connect` and `Locality`, each where the service has it. `proxy` is the first as JSON;
 // empty: what the service says of it.
 void WriteMeshIfAny(const registry::Service& service, std::string_view proxy, JsonWriter& json);
+// {"lan_ipv4": {"Address": "10.0.0.1", "Port": 80}, ...}
 void WriteTaggedAddresses(const std::vector<registry::TaggedAddress>& addresses, JsonWriter& json);
 
 void WriteNode(const registry::Node& node, JsonWriter& json);

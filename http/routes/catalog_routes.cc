@@ -4,7 +4,6 @@
 #include <set>
 #include <string>
 
-#include "absl/strings/str_format.h"
 #include "base/status_macros.h"
 #include "http/api/api.h"
 #include "http/api/catalog_read.h"
@@ -89,10 +88,7 @@ absl::StatusOr<Reading> ReadServices(const Request&, const ReadOptions& options,
   reading.write = [filter, scope = ReadScope(options)](const Snapshot& snapshot, JsonWriter& json) {
     json.BeginObject();
     for (const auto& [name, tags] : TagsByName(snapshot, scope, filter)) {
-      json.Key(name);
-      json.BeginArray();
-      for (const std::string& tag : tags) json.String(tag);
-      json.EndArray();
+      json.StringsField(name, tags);
     }
     json.EndObject();
     return absl::OkStatus();

@@ -83,8 +83,7 @@ absl::StatusOr<Reading> ReadEntries(const Request&, const ReadOptions& options,
 
 void WriteGatewayServices(const registry::IngressTable::Gateway& gateway, JsonWriter& json) {
   const auto write_name = [&json](std::string_view key, const std::string& name) {
-    json.Key(key);
-    json.BeginObject();
+    json.BeginObject(key);
     json.Field("Name", name);
     json.EndObject();
   };
@@ -97,10 +96,7 @@ void WriteGatewayServices(const registry::IngressTable::Gateway& gateway, JsonWr
       json.UintField("Port", listener.port());
       json.Field("Protocol", listener.protocol());
       if (service.hosts_size() > 0) {
-        json.Key("Hosts");
-        json.BeginArray();
-        for (const std::string& host : service.hosts()) json.String(host);
-        json.EndArray();
+        json.StringsField("Hosts", service.hosts());
       }
       json.UintField("CreateIndex", gateway.create_index);
       json.UintField("ModifyIndex", gateway.modify_index);

@@ -11,7 +11,6 @@
 #include "base/status_macros.h"
 #include "cluster/catalog/server_admin.h"
 #include "http/api/api.h"
-#include "http/json/shapes.h"
 #include "http/routes/routes.h"
 #include "http/server/errors.h"
 
@@ -36,10 +35,8 @@ void WriteUsage(const std::string& datacenter, const Snapshot& snapshot, JsonWri
     }
   });
   json.BeginObject();
-  json.Key("Usage");
-  json.BeginObject();
-  json.Key(datacenter);
-  json.BeginObject();
+  json.BeginObject("Usage");
+  json.BeginObject(datacenter);
   json.UintField("Nodes", snapshot.node_count());
   json.UintField("Services", snapshot.service_count());
   json.UintField("ServiceInstances", instances);
@@ -64,8 +61,7 @@ std::string IdOf(const AutopilotServer& server) {
 
 void WriteRaftConfiguration(const ConsensusStatus& status, JsonWriter& json) {
   json.BeginObject();
-  json.Key("Servers");
-  json.BeginArray();
+  json.BeginArray("Servers");
   for (const AutopilotServer& server : status.autopilot.servers) {
     json.BeginObject();
     json.Field("ID", IdOf(server));
@@ -89,10 +85,7 @@ std::string StableSince(const AutopilotServer& server, absl::Time now) {
 // Not in Consul.
 void WriteProblems(const ConsensusStatus& status, JsonWriter& json) {
   if (status.autopilot.healthy) return;
-  json.Key("Problems");
-  json.BeginArray();
-  for (const std::string& problem : cluster::WhyUnhealthy(status.autopilot)) json.String(problem);
-  json.EndArray();
+  json.StringsField("Problems", cluster::WhyUnhealthy(status.autopilot));
 }
 
 void WriteHealth(const ConsensusStatus& status, absl::Time now, JsonWriter& json) {
@@ -100,8 +93,7 @@ void WriteHealth(const ConsensusStatus& status, absl::Time now, JsonWriter& json
   json.BoolField("Healthy", status.autopilot.healthy);
   WriteProblems(status, json);
   json.IntField("FailureTolerance", status.autopilot.failure_tolerance);
-  json.Key("Servers");
-  json.BeginArray();
+  json.BeginArray("Servers");
   for (const AutopilotServer& server : status.autopilot.servers) {
     json.BeginObject();
     json.Field("ID", IdOf(server));
@@ -129,16 +121,14 @@ void WriteState(const ConsensusStatus& status, absl::Time now, JsonWriter& json)
   WriteProblems(status, json);
   json.IntField("FailureTolerance", status.autopilot.failure_tolerance);
   json.IntField("OptimisticFailureTolerance", status.autopilot.failure_tolerance);
-  json.Key("Servers");
-  json.BeginObject();
+  json.BeginObject("Servers");
   std::string leader;
   std::vector<std::string> voters;
   for (const AutopilotServer& server : status.autopilot.servers) {
     const bool voter = server.role == cluster::RaftRole::kVoter;
     if (server.leader) leader = IdOf(server);
     if (voter) voters.push_back(IdOf(server));
-    json.Key(IdOf(server));
-    json.BeginObject();
+    json.BeginObject(IdOf(server));
     json.Field("ID", IdOf(server));
     json.Field("Name", server.server.name());
     json.Field("Address", server.server.address());
@@ -156,10 +146,7 @@ void WriteState(const ConsensusStatus& status, absl::Time now, JsonWriter& json)
   }
   json.EndObject();
   json.Field("Leader", leader);
-  json.Key("Voters");
-  json.BeginArray();
-  for (const std::string& voter : voters) json.String(voter);
-  json.EndArray();
+  json.StringsField("Voters", voters);
   json.EndObject();
 }
 

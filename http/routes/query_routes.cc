@@ -5,8 +5,6 @@
 #include <string>
 
 #include "absl/strings/numbers.h"
-#include "absl/strings/str_format.h"
-#include "base/go_duration.h"
 #include "base/ip_address.h"
 #include "base/random.h"
 #include "base/status_macros.h"
@@ -148,14 +146,12 @@ absl::Status WriteExecution(Api& api, const Execution& execution, const Snapshot
 
   json.BeginObject();
   json.Field("Service", selection.service());
-  json.Key("Nodes");
-  json.BeginArray();
+  json.BeginArray("Nodes");
   for (const Instance* instance : instances) {
     WriteHealthEntry(EntryOf(from, *instance->node), *instance->service, json);
   }
   json.EndArray();
-  json.Key("DNS");
-  json.BeginObject();
+  json.BeginObject("DNS");
   json.Field("TTL", resolved->definition().dns_ttl());
   json.EndObject();
   json.Field("Datacenter", from.datacenter());

@@ -73,9 +73,9 @@ void CreateSession(Api& api, const SessionExchange& exchange, int polls_left) {
   if (!may.ok()) return exchange->Respond(ErrorResponse(may));
   const bool is_own_node = registry::LowerCase(session->node()) == asked_node;
   if (is_own_node && !is_remote && polls_left > 0 && AwaitsRegistration(api, *session)) {
-    return api.After(exchange, kRegistrationPoll, [&api, exchange, polls_left] {
-      CreateSession(api, exchange, polls_left - 1);
-    });
+    api.After(exchange, kRegistrationPoll,
+              [&api, exchange, polls_left] { CreateSession(api, exchange, polls_left - 1); });
+    return;
   }
   const std::string id = NewUuid();
   session->set_id(id);

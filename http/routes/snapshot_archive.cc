@@ -6,7 +6,6 @@
 #include <array>
 #include <cstring>
 #include <map>
-#include <memory>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -17,6 +16,7 @@
 #include "absl/strings/str_split.h"
 #include "base/check.h"
 #include "base/json_writer.h"
+#include "base/owned.h"
 #include "base/status_macros.h"
 #include "http/server/gzip.h"
 
@@ -116,8 +116,7 @@ class Sha256 {
   }
 
  private:
-  std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> context_{EVP_MD_CTX_new(),
-                                                                   EVP_MD_CTX_free};
+  OwnedPtr<EVP_MD_CTX, EVP_MD_CTX_free> context_{EVP_MD_CTX_new()};
 };
 
 // As HashiCorp's Raft library has it.
@@ -130,10 +129,8 @@ std::string MakeMeta(const SnapshotInfo& info, size_t octets) {
   json.UintField("Term", info.term);
   json.Key("Peers");
   json.Null();
-  json.Key("Configuration");
-  json.BeginObject();
-  json.Key("Servers");
-  json.BeginArray();
+  json.BeginObject("Configuration");
+  json.BeginArray("Servers");
   for (const SnapshotInfo::Server& server : info.servers) {
     json.BeginObject();
     json.IntField("Suffrage", server.votes ? 0 : 1);

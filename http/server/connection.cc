@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/url.h"
+#include "base/uv_handle.h"
 #include "http/server/errors.h"
 #include "http/server/server.h"
 #include "http/server/server_thread.h"
@@ -551,8 +552,7 @@ void Connection::Close() {
   SetArrivingBytes(0);
   thread_.Forget(*this);
   if (exchange_ != nullptr) std::exchange(exchange_, nullptr)->Leave();
-  uv_close(&handle_.handle,
-           [](uv_handle_t* handle) { delete static_cast<Connection*>(handle->data); });
+  CloseAndDelete<Connection>(&handle_.handle);
 }
 
 }  // namespace pharos::http

@@ -6,6 +6,7 @@
 #include <array>
 
 #include "base/check.h"
+#include "base/text.h"
 
 namespace pharos::http {
 namespace {
@@ -18,13 +19,6 @@ std::optional<std::string_view> FirstValue(const TextPairs& pairs, std::string_v
                                   [name](const auto& pair) { return pair.first == name; });
   if (found == pairs.end()) return std::nullopt;
   return found->second;
-}
-
-std::optional<int> HexValue(char digit) {
-  if (digit >= '0' && digit <= '9') return digit - '0';
-  if (digit >= 'a' && digit <= 'f') return digit - 'a' + 10;
-  if (digit >= 'A' && digit <= 'F') return digit - 'A' + 10;
-  return std::nullopt;
 }
 
 }  // namespace
@@ -86,7 +80,7 @@ std::optional<std::string> PercentDecode(std::string_view text, bool plus_is_bla
       decoded += text[i];
     } else {
       if (i + 2 >= text.size()) return std::nullopt;
-      const std::optional<int> high = HexValue(text[i + 1]), low = HexValue(text[i + 2]);
+      const std::optional<int> high = HexDigit(text[i + 1]), low = HexDigit(text[i + 2]);
       if (!high || !low) return std::nullopt;
       decoded += static_cast<char>(*high * 16 + *low);
       i += 2;

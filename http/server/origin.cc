@@ -93,7 +93,7 @@ bool IsOurs(const std::string& host, const OriginRules& rules) {
 absl::StatusOr<std::string> ParseOrigin(std::string_view text) {
   if (const std::optional<Origin> origin = Parse(text)) return origin->ToString();
   return absl::InvalidArgumentError(
-      absl::StrFormat("\"%s\" is not a valid origin; expected SCHEME://HOST or SCHEME://HOST:PORT, "
+      absl::StrFormat("contains \"%s\"; expected SCHEME://HOST or SCHEME://HOST:PORT, "
                       "such as https://ui.example.com",
                       text));
 }

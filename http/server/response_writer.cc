@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <charconv>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
+#include "base/text.h"
 
 namespace pharos::http {
 namespace {
@@ -62,12 +62,6 @@ std::string_view ReasonPhrase(int status) {
   }
 }
 
-std::string_view Trim(std::string_view text) {
-  const absl::string_view trimmed =
-      absl::StripAsciiWhitespace(absl::string_view(text.data(), text.size()));
-  return {trimmed.data(), trimmed.size()};
-}
-
 bool EndsALine(std::string_view text) {
   return text.find_first_of(std::string_view("\r\n\0", 3)) != std::string_view::npos;
 }
@@ -84,7 +78,7 @@ void AppendHeader(std::string_view name, std::string_view value, std::string& he
 bool HasNoWeight(std::string_view parameters) {
   const size_t q = parameters.find("q=");
   if (q == std::string_view::npos) return false;
-  const std::string_view weight = Trim(parameters.substr(q + 2));
+  const std::string_view weight = TrimSpace(parameters.substr(q + 2));
   return !weight.empty() && weight.find_first_not_of("0.") == std::string_view::npos;
 }
 
@@ -96,7 +90,7 @@ bool AcceptsGzip(std::string_view accept_encoding) {
     const std::string_view element = accept_encoding.substr(0, end);
     accept_encoding.remove_prefix(std::min(end + 1, accept_encoding.size()));
     const size_t semicolon = std::min(element.find(';'), element.size());
-    const std::string_view coding = Trim(element.substr(0, semicolon));
+    const std::string_view coding = TrimSpace(element.substr(0, semicolon));
     if (!absl::EqualsIgnoreCase(absl::string_view(coding.data(), coding.size()), "gzip")) continue;
     return !HasNoWeight(element.substr(semicolon));
   }

@@ -5,11 +5,12 @@
 #include <optional>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "base/text.h"
+#include "base/url.h"
 #include "http/server/errors.h"
 #include "http/server/narrowing.h"
 #include "http/server/tenancy.h"
@@ -49,37 +50,17 @@ std::string CleanPath(const std::string& path) {
   return clean;
 }
 
-// The text as a part of a URL: all but unreserved characters (RFC 3986 section 2.3) are encoded.
-std::string PercentEncode(std::string_view text) {
-  std::string encoded;
-  for (const char c : text) {
-    const auto octet = static_cast<unsigned char>(c);
-    if (absl::ascii_isalnum(octet) || c == '-' || c == '.' || c == '_' || c == '~') {
-      encoded += c;
-    } else {
-      absl::StrAppendFormat(&encoded, "%%%02X", octet);
-    }
-  }
-  return encoded;
-}
-
 // To the same without what is doubled in its path. Who writes is to write there, too (RFC 9110
 // section 15.4.9).
 Response LeadOn(const Request& request, std::string location) {
   Response response = EmptyResponse(request.method == Method::kGet ? 301 : 308);
   const char* before = "?";
   for (const auto& [name, value] : request.query) {
-    absl::StrAppend(&location, std::exchange(before, "&"), PercentEncode(name));
-    if (!value.empty()) absl::StrAppend(&location, "=", PercentEncode(value));
+    absl::StrAppend(&location, std::exchange(before, "&"), EncodePathPart(name));
+    if (!value.empty()) absl::StrAppend(&location, "=", EncodePathPart(value));
   }
   response.headers.emplace_back("Location", std::move(location));
   return response;
-}
-
-bool HasControls(std::string_view text) {
-  return std::any_of(text.begin(), text.end(), [](char c) {
-    return static_cast<unsigned char>(c) < 0x20 || static_cast<unsigned char>(c) == 0x7f;
-  });
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/times.h"
+#include "base/uv_handle.h"
 
 namespace pharos::http {
 namespace {
@@ -81,8 +82,7 @@ ServerThread::ServerThread(Loop& loop, const ServerOptions& options, ConnectionC
 
 ServerThread::~ServerThread() {
   for (Listener* listener : listeners_) {
-    uv_close(&listener->handle,
-             [](uv_handle_t* handle) { delete static_cast<Listener*>(handle->data); });
+    CloseAndDelete<Listener>(&listener->handle);
   }
   handler_.reset();
   std::vector<Connection*> open;
@@ -133,8 +133,7 @@ void ServerThread::Accept(Listener& listener) {
   connections_.emplace(connection->id(), connection);
   if (uv_accept(&listener.stream, connection->stream()) != 0) {
     connections_.erase(connection->id());
-    uv_close(reinterpret_cast<uv_handle_t*>(connection->stream()),
-             [](uv_handle_t* handle) { delete static_cast<Connection*>(handle->data); });
+    CloseAndDelete<Connection>(connection->stream());
     return;
   }
   std::optional<IpAddress> client;
@@ -175,8 +174,7 @@ void ServerThread::Accept(Listener& listener) {
   }
   // Not counted, so it is forgotten before it is closed.
   connections_.erase(connection->id());
-  uv_close(reinterpret_cast<uv_handle_t*>(connection->stream()),
-           [](uv_handle_t* handle) { delete static_cast<Connection*>(handle->data); });
+  CloseAndDelete<Connection>(connection->stream());
 }
 
 bool ServerThread::CloseLongestIdle() {

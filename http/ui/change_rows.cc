@@ -91,8 +91,7 @@ void WriteChanges(const RowSource& source, const ListQuery& query, JsonWriter& j
                  {"Deregistered", deregistered}},
                 page.next, json);
   TimeField("KeptSince", source.history.started(), json);
-  json.Key("Rows");
-  json.BeginArray();
+  json.BeginArray("Rows");
   for (const ChangeRow* row : page.rows) WriteRow(*row->change, source.viewer, json);
   json.EndArray();
   json.EndObject();

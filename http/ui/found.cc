@@ -103,8 +103,7 @@ void WriteFound(const RowSource& source, const std::string& text, size_t limit, 
     });
   }
   json.BeginObject();
-  json.Key("Services");
-  json.BeginArray();
+  json.BeginArray("Services");
   for (const auto& [key, service] : services.found()) {
     json.BeginObject();
     json.Field("Name", service.name());
@@ -113,8 +112,7 @@ void WriteFound(const RowSource& source, const std::string& text, size_t limit, 
     json.EndObject();
   }
   json.EndArray();
-  json.Key("Nodes");
-  json.BeginArray();
+  json.BeginArray("Nodes");
   for (const auto& [key, node] : nodes.found()) {
     json.BeginObject();
     json.Field("Name", node->name);
@@ -122,8 +120,7 @@ void WriteFound(const RowSource& source, const std::string& text, size_t limit, 
     json.EndObject();
   }
   json.EndArray();
-  json.Key("Instances");
-  json.BeginArray();
+  json.BeginArray("Instances");
   for (const auto& [key, instance] : instances.found()) {
     json.BeginObject();
     json.Field("ID", instance->service->id);

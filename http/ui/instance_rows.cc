@@ -1,8 +1,6 @@
 // /v1/ui/instances
 
 #include <algorithm>
-#include <map>
-#include <utility>
 
 #include "http/api/catalog_read.h"
 #include "http/ui/row_parts.h"
@@ -55,10 +53,8 @@ void WriteRow(const RowSource& source, const InstanceRow& row, JsonWriter& json)
   json.Field("Node", instance.node->name);
   json.Field("Address", service.address.empty() ? instance.node->address : service.address);
   json.UintField("Port", service.port);
-  json.Key("Tags");
-  WriteStrings(service.tags, json);
-  json.Key("Meta");
-  WritePairs(service.meta, Nothing::kEmpty, json);
+  json.StringsField("Tags", service.tags);
+  json.PairsField("Meta", service.meta);
   json.UintField("Weight", instance.srv_weight);
   json.BoolField("InDns", row.in_dns);
   json.Field("State", NameOf(row.state));
@@ -114,13 +110,11 @@ void WriteInstanceRows(const RowSource& source, const InstancesOf& of, const Lis
   if (!of.service.empty() && last) {
     json.UintField("InDns", InDns(source.config, *last, source.questions).count());
     json.UintField("Registered", last->registered());
-    json.Key("ServiceTags");
-    json.BeginArray();
+    json.BeginArray("ServiceTags");
     last->ForEachTag([&json](const std::string& tag) { json.String(tag); });
     json.EndArray();
   }
-  json.Key("Rows");
-  json.BeginArray();
+  json.BeginArray("Rows");
   for (const InstanceRow* row : page.rows) WriteRow(source, *row, json);
   json.EndArray();
   json.EndObject();

@@ -70,8 +70,7 @@ void WriteNodeRow(const NodeRow& row, const RowSource& source, const Distances& 
   }));
   json.UintField("Instances", instances);
   json.UintField("InDns", instances - row.left_out);
-  json.Key("Meta");
-  WritePairs(node.meta, Nothing::kEmpty, json);
+  json.PairsField("Meta", node.meta);
   const absl::Duration distance = distances.To(node);
   json.Key("RoundTripMs");
   if (distance == absl::InfiniteDuration()) {
@@ -125,8 +124,7 @@ void WriteNodes(const RowSource& source, const ListQuery& query, const Distances
                  {"Warning", warning},
                  {"Maintenance", maintenance}},
                 page.next, json);
-  json.Key("Rows");
-  json.BeginArray();
+  json.BeginArray("Rows");
   for (const NodeRow* row : page.rows) WriteNodeRow(*row, source, distances, json);
   json.EndArray();
   json.EndObject();

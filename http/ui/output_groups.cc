@@ -5,7 +5,6 @@
 #include <set>
 
 #include "absl/strings/ascii.h"
-#include "http/api/catalog_read.h"
 #include "http/ui/row_parts.h"
 #include "registry/check_output.h"
 
@@ -148,8 +147,7 @@ void WriteOutputGroups(const RowSource& source, const std::string& service, Json
     json.BeginObject();
     json.Field("Output", JoinPieces(group->pieces));
     json.UintField("Count", group->instances.size());
-    json.Key("Shared");
-    json.BeginArray();
+    json.BeginArray("Shared");
     for (const SharedTrait& shared : FindShared(*group, *entry)) {
       json.BeginObject();
       json.Field("Key", shared.trait.first);

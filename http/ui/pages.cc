@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "base/ip_address.h"
+#include "base/text.h"
 #include "http/ui/files.h"
 
 namespace pharos::http {
@@ -122,11 +122,7 @@ std::vector<Asset> MakeAssets() {
 }
 
 // The same path always gives the same text, but for a few settings.
-std::string TagOf(std::string_view html) {
-  uint64_t hash = 14695981039346656037U;  // FNV-1a.
-  for (const char c : html) hash = (hash ^ static_cast<unsigned char>(c)) * 1099511628211U;
-  return absl::StrFormat("\"%016x\"", hash);
-}
+std::string TagOf(std::string_view html) { return absl::StrFormat("\"%016x\"", StableHash(html)); }
 
 Response LeadTo(std::string location) {
   Response response = EmptyResponse(302);

@@ -4,8 +4,8 @@
 #include <map>
 #include <set>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "base/text.h"
 #include "dns/answer/answer_limits.h"
 #include "http/api/catalog_read.h"
 #include "http/ui/row_parts.h"
@@ -78,11 +78,7 @@ std::optional<Problem> JudgeNode(const RowSource& source, const SeenNode& node) 
 }
 
 // Tags such as Traefik's `a.b=c` are settings, which nobody looks up.
-bool IsHostName(const std::string& tag) {
-  return !tag.empty() && std::ranges::all_of(tag, [](char c) {
-    return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '-' || c == '_' || c == '.';
-  });
-}
+bool IsHostName(const std::string& tag) { return !tag.empty() && IsAlphanumericOr("-_.", tag); }
 
 // Judges one service, and adds to `bad_nodes` what they alone cause.
 class ServiceJudge {
@@ -220,8 +216,7 @@ class ServiceJudge {
 };
 
 void WriteNames(std::string_view field, const std::set<std::string>& names, JsonWriter& json) {
-  json.Key(field);
-  json.BeginArray();
+  json.BeginArray(field);
   size_t written = 0;
   for (const std::string& name : names) {
     if (written++ == kNamesMax) break;
@@ -291,8 +286,7 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
     return a.rank != b.rank ? a.rank < b.rank : a.name < b.name;
   });
   json.BeginObject();
-  json.Key("Services");
-  json.BeginObject();
+  json.BeginObject("Services");
   json.UintField("Total", services);
   json.UintField("NotInDns", not_in_dns);
   json.EndObject();
@@ -302,8 +296,7 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
   json.UintField("Critical", std::ranges::count_if(problems, [](const Problem& problem) {
                    return problem.rank <= Rank::kNodeFailed;
                  }));
-  json.Key("Rows");
-  json.BeginArray();
+  json.BeginArray("Rows");
   for (size_t i = 0; i < std::min(problems.size(), limit); ++i) WriteProblem(problems[i], json);
   json.EndArray();
   json.EndObject();

@@ -1,7 +1,5 @@
 #include "http/ui/row_parts.h"
 
-#include <algorithm>
-
 #include "http/api/catalog_read.h"
 #include "registry/check_output.h"
 
@@ -86,8 +84,7 @@ void WritePageHead(size_t total, size_t before, const std::vector<StateCount>& s
                    const std::string& next, JsonWriter& json) {
   json.UintField("Total", total);
   json.UintField("Before", before);
-  json.Key("States");
-  json.BeginObject();
+  json.BeginObject("States");
   for (const StateCount& state : states) json.UintField(state.name, state.count);
   json.EndObject();
   json.Field("Next", next);

@@ -1,6 +1,5 @@
 // /v1/ui/services
 
-#include <algorithm>
 #include <limits>
 
 #include "http/ui/row_parts.h"
@@ -57,8 +56,7 @@ void WriteRow(const RowSource& source, const ServiceRow& row, JsonWriter& json) 
   json.Field("State", NameOf(row.in_dns == 0  ? RowState::kCritical
                              : row.rank() < 3 ? RowState::kWarning
                                               : RowState::kPassing));
-  json.Key("Tags");
-  json.BeginArray();
+  json.BeginArray("Tags");
   size_t tags = 0;
   row.service.ForEachTag([&](const std::string& tag) {
     if (tags++ < kTagsMax) json.String(tag);
@@ -105,8 +103,7 @@ void WriteServices(const RowSource& source, const ListQuery& query, JsonWriter& 
                  {"Warning", warning},
                  {"Maintenance", maintenance}},
                 page.next, json);
-  json.Key("Rows");
-  json.BeginArray();
+  json.BeginArray("Rows");
   for (const ServiceRow* row : page.rows) WriteRow(source, *row, json);
   json.EndArray();
   json.EndObject();

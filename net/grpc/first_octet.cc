@@ -2,11 +2,10 @@
 
 #include <sys/socket.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <utility>
 
-#include "base/check.h"
+#include "base/uv_handle.h"
 
 namespace pharos::net {
 namespace {
@@ -20,28 +19,24 @@ struct FirstOctet::Waiting {
   Socket client;
   Take take;
   uint64_t since_ms;  // By the loop's clock.
-  uv_poll_t* readable;
+  UvHandle<uv_poll_t> readable;
 };
 
 FirstOctet::FirstOctet(uv_loop_t* loop) : loop_(loop), sweep_(loop) {
   sweep_.Every(kPatience / 4, [this] { CloseLate(); });
 }
 
-FirstOctet::~FirstOctet() {
-  while (!waiting_.empty()) Forget(waiting_.front());
-}
+FirstOctet::~FirstOctet() = default;
 
 void FirstOctet::Await(Socket client, Take take) {
   if (waiting_.size() >= kWaitingMax) return;
-  auto* const readable = new uv_poll_t;
-  CHECK(uv_poll_init(loop_, readable, client.fd()) == 0);
-  Waiting& connection = waiting_.emplace_back(Waiting{.owner = this,
-                                                      .client = std::move(client),
-                                                      .take = std::move(take),
-                                                      .since_ms = uv_now(loop_),
-                                                      .readable = readable});
-  readable->data = &connection;
-  uv_poll_start(readable, UV_READABLE, [](uv_poll_t* poll, int, int) {
+  Waiting& connection = waiting_.emplace_back();
+  connection.owner = this;
+  connection.client = std::move(client);
+  connection.take = std::move(take);
+  connection.since_ms = uv_now(loop_);
+  connection.readable.Init(&connection, uv_poll_init, loop_, connection.client.fd());
+  uv_poll_start(connection.readable.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
     auto& spoken = *static_cast<Waiting*>(poll->data);
     spoken.owner->OnReadable(spoken);
   });
@@ -51,26 +46,18 @@ void FirstOctet::OnReadable(Waiting& connection) {
   uint8_t first = 0;
   const ssize_t octets = recv(connection.client.fd(), &first, 1, MSG_PEEK | MSG_DONTWAIT);
   if (octets < 0 && (errno == EAGAIN || errno == EINTR)) return;
-  Waiting done = Forget(connection);
-  if (octets > 0) done.take(std::move(done.client), first == kTlsHandshake);
+  Socket client = std::move(connection.client);
+  const Take take = std::move(connection.take);
+  waiting_.remove_if([&connection](const Waiting& each) { return &each == &connection; });
+  if (octets > 0) take(std::move(client), first == kTlsHandshake);
 }
 
 void FirstOctet::CloseLate() {
   const uint64_t now_ms = uv_now(loop_);
   const auto patience_ms = static_cast<uint64_t>(absl::ToInt64Milliseconds(kPatience));
   while (!waiting_.empty() && now_ms - waiting_.front().since_ms >= patience_ms) {
-    Forget(waiting_.front());
+    waiting_.pop_front();
   }
-}
-
-FirstOctet::Waiting FirstOctet::Forget(Waiting& connection) {
-  uv_poll_stop(connection.readable);
-  uv_close(reinterpret_cast<uv_handle_t*>(connection.readable),
-           [](uv_handle_t* handle) { delete reinterpret_cast<uv_poll_t*>(handle); });
-  const Waiting* const place = &connection;
-  Waiting taken = std::move(connection);
-  waiting_.remove_if([place](const Waiting& each) { return &each == place; });
-  return taken;
 }
 
 }  // namespace pharos::net

@@ -39,8 +39,6 @@ class FirstOctet {
 
   void OnReadable(Waiting& connection);
   void CloseLate();
-  // Takes it out of the loop.
-  Waiting Forget(Waiting& connection);
 
   uv_loop_t* loop_;
   LoopTimer sweep_;

@@ -14,8 +14,9 @@
 
 #include "absl/strings/str_format.h"
 #include "base/log.h"
-#include "base/monotonic.h"
+#include "base/times.h"
 #include "base/trouble.h"
+#include "base/uv_handle.h"
 #include "net/grpc/first_octet.h"
 #include "net/grpc/handshake_queue.h"
 
@@ -54,7 +55,7 @@ struct GrpcPorts::Port {
   std::shared_ptr<grpc::ServerCredentials> credentials;
   std::unique_ptr<Acceptor> acceptor;
   std::unique_ptr<Acceptor> plain;  // For who begins without TLS; null: there is one way.
-  uv_poll_t readable{};
+  UvHandle<uv_poll_t> readable;
 };
 
 GrpcPorts::GrpcPorts(Options options)
@@ -72,8 +73,7 @@ GrpcPorts::~GrpcPorts() {
     first_octet_.reset();
     handshake_timer_.reset();
     handshakes_.reset();
-    for (const auto& port : ports_)
-      uv_close(reinterpret_cast<uv_handle_t*>(&port->readable), nullptr);
+    for (const auto& port : ports_) port->readable.Close();
   });
   loop_.Stop();
 }
@@ -106,8 +106,7 @@ void GrpcPorts::Start() {
     handshake_timer_ = std::make_unique<LoopTimer>(loop_.uv());
     handshakes_ = std::make_unique<HandshakeQueue>();
     for (const auto& port : ports_) {
-      uv_poll_init(loop_.uv(), &port->readable, port->socket.fd());
-      port->readable.data = port.get();
+      port->readable.Init(port.get(), uv_poll_init, loop_.uv(), port->socket.fd());
     }
     Watch();
   });
@@ -115,7 +114,7 @@ void GrpcPorts::Start() {
 
 void GrpcPorts::Watch() {
   for (const auto& port : ports_) {
-    uv_poll_start(&port->readable, UV_READABLE, [](uv_poll_t* readable, int, int) {
+    uv_poll_start(port->readable.get(), UV_READABLE, [](uv_poll_t* readable, int, int) {
       Port& waiting = *static_cast<Port*>(readable->data);
       waiting.ports->Accept(waiting);
     });
@@ -136,7 +135,7 @@ void GrpcPorts::Accept(Port& port) {
       // Who is not taken waits in the kernel's queue, and would wake this thread without end.
       PHAROS_LOG(kWarn, "grpc", "Cannot accept gRPC connections for the moment: %s",
                  std::generic_category().message(error));
-      for (const auto& each : ports_) uv_poll_stop(&each->readable);
+      for (const auto& each : ports_) uv_poll_stop(each->readable.get());
       retry_->Once(kRetry, [this] { Watch(); });
       return;
     }

@@ -1,10 +1,10 @@
 #include "net/http/http_client.h"
 
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
+#include "base/owned.h"
 #include "net/http/http_exchange.h"
 #include "net/http/url.h"
 #include "net/tls/tls_client.h"
@@ -34,8 +34,7 @@ std::optional<CURLcode> PerformUntil(CURLM* multi, CURL* handle,
 
 absl::StatusOr<HttpReply> SendHttp(const HttpRequest& request, const TlsSettings& tls,
                                    const std::function<bool()>& is_cancelled) {
-  const std::unique_ptr<CURLM, decltype(&curl_multi_cleanup)> multi(NewCurlMulti(),
-                                                                    &curl_multi_cleanup);
+  const OwnedPtr<CURLM, curl_multi_cleanup> multi(NewCurlMulti());
   TlsClient client(tls);
   HttpExchange exchange(request, client);
   std::optional<absl::StatusOr<HttpReply>> result;

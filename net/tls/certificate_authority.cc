@@ -12,29 +12,23 @@
 #include <algorithm>
 #include <array>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "base/ip_address.h"
+#include "base/owned.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 
 namespace pharos {
 namespace {
 
-template <auto free>
-struct Free {
-  template <typename T>
-  void operator()(T* object) const {
-    free(object);
-  }
-};
-using Bio = std::unique_ptr<BIO, Free<BIO_free_all>>;
-using Key = std::unique_ptr<EVP_PKEY, Free<EVP_PKEY_free>>;
-using Certificate = std::unique_ptr<X509, Free<X509_free>>;
-using Extension = std::unique_ptr<X509_EXTENSION, Free<X509_EXTENSION_free>>;
-using Names = std::unique_ptr<GENERAL_NAMES, Free<GENERAL_NAMES_free>>;
-using Constraints = std::unique_ptr<NAME_CONSTRAINTS, Free<NAME_CONSTRAINTS_free>>;
-using Serial = std::unique_ptr<BIGNUM, Free<BN_free>>;
+using Bio = OwnedPtr<BIO, BIO_free_all>;
+using Key = OwnedPtr<EVP_PKEY, EVP_PKEY_free>;
+using Certificate = OwnedPtr<X509, X509_free>;
+using Extension = OwnedPtr<X509_EXTENSION, X509_EXTENSION_free>;
+using Names = OwnedPtr<GENERAL_NAMES, GENERAL_NAMES_free>;
+using Constraints = OwnedPtr<NAME_CONSTRAINTS, NAME_CONSTRAINTS_free>;
+using Serial = OwnedPtr<BIGNUM, BN_free>;
 
 constexpr int kVersion3 = 2;
 constexpr int kSerialBits = 128;
@@ -178,8 +172,8 @@ absl::Status Sign(EVP_PKEY* key, X509* certificate) {
 
 // As a peer would: the CA may have expired, or be bound to other domains.
 absl::Status CheckTrusted(X509* issuer, X509* certificate) {
-  const std::unique_ptr<X509_STORE, Free<X509_STORE_free>> store(X509_STORE_new());
-  const std::unique_ptr<X509_STORE_CTX, Free<X509_STORE_CTX_free>> context(X509_STORE_CTX_new());
+  const OwnedPtr<X509_STORE, X509_STORE_free> store(X509_STORE_new());
+  const OwnedPtr<X509_STORE_CTX, X509_STORE_CTX_free> context(X509_STORE_CTX_new());
   X509_STORE_set_flags(store.get(), X509_V_FLAG_PARTIAL_CHAIN);
   if (X509_STORE_add_cert(store.get(), issuer) != 1 ||
       X509_STORE_CTX_init(context.get(), store.get(), certificate, nullptr) != 1) {
@@ -215,7 +209,7 @@ absl::Status ReadIssuer(const CertificateAndKey& pem, Certificate& certificate, 
 
 // RFC 3820: the issuer's subject and one more common name, and no further delegation.
 absl::Status MakeProxy(const std::string& common_name, X509* issuer, X509* certificate) {
-  const std::unique_ptr<PROXY_CERT_INFO_EXTENSION, Free<PROXY_CERT_INFO_EXTENSION_free>> info(
+  const OwnedPtr<PROXY_CERT_INFO_EXTENSION, PROXY_CERT_INFO_EXTENSION_free> info(
       PROXY_CERT_INFO_EXTENSION_new());
   info->pcPathLengthConstraint = ASN1_INTEGER_new();
   info->proxyPolicy->policyLanguage = OBJ_nid2obj(NID_Independent);
@@ -238,10 +232,7 @@ absl::Time TimeOf(const ASN1_TIME* time) {
 absl::Status CheckCertificateName(std::string_view name) {
   const std::string_view plain = name.starts_with("*.") ? name.substr(2) : name;
   const bool fits = !plain.empty() && plain.size() <= 253 && plain.front() != '.' &&
-                    std::all_of(plain.begin(), plain.end(), [](char octet) {
-                      return absl::ascii_isalnum(static_cast<unsigned char>(octet)) ||
-                             octet == '-' || octet == '.' || octet == '_';
-                    });
+                    IsAlphanumericOr("-_.", plain);
   if (fits) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrFormat(
       "\"%s\" is not a valid certificate name; expected a name such as web.example.com", name));

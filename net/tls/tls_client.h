@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/octets.h"
+#include "base/owned.h"
 #include "net/tls/tls_context.h"
 
 namespace pharos {
@@ -41,10 +42,10 @@ class TlsSession {
   bool connected() const { return connected_; }
 
  private:
-  explicit TlsSession(SSL* ssl) : ssl_(ssl, &SSL_free) {}
+  explicit TlsSession(SSL* ssl) : ssl_(ssl) {}
   absl::Status Failure() const;
 
-  std::unique_ptr<SSL, decltype(&SSL_free)> ssl_;
+  OwnedPtr<SSL, SSL_free> ssl_;
   BIO* from_peer_ = nullptr;  // Owned by ssl_, as is the next.
   BIO* to_peer_ = nullptr;
   bool http2_ = false;

@@ -16,6 +16,7 @@
 #include "base/check.h"
 #include "base/file.h"
 #include "base/log.h"
+#include "base/owned.h"
 #include "base/status_macros.h"
 #include "net/tls/system_authorities.h"
 
@@ -97,10 +98,9 @@ absl::Status UseAuthorities(const TlsSettings& settings, const TlsRole& role, SS
   }
   if (!role.accepts_issued) return absl::OkStatus();
   X509_STORE_set_flags(store, X509_V_FLAG_ALLOW_PROXY_CERTS);
-  const std::unique_ptr<BIO, decltype(&BIO_free)> pem(
-      BIO_new_mem_buf(role.issuer.data(), static_cast<int>(role.issuer.size())), BIO_free);
-  const std::unique_ptr<X509, decltype(&X509_free)> issuer(
-      PEM_read_bio_X509(pem.get(), nullptr, nullptr, nullptr), X509_free);
+  const OwnedPtr<BIO, BIO_free> pem(
+      BIO_new_mem_buf(role.issuer.data(), static_cast<int>(role.issuer.size())));
+  const OwnedPtr<X509, X509_free> issuer(PEM_read_bio_X509(pem.get(), nullptr, nullptr, nullptr));
   if (issuer != nullptr) X509_STORE_add_cert(store, issuer.get());
   ERR_clear_error();
   return absl::OkStatus();

@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 
-namespace pharos::http {
+namespace pharos {
 namespace {
 
 constexpr size_t kRecordOctetsMax = size_t{16} * 1024;  // RFC 8446 section 5.1.
@@ -64,4 +64,4 @@ std::string TlsStream::TakeOutput() {
   return output;
 }
 
-}  // namespace pharos::http
+}  // namespace pharos

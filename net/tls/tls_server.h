@@ -7,9 +7,10 @@
 #include <string>
 #include <string_view>
 
+#include "base/owned.h"
 #include "net/tls/tls_context.h"
 
-namespace pharos::http {
+namespace pharos {
 
 // One connection. One thread.
 class TlsStream {
@@ -35,11 +36,8 @@ class TlsStream {
   bool handshake_done() const { return SSL_is_init_finished(ssl_.get()) == 1; }
 
  private:
-  struct Free {
-    void operator()(SSL* ssl) const { SSL_free(ssl); }
-  };
   TlsContext context_;
-  std::unique_ptr<SSL, Free> ssl_;
+  OwnedPtr<SSL, SSL_free> ssl_;
 };
 
-}  // namespace pharos::http
+}  // namespace pharos

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "base/monotonic.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "base/trouble.h"
 
 namespace pharos {

@@ -11,22 +11,20 @@
 #include "cluster/raft/state_machine.h"
 
 using pharos::LoadU16;
-using pharos::cluster::ImageFileWriter;
 using pharos::cluster::StateMachine;
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   // As it is, too.
   StateMachine machine("dc1");
   if (machine.Restore({data, size}).ok()) machine.Publish();
-  ImageFileWriter writer;
+  std::vector<std::string> blocks;
   while (size >= 2) {
     const size_t length = std::min<size_t>(LoadU16(data), size - 2);
-    writer.Add(std::string(reinterpret_cast<const char*>(data) + 2, length));
+    blocks.emplace_back(reinterpret_cast<const char*>(data) + 2, length);
     data += 2 + length;
     size -= 2 + length;
   }
-  std::string image;
-  for (const std::string& part : writer.Finish()) image += part;
+  const std::string image = pharos::cluster::MakeImageFile(blocks, pharos::cluster::kImageVersion);
   if (machine.Restore(pharos::AsOctets(image)).ok()) machine.Publish();
   return 0;
 }

@@ -17,8 +17,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (!machine.Apply(2, *entry).ok()) return 0;
   machine.Publish();
   machine.PublishKeys();
-  std::string image;
-  for (const std::string& part : machine.TakeImage(1, 0)()) image += part;
+  std::string image = pharos::ReadAll(machine.TakeImage(1, 0)).value();
   StateMachine other("dc1");
   CHECK(other.Restore(pharos::AsOctets(image)).ok());
   other.Publish();

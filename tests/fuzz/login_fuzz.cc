@@ -10,6 +10,7 @@
 #include "agent/api/login_body.h"
 #include "base/check.h"
 
+namespace acl = pharos::acl;
 namespace agent = pharos::agent;
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

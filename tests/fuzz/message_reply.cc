@@ -4,12 +4,12 @@
 
 #include <algorithm>
 #include <map>
-#include <memory>
 #include <set>
 #include <string>
 #include <utility>
 
 #include "base/check.h"
+#include "base/owned.h"
 #include "dns/wire/query.h"
 #include "dns/wire/types.h"
 #include "tests/fuzz/message_model.h"
@@ -22,10 +22,6 @@ using dns::RrType;
 constexpr size_t kRecordFixedOctets = 10;
 constexpr size_t kOptOctetsMax = 160;  // With all options that we write.
 constexpr size_t kSoaNumberOctets = 20;
-
-struct FreePacket {
-  void operator()(ldns_pkt* packet) const { ldns_pkt_free(packet); }
-};
 
 struct ReadRecord {
   Labels owner;
@@ -380,7 +376,7 @@ class Reply {
   const std::vector<dns::ExternalAnswer>& external_;
   dns::Query query_;
   const dns::ParseResult parsed_;
-  std::unique_ptr<ldns_pkt, FreePacket> packet_;
+  OwnedPtr<ldns_pkt, ldns_pkt_free> packet_;
   std::vector<ReadRecord> answer_, authority_, additional_;
   std::map<std::pair<Labels, uint16_t>, Expected> model_;
   std::set<std::pair<Labels, std::string>> said_;  // What somebody outside said.

@@ -14,14 +14,14 @@ constexpr size_t kHistoryMax = 400;
 std::string KeyName(int key) { return absl::StrCat("r", key); }
 bool IsService(int key) { return key % 2 == 0; }
 
-kv::v1::Request& AddRequest(cluster::RaftNode::Proposal& proposal, absl::Time now) {
+kv::v1::Request& AddRequest(cluster::Proposal& proposal, absl::Time now) {
   proposal.keys = std::make_shared<cluster::KeyCall>();
   proposal.keys->request.set_time_unix_ms(absl::ToUnixMillis(now));
   return proposal.keys->request;
 }
 
-cluster::RaftNode::Proposal MakeWrite(int key, int64_t value, absl::Time now) {
-  cluster::RaftNode::Proposal proposal;
+cluster::Proposal MakeWrite(int key, int64_t value, absl::Time now) {
+  cluster::Proposal proposal;
   if (!IsService(key)) {
     kv::v1::Operation& set = *AddRequest(proposal, now).mutable_transaction()->add_operations();
     set.set_verb(kv::v1::Operation::VERB_SET);
@@ -53,7 +53,7 @@ void Cluster::RunClient() {
   const auto go_on = [this, pause_us] { At(pause_us, [this] { RunClient(); }); };
   if (server.cluster_id != cluster_id_) {
     // Servers that a recovery has left out take writes, too. Those are lost.
-    cluster::RaftNode::Proposal stray = MakeWrite(key, next_value_++ % 60'000, WallTime());
+    cluster::Proposal stray = MakeWrite(key, next_value_++ % 60'000, WallTime());
     stray.done = [](const absl::StatusOr<uint64_t>&) {};
     if (!server.cluster_id.empty()) server.node().Propose(std::move(stray));
     go_on();
@@ -71,7 +71,7 @@ void Cluster::RunClient() {
 void Cluster::Write(Server& server, int key, const std::function<void()>& then) {
   std::vector<Operation>& history = histories_[static_cast<size_t>(key)];
   const int64_t value = next_value_++ % 60'000;
-  cluster::RaftNode::Proposal proposal = MakeWrite(key, value, WallTime());
+  cluster::Proposal proposal = MakeWrite(key, value, WallTime());
   proposal.done = [this, &history, at = history.size(),
                    then](const absl::StatusOr<uint64_t>& outcome) {
     Operation& operation = history[at];
@@ -107,7 +107,7 @@ void Cluster::Read(Server& server, int key, const std::function<void()>& then) {
 // Creates one of a few sessions, renews it, or locks a key with it. They expire by their TTL.
 void Cluster::UseSession(Server& server) {
   const std::string id = absl::StrFormat("00000000-0000-4000-8000-%012d", random_.Below(3));
-  cluster::RaftNode::Proposal proposal;
+  cluster::Proposal proposal;
   kv::v1::Request& request = AddRequest(proposal, WallTime());
   const uint32_t kind = random_.Below(3);
   if (kind == 0) {

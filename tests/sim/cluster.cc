@@ -1,7 +1,5 @@
 #include "tests/sim/cluster.h"
 
-#include <algorithm>
-
 #include "absl/strings/str_format.h"
 #include "cluster/raft/cluster_id.h"
 #include "tests/sim/server.h"
@@ -60,7 +58,7 @@ void Cluster::Transmit(Server& from, Server& to, uint64_t delay_us,
   At(delay_us, [&to, id = to.id(), cluster_id = to.cluster_id, sender = from.self,
                 receive = std::move(receive)] {
     if (!to.is_up() || to.id() != id || to.cluster_id != cluster_id) return;
-    if (!to.node().FindServer(sender.raft_id())) to.node().Learn(sender, true);
+    if (!to.node().servers().Find(sender.raft_id())) to.node().Learn(sender, true);
     receive(to.node());
     to.node().Settle();
   });
@@ -139,7 +137,6 @@ void Cluster::Crash(Server& server) {
   if (!server.is_up()) return;
   ++report_.crashes;
   report_.snapshots_installed += server.node().engine().counters().snapshots_installed;
-  report_.entries += server.node().counters().entries;
   if (server.node().engine().counters().messages_invalid > 0) {
     Fail(absl::StrFormat("server %d took a peer's message for invalid", server.number()));
   }

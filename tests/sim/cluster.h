@@ -32,7 +32,7 @@ struct ClusterOptions {
 struct ClusterReport {
   std::string failure;  // Empty: all held.
   uint64_t acknowledged = 0, unknown = 0, refused = 0, reads = 0;
-  uint64_t crashes = 0, cuts = 0, leaders = 0, snapshots_installed = 0, entries = 0;
+  uint64_t crashes = 0, cuts = 0, leaders = 0, snapshots_installed = 0;
   std::map<std::string, uint64_t> actions;  // Of the operator, by kind.
 };
 

@@ -44,7 +44,7 @@ Cluster::Server* Cluster::Leader() const {
 std::string Cluster::WhyUnsettled() const {
   Server* const leader = Leader();
   if (leader == nullptr) return "there is no leader";
-  const cluster::AutopilotState state = leader->node().autopilot_state();
+  const cluster::AutopilotState state = leader->node().servers().State();
   if (!state.healthy) return absl::StrJoin(cluster::WhyUnhealthy(state), "; ");
   if (leader->node().engine().change_pending()) return "a membership change is pending";
   const std::vector<Server*> wanted = Wanted();
@@ -77,7 +77,7 @@ void Cluster::CheckLeaders() {
 void Cluster::CheckMembership() {
   Server* const leader = Leader();
   if (leader == nullptr) return;
-  const cluster::AutopilotState state = leader->node().autopilot_state();
+  const cluster::AutopilotState state = leader->node().servers().State();
   const auto voters = static_cast<size_t>(std::ranges::count(
       state.servers, cluster::RaftRole::kVoter, &cluster::AutopilotServer::role));
   if (voters < voters_min_) {
@@ -121,7 +121,6 @@ void Cluster::FinalCheck() {
   for (Server* server : Wanted()) {
     const cluster::RaftNode& node = server->node();
     report_.snapshots_installed += node.engine().counters().snapshots_installed;
-    report_.entries += node.counters().entries;
     if (node.engine().counters().messages_invalid > 0)
       Fail("a peer's message was taken for invalid");
     if (RecordsOf(node.state_machine()) != RecordsOf(leader.node().state_machine())) {

@@ -104,7 +104,7 @@ bool Cluster::Server::Admits(const Server& peer) {
 }
 
 Cluster::Server* Cluster::Server::Find(uint64_t raft_id) const {
-  const std::optional<peer::v1::Server> known = node_->FindServer(raft_id);
+  const std::optional<peer::v1::Server> known = node_->servers().Find(raft_id);
   for (const auto& other : cluster_.servers_) {
     if (known && other->id() == raft_id && other->self.address() == known->address())
       return other.get();

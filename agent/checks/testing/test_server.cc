@@ -101,7 +101,7 @@ TestCertificate::TestCertificate() {
 }
 
 TestServer::TestServer(Serve serve, const TestCertificate* certificate)
-    : listener_(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)), tls_(nullptr, &SSL_CTX_free) {
+    : listener_(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)), tls_(nullptr) {
   address_ = BindLoopback(listener_);
   CHECK(listen(listener_, 128) == 0);
   if (certificate != nullptr) {

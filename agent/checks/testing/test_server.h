@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 #include <thread>
+#include "base/owned.h"
 
 namespace pharos::agent {
 
@@ -51,7 +52,7 @@ class TestServer {
 
   int listener_;
   std::string address_;
-  std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> tls_;
+  OwnedPtr<SSL_CTX, SSL_CTX_free> tls_;
   std::thread thread_;
 };
 

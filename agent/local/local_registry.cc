@@ -1,0 +1,198 @@
+#include "agent/local/local_registry.h"
+
+#include <algorithm>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_format.h"
+#include "agent/local/check_ids.h"
+#include "agent/local/sidecars.h"
+#include "agent/local/stored_registrations.h"
+#include "base/ip_address.h"
+#include "base/log.h"
+#include "registry/records.h"
+
+namespace pharos::agent {
+namespace {
+
+// The addresses of a service as each family's tagged ones, unless they were given.
+void FillTaggedAddresses(ServiceDefinition& service) {
+  const std::optional<IpAddress> ip = IpAddress::Parse(service.address);
+  if (!ip) return;
+  for (const char* side : {"lan", "wan"}) {
+    const std::string tag = absl::StrFormat("%s_%s", side, ip->is_v4() ? "ipv4" : "ipv6");
+    auto& tagged = service.tagged_addresses;
+    const bool given = std::any_of(tagged.begin(), tagged.end(),
+                                   [&tag](const auto& address) { return address.tag == tag; });
+    if (!given) tagged.push_back({.tag = tag, .address = service.address, .port = service.port});
+  }
+}
+
+}  // namespace
+
+void LocalRegistry::TakeDefinitions(const Config& config) {
+  const auto goes = [&config](Source source, bool named) {
+    if (named || source == Source::kLease) return false;
+    return source == Source::kConfig || config.data_dir.empty();
+  };
+  CheckIds ids;
+  for (const auto& [id, check] : state_.checks) {
+    if (!goes(check.source, false)) ids.Take(id, check.definition.service_id);
+  }
+  absl::flat_hash_set<std::string> services, checks;
+  std::vector<ServiceDefinition> given = WithSidecars(config, state_);
+  for (ServiceDefinition& service : given) {
+    services.insert(service.id);
+    for (CheckDefinition& check : service.checks) {
+      ids.KeepApart(check);
+      checks.insert(check.id);
+    }
+  }
+  file_checks_ = config.checks;
+  for (CheckDefinition& check : file_checks_) {
+    ids.KeepApart(check);
+    checks.insert(check.id);
+  }
+
+  std::vector<std::string> gone;
+  for (const auto& [id, check] : state_.checks) {
+    if (goes(check.source, checks.contains(id))) gone.push_back(id);
+  }
+  for (const std::string& id : gone) RemoveCheck(id);
+  gone.clear();
+  for (const auto& [id, service] : state_.services) {
+    if (goes(service.source, services.contains(id))) gone.push_back(id);
+  }
+  for (const std::string& id : gone) RemoveService(id);
+
+  for (ServiceDefinition& service : given) AddService(std::move(service), Source::kConfig);
+  for (const CheckDefinition& check : file_checks_) {
+    const bool has_owner = check.service_id.empty() || state_.FindService(check.service_id);
+    if (has_owner) AddCheck(check, Source::kConfig);
+  }
+  has_definitions_ = true;
+}
+
+void LocalRegistry::AddService(ServiceDefinition definition, Source source) {
+  FillTaggedAddresses(definition);
+  const std::string id = definition.id;
+  parts_.maintenance.OnServiceAdded(id);
+  if (source != Source::kLease) TakeFromLease(id);
+  if (source != Source::kLease && has_definitions_) parts_.maintenance.Forget(id);
+  const std::vector<CheckDefinition> checks = definition.checks;
+  state_.service_spellings[registry::LowerCase(id)].insert(id);
+  LocalService& service = state_.services[id];
+  // What the files say takes the place of a request, for good.
+  if (source == Source::kConfig && service.source == Source::kApi) {
+    LogLeft("API registration of service", id, parts_.store.Remove(Kept::kService, id));
+  }
+  service = {.definition = std::move(definition), .source = source};
+  parts_.on_service(id);
+  for (const CheckDefinition& check : checks) AddCheck(check, source);
+  // Those of the files that have waited for it.
+  for (const CheckDefinition& check : file_checks_) {
+    if (check.service_id == id && !state_.checks.contains(check.id)) {
+      AddCheck(check, Source::kConfig);
+    }
+  }
+}
+
+void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
+  const std::string id = definition.id;
+  // To the catalog the same one, in another spelling.
+  const LocalCheck* const like = state_.FindCheckLike(id);
+  if (like != nullptr && like->definition.id != id) RemoveCheck(std::string(like->definition.id));
+  const auto before = state_.checks.find(id);
+  LocalCheck check;
+  check.source = source;
+  check.type = registry::TypeWordOf(definition);
+  check.status = registry::ParseHealth(definition.status).value_or(registry::Health::kCritical);
+  MonotonicTime ttl_deadline = MonotonicTime::InfinitePast();
+  bool was_healthy = false;  // In this agent's last life.
+  if (before != state_.checks.end()) {
+    // As AddService.
+    if (source == Source::kConfig)
+      LogLeft("API registration of check", id, RemoveCheckFile(parts_.store, before->second));
+    // It goes on where it was: registering a service again is no news of its health.
+    check.status = before->second.status;
+    check.output = before->second.output;
+    ttl_deadline = parts_.runner.TtlDeadline(id).value_or(MonotonicTime::InfinitePast());
+    alias_checks_ -= before->second.type == "alias" ? 1 : 0;
+  } else if (check.type == "ttl") {
+    const std::optional<KeptTtl> kept = parts_.store.LoadTtl(id);
+    if (kept && kept->deadline > parts_.clock.Now()) {
+      check.status = kept->status;
+      check.output = kept->output;
+      ttl_deadline = parts_.clock.FromDate(kept->deadline);
+    }
+  } else if (const auto known = find_earlier_ ? find_earlier_(id) : std::nullopt) {
+    if (adopts_earlier_) {
+      check.status = known->status;
+      check.output = known->output.get();
+    }
+    was_healthy = known->status != registry::Health::kCritical;
+  }
+  if (check.status == registry::Health::kCritical) check.critical_since = parts_.clock.Monotonic();
+  alias_checks_ += check.type == "alias" ? 1 : 0;
+  check.definition = definition;
+  const registry::Health initial = check.status;
+  state_.SetCheck(std::move(check));
+  const absl::Status started = parts_.runner.Set(definition, initial, ttl_deadline);
+  if (!started.ok()) {
+    PHAROS_LOG(kError, "agent", "Cannot start check \"%s\": %s", id,
+               std::string(started.message()));
+  }
+  if (was_healthy && initial == registry::Health::kCritical) parts_.runner.RunNow(id);
+}
+
+void LocalRegistry::RemoveCheck(const std::string& id) {
+  const auto found = state_.checks.find(id);
+  if (found == state_.checks.end()) return;
+  if (found->second.type == "alias") --alias_checks_;
+  LogLeft("Check", id, RemoveCheckFile(parts_.store, found->second));
+  if (found->second.type == "ttl") parts_.store.RemoveTtl(id);
+  parts_.runner.Remove(id);
+  state_.changed_outputs.erase(id);
+  state_.EraseCheck(id);
+}
+
+void LocalRegistry::RemoveService(const std::string& id) {
+  const auto found = state_.services.find(id);
+  if (found == state_.services.end()) return;
+  if (found->second.source == Source::kApi) {
+    LogLeft("Service", id, parts_.store.Remove(Kept::kService, id));
+  }
+  std::vector<std::string> checks;
+  for (const LocalCheck* check : state_.ChecksOf(id)) checks.push_back(check->definition.id);
+  for (const std::string& check : checks) RemoveCheck(check);
+  const auto spellings = state_.service_spellings.find(registry::LowerCase(id));
+  spellings->second.erase(id);
+  if (spellings->second.empty()) state_.service_spellings.erase(spellings);
+  state_.services.erase(found);
+  parts_.on_service(id);
+}
+
+void LocalRegistry::TakeFromLease(const std::string& id) {
+  const LocalService* service = state_.FindService(id);
+  if (service == nullptr || service->source != Source::kLease) return;
+  RemoveCheck(LeaseCheckId(id));
+  parts_.on_taken_from_lease(id);
+}
+
+std::vector<std::string> LocalRegistry::ReplacedChecks(const ServiceDefinition& definition,
+                                                       bool all) const {
+  absl::flat_hash_set<std::string> named, once_apart;
+  for (const CheckDefinition& check : definition.checks) {
+    named.insert(check.id);
+    if (check.ttl > absl::ZeroDuration()) once_apart.insert(SeparateCheckId(check));
+  }
+  std::vector<std::string> gone;
+  for (const LocalCheck* check : state_.ChecksOf(definition.id)) {
+    const std::string& id = check->definition.id;
+    const bool is_of_files = std::ranges::count(file_checks_, id, &CheckDefinition::id) > 0;
+    if (named.contains(id) || check->type == "maintenance" || is_of_files) continue;
+    if (all || once_apart.contains(id)) gone.push_back(id);
+  }
+  return gone;
+}
+
+}  // namespace pharos::agent

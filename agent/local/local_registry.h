@@ -1,0 +1,71 @@
+// Adds and removes this agent's services and checks. It keeps LocalState, the running checks and
+// the data directory consistent with each other; telling the catalog is left to the caller. On the
+// thread `checks`.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "agent/checks/runner.h"
+#include "agent/local/maintenance.h"
+#include "config/config.h"
+
+namespace pharos::agent {
+
+class LocalRegistry {
+ public:
+  struct Parts {
+    LocalState& state;
+    Store& store;
+    Maintenance& maintenance;
+    CheckRunner& runner;
+    const Clock& clock;
+    // A service was added, changed or removed.
+    std::function<void(const std::string& id)> on_service;
+    // Something else has replaced or removed an instance that a lease held.
+    std::function<void(const std::string& id)> on_taken_from_lease;
+  };
+  // A check as the catalog had it before this agent started; nullopt if it had none.
+  using FindEarlier = std::function<std::optional<registry::HealthCheck>(const std::string& id)>;
+
+  explicit LocalRegistry(Parts parts) : parts_(std::move(parts)) {}
+
+  // While `find` is set, a check that was healthy runs at once. With `adopt`, it also begins with
+  // its earlier status.
+  void SetEarlierChecks(FindEarlier find, bool adopt) {
+    find_earlier_ = std::move(find);
+    adopts_earlier_ = adopt;
+  }
+  // Replaces what came from configuration files. Without a data directory, what came through the
+  // API goes too.
+  void TakeDefinitions(const Config& config);
+  // These replace what has the same ID.
+  void AddService(ServiceDefinition definition, Source source);
+  void AddCheck(const CheckDefinition& definition, Source source);
+  // These ignore an unknown ID. A service's checks go with it.
+  void RemoveService(const std::string& id);
+  void RemoveCheck(const std::string& id);
+  void TakeFromLease(const std::string& id);
+
+  // The checks that go when a service is registered anew: those that are not named, if `all`, and
+  // those that had to have other IDs before.
+  std::vector<std::string> ReplacedChecks(const ServiceDefinition& definition, bool all) const;
+  // From any thread.
+  bool has_alias_checks() const { return alias_checks_ > 0; }
+
+ private:
+  const Parts parts_;
+  LocalState& state_ = parts_.state;
+  FindEarlier find_earlier_;
+  bool adopts_earlier_ = false;
+  bool has_definitions_ = false;  // TakeDefinitions has run, so the start is over.
+  // Those of the files that stand outside of a service; one whose service is not there waits.
+  std::vector<CheckDefinition> file_checks_;
+  std::atomic<int> alias_checks_ = 0;
+};
+
+}  // namespace pharos::agent

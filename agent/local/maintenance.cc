@@ -1,0 +1,77 @@
+#include "agent/local/maintenance.h"
+
+#include <utility>
+#include <vector>
+
+#include "agent/local/stored_registrations.h"
+#include "base/status_macros.h"
+
+namespace pharos::agent {
+
+void Maintenance::Load() {
+  for (const KeptRegistration& kept : store_.Load(Kept::kMaintenance, &damaged_)) {
+    remembered_[kept.id] = {kept.body, clock_.Monotonic()};
+  }
+  OnServiceAdded("");
+}
+
+const LocalCheck& Maintenance::AddCheck(const std::string& service_id, const std::string& reason) {
+  LocalCheck check = MakeMaintenanceCheck(service_id, reason);
+  check.critical_since = clock_.Monotonic();
+  return state_.SetCheck(std::move(check));
+}
+
+const LocalCheck* Maintenance::Resume(const std::string& service_id) {
+  if (remembered_.contains(service_id)) ForgetOld();
+  const auto past = remembered_.extract(service_id);
+  return past.empty() ? nullptr : &AddCheck(service_id, past.mapped().reason);
+}
+
+void Maintenance::ResumeAll() {
+  std::erase_if(remembered_, [this](const auto& past) {
+    if (state_.FindService(past.first) == nullptr) return false;
+    AddCheck(past.first, past.second.reason);
+    return true;
+  });
+}
+
+absl::Status Maintenance::Enter(const std::string& service_id, const std::string& reason) {
+  RETURN_IF_ERROR(store_.Put(Kept::kMaintenance, service_id,
+                             MakeMaintenanceCheck(service_id, reason).definition.notes));
+  AddCheck(service_id, reason);
+  return absl::OkStatus();
+}
+
+void Maintenance::Suspend(const std::string& service_id) {
+  const auto check = state_.checks.find(MaintenanceCheckId(service_id));
+  if (check == state_.checks.end()) return;
+  ForgetOld();
+  if (remembered_.size() >= kRememberedMax) return;
+  remembered_[service_id] = {check->second.definition.notes, clock_.Monotonic()};
+  // Its file stays in the data directory, in case the agent restarts as well.
+  state_.EraseCheck(MaintenanceCheckId(service_id));
+}
+
+void Maintenance::OnServiceAdded(const std::string& service_id) {
+  if (damaged_.empty() || damaged_.erase(Store::FileName(service_id)) == 0) return;
+  const std::string reason = "The stored reason for this maintenance was damaged";
+  // If this fails, the damaged file has the same effect at the next start.
+  store_.Put(Kept::kMaintenance, service_id, reason).IgnoreError();
+  remembered_[service_id] = {reason, clock_.Monotonic()};
+}
+
+void Maintenance::Forget(const std::string& service_id) {
+  if (remembered_.erase(service_id) == 0) return;
+  LogLeft("Maintenance mode for service", service_id,
+          store_.Remove(Kept::kMaintenance, service_id));
+}
+
+void Maintenance::ForgetOld() {
+  std::vector<std::string> old;
+  for (const auto& [id, past] : remembered_) {
+    if (clock_.Monotonic() - past.since > kRememberedFor) old.push_back(id);
+  }
+  for (const std::string& id : old) Forget(id);
+}
+
+}  // namespace pharos::agent

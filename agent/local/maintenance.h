@@ -1,0 +1,56 @@
+// Maintenance mode of the node and of its services: a critical check in LocalState, and a file with
+// the reason. The maintenance of an instance that a lease holds also outlasts a restart of its
+// program, for a while. An empty service ID means the node. One thread.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "agent/local/state.h"
+#include "agent/local/store.h"
+#include "base/clock.h"
+
+namespace pharos::agent {
+
+class Maintenance {
+ public:
+  // How long, and for how many instances, it is remembered without the instance.
+  static constexpr absl::Duration kRememberedFor = absl::Minutes(10);
+  static constexpr size_t kRememberedMax = 1024;
+
+  Maintenance(LocalState& state, Store& store, const Clock& clock)
+      : state_(state), store_(store), clock_(clock) {}
+
+  // Reads the files. Nothing is in maintenance before Resume.
+  void Load();
+  // Puts it back into maintenance if that is remembered. Returns the check, or null.
+  const LocalCheck* Resume(const std::string& service_id);
+  // The same for all registered services.
+  void ResumeAll();
+
+  // Fails, and changes nothing, if the file cannot be written.
+  absl::Status Enter(const std::string& service_id, const std::string& reason);
+  // Its lease has ended: takes the check away, and remembers it.
+  void Suspend(const std::string& service_id);
+  // A damaged file counts as maintenance, once a service matches its name.
+  void OnServiceAdded(const std::string& service_id);
+  void Forget(const std::string& service_id);
+  void ForgetOld();
+
+ private:
+  struct Remembered {
+    std::string reason;
+    MonotonicTime since;
+  };
+
+  const LocalCheck& AddCheck(const std::string& service_id, const std::string& reason);
+
+  LocalState& state_;
+  Store& store_;
+  const Clock& clock_;
+  std::map<std::string, Remembered> remembered_;  // By service ID.
+  std::set<std::string> damaged_;                 // File names that no service has matched yet.
+};
+
+}  // namespace pharos::agent

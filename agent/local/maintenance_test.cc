@@ -1,0 +1,48 @@
+#include "agent/local/maintenance.h"
+
+#include <gmock/gmock.h>
+#include <filesystem>
+#include <optional>
+
+namespace pharos::agent {
+namespace {
+
+class MaintenanceTest : public testing::Test {
+ protected:
+  MaintenanceTest() {
+    std::filesystem::remove_all(directory_);
+    std::filesystem::create_directories(directory_);
+  }
+
+  const std::string directory_ = testing::TempDir() + "/maintenance_test";
+  LocalState state_;
+  Store store_{directory_};
+  ManualClock clock_;
+  Maintenance maintenance_{state_, store_, clock_};
+};
+
+TEST_F(MaintenanceTest, OutlastsARestartOfTheAgent) {
+  ASSERT_TRUE(maintenance_.Enter("web", "patching").ok());
+  LocalState restarted;
+  Maintenance next(restarted, store_, clock_);
+  next.Load();
+  restarted.services["web"] = {};
+  next.ResumeAll();
+  EXPECT_EQ(restarted.checks.at(MaintenanceCheckId("web")).definition.notes, "patching");
+}
+
+TEST_F(MaintenanceTest, OutlastsALeaseForALimitedTime) {
+  ASSERT_TRUE(maintenance_.Enter("web", "patching").ok());
+  maintenance_.Suspend("web");
+  EXPECT_TRUE(state_.checks.empty());
+  clock_.StepWallClock(absl::Hours(3));
+  ASSERT_NE(maintenance_.Resume("web"), nullptr);
+
+  maintenance_.Suspend("web");
+  clock_.Advance(Maintenance::kRememberedFor + absl::Seconds(1));
+  EXPECT_EQ(maintenance_.Resume("web"), nullptr);
+  EXPECT_EQ(store_.Find(Kept::kMaintenance, "web"), std::nullopt);
+}
+
+}  // namespace
+}  // namespace pharos::agent

@@ -1,0 +1,80 @@
+// Carries a RaftNode's messages and snapshots between the raft thread and the other servers. It
+// admits only servers of this cluster, and verifies each snapshot at both ends.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/loop.h"
+#include "base/mutex.h"
+#include "cluster/catalog/catalog_access.h"
+#include "cluster/catalog/server_options.h"
+#include "cluster/peer/peer_client.h"
+#include "cluster/peer/peer_service.h"
+#include "cluster/raft/raft_node.h"
+
+namespace pharos::cluster {
+
+class RaftTransport : public PeerEvents {
+ public:
+  // Both are called on the raft thread.
+  struct Events {
+    // A member of this cluster has called, and this server belongs to none yet.
+    std::function<absl::Status(const std::string& cluster_id)> adopt_cluster;
+    std::function<peer::v1::IntroduceResponse(const peer::v1::IntroduceRequest&)> introduce;
+  };
+
+  RaftTransport(const ServerCatalogOptions& options, Loop& loop, RaftNode& node,
+                ConsensusCounters& counters, Events events)
+      : options_(options),
+        loop_(loop),
+        node_(node),
+        counters_(counters),
+        events_(std::move(events)) {}
+
+  // Without this call, nothing is sent. On the raft thread, as are the following.
+  absl::Status Connect();
+  PeerClient* client() const { return client_.get(); }
+  void SetClusterId(const std::string& cluster_id);
+  // As in RaftNodeHost.
+  bool Send(uint64_t to, peer::v1::Message message);
+  bool Reaches(uint64_t to);
+  void SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info, std::shared_ptr<const Blob> image);
+  void RunElsewhere(std::function<void()> work, std::function<void()> done);
+
+  // From another thread, after the node was closed and while its loop still runs.
+  void Stop();
+
+ private:
+  // PeerEvents; on gRPC's threads.
+  absl::Status OnPeer(const peer::v1::Server& from, uint64_t to,
+                      const std::string& cluster_id) override;
+  void OnMessages(uint64_t from, peer::v1::Envelope envelope) override;
+  void OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, std::shared_ptr<Blob> image,
+                  std::function<void(absl::Status)> done) override;
+  void OnIntroduce(peer::v1::IntroduceRequest request,
+                   std::function<void(peer::v1::IntroduceResponse)> done) override;
+
+  // Empty if nothing can be sent there.
+  std::string AddressOf(uint64_t id) const;
+  void ReadInbox();
+
+  const ServerCatalogOptions& options_;
+  Loop& loop_;
+  RaftNode& node_;
+  ConsensusCounters& counters_;
+  const Events events_;
+  Mutex mutex_;
+  std::vector<std::pair<uint64_t, peer::v1::Envelope>> inbox_
+      ABSL_GUARDED_BY(mutex_);  // With the sender.
+  size_t inbox_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::string cluster_id_ ABSL_GUARDED_BY(mutex_);
+  std::unique_ptr<PeerClient> client_;
+  std::unique_ptr<Loop> worker_;  // Started when it is first needed.
+};
+
+}  // namespace pharos::cluster

@@ -1,0 +1,145 @@
+#include "cluster/catalog/server_link.h"
+
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "base/log.h"
+#include "cluster/follow/catalog_service.h"
+#include "cluster/follow/older_follower.h"
+#include "cluster/peer/peer_stream.h"
+
+namespace pharos::cluster {
+namespace {
+
+// A server that has had no leader for longer is left for another.
+constexpr absl::Duration kElectionMax = absl::Seconds(15);
+constexpr absl::Duration kBalanceInterval = absl::Seconds(10);
+
+}  // namespace
+
+void ServerLink::Connect() {
+  if (stream_ != nullptr || is_closed_) return;
+  if (const auto address = choice_.Pick(NowMs())) Open(*address);
+}
+
+void ServerLink::Tick(bool has_catalog) {
+  const MonotonicTime now = MonotonicTime::Now();
+  if (stream_ != nullptr && now - heard_at_ > kSilenceMax) {
+    PHAROS_LOG(kWarn, "agent.client", "Server not responding, trying another: address=%s",
+               server_->address);
+    Fail("no answer");
+  }
+  if (is_following() && now - led_at_ > (has_catalog ? kElectionMax : kSilenceMax)) {
+    PHAROS_LOG(kWarn, "agent.client", "Server has no leader, trying another: address=%s",
+               server_->address);
+    Fail(kKnowsNoLeader);
+  }
+  if (!is_following() || now - balanced_at_ <= kBalanceInterval) return;
+  balanced_at_ = now;
+  if (const auto better = choice_.Better(server_->address, now.millis())) {
+    PHAROS_LOG(kInfo, "agent.client", "Switching servers to balance load: address=%s", *better);
+    Leave();
+    Open(*better);
+  }
+}
+
+void ServerLink::Open(const std::string& address) {
+  if (std::exchange(needs_new_channel_, false) || server_ == nullptr ||
+      server_->address != address) {
+    auto credentials = PeerChannelCredentials(tls_);
+    if (!credentials.ok()) {
+      PHAROS_LOG(kError, "agent.client", "Cannot follow any server: %s",
+                 std::string(credentials.status().message()));
+      return choice_.OnFailed(address, NowMs());
+    }
+    const auto channel = MakePeerChannel(address, *credentials, "catalog");
+    server_ = std::make_shared<Server>(Server{address, peer::v1::CatalogServer::NewStub(channel)});
+  }
+  ++counters_.moves;
+  has_responded_ = false;
+  heard_at_ = led_at_ = MonotonicTime::Now();
+  // Events of a stream that was left are dropped.
+  const uint64_t number = ++stream_number_;
+  auto* const stream = new PeerStream<peer::v1::FollowRequest, peer::v1::FollowResponse>(
+      loop_, calls_,
+      {.on_response =
+           [this, number](const auto& response) {
+             if (number == stream_number_) OnResponse(response);
+           },
+       .on_ended =
+           [this, number](const absl::Status& why) {
+             if (number == stream_number_) OnEnded(why);
+           }});
+  stream->request = events_.make_request();
+  stream->context->AddMetadata(kReadsLogVersion, absl::StrCat(kLogVersion));
+  stream_ = stream->context;
+  const bool begun = stream->Begin([this](auto* context, auto* request, auto* reactor) {
+    server_->stub->async()->Follow(context, request, reactor);
+  });
+  if (!begun) stream_ = nullptr;
+}
+
+void ServerLink::Leave() {
+  std::exchange(stream_, nullptr)->TryCancel();
+  ++stream_number_;
+  counters_.connected = 0;
+  events_.on_lost();
+}
+
+void ServerLink::Fail(std::string_view why) {
+  AddUnreached(why);
+  choice_.OnFailed(server_->address, NowMs());
+  ++counters_.failures;
+  Leave();
+}
+
+void ServerLink::Close() {
+  is_closed_ = true;
+  if (stream_ != nullptr) Leave();
+}
+
+void ServerLink::OnResponse(const peer::v1::FollowResponse& response) {
+  if (!std::exchange(has_responded_, true)) {
+    PHAROS_LOG(kInfo, "agent.client", "Following the catalog of a server: address=%s",
+               server_->address);
+    const auto& metadata = stream_->GetServerInitialMetadata();
+    const auto found = metadata.find(kAclPolicyKey);
+    if (found != metadata.end() && events_.on_policy) {
+      // A policy of a later version is taken for the strictest.
+      events_.on_policy(acl::ParsePolicy({found->second.data(), found->second.size()})
+                            .value_or(acl::Policy::kDeny));
+    }
+  }
+  events_.on_response(response);
+}
+
+void ServerLink::OnResponseTaken(bool is_usable) {
+  heard_at_ = MonotonicTime::Now();
+  counters_.connected = 1;
+  if (is_usable) choice_.OnGood(server_->address);
+}
+
+void ServerLink::OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_usable) {
+  std::vector<std::string> servers = {server_->address};
+  for (const peer::v1::Server& server : pulse.servers()) servers.push_back(server.address());
+  choice_.SetKnown(servers, heard_at_.millis());
+  if (!is_led) return AddUnreached(kKnowsNoLeader);
+  led_at_ = heard_at_;
+  if (is_usable) unreached_.clear();
+}
+
+void ServerLink::OnEnded(const absl::Status& why) {
+  // The connection was made before auto_encrypt had a certificate.
+  needs_new_channel_ = absl::IsUnauthenticated(why);
+  PHAROS_LOG(kWarn, "agent.client", "The server at %s %s: %s", server_->address,
+             has_responded_ ? "stopped streaming the catalog" : "is unavailable",
+             net::LastCause(why));
+  Fail(net::LastCause(why));
+  Connect();
+}
+
+void ServerLink::AddUnreached(std::string_view why) {
+  if (unreached_.size() < ServerChoice::kServersMax) unreached_[server_->address] = why;
+}
+
+}  // namespace pharos::cluster

@@ -1,0 +1,93 @@
+// A client agent's stream from one server at a time. It moves to another server when this one ends
+// the stream, falls silent or stays without a leader, and when that balances the load. On the
+// replica's thread.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "acl/policy.h"
+#include "base/loop.h"
+#include "cluster/catalog/catalog_access.h"
+#include "cluster/follow/server_choice.h"
+#include "cluster/peer/peer_channel.h"
+#include "cluster/peer/peer_grpc.h"
+#include "cluster/peer/peer_tls.h"
+
+namespace pharos::cluster {
+
+class ServerLink {
+ public:
+  // A server that is silent for longer is left for another.
+  static constexpr absl::Duration kSilenceMax = absl::Seconds(4);
+  static constexpr std::string_view kKnowsNoLeader = "has no leader";
+
+  struct Server {
+    std::string address;
+    std::unique_ptr<peer::v1::CatalogServer::Stub> stub;
+  };
+  struct Events {
+    std::function<peer::v1::FollowRequest()> make_request;
+    // Before a stream's first response, if the server has named its ACL policy. May be null.
+    std::function<void(acl::Policy)> on_policy;
+    std::function<void(const peer::v1::FollowResponse&)> on_response;
+    std::function<void()> on_lost;
+  };
+
+  ServerLink(Loop& loop, PeerCalls& calls, const PeerTls& tls, ReplicaCounters& counters,
+             ServerChoice choice, Events events)
+      : loop_(loop),
+        calls_(calls),
+        tls_(tls),
+        counters_(counters),
+        choice_(std::move(choice)),
+        events_(std::move(events)) {}
+
+  ServerChoice& choice() { return choice_; }
+  // Opens a stream, unless there is one or all servers have just failed.
+  void Connect();
+  // `has_catalog`: the server has one, so an election is worth waiting for.
+  void Tick(bool has_catalog);
+  // Ends the stream. Fail also avoids the server for a while.
+  void Leave();
+  void Fail(std::string_view why);
+  void Close();
+  // After a response, which may have taken long to apply. `is_usable` resets the server's backoff.
+  void OnResponseTaken(bool is_usable);
+  // After a pulse: whether the server has heard from a leader recently.
+  void OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_usable);
+
+  bool is_following() const { return stream_ != nullptr && has_responded_; }
+  // The one that is followed, or was last. Calls in progress share it.
+  const std::shared_ptr<Server>& server() const { return server_; }
+  // Changes with each stream.
+  uint64_t stream_number() const { return stream_number_; }
+  // What was wrong with each server that was tried since one with a leader was followed.
+  const std::map<std::string, std::string>& unreached() const { return unreached_; }
+
+ private:
+  void Open(const std::string& address);
+  void OnResponse(const peer::v1::FollowResponse& response);
+  void OnEnded(const absl::Status& why);
+  void AddUnreached(std::string_view why);
+
+  Loop& loop_;
+  PeerCalls& calls_;
+  const PeerTls& tls_;
+  ReplicaCounters& counters_;
+  ServerChoice choice_;
+  const Events events_;
+  std::shared_ptr<Server> server_;
+  std::shared_ptr<grpc::ClientContext> stream_;  // Null: there is none.
+  uint64_t stream_number_ = 0;
+  bool has_responded_ = false, needs_new_channel_ = false, is_closed_ = false;
+  MonotonicTime heard_at_, led_at_, balanced_at_;
+  std::map<std::string, std::string> unreached_;  // By address.
+};
+
+}  // namespace pharos::cluster

@@ -1,0 +1,57 @@
+// The settings of a server's part in the cluster.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "acl/access_control.h"
+#include "base/ip_address.h"
+#include "cluster/peer/byte_limits.h"
+#include "cluster/peer/peer_tls.h"
+#include "cluster/raft/autopilot.h"
+#include "cluster/raft/raft_engine.h"
+
+namespace pharos::cluster {
+
+struct ServerCatalogOptions {
+  std::string datacenter;
+  std::string data_dir;  // Empty: everything is in memory.
+  std::string node_name;
+  std::string node_id;
+  std::string address;            // Where other servers find this one: IP:PORT.
+  std::string listen;             // Where it listens for them, IP:PORT; empty: nowhere.
+  std::vector<std::string> join;  // Where it looks for them, HOST:PORT.
+  PeerTls tls;
+  // Who may connect to it, by the address; null: everybody. Any thread.
+  std::function<bool(const IpAddress&)> admits = nullptr;
+  size_t connections_per_client_max = 0;  // As PeerService has them.
+  absl::Duration handshake_timeout;
+  // For `tls.issues`: the key of `tls.issuer`, and how long a certificate is valid.
+  std::string issuer_key;
+  absl::Duration issued_lifetime;
+  std::string version;
+  // It takes no others in: it listens for agents of other datacenters alone, if it can.
+  bool alone = false;
+  bool bootstrap = true;                   // A server without state begins a cluster of its own.
+  int bootstrap_expect = 0;                // So many servers begin one together.
+  absl::Duration hold = absl::Seconds(7);  // That proposals and reads wait for a leader.
+  // DNS does not answer from a catalog that no leader has confirmed for longer.
+  absl::Duration max_stale = absl::InfiniteDuration();
+  uint32_t election_timeout_ms = 500;
+  uint32_t heartbeat_ms = 100;
+  uint32_t snapshot_entries = 16384;
+  uint32_t trailing_entries = 8192;
+  uint64_t snapshot_bytes = RaftEngineOptions().snapshot_bytes;
+  uint64_t trailing_bytes = RaftEngineOptions().trailing_bytes;
+  uint64_t inflight_bytes = RaftEngineOptions().inflight_bytes;
+  uint64_t queue_bytes = kDefaultQueueBytes;
+  uint64_t incoming_snapshot_bytes = kDefaultIncomingSnapshotBytes;
+  uint64_t state_bytes_max = 0;  // 0: derived from the memory.
+  AutopilotOptions autopilot;
+  // Who may change what. Borrowed; null: everybody everything.
+  const acl::AccessControl* access = nullptr;
+};
+
+}  // namespace pharos::cluster

@@ -1,0 +1,55 @@
+#include "cluster/catalog/server_port.h"
+
+#include <utility>
+#include <vector>
+
+#include "base/log.h"
+#include "base/status_macros.h"
+#include "cluster/peer/certificate_service.h"
+
+namespace pharos::cluster {
+namespace {
+
+std::unique_ptr<grpc::Service> MakeIssuer(const ServerPortParts& parts) {
+  const auto may_have = [parts](const std::string& token, const std::string& node) -> absl::Status {
+    if (parts.options.access == nullptr) return absl::OkStatus();
+    if (parts.options.access->enabled() && parts.catalog.knowledge() == Knowledge::kNothing) {
+      return absl::FailedPreconditionError("the server has not loaded the ACL tokens yet");
+    }
+    const Published<registry::Snapshot>::ReadGuard snapshot(parts.catalog.published());
+    ASSIGN_OR_RETURN(const auto holder,
+                     parts.options.access->Resolve(*snapshot, token, parts.clock.Now()));
+    return holder->Check(acl::Resource::kNode, acl::Level::kWrite, node);
+  };
+  return MakeCertificateService(
+      {.own = parts.options.tls.source,
+       .authority = {.certificate = parts.options.tls.issuer, .key = parts.options.issuer_key},
+       .lifetime = parts.options.issued_lifetime,
+       .may_have = may_have});
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<PeerService>> OpenServerPort(const ServerPortParts& parts) {
+  const ServerCatalogOptions& options = parts.options;
+  std::vector<std::unique_ptr<grpc::Service>> others;
+  others.push_back(parts.agents.MakeService());
+  if (options.tls.issues) others.push_back(MakeIssuer(parts));
+  ASSIGN_OR_RETURN(const SocketAddress address, ParseSocketAddress(options.listen, 0));
+  auto service =
+      PeerService::Start({.address = address,
+                          .tls = options.tls,
+                          .admits = options.admits,
+                          .incoming_snapshot_bytes = options.incoming_snapshot_bytes,
+                          .snapshot_directory = parts.snapshot_directory,
+                          .connections_per_client_max = options.connections_per_client_max,
+                          .handshake_timeout = options.handshake_timeout,
+                          .waiting = &parts.agents.counters().connections_waiting},
+                         parts.peers, std::move(others));
+  if (service.ok() || !options.alone) return service;
+  PHAROS_LOG(kWarn, "agent.server", "Other datacenters cannot query this agent: %s",
+             std::string(service.status().message()));
+  return nullptr;
+}
+
+}  // namespace pharos::cluster

@@ -1,0 +1,103 @@
+#include "cluster/compat/entry_format.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_format.h"
+#include "base/check.h"
+#include "base/log.h"
+#include "base/status_macros.h"
+#include "cluster/compat/log_version.h"
+#include "registry/message_text.h"
+
+namespace pharos::cluster {
+namespace {
+
+constexpr uint32_t kEntryMagic = 0x50480001;  // "PH", form 1.
+// Has requests, which a server that knows only form 1 would skip without noticing.
+constexpr uint32_t kKeysEntryMagic = 0x50480002;
+// Has something of log version 4, which an older server would apply in part.
+constexpr uint32_t kNewEntryMagic = 0x50480003;
+constexpr uint32_t kEntryFamily = 0x50480000;
+constexpr size_t kEntryHeaderOctets = 8;
+constexpr size_t kEntryAlignment = 8;
+constexpr std::string_view kNewEntryStart("PH\0\3", 4);  // kNewEntryMagic as bytes.
+
+// Earlier versions committed commands with strings that are not UTF-8, and then could not parse the
+// entry. Each command gets what a proposal gets today: free text is repaired, and a command with an
+// invalid identifier changes nothing. The result depends on the bytes alone, so all agents agree.
+absl::StatusOr<log::v1::Entry> DecodeWithInvalidText(std::string_view bytes) {
+  absl::Status damaged = absl::DataLossError("a log entry cannot be read");
+  log::v1::Entry entry;
+  if (!registry::MergeWithInvalidText(bytes, entry)) return damaged;
+  for (catalog::v1::Command& command : *entry.mutable_commands()) {
+    const absl::Status repaired = registry::RepairText(command);
+    if (repaired.ok()) continue;
+    if (!IsKnown(command)) {
+      command.clear_change();  // Still unknown, so applying it stops the server.
+      continue;
+    }
+    PHAROS_LOG(kWarn, "agent.raft", "Skipped an invalid command in the log: %s",
+               std::string(repaired.message()));
+    // An empty batch keeps the command's time, and so the entry's fingerprint.
+    command.mutable_batch()->Clear();
+  }
+  if (!registry::RepairText(entry).ok()) return damaged;
+  return entry;
+}
+
+}  // namespace
+
+bool IsKnown(const catalog::v1::Command& command) {
+  if (command.change_case() == catalog::v1::Command::CHANGE_NOT_SET) return false;
+  return std::all_of(command.batch().commands().begin(), command.batch().commands().end(), IsKnown);
+}
+
+std::string EncodeEntry(const log::v1::Entry& entry) {
+  std::string octets(kEntryHeaderOctets, '\0');
+  CHECK(entry.AppendToString(&octets));
+  auto* const header = reinterpret_cast<uint8_t*>(octets.data());
+  const uint32_t older_magic = entry.requests().empty() ? kEntryMagic : kKeysEntryMagic;
+  StoreU32(header, LogVersionOf(entry) >= kLoginsLogVersion ? kNewEntryMagic : older_magic);
+  StoreU32(header + 4, static_cast<uint32_t>(octets.size() - kEntryHeaderOctets));
+  octets.append((kEntryAlignment - octets.size() % kEntryAlignment) % kEntryAlignment, '\0');
+  return octets;
+}
+
+absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired) {
+  if (octets.size() < kEntryHeaderOctets) return absl::DataLossError("a log entry is truncated");
+  const uint32_t magic = LoadU32(octets.data());
+  if (magic != kEntryMagic && magic != kKeysEntryMagic && magic != kNewEntryMagic) {
+    if ((magic & 0xffff0000) != kEntryFamily) {
+      return absl::DataLossError("a log entry was not written by Pharos");
+    }
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "a log entry has format %d; this version of Pharos supports up to 3. Upgrade this server",
+        magic & 0xffff));
+  }
+  const uint32_t size = LoadU32(octets.data() + 4);
+  if (size > octets.size() - kEntryHeaderOctets) {
+    return absl::DataLossError("a log entry is shorter than its declared length");
+  }
+  log::v1::Entry entry;
+  const std::string_view bytes(reinterpret_cast<const char*>(octets.data()) + kEntryHeaderOctets,
+                               size);
+  const bool parsed = entry.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
+  if (repaired != nullptr) *repaired = !parsed;
+  if (!parsed) return DecodeWithInvalidText(bytes);
+  return entry;
+}
+
+bool MayContainNewEntry(std::string_view bytes) {
+  return bytes.find(kNewEntryStart) != std::string_view::npos;
+}
+
+absl::Status RewriteEntryForOlder(std::string& bytes, uint32_t log_version) {
+  if (log_version >= kAclLogVersion && !bytes.starts_with(kNewEntryStart)) return absl::OkStatus();
+  ASSIGN_OR_RETURN(log::v1::Entry entry, DecodeEntry(AsOctets(bytes)));
+  RewriteForOlder(entry, log_version);
+  bytes = EncodeEntry(entry);
+  StoreU32(reinterpret_cast<uint8_t*>(bytes.data()), kEntryMagic);
+  return absl::OkStatus();
+}
+
+}  // namespace pharos::cluster

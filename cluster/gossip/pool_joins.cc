@@ -1,0 +1,252 @@
+// The part of Pool that joins other agents: it looks up their addresses, and tries again.
+
+#include <netdb.h>
+#include <algorithm>
+#include <optional>
+
+#include "absl/strings/str_format.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "cluster/gossip/join_address.h"
+#include "cluster/gossip/pool.h"
+
+namespace pharos::gossip {
+namespace {
+
+constexpr absl::Duration kFirstRetry = absl::Seconds(1);
+
+}  // namespace
+
+// Addresses that are joined together.
+struct Pool::JoinJob {
+  size_t open = 1;  // Addresses, and exchanges of theirs, that are not done.
+  int joined = 0;
+  std::map<std::string, std::string> errors;
+  JoinDone done;
+};
+
+struct Pool::Discovery {
+  uv_work_t request;
+  Pool* pool;
+  std::shared_ptr<std::atomic<bool>> alive;
+  std::shared_ptr<JoinJob> job;
+  std::string given;
+  PoolOptions::Discover discover;
+  absl::StatusOr<std::vector<std::string>> found;
+};
+
+void Pool::Join(std::vector<std::string> addresses, JoinDone done) {
+  const auto job = std::make_shared<JoinJob>();
+  job->done = std::move(done);
+  if (addresses.size() > kJoinAddressesMax) addresses.resize(kJoinAddressesMax);
+  for (const std::string& address : addresses) {
+    ++job->open;
+    Resolve(job, address);
+  }
+  FinishAddress(job);
+  Flush();
+}
+
+void Pool::JoinListed(const std::vector<std::string>& entries, JoinDone done) {
+  if (!options_.discover) return Join(entries, std::move(done));
+  const auto job = std::make_shared<JoinJob>();
+  job->done = std::move(done);
+  for (const std::string& entry : entries) {
+    ++job->open;
+    Find(job, entry);
+  }
+  FinishAddress(job);
+  Flush();
+}
+
+void Pool::FinishAddress(const std::shared_ptr<JoinJob>& job) {
+  if (--job->open == 0) job->done(job->joined, job->errors);
+}
+
+void Pool::Find(const std::shared_ptr<JoinJob>& job, const std::string& given) {
+  auto* const discovery = new Discovery{.request = {},
+                                        .pool = this,
+                                        .alive = alive_,
+                                        .job = job,
+                                        .given = given,
+                                        .discover = options_.discover,
+                                        .found = std::vector<std::string>()};
+  discovery->request.data = discovery;
+  const auto work = [](uv_work_t* request) {
+    auto& self = *static_cast<Discovery*>(request->data);
+    self.found = self.discover(self.given, [&self] { return self.alive->load(); });
+  };
+  const auto done = [](uv_work_t* request, int) {
+    const std::unique_ptr<Discovery> ended(static_cast<Discovery*>(request->data));
+    if (!*ended->alive) return;
+    Pool& pool = *ended->pool;
+    if (!ended->found.ok()) {
+      ended->job->errors[ended->given] = std::string(ended->found.status().message());
+    } else {
+      std::vector<std::string>& found = *ended->found;
+      if (found.empty()) ended->job->errors[ended->given] = "no agent was found";
+      if (found.size() > kJoinAddressesMax) found.resize(kJoinAddressesMax);
+      for (const std::string& address : found) {
+        ++ended->job->open;
+        pool.Resolve(ended->job, address);
+      }
+    }
+    pool.FinishAddress(ended->job);
+    pool.Flush();
+  };
+  if (const int error = uv_queue_work(loop_.uv(), &discovery->request, work, done); error != 0) {
+    delete discovery;
+    job->errors[given] = uv_strerror(error);
+    FinishAddress(job);
+  }
+}
+
+void Pool::Resolve(const std::shared_ptr<JoinJob>& job, const std::string& given) {
+  const absl::StatusOr<JoinAddress> address = ParseJoinAddress(given, options_.default_port);
+  if (!address.ok()) {
+    job->errors[given] = std::string(address.status().message());
+    return FinishAddress(job);
+  }
+  if (const std::optional<IpAddress> ip = IpAddress::Parse(address->host)) {
+    return JoinResolved(job, given, {{*ip, address->port}});
+  }
+  const auto place = lookups_.emplace(lookups_.end());
+  *place = std::make_unique<HostLookup>(
+      loop_.uv(), address->host,
+      [this, place, job, given, port = address->port](const HostAddresses& found) {
+        lookups_.erase(place);
+        std::vector<SocketAddress> addresses;
+        addresses.reserve(found.addresses.size());
+        for (const sockaddr_storage& each : found.addresses) {
+          addresses.push_back({SocketAddress::FromSockaddr(each).ip, port});
+        }
+        if (found.error != 0) {
+          job->errors[given] =
+              absl::StrFormat("Failed to resolve %s: %s", given, gai_strerror(found.error));
+        }
+        JoinResolved(job, given, addresses);
+        Flush();
+      });
+}
+
+void Pool::JoinResolved(const std::shared_ptr<JoinJob>& job, const std::string& given,
+                        const std::vector<SocketAddress>& addresses) {
+  std::vector<SocketAddress> joined;
+  for (const SocketAddress& address : addresses) {
+    if (std::find(joined.begin(), joined.end(), address) != joined.end()) continue;
+    joined.push_back(address);
+    ++job->open;
+    const uint64_t exchange = serf_->Join(address, MonotonicTime::Now());
+    joins_[exchange] = [this, job, given, address](const absl::Status& status) {
+      if (status.ok()) {
+        ++job->joined;
+      } else {
+        job->errors[given] = absl::StrFormat("Failed to join %s: %s", address.ToString(),
+                                             std::string(status.message()));
+      }
+      FinishAddress(job);
+    };
+  }
+  FinishAddress(job);
+}
+
+bool Pool::seeks_others() const { return seeking_ && serf_->members().size() <= 1; }
+
+void Pool::StartJoins() {
+  seeking_ = !options_.start_join.empty() || !options_.retry_join.empty() ||
+             (snapshot_ != nullptr && !snapshot_->memory().alive.empty());
+  if (!options_.start_join.empty()) {
+    JoinListed(options_.start_join, [this](int joined, const auto& errors) {
+      PHAROS_LOG(kInfo, options_.log_component, "(LAN) joined: number_of_nodes=%d", joined);
+      for (const auto& [address, why] : errors) {
+        PHAROS_LOG(kWarn, options_.log_component, "Failed to join: %s", why);
+      }
+      if (joined == 0) {
+        events_.failed(absl::UnavailableError("could not join any address in start_join"));
+      }
+    });
+  }
+  if (!options_.retry_join.empty()) RetryJoin();
+  if (snapshot_ == nullptr || snapshot_->memory().alive.empty()) return;
+  std::vector<std::pair<std::string, std::string>> candidates(snapshot_->memory().alive.begin(),
+                                                              snapshot_->memory().alive.end());
+  Random random(SecureRandomU64());
+  for (size_t i = candidates.size(); i > 1; --i) {
+    std::swap(candidates[i - 1], candidates[random.Below(static_cast<uint32_t>(i))]);
+  }
+  Rejoin(std::move(candidates));
+}
+
+// One after the other, until one of them works.
+void Pool::Rejoin(std::vector<std::pair<std::string, std::string>> candidates) {
+  if (candidates.empty()) return;
+  const auto [name, address] = candidates.back();
+  candidates.pop_back();
+  const absl::StatusOr<SocketAddress> parsed = ParseSocketAddress(address, options_.default_port);
+  joins_[serf_->Join(parsed.value_or(SocketAddress()), MonotonicTime::Now(), name)] =
+      [this, name = name, candidates](const absl::Status& status) {
+        if (!status.ok()) return Rejoin(candidates);
+        PHAROS_LOG(kInfo, options_.log_component, "Re-joined to previously known node: %s", name);
+      };
+  Flush();
+}
+
+void Pool::JoinAgain() {
+  if (joining_ || options_.retry_join.empty()) return;
+  if (serf_->alive_count() <= 1) {
+    retry_timer_->Cancel();
+    RetryJoin();
+  } else if (join_attempt_ == 0) {
+    JoinWhileLacking(absl::ZeroDuration());
+  }
+}
+
+void Pool::JoinWhileLacking(absl::Duration wait) {
+  retry_timer_->Once(wait, [this, wait] {
+    if (serf_->leaving()) return;
+    if (!options_.lacks_members(*serf_)) return JoinWhileLacking(kFirstRetry);
+    joining_ = true;
+    JoinListed(options_.retry_join, [this, wait](int, const auto&) {
+      joining_ = false;
+      JoinWhileLacking(std::max(std::min(2 * wait, options_.retry_interval), kFirstRetry));
+    });
+  });
+}
+
+void Pool::RetryJoin() {
+  if (serf_->leaving()) return;
+  joining_ = true;
+  ++join_attempt_;
+  JoinListed(options_.retry_join, [this](int joined, const auto& errors) {
+    joining_ = false;
+    // A list often has the node itself in it, and joining that joins nobody.
+    const bool alone = serf_->members().size() <= 1;
+    // A look-up (`provider=`, `exec=`) may find more next time.
+    const bool may_grow =
+        options_.retry_max == 0 && options_.retry_join[0].find('=') != std::string::npos;
+    const bool only_self = joined > 0 && alone && (options_.retry_join.size() > 1 || may_grow);
+    if (joined > 0 && !only_self) {
+      join_attempt_ = 0;
+      seeking_ = false;
+      join_error_.clear();
+      PHAROS_LOG(kInfo, options_.log_component, "Join completed. Synced with %d initial agents",
+                 joined);
+      return JoinWhileLacking(kFirstRetry);
+    }
+    if (options_.retry_max > 0 && join_attempt_ >= options_.retry_max) {
+      return events_.failed(absl::UnavailableError(absl::StrFormat(
+          "could not join any agent in retry_join after %d attempts (retry_max)", join_attempt_)));
+    }
+    // Quick at first, as a pool's nodes often start together; then as configured. Who counts
+    // attempts means them to be so far apart.
+    absl::Duration wait = options_.retry_interval;
+    if (options_.retry_max == 0) {
+      wait = std::min(wait, kFirstRetry * (1 << std::min(join_attempt_ - 1, 10)));
+    }
+    join_error_ = errors.empty() ? "only this node answered" : errors.begin()->second;
+    PHAROS_LOG(kWarn, options_.log_component, "Join failed, will retry: %s", join_error_);
+    retry_timer_->Once(wait, [this] { RetryJoin(); });
+  });
+}
+
+}  // namespace pharos::gossip

@@ -1,0 +1,193 @@
+#include "cluster/raft/leader_writes.h"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "base/check.h"
+#include "cluster/raft/peer_status.h"
+
+namespace pharos::cluster {
+namespace {
+
+// The changes are lent to the entry, to save a copy.
+std::string EncodeBatch(uint64_t proposer, uint64_t number, ProposalBatch& batch) {
+  log::v1::Entry entry = batch.front().entry.value_or(log::v1::Entry());
+  entry.set_proposer(proposer);
+  entry.set_batch(number);
+  for (Proposal& proposal : batch) {
+    if (proposal.keys != nullptr) {
+      entry.add_requests()->Swap(&proposal.keys->request);
+    } else if (!proposal.entry) {
+      entry.add_commands()->Swap(&proposal.command);
+    }
+  }
+  std::string bytes = EncodeEntry(entry);
+  for (int i = 0; i < entry.requests_size(); ++i)
+    batch[i].keys->request.Swap(entry.mutable_requests(i));
+  for (int i = 0; i < entry.commands_size(); ++i) batch[i].command.Swap(entry.mutable_commands(i));
+  return bytes;
+}
+
+}  // namespace
+
+void RefuseUnreadable(const StateMachine& state, const ServerHealth& servers,
+                      std::optional<uint64_t> leader, ProposalBatch& batch) {
+  // All servers could read a version when it was first used, also those that are down now.
+  const uint32_t in_use =
+      std::max(state.log_version(), state.keys().is_in_use() ? kKeysLogVersion : 0);
+  std::erase_if(batch, [&](Proposal& proposal) {
+    const auto check = [&](uint32_t version) {
+      const uint32_t needed = std::max(version, proposal.log_version);
+      return needed <= in_use ? absl::OkStatus() : servers.CheckReads(needed, leader);
+    };
+    const absl::Status readable = proposal.entry  ? FitToReaders(*proposal.entry, check)
+                                  : proposal.keys ? check(LogVersionOf(proposal.keys->request))
+                                                  : FitToReaders(proposal.command, check);
+    if (!readable.ok()) proposal.done(readable);
+    return !readable.ok();
+  });
+}
+
+void LeaderWrites::Accept(Proposal proposal) {
+  // A command that another server forwards has been parsed, but may be of a newer version.
+  if (proposal.keys != nullptr ? !kv::IsKnown(proposal.keys->request)
+                               : !proposal.entry && !IsKnown(proposal.command)) {
+    return proposal.done(absl::FailedPreconditionError(
+        absl::StrFormat("Server \"%s\" does not support this type of change. Upgrade all servers "
+                        "first; nothing was changed",
+                        node_.options.self.name())));
+  }
+  // Applying an entry must give exactly one outcome.
+  if (const auto& entry = proposal.entry;
+      entry && (entry->has_restore() == entry->has_set_autopilot() || !entry->commands().empty() ||
+                !entry->requests().empty())) {
+    return proposal.done(absl::InvalidArgumentError("expected a restore or Autopilot settings"));
+  }
+  proposal.deadline = node_.HoldDeadline();
+  parts_.waiting.Add(std::move(proposal));
+}
+
+void LeaderWrites::OnForwarded(uint64_t from, peer::v1::WriteRequest request) {
+  // Answers once all have their outcome.
+  struct Collected {
+    peer::v1::WriteResult result;
+    int missing = 0;
+  };
+  auto collected = std::make_shared<Collected>();
+  collected->result.set_id(request.id());
+  const int count =
+      request.has_entry() ? 1 : std::max(request.commands_size(), request.requests_size());
+  collected->missing = count;
+  for (int i = 0; i < count; ++i) collected->result.add_outcomes();
+  for (int i = 0; i < count; ++i) {
+    Proposal proposal;
+    if (request.has_entry()) {
+      proposal.entry = std::move(*request.mutable_entry());
+      proposal.log_version = request.log_version();
+    } else if (i < request.requests_size()) {
+      proposal.keys = std::make_shared<KeyCall>();
+      proposal.keys->request = std::move(*request.mutable_requests(i));
+    } else {
+      proposal.command = std::move(*request.mutable_commands(i));
+    }
+    proposal.done = [this, from, i, collected,
+                     keys = proposal.keys](const absl::StatusOr<uint64_t>& outcome) {
+      auto& to = *collected->result.mutable_outcomes(i);
+      if (keys != nullptr) *to.mutable_result() = std::move(keys->result);
+      *to.mutable_status() = ToProto(outcome.status());
+      if (outcome.ok()) to.set_index(*outcome);
+      if (--collected->missing > 0) return;
+      peer::v1::Message message;
+      *message.mutable_write_result() = std::move(collected->result);
+      node_.host.SendTo(from, std::move(message));
+    };
+    proposal.from_peer = true;
+    Accept(std::move(proposal));
+  }
+}
+
+void LeaderWrites::Pump() {
+  while (!parts_.waiting.empty() && node_.engine.is_leader() && !node_.engine.transferring() &&
+         inflight_.size() < WaitingProposals::kInflightMax) {
+    ProposalBatch batch = parts_.waiting.TakeBatch();
+    AnswerRenewals(batch);
+    RefuseUnreadable(node_.state, parts_.servers, std::nullopt, batch);
+    RefuseGrowth(batch);
+    if (!batch.empty()) ProposeBatch(std::move(batch));
+  }
+}
+
+// A renewal is not logged. Only a leader that a majority has just confirmed may promise that a
+// session lives on.
+void LeaderWrites::AnswerRenewals(ProposalBatch& batch) {
+  std::erase_if(batch, [this](const Proposal& proposal) {
+    if (!proposal.is_renewal()) return false;
+    parts_.reads.Read(ReadMode::kConsistent, [this, proposal](const absl::Status& status) {
+      if (!status.ok()) return proposal.done(status);
+      KeyCall& call = *proposal.keys;
+      if (const auto* session = node_.state.keys().FindSession(call.request.renew_session())) {
+        // It waits for the next leader, or for the session's expiry.
+        if (!parts_.sessions.Renew(*session)) return parts_.waiting.Add(proposal);
+        *call.result.mutable_session() = *session;
+      }
+      proposal.done(0);
+    });
+    return true;
+  });
+}
+
+// A restore is not limited, as the backup may be all that is left.
+void LeaderWrites::RefuseGrowth(ProposalBatch& batch) {
+  std::erase_if(batch, [this](const Proposal& proposal) {
+    const absl::Status admitted =
+        parts_.limit.Admit(proposal.command, proposal.keys ? &proposal.keys->request : nullptr,
+                           node_.engine.last_applied(), node_.engine.last_index());
+    if (!admitted.ok()) proposal.done(admitted);
+    return !admitted.ok();
+  });
+}
+
+void LeaderWrites::ProposeBatch(ProposalBatch batch) {
+  // A lock-delay that has passed must not last until the next tick: Patroni's is 1 ms.
+  if (const KeyCall* call = batch.front().keys.get();
+      call != nullptr && node_.state.keys().lock_delays.size() > 0) {
+    parts_.sessions.ProposeDue(call->request.time_unix_ms());
+  }
+  // A server leads only once in a term, so it has never used this number, even before a restart.
+  const uint64_t number = (node_.engine.term() << 32) + ++batches_;
+  const std::string entry = EncodeBatch(node_.engine.id(), number, batch);
+  inflight_.emplace(number, std::move(batch));
+  const absl::Status proposed = node_.engine.Propose(entry, [this, number](const absl::Status&) {
+    // If it was applied, OnApplied has taken it.
+    if (auto lost = inflight_.extract(number)) parts_.waiting.OnLost(std::move(lost.mapped()));
+  });
+  if (proposed.ok()) return;
+  ProposalBatch refused = std::move(inflight_.extract(number).mapped());
+  // This server no longer leads, so they wait for the next leader.
+  if (absl::IsFailedPrecondition(proposed)) return parts_.waiting.PutBack(std::move(refused));
+  for (const Proposal& proposal : refused) proposal.done(proposed);
+}
+
+void LeaderWrites::OnApplied(uint64_t index, const log::v1::Entry& entry,
+                             const std::vector<absl::Status>& outcomes, KeyEffects& effects) {
+  if (!IsAwaited(entry)) return;
+  ProposalBatch batch = std::move(inflight_.extract(entry.batch()).mapped());
+  CHECK(batch.size() == outcomes.size());
+  const MonotonicTime deadline = node_.HoldDeadline();
+  for (size_t i = 0; i < batch.size(); ++i) {
+    if (batch[i].keys != nullptr) batch[i].keys->result = std::move(effects.results[i]);
+    node_.pending.AddWrite(index, outcomes[i].ok() ? absl::StatusOr<uint64_t>(index) : outcomes[i],
+                           deadline, std::move(batch[i].done));
+  }
+}
+
+// Other servers may still commit them.
+void LeaderWrites::Close() {
+  for (auto& [number, batch] : std::exchange(inflight_, {}))
+    parts_.waiting.OnLost(std::move(batch));
+}
+
+}  // namespace pharos::cluster

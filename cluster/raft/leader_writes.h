@@ -1,0 +1,60 @@
+// Puts batches of proposals into the leader's log, and passes on their outcomes when they are
+// applied. Also takes the batches that followers forward.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "cluster/raft/read_index.h"
+#include "cluster/raft/server_health.h"
+#include "cluster/raft/session_timers.h"
+#include "cluster/raft/state_limit.h"
+#include "cluster/raft/waiting_proposals.h"
+
+namespace pharos::cluster {
+
+// Removes and answers the proposals that a server could not read: `leader`, or without one any
+// member. An older leader cannot tell that by itself.
+void RefuseUnreadable(const StateMachine& state, const ServerHealth& servers,
+                      std::optional<uint64_t> leader, ProposalBatch& batch);
+
+class LeaderWrites {
+ public:
+  struct Parts {
+    WaitingProposals& waiting;
+    const ServerHealth& servers;
+    ReadIndex& reads;
+    SessionTimers& sessions;
+    StateLimit& limit;
+  };
+
+  LeaderWrites(NodeContext& node, const Parts& parts) : node_(node), parts_(parts) {}
+
+  // Checks a proposal of this or another server, and adds it to those that wait.
+  void Accept(Proposal proposal);
+  void OnForwarded(uint64_t from, peer::v1::WriteRequest request);
+  // Proposes what waits. For the leader.
+  void Pump();
+  // Whether somebody here waits for the outcomes of this entry.
+  bool IsAwaited(const log::v1::Entry& entry) const {
+    return entry.proposer() == node_.engine.id() && inflight_.contains(entry.batch());
+  }
+  void OnApplied(uint64_t index, const log::v1::Entry& entry,
+                 const std::vector<absl::Status>& outcomes, KeyEffects& effects);
+  bool is_idle() const { return inflight_.empty(); }
+  void Close();
+
+ private:
+  void AnswerRenewals(ProposalBatch& batch);
+  void RefuseGrowth(ProposalBatch& batch);
+  void ProposeBatch(ProposalBatch batch);
+
+  NodeContext& node_;
+  const Parts parts_;
+  uint64_t batches_ = 0;
+  std::map<uint64_t, ProposalBatch> inflight_;  // By the batch number in their entry.
+};
+
+}  // namespace pharos::cluster

@@ -1,0 +1,47 @@
+// Finds the log index that a read must see. A follower asks the leader. The leader answers a
+// default read under its lease, and confirms its leadership first for a consistent one. The reads
+// themselves wait in NodeContext::pending.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <utility>
+
+#include "cluster/raft/confirm_rounds.h"
+#include "cluster/raft/node_context.h"
+
+namespace pharos::cluster {
+
+class ReadIndex {
+ public:
+  // `extend` adds what else the leader tells followers in each round.
+  ReadIndex(NodeContext& node, std::function<void(peer::v1::Confirm&)> extend)
+      : node_(node), extend_(std::move(extend)) {}
+
+  void Read(ReadMode mode, StatusDone done);
+  // Asks for the index of each read that has none.
+  void Pump();
+  // For the leader.
+  void StartRound();
+  void OnLeadershipChanged();
+
+  void OnRequest(uint64_t from, const peer::v1::ReadIndexRequest& request);
+  void OnResult(const peer::v1::ReadIndexResult& result);
+  // False if the round is over.
+  bool OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& result);
+
+  // Until when default reads need no round. A single voter's lease never ends.
+  MonotonicTime lease_end() const;
+  uint64_t rounds_started() const { return last_round_; }
+
+ private:
+  void PumpAsLeader();
+  void AskLeader(uint64_t leader);
+
+  NodeContext& node_;
+  const std::function<void(peer::v1::Confirm&)> extend_;
+  ConfirmRounds rounds_;
+  uint64_t last_round_ = 0;
+};
+
+}  // namespace pharos::cluster

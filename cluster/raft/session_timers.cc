@@ -1,0 +1,49 @@
+#include "cluster/raft/session_timers.h"
+
+#include <utility>
+
+namespace pharos::cluster {
+namespace {
+
+// After a longer pause of this process, clients have had no chance to renew their sessions.
+constexpr absl::Duration kPauseMax = absl::Seconds(2);
+
+}  // namespace
+
+kv::Timers& SessionTimers::Running() {
+  const MonotonicTime now = node_.Now();
+  if (!timers_ || term_ != node_.led_term || now - last_used_ > kPauseMax) {
+    timers_.emplace(node_.state.keys(), now);
+    term_ = node_.led_term;
+  }
+  last_used_ = now;
+  return *timers_;
+}
+
+void SessionTimers::ProposeDue(int64_t now_unix_ms) {
+  if (!node_.is_ready()) return timers_.reset();
+  kv::Timers& timers = Running();
+  if (is_proposing_ || node_.engine.transferring()) return;
+  std::optional<kv::v1::Upkeep> due = timers.TakeDue(node_.state.keys(), node_.Now());
+  if (!due) return;
+  log::v1::Entry entry;
+  kv::v1::Request& request = *entry.add_requests();
+  request.set_time_unix_ms(now_unix_ms);
+  const auto end = [this, expired = due->expired_sessions_size()](const absl::Status& status) {
+    is_proposing_ = false;
+    if (!status.ok()) return timers_.reset();
+    expired_sessions_ += static_cast<uint64_t>(expired);
+  };
+  *request.mutable_upkeep() = *std::move(due);
+  is_proposing_ = true;
+  if (const absl::Status proposed = node_.engine.Propose(EncodeEntry(entry), end); !proposed.ok())
+    end(proposed);
+}
+
+void SessionTimers::OnApplied(bool was_restore) {
+  const kv::TimerEvents events = node_.state.TakeTimerEvents();
+  if (was_restore) timers_.reset();
+  if (timers_) timers_->Follow(events, node_.Now());
+}
+
+}  // namespace pharos::cluster

@@ -1,0 +1,39 @@
+// Runs kv::Timers while this server leads, and proposes what becomes due: the end of sessions, lock
+// delays and tombstones.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "cluster/raft/node_context.h"
+#include "kv/timers.h"
+
+namespace pharos::cluster {
+
+class SessionTimers {
+ public:
+  explicit SessionTimers(NodeContext& node) : node_(node) {}
+
+  // An expiry is proposed in the term that started its timer, and is never forwarded or repeated.
+  void ProposeDue(int64_t now_unix_ms);
+  // False if this server does not lead, or has already proposed the session's expiry.
+  bool Renew(const kv::v1::Session& session) {
+    return node_.is_ready() && Running().Renew(session, node_.Now());
+  }
+  // After each entry.
+  void OnApplied(bool was_restore);
+  uint64_t expired_sessions() const { return expired_sessions_; }
+
+ private:
+  // Starts all timers anew in a new term, and after a pause.
+  kv::Timers& Running();
+
+  NodeContext& node_;
+  std::optional<kv::Timers> timers_;
+  uint64_t term_ = 0;
+  MonotonicTime last_used_;
+  bool is_proposing_ = false;
+  uint64_t expired_sessions_ = 0;
+};
+
+}  // namespace pharos::cluster
