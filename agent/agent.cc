@@ -247,12 +247,7 @@ void Agent::Leave() {
   const absl::Status removed = role_->Leave(kLeaveMax);
   if (gossip_ != nullptr) gossip_->Leave();
   left_ = true;
-  std::vector<std::function<void(absl::Status)>> leaves;
-  {
-    const MutexLock lock(mutex_);
-    leaves.swap(leaves_);
-  }
-  for (const auto& done : leaves) done(removed);
+  for (const Done& done : TakeRequests(Action::kLeave)) done(removed);
 }
 
 absl::Status Agent::failure() {
@@ -392,9 +387,9 @@ absl::Status Agent::StartHttp() {
             if (visible_ == nullptr) return done();
             visible_->LookAgain(std::move(done));
           },
-      .reload = [this](auto done) { RequestReload(std::move(done)); },
-      .restart = [this](auto done) { RequestRestart(std::move(done)); },
-      .leave = [this](auto done) { RequestLeave(std::move(done)); }});
+      .reload = [this](auto done) { Request(Action::kReload, std::move(done)); },
+      .restart = [this](auto done) { Request(Action::kRestart, std::move(done)); },
+      .leave = [this](auto done) { Request(Action::kLeave, std::move(done)); }});
   stops_.AddStopOf(verifiers_);
   stops_.Add(role_->Answer(context, [this](http::Api& api) { AddCatalogRoutes(api); }));
   http::ServerOptions options = MakeHttpOptions(config);
@@ -432,39 +427,18 @@ absl::Status Agent::StartGrpc() {
   return absl::OkStatus();
 }
 
-void Agent::RequestReload(std::function<void(absl::Status)> done) {
+void Agent::Request(Action action, Done done) {
   {
     const MutexLock lock(mutex_);
-    reloads_.push_back(std::move(done));
+    requests_[action].push_back(std::move(done));
   }
-  kill(getpid(), SIGHUP);
+  if (action == Action::kLeave) leave_wanted_ = true;
+  kill(getpid(), action == Action::kLeave ? SIGTERM : SIGHUP);
 }
 
-std::vector<std::function<void(absl::Status)>> Agent::TakeReloads() {
+std::vector<Agent::Done> Agent::TakeRequests(Action action) {
   const MutexLock lock(mutex_);
-  return std::exchange(reloads_, {});
-}
-
-void Agent::RequestRestart(std::function<void(absl::Status)> done) {
-  {
-    const MutexLock lock(mutex_);
-    restarts_.push_back(std::move(done));
-  }
-  kill(getpid(), SIGHUP);
-}
-
-std::vector<std::function<void(absl::Status)>> Agent::TakeRestarts() {
-  const MutexLock lock(mutex_);
-  return std::exchange(restarts_, {});
-}
-
-void Agent::RequestLeave(std::function<void(absl::Status)> done) {
-  {
-    const MutexLock lock(mutex_);
-    leaves_.push_back(std::move(done));
-  }
-  leave_wanted_ = true;
-  kill(getpid(), SIGTERM);
+  return std::exchange(requests_[action], {});
 }
 
 void Agent::WaitForThreads() {

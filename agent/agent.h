@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include <map>
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "acl/login/verifiers.h"
@@ -54,21 +55,16 @@ class Agent {
   // reload until then. An error (in words for the operator) leaves everything as it was.
   absl::Status Reload(const LoadedConfig& fresh);
 
-  // Sends SIGHUP to this process, and calls `done` after the next reload. From any thread.
-  void RequestReload(std::function<void(absl::Status)> done);
-  // Returns the callbacks of all pending reloads. Call it before reading the files: later requests
-  // need a new reload.
-  std::vector<std::function<void(absl::Status)>> TakeReloads();
-  // The same for a start of the whole program anew, in this process. `done` is told whether it
-  // begins.
-  void RequestRestart(std::function<void(absl::Status)> done);
-  // Empty: nobody has asked.
-  std::vector<std::function<void(absl::Status)>> TakeRestarts();
+  // What the HTTP API asks of the main thread. `done` is called after the next reload; when it is
+  // known whether a restart begins; or between leaving the cluster and exiting.
+  enum class Action { kReload, kRestart, kLeave };
+  using Done = std::function<void(absl::Status)>;
+  // Sends this process SIGHUP, or SIGTERM for kLeave. From any thread.
+  void Request(Action action, Done done);
+  // Empty if nobody has asked. Call it before acting: later requests need a new action.
+  std::vector<Done> TakeRequests(Action action);
   // Keeps the sockets of DNS open for the program that takes this one's place.
   void HandOver(HandedSockets& sockets) { dns_.HandOver(sockets); }
-  // Sends SIGTERM to this process, which then leaves its cluster and ends. Calls `done` between the
-  // two. From any thread.
-  void RequestLeave(std::function<void(absl::Status)> done);
   bool leave_wanted() const { return leave_wanted_; }
   bool left() const { return left_; }
   // Leaves the servers' cluster and the pools, and waits until that is done.
@@ -130,9 +126,7 @@ class Agent {
   RealClock clock_;
   std::atomic<bool> leave_wanted_ = false, left_ = false;
   Mutex mutex_;
-  std::vector<std::function<void(absl::Status)>> reloads_ ABSL_GUARDED_BY(mutex_);
-  std::vector<std::function<void(absl::Status)>> restarts_ ABSL_GUARDED_BY(mutex_);
-  std::vector<std::function<void(absl::Status)>> leaves_ ABSL_GUARDED_BY(mutex_);
+  std::map<Action, std::vector<Done>> requests_ ABSL_GUARDED_BY(mutex_);
   absl::Status failure_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<acl::AccessControl> access_;
   http::CacheMarks cache_marks_;

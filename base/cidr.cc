@@ -1,6 +1,5 @@
 #include "base/cidr.h"
-
-#include <charconv>
+#include "base/text.h"
 
 namespace pharos {
 
@@ -10,9 +9,7 @@ std::optional<Cidr> Cidr::Parse(std::string_view text) {
   const std::optional<IpAddress> address = IpAddress::Parse(text.substr(0, slash));
   const std::string_view bits = text.substr(slash + 1);
   Cidr block;
-  const char* end = bits.data() + bits.size();
-  const auto [read_to, error] = std::from_chars(bits.data(), end, block.bits_);
-  if (!address || error != std::errc() || read_to != end || block.bits_ < 0) return std::nullopt;
+  if (!address || !ParseInteger(bits, block.bits_) || block.bits_ < 0) return std::nullopt;
   block.address_ = *address;
   if (block.bits_ > static_cast<int>(address->octets().size()) * 8) return std::nullopt;
   return block;

@@ -22,22 +22,4 @@ class RealClock : public Clock {
   WallTime Now() const override { return WallTime::Now(); }
 };
 
-// A clock that stands still until told. One thread.
-class ManualClock : public Clock {
- public:
-  explicit ManualClock(absl::Time start = absl::FromUnixSeconds(1'700'000'000))
-      : now_(start), monotonic_(MonotonicTime::FromNanos(absl::ToUnixNanos(start))) {}
-  WallTime Now() const override { return WallTime(now_); }
-  MonotonicTime Monotonic() const override { return monotonic_; }
-  void Advance(absl::Duration by) {
-    now_ += by;
-    monotonic_ += by;
-  }
-  void StepWallClock(absl::Duration by) { now_ += by; }
-
- private:
-  absl::Time now_;
-  MonotonicTime monotonic_;
-};
-
 }  // namespace pharos

@@ -1,7 +1,6 @@
 // A DeadlineQueue on a loop, with one timer for all of its deadlines. On the loop's thread.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <utility>

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -17,8 +18,6 @@ absl::Status Invalid(std::string_view text) {
   return absl::InvalidArgumentError(
       absl::StrFormat("time: invalid duration \"%s\"", absl::CHexEscape(std::string(text))));
 }
-
-bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
 std::optional<uint64_t> UnitNanoseconds(std::string_view unit) {
   if (unit == "ns") return 1;
@@ -42,7 +41,7 @@ struct Number {
 std::optional<Number> TakeNumber(std::string_view& rest) {
   Number number;
   size_t digits = 0;
-  while (!rest.empty() && IsDigit(rest[0])) {
+  while (!rest.empty() && absl::ascii_isdigit(rest[0])) {
     if (number.whole > kMagnitudeMax / 10) return std::nullopt;
     number.whole = number.whole * 10 + static_cast<uint64_t>(rest[0] - '0');
     if (number.whole > kMagnitudeMax) return std::nullopt;
@@ -51,7 +50,7 @@ std::optional<Number> TakeNumber(std::string_view& rest) {
   }
   if (!rest.empty() && rest[0] == '.') {
     rest.remove_prefix(1);
-    while (!rest.empty() && IsDigit(rest[0])) {
+    while (!rest.empty() && absl::ascii_isdigit(rest[0])) {
       // Digits beyond what 64 bits hold are below a nanosecond and change nothing.
       if (number.fraction < kMagnitudeMax / 10 - 1) {
         number.fraction = number.fraction * 10 + static_cast<uint64_t>(rest[0] - '0');
@@ -67,7 +66,8 @@ std::optional<Number> TakeNumber(std::string_view& rest) {
 
 std::string_view TakeUnit(std::string_view& rest) {
   size_t length = 0;
-  while (length < rest.size() && rest[length] != '.' && !IsDigit(rest[length])) ++length;
+  while (length < rest.size() && rest[length] != '.' && !absl::ascii_isdigit(rest[length]))
+    ++length;
   const std::string_view unit = rest.substr(0, length);
   rest.remove_prefix(length);
   return unit;

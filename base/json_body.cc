@@ -98,34 +98,22 @@ void ObjectReader::WrongType(std::string_view name, const json& value, std::stri
 
 ObjectReader& ObjectReader::String(std::string_view name, std::string& target) {
   const json* value = Take(name);
-  if (value == nullptr) return *this;
-  if (!value->is_string()) {
-    WrongType(name, *value, "string");
-  } else {
-    target = value->get_ref<const std::string&>();
-  }
+  if (value != nullptr && !value->is_string()) WrongType(name, *value, "string");
+  if (value != nullptr && error_.ok()) value->get_to(target);
   return *this;
 }
 
 ObjectReader& ObjectReader::Bool(std::string_view name, bool& target) {
   const json* value = Take(name);
-  if (value == nullptr) return *this;
-  if (!value->is_boolean()) {
-    WrongType(name, *value, "bool");
-  } else {
-    target = value->get<bool>();
-  }
+  if (value != nullptr && !value->is_boolean()) WrongType(name, *value, "bool");
+  if (value != nullptr && error_.ok()) value->get_to(target);
   return *this;
 }
 
 ObjectReader& ObjectReader::Int(std::string_view name, int64_t& target) {
   const json* value = Take(name);
-  if (value == nullptr) return *this;
-  if (!value->is_number_integer()) {
-    WrongType(name, *value, "int");
-  } else {
-    target = value->get<int64_t>();
-  }
+  if (value != nullptr && !value->is_number_integer()) WrongType(name, *value, "int");
+  if (value != nullptr && error_.ok()) value->get_to(target);
   return *this;
 }
 

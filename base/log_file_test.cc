@@ -6,6 +6,7 @@
 #include <fstream>
 #include <iterator>
 #include <map>
+#include "base/testing/manual_clock.h"
 
 namespace pharos {
 namespace {

@@ -89,9 +89,10 @@ void Loop::RunPosted() {
   Wake();  // For the next turn: nobody else does, as long as `woken_` is set.
 }
 
-void Loop::Stop() {
+void Loop::Stop(const std::function<void()>& last) {
   if (!thread_.joinable()) return;
   CHECK(!IsCurrentThread());
+  if (last != nullptr) PostAndWait(last);
   bool wake = false;
   {
     const MutexLock lock(mutex_);

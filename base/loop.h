@@ -5,7 +5,6 @@
 #include <uv.h>
 
 #include <functional>
-#include <memory>
 #include <string>
 #include <thread>
 #include <vector>
@@ -32,10 +31,10 @@ class Loop {
   // Runs `work` and waits for it. Not from the loop's own thread.
   void PostAndWait(const std::function<void()>& work);
 
-  // Runs what was posted, then ends the thread. Whoever opened a handle on the loop has closed it
-  // by work posted before; a handle left open is a mistake of ours and aborts. Not from the loop's
-  // own thread.
-  void Stop();
+  // Runs what was posted and then `last`, and ends the thread; later calls do nothing. Whoever
+  // opened a handle on the loop has closed it by then; a handle left open is a mistake of ours and
+  // aborts. Not from the loop's own thread.
+  void Stop(const std::function<void()>& last = nullptr);
 
   // For use on the loop's thread.
   uv_loop_t* uv() { return &loop_; }

@@ -45,6 +45,7 @@ base_lib = static_library('base',
   'filter/scanner.cc',
   'json_body.cc',
   'json_size.cc',
+  'child_process.cc',
   override_options: one_unit,
   include_directories: source_root,
   dependencies: absl + [fmt, json, openssl, re2, spdlog, libuv, urcu, threads, zlib])
@@ -82,6 +83,7 @@ base_test = executable('base_test',
   'persistent_map_test.cc',
   'deadline_queue_test.cc',
   'text_test.cc',
+  'child_process_test.cc',
   override_options: one_unit,
   dependencies: [base, gtest, gmock])
 test('base', base_test, protocol: 'gtest')

@@ -20,7 +20,6 @@
 #include <memory>
 #include <memory_resource>
 #include <new>
-#include <string>
 #include <string_view>
 #include <type_traits>
 #include <utility>

@@ -3,18 +3,16 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <cstring>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/capabilities.h"
+#include "base/child_process.h"
 #include "base/times.h"
 
 namespace pharos {
@@ -26,46 +24,6 @@ constexpr size_t kOutputBytesMax = size_t{1} << 20;
 
 absl::Status CommandFailed(std::string_view command, std::string_view why) {
   return absl::UnavailableError(absl::StrFormat("%s: %s", command, why));
-}
-
-std::vector<char*> Pointers(std::vector<std::string>& texts) {
-  std::vector<char*> pointers;
-  pointers.reserve(texts.size() + 1);
-  for (std::string& text : texts) pointers.push_back(text.data());
-  return pointers;
-}
-
-// Starts it as the leader of a group, with `output` as standard output.
-int Start(Program program, int output, pid_t& child) {
-  posix_spawn_file_actions_t files;
-  posix_spawnattr_t attributes;
-  posix_spawn_file_actions_init(&files);
-  posix_spawnattr_init(&attributes);
-  const absl::Cleanup release = [&] {
-    posix_spawn_file_actions_destroy(&files);
-    posix_spawnattr_destroy(&attributes);
-  };
-  posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
-  sigset_t none, all;
-  sigemptyset(&none);
-  sigfillset(&all);
-  posix_spawnattr_setsigmask(&attributes, &none);
-  posix_spawnattr_setsigdefault(&attributes, &all);
-  posix_spawnattr_setflags(&attributes,
-                           POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-  std::vector<char*> arguments = Pointers(program.arguments);
-  arguments.push_back(nullptr);
-  std::vector<char*> variables = Pointers(program.variables);
-  for (char** inherited = environ; *inherited != nullptr; ++inherited) {
-    const std::string_view name(*inherited, std::strcspn(*inherited, "=") + 1);
-    const auto replaces = [name](const std::string& own) { return own.starts_with(name); };
-    if (std::ranges::none_of(program.variables, replaces)) variables.push_back(*inherited);
-  }
-  variables.push_back(nullptr);
-  const DropCapabilitiesForChild dropped;
-  return posix_spawnp(&child, arguments[0], &files, &attributes, arguments.data(),
-                      variables.data());
 }
 
 // Reads until the other end is closed. The reason why not; empty: it was.
@@ -94,7 +52,8 @@ absl::StatusOr<std::string> RunForOutput(const Program& program,
   if (pipe2(ends, O_CLOEXEC) != 0) return CommandFailed(command, std::strerror(errno));
   const absl::Cleanup close_reading = [&] { close(ends[0]); };
   pid_t child = 0;
-  const int error = Start(program, ends[1], child);
+  const int error =
+      Spawn(program.arguments, {.variables = program.variables, .output = ends[1]}, child);
   close(ends[1]);
   if (error != 0) return CommandFailed(command, std::strerror(error));
   std::string output;

@@ -1,11 +1,8 @@
 // Text as one word of a shell command.
 #pragma once
 
-#include <algorithm>
 #include <string>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "base/text.h"

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string_view>
 
+#include <charconv>
 #include "absl/strings/ascii.h"
 
 namespace pharos {
@@ -44,6 +45,13 @@ inline std::optional<bool> ParseBool(std::string_view text) {
   if (IsOneOf(text, {"1", "t", "T", "true", "TRUE", "True"})) return true;
   if (IsOneOf(text, {"0", "f", "F", "false", "FALSE", "False"})) return false;
   return std::nullopt;
+}
+
+// Whether all of `text` is an integer that fits `value`. Blanks and a plus sign are refused.
+template <typename Integer>
+bool ParseInteger(std::string_view text, Integer& value, int base = 10) {
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, base);
+  return error == std::errc() && end == text.data() + text.size();
 }
 
 inline std::string_view TrimSpace(std::string_view text) {

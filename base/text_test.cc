@@ -37,6 +37,15 @@ TEST(Text, ReadsDigitsAndBooleans) {
   EXPECT_EQ(TrimSpace(" \ta b\n"), "a b");
 }
 
+TEST(Text, ReadsOnlyWholeIntegersThatFit) {
+  uint8_t value = 0;
+  EXPECT_TRUE(ParseInteger("fF", value, 16));
+  EXPECT_EQ(value, 255);
+  for (const char* text : {"", "256", "-1", "+1", " 1", "1x"}) {
+    EXPECT_FALSE(ParseInteger(text, value)) << text;
+  }
+}
+
 TEST(Text, HashMatchesThePublishedVectors) {
   EXPECT_EQ(StableHash(""), 0xcbf29ce484222325);
   EXPECT_EQ(StableHash("foobar"), 0x85944171f73967e8);

@@ -5,6 +5,7 @@
 #include <type_traits>
 
 #include "base/clock.h"
+#include "base/testing/manual_clock.h"
 
 namespace pharos {
 namespace {

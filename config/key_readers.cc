@@ -18,7 +18,6 @@
 #include "config/rules.h"
 #include "config/syntax/template_hint.h"
 #include "dns/wire/reply_frame.h"
-#include "http/server/origin.h"
 
 namespace pharos::agent {
 namespace {
@@ -96,10 +95,6 @@ absl::StatusOr<std::string> ParseInterfaceName(const std::string& text) {
 absl::StatusOr<std::string> ParseInterfacePattern(const std::string& text) {
   if (IsInterfaceName(text.substr(0, text.size() - (text.ends_with('*') ? 1 : 0)))) return text;
   return BadInterface(text, R"("lo", "docker0" or "cali*")");
-}
-
-absl::StatusOr<std::string> ParseWebOrigin(const std::string& text) {
-  return http::ParseOrigin(text);
 }
 
 void ReadNodeName(const Settings& settings, std::string_view key, Config& config) {

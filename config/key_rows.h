@@ -26,8 +26,9 @@ inline Key Custom(std::string_view path, KeyType type, Change change,
   return {path, type, Effect::kYes, change, std::move(read)};
 }
 
-inline Key Unused(std::string_view path, KeyType type, Change change = Change::kRestart) {
-  return {path, type, Effect::kNone, change, nullptr};
+inline Key Unused(std::string_view path, KeyType type, Change change = Change::kRestart,
+                  std::string_view consequence = {}) {
+  return {path, type, Effect::kNone, change, nullptr, consequence};
 }
 
 // Sets defaults that depend on the rows before it.

@@ -20,7 +20,6 @@ absl::StatusOr<dns::CookieSecret> ParseCookieSecret(const std::string& text);
 absl::StatusOr<dns::TsigKey> ParseTsigKey(const std::string& text);
 absl::StatusOr<std::string> ParseInterfaceName(const std::string& text);
 absl::StatusOr<std::string> ParseInterfacePattern(const std::string& text);  // May end in `*`.
-absl::StatusOr<std::string> ParseWebOrigin(const std::string& text);
 
 // Readers of keys with a form of their own (key_readers.cc).
 using KeyReader = void(const Settings& settings, std::string_view key, Config& config);

@@ -45,6 +45,8 @@ struct Key {
   Change change;
   // Takes the key into the configuration. Called only if it is set; may be null.
   std::function<void(const Settings&, std::string_view path, Config&)> read;
+  // For a key without effect: what the operator is warned of when it is set. May be empty.
+  std::string_view consequence = {};
 };
 
 // The rows of config/schema_table.cc. One without a path derives a default, and is always applied.

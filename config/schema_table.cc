@@ -7,8 +7,25 @@
 
 #include "config/key_rows.h"
 #include "config/rules.h"
+#include "http/server/origin.h"
 
 #define MEMBER(path) (+[](Config & config) -> auto& { return config.path; })
+
+// Keys that exist once for each port, and once for each gossip pool.
+#define TLS_ROWS(prefix, tls)                                          \
+  Row(prefix "ca_file", kReload, MEMBER(tls.ca_file)),                 \
+      Row(prefix "ca_path", kReload, MEMBER(tls.ca_path)),             \
+      Row(prefix "cert_file", kReload, MEMBER(tls.cert_file)),         \
+      Row(prefix "key_file", kReload, MEMBER(tls.key_file)),           \
+      Row(prefix "tls_min_version", kReload, MEMBER(tls.min_version)), \
+      Row(prefix "tls_cipher_suites", kReload, MEMBER(tls.cipher_suites))
+#define GOSSIP_ROWS(prefix, pool)                                                          \
+  Row(prefix "gossip_interval", kRestart, MEMBER(pool.gossip_interval), kGossipTimeMin),   \
+      Row(prefix "probe_interval", kRestart, MEMBER(pool.probe_interval), kGossipTimeMin), \
+      Row(prefix "probe_timeout", kRestart, MEMBER(pool.probe_timeout), kGossipTimeMin),   \
+      Row(prefix "gossip_nodes", kRestart, MEMBER(pool.gossip_nodes), 1, 1'000'000),       \
+      Row(prefix "retransmit_mult", kRestart, MEMBER(pool.retransmit_multiplier), 1, 100), \
+      Row(prefix "suspicion_mult", kRestart, MEMBER(pool.suspicion_multiplier), 1, 100)
 
 namespace pharos::agent {
 namespace {
@@ -19,6 +36,12 @@ using enum Change;
 constexpr int64_t kIntMax = INT_MAX, kMiB = 1 << 20, kGiB = 1 << 30;
 constexpr int64_t kTtlMax = INT32_MAX;  // RFC 2181 section 8.
 constexpr int64_t kRateMax = 1'000'000;
+constexpr absl::Duration kGossipTimeMin = absl::Milliseconds(10);
+
+constexpr std::string_view kNoRateLimit = "the rate limit is not enforced";
+constexpr std::string_view kNotSent =
+    "metrics are not pushed there; use statsd_address or dogstatsd_addr, or read /v1/agent/metrics";
+constexpr std::string_view kVotes = "this server is a voter and counts toward the quorum";
 
 }  // namespace
 
@@ -93,36 +116,14 @@ const std::vector<Key>& KeysInOrderOfReading() {
       // Gossip.
       Custom("gossip_lan.profile", kText, kRestart, ReadGossipProfile),
       Custom("gossip_wan.profile", kText, kRestart, ReadGossipProfile),
-      Row("gossip_lan.gossip_interval", kRestart, MEMBER(gossip.lan.profile.gossip_interval),
-          absl::Milliseconds(10)),
-      Row("gossip_lan.probe_interval", kRestart, MEMBER(gossip.lan.profile.probe_interval),
-          absl::Milliseconds(10)),
-      Row("gossip_lan.probe_timeout", kRestart, MEMBER(gossip.lan.profile.probe_timeout),
-          absl::Milliseconds(10)),
-      Row("gossip_lan.gossip_nodes", kRestart, MEMBER(gossip.lan.profile.gossip_nodes), 1,
-          1'000'000),
-      Row("gossip_lan.retransmit_mult", kRestart, MEMBER(gossip.lan.profile.retransmit_multiplier),
-          1, 100),
-      Row("gossip_lan.suspicion_mult", kRestart, MEMBER(gossip.lan.profile.suspicion_multiplier), 1,
-          100),
+      GOSSIP_ROWS("gossip_lan.", gossip.lan.profile),
       Row("start_join", kRestart, MEMBER(gossip.lan.start_join)),
       Row("retry_join", kRestart, MEMBER(gossip.lan.retry_join)),
       Row("retry_interval", kRestart, MEMBER(gossip.lan.retry_interval)),
       Row("retry_max", kRestart, MEMBER(gossip.lan.retry_max), 0, kIntMax),
       Row("reconnect_timeout", kRestart, MEMBER(gossip.lan.reconnect_timeout)),
       List("serf_lan_allowed_cidrs", kRestart, MEMBER(gossip.lan.allowed), ParseCidrBlock),
-      Row("gossip_wan.gossip_interval", kRestart, MEMBER(gossip.wan.profile.gossip_interval),
-          absl::Milliseconds(10)),
-      Row("gossip_wan.probe_interval", kRestart, MEMBER(gossip.wan.profile.probe_interval),
-          absl::Milliseconds(10)),
-      Row("gossip_wan.probe_timeout", kRestart, MEMBER(gossip.wan.profile.probe_timeout),
-          absl::Milliseconds(10)),
-      Row("gossip_wan.gossip_nodes", kRestart, MEMBER(gossip.wan.profile.gossip_nodes), 1,
-          1'000'000),
-      Row("gossip_wan.retransmit_mult", kRestart, MEMBER(gossip.wan.profile.retransmit_multiplier),
-          1, 100),
-      Row("gossip_wan.suspicion_mult", kRestart, MEMBER(gossip.wan.profile.suspicion_multiplier), 1,
-          100),
+      GOSSIP_ROWS("gossip_wan.", gossip.wan.profile),
       Row("start_join_wan", kRestart, MEMBER(gossip.wan.start_join)),
       Row("retry_join_wan", kRestart, MEMBER(gossip.wan.retry_join)),
       Row("retry_interval_wan", kRestart, MEMBER(gossip.wan.retry_interval)),
@@ -285,7 +286,8 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Row("http_config.response_headers", kRestart, MEMBER(http.response_headers)),
       List("http_config.allow_write_http_from", kRestart, MEMBER(http.allow_write_http_from),
            CheckCidrBlock),
-      List("http_config.allowed_origins", kRestart, MEMBER(http.allowed_origins), ParseWebOrigin),
+      List("http_config.allowed_origins", kRestart, MEMBER(http.allowed_origins),
+           http::ParseOrigin),
       Custom("http_config.max_header_bytes", kInt, kRestart, ReadHeaderBytes),
       Row("http_config.use_cache", kRestart, MEMBER(http.use_cache)),
       Row("http_config.threads", kRestart, MEMBER(http.threads), 1, 256),
@@ -327,21 +329,11 @@ const std::vector<Key>& KeysInOrderOfReading() {
 
       // TLS: the old top-level keys, then the defaults, then those of each port.
       Row("tls_prefer_server_cipher_suites", kReload, MEMBER(tls.prefer_server_cipher_suites)),
-      Row("ca_file", kReload, MEMBER(tls.ca_file)),
-      Row("ca_path", kReload, MEMBER(tls.ca_path)),
-      Row("cert_file", kReload, MEMBER(tls.cert_file)),
-      Row("key_file", kReload, MEMBER(tls.key_file)),
-      Row("tls_min_version", kReload, MEMBER(tls.min_version)),
-      Row("tls_cipher_suites", kReload, MEMBER(tls.cipher_suites)),
+      TLS_ROWS("", tls),
       Row("verify_incoming", kRestart, MEMBER(http.verify_incoming)),
       Row("verify_outgoing", kRestart, MEMBER(cluster.verify_outgoing)),
       Row("verify_server_hostname", kRestart, MEMBER(cluster.verify_server_hostname)),
-      Row("tls.defaults.ca_file", kReload, MEMBER(tls.ca_file)),
-      Row("tls.defaults.ca_path", kReload, MEMBER(tls.ca_path)),
-      Row("tls.defaults.cert_file", kReload, MEMBER(tls.cert_file)),
-      Row("tls.defaults.key_file", kReload, MEMBER(tls.key_file)),
-      Row("tls.defaults.tls_min_version", kReload, MEMBER(tls.min_version)),
-      Row("tls.defaults.tls_cipher_suites", kReload, MEMBER(tls.cipher_suites)),
+      TLS_ROWS("tls.defaults.", tls),
       Row("tls.defaults.verify_incoming", kRestart, MEMBER(http.verify_incoming)),
       Row("tls.defaults.verify_outgoing", kRestart, MEMBER(cluster.verify_outgoing)),
       Row("tls.defaults.verify_server_hostname", kRestart, MEMBER(cluster.verify_server_hostname)),
@@ -349,26 +341,11 @@ const std::vector<Key>& KeysInOrderOfReading() {
         config.cluster.tls = config.grpc.tls = config.tls;
         config.cluster.verify_incoming = config.grpc.verify_incoming = config.http.verify_incoming;
       }),
-      Row("tls.https.ca_file", kReload, MEMBER(tls.ca_file)),
-      Row("tls.https.ca_path", kReload, MEMBER(tls.ca_path)),
-      Row("tls.https.cert_file", kReload, MEMBER(tls.cert_file)),
-      Row("tls.https.key_file", kReload, MEMBER(tls.key_file)),
-      Row("tls.https.tls_min_version", kReload, MEMBER(tls.min_version)),
-      Row("tls.https.tls_cipher_suites", kReload, MEMBER(tls.cipher_suites)),
+      TLS_ROWS("tls.https.", tls),
       Row("tls.https.verify_incoming", kRestart, MEMBER(http.verify_incoming)),
-      Row("tls.grpc.ca_file", kReload, MEMBER(grpc.tls.ca_file)),
-      Row("tls.grpc.ca_path", kReload, MEMBER(grpc.tls.ca_path)),
-      Row("tls.grpc.cert_file", kReload, MEMBER(grpc.tls.cert_file)),
-      Row("tls.grpc.key_file", kReload, MEMBER(grpc.tls.key_file)),
-      Row("tls.grpc.tls_min_version", kReload, MEMBER(grpc.tls.min_version)),
-      Row("tls.grpc.tls_cipher_suites", kReload, MEMBER(grpc.tls.cipher_suites)),
+      TLS_ROWS("tls.grpc.", grpc.tls),
       Row("tls.grpc.verify_incoming", kRestart, MEMBER(grpc.verify_incoming)),
-      Row("tls.internal_rpc.ca_file", kReload, MEMBER(cluster.tls.ca_file)),
-      Row("tls.internal_rpc.ca_path", kReload, MEMBER(cluster.tls.ca_path)),
-      Row("tls.internal_rpc.cert_file", kReload, MEMBER(cluster.tls.cert_file)),
-      Row("tls.internal_rpc.key_file", kReload, MEMBER(cluster.tls.key_file)),
-      Row("tls.internal_rpc.tls_min_version", kReload, MEMBER(cluster.tls.min_version)),
-      Row("tls.internal_rpc.tls_cipher_suites", kReload, MEMBER(cluster.tls.cipher_suites)),
+      TLS_ROWS("tls.internal_rpc.", cluster.tls),
       Row("tls.internal_rpc.verify_incoming", kRestart, MEMBER(cluster.verify_incoming)),
       Row("tls.internal_rpc.verify_outgoing", kRestart, MEMBER(cluster.verify_outgoing)),
       Row("tls.internal_rpc.verify_server_hostname", kRestart,
@@ -441,8 +418,10 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Unused("acl_ttl", kDuration),
       Unused("advertise_reconnect_timeout", kDuration),
       Unused("ae_interval", kDuration),
-      Unused("audit", kAnything),
-      Unused("auto_config", kAnything),
+      Unused("audit", kAnything, kRestart, "no audit log is written"),
+      Unused("auto_config", kAnything, kRestart,
+             "the servers do not send this agent a gossip key, token or certificate; set encrypt, "
+             "acl.tokens.agent and auto_encrypt.tls in its configuration"),
       Unused("autopilot.disable_upgrade_migration", kBool),
       Unused("autopilot.redundancy_zone_tag", kText),
       Unused("autopilot.upgrade_version_tag", kText),
@@ -475,12 +454,12 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Unused("license", kText),
       Unused("license_path", kText),
       Unused("limits.request_limits.mode", kText),
-      Unused("limits.request_limits.read_rate", kFloat),
-      Unused("limits.request_limits.write_rate", kFloat),
+      Unused("limits.request_limits.read_rate", kFloat, kRestart, kNoRateLimit),
+      Unused("limits.request_limits.write_rate", kFloat, kRestart, kNoRateLimit),
       Unused("limits.rpc_client_timeout", kDuration),
       Unused("limits.rpc_max_burst", kInt, kReload),
-      Unused("limits.rpc_rate", kFloat, kReload),
-      Unused("non_voting_server", kBool),
+      Unused("limits.rpc_rate", kFloat, kReload, kNoRateLimit),
+      Unused("non_voting_server", kBool, kRestart, kVotes),
       Unused("partition", kText),
       Unused("peering", kAnything),
       Unused("performance.enable_xds_load_balancing", kBool),
@@ -499,20 +478,22 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Unused("raft_prevote_disabled", kBool),
       Unused("raft_protocol", kInt),
       Unused("raft_snapshot_interval", kDuration),
-      Unused("read_replica", kBool),
+      Unused("read_replica", kBool, kRestart, kVotes),
       Unused("reporting", kAnything),
       Unused("rpc", kAnything),
-      Unused("segment", kText),
+      Unused("segment", kText, kRestart,
+             "network segments are not supported; this agent joins the single LAN pool"),
       Unused("segment_limit", kInt),
       Unused("segment_name_limit", kInt),
-      Unused("segments", kAnything),
+      Unused("segments", kAnything, kRestart,
+             "network segments are not supported; all agents share one pool"),
       Unused("server_name", kText),
       Unused("server_rejoin_age_max", kDuration),
       Unused("snapshot_agent", kAnything),
       Unused("sync_coordinate_interval_min", kDuration),
       Unused("sync_coordinate_rate_target", kFloat),
       Unused("telemetry.circonus_api_app", kText),
-      Unused("telemetry.circonus_api_token", kText),
+      Unused("telemetry.circonus_api_token", kText, kRestart, kNotSent),
       Unused("telemetry.circonus_api_url", kText),
       Unused("telemetry.circonus_broker_id", kText),
       Unused("telemetry.circonus_broker_select_tag", kText),
@@ -523,13 +504,13 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Unused("telemetry.circonus_check_search_tag", kText),
       Unused("telemetry.circonus_check_tags", kText),
       Unused("telemetry.circonus_submission_interval", kText),
-      Unused("telemetry.circonus_submission_url", kText),
+      Unused("telemetry.circonus_submission_url", kText, kRestart, kNotSent),
       Unused("telemetry.disable_compat_1.9", kBool),
       Unused("telemetry.disable_per_tenancy_usage_metrics", kBool),
       Unused("telemetry.enable_host_metrics", kBool),
       Unused("telemetry.prometheus_retention_time", kDuration),
       Unused("telemetry.retry_failed_connection", kBool),
-      Unused("telemetry.statsite_address", kText),
+      Unused("telemetry.statsite_address", kText, kRestart, kNotSent),
       Unused("tls.grpc.verify_outgoing", kBool),
       Unused("tls.grpc.verify_server_hostname", kBool),
       Unused("tls.https.verify_outgoing", kBool),
@@ -549,4 +530,6 @@ const std::vector<Key>& KeysInOrderOfReading() {
 
 }  // namespace pharos::agent
 
+#undef GOSSIP_ROWS
 #undef MEMBER
+#undef TLS_ROWS

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/testing/manual_clock.h"
 #include "dns/testing/query_shapes.h"
 #include "dns/testing/upstream_test_message.h"
 #include "dns/worker.h"

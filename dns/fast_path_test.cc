@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
+#include "base/testing/manual_clock.h"
 #include "dns/testing/answer_test_world.h"
 #include "dns/testing/query_shapes.h"
 #include "dns/wire/reply_frame.h"

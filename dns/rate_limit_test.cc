@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/random.h"
+#include "base/testing/manual_clock.h"
 #include "dns/wire/reply_writer.h"
 
 namespace pharos::dns {

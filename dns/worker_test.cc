@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/testing/manual_clock.h"
 #include "dns/transfer/transfer.h"
 #include "registry/catalog.h"
 

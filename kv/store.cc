@@ -31,11 +31,6 @@ const v1::Session* Store::FindSession(std::string_view id) const {
   return found != nullptr && (*found)->definition.id() == id ? &(*found)->definition : nullptr;
 }
 
-uint64_t Store::KeyIndex(std::string_view key) const {
-  const Entry* const entry = keys.Find(key);
-  return entry != nullptr ? entry->modify_index() : keys_index;
-}
-
 uint64_t Store::PrefixIndex(std::string_view prefix) const {
   if (prefix.empty()) return keys_index;
   uint64_t index = std::max({HighestIndex(keys, prefix), HighestIndex(tombstones, prefix),

@@ -44,8 +44,7 @@ struct Store {
   bool is_in_use() const { return keys_index != 0 || sessions_index != 0; }
   // Null if there is none.
   const v1::Session* FindSession(std::string_view id) const;
-  // X-Consul-Index for a read of one key, and of all with a prefix. The second looks at them all.
-  uint64_t KeyIndex(std::string_view key) const;
+  // X-Consul-Index for a read of all keys with a prefix. It looks at them all.
   uint64_t PrefixIndex(std::string_view prefix) const;
 };
 

@@ -221,13 +221,13 @@ TEST_F(WriterTest, IndexesGrowAfterARestoreFromALongerLog) {
   writer_ = Writer();
   writer_.Restore(std::move(backup), index_ = 5);
   EXPECT_EQ(Get("a").modify_index, 1001U);
-  EXPECT_EQ(store().KeyIndex("missing"), 1001U);
+  EXPECT_EQ(store().keys_index, 1001U);
   Put("a", "new");
   EXPECT_EQ(Get("a").modify_index, 1003U);
   writer_.Restore({}, ++index_);
   EXPECT_EQ(store().restore_index, 1004U);
   Put("a");
-  EXPECT_EQ(store().KeyIndex("a"), 1005U);
+  EXPECT_EQ(Get("a").modify_index, 1005U);
 }
 
 TEST(SharedIndex, AKeyWhoseIndexWasReturnedIsNotWrittenAgain) {

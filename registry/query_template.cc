@@ -1,6 +1,5 @@
 #include "registry/query_template.h"
 
-#include <charconv>
 #include <optional>
 
 #include "absl/strings/str_format.h"
@@ -21,8 +20,7 @@ std::optional<std::string_view> ValueOf(std::string_view reference, const Templa
   const std::string_view digits =
       TrimSpace(reference.substr(kMatch.size(), reference.size() - kMatch.size() - 1));
   size_t group = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), group);
-  if (error != std::errc() || end != digits.data() + digits.size()) return std::nullopt;
+  if (!ParseInteger(digits, group)) return std::nullopt;
   return group < values.groups.size() ? std::string_view(values.groups[group]) : std::string_view();
 }
 

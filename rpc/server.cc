@@ -207,13 +207,12 @@ void Server::Stop() {
     stopper.Stop();
     server_->Wait();
   }
-  loop_->PostAndWait([this] {
+  loop_->Stop([this] {
     timer_.reset();
     watches_.reset();
     hub_.reset();
     context_->mailbox->Close();
   });
-  loop_->Stop();
 }
 
 }  // namespace pharos::rpc

@@ -5,7 +5,6 @@
 #include <functional>
 #include <memory>
 #include <set>
-#include <string>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"

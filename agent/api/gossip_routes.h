@@ -8,7 +8,6 @@
 
 #include "agent/api/agent_api.h"
 #include "agent/pool/pools.h"
-#include "http/api/read_options.h"
 #include "http/filter/read_filter.h"
 #include "http/server/errors.h"
 

@@ -59,10 +59,7 @@ void WriteService(const registry::Service& service, const std::string& proxy,
   json.IntField("Port", service.port);
   http::WriteNamedPorts("Ports", service.details->ports, json);
   json.Field("Address", service.address);
-  if (!service.details->tagged_addresses.empty()) {
-    json.Key("TaggedAddresses");
-    http::WriteTaggedAddresses(service.details->tagged_addresses, json);
-  }
+  http::WriteTaggedAddresses("TaggedAddresses", service, json);
   if (!service.details->socket_path.empty()) json.Field("SocketPath", service.details->socket_path);
   json.BeginObject("Weights");
   json.IntField("Passing", service.weight_passing);

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -15,8 +14,8 @@
 #include <cstring>
 
 #include "absl/strings/str_format.h"
-#include "base/capabilities.h"
 #include "base/check.h"
+#include "base/child_process.h"
 #include "base/log.h"
 
 namespace pharos::agent {
@@ -29,58 +28,6 @@ constexpr size_t kLeftOutputsMax = 64;
 absl::Status ErrnoStatus(std::string_view what, int error) {
   return absl::UnavailableError(absl::StrFormat("%s: %s", what, std::strerror(error)));
 }
-
-// What posix_spawn is told: descriptors, session and signals of the child.
-class SpawnSettings {
- public:
-  // An `input_fd` of -1: /dev/null.
-  SpawnSettings(int input_fd, int output_fd) {
-    CHECK(posix_spawn_file_actions_init(&actions_) == 0 && posix_spawnattr_init(&attributes_) == 0);
-    CHECK((input_fd < 0
-               ? posix_spawn_file_actions_addopen(&actions_, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
-               : posix_spawn_file_actions_adddup2(&actions_, input_fd, STDIN_FILENO)) == 0);
-    CHECK(posix_spawn_file_actions_adddup2(&actions_, output_fd, STDOUT_FILENO) == 0);
-    CHECK(posix_spawn_file_actions_adddup2(&actions_, output_fd, STDERR_FILENO) == 0);
-    // Not every library opens its sockets to close on exec.
-    CHECK(posix_spawn_file_actions_addclosefrom_np(&actions_, STDERR_FILENO + 1) == 0);
-    sigset_t none, all;
-    sigemptyset(&none);
-    sigfillset(&all);
-    posix_spawnattr_setsigmask(&attributes_, &none);
-    posix_spawnattr_setsigdefault(&attributes_, &all);
-    CHECK(posix_spawnattr_setflags(&attributes_, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK |
-                                                     POSIX_SPAWN_SETSIGDEF) == 0);
-  }
-  ~SpawnSettings() {
-    posix_spawn_file_actions_destroy(&actions_);
-    posix_spawnattr_destroy(&attributes_);
-  }
-  SpawnSettings(const SpawnSettings&) = delete;
-  SpawnSettings& operator=(const SpawnSettings&) = delete;
-
-  // 0 or an errno, execve's too.
-  int Spawn(const std::vector<std::string>& args, const std::vector<std::string>& environment,
-            pid_t& pid) const {
-    std::vector<char*> argv = Pointers(args), envp = Pointers(environment);
-    // The first of two of one name counts.
-    for (char** ours = environ; *ours != nullptr; ++ours) envp.insert(envp.end() - 1, *ours);
-    const DropCapabilitiesForChild dropped;
-    return posix_spawnp(&pid, argv[0], &actions_, &attributes_, argv.data(), envp.data());
-  }
-
- private:
-  // As execve(2) takes them: the last is null.
-  static std::vector<char*> Pointers(const std::vector<std::string>& texts) {
-    std::vector<char*> pointers;
-    pointers.reserve(texts.size() + 1);
-    for (const std::string& text : texts) pointers.push_back(const_cast<char*>(text.c_str()));
-    pointers.push_back(nullptr);
-    return pointers;
-  }
-
-  posix_spawn_file_actions_t actions_;
-  posix_spawnattr_t attributes_;
-};
 
 // Whether the child had ended; its descriptor is closed then.
 bool HasEnded(int pid_fd) {
@@ -130,7 +77,13 @@ absl::StatusOr<Child> Children::Start(const std::vector<std::string>& args,
   if (pipe2(ends, O_CLOEXEC) != 0) return ErrnoStatus("cannot create a pipe", errno);
   const int input_fd = input.text.empty() ? -1 : MakeInputFile(input.text);
   Child child;
-  const int error = SpawnSettings(input_fd, ends[1]).Spawn(args, input.environment, child.pid);
+  const int error = Spawn(args,
+                          {.variables = input.environment,
+                           .input = input_fd,
+                           .output = ends[1],
+                           .errors = ends[1],
+                           .new_session = true},
+                          child.pid);
   close(ends[1]);
   if (input_fd >= 0) close(input_fd);
   if (error != 0) {

@@ -3,9 +3,9 @@
 #include <netdb.h>
 
 #include <array>
-#include <charconv>
 
 #include "absl/strings/str_format.h"
+#include "base/text.h"
 
 namespace pharos::agent {
 namespace {
@@ -13,8 +13,7 @@ namespace {
 // A number, or a name from /etc/services; 0 for neither.
 uint16_t ParseCheckPort(const std::string& text) {
   uint16_t port = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
-  if (error == std::errc() && end == text.data() + text.size()) return port;
+  if (ParseInteger(text, port)) return port;
   if (text == "http") return 80;  // Go knows these two without the file.
   if (text == "https") return 443;
   servent entry{}, *found = nullptr;

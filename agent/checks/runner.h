@@ -17,7 +17,6 @@
 #include "agent/checks/children.h"
 #include "agent/checks/options.h"
 #include "agent/checks/probe.h"
-#include "agent/checks/tls.h"
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/random.h"

@@ -27,12 +27,10 @@ NetworkWatch::NetworkWatch() {
 }
 
 void NetworkWatch::Stop() {
-  if (std::exchange(stopped_, true)) return;
-  loop_.PostAndWait([this] {
+  loop_.Stop([this] {
     timer_.reset();
     poll_.Close();
   });
-  loop_.Stop();
 }
 
 void NetworkWatch::Subscribe() {

@@ -45,7 +45,6 @@ class NetworkWatch {
   UvHandle<uv_poll_t> poll_;  // Null: the kernel sends no notifications, so the timer polls.
   std::unique_ptr<LoopTimer> timer_;
   bool read_is_due_ = false;
-  bool stopped_ = false;
 };
 
 }  // namespace pharos::agent

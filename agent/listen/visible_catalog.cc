@@ -47,13 +47,12 @@ void VisibleCatalog::Stop() {
   caught_up_.End();
   subscription_.End();
   mailbox_->Close();
-  loop_->PostAndWait([this] {
+  loop_->Stop([this] {
     timer_.reset();
     published_.reset();
     shown_.reset();
     shown_from_ = {};
   });
-  loop_->Stop();
 }
 
 VisibleCatalog::Source VisibleCatalog::source() const {

@@ -61,13 +61,12 @@ class ZonePublisher::OnLoop {
   }
   ~OnLoop() {
     subscription_.End();
-    loop_.PostAndWait([this] {
+    loop_.Stop([this] {
       mailbox_->Close();
       timer_.reset();
       notify_.reset();
       if (update_ != nullptr) update_->Stop();
     });
-    loop_.Stop();
   }
 
  private:

@@ -24,7 +24,6 @@
 #include "base/random.h"
 #include "cluster/catalog/catalog_access.h"
 #include "proto/catalog.pb.h"
-#include "registry/snapshot.h"
 
 namespace pharos::agent {
 

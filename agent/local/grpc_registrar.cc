@@ -8,9 +8,8 @@
 #include "agent/local/body.h"
 #include "agent/local/leases.h"
 #include "agent/local/permissions.h"
-#include "base/json_writer.h"
 #include "base/status_macros.h"
-#include "http/json/shapes.h"
+#include "http/json/service_body.h"
 #include "rpc/errors.h"
 #include "rpc/instances.h"
 #include "rpc/validate.h"
@@ -20,33 +19,18 @@ namespace {
 
 // A registration in the form that the HTTP API takes it, which is what is kept on disk.
 std::string MakeBody(const discovery::v1::RegisterRequest& request) {
-  const ServiceDefinition service = MakeDefinition(request.instance());
-  JsonWriter json;
-  json.BeginObject();
-  json.Field("ID", service.id);
-  json.Field("Name", service.name);
-  json.StringsField("Tags", service.tags);
-  json.Field("Address", service.address);
-  json.IntField("Port", service.port);
-  json.PairsField("Meta", service.meta);
-  json.BeginObject("Weights");
-  json.IntField("Passing", service.weight_passing);
-  json.IntField("Warning", service.weight_warning);
-  json.EndObject();
-  if (!service.locality.empty()) {
-    json.BeginObject("Locality");
-    json.Field("Region", service.locality.region);
-    json.Field("Zone", service.locality.zone);
-    json.EndObject();
-  }
+  ServiceDefinition service = MakeDefinition(request.instance());
   if (request.ttl_ms() > 0) {
-    json.BeginObject("Check");
-    json.Field("TTL", absl::StrFormat("%dms", request.ttl_ms()));
-    json.Field("Status", HealthName(rpc::FromMessage(request.instance().health())));
-    json.EndObject();
+    CheckDefinition& check = service.checks.emplace_back();
+    check.ttl = absl::Milliseconds(request.ttl_ms());
+    check.status = HealthName(rpc::FromMessage(request.instance().health()));
   }
-  json.EndObject();
-  return json.Take();
+  return http::ServiceDefinitionJson(service);
+}
+
+// Empty for a request without an ID, which is never taken for a repetition.
+std::string KeyOfRequest(const char* method, const auto& request) {
+  return request.request_id().empty() ? "" : method + request.request_id();
 }
 
 std::string TtlCheckId(const std::string& service_id) { return "service:" + service_id; }
@@ -95,10 +79,9 @@ void GrpcRegistrar::Register(Caller caller, discovery::v1::RegisterRequest reque
   LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), request = std::move(request),
                                done = std::move(done)] {
     if (const absl::Status may = Admit(*caller, request.instance()); !may.ok()) return done(may);
-    const std::string key =
-        request.request_id().empty() ? "" : absl::StrCat("r", request.request_id());
     Once(
-        key, [&](Done answer) { DoRegister(request, std::move(answer)); }, done);
+        KeyOfRequest("r", request), [&](Done answer) { DoRegister(request, std::move(answer)); },
+        done);
   });
 }
 
@@ -107,10 +90,9 @@ void GrpcRegistrar::Deregister(Caller caller, discovery::v1::DeregisterRequest r
                                done = std::move(done)] {
     if (const absl::Status may = Permissions(*caller, local_).MayChange(request.id()); !may.ok())
       return done(may);
-    const std::string key =
-        request.request_id().empty() ? "" : absl::StrCat("d", request.request_id());
     Once(
-        key, [&](Done answer) { DoDeregister(request.id(), std::move(answer)); }, done);
+        KeyOfRequest("d", request),
+        [&](Done answer) { DoDeregister(request.id(), std::move(answer)); }, done);
   });
 }
 
@@ -120,10 +102,9 @@ void GrpcRegistrar::UpdateHealth(Caller caller, discovery::v1::UpdateHealthReque
                                done = std::move(done)] {
     if (const absl::Status may = Permissions(*caller, local_).MayChange(request.id()); !may.ok())
       return done(may);
-    const std::string key =
-        request.request_id().empty() ? "" : absl::StrCat("u", request.request_id());
     Once(
-        key, [&](Done answer) { DoUpdateHealth(request, std::move(answer)); }, done);
+        KeyOfRequest("u", request),
+        [&](Done answer) { DoUpdateHealth(request, std::move(answer)); }, done);
   });
 }
 

@@ -16,7 +16,6 @@
 #include "absl/time/time.h"
 #include "agent/local/local_agent.h"
 #include "agent/local/store.h"
-#include "base/clock.h"
 #include "base/deadline_timer.h"
 #include "base/loop.h"
 #include "base/random.h"

@@ -133,8 +133,7 @@ void LocalAgent::Stop() {
   if (std::exchange(stopped_, true)) return;
   caught_up_.End();
   subscription_.End();
-  loop_->PostAndWait([this] { Close(); });
-  loop_->Stop();
+  loop_->Stop([this] { Close(); });
 }
 
 void LocalAgent::Open(bool goes_on) {

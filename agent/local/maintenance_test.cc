@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <filesystem>
 #include <optional>
+#include "base/testing/manual_clock.h"
 
 namespace pharos::agent {
 namespace {

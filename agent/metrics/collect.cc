@@ -47,65 +47,67 @@ double Seconds(const timeval& time) {
 
 void CollectRaft(const cluster::CatalogAccess& catalog, Families& families) {
   const cluster::ConsensusCounters& counters = catalog.counters();
-  const auto gauge = [&families](const char* name, const char* help, double value) {
-    families.Gauge(name, help, value);
-  };
-  const auto counter = [&families](const char* name, const char* help, uint64_t value) {
-    families.Counter(name, help, value);
-  };
-  gauge("pharos_raft_leader", "1 if this server is the leader.", catalog.is_leader() ? 1 : 0);
-  gauge("pharos_raft_has_leader", "1 if this server knows of a leader.",
-        catalog.has_leader() ? 1 : 0);
-  gauge("pharos_raft_last_contact_seconds",
-        "Time since the last contact with the leader; 0 on the leader.",
-        absl::ToDoubleSeconds(catalog.last_contact()));
-  gauge("pharos_raft_term", "Current Raft term.", counters.term);
-  gauge("pharos_raft_commit_index", "Index of the last committed log entry.",
-        counters.commit_index);
-  gauge("pharos_raft_applied_index", "Index of the last applied log entry.",
-        counters.applied_index);
-  gauge("pharos_raft_last_index", "Index of the last log entry.", counters.last_index);
-  gauge("pharos_raft_snapshot_index", "Index of the last log entry in the latest snapshot.",
-        counters.snapshot_index);
-  gauge("pharos_raft_log_bytes", "Size of the entries in the Raft log in bytes.",
-        counters.log_bytes);
-  gauge("pharos_state_bytes", "Estimated memory of the catalog, ACLs, keys and sessions in bytes.",
-        counters.state_bytes);
-  gauge("pharos_state_max_bytes", "Limit of the state in bytes: the lowest of all servers.",
-        counters.state_bytes_max);
-  counter("pharos_state_refused_writes_total",
-          "Writes that this server refused as the leader because the state was full.",
-          counters.state_refused);
-  gauge("pharos_raft_proposal_bytes", "Size of pending proposals in bytes.",
-        counters.proposal_bytes);
-  gauge("pharos_raft_verified_index",
-        "Last index at which this server's data matched those of a majority.",
-        counters.verified_index);
-  counter("pharos_raft_messages_invalid_total",
-          "Incoming Raft messages dropped because they were malformed or contradicted the log.",
-          counters.messages_invalid);
-  gauge("pharos_raft_voters", "Voting servers.", counters.voters);
-  counter("pharos_raft_leader_changes_total", "Leader changes seen by this server.",
-          counters.leader_changes);
-  counter("pharos_raft_forwarded_total", "Writes forwarded to the leader.", counters.forwarded);
-  counter("pharos_raft_unknown_outcomes_total", "Writes whose outcome is unknown.",
-          counters.unknown_outcomes);
-  counter("pharos_raft_confirm_rounds_total",
-          "Rounds in which this server verified its leadership.", counters.confirm_rounds);
-  counter("pharos_raft_snapshots_taken_total", "Snapshots written.", counters.snapshots_taken);
-  counter("pharos_raft_snapshots_installed_total", "Snapshots installed from a leader.",
-          counters.snapshots_installed);
-  counter("pharos_raft_snapshots_sent_total", "Snapshots sent to other servers.",
-          counters.snapshots_sent);
-  counter("pharos_raft_snapshots_failed_total", "Snapshots that could not be written.",
-          counters.snapshots_failed);
-  counter("pharos_raft_messages_dropped_total",
-          "Outgoing Raft messages dropped because the queue was full or the peer was unreachable.",
-          counters.messages_dropped);
-  counter("pharos_raft_inbox_dropped_total",
-          "Incoming Raft messages dropped because the queue was full.", counters.inbox_dropped);
-  counter("pharos_raft_disk_full_total", "Times the disk holding the Raft log was full.",
-          counters.disk_full);
+  families.Gauge("pharos_raft_leader", "1 if this server is the leader.",
+                 catalog.is_leader() ? 1 : 0);
+  families.Gauge("pharos_raft_has_leader", "1 if this server knows of a leader.",
+                 catalog.has_leader() ? 1 : 0);
+  families.Gauge("pharos_raft_last_contact_seconds",
+                 "Time since the last contact with the leader; 0 on the leader.",
+                 absl::ToDoubleSeconds(catalog.last_contact()));
+  families.Gauge("pharos_raft_term", "Current Raft term.", counters.term);
+  families.Gauge("pharos_raft_commit_index", "Index of the last committed log entry.",
+                 counters.commit_index);
+  families.Gauge("pharos_raft_applied_index", "Index of the last applied log entry.",
+                 counters.applied_index);
+  families.Gauge("pharos_raft_last_index", "Index of the last log entry.", counters.last_index);
+  families.Gauge("pharos_raft_snapshot_index",
+                 "Index of the last log entry in the latest snapshot.", counters.snapshot_index);
+  families.Gauge("pharos_raft_log_bytes", "Size of the entries in the Raft log in bytes.",
+                 counters.log_bytes);
+  families.Gauge("pharos_state_bytes",
+                 "Estimated memory of the catalog, ACLs, keys and sessions in bytes.",
+                 counters.state_bytes);
+  families.Gauge("pharos_state_max_bytes",
+                 "Limit of the state in bytes: the lowest of all servers.",
+                 counters.state_bytes_max);
+  families.Counter("pharos_state_refused_writes_total",
+                   "Writes that this server refused as the leader because the state was full.",
+                   counters.state_refused);
+  families.Gauge("pharos_raft_proposal_bytes", "Size of pending proposals in bytes.",
+                 counters.proposal_bytes);
+  families.Gauge("pharos_raft_verified_index",
+                 "Last index at which this server's data matched those of a majority.",
+                 counters.verified_index);
+  families.Counter(
+      "pharos_raft_messages_invalid_total",
+      "Incoming Raft messages dropped because they were malformed or contradicted the log.",
+      counters.messages_invalid);
+  families.Gauge("pharos_raft_voters", "Voting servers.", counters.voters);
+  families.Counter("pharos_raft_leader_changes_total", "Leader changes seen by this server.",
+                   counters.leader_changes);
+  families.Counter("pharos_raft_forwarded_total", "Writes forwarded to the leader.",
+                   counters.forwarded);
+  families.Counter("pharos_raft_unknown_outcomes_total", "Writes whose outcome is unknown.",
+                   counters.unknown_outcomes);
+  families.Counter("pharos_raft_confirm_rounds_total",
+                   "Rounds in which this server verified its leadership.", counters.confirm_rounds);
+  families.Counter("pharos_raft_snapshots_taken_total", "Snapshots written.",
+                   counters.snapshots_taken);
+  families.Counter("pharos_raft_snapshots_installed_total", "Snapshots installed from a leader.",
+                   counters.snapshots_installed);
+  families.Counter("pharos_raft_snapshots_sent_total", "Snapshots sent to other servers.",
+                   counters.snapshots_sent);
+  families.Counter("pharos_raft_snapshots_failed_total", "Snapshots that could not be written.",
+                   counters.snapshots_failed);
+  families.Counter(
+      "pharos_raft_messages_dropped_total",
+      "Outgoing Raft messages dropped because the queue was full or the peer was unreachable.",
+      counters.messages_dropped);
+  families.Counter("pharos_raft_inbox_dropped_total",
+                   "Incoming Raft messages dropped because the queue was full.",
+                   counters.inbox_dropped);
+  families.Counter("pharos_raft_disk_full_total", "Times the disk holding the Raft log was full.",
+                   counters.disk_full);
 }
 
 }  // namespace
@@ -198,31 +200,29 @@ void CollectGrpc(const rpc::Server& server, Families& families) {
 }
 
 void CollectParts(const cluster::PartCacheCounters& counters, Families& families) {
-  const auto counter = [&families](const char* name, const char* help, uint64_t value) {
-    families.Counter(name, help, value);
-  };
   families.Gauge("pharos_parts", "Cached catalog entries.", counters.parts);
   families.Gauge("pharos_parts_bytes", "Size of cached catalog entries in bytes.",
                  counters.part_octets);
-  counter("pharos_parts_wanted_total", "Requests for a catalog entry that was not cached.",
-          counters.wanted);
-  counter("pharos_parts_refused_total", "Catalog entries refused because the cache was full.",
-          counters.refused);
-  counter("pharos_parts_failed_total", "Subscriptions to a catalog entry that failed.",
-          counters.failed);
-  counter("pharos_parts_idle_total", "Cached catalog entries evicted as idle.", counters.idle);
-  counter("pharos_parts_evicted_total", "Cached catalog entries evicted to free space.",
-          counters.evicted);
-  counter("pharos_parts_messages_total", "Updates received for cached catalog entries.",
-          counters.messages);
-  counter("pharos_parts_octets_total", "Bytes of updates received for cached catalog entries.",
-          counters.octets);
-  counter("pharos_parts_kept_total",
-          "Times a client agent saved its cached catalog entries to disk.", counters.kept);
-  counter("pharos_parts_keep_failures_total", "Failures to save cached catalog entries to disk.",
-          counters.keep_failures);
-  counter("pharos_forwarded_http_total", "HTTP requests forwarded to another agent.",
-          counters.http);
+  families.Counter("pharos_parts_wanted_total", "Requests for a catalog entry that was not cached.",
+                   counters.wanted);
+  families.Counter("pharos_parts_refused_total",
+                   "Catalog entries refused because the cache was full.", counters.refused);
+  families.Counter("pharos_parts_failed_total", "Subscriptions to a catalog entry that failed.",
+                   counters.failed);
+  families.Counter("pharos_parts_idle_total", "Cached catalog entries evicted as idle.",
+                   counters.idle);
+  families.Counter("pharos_parts_evicted_total", "Cached catalog entries evicted to free space.",
+                   counters.evicted);
+  families.Counter("pharos_parts_messages_total", "Updates received for cached catalog entries.",
+                   counters.messages);
+  families.Counter("pharos_parts_octets_total",
+                   "Bytes of updates received for cached catalog entries.", counters.octets);
+  families.Counter("pharos_parts_kept_total",
+                   "Times a client agent saved its cached catalog entries to disk.", counters.kept);
+  families.Counter("pharos_parts_keep_failures_total",
+                   "Failures to save cached catalog entries to disk.", counters.keep_failures);
+  families.Counter("pharos_forwarded_http_total", "HTTP requests forwarded to another agent.",
+                   counters.http);
   families.Gauge("pharos_forwarded_http_bytes",
                  "Size of the bodies of forwarded HTTP requests in flight, in bytes.",
                  counters.http_bytes);
@@ -232,64 +232,62 @@ namespace {
 
 // Of a client agent, how it follows the servers; of a server, how it is followed.
 void CollectReplication(const cluster::CatalogAccess& catalog, Families& families) {
-  const auto gauge = [&families](const char* name, const char* help, uint64_t value) {
-    families.Gauge(name, help, value);
-  };
-  const auto counter = [&families](const char* name, const char* help, uint64_t value) {
-    families.Counter(name, help, value);
-  };
   if (const cluster::ReplicaCounters* const replica = catalog.replica_counters()) {
-    gauge("pharos_replica_connected", "1 if this client agent is following a server's catalog.",
-          replica->connected);
-    gauge("pharos_replica_index", "Index of the last log entry in the catalog replica.",
-          replica->index);
-    gauge("pharos_replica_last_contact_seconds",
-          "Time since the last contact with the leader, through a server.",
-          static_cast<uint64_t>(absl::ToInt64Seconds(catalog.last_contact())));
-    counter("pharos_replica_moves_total", "Times this agent started following a server.",
-            replica->moves);
-    counter("pharos_replica_failures_total", "Failures of the server being followed.",
-            replica->failures);
-    counter("pharos_replica_images_total", "Catalog snapshots received from servers.",
-            replica->images);
-    counter("pharos_replica_changes_total", "Catalog changes received from servers.",
-            replica->changes);
-    counter("pharos_replica_octets_total", "Bytes of catalog snapshots and changes received.",
-            replica->octets);
-    counter("pharos_replica_forwarded_total", "Writes forwarded to a server.", replica->forwarded);
-    counter("pharos_replica_reads_asked_total", "Read index requests sent to a server.",
-            replica->reads_asked);
-    counter("pharos_replica_local_changes_total",
-            "Changes to this node applied locally while no server was reachable.",
-            replica->local_changes);
-    counter("pharos_replica_kept_total", "Times the replica was saved to disk.", replica->kept);
-    counter("pharos_replica_keep_failures_total", "Failures to save the replica to disk.",
-            replica->keep_failures);
-    gauge("pharos_replica_kept_bytes", "Size of the replica on disk in bytes.",
-          replica->kept_octets);
+    families.Gauge("pharos_replica_connected",
+                   "1 if this client agent is following a server's catalog.", replica->connected);
+    families.Gauge("pharos_replica_index", "Index of the last log entry in the catalog replica.",
+                   replica->index);
+    families.Gauge("pharos_replica_last_contact_seconds",
+                   "Time since the last contact with the leader, through a server.",
+                   static_cast<uint64_t>(absl::ToInt64Seconds(catalog.last_contact())));
+    families.Counter("pharos_replica_moves_total", "Times this agent started following a server.",
+                     replica->moves);
+    families.Counter("pharos_replica_failures_total", "Failures of the server being followed.",
+                     replica->failures);
+    families.Counter("pharos_replica_images_total", "Catalog snapshots received from servers.",
+                     replica->images);
+    families.Counter("pharos_replica_changes_total", "Catalog changes received from servers.",
+                     replica->changes);
+    families.Counter("pharos_replica_octets_total",
+                     "Bytes of catalog snapshots and changes received.", replica->octets);
+    families.Counter("pharos_replica_forwarded_total", "Writes forwarded to a server.",
+                     replica->forwarded);
+    families.Counter("pharos_replica_reads_asked_total", "Read index requests sent to a server.",
+                     replica->reads_asked);
+    families.Counter("pharos_replica_local_changes_total",
+                     "Changes to this node applied locally while no server was reachable.",
+                     replica->local_changes);
+    families.Counter("pharos_replica_kept_total", "Times the replica was saved to disk.",
+                     replica->kept);
+    families.Counter("pharos_replica_keep_failures_total", "Failures to save the replica to disk.",
+                     replica->keep_failures);
+    families.Gauge("pharos_replica_kept_bytes", "Size of the replica on disk in bytes.",
+                   replica->kept_octets);
   }
   if (const cluster::CatalogStreamCounters* const stream = catalog.stream_counters()) {
-    gauge("pharos_stream_followers", "Agents following this server's catalog.", stream->followers);
-    gauge("pharos_rpc_connections_waiting",
-          "Connections to the server port that wait for their handshake.",
-          stream->connections_waiting);
-    gauge("pharos_stream_ring_changes", "Catalog changes buffered for followers.",
-          stream->ring_changes);
-    gauge("pharos_stream_ring_bytes", "Size of the changes buffered for followers in bytes.",
-          stream->ring_octets);
-    counter("pharos_stream_refused_total",
-            "Agents refused at the follower limit or for being in another datacenter.",
-            stream->refused);
-    counter("pharos_stream_resumed_total", "Followers that resumed from their last index.",
-            stream->resumed);
-    counter("pharos_stream_images_made_total", "Catalog snapshots serialized for followers.",
-            stream->images_made);
-    counter("pharos_stream_images_sent_total", "Catalog snapshot transfers started.",
-            stream->images_sent);
-    counter("pharos_stream_left_behind_total",
-            "Followers that fell behind and were sent a snapshot.", stream->left_behind);
-    counter("pharos_stream_messages_total", "Messages sent to followers.", stream->messages);
-    counter("pharos_stream_octets_total", "Bytes sent to followers.", stream->octets);
+    families.Gauge("pharos_stream_followers", "Agents following this server's catalog.",
+                   stream->followers);
+    families.Gauge("pharos_rpc_connections_waiting",
+                   "Connections to the server port that wait for their handshake.",
+                   stream->connections_waiting);
+    families.Gauge("pharos_stream_ring_changes", "Catalog changes buffered for followers.",
+                   stream->ring_changes);
+    families.Gauge("pharos_stream_ring_bytes",
+                   "Size of the changes buffered for followers in bytes.", stream->ring_octets);
+    families.Counter("pharos_stream_refused_total",
+                     "Agents refused at the follower limit or for being in another datacenter.",
+                     stream->refused);
+    families.Counter("pharos_stream_resumed_total", "Followers that resumed from their last index.",
+                     stream->resumed);
+    families.Counter("pharos_stream_images_made_total",
+                     "Catalog snapshots serialized for followers.", stream->images_made);
+    families.Counter("pharos_stream_images_sent_total", "Catalog snapshot transfers started.",
+                     stream->images_sent);
+    families.Counter("pharos_stream_left_behind_total",
+                     "Followers that fell behind and were sent a snapshot.", stream->left_behind);
+    families.Counter("pharos_stream_messages_total", "Messages sent to followers.",
+                     stream->messages);
+    families.Counter("pharos_stream_octets_total", "Bytes sent to followers.", stream->octets);
   }
 }
 

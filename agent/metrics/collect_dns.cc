@@ -6,13 +6,12 @@
 
 #include "agent/metrics/collect.h"
 #include "dns/forward/uv_resolver.h"
+#include "dns/wire/type_names.h"
 #include "dns/worker.h"
 
 namespace pharos::agent {
 namespace {
 
-constexpr std::array<const char*, 6> kRcodeNames = {"NOERROR",  "FORMERR", "SERVFAIL",
-                                                    "NXDOMAIN", "NOTIMP",  "REFUSED"};
 constexpr std::array<const char*, 10> kTypeNames = {"A",   "AAAA", "SRV", "TXT",   "PTR",
                                                     "ANY", "SOA",  "NS",  "CNAME", "other"};
 static_assert(kTypeNames.size() == dns::kCountedTypes.size() + 1);
@@ -25,9 +24,10 @@ void CollectWorker(const dns::WorkerCounters& counters, Families& families) {
     families.Counter("pharos_dns_questions_total", "DNS queries, by record type.",
                      counters.queries_by_type[i].value(), {{"type", kTypeNames[i]}});
   }
-  for (size_t i = 0; i < kRcodeNames.size(); ++i) {
+  for (size_t i = 0; i <= static_cast<size_t>(dns::Rcode::kRefused); ++i) {
     families.Counter("pharos_dns_replies_total", "DNS responses, by RCODE.",
-                     counters.replies_by_rcode[i].value(), {{"rcode", kRcodeNames[i]}});
+                     counters.replies_by_rcode[i].value(),
+                     {{"rcode", RcodeName(static_cast<dns::Rcode>(i))}});
   }
   const std::string cookies = "pharos_dns_cookies_total";
   const std::string cookies_help = "DNS queries with a cookie (RFC 7873), by validation result.";

@@ -16,11 +16,9 @@ constexpr int kEventVersion = 1;
 constexpr int64_t kExpressionMemory = 1 << 20;
 
 struct EventRecord {
-  static constexpr bool kIsRecord = true;
   std::string id, name, payload, node_filter, service_filter, tag_filter;
   int32_t version = 0;
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     using gossip::BlobOrLeftOut;
     using gossip::LeftOut;
     fields("ID", self.id);

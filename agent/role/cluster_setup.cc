@@ -13,7 +13,6 @@
 #include "cluster/members/gossip_tags.h"
 #include "net/tls/certificate_authority.h"
 #include "registry/records.h"
-#include "registry/remote_catalogs.h"
 
 namespace pharos::agent {
 namespace {

@@ -1,7 +1,7 @@
 #include "base/filter/go_string.h"
 
-#include <charconv>
 #include <cstdint>
+#include "base/text.h"
 #include "base/utf8.h"
 
 namespace pharos {
@@ -13,9 +13,7 @@ constexpr std::string_view kMeanings = "\a\b\f\n\r\t\v\\\"";
 // All of `digits`, which has to be `count` long, as a number.
 std::optional<uint32_t> ReadDigits(std::string_view digits, size_t count, int base) {
   uint32_t value = 0;
-  if (digits.size() < count) return std::nullopt;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + count, value, base);
-  if (error != std::errc() || end != digits.data() + count) return std::nullopt;
+  if (digits.size() < count || !ParseInteger(digits.substr(0, count), value, base)) return {};
   return value;
 }
 

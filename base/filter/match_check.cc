@@ -1,6 +1,5 @@
 #include "base/filter/match_check.h"
 
-#include <charconv>
 #include <initializer_list>
 #include <limits>
 #include <optional>
@@ -108,9 +107,7 @@ std::optional<int64_t> ParseInteger(std::string_view text) {
   if (negative || text.starts_with('+')) text.remove_prefix(1);
   const int base = TakeBase(text);
   uint64_t magnitude = 0;
-  const auto [end, error] =
-      std::from_chars(text.data(), text.data() + text.size(), magnitude, base);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  if (!pharos::ParseInteger(text, magnitude, base)) return std::nullopt;
   const auto max = static_cast<uint64_t>(std::numeric_limits<int64_t>::max());
   if (magnitude > max + (negative ? 1 : 0)) return std::nullopt;
   return static_cast<int64_t>(negative ? 0 - magnitude : magnitude);

@@ -14,8 +14,8 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "base/clock.h"
 #include "base/published.h"
+#include "base/testing/manual_clock.h"
 #include "dns/forward/shared_resolver.h"
 #include "dns/worker.h"
 #include "registry/catalog.h"

@@ -7,9 +7,9 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "base/clock.h"
 #include "base/mutex.h"
 #include "base/published.h"
+#include "base/testing/manual_clock.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/name_question.h"
 #include "dns/answer/sample.h"

@@ -1,7 +1,6 @@
 #include "cli/client/child_command.h"
 
 #include <signal.h>
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -11,31 +10,12 @@
 #include "absl/strings/str_format.h"
 #include "agent/checks/children.h"
 #include "base/check.h"
+#include "base/child_process.h"
 
 namespace pharos::agent {
 namespace {
 
 constexpr int kPassedOn[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2};
-
-// Returns 0 or an errno. The child is in a process group of its own, so that a signal reaches all
-// that it has started and nobody else.
-int Spawn(const std::vector<std::string>& args, int input_fd, const sigset_t& mask, pid_t& child) {
-  std::vector<char*> argv;
-  argv.reserve(args.size() + 1);
-  for (const std::string& arg : args) argv.push_back(const_cast<char*>(arg.c_str()));
-  argv.push_back(nullptr);
-  posix_spawn_file_actions_t actions;
-  posix_spawnattr_t attributes;
-  CHECK(posix_spawn_file_actions_init(&actions) == 0 && posix_spawnattr_init(&attributes) == 0);
-  CHECK(posix_spawn_file_actions_adddup2(&actions, input_fd, STDIN_FILENO) == 0);
-  posix_spawnattr_setsigmask(&attributes, &mask);
-  posix_spawnattr_setpgroup(&attributes, 0);
-  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK);
-  const int error = posix_spawnp(&child, argv[0], &actions, &attributes, argv.data(), environ);
-  posix_spawn_file_actions_destroy(&actions);
-  posix_spawnattr_destroy(&attributes);
-  return error;
-}
 
 // Returns the child's status as waitpid(2) gives it, and in `ended_by` a signal that came
 // meanwhile.
@@ -80,7 +60,7 @@ absl::StatusOr<int> RunChildCommand(const std::vector<std::string>& args,
 absl::StatusOr<pid_t> StartChildCommand(const std::vector<std::string>& args, int input_fd,
                                         const sigset_t& mask) {
   pid_t child = -1;
-  const int error = Spawn(args, input_fd, mask, child);
+  const int error = Spawn(args, {.input = input_fd, .user_signal_mask = &mask}, child);
   if (error == 0) return child;
   return absl::UnavailableError(
       absl::StrFormat("cannot run \"%s\": %s", args[0], std::strerror(error)));

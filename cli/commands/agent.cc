@@ -378,7 +378,7 @@ void AgentRun::Reload() {
   ReopenLogFile();
   PHAROS_LOG(kInfo, "agent", "Reloading configuration...");
   manager_.Reloading();
-  const auto waiting = agent_->TakeReloads();
+  const auto waiting = agent_->TakeRequests(Agent::Action::kReload);
   absl::StatusOr<LoadedConfig> loaded = LoadConfig(request_, ReadMachine());
   absl::Status status = loaded.status();
   if (loaded.ok()) {
@@ -434,7 +434,8 @@ absl::Status AgentRun::Run(bool& left) {
       case 0:
         break;
       case SIGHUP:
-        if (const auto restarts = agent_->TakeRestarts(); !restarts.empty()) {
+        if (const auto restarts = agent_->TakeRequests(Agent::Action::kRestart);
+            !restarts.empty()) {
           RETURN_IF_ERROR(Restart(restarts));
         } else {
           Reload();

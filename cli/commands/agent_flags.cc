@@ -1,12 +1,12 @@
 #include "cli/commands/agent_flags.h"
 
-#include <charconv>
 #include <cstdint>
 #include <string>
 #include <vector>
 
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 
 namespace pharos::agent {
 namespace {
@@ -199,8 +199,7 @@ absl::StatusOr<Value> MakeValue(const AgentFlag& row, const std::string& text) {
   switch (row.kind) {
     case kInt: {
       int64_t number = 0;
-      const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-      if (error != std::errc() || end != text.data() + text.size()) {
+      if (!ParseInteger(text, number)) {
         return absl::InvalidArgumentError(
             absl::StrFormat("invalid value \"%s\" for flag -%s: parse error", text, row.flag.name));
       }

@@ -239,7 +239,6 @@ int RunKvGet(Arguments arguments, const Streams& streams) {
       Operands::kAnywhere);
 }
 
-// A value may begin with a dash, so the options end at the key.
 int RunKvExport(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
       "Usage: pharos kv export [options] [PREFIX]\n\n"
@@ -270,6 +269,7 @@ int RunKv(Arguments arguments, const Streams& streams) {
             "  or - for standard input. Other keys are not deleted.",
             {{"prefix", "folder", "Put the keys below this folder."}}, "Error!", ImportKeys,
             Operands::kAnywhere)},
+       // A value may begin with a dash, so the options end at the key.
        {"put", "Writes a key",
         ApiCommand("Usage: pharos kv put [options] KEY [DATA]\n\n"
                    "  Writes DATA to KEY. DATA is the value, @FILE, or - for standard input.",

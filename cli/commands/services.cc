@@ -6,82 +6,14 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
-#include "base/json_writer.h"
-#include "base/overloaded.h"
 #include "base/status_macros.h"
 #include "base/url.h"
 #include "cli/client/api_command.h"
 #include "config/load.h"
-#include "http/json/check_body.h"
-#include "http/json/ports_body.h"
+#include "http/json/service_body.h"
 
 namespace pharos::agent {
 namespace {
-
-// The body of /v1/agent/service/register.
-std::string BodyOf(const ServiceDefinition& service) {
-  JsonWriter json;
-  json.BeginObject();
-  json.Field("Name", service.name);
-  using Name = std::string_view;
-  VisitServiceFields(
-      service,
-      Overloaded{
-          [&](Name name, Name, const std::string& value) {
-            // The agent names sidecars.
-            if (!value.empty() && !(service.is_sidecar && name == "ID")) json.Field(name, value);
-          },
-          [&](Name name, Name, bool value) { json.BoolField(name, value); },
-          [&](Name name, Name, int value) { json.IntField(name, value); },
-          [&](Name name, Name, const std::vector<std::string>& value) {
-            if (!value.empty()) json.StringsField(name, value);
-          },
-          [&](Name name, Name, const TextPairs& value) { json.PairsField(name, value); },
-          [&](Name name, Name, const registry::Locality& value) {
-            if (!value.region.empty())
-              json.PairsField(name, TextPairs{{"Region", value.region}, {"Zone", value.zone}});
-          },
-          [&](Name name, Name, const std::vector<TaggedAddressDefinition>& value) {
-            json.BeginObject(name);
-            for (const TaggedAddressDefinition& tagged : value) {
-              json.BeginObject(tagged.tag);
-              json.Field("Address", tagged.address);
-              json.IntField("Port", tagged.port);
-              json.EndObject();
-            }
-            json.EndObject();
-          }});
-  http::WriteNamedPorts("Ports", service.ports, json);
-  json.BeginObject("Weights");
-  json.IntField("Passing", service.weight_passing);
-  json.IntField("Warning", service.weight_warning);
-  json.EndObject();
-  if (!service.token.empty()) json.Field("Token", service.token);
-  if (!service.proxy.empty()) {
-    json.RawField("Proxy", service.proxy);
-  } else if (!service.proxy_destination.empty()) {
-    json.BeginObject("Proxy");
-    json.Field("DestinationServiceName", service.proxy_destination);
-    json.EndObject();
-  }
-  if (service.connect_native || !service.sidecar.empty()) {
-    json.BeginObject("Connect");
-    json.BoolField("Native", service.connect_native);
-    for (const ServiceDefinition& each : service.sidecar)
-      json.RawField("SidecarService", BodyOf(each));
-    json.EndObject();
-  }
-  json.BeginArray("Checks");
-  for (CheckDefinition check : service.checks) {
-    // Within a service, a check has the service's.
-    check.service_id.clear();
-    check.token.clear();
-    json.Raw(http::CheckDefinitionJson(check));
-  }
-  json.EndArray();
-  json.EndObject();
-  return json.Take();
-}
 
 absl::StatusOr<std::vector<ServiceDefinition>> ReadFiles(const std::vector<std::string>& files) {
   ConfigRequest request;
@@ -148,7 +80,7 @@ absl::StatusOr<int> Register(const ApiClient& client, const ParsedFlags& parsed,
                              std::ostream& out) {
   ASSIGN_OR_RETURN(const std::vector<ServiceDefinition> services, ReadServices(parsed));
   for (const ServiceDefinition& service : services) {
-    RETURN_IF_ERROR(client.Put("agent/service/register", {}, BodyOf(service)));
+    RETURN_IF_ERROR(client.Put("agent/service/register", {}, http::ServiceDefinitionJson(service)));
     out << "Registered service: " << service.name << "\n";
   }
   return kExitOk;

@@ -123,14 +123,18 @@ absl::Status SaveCertificate(const CertificateAndKey& authority, const Holder& h
       "cannot name the certificate file: all sequence numbers are in use");
 }
 
-// Runs the body of a command whose errors are said as they are.
-int Finish(const absl::Status& status, const Streams& streams) {
-  if (status.ok()) return kExitOk;
-  streams.err << std::string(status.message()) << "\n";
-  return kExitError;
+Runner TlsCommand(std::string_view usage, std::vector<Flag> flags,
+                  absl::Status (*run)(const ParsedFlags&, const Streams&)) {
+  return [usage, flags = std::move(flags), run](Arguments arguments, const Streams& streams) {
+    ParsedFlags parsed;
+    if (const auto done = ReadCommandFlags(usage, flags, arguments, streams, parsed)) return *done;
+    const absl::Status status = run(parsed, streams);
+    if (!status.ok()) streams.err << std::string(status.message()) << "\n";
+    return status.ok() ? kExitOk : kExitError;
+  };
 }
 
-absl::Status DoAuthority(const ParsedFlags& parsed, std::ostream& out) {
+absl::Status DoAuthority(const ParsedFlags& parsed, const Streams& streams) {
   const std::string domain(parsed.Last("domain", "consul"));
   RETURN_IF_ERROR(CheckCertificateName(domain));
   AuthorityOptions options;
@@ -144,26 +148,22 @@ absl::Status DoAuthority(const ParsedFlags& parsed, std::ostream& out) {
   } else if (!more.empty()) {
     return absl::InvalidArgumentError("-additional-name-constraint requires -name-constraint");
   }
-  return SaveAuthority(std::move(options), domain, out);
+  return SaveAuthority(std::move(options), domain, streams.out);
 }
 
-int RunCaCreate(Arguments arguments, const Streams& streams) {
-  constexpr Flag kFlags[] = {
-      {"additional-name-constraint", "value",
-       "With -name-constraint, an additional domain that the CA may sign for. Repeatable."},
-      {"cluster-id", "string", "Accepted for compatibility; has no effect."},
-      {"common-name", "string", "Common name of the CA."},
-      {"days", "int", "Validity of the CA in days. Default: 1825."},
-      kDomain,
-      {"name-constraint", "",
-       "Restrict the CA to localhost, -domain and any -additional-name-constraint."},
-  };
-  ParsedFlags parsed;
-  const auto done = ReadCommandFlags(
+Runner CaCreateCommand() {
+  return TlsCommand(
       "Usage: pharos tls ca create [options]\n\n"
       "  Creates a CA certificate, DOMAIN-agent-ca.pem, and its private key.",
-      kFlags, arguments, streams, parsed);
-  return done ? *done : Finish(DoAuthority(parsed, streams.out), streams);
+      {{"additional-name-constraint", "value",
+        "With -name-constraint, an additional domain that the CA may sign for. Repeatable."},
+       {"cluster-id", "string", "Accepted for compatibility; has no effect."},
+       {"common-name", "string", "Common name of the CA."},
+       {"days", "int", "Validity of the CA in days. Default: 1825."},
+       kDomain,
+       {"name-constraint", "",
+        "Restrict the CA to localhost, -domain and any -additional-name-constraint."}},
+      DoAuthority);
 }
 
 absl::Status DoCertificate(const ParsedFlags& parsed, const Streams& streams) {
@@ -198,27 +198,23 @@ absl::Status DoCertificate(const ParsedFlags& parsed, const Streams& streams) {
   return SaveCertificate(authority, holder, std::move(options), streams.out);
 }
 
-int RunCertCreate(Arguments arguments, const Streams& streams) {
-  constexpr Flag kFlags[] = {
-      {"additional-dnsname", "value", "Additional DNS name for the certificate. Repeatable."},
-      {"additional-ipaddress", "value", "Additional IP address for the certificate. Repeatable."},
-      {"ca", "file", "CA certificate file. Default: #DOMAIN#-agent-ca.pem."},
-      {"cli", "", "Create a certificate for the CLI."},
-      {"client", "", "Create a certificate for a client agent."},
-      {"days", "int", "Validity of the certificate in days. Default: 365."},
-      kDatacenter,
-      kDomain,
-      {"key", "file", "CA private key file. Default: #DOMAIN#-agent-ca-key.pem."},
-      {"node", "name", "With -server, add NAME.server.DC.DOMAIN to the certificate."},
-      {"server", "", "Create a certificate for a server."},
-  };
-  ParsedFlags parsed;
-  const auto done = ReadCommandFlags(
+Runner CertCreateCommand() {
+  return TlsCommand(
       "Usage: pharos tls cert create -server|-client|-cli [options]\n\n"
       "  Creates a certificate signed by the CA, DC-KIND-DOMAIN-NUMBER.pem, and its\n"
       "  private key, DC-KIND-DOMAIN-NUMBER-key.pem.",
-      kFlags, arguments, streams, parsed);
-  return done ? *done : Finish(DoCertificate(parsed, streams), streams);
+      {{"additional-dnsname", "value", "Additional DNS name for the certificate. Repeatable."},
+       {"additional-ipaddress", "value", "Additional IP address for the certificate. Repeatable."},
+       {"ca", "file", "CA certificate file. Default: #DOMAIN#-agent-ca.pem."},
+       {"cli", "", "Create a certificate for the CLI."},
+       {"client", "", "Create a certificate for a client agent."},
+       {"days", "int", "Validity of the certificate in days. Default: 365."},
+       kDatacenter,
+       kDomain,
+       {"key", "file", "CA private key file. Default: #DOMAIN#-agent-ca-key.pem."},
+       {"node", "name", "With -server, add NAME.server.DC.DOMAIN to the certificate."},
+       {"server", "", "Create a certificate for a server."}},
+      DoCertificate);
 }
 
 // What the agents' configuration says of these files once they are in /etc/pharos.d.
@@ -244,7 +240,7 @@ std::string Advice(const Holder& holder) {
       AuthorityName(holder.domain), holder.datacenter, holder.domain);
 }
 
-absl::Status DoAll(const ParsedFlags& parsed, std::ostream& out) {
+absl::Status DoAll(const ParsedFlags& parsed, const Streams& streams) {
   Holder holder{.kind = "",
                 .datacenter = std::string(parsed.Last("dc", "dc1")),
                 .domain = std::string(parsed.Last("domain", "consul")),
@@ -257,11 +253,11 @@ absl::Status DoAll(const ParsedFlags& parsed, std::ostream& out) {
   ASSIGN_OR_RETURN(const int agents, ReadNumber(parsed, "agents", 1, 0));
   const std::string name = AuthorityName(holder.domain);
   if (IsTaken(name + ".pem")) {
-    out << "==> Using " << name << ".pem and " << name << "-key.pem\n";
+    streams.out << "==> Using " << name << ".pem and " << name << "-key.pem\n";
   } else {
     AuthorityOptions lasting;
     lasting.days = std::max(lasting.days, options.days);
-    RETURN_IF_ERROR(SaveAuthority(lasting, holder.domain, out));
+    RETURN_IF_ERROR(SaveAuthority(lasting, holder.domain, streams.out));
   }
   ASSIGN_OR_RETURN(const CertificateAndKey authority,
                    ReadAuthority(name + ".pem", name + "-key.pem"));
@@ -269,29 +265,25 @@ absl::Status DoAll(const ParsedFlags& parsed, std::ostream& out) {
        {std::pair("server", servers), std::pair("client", agents), std::pair("cli", 1)}) {
     holder.kind = kind;
     for (int i = 0; i < count; ++i) {
-      RETURN_IF_ERROR(SaveCertificate(authority, holder, options, out));
+      RETURN_IF_ERROR(SaveCertificate(authority, holder, options, streams.out));
     }
   }
-  out << Advice(holder);
+  streams.out << Advice(holder);
   return absl::OkStatus();
 }
 
-int RunCreate(Arguments arguments, const Streams& streams) {
-  constexpr Flag kFlags[] = {
-      {"agents", "count", "Number of client agent certificates. Default: 1."},
-      {"days", "int", "Validity of the certificates in days. Default: 365."},
-      kDatacenter,
-      kDomain,
-      {"servers", "count", "Number of server certificates. Default: 1."},
-  };
-  ParsedFlags parsed;
-  const auto done = ReadCommandFlags(
+Runner CreateCommand() {
+  return TlsCommand(
       "Usage: pharos tls create [options]\n\n"
       "  Creates everything a cluster needs for TLS in the current directory: a CA\n"
       "  (unless one exists) and certificates for servers, client agents and the CLI.\n"
       "  Then prints where to install them.",
-      kFlags, arguments, streams, parsed);
-  return done ? *done : Finish(DoAll(parsed, streams.out), streams);
+      {{"agents", "count", "Number of client agent certificates. Default: 1."},
+       {"days", "int", "Validity of the certificates in days. Default: 365."},
+       kDatacenter,
+       kDomain,
+       {"servers", "count", "Number of server certificates. Default: 1."}},
+      DoAll);
 }
 
 }  // namespace
@@ -299,11 +291,11 @@ int RunCreate(Arguments arguments, const Streams& streams) {
 int RunTls(Arguments arguments, const Streams& streams) {
   return Subcommands(
       "tls", {{"ca", "Creates a certificate authority (CA)",
-               Subcommands("tls ca", {{"create", "Creates a CA", RunCaCreate}})},
+               Subcommands("tls ca", {{"create", "Creates a CA", CaCreateCommand()}})},
               {"cert", "Creates certificates signed by the CA",
-               Subcommands("tls cert", {{"create", "Creates a certificate", RunCertCreate}})},
+               Subcommands("tls cert", {{"create", "Creates a certificate", CertCreateCommand()}})},
               {"create", "Creates a CA and all certificates for a cluster in one step",
-               RunCreate}})(arguments, streams);
+               CreateCommand()}})(arguments, streams);
 }
 
 }  // namespace pharos::agent

@@ -6,7 +6,6 @@
 #include <functional>
 #include <memory>
 #include <set>
-#include <string>
 
 #include "base/loop.h"
 #include "base/loop_mailbox.h"

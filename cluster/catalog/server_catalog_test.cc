@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
+#include "base/testing/manual_clock.h"
 
 namespace pharos::cluster {
 namespace {

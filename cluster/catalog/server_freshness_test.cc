@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 
 #include "base/file.h"
+#include "base/testing/manual_clock.h"
 
 namespace pharos::cluster {
 namespace {

@@ -11,7 +11,6 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "absl/status/statusor.h"
 #include "base/octets.h"
 #include "base/published.h"
 #include "cluster/raft/state_machine.h"

@@ -10,7 +10,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -22,7 +21,6 @@
 #include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
-#include "cluster/follow/change_ring.h"
 #include "cluster/follow/http_relay.h"
 #include "cluster/follow/part_relay.h"
 #include "cluster/follow/path_finder.h"

@@ -53,12 +53,6 @@ absl::Duration EstimateRoundTrip(const Coordinate& a, const Coordinate& b) {
   return absl::Nanoseconds(static_cast<int64_t>(std::min(AdjustedDistance(a, b), 1e6) * 1e9));
 }
 
-bool CoordinateClient::Set(const Coordinate& coordinate) {
-  if (!coordinate.IsValid()) return false;
-  own_ = coordinate;
-  return true;
-}
-
 bool CoordinateClient::Update(const std::string& node, const Coordinate& other,
                               absl::Duration round_trip) {
   if (!other.IsValid() || round_trip < absl::ZeroDuration() || round_trip > kRoundTripMax) {

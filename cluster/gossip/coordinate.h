@@ -17,7 +17,6 @@ namespace pharos::gossip {
 
 // Times in seconds. The start has nothing but its error and least height.
 struct Coordinate {
-  static constexpr bool kIsRecord = true;
   static constexpr size_t kDimensions = 8;
   static constexpr double kErrorMax = 1.5;
   static constexpr double kHeightMin = 1e-5;
@@ -27,8 +26,7 @@ struct Coordinate {
   double adjustment = 0;
   double height = kHeightMin;
 
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Adjustment", self.adjustment);
     fields("Error", self.error);
     fields("Height", self.height);
@@ -54,8 +52,6 @@ class CoordinateClient {
   explicit CoordinateClient(uint64_t seed) : random_(seed) {}
 
   const Coordinate& coordinate() const { return own_; }
-  // Starts again where a coordinate was left; false if it is not valid.
-  bool Set(const Coordinate& coordinate);
 
   // Learns from a round trip to `node`, which is at `other`. False, and nothing is learnt, if
   // `other` is not valid or the time not one from 0 to 10 s.

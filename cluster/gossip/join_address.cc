@@ -1,9 +1,8 @@
 #include "cluster/gossip/join_address.h"
 
-#include <charconv>
-
 #include "absl/strings/str_format.h"
 #include "base/ip_address.h"
+#include "base/text.h"
 
 namespace pharos::gossip {
 namespace {
@@ -55,9 +54,7 @@ absl::StatusOr<JoinAddress> ParseJoinAddress(std::string_view text, uint16_t def
     return BadAddress(text);
   }
   if (port.empty()) return address;
-  const char* const end = port.data() + port.size();
-  const auto [read_to, error] = std::from_chars(port.data(), end, address.port);
-  if (error != std::errc() || read_to != end || address.port == 0) return BadAddress(text);
+  if (!ParseInteger(port, address.port) || address.port == 0) return BadAddress(text);
   return address;
 }
 

@@ -52,15 +52,13 @@ struct Versions {
 inline constexpr uint8_t kVersionOfTcpPing = 3, kVersionOfNack = 4, kVersionOfCrc = 5;
 
 struct Ping {
-  static constexpr bool kIsRecord = true;
   uint32_t sequence = 0;
   std::string node = {};  // Who is meant; nobody else answers.
   // Where the answer goes, if both are given; else where the packet came from.
   std::string source_address = {};
   uint16_t source_port = 0;
   std::string source_node = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Node", self.node);
     fields("SeqNo", self.sequence);
     fields("SourceAddr", BlobOrLeftOut{self.source_address});
@@ -71,7 +69,6 @@ struct Ping {
 
 // Asks the receiver to ping the target for us.
 struct IndirectPing {
-  static constexpr bool kIsRecord = true;
   uint32_t sequence = 0;
   std::string target = {};  // Address.
   uint16_t port = 0;
@@ -80,8 +77,7 @@ struct IndirectPing {
   std::string source_address = {};
   uint16_t source_port = 0;
   std::string source_node = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Nack", self.nack);
     fields("Node", self.node);
     fields("Port", self.port);
@@ -94,33 +90,25 @@ struct IndirectPing {
 };
 
 struct Ack {
-  static constexpr bool kIsRecord = true;
   uint32_t sequence = 0;
   std::string payload = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Payload", Blob{self.payload});
     fields("SeqNo", self.sequence);
   }
 };
 
 struct Nack {
-  static constexpr bool kIsRecord = true;
   uint32_t sequence = 0;
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
-    fields("SeqNo", self.sequence);
-  }
+  static void Visit(auto& self, auto&& fields) { fields("SeqNo", self.sequence); }
 };
 
 // That `from` thinks the node failed. Dead has the same fields, and means that the node left if it
 // is from the node itself.
 struct Suspect {
-  static constexpr bool kIsRecord = true;
   uint32_t incarnation = 0;
   std::string node = {}, from = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("From", self.from);
     fields("Incarnation", self.incarnation);
     fields("Node", self.node);
@@ -129,15 +117,13 @@ struct Suspect {
 using Dead = Suspect;
 
 struct Alive {
-  static constexpr bool kIsRecord = true;
   uint32_t incarnation = 0;
   std::string node = {};
   std::string address = {};
   uint16_t port = 0;
   std::string meta = {};
   std::string versions = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Addr", Blob{self.address});
     fields("Incarnation", self.incarnation);
     fields("Meta", Blob{self.meta});
@@ -151,7 +137,6 @@ enum class NodeStatus : uint8_t { kAlive = 0, kSuspect = 1, kDead = 2, kLeft = 3
 
 // One node of a push/pull.
 struct NodeState {
-  static constexpr bool kIsRecord = true;
   std::string name = {};
   std::string address = {};
   uint16_t port = 0;
@@ -159,8 +144,7 @@ struct NodeState {
   uint32_t incarnation = 0;
   uint8_t state = 0;  // NodeStatus, or what is not known to us.
   std::string versions = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Addr", Blob{self.address});
     fields("Incarnation", self.incarnation);
     fields("Meta", Blob{self.meta});
@@ -172,12 +156,10 @@ struct NodeState {
 };
 
 struct PushPullHeader {
-  static constexpr bool kIsRecord = true;
   uint32_t nodes = 0;
   uint32_t user_state_octets = 0;
   bool join = false;
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Join", self.join);
     fields("Nodes", self.nodes);
     fields("UserStateLen", self.user_state_octets);
@@ -201,30 +183,20 @@ std::optional<PushPull> DecodePushPull(Octets message);
 
 // What an acceptor answers to what it does not take.
 struct StreamError {
-  static constexpr bool kIsRecord = true;
   std::string error = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
-    fields("Error", self.error);
-  }
+  static void Visit(auto& self, auto&& fields) { fields("Error", self.error); }
 };
 
 // What a message of the layer above begins with on a stream.
 struct UserStreamHeader {
-  static constexpr bool kIsRecord = true;
   uint32_t octets = 0;
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
-    fields("UserMsgLen", self.octets);
-  }
+  static void Visit(auto& self, auto&& fields) { fields("UserMsgLen", self.octets); }
 };
 
 struct Compressed {
-  static constexpr bool kIsRecord = true;
   uint8_t algorithm = 0;  // 0: LZW.
   std::string octets = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Algo", self.algorithm);
     fields("Buf", Blob{self.octets});
   }

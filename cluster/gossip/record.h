@@ -2,11 +2,9 @@
 // fields, in ascending order of their names, serves both directions:
 //
 //   struct Suspect {
-//     static constexpr bool kIsRecord = true;
 //     uint32_t incarnation = 0;
 //     std::string node, from;
-//     template <typename Self, typename Fields>
-//     static void Visit(Self& self, Fields&& fields) {
+//     static void Visit(auto& self, auto&& fields) {
 //       fields("From", self.from);
 //       fields("Incarnation", self.incarnation);
 //       fields("Node", self.node);
@@ -28,8 +26,8 @@
 namespace pharos::gossip {
 
 template <typename T>
-concept Record = requires {
-  T::kIsRecord;
+concept Record = requires(T& record, int fields) {
+  T::Visit(record, fields);
 };
 
 // How a field is written when it is empty or zero: a text as an empty text, unless the list of

@@ -37,23 +37,19 @@ std::string PackTags(const Tags& tags);
 Tags ParseTags(std::string_view meta);
 
 struct JoinIntent {
-  static constexpr bool kIsRecord = true;
   LamportTime time = 0;
   std::string node = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("LTime", self.time);
     fields("Node", self.node);
   }
 };
 
 struct LeaveIntent {
-  static constexpr bool kIsRecord = true;
   LamportTime time = 0;
   std::string node = {};
   bool prune = false;  // Forget the member at once.
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("LTime", self.time);
     fields("Node", self.node);
     fields("Prune", self.prune);
@@ -61,12 +57,10 @@ struct LeaveIntent {
 };
 
 struct UserEvent {
-  static constexpr bool kIsRecord = true;
   LamportTime time = 0;
   std::string name = {}, payload = {};
   bool coalesce = false;  // Of many with one name the last is enough.
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("CC", self.coalesce);
     fields("LTime", self.time);
     fields("Name", self.name);
@@ -76,20 +70,16 @@ struct UserEvent {
 
 // The user events of one Lamport time.
 struct EventSlot {
-  static constexpr bool kIsRecord = true;
   struct Event {
-    static constexpr bool kIsRecord = true;
     std::string name = {}, payload = {};
-    template <typename Self, typename Fields>
-    static void Visit(Self& self, Fields&& fields) {
+    static void Visit(auto& self, auto&& fields) {
       fields("Name", self.name);
       fields("Payload", Blob{self.payload});
     }
   };
   LamportTime time = 0;
   std::vector<Event> events = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Events", ListOrNil{self.events});
     fields("LTime", self.time);
   }
@@ -97,15 +87,13 @@ struct EventSlot {
 
 // Serf's part of a push/pull.
 struct SerfState {
-  static constexpr bool kIsRecord = true;
   LamportTime time = 0;
   TextMap<LamportTime> status_times = {};  // Of members, by name.
   std::vector<std::string> left_members = {};
   LamportTime event_time = 0;
   std::vector<std::optional<EventSlot>> events = {};
   LamportTime query_time = 0;
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("EventLTime", self.event_time);
     fields("Events", self.events);
     fields("LTime", self.time);
@@ -118,7 +106,6 @@ struct SerfState {
 inline constexpr uint32_t kQueryWantsAck = 1, kQueryNoBroadcast = 2;
 
 struct Query {
-  static constexpr bool kIsRecord = true;
   LamportTime time = 0;
   uint32_t id = 0;
   std::string address = {};  // Where responses go.
@@ -129,8 +116,7 @@ struct Query {
   uint8_t relay_factor = 0;
   int64_t timeout_ns = 0;
   std::string name = {}, payload = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Addr", Blob{self.address});
     fields("Filters", ListOrNil{self.filters});
     fields("Flags", self.flags);
@@ -146,10 +132,8 @@ struct Query {
 };
 
 struct TagFilter {
-  static constexpr bool kIsRecord = true;
   std::string tag = {}, expression = {};  // RE2, found anywhere in the tag's value.
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Expr", self.expression);
     fields("Tag", self.tag);
   }
@@ -164,14 +148,12 @@ bool FitsFilter(std::string_view filter, const std::string& node, const Tags& ta
 inline constexpr uint32_t kResponseIsAck = 1;
 
 struct QueryResponse {
-  static constexpr bool kIsRecord = true;
   LamportTime time = 0;
   uint32_t id = 0;
   std::string from = {};
   uint32_t flags = 0;
   std::string payload = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Flags", self.flags);
     fields("From", self.from);
     fields("ID", self.id);
@@ -182,14 +164,11 @@ struct QueryResponse {
 
 // Goes before a whole message that the receiver is asked to send on to the destination.
 struct RelayHeader {
-  static constexpr bool kIsRecord = true;
   struct Address {
-    static constexpr bool kIsRecord = true;
     std::string ip = {};
     uint16_t port = 0;
     std::string zone = {};
-    template <typename Self, typename Fields>
-    static void Visit(Self& self, Fields&& fields) {
+    static void Visit(auto& self, auto&& fields) {
       fields("IP", Blob{self.ip});
       fields("Port", self.port);
       fields("Zone", self.zone);
@@ -197,30 +176,23 @@ struct RelayHeader {
   };
   Address destination = {};
   std::string destination_name = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("DestAddr", self.destination);
     fields("DestName", self.destination_name);
   }
 };
 
 struct KeyRequest {
-  static constexpr bool kIsRecord = true;
   std::string key = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
-    fields("Key", Blob{self.key});
-  }
+  static void Visit(auto& self, auto&& fields) { fields("Key", Blob{self.key}); }
 };
 
 struct KeyResponse {
-  static constexpr bool kIsRecord = true;
   bool result = false;
   std::string message = {};
   std::vector<std::string> keys = {};  // Base64, in the order of the ring.
   std::string primary_key = {};
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Keys", ListOrNil{self.keys});
     fields("Message", self.message);
     fields("PrimaryKey", self.primary_key);
@@ -230,15 +202,13 @@ struct KeyResponse {
 
 // A member as a conflict response has it.
 struct MemberRecord {
-  static constexpr bool kIsRecord = true;
   std::string name = {}, address = {};
   uint16_t port = 0;
   TextMap<std::string> tags = {};
   int32_t status = 0;
   uint8_t protocol_min = 0, protocol_max = 0, protocol_current = 0;
   uint8_t delegate_min = 0, delegate_max = 0, delegate_current = 0;
-  template <typename Self, typename Fields>
-  static void Visit(Self& self, Fields&& fields) {
+  static void Visit(auto& self, auto&& fields) {
     fields("Addr", Blob{self.address});
     fields("DelegateCur", self.delegate_current);
     fields("DelegateMax", self.delegate_max);

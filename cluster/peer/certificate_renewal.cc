@@ -43,8 +43,7 @@ CertificateRenewal::CertificateRenewal(Options options)
 void CertificateRenewal::Stop() {
   if (std::exchange(stopped_, true)) return;
   calls_.Stop();
-  loop_.PostAndWait([this] { timer_.reset(); });
-  loop_.Stop();
+  loop_.Stop([this] { timer_.reset(); });
 }
 
 void CertificateRenewal::OnServer(const std::string& address, bool alive) {

@@ -51,8 +51,7 @@ FileDisk::FileDisk(std::unique_ptr<LogDatabase> database, LogState state, std::s
 }
 
 FileDisk::~FileDisk() {
-  loop_.PostAndWait([this] { timer_.reset(); });
-  loop_.Stop();
+  loop_.Stop([this] { timer_.reset(); });
   for (const char* trouble : {kDiskTakesNothing, kDiskNearlyFull})
     ReportTrouble("agent.raft", trouble, absl::OkStatus());
 }

@@ -16,7 +16,6 @@ namespace pharos::agent {
 namespace {
 
 bool IsBlank(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
-bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
 bool IsWordOctet(char c) {
   return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '_' || c == '-' || c == '.' ||
@@ -255,7 +254,7 @@ absl::StatusOr<Value> HclScanner::TakeNumber() {
     const auto real = std::from_chars(digits.data(), last, number);
     const bool has_point = digits.find_first_of(".eE") != std::string_view::npos;
     if (base == 10 && has_point && real.ec == std::errc() && real.ptr == last &&
-        (IsDigit(digits[0]) || digits[0] == '.')) {
+        (absl::ascii_isdigit(digits[0]) || digits[0] == '.')) {
       Advance(length);
       return Value::Float(start, negative ? -number : number);
     }

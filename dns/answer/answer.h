@@ -1,13 +1,11 @@
 // Answers to questions about names in our zones, and reverse names of what is registered.
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "base/clock.h"

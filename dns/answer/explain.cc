@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "dns/answer/explain.h"
 #include "dns/answer/explanation.h"
+#include "dns/wire/type_names.h"
 #include "registry/check_output.h"
 #include "registry/named_ports.h"
 #include "registry/prepared_query.h"
@@ -51,12 +52,6 @@ std::string_view FormText(NameForm form) {
       break;
   }
   return "in this agent's zone, but matches no lookup format";
-}
-
-std::string RcodeText(Rcode rcode) {
-  if (rcode == Rcode::kServFail) return "SERVFAIL";
-  if (rcode == Rcode::kRefused) return "REFUSED";
-  return absl::StrFormat("rcode %d", static_cast<int>(rcode));
 }
 
 std::string WhyText(const ExtendedError& why) {
@@ -234,7 +229,7 @@ void ExplainReply(const PendingReply& reply, Rcode rcode, bool truncated,
                   const ExtendedError* why) {
   std::string text = rcode == Rcode::kNxDomain ? "NXDOMAIN: no such name"
                      : rcode != Rcode::kNoError
-                         ? absl::StrCat(RcodeText(rcode), ": ", why == nullptr ? "" : WhyText(*why))
+                         ? absl::StrCat(RcodeName(rcode), ": ", why == nullptr ? "" : WhyText(*why))
                      : reply.writer.answer_count() == 0
                          ? std::string("NODATA: the name exists but has no records of this type")
                          : absl::StrFormat("NOERROR with %d answer%s", reply.writer.answer_count(),

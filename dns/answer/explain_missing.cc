@@ -12,7 +12,6 @@
 #include "absl/strings/str_split.h"
 #include "base/nearest_word.h"
 #include "dns/answer/explain.h"
-#include "dns/answer/explanation.h"
 #include "registry/records.h"
 
 namespace pharos::dns {

@@ -11,6 +11,7 @@
 #include "absl/strings/escaping.h"
 #include "base/check.h"
 #include "base/hex.h"
+#include "base/testing/manual_clock.h"
 #include "dns/testing/judge.h"
 #include "dns/wire/reply_frame.h"
 #include "registry/catalog.h"

@@ -13,7 +13,6 @@
 #include "dns/answer/answer_limits.h"
 #include "dns/answer/sample.h"
 #include "dns/wire/extended_error.h"
-#include "registry/snapshot.h"
 
 namespace pharos::dns {
 

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_format.h"
 #include "acl/sees.h"
+#include "base/testing/manual_clock.h"
 #include "dns/answer/instance_choice.h"
 #include "dns/answer/prepared_choice.h"
 #include "dns/testing/answer_test_world.h"

@@ -8,7 +8,6 @@
 #include <utility>
 #include <vector>
 
-#include "base/octets.h"
 #include "base/times.h"
 #include "dns/wire/extended_error.h"
 #include "dns/wire/name.h"

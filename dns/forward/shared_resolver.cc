@@ -28,8 +28,7 @@ SharedResolver::~SharedResolver() {
   std::latch closed(1);
   own_loop_->Post([&] { Close([&] { closed.count_down(); }); });
   closed.wait();
-  own_loop_->PostAndWait([&] { resolver_.reset(); });
-  own_loop_->Stop();
+  own_loop_->Stop([&] { resolver_.reset(); });
 }
 
 void SharedResolver::Run(const std::function<void(UvResolver&)>& work) {

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "base/check.h"
-#include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {

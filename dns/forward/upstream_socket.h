@@ -5,7 +5,6 @@
 #include <uv.h>
 
 #include <cstdint>
-#include <memory>
 #include <span>
 #include <vector>
 

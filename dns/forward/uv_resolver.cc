@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/check.h"
-#include "base/random.h"
 #include "base/times.h"
 
 namespace pharos::dns {

@@ -324,8 +324,7 @@ class RunningCache : public KernelCache {
     });
   }
   ~RunningCache() override {
-    loop_.PostAndWait([this] { on_loop_.reset(); });
-    loop_.Stop();
+    loop_.Stop([this] { on_loop_.reset(); });
   }
 
   void SetCatalog(const KernelCatalog& catalog) override {

@@ -83,11 +83,10 @@ QueryLog::QueryLog(const QueryLogOptions& options, int threads, int file)
 }
 
 QueryLog::~QueryLog() {
-  loop_.PostAndWait([this] {
+  loop_.Stop([this] {
     WriteOut();
     timer_.reset();
   });
-  loop_.Stop();
   close(file_);
 }
 

@@ -8,7 +8,6 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <utility>
 
 #include "base/deadline_queue.h"
 #include "dns/transfer/update_markers.h"

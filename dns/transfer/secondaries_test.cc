@@ -4,6 +4,7 @@
 
 #include <map>
 
+#include "base/testing/manual_clock.h"
 #include "dns/transfer/requests.h"
 
 namespace pharos::dns {

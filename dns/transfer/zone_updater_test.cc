@@ -9,6 +9,7 @@
 #include <tuple>
 
 #include "base/check.h"
+#include "base/testing/manual_clock.h"
 #include "dns/transfer/requests.h"
 #include "dns/wire/types.h"
 

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
+#include "base/testing/manual_clock.h"
 #include "dns/testing/answer_test_world.h"
 #include "dns/transfer/transfer.h"
 #include "dns/transfer/zone_messages.h"

@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "base/clock.h"
+#include "base/testing/manual_clock.h"
 
 namespace pharos::dns {
 namespace {

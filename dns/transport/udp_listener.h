@@ -7,10 +7,8 @@
 
 #include <array>
 #include <cstdint>
-#include <memory>
 #include <vector>
 
-#include "absl/status/statusor.h"
 #include "base/counter.h"
 #include "base/ip_address.h"
 #include "base/socket.h"

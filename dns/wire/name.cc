@@ -4,6 +4,7 @@
 #include <bit>
 #include <cstring>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 
 namespace pharos::dns {
@@ -11,8 +12,6 @@ namespace {
 
 // A name has at most 127 labels, so one that follows more pointers is made to cost us time.
 constexpr int kPointersMax = 127;
-
-bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
 bool SameIgnoringCase(const uint8_t* a, const uint8_t* b, size_t size) {
   // The size of `consul.`. With a constant size the comparison needs no call.
@@ -43,8 +42,9 @@ std::optional<Name> Name::FromText(std::string_view text) {
     if (text[i] == '\\') {
       if (++i == text.size()) return std::nullopt;
       octet = static_cast<uint8_t>(text[i]);
-      if (IsDigit(text[i])) {
-        if (text.size() - i < 3 || !IsDigit(text[i + 1]) || !IsDigit(text[i + 2])) {
+      if (absl::ascii_isdigit(text[i])) {
+        if (text.size() - i < 3 || !absl::ascii_isdigit(text[i + 1]) ||
+            !absl::ascii_isdigit(text[i + 2])) {
           return std::nullopt;
         }
         const int value = (text[i] - '0') * 100 + (text[i + 1] - '0') * 10 + (text[i + 2] - '0');

@@ -10,7 +10,7 @@
 namespace pharos::dns {
 
 // The two low octets of `value`, in network order.
-inline void PutU16(std::vector<uint8_t>& out, size_t value) {
+void PutU16(auto& out, size_t value) {
   out.push_back(static_cast<uint8_t>(value >> 8));
   out.push_back(static_cast<uint8_t>(value));
 }

@@ -12,6 +12,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
+#include "dns/wire/put_octets.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -36,10 +37,6 @@ const Algorithm* FindAlgorithm(std::string_view name) {
   return found == std::end(kAlgorithms) ? nullptr : found;
 }
 
-void PutU16(std::string& out, uint64_t value) {
-  out.push_back(static_cast<char>(value >> 8));
-  out.push_back(static_cast<char>(value));
-}
 void PutU32(std::string& out, uint64_t value) {
   PutU16(out, value >> 16);
   PutU16(out, value);

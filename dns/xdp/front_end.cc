@@ -43,12 +43,11 @@ class RunningXdp : public XdpFrontEnd {
   explicit RunningXdp(XdpOptions options) : options_(std::move(options)) {}
 
   ~RunningXdp() override {
-    loop_.PostAndWait([this] {
+    loop_.Stop([this] {
       interfaces_.clear();
       timer_.reset();
       watcher_.reset();
     });
-    loop_.Stop();
   }
 
   void Start(Server& server, const CacheOfInterface& cache_of) override {

@@ -278,11 +278,10 @@ ForwardedRequests::ForwardedRequests(const ApiContext& context,
 
 ForwardedRequests::~ForwardedRequests() {
   mailbox_->Close();
-  loop_->PostAndWait([this] {
+  loop_->Stop([this] {
     transfers_.reset();
     api_.reset();
   });
-  loop_->Stop();
 }
 
 std::function<void()> ForwardedRequests::Handle(peer::v1::HttpRequest request, ForwardDone done) {

@@ -1,7 +1,6 @@
 #include "http/api/read_options.h"
 
 #include <algorithm>
-#include <charconv>
 #include <initializer_list>
 
 #include "absl/strings/ascii.h"
@@ -10,6 +9,7 @@
 #include "absl/strings/str_split.h"
 #include "base/go_duration.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 
 namespace pharos::http {
 namespace {
@@ -73,9 +73,7 @@ absl::Status ParseBlocking(const Request& request, const ReadDefaults& defaults,
                            ReadOptions& options) {
   const std::string_view index = request.Parameter("index").value_or("");
   if (!index.empty()) {
-    const char* end = index.data() + index.size();
-    const auto [read_to, error] = std::from_chars(index.data(), end, options.index);
-    if (error != std::errc() || read_to != end) {
+    if (!ParseInteger(index, options.index)) {
       return absl::InvalidArgumentError("Invalid index");
     }
   }

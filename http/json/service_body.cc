@@ -7,8 +7,10 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
+#include "base/json_writer.h"
 #include "base/overloaded.h"
 #include "base/status_macros.h"
+#include "http/json/check_body.h"
 #include "http/json/mesh_body.h"
 #include "http/json/ports_body.h"
 #include "registry/named_ports.h"
@@ -87,6 +89,70 @@ absl::Status ReadServiceMembers(ObjectReader& reader, std::string_view port_name
   RETURN_IF_ERROR(CheckPort(port_name, port));
   ASSIGN_OR_RETURN(service.port, registry::DefaultPort(service.ports, static_cast<int>(port)));
   return absl::OkStatus();
+}
+
+std::string ServiceDefinitionJson(const registry::ServiceDefinition& service) {
+  JsonWriter json;
+  json.BeginObject();
+  json.Field("Name", service.name);
+  using Name = std::string_view;
+  VisitServiceFields(
+      service,
+      Overloaded{
+          [&](Name name, Name, const std::string& value) {
+            // The agent names sidecars.
+            if (!value.empty() && !(service.is_sidecar && name == "ID")) json.Field(name, value);
+          },
+          [&](Name name, Name, bool value) { json.BoolField(name, value); },
+          [&](Name name, Name, int value) { json.IntField(name, value); },
+          [&](Name name, Name, const std::vector<std::string>& value) {
+            if (!value.empty()) json.StringsField(name, value);
+          },
+          [&](Name name, Name, const TextPairs& value) { json.PairsField(name, value); },
+          [&](Name name, Name, const registry::Locality& value) {
+            if (!value.empty())
+              json.PairsField(name, TextPairs{{"Region", value.region}, {"Zone", value.zone}});
+          },
+          [&](Name name, Name, const std::vector<registry::TaggedAddressDefinition>& value) {
+            json.BeginObject(name);
+            for (const registry::TaggedAddressDefinition& tagged : value) {
+              json.BeginObject(tagged.tag);
+              json.Field("Address", tagged.address);
+              json.IntField("Port", tagged.port);
+              json.EndObject();
+            }
+            json.EndObject();
+          }});
+  WriteNamedPorts("Ports", service.ports, json);
+  json.BeginObject("Weights");
+  json.IntField("Passing", service.weight_passing);
+  json.IntField("Warning", service.weight_warning);
+  json.EndObject();
+  if (!service.token.empty()) json.Field("Token", service.token);
+  if (!service.proxy.empty()) {
+    json.RawField("Proxy", service.proxy);
+  } else if (!service.proxy_destination.empty()) {
+    json.BeginObject("Proxy");
+    json.Field("DestinationServiceName", service.proxy_destination);
+    json.EndObject();
+  }
+  if (service.connect_native || !service.sidecar.empty()) {
+    json.BeginObject("Connect");
+    json.BoolField("Native", service.connect_native);
+    for (const registry::ServiceDefinition& each : service.sidecar)
+      json.RawField("SidecarService", ServiceDefinitionJson(each));
+    json.EndObject();
+  }
+  json.BeginArray("Checks");
+  for (registry::CheckDefinition check : service.checks) {
+    // Within a service, a check has the service's.
+    check.service_id.clear();
+    check.token.clear();
+    json.Raw(CheckDefinitionJson(check));
+  }
+  json.EndArray();
+  json.EndObject();
+  return json.Take();
 }
 
 catalog::v1::Service MakeServiceRecord(const registry::ServiceDefinition& definition) {

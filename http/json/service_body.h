@@ -14,6 +14,9 @@ namespace pharos::http {
 absl::Status ReadServiceMembers(ObjectReader& reader, std::string_view port_name,
                                 registry::ServiceDefinition& service);
 
+// The body of /v1/agent/service/register.
+std::string ServiceDefinitionJson(const registry::ServiceDefinition& service);
+
 // Without its checks, token and sidecar.
 catalog::v1::Service MakeServiceRecord(const registry::ServiceDefinition& definition);
 

@@ -3,7 +3,6 @@
 #include "absl/strings/str_cat.h"
 #include "http/json/ports_body.h"
 #include "registry/other_state.h"
-#include "registry/records.h"
 
 namespace pharos::http {
 namespace {
@@ -62,9 +61,10 @@ void WriteIndexes(uint64_t create_index, uint64_t modify_index, JsonWriter& json
 
 }  // namespace
 
-void WriteTaggedAddresses(const std::vector<registry::TaggedAddress>& addresses, JsonWriter& json) {
-  json.BeginObject();
-  for (const registry::TaggedAddress& tagged : addresses) {
+void WriteTaggedAddresses(std::string_view key, const Service& service, JsonWriter& json) {
+  if (service.details->tagged_addresses.empty()) return;
+  json.BeginObject(key);
+  for (const registry::TaggedAddress& tagged : service.details->tagged_addresses) {
     json.BeginObject(tagged.name);
     json.Field("Address", tagged.address);
     json.IntField("Port", tagged.port);
@@ -109,10 +109,7 @@ void WriteService(const Service& service, JsonWriter& json) {
   json.Field("Service", service.name);
   json.StringsField("Tags", service.tags);
   json.Field("Address", service.address);
-  if (!service.details->tagged_addresses.empty()) {
-    json.Key("TaggedAddresses");
-    WriteTaggedAddresses(service.details->tagged_addresses, json);
-  }
+  WriteTaggedAddresses("TaggedAddresses", service, json);
   WritePairsOrNull("Meta", service.meta, json);
   json.IntField("Port", service.port);
   WriteNamedPorts("Ports", service.details->ports, json);
@@ -138,10 +135,7 @@ void WriteCatalogService(const Node& node, const Service& service, JsonWriter& j
   json.Field("ServiceName", service.name);
   json.StringsField("ServiceTags", service.tags);
   json.Field("ServiceAddress", service.address);
-  if (!service.details->tagged_addresses.empty()) {
-    json.Key("ServiceTaggedAddresses");
-    WriteTaggedAddresses(service.details->tagged_addresses, json);
-  }
+  WriteTaggedAddresses("ServiceTaggedAddresses", service, json);
   WriteWeights("ServiceWeights", service, json);
   json.PairsField("ServiceMeta", service.meta);
   json.IntField("ServicePort", service.port);

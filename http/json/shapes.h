@@ -13,8 +13,8 @@ namespace pharos::http {
 // `Proxy`, `Connect` and `Locality`, each where the service has it. `proxy` is the first as JSON;
 // empty: what the service says of it.
 void WriteMeshIfAny(const registry::Service& service, std::string_view proxy, JsonWriter& json);
-// {"lan_ipv4": {"Address": "10.0.0.1", "Port": 80}, ...}
-void WriteTaggedAddresses(const std::vector<registry::TaggedAddress>& addresses, JsonWriter& json);
+// {"lan_ipv4": {"Address": "10.0.0.1", "Port": 80}, ...}, if the service has any.
+void WriteTaggedAddresses(std::string_view key, const registry::Service& service, JsonWriter& json);
 
 void WriteNode(const registry::Node& node, JsonWriter& json);
 // As in catalog/node and health/service.

@@ -1,7 +1,6 @@
 // /v1/kv: reading, writing, locking and deleting keys.
 
 #include <algorithm>
-#include <charconv>
 #include <string>
 #include <utility>
 
@@ -10,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "base/url.h"
 #include "base/utf8.h"
 #include "http/api/key_requests.h"
@@ -119,8 +119,7 @@ absl::Status CheckAtMostOne(const Request& request, std::initializer_list<std::s
 absl::StatusOr<uint64_t> ReadNumber(const Request& request, std::string_view name) {
   const std::string_view text = request.Parameter(name).value_or("0");
   uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error == std::errc() && end == text.data() + text.size()) return number;
+  if (ParseInteger(text, number)) return number;
   return absl::InvalidArgumentError(absl::StrFormat(
       "%s is %s; expected an integer from 0 to 2^64-1", name, kv::Quote(ToUtf8(text))));
 }

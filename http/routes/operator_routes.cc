@@ -78,14 +78,27 @@ void WriteRaftConfiguration(const ConsensusStatus& status, JsonWriter& json) {
   json.EndObject();
 }
 
-std::string StableSince(const AutopilotServer& server, absl::Time now) {
-  return absl::FormatTime("%Y-%m-%d%ET%H:%M:%SZ", now - server.stable_for, absl::UTCTimeZone());
-}
-
 // Not in Consul.
 void WriteProblems(const ConsensusStatus& status, JsonWriter& json) {
   if (status.autopilot.healthy) return;
   json.StringsField("Problems", cluster::WhyUnhealthy(status.autopilot));
+}
+
+// The members that /health and /state have in common; they name the gossip status differently.
+void WriteServerHealth(const ConsensusStatus& status, const AutopilotServer& server,
+                       std::string_view status_name, absl::Time now, JsonWriter& json) {
+  json.Field("ID", IdOf(server));
+  json.Field("Name", server.server.name());
+  json.Field("Address", server.server.address());
+  json.Field(status_name,
+             server.last_contact < status.autopilot_options.dead_after ? "alive" : "failed");
+  json.Field("Version", server.server.version());
+  json.Field("LastContact", server.leader ? "0s" : FormatGoDuration(server.last_contact));
+  json.UintField("LastTerm", server.last_term);
+  json.UintField("LastIndex", server.last_index);
+  json.BoolField("Healthy", server.healthy);
+  json.Field("StableSince", absl::FormatTime("%Y-%m-%d%ET%H:%M:%SZ", now - server.stable_for,
+                                             absl::UTCTimeZone()));
 }
 
 void WriteHealth(const ConsensusStatus& status, absl::Time now, JsonWriter& json) {
@@ -96,19 +109,9 @@ void WriteHealth(const ConsensusStatus& status, absl::Time now, JsonWriter& json
   json.BeginArray("Servers");
   for (const AutopilotServer& server : status.autopilot.servers) {
     json.BeginObject();
-    json.Field("ID", IdOf(server));
-    json.Field("Name", server.server.name());
-    json.Field("Address", server.server.address());
-    json.Field("SerfStatus",
-               server.last_contact < status.autopilot_options.dead_after ? "alive" : "failed");
-    json.Field("Version", server.server.version());
+    WriteServerHealth(status, server, "SerfStatus", now, json);
     json.BoolField("Leader", server.leader);
-    json.Field("LastContact", server.leader ? "0s" : FormatGoDuration(server.last_contact));
-    json.UintField("LastTerm", server.last_term);
-    json.UintField("LastIndex", server.last_index);
-    json.BoolField("Healthy", server.healthy);
     json.BoolField("Voter", server.role == cluster::RaftRole::kVoter);
-    json.Field("StableSince", StableSince(server, now));
     json.EndObject();
   }
   json.EndArray();
@@ -129,17 +132,7 @@ void WriteState(const ConsensusStatus& status, absl::Time now, JsonWriter& json)
     if (server.leader) leader = IdOf(server);
     if (voter) voters.push_back(IdOf(server));
     json.BeginObject(IdOf(server));
-    json.Field("ID", IdOf(server));
-    json.Field("Name", server.server.name());
-    json.Field("Address", server.server.address());
-    json.Field("NodeStatus",
-               server.last_contact < status.autopilot_options.dead_after ? "alive" : "failed");
-    json.Field("Version", server.server.version());
-    json.Field("LastContact", server.leader ? "0s" : FormatGoDuration(server.last_contact));
-    json.UintField("LastTerm", server.last_term);
-    json.UintField("LastIndex", server.last_index);
-    json.BoolField("Healthy", server.healthy);
-    json.Field("StableSince", StableSince(server, now));
+    WriteServerHealth(status, server, "NodeStatus", now, json);
     json.Field("Status", server.leader ? "leader" : voter ? "voter" : "non-voter");
     json.Field("NodeType", "voter");
     json.EndObject();

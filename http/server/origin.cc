@@ -90,7 +90,7 @@ bool IsOurs(const std::string& host, const OriginRules& rules) {
 
 }  // namespace
 
-absl::StatusOr<std::string> ParseOrigin(std::string_view text) {
+absl::StatusOr<std::string> ParseOrigin(const std::string& text) {
   if (const std::optional<Origin> origin = Parse(text)) return origin->ToString();
   return absl::InvalidArgumentError(
       absl::StrFormat("contains \"%s\"; expected SCHEME://HOST or SCHEME://HOST:PORT, "

@@ -22,8 +22,9 @@ struct OriginRules {
   bool checked = true;
 };
 
-// The origin as rules have it; InvalidArgument for what no browser sends.
-absl::StatusOr<std::string> ParseOrigin(std::string_view text);
+// The origin as rules have it; InvalidArgument for what no browser sends, in words that follow
+// the name of a list.
+absl::StatusOr<std::string> ParseOrigin(const std::string& text);
 
 // Whether a request that writes comes from a program, from a page of this agent, or from one that
 // is allowed. A page is this agent's when its host is the one that the request is for, and no other

@@ -48,8 +48,7 @@ class ThreadedServer final : public Server {
 void ThreadedServer::Stop() {
   if (std::exchange(stopped_, true)) return;
   for (Thread& thread : threads_) {
-    thread.loop->PostAndWait([&thread] { thread.server.reset(); });
-    thread.loop->Stop();
+    thread.loop->Stop([&thread] { thread.server.reset(); });
   }
   for (const Listen& listen : options_.listen) {
     if (!listen.unix_path.empty()) unlink(listen.unix_path.c_str());

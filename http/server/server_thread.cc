@@ -94,36 +94,30 @@ absl::Status ServerThread::Listen(Socket socket, bool tls) {
   const SocketAddress address = BoundAddress(socket);
   auto* listener = new Listener{.thread = this, .is_pipe = false, .tls = tls, .handle = {}};
   CHECK(uv_tcp_init(loop_.uv(), &listener->tcp) == 0);
-  listener->handle.data = listener;
-  listeners_.push_back(listener);
-  int error = uv_tcp_open(&listener->tcp, socket.fd());
-  if (error == 0) {
-    socket.Release();
-    error = uv_listen(&listener->stream, kBacklog, [](uv_stream_t* stream, int status) {
-      auto& self = *static_cast<Listener*>(stream->data);
-      if (status == 0) self.thread->Accept(self);
-    });
-  }
-  if (error == 0) return absl::OkStatus();
-  return absl::UnavailableError(
-      absl::StrFormat("cannot listen on tcp %s: %s", address.ToString(), uv_strerror(error)));
+  const int error = uv_tcp_open(&listener->tcp, socket.fd());
+  if (error == 0) socket.Release();
+  return StartAccepting(*listener, error, "tcp " + address.ToString());
 }
 
 absl::Status ServerThread::ListenUnix(const std::string& path, bool tls) {
   auto* listener = new Listener{.thread = this, .is_pipe = true, .tls = tls, .handle = {}};
   CHECK(uv_pipe_init(loop_.uv(), &listener->pipe, 0) == 0);
-  listener->handle.data = listener;
-  listeners_.push_back(listener);
-  int error = uv_pipe_bind(&listener->pipe, path.c_str());
+  return StartAccepting(*listener, uv_pipe_bind(&listener->pipe, path.c_str()),
+                        "unix socket " + path);
+}
+
+absl::Status ServerThread::StartAccepting(Listener& listener, int error, const std::string& name) {
+  listener.handle.data = &listener;
+  listeners_.push_back(&listener);
   if (error == 0) {
-    error = uv_listen(&listener->stream, kBacklog, [](uv_stream_t* stream, int status) {
+    error = uv_listen(&listener.stream, kBacklog, [](uv_stream_t* stream, int status) {
       auto& self = *static_cast<Listener*>(stream->data);
       if (status == 0) self.thread->Accept(self);
     });
   }
   if (error == 0) return absl::OkStatus();
   return absl::UnavailableError(
-      absl::StrFormat("cannot listen on unix socket %s: %s", path, uv_strerror(error)));
+      absl::StrFormat("cannot listen on %s: %s", name, uv_strerror(error)));
 }
 
 void ServerThread::Accept(Listener& listener) {

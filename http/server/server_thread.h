@@ -95,6 +95,8 @@ class ServerThread {
 
  private:
   struct Listener;
+  // Takes ownership of `listener`. `error` is libuv's, from giving it its socket.
+  absl::Status StartAccepting(Listener& listener, int error, const std::string& name);
   void Accept(Listener& listener);
   // Makes room for who has just come; false when all of this thread's are at work.
   bool CloseLongestIdle();

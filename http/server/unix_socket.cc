@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <charconv>
 #include <optional>
 #include <string_view>
 #include <system_error>
@@ -17,6 +16,7 @@
 #include "absl/strings/str_format.h"
 #include "base/name_service.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 
 namespace pharos::http {
 namespace {
@@ -25,10 +25,7 @@ std::string Reason(int error) { return std::generic_category().message(error); }
 
 std::optional<unsigned> ParseNumber(std::string_view text, int base) {
   unsigned number = 0;
-  const char* end = text.data() + text.size();
-  const auto [read_to, error] = std::from_chars(text.data(), end, number, base);
-  if (error != std::errc() || read_to != end) return std::nullopt;
-  return number;
+  return ParseInteger(text, number, base) ? std::optional(number) : std::nullopt;
 }
 
 absl::StatusOr<uid_t> FindUser(const std::string& user) {

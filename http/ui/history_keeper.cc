@@ -22,9 +22,7 @@ HistoryKeeper::HistoryKeeper(cluster::CatalogAccess& catalog, const Clock& clock
 }
 
 void HistoryKeeper::Stop() {
-  if (std::exchange(stopped_, true)) return;
-  loop_.PostAndWait([this] { timer_.reset(); });
-  loop_.Stop();
+  loop_.Stop([this] { timer_.reset(); });
 }
 
 HistoryKeeper::Pin HistoryKeeper::PinCurrent() const {

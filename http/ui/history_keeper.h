@@ -54,7 +54,6 @@ class HistoryKeeper {
   Subscription subscription_;
   Loop loop_;
   std::unique_ptr<LoopTimer> timer_;  // Of the loop.
-  bool stopped_ = false;
 };
 
 }  // namespace pharos::http

@@ -8,7 +8,6 @@
 #include "acl/sees.h"
 #include "dns/answer/answer_config.h"
 #include "http/ui/seen.h"
-#include "registry/snapshot.h"
 
 namespace pharos::http {
 

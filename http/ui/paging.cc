@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/text.h"
 
 namespace pharos::http {
 namespace {
@@ -37,9 +38,7 @@ std::optional<SortKey> FromCursor(std::string_view cursor) {
 absl::StatusOr<PageOptions> ParsePageOptions(const Request& request) {
   PageOptions options;
   if (const auto text = request.Parameter("limit")) {
-    const auto [end, error] =
-        std::from_chars(text->data(), text->data() + text->size(), options.limit);
-    if (error != std::errc() || end != text->data() + text->size() || options.limit == 0 ||
+    if (!ParseInteger(*text, options.limit) || options.limit == 0 ||
         options.limit > PageOptions::kLimitMax) {
       return absl::InvalidArgumentError(
           absl::StrFormat("limit is \"%s\"; expected a number from 1 to %d", text->substr(0, 32),

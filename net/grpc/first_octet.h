@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <functional>
 #include <list>
-#include <memory>
 
 #include "absl/time/time.h"
 #include "base/loop.h"

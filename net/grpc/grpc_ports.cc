@@ -67,7 +67,7 @@ GrpcPorts::GrpcPorts(Options options)
 }
 
 GrpcPorts::~GrpcPorts() {
-  loop_.PostAndWait([this] {
+  loop_.Stop([this] {
     if (retry_ == nullptr) return;
     retry_.reset();
     first_octet_.reset();
@@ -75,7 +75,6 @@ GrpcPorts::~GrpcPorts() {
     handshakes_.reset();
     for (const auto& port : ports_) port->readable.Close();
   });
-  loop_.Stop();
 }
 
 absl::Status GrpcPorts::Add(Socket bound,

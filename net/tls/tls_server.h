@@ -3,7 +3,6 @@
 
 #include <openssl/ssl.h>
 
-#include <memory>
 #include <string>
 #include <string_view>
 

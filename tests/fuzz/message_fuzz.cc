@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/clock.h"
+#include "base/testing/manual_clock.h"
 #include "dns/answer/handler.h"
 #include "tests/fuzz/message_catalog.h"
 #include "tests/fuzz/message_input.h"

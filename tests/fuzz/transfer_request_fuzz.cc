@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "base/check.h"
+#include "base/testing/manual_clock.h"
 #include "dns/transfer/notify.h"
 #include "dns/transfer/requests.h"
 #include "dns/transfer/transfer.h"

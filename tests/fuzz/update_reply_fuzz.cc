@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/testing/manual_clock.h"
 #include "dns/transfer/zone_updater.h"
 
 using namespace pharos;       // NOLINT(google-build-using-namespace): the target is all of it.

@@ -5,7 +5,6 @@
 #include <openssl/ssl.h>
 
 #include <functional>
-#include <memory>
 #include <string>
 #include <string_view>
 #include <thread>

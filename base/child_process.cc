@@ -1,0 +1,66 @@
+#include "base/child_process.h"
+
+#include <fcntl.h>
+#include <spawn.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+#include <optional>
+
+#include "base/capabilities.h"
+#include "base/check.h"
+
+namespace pharos {
+namespace {
+
+// As execve(2) takes them: the last is null.
+std::vector<char*> Pointers(const std::vector<std::string>& texts) {
+  std::vector<char*> pointers(texts.size() + 1);
+  for (size_t i = 0; i < texts.size(); ++i) pointers[i] = const_cast<char*>(texts[i].c_str());
+  return pointers;
+}
+
+}  // namespace
+
+int Spawn(const std::vector<std::string>& arguments, const SpawnOptions& options, pid_t& child) {
+  std::vector<char*> argv = Pointers(arguments), envp = Pointers(options.variables);
+  for (char** ours = environ; *ours != nullptr; ++ours) {
+    const std::string_view name(*ours, std::strcspn(*ours, "=") + 1);
+    const auto replaces = [name](const std::string& given) { return given.starts_with(name); };
+    if (std::ranges::none_of(options.variables, replaces)) envp.insert(envp.end() - 1, *ours);
+  }
+  posix_spawn_file_actions_t files;
+  posix_spawnattr_t attributes;
+  CHECK(posix_spawn_file_actions_init(&files) == 0 && posix_spawnattr_init(&attributes) == 0);
+  if (options.input < 0) {
+    CHECK(posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0) == 0);
+  }
+  const int descriptors[] = {options.input, options.output, options.errors};
+  for (int i = STDIN_FILENO; i <= STDERR_FILENO; ++i) {
+    CHECK(descriptors[i] < 0 || posix_spawn_file_actions_adddup2(&files, descriptors[i], i) == 0);
+  }
+  int flags =
+      POSIX_SPAWN_SETSIGMASK | (options.new_session ? POSIX_SPAWN_SETSID : POSIX_SPAWN_SETPGROUP);
+  std::optional<DropCapabilitiesForChild> dropped;
+  if (options.user_signal_mask != nullptr) {
+    posix_spawnattr_setsigmask(&attributes, options.user_signal_mask);
+  } else {
+    // Not every library opens its sockets to close on exec.
+    CHECK(posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1) == 0);
+    sigset_t none, all;
+    sigemptyset(&none);
+    sigfillset(&all);
+    posix_spawnattr_setsigmask(&attributes, &none);
+    posix_spawnattr_setsigdefault(&attributes, &all);
+    flags |= POSIX_SPAWN_SETSIGDEF;
+    dropped.emplace();
+  }
+  CHECK(posix_spawnattr_setflags(&attributes, flags) == 0);
+  const int error = posix_spawnp(&child, argv[0], &files, &attributes, argv.data(), envp.data());
+  posix_spawn_file_actions_destroy(&files);
+  posix_spawnattr_destroy(&attributes);
+  return error;
+}
+
+}  // namespace pharos

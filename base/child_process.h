@@ -1,0 +1,25 @@
+// Starts a child process, as the leader of a new process group so that a signal can reach all that
+// it starts in turn.
+#pragma once
+
+#include <signal.h>
+
+#include <string>
+#include <vector>
+
+namespace pharos {
+
+struct SpawnOptions {
+  std::vector<std::string> variables = {};  // NAME=VALUE, in addition to or in place of ours.
+  int input = -1;                           // -1: /dev/null.
+  int output = -1, errors = -1;             // -1: ours.
+  bool new_session = false;                 // It then has no controlling terminal.
+  // Set for a command that a user runs through us: it gets this signal mask, and inherits ignored
+  // signals, open descriptors and capabilities. Any other child inherits none of them.
+  const sigset_t* user_signal_mask = nullptr;
+};
+
+// Searches PATH for arguments[0]. Returns 0, or an errno, including that of execve(2).
+int Spawn(const std::vector<std::string>& arguments, const SpawnOptions& options, pid_t& child);
+
+}  // namespace pharos
