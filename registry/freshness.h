@@ -10,6 +10,7 @@
 
 namespace pharos::registry {
 
+// Apart from kAbsent, a greater value is less to be relied on.
 enum class Freshness : uint8_t {
   kAbsent,  // Nothing is known yet: that something is not there means nothing.
   kFresh,   // As new as it gets.

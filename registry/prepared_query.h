@@ -58,8 +58,6 @@ absl::StatusOr<ResolvedQuery> ResolveQuery(const Snapshot& snapshot, std::string
 
 // Whether every instance of the service fits but for its health, so that nothing needs choosing.
 bool TakesEveryInstance(const catalog::v1::PreparedQuery::Selection& selection);
-// Without regard to case.
-bool HasTag(const Service& service, std::string_view tag);
 // Whether an instance of the selection's service fits, health included.
 bool IsSelected(const Snapshot& snapshot, const Instance& instance,
                 const catalog::v1::PreparedQuery::Selection& selection);

@@ -238,7 +238,8 @@ void LocalAgent::Reload(const Config& config) {
 }
 
 void LocalAgent::RestoreChecks() {
-  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
+  using Catalog = Published<registry::Snapshot>;
+  const Catalog::Pin snapshot{Catalog::ReadGuard(catalog_.published())};
   const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node_name()));
   for (const CheckDefinition& check : LoadStoredChecks(store_, state_, entry, remote_scripts_)) {
     registry_->AddCheck(check, Source::kApi);

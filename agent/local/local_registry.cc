@@ -83,7 +83,7 @@ void LocalRegistry::AddService(ServiceDefinition definition, Source source) {
   LocalService& service = state_.services[id];
   // What the files say takes the place of a request, for good.
   if (source == Source::kConfig && service.source == Source::kApi) {
-    LogLeft("API registration of service", id, parts_.store.Remove(Kept::kService, id));
+    LogIfNotRemoved("API registration of service", id, parts_.store.Remove(Kept::kService, id));
   }
   service = {.definition = std::move(definition), .source = source};
   parts_.on_service(id);
@@ -111,7 +111,8 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
   if (before != state_.checks.end()) {
     // As AddService.
     if (source == Source::kConfig)
-      LogLeft("API registration of check", id, RemoveCheckFile(parts_.store, before->second));
+      LogIfNotRemoved("API registration of check", id,
+                      RemoveCheckFile(parts_.store, before->second));
     // It goes on where it was: registering a service again is no news of its health.
     check.status = before->second.status;
     check.output = before->second.output;
@@ -148,7 +149,7 @@ void LocalRegistry::RemoveCheck(const std::string& id) {
   const auto found = state_.checks.find(id);
   if (found == state_.checks.end()) return;
   if (found->second.type == "alias") --alias_checks_;
-  LogLeft("Check", id, RemoveCheckFile(parts_.store, found->second));
+  LogIfNotRemoved("Check", id, RemoveCheckFile(parts_.store, found->second));
   if (found->second.type == "ttl") parts_.store.RemoveTtl(id);
   parts_.runner.Remove(id);
   state_.changed_outputs.erase(id);
@@ -159,7 +160,7 @@ void LocalRegistry::RemoveService(const std::string& id) {
   const auto found = state_.services.find(id);
   if (found == state_.services.end()) return;
   if (found->second.source == Source::kApi) {
-    LogLeft("Service", id, parts_.store.Remove(Kept::kService, id));
+    LogIfNotRemoved("Service", id, parts_.store.Remove(Kept::kService, id));
   }
   std::vector<std::string> checks;
   for (const LocalCheck* check : state_.ChecksOf(id)) checks.push_back(check->definition.id);

@@ -62,8 +62,8 @@ void Maintenance::OnServiceAdded(const std::string& service_id) {
 
 void Maintenance::Forget(const std::string& service_id) {
   if (remembered_.erase(service_id) == 0) return;
-  LogLeft("Maintenance mode for service", service_id,
-          store_.Remove(Kept::kMaintenance, service_id));
+  LogIfNotRemoved("Maintenance mode for service", service_id,
+                  store_.Remove(Kept::kMaintenance, service_id));
 }
 
 void Maintenance::ForgetOld() {

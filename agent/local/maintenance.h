@@ -1,6 +1,7 @@
 // Maintenance mode of the node and of its services: a critical check in LocalState, and a file with
-// the reason. The maintenance of an instance that a lease holds also outlasts a restart of its
-// program, for a while. An empty service ID means the node. One thread.
+// the reason. If a program has registered its instance with a gRPC lease, maintenance also outlasts
+// a restart of that program, for a while. It is ended by removing the check and its file, which the
+// caller does. An empty service ID means the node. One thread.
 #pragma once
 
 #include <map>
@@ -15,7 +16,7 @@ namespace pharos::agent {
 
 class Maintenance {
  public:
-  // How long, and for how many instances, it is remembered without the instance.
+  // How long, and for how many instances, maintenance is remembered after their lease has ended.
   static constexpr absl::Duration kRememberedFor = absl::Minutes(10);
   static constexpr size_t kRememberedMax = 1024;
 
@@ -24,17 +25,18 @@ class Maintenance {
 
   // Reads the files. Nothing is in maintenance before Resume.
   void Load();
-  // Puts it back into maintenance if that is remembered. Returns the check, or null.
+  // Puts the service back into maintenance if that is remembered. Returns the check, or null.
   const LocalCheck* Resume(const std::string& service_id);
   // The same for all registered services.
   void ResumeAll();
 
   // Fails, and changes nothing, if the file cannot be written.
   absl::Status Enter(const std::string& service_id, const std::string& reason);
-  // Its lease has ended: takes the check away, and remembers it.
+  // The service's lease has ended: moves its check to what is remembered, unless that is full.
   void Suspend(const std::string& service_id);
-  // A damaged file counts as maintenance, once a service matches its name.
+  // A damaged file counts as maintenance, once a service matches its name. Call it before Resume.
   void OnServiceAdded(const std::string& service_id);
+  // These drop what is remembered, with its file, and leave active maintenance alone.
   void Forget(const std::string& service_id);
   void ForgetOld();
 

@@ -77,7 +77,7 @@ std::vector<CheckDefinition> LoadStoredChecks(Store& store, const LocalState& st
     }
     const auto there = state.checks.find(check->id);
     if (there != state.checks.end() && there->second.source == Source::kConfig) {
-      LogLeft("API registration of check", kept.id, store.Remove(Kept::kCheck, kept.id));
+      LogIfNotRemoved("API registration of check", kept.id, store.Remove(Kept::kCheck, kept.id));
       continue;
     }
     ids.KeepApart(*check);
@@ -93,7 +93,7 @@ std::vector<CheckDefinition> LoadStoredChecks(Store& store, const LocalState& st
     absl::Status stored = StoreCheck(store, check);
     if (stored.ok() && Store::FileName(check.id) != name)
       stored = store.RemoveFile(Kept::kCheck, name);
-    LogLeft("Damaged check", name, stored);
+    LogIfNotRemoved("Damaged check", name, stored);
     checks.push_back(std::move(check));
   }
   return checks;
@@ -114,7 +114,7 @@ absl::Status StoreService(Store& store, const LocalState& state, const ServiceDe
   // These are part of the service's file again.
   for (const CheckDefinition& check : service.checks) {
     if (state.checks.contains(check.id))
-      LogLeft("Previous check", check.id, store.Remove(Kept::kCheck, check.id));
+      LogIfNotRemoved("Previous check", check.id, store.Remove(Kept::kCheck, check.id));
   }
   return absl::OkStatus();
 }
@@ -141,7 +141,7 @@ absl::Status StoreServiceWithout(Store& store, const LocalState& state, const Lo
   return store.Put(Kept::kService, service_id, *body);
 }
 
-void LogLeft(const char* what, const std::string& id, const absl::Status& status) {
+void LogIfNotRemoved(const char* what, const std::string& id, const absl::Status& status) {
   if (status.ok()) return;
   PHAROS_LOG(kError, "agent",
              "%s \"%s\" was removed but is still in data_dir and will return after a restart: %s",

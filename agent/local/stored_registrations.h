@@ -33,6 +33,6 @@ absl::Status RemoveCheckFile(Store& store, const LocalCheck& check);
 absl::Status StoreServiceWithout(Store& store, const LocalState& state, const LocalCheck& check);
 
 // Logs a failure to remove a file that went with something else.
-void LogLeft(const char* what, const std::string& id, const absl::Status& status);
+void LogIfNotRemoved(const char* what, const std::string& id, const absl::Status& status);
 
 }  // namespace pharos::agent

@@ -173,7 +173,7 @@ const void* FindByKey(const void* record, std::string_view key) {
 // A record as one of its own fields: the start of a chain for what JSON nests and we do not.
 template <typename Record>
 constexpr const Record& Itself(const Record& record) {
-  return record;
+  return record;  // NOLINT(bugprone-return-const-ref-from-parameter): never a temporary.
 }
 
 // A field of text, a number, a bool, a list of text or a map of text, by what the chain ends at.

@@ -94,7 +94,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   bool has_leader() const override { return has_leader_.load(std::memory_order_relaxed); }
   bool is_leader() const override { return false; }
   absl::Duration last_contact() const override {
-    return MonotonicTime::Now() - currency_.last_contact();
+    return std::max(MonotonicTime::Now() - currency_.last_contact(), absl::ZeroDuration());
   }
   void WithStatus(View view, std::function<void(ConsensusStatus)> done) override;
   ConsensusStatus status() override;

@@ -1,5 +1,5 @@
 // How current a client agent's copy of the catalog is. It is in step while the followed server has
-// a leader and the copy has all that this server has announced. It does no I/O and reads no clock.
+// a leader and the copy has all which that server has announced. It does no I/O and reads no clock.
 // One thread, except for last_contact.
 #pragma once
 
@@ -22,18 +22,19 @@ class ReplicaFreshness {
   // The server names a leader that it last heard from `silence` ago. Returns whether that is
   // recent enough to trust its catalog.
   bool OnLeader(absl::Duration silence, MonotonicTime now);
+  // Whether OnLeader has returned true recently.
   bool IsLed(MonotonicTime now) const;
-  // Returns true if it was not in step before.
+  // Called for each message that finds it in step. Returns true if it was not before.
   bool OnInStep();
   void OnOutOfStep(MonotonicTime now);
 
   bool is_in_step() const { return is_in_step_; }
   // Whether it has been in step at any time since the start.
   bool was_in_step() const { return was_in_step_; }
-  // Whether this agent's own changes should take effect locally. A move to another server must not
-  // count, or they would appear, disappear and appear again.
+  // Whether it has been out of step for longer than a move to another server takes. This agent's
+  // own changes then take effect locally; any sooner, they would appear, disappear and reappear.
   bool IsCutOff(MonotonicTime now) const;
-  // For a copy that exists.
+  // Only for an agent that has a copy. `has_leader`: a leader is known, so newer data is expected.
   registry::Freshness Judge(bool has_leader, MonotonicTime now) const;
   // When the copy was last known to be current; the infinite past if never.
   MonotonicTime current_at() const { return current_at_; }

@@ -4,6 +4,7 @@
 #include <functional>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
@@ -46,6 +47,8 @@ void ReplicaSaver::Save(MonotonicTime current_at, bool is_last) {
     write = [this, date, changes = *std::move(changes)] { return files_.Append(changes, date); };
   } else {
     write = [this, date, source = follower_.TakeImage(absl::ToUnixMillis(date))] {
+      // The image takes as much memory as the catalog.
+      const absl::Cleanup give_memory_back = [] { malloc_trim(0); };
       ASSIGN_OR_RETURN(const std::string image, ReadAll(source));
       return files_.WriteImage(image, date);
     };
@@ -53,7 +56,6 @@ void ReplicaSaver::Save(MonotonicTime current_at, bool is_last) {
   is_writing_ = true;
   writer_.Post([this, index = follower_.index(), write = std::move(write)] {
     const absl::Status written = write();
-    malloc_trim(0);  // An image takes as much memory as the catalog.
     ReportTrouble("agent.client", "Cannot save the catalog replica", written);
     ++(written.ok() ? counters_.kept : counters_.keep_failures);
     if (written.ok()) {

@@ -9,7 +9,7 @@
 namespace pharos::cluster {
 
 void ForwardedWrites::Pump() {
-  waiting_.ReturnToPeers();
+  waiting_.ReturnToPeers();  // What another server has forwarded is not forwarded again.
   const uint64_t leader = node_.engine.leader();
   if (leader == 0 || leader == node_.engine.id()) return;
   // Nothing is queued for a connection that is not up: it can still go to the next leader.
@@ -20,12 +20,13 @@ void ForwardedWrites::Pump() {
 }
 
 bool ForwardedWrites::Forward(uint64_t leader, ProposalBatch batch) {
-  RefuseUnreadable(node_.state, servers_, leader, batch);
+  RefuseTooNew(node_.state, servers_, leader, batch);
   if (batch.empty()) return true;
   peer::v1::Message message;
   peer::v1::WriteRequest& request = *message.mutable_write();
   const uint64_t id = node_.next_request_id++;
   request.set_id(id);
+  // A batch is of one kind: a single whole entry, key-value requests, or catalog commands.
   if (batch.front().entry) {
     *request.mutable_entry() = *batch.front().entry;
     request.set_log_version(batch.front().log_version);
@@ -39,7 +40,7 @@ bool ForwardedWrites::Forward(uint64_t leader, ProposalBatch batch) {
     return false;
   }
   count_ += batch.size();
-  // The leader may wait as long for a majority as this server waits for a leader.
+  // The leader waits as long for a majority; the extra second is for its answer to arrive.
   sent_.Set(id, node_.HoldDeadline() + absl::Seconds(1), {leader, std::move(batch)});
   return true;
 }
@@ -57,7 +58,7 @@ void ForwardedWrites::OnResult(const peer::v1::WriteResult& result) {
     const auto& outcome = result.outcomes(static_cast<int>(i));
     const absl::Status status = FromProto(outcome.status());
     if (status == NoLeader()) {
-      again.push_back(std::move(batch[i]));  // Not done there; until its deadline it may be here.
+      again.push_back(std::move(batch[i]));  // Not executed, so it is safe to send again.
     } else if (!status.ok()) {
       batch[i].done(status);
     } else {

@@ -22,6 +22,7 @@ class ForwardedWrites {
   void OnNewLeader(uint64_t leader);
   void OnConnectionLost(uint64_t server);
   void Expire(MonotonicTime now);
+  // Proposals sent since the start.
   uint64_t count() const { return count_; }
 
  private:
@@ -30,7 +31,7 @@ class ForwardedWrites {
     ProposalBatch batch;
   };
 
-  // False if it could not be sent, and waits again.
+  // False if sending failed; the batch then waits again.
   bool Forward(uint64_t leader, ProposalBatch batch);
 
   NodeContext& node_;

@@ -33,8 +33,8 @@ std::string EncodeBatch(uint64_t proposer, uint64_t number, ProposalBatch& batch
 
 }  // namespace
 
-void RefuseUnreadable(const StateMachine& state, const ServerHealth& servers,
-                      std::optional<uint64_t> leader, ProposalBatch& batch) {
+void RefuseTooNew(const StateMachine& state, const ServerHealth& servers,
+                  std::optional<uint64_t> leader, ProposalBatch& batch) {
   // All servers could read a version when it was first used, also those that are down now.
   const uint32_t in_use =
       std::max(state.log_version(), state.keys().is_in_use() ? kKeysLogVersion : 0);
@@ -114,7 +114,7 @@ void LeaderWrites::Pump() {
          inflight_.size() < WaitingProposals::kInflightMax) {
     ProposalBatch batch = parts_.waiting.TakeBatch();
     AnswerRenewals(batch);
-    RefuseUnreadable(node_.state, parts_.servers, std::nullopt, batch);
+    RefuseTooNew(node_.state, parts_.servers, std::nullopt, batch);
     RefuseGrowth(batch);
     if (!batch.empty()) ProposeBatch(std::move(batch));
   }

@@ -15,10 +15,10 @@
 
 namespace pharos::cluster {
 
-// Removes and answers the proposals that a server could not read: `leader`, or without one any
-// member. An older leader cannot tell that by itself.
-void RefuseUnreadable(const StateMachine& state, const ServerHealth& servers,
-                      std::optional<uint64_t> leader, ProposalBatch& batch);
+// Removes and answers the proposals that a server of an older version could not read: `leader`, or
+// without one any member. An older leader cannot tell that by itself.
+void RefuseTooNew(const StateMachine& state, const ServerHealth& servers,
+                  std::optional<uint64_t> leader, ProposalBatch& batch);
 
 class LeaderWrites {
  public:

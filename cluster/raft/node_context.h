@@ -71,7 +71,7 @@ struct NodeContext {
     return absl::Milliseconds(options.engine.election_timeout_ms);
   }
   // It leads, and has applied all that was acknowledged before it did.
-  bool is_ready() const {
+  bool is_ready_leader() const {
     return led_term != 0 && engine.is_leader() && engine.term() == led_term &&
            engine.last_applied() >= ready_index;
   }

@@ -26,7 +26,7 @@ enum class ReadMode : uint8_t {
 
 class PendingRequests {
  public:
-  static constexpr size_t kReadsMax = 16384;
+  static constexpr size_t kReadsMax = 65536;
 
   using Done = std::function<void(absl::StatusOr<uint64_t> index)>;
   struct Read {

@@ -77,7 +77,7 @@ class RaftNode : private RaftEngineHost {
   const ReadIndex& reads() const { return reads_; }
   uint32_t peak_size() const { return changes_.planner().peak_size(); }
   bool is_voter() const { return node_.Voters().contains(engine_.id()); }
-  bool is_ready() const { return node_.is_ready(); }
+  bool is_ready() const { return node_.is_ready_leader(); }
   struct Counters {
     uint64_t forwarded, unknown_outcomes, confirm_rounds, expired_sessions;
   };

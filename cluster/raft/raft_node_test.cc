@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
 #include "cluster/raft/memory_disk.h"
+#include "cluster/raft/peer_status.h"
 
 namespace pharos::cluster {
 namespace {
@@ -329,6 +330,23 @@ TEST(RaftNode, WhatASilentLeaderWasAskedIsKnownToBeUnknownSoonAfterTheNextOneLea
   // The read was asked of the new leader.
   ASSERT_TRUE(read.has_value());
   EXPECT_TRUE(read->ok()) << *read;
+}
+
+TEST(RaftNode, AReadThatAStoppingLeaderRefusesIsAskedAgain) {
+  Trio trio;
+  const uint64_t leader = trio.leader(), follower = trio.follower();
+  trio.TakeDown(leader, Trio::Down::kSwallows);
+  std::optional<absl::Status> read;
+  trio.node(follower).Read(ReadMode::kConsistent,
+                           [&](const absl::Status& status) { read = status; });
+  trio.node(follower).Settle();
+  peer::v1::Message refusal;
+  refusal.mutable_read_index_result()->set_id(follower);  // IDs start at the seed.
+  *refusal.mutable_read_index_result()->mutable_status() = ToProto(Stopping());
+  trio.node(follower).Receive(leader, refusal);
+  EXPECT_EQ(read, std::nullopt);
+  for (int i = 0; i < 50 && !read; ++i) trio.Beat();
+  EXPECT_EQ(read, absl::OkStatus());
 }
 
 TEST(RaftNode, AReadThatDoesNotReachTheDeadLeaderIsTheNextOnes) {

@@ -14,7 +14,7 @@ void ReadIndex::Read(ReadMode mode, StatusDone done) {
 }
 
 MonotonicTime ReadIndex::lease_end() const {
-  if (!node_.is_ready() || node_.engine.transferring()) return MonotonicTime::InfinitePast();
+  if (!node_.is_ready_leader() || node_.engine.transferring()) return MonotonicTime::InfinitePast();
   const std::set<uint64_t> voters = node_.Voters();
   if (voters.size() == 1 && voters.contains(node_.engine.id()))
     return MonotonicTime::InfiniteFuture();
@@ -25,7 +25,7 @@ MonotonicTime ReadIndex::lease_end() const {
 void ReadIndex::Pump() {
   if (node_.pending.unasked().empty()) return;
   const uint64_t leader = node_.engine.leader();
-  if (node_.is_ready()) {
+  if (node_.is_ready_leader()) {
     PumpAsLeader();
   } else if (leader != 0 && leader != node_.engine.id()) {
     AskLeader(leader);
@@ -65,7 +65,7 @@ void ReadIndex::AskLeader(uint64_t leader) {
 void ReadIndex::StartRound() {
   if (node_.led_term == 0) return;
   ConfirmRounds::Reads reads;
-  while (node_.is_ready() && !node_.pending.unasked().empty()) {
+  while (node_.is_ready_leader() && !node_.pending.unasked().empty()) {
     const uint64_t id = node_.pending.unasked().begin()->first;
     reads[id] = node_.engine.commit_index();
     node_.pending.MarkAsked(id);
@@ -103,7 +103,8 @@ void ReadIndex::OnRequest(uint64_t from, const peer::v1::ReadIndexRequest& reque
 void ReadIndex::OnResult(const peer::v1::ReadIndexResult& result) {
   const absl::Status status = FromProto(result.status());
   if (status.ok()) return node_.pending.SetIndex(result.id(), result.index());
-  if (status == NoLeader()) return node_.pending.AskAgain(result.id());
+  // A leader that is stopping or deposed leaves the read to the next one.
+  if (absl::IsUnavailable(status)) return node_.pending.AskAgain(result.id());
   node_.pending.Fail(result.id(), status);
 }
 

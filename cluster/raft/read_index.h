@@ -14,20 +14,22 @@ namespace pharos::cluster {
 
 class ReadIndex {
  public:
-  // `extend` adds what else the leader tells followers in each round.
+  // `extend` adds what else followers learn in each round, such as the checksum of the state.
   ReadIndex(NodeContext& node, std::function<void(peer::v1::Confirm&)> extend)
       : node_(node), extend_(std::move(extend)) {}
 
+  // The read waits for the next Pump.
   void Read(ReadMode mode, StatusDone done);
   // Asks for the index of each read that has none.
   void Pump();
-  // For the leader.
+  // For the leader. It calls this on each tick too, which renews the lease and replaces a lost
+  // round.
   void StartRound();
   void OnLeadershipChanged();
 
   void OnRequest(uint64_t from, const peer::v1::ReadIndexRequest& request);
   void OnResult(const peer::v1::ReadIndexResult& result);
-  // False if the round is over.
+  // False if the result is for a round that is over, so that its other fields are outdated too.
   bool OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& result);
 
   // Until when default reads need no round. A single voter's lease never ends.

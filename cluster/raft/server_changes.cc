@@ -18,7 +18,7 @@ void ServerChanges::RunAutopilot() {
   // On every server, as any may lead next.
   health_.known().SetMembers(node_.engine.configuration());
   const MonotonicTime now = node_.Now();
-  if (!node_.is_ready()) return;
+  if (!node_.is_ready_leader()) return;
   planner_.NoteSize(health_.State());
   if (now < next_run_) return;
   next_run_ = now + kAutopilotInterval;

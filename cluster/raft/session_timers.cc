@@ -21,7 +21,7 @@ kv::Timers& SessionTimers::Running() {
 }
 
 void SessionTimers::ProposeDue(int64_t now_unix_ms) {
-  if (!node_.is_ready()) return timers_.reset();
+  if (!node_.is_ready_leader()) return timers_.reset();
   kv::Timers& timers = Running();
   if (is_proposing_ || node_.engine.transferring()) return;
   std::optional<kv::v1::Upkeep> due = timers.TakeDue(node_.state.keys(), node_.Now());

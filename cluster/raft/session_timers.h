@@ -18,7 +18,7 @@ class SessionTimers {
   void ProposeDue(int64_t now_unix_ms);
   // False if this server does not lead, or has already proposed the session's expiry.
   bool Renew(const kv::v1::Session& session) {
-    return node_.is_ready() && Running().Renew(session, node_.Now());
+    return node_.is_ready_leader() && Running().Renew(session, node_.Now());
   }
   // After each entry.
   void OnApplied(bool was_restore);

@@ -53,6 +53,8 @@ bool NeededParts::IsUnavailable(const std::string& datacenter, const registry::T
 std::optional<ExtendedError> NeededParts::DoubtAboutDenial() const {
   const registry::Freshness freshness = std::max(context_.freshness, freshness_);
   if (freshness == registry::Freshness::kCatchingUp) return ExtendedError{InfoCode::kNotReady};
+  // Our own datacenter's stale catalog is trusted, so that DNS goes on without servers. Another
+  // datacenter's is not.
   if (freshness == registry::Freshness::kFresh || context_.home == nullptr ||
       context_.home->config.datacenter == context_.config.datacenter) {
     return std::nullopt;

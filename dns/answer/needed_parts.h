@@ -34,17 +34,18 @@ class NeededParts {
 
   // Marks the part as used. If the snapshot lacks it, it becomes the missing one.
   bool Lacks(const registry::Topic& part);
-  // The same test, which leaves the missing one as it is. An expired part is not there either.
+  // Marks the part as used, but does not make the query wait for it. False if the snapshot lacks
+  // it, or if it or any part used before has expired.
   bool Has(const registry::Topic& part);
   void SetMissing(std::unique_ptr<NeededPart> part) { missing_ = std::move(part); }
   bool is_missing() const { return missing_ != nullptr; }
-  // Whether the missing part is worth waiting for: it has not been requested in vain.
+  // Whether the missing part is worth waiting for: not if this query has already failed to get it.
   bool should_wait() const {
     return is_missing() && !IsUnavailable(missing_->datacenter, missing_->part);
   }
   bool IsUnavailable(const std::string& datacenter, const registry::Topic& part) const;
-  // The outcome that requests the missing part. It is also requested from `next_datacenters`, so
-  // that the query waits only once if several are unreachable.
+  // The outcome that requests the missing part; there must be one. It is also requested from
+  // `next_datacenters`, so that the query waits only once if several are unreachable.
   Handled Request(std::span<const std::string> next_datacenters = {});
 
   // The worst among the parts that were used.

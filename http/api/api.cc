@@ -87,7 +87,7 @@ void Api::RouteNow(const std::shared_ptr<Exchange>& exchange) {
 uint64_t Api::After(const std::shared_ptr<Exchange>& exchange, absl::Duration delay,
                     std::function<void()> then) {
   if (exchange->gone()) return UINT64_MAX;
-  const uint64_t id = delays_.Add(*exchange, delay);
+  const uint64_t id = delays_.AddExactly(*exchange, delay);
   delayed_[id] = std::move(then);
   return id;
 }

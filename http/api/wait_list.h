@@ -34,9 +34,12 @@ class WaitList {
   // Holds it for `wait` and up to a sixteenth more, so that clients that began together do not come
   // back together. IDs grow.
   uint64_t Add(Exchange& exchange, absl::Duration wait) {
-    const auto jitter_ms = std::max<uint32_t>(absl::ToInt64Milliseconds(wait) / 16, 1);
+    const int64_t jitter_ms = std::max<int64_t>(absl::ToInt64Milliseconds(wait) / 16, 1);
+    return AddExactly(exchange, wait + absl::Milliseconds(random_.Below(jitter_ms)));
+  }
+  uint64_t AddExactly(Exchange& exchange, absl::Duration wait) {
     const uint64_t id = next_id_++;
-    deadlines_.Set(id, wait + absl::Milliseconds(random_.Below(jitter_ms)));
+    deadlines_.Set(id, wait);
     exchange.OnGone([this, id] {
       if (Remove(id)) events_.gone(id);
     });

@@ -5,6 +5,7 @@ import subprocess
 import uuid
 
 from tests import support
+from tests.support.wall_clock import HOUR, WallClock
 
 MANAGER = "5ec5ec5e-0000-4000-8000-000000000001"
 REPLICATION = "5ec5ec5e-0000-4000-8000-000000000002"
@@ -27,10 +28,12 @@ def new_secrets():
 class Certificates:
     """One CA, and the newest certificates that it has signed."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, sanitized):
         self.folder = folder / "tls"
         self.folder.mkdir()
         self.ca = self.folder / "consul-agent-ca.pem"
+        # So that they are valid when the agents' clocks are stepped back.
+        self.env = None if sanitized else {**os.environ, **WallClock(folder / "yesterday", -24 * HOUR).env}
         self.renew()
 
     def renew(self):
@@ -38,7 +41,7 @@ class Certificates:
             old.unlink()
         for dc in "dc1", "dc2":
             subprocess.run([support.PHAROS, "tls", "create", f"-dc={dc}"], cwd=self.folder, check=True,
-                           stdout=subprocess.DEVNULL)
+                           stdout=subprocess.DEVNULL, env=self.env)
 
     def pair(self, dc, kind):
         stem = f"dc{dc}-{kind}-consul-0"

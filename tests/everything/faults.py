@@ -3,7 +3,9 @@ import threading
 
 from tests import support
 from tests.support import until
+from tests.support.wall_clock import HOUR
 from . import credentials
+from .fleet import STEPS_CLOCK
 
 
 class Faults:
@@ -11,7 +13,7 @@ class Faults:
     sequence, as no choice depends on what an agent answers."""
 
     KINDS = ["cut_wan", "cut", "pause", "kill", "stop", "kill_servers", "start", "start", "restart", "reload",
-             "reload_restart", "fill_disk", "rotate_tokens", "rotate_certificates", "swap"]
+             "reload_restart", "fill_disk", "rotate_tokens", "rotate_certificates", "swap", "step_clock", "step_clock"]
 
     def __init__(self, fleet, random, old_binary):
         self.fleet, self.random, self.old_binary = fleet, random, old_binary
@@ -138,6 +140,15 @@ class Faults:
             if agent.awake:
                 agent.call("PUT", "agent/reload")
         return "all certificates are replaced"
+
+    def step_clock(self):
+        """Of all agents, in each direction by turns. Healing does not undo it."""
+        if not STEPS_CLOCK:
+            return None
+        clock = self.fleet.clock
+        hours = self.random.randrange(2, 6) * (-1 if clock.seconds > 0 else 1)
+        clock.set(hours * HOUR)
+        return f"the wall clock is stepped to {hours:+} hours"
 
     def swap(self):
         def swap(agent):

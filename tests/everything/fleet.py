@@ -13,6 +13,7 @@ import time
 
 from tests import support
 from tests.support import Agent, secondaries, upstream, wire
+from tests.support.wall_clock import WallClock
 from . import credentials
 
 PORTS = {"dns": 8600, "http": 8500, "https": 8501, "grpc": -1, "grpc_tls": 8503, "server": 8300, "serf_lan": 8301,
@@ -24,6 +25,9 @@ SECONDARY_PORT = 5353
 DISK_BYTES = 512 << 20
 LOG_BYTES = 1 << 20
 MIXED = bool(os.environ.get("PHAROS_OLD"))
+SANITIZED = bool(re.search(rb"__[at]san_init", support.PHAROS.read_bytes()))
+# Earlier versions do not survive a step, and sanitizers intercept the same calls as libfaketime.
+STEPS_CLOCK = not MIXED and not SANITIZED
 EXTERNAL_NAME, EXTERNAL_ADDRESS = "www.example", "192.0.2.9"
 
 
@@ -233,10 +237,12 @@ class Fleet:
             run("ip", "addr", "add", address, "dev", name)
             run("ip", "link", "set", name, "up")
         self.set_wan(True)
-        self.certificates, self.tokens = credentials.Certificates(folder), credentials.Tokens()
+        self.certificates, self.tokens = credentials.Certificates(folder, SANITIZED), credentials.Tokens()
         self.rotation = threading.Lock()  # Held while certificates and keys do not match.
         self.agents = [FleetAgent(folder, dc, number) for dc in (1, 2) for number in range(SERVERS + CLIENTS)]
+        self.clock = WallClock(folder / "clock")
         for agent in self.agents:
+            agent.env = self.clock.env if STEPS_CLOCK else None
             stack.callback(run, "umount", "--lazy", agent.data)
             stack.callback(agent.close)
             self.certificates.install(agent)

@@ -1,22 +1,20 @@
 """What must become true once nothing fails any more. A new feature adds its invariants to check()."""
-import re
 import socket
 import ssl
 import time
 
 import grpc
 
-from tests import support
 from tests.support import secured, until
 from . import credentials, crowd
-from .fleet import CLIENTS, MIXED, PORTS, SERVERS, addresses_of_mine, say
+from .fleet import CLIENTS, MIXED, PORTS, SANITIZED, SERVERS, addresses_of_mine, say
 
 PATIENCE_S = 60
 RAFT_CALL = "/pharos.peer.v1.Peers/Introduce"
 ALIVE = 1  # A member's status.
 # An agent's memory may grow by this factor and this much more from where it was at the first check.
 # A sanitizer's own memory doubles in the first minutes. ASan's check at exit finds leaks there.
-MEMORY_FACTOR = 4 if re.search(rb"__[at]san_init", support.PHAROS.read_bytes()) else 1.5
+MEMORY_FACTOR = 4 if SANITIZED else 1.5
 MEMORY_SLACK_BYTES = 64 << 20
 
 

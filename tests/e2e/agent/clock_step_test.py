@@ -1,35 +1,29 @@
 """Timeouts do not depend on the wall clock, which a time service may step by hours."""
 import concurrent.futures
 import email.utils
-import glob
 import pathlib
 import time
 import unittest
 
 from tests import support
 from tests.support import SERVER, Cluster, namespace, until
-
-HOUR = 3600
+from tests.support.wall_clock import HOUR, WallClock
 
 
 class ClockSteps(unittest.TestCase):
     def setUp(self):
         self.cluster = self.enterContext(Cluster())
-        self.offset = pathlib.Path(self.cluster.folder, "offset")
-        self.offset.write_text("+0")
+        self.clock = WallClock(pathlib.Path(self.cluster.folder, "clock"))
         self.server = self.start("server", "127.0.0.2", **SERVER)
         until(lambda: self.server.get("catalog/service/consul"), "it has registered itself")
 
     def start(self, name, address, **config):
         agent = self.cluster.add(name, address, **config)
-        library, = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-        agent.env = {"LD_PRELOAD": library, "FAKETIME_TIMESTAMP_FILE": str(self.offset), "FAKETIME_NO_CACHE": "1",
-                     "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+        agent.env = {**self.clock.env, "FAKETIME_NO_CACHE": "1"}
         return agent.start()
 
     def step(self, agent, seconds):
-        self.offset.with_suffix(".new").write_text(f"{seconds:+}")
-        self.offset.with_suffix(".new").rename(self.offset)
+        self.clock.set(seconds)
 
         def ahead():
             return email.utils.parsedate_to_datetime(agent.ask("GET", "agent/services").headers["date"]).timestamp() - time.time()
