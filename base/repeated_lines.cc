@@ -1,8 +1,5 @@
 #include "base/repeated_lines.h"
 
-#include <algorithm>
-#include <utility>
-
 #include "absl/strings/str_format.h"
 
 namespace pharos {

@@ -9,7 +9,6 @@
 #include "base/deadlock_detection.h"
 #include "base/process_arguments.h"
 #include "cli/client/command.h"
-#include "cli/client/node_commands.h"
 #include "cli/completion.h"
 #include "cli/image_entry.h"
 #include "cli/process_one.h"

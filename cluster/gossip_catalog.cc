@@ -4,7 +4,6 @@
 #include <tuple>
 #include <utility>
 
-#include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "cluster/members/gossip_tags.h"
 #include "registry/records.h"

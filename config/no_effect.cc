@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <string_view>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "config/schema.h"
 

@@ -1,6 +1,5 @@
 #include "dns/reply_finisher.h"
 
-#include <optional>
 #include <utility>
 
 #include "base/log.h"

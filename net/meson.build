@@ -30,13 +30,15 @@ net_grpc_lib = static_library('net_grpc',
   'grpc/grpc_ports.cc',
   'grpc/grpc_tls.cc',
   'grpc/handshake_queue.cc',
+  'grpc/monotonic_waits.cc',
   'grpc/open_connections.cc',
   override_options: one_unit,
   include_directories: source_root,
   cpp_args: one_file ? ['-DPHAROS_STATIC=1'] : [],
   dependencies: [net, grpc])
 net_grpc = declare_dependency(link_with: net_grpc_lib,
-  link_args: one_file ? ['-Wl,--wrap=SSL_new'] : [],  # grpc/grpc_tls.cc
+  # grpc/grpc_tls.cc and grpc/monotonic_waits.cc
+  link_args: one_file ? ['-Wl,--wrap=SSL_new', '-Wl,--wrap=syscall'] : [],
   dependencies: [net, grpc])
 
 # Apart, as a build for tests must not reach what it looks for: net/discover/request.h.

@@ -1,6 +1,5 @@
 #include "agent/api/acl_templates.h"
 
-#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <string_view>
 

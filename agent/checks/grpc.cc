@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "agent/checks/probe.h"
 #include "base/mutex.h"
 #include "base/status_macros.h"

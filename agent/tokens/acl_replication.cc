@@ -12,7 +12,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "acl/replication.h"
-#include "base/status_macros.h"
 #include "base/trouble.h"
 #include "cluster/compat/log_version.h"
 #include "http/api/forward.h"

@@ -1,6 +1,5 @@
 #include "base/filter/match_check.h"
 
-#include <initializer_list>
 #include <limits>
 #include <optional>
 #include <string_view>

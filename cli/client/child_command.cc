@@ -9,7 +9,6 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/checks/children.h"
-#include "base/check.h"
 #include "base/child_process.h"
 
 namespace pharos::agent {

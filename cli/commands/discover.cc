@@ -3,7 +3,7 @@
 
 #include "net/discover/discover.h"
 #include "absl/strings/str_join.h"
-#include "cli/client/node_commands.h"
+#include "cli/client/command.h"
 
 namespace pharos::agent {
 namespace {

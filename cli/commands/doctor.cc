@@ -35,7 +35,6 @@
 #include "base/socket.h"
 #include "base/times.h"
 #include "cli/client/api_command.h"
-#include "cli/client/node_commands.h"
 #include "cli/doctor/diagnosis.h"
 #include "cli/doctor/port_holder.h"
 #include "cli/doctor/security_probes.h"

@@ -2,9 +2,7 @@
 #include <sys/socket.h>
 
 #include <cerrno>
-#include <chrono>
 #include <system_error>
-#include <utility>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"

@@ -10,7 +10,6 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "base/ip_address.h"
-#include "base/status_macros.h"
 
 namespace pharos::agent {
 namespace {

@@ -30,7 +30,6 @@
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "cli/client/api_command.h"
-#include "cli/client/node_commands.h"
 #include "cli/doctor/security_probes.h"
 #include "cli/setup/secure_files.h"
 #include "cli/setup/secure_steps.h"

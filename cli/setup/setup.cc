@@ -22,7 +22,6 @@
 #include "base/times.h"
 #include "cli/client/api_command.h"
 #include "cli/client/child_command.h"
-#include "cli/client/node_commands.h"
 #include "cli/doctor/port_holder.h"
 #include "cli/setup/resolver_setup.h"
 #include "config/load.h"

@@ -14,7 +14,6 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"
-#include "cli/client/node_commands.h"
 #include "net/tls/certificate_authority.h"
 
 namespace pharos::agent {

@@ -12,7 +12,7 @@
 
 #include "base/file.h"
 #include "base/owned.h"
-#include "cli/client/node_commands.h"
+#include "cli/client/command.h"
 #include "net/tls/certificate_authority.h"
 
 namespace pharos::agent {

@@ -1,7 +1,6 @@
 #include "cluster/gossip/serf.h"
 
 #include <algorithm>
-#include <cmath>
 #include <iterator>
 
 #include "absl/strings/str_format.h"

@@ -58,6 +58,7 @@ void CertificateRenewal::OnServer(const std::string& address, bool alive) {
 
 void CertificateRenewal::Take(const std::string& chain) {
   renew_at_ = HalfLifeOf(chain);
+  received_at_ = WallTime::Now().date();
   const bool is_useless = options_.serves && IsProxyCertificate(chain);
   ReportTrouble("agent.tls", "HTTPS and gRPC clients cannot verify this agent's certificate",
                 is_useless
@@ -70,7 +71,9 @@ void CertificateRenewal::Take(const std::string& chain) {
 void CertificateRenewal::Tick() {
   const MonotonicTime now = MonotonicTime::Now();
   if (options_.is_connected()) accepted_at_ = now;
-  const bool is_due = WallTime::Now() >= renew_at_;
+  // After the clock was stepped back, the certificate may not be valid yet.
+  const bool is_due =
+      WallTime::Now() >= renew_at_ || WallTime::Now().date() < received_at_ - absl::Minutes(1);
   if (now < retry_at_ || (!is_due && has_renewed_ && now - accepted_at_ < kRefusedAfter)) return;
   std::vector<std::string> servers(servers_.begin(), servers_.end());
   if (servers.empty()) servers = options_.join;

@@ -52,7 +52,7 @@ class CertificateRenewal {
   size_t attempts_ = 0;
   bool has_renewed_ =
       false;  // Since the start, before which its names or the signer may have changed.
-  absl::Time renew_at_ = absl::InfinitePast();
+  absl::Time renew_at_ = absl::InfinitePast(), received_at_ = absl::InfinitePast();
   MonotonicTime retry_at_ = MonotonicTime::InfinitePast();
   MonotonicTime accepted_at_;  // When a server last took the certificate, or gave it.
   absl::Duration backoff_;

@@ -6,7 +6,6 @@
 
 #include <cerrno>
 
-#include "absl/time/clock.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "cluster/peer/peer_channel.h"

@@ -1,7 +1,6 @@
 #include "config/syntax/hcl_scanner.h"
 
 #include <charconv>
-#include <cmath>
 #include <optional>
 #include <vector>
 

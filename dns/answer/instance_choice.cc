@@ -1,7 +1,6 @@
 #include "dns/answer/instance_choice.h"
 
 #include <algorithm>
-#include <tuple>
 #include <utility>
 #include <vector>
 

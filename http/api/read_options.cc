@@ -1,7 +1,6 @@
 #include "http/api/read_options.h"
 
 #include <algorithm>
-#include <initializer_list>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"

@@ -1,6 +1,5 @@
 #include "http/json/session_body.h"
 
-#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <vector>
 

@@ -1,12 +1,10 @@
 #include "http/server/response_writer.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "base/text.h"
 
 namespace pharos::http {

@@ -2,8 +2,6 @@
 
 #include <arpa/inet.h>
 
-#include <utility>
-
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"

@@ -17,7 +17,7 @@ class Faults:
 
     def __init__(self, fleet, random, old_binary):
         self.fleet, self.random, self.old_binary = fleet, random, old_binary
-        self.deck = []
+        self.deck, self.direction = [], random.choice((-1, 1))
 
     def step(self):
         """Every kind has its turn before any has a second one."""
@@ -29,6 +29,7 @@ class Faults:
 
     def heal(self):
         self.fleet.set_wan(True)
+        self.fleet.clock.set(0)
         for agent in self.fleet.agents:
             if agent.cut:
                 agent.set_cut(False)
@@ -142,12 +143,12 @@ class Faults:
         return "all certificates are replaced"
 
     def step_clock(self):
-        """Of all agents, in each direction by turns. Healing does not undo it."""
+        """Of all agents, in each direction by turns. Healing steps it again, to the true time."""
         if not STEPS_CLOCK:
             return None
-        clock = self.fleet.clock
-        hours = self.random.randrange(2, 6) * (-1 if clock.seconds > 0 else 1)
-        clock.set(hours * HOUR)
+        self.direction = -self.direction
+        hours = self.random.randrange(2, 6) * self.direction
+        self.fleet.clock.set(hours * HOUR)
         return f"the wall clock is stepped to {hours:+} hours"
 
     def swap(self):

@@ -17,6 +17,5 @@ class WallClock:
 
     def set(self, seconds):
         """Puts it so far ahead of the true time. Programs notice within two seconds."""
-        self.seconds = seconds
         self.path.with_suffix(".new").write_text(f"{seconds:+}")
         self.path.with_suffix(".new").rename(self.path)

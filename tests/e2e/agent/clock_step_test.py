@@ -51,6 +51,19 @@ class ClockSteps(unittest.TestCase):
         until(lambda: "The catalog is stale" in client.log(), "it notices the loss", 60)
         self.assertEqual(client.addresses("web.service.consul"), ["192.0.2.1"])
 
+    def test_a_client_reconnects(self):
+        """gRPC's timers, such as its backoff, wait through Abseil, which uses the wall clock."""
+        client = self.start("client", "127.0.0.3", retry_join=["127.0.0.2"], catalog_replica="on-demand")
+        until(lambda: client.addresses("consul.service.consul"), "the client answers")
+        for number, seconds in enumerate((2 * HOUR, -2 * HOUR, 0)):
+            self.server.kill()
+            until(lambda: client.metric("pharos_replica_connected") == 0, "it notices the loss")
+            self.step(client, seconds)
+            self.server.start()
+            until(lambda: self.server.get("status/leader"), "it leads")
+            self.server.register(f"web{number}", "192.0.2.1")
+            until(lambda: client.addresses(f"web{number}.service.consul"), f"it answers after a step to {seconds:+} s", 30)
+
 
 if __name__ == "__main__":
     namespace.enter()
