@@ -12,6 +12,7 @@
 #define MEMBER(path) (+[](Config & config) -> auto& { return config.path; })
 
 // Keys that exist once for each port, and once for each gossip pool.
+// NOLINTBEGIN(bugprone-macro-parentheses): the argument is a path of members.
 #define TLS_ROWS(prefix, tls)                                          \
   Row(prefix "ca_file", kReload, MEMBER(tls.ca_file)),                 \
       Row(prefix "ca_path", kReload, MEMBER(tls.ca_path)),             \
@@ -26,6 +27,7 @@
       Row(prefix "gossip_nodes", kRestart, MEMBER(pool.gossip_nodes), 1, 1'000'000),       \
       Row(prefix "retransmit_mult", kRestart, MEMBER(pool.retransmit_multiplier), 1, 100), \
       Row(prefix "suspicion_mult", kRestart, MEMBER(pool.suspicion_multiplier), 1, 100)
+// NOLINTEND(bugprone-macro-parentheses)
 
 namespace pharos::agent {
 namespace {

@@ -93,8 +93,8 @@ int main(int argc, char** argv) {
                  "[CHECK_OUTPUT]]\n";
     return 2;
   }
-  pharos::agent::Size size{.services = std::atoll(argv[2]), .instances = std::atoi(argv[3])};
-  if (argc > 4) size.services_per_node = std::max(std::atoll(argv[4]), 1LL);
+  pharos::agent::Size size{.services = std::stoll(argv[2]), .instances = std::stoi(argv[3])};
+  if (argc > 4) size.services_per_node = std::max(std::stoll(argv[4]), 1LL);
   if (argc > 5) size.check_output = argv[5];
   const absl::Status status = pharos::agent::Run(argv[1], size);
   if (!status.ok()) std::cerr << status << "\n";

@@ -48,7 +48,7 @@ bool RaftTransport::Reaches(uint64_t to) {
 }
 
 void RaftTransport::SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
-                                 std::shared_ptr<const Blob> image) {
+                                 const std::shared_ptr<const Blob>& image) {
   const auto verified = std::make_shared<absl::Status>();
   const auto send = [this, to, info = std::move(info), image, verified] {
     const std::string address = AddressOf(to);

@@ -43,7 +43,8 @@ class RaftTransport : public PeerEvents {
   // As in RaftNodeHost.
   bool Send(uint64_t to, peer::v1::Message message);
   bool Reaches(uint64_t to);
-  void SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info, std::shared_ptr<const Blob> image);
+  void SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
+                    const std::shared_ptr<const Blob>& image);
   void RunElsewhere(std::function<void()> work, std::function<void()> done);
 
   // From another thread, after the node was closed and while its loop still runs.

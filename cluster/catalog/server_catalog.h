@@ -103,7 +103,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   bool Reaches(uint64_t to) override { return transport_->Reaches(to); }
   void SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
                       std::shared_ptr<const Blob> image) override {
-    transport_->SendSnapshot(to, std::move(info), std::move(image));
+    transport_->SendSnapshot(to, std::move(info), image);
   }
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override {
     transport_->RunElsewhere(std::move(work), std::move(done));

@@ -40,7 +40,7 @@ bool ServerRequests::Call(Request request, MonotonicTime deadline, Method method
   call->context.set_deadline(
       gpr_time_from_millis(absl::ToInt64Milliseconds(left + kCallSlack), GPR_TIMESPAN));
   method(*call->server->stub->async(), &call->context, &call->request, &call->result,
-         [this, call, done](const grpc::Status& status) {
+         [this, call, done = std::move(done)](const grpc::Status& status) {
            parts_.loop.Post([this, call, done, status] {
              done(net::ReplyOf(status, std::move(call->result)));
              parts_.on_answer();
@@ -75,7 +75,7 @@ void ServerRequests::SendWrites(const peer::v1::Pulse& pulse) {
     if (batch->empty()) return;
     const bool begun = Call<peer::v1::WriteResult>(
         std::move(request), std::ranges::max_element(*batch, {}, &Waiting::deadline)->deadline,
-        [](auto& server, auto... arguments) { server.Write(arguments...); },
+        [](auto& server, const auto&... arguments) { server.Write(arguments...); },
         [this, batch](const auto& result) { OnWritten(*batch, result); });
     if (!begun) {
       waiting_.insert(waiting_.begin(), batch->begin(), batch->end());
@@ -151,7 +151,7 @@ void ServerRequests::SendReads(ReadMode mode) {
     }
     for (const uint64_t id : ids) pending_.SetIndex(id, result->index());
   };
-  const auto ask = [](auto& server, auto... arguments) { server.ReadIndex(arguments...); };
+  const auto ask = [](auto& server, const auto&... arguments) { server.ReadIndex(arguments...); };
   if (!Call<peer::v1::ReadIndexResult>(request, deadline, ask, done)) return;
   asking_.insert(mode);
   ++parts_.replica_counters.reads_asked;

@@ -28,7 +28,7 @@ std::string BindLoopback(int socket) {
 
 std::string TakePem(BIO* bio) {
   char* text = nullptr;
-  const auto octets = BIO_ctrl(bio, BIO_CTRL_INFO, 0, &text);
+  const auto octets = BIO_ctrl(bio, BIO_CTRL_INFO, 0, static_cast<void*>(&text));
   std::string pem(text, static_cast<size_t>(octets));
   BIO_free(bio);
   return pem;
