@@ -84,10 +84,10 @@ ServerThread::~ServerThread() {
   for (Listener* listener : listeners_) {
     CloseAndDelete<Listener>(&listener->handle);
   }
-  handler_.reset();
   std::vector<Connection*> open;
   for (const auto& [id, connection] : connections_) open.push_back(connection);
   for (Connection* connection : open) connection->Close();
+  handler_.reset();  // Last: closing a connection tells it that a waiting request is gone.
 }
 
 absl::Status ServerThread::Listen(Socket socket, bool tls) {

@@ -2,6 +2,7 @@
 sometimes crash."""
 import itertools
 import os
+import socket
 import threading
 import unittest
 
@@ -101,6 +102,16 @@ class EndUnderLoad(unittest.TestCase):
 
     def test_a_client_stops(self):
         self.end_under_load(self.client, self.stop_and_start)
+
+    def test_stopping_while_blocking_queries_wait(self):
+        for path in "catalog/service/none", "kv/none", "event/list", "coordinate/nodes":
+            index = self.server.ask("GET", path).index
+            waiting = self.enterContext(socket.create_connection((self.server.address, self.server.ports["http"])))
+            waiting.sendall(f"GET /v1/{path}?index={index}&wait=5m HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+        until(lambda: self.server.metric("pharos_http_blocking_queries") == 1 and
+              self.server.metric("pharos_kv_blocking_queries") == 1, "they wait")
+        self.server.stop()
+        self.assertFalse(support.sanitizer_report(self.server.log()))
 
 
 if __name__ == "__main__":
