@@ -60,6 +60,7 @@ void RaftNode::Tick() {
   waiting_.Expire(now);
   forwarded_.Expire(now);
   node_.pending.Expire(now);
+  reads_.RetryRefused();
   health_.Expire(now);
   changes_.Expire(now, NoLeader());
   if (is_ready()) {

@@ -47,6 +47,7 @@ class Trio {
 
   RaftNode& node(uint64_t id) { return *at(id).node; }
   uint64_t now_ms() const { return now_ms_; }
+  int read_requests() const { return read_requests_; }
   // 0: none, as far as those know that are up.
   uint64_t leader() {
     for (uint64_t id = 1; id <= kServers; ++id) {
@@ -106,6 +107,7 @@ class Trio {
     }
     bool SendTo(uint64_t to, peer::v1::Message message) override {
       if (!Reaches(to)) return false;
+      if (message.has_read_index()) ++trio->read_requests_;
       trio->later_.push_back([this, to, message = std::move(message)] {
         Server& target = trio->at(to);
         if (down == Down::kNot && target.down == Down::kNot) target.node->Receive(id, message);
@@ -149,6 +151,7 @@ class Trio {
   }
 
   uint64_t now_ms_ = 1'000;
+  int read_requests_ = 0;
   std::deque<std::function<void()>> later_;
   std::array<Server, kServers> servers_;
 };
@@ -347,6 +350,24 @@ TEST(RaftNode, AReadThatAStoppingLeaderRefusesIsAskedAgain) {
   EXPECT_EQ(read, std::nullopt);
   for (int i = 0; i < 50 && !read; ++i) trio.Beat();
   EXPECT_EQ(read, absl::OkStatus());
+}
+
+TEST(RaftNode, ARefusedReadIsAskedAgainOncePerTick) {
+  Trio trio;
+  const uint64_t leader = trio.leader(), follower = trio.follower();
+  trio.TakeDown(leader, Trio::Down::kSwallows);
+  trio.node(follower).Read(ReadMode::kConsistent, [](const absl::Status&) {});
+  trio.node(follower).Settle();
+  peer::v1::Message refusal;
+  refusal.mutable_read_index_result()->set_id(follower);  // IDs start at the seed.
+  *refusal.mutable_read_index_result()->mutable_status() = ToProto(NoLeader());
+  for (int i = 0; i < 5; ++i) {
+    trio.node(follower).Receive(leader, refusal);
+    trio.node(follower).Settle();
+  }
+  EXPECT_EQ(trio.read_requests(), 1);
+  trio.Beat();
+  EXPECT_EQ(trio.read_requests(), 2);
 }
 
 TEST(RaftNode, AReadThatDoesNotReachTheDeadLeaderIsTheNextOnes) {

@@ -1,7 +1,5 @@
 #include "cluster/raft/read_index.h"
 
-#include <set>
-
 #include "cluster/raft/peer_status.h"
 
 namespace pharos::cluster {
@@ -104,8 +102,12 @@ void ReadIndex::OnResult(const peer::v1::ReadIndexResult& result) {
   const absl::Status status = FromProto(result.status());
   if (status.ok()) return node_.pending.SetIndex(result.id(), result.index());
   // A leader that is stopping or deposed leaves the read to the next one.
-  if (absl::IsUnavailable(status)) return node_.pending.AskAgain(result.id());
-  node_.pending.Fail(result.id(), status);
+  if (!absl::IsUnavailable(status)) return node_.pending.Fail(result.id(), status);
+  refused_.insert(result.id());
+}
+
+void ReadIndex::RetryRefused() {
+  for (const uint64_t id : std::exchange(refused_, {})) node_.pending.AskAgain(id);
 }
 
 bool ReadIndex::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& result) {

@@ -7,6 +7,7 @@
 #include <functional>
 #include <utility>
 
+#include <set>
 #include "cluster/raft/confirm_rounds.h"
 #include "cluster/raft/node_context.h"
 
@@ -26,6 +27,8 @@ class ReadIndex {
   // round.
   void StartRound();
   void OnLeadershipChanged();
+  // On each tick. Asking again at once would flood a deposed leader until the next is elected.
+  void RetryRefused();
 
   void OnRequest(uint64_t from, const peer::v1::ReadIndexRequest& request);
   void OnResult(const peer::v1::ReadIndexResult& result);
@@ -44,6 +47,7 @@ class ReadIndex {
   const std::function<void(peer::v1::Confirm&)> extend_;
   ConfirmRounds rounds_;
   uint64_t last_round_ = 0;
+  std::set<uint64_t> refused_;  // IDs of reads, since the last tick.
 };
 
 }  // namespace pharos::cluster

@@ -8,6 +8,7 @@ namespace pharos::sim {
 namespace {
 
 constexpr int kClients = 4;
+constexpr size_t kEventsMax = 100'000;
 
 }  // namespace
 
@@ -225,6 +226,7 @@ ClusterReport Cluster::Run() {
     events_.erase(first);
     event();
     CheckLeaders();
+    if (events_.size() > kEventsMax) Fail("messages multiply without limit");
   }
   if (report_.failure.empty()) FinalCheck();
   return report_;

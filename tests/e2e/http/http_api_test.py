@@ -409,6 +409,7 @@ class Api(support.AgentTest):
         event = self.client.put("event/fire/deploy", "x").json
         digits = event["ID"].replace("-", "")
         wanted = int(digits[:16], 16) ^ int(digits[16:], 16)
+        support.until(lambda: self.client.get("event/list?name=deploy").json, "the event is delivered")
         self.assertEqual(self.client.get("event/list?name=deploy").index, wanted)
         self.client.put("event/fire/other")
         began = time.monotonic()
