@@ -42,6 +42,7 @@ int Spawn(const std::vector<std::string>& arguments, const SpawnOptions& options
   }
   int flags =
       POSIX_SPAWN_SETSIGMASK | (options.new_session ? POSIX_SPAWN_SETSID : POSIX_SPAWN_SETPGROUP);
+  posix_spawnattr_setpgroup(&attributes, options.group);
   std::optional<DropCapabilitiesForChild> dropped;
   if (options.user_signal_mask != nullptr) {
     posix_spawnattr_setsigmask(&attributes, options.user_signal_mask);

@@ -1,5 +1,5 @@
-// Starts a child process, as the leader of a new process group so that a signal can reach all that
-// it starts in turn.
+// Starts a child process, by default as the leader of a new process group so that a signal can
+// reach all that it starts in turn.
 #pragma once
 
 #include <signal.h>
@@ -14,6 +14,7 @@ struct SpawnOptions {
   int input = -1;                           // -1: /dev/null.
   int output = -1, errors = -1;             // -1: ours.
   bool new_session = false;                 // It then has no controlling terminal.
+  pid_t group = 0;                          // Not 0: it joins this process group of our session.
   // Set for a command that a user runs through us: it gets this signal mask, and inherits ignored
   // signals, open descriptors and capabilities. Any other child inherits none of them.
   const sigset_t* user_signal_mask = nullptr;

@@ -7,6 +7,7 @@
 #include <system_error>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
@@ -100,7 +101,8 @@ class Sources {
       AddUnread(absl::StrFormat("cannot read %s: No such file or directory", path));
       return;
     }
-    if (FormatOf(path).empty()) {
+    // In a directory, such as one with a disabled `old.JSON`, only lower case counts.
+    if (FormatOf(absl::AsciiStrToLower(path)).empty()) {
       AddUnread(absl::StrFormat("%s: extension must be .hcl or .json, or config format must be set",
                                 path));
       return;
@@ -135,7 +137,7 @@ class Sources {
       AddUnread(std::string(text.status().message()));
       return;
     }
-    LayText(*text, AddName(path), FormatOf(path) == "json");
+    LayText(*text, AddName(path), FormatOf(absl::AsciiStrToLower(path)) == "json");
   }
 
   // "hcl", "json", or empty for a file that is neither.

@@ -118,6 +118,7 @@ absl::StatusOr<v1::ImageChunk> ImageChecker::Add(std::string_view chunk) {
 }
 
 void ImageChecker::CountKey(const v1::Entry& key) {
+  if (visit_) visit_(key);
   if (!key.session().empty()) lock_holders_.insert(key.session());
   const size_t slash = key.key().find('/');
   if (slash == std::string::npos) return;

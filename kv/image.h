@@ -9,6 +9,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -34,6 +35,10 @@ struct ImageSummary {
 // Finds every error that ImageReader would, without storing the keys. Errors are DataLoss.
 class ImageChecker {
  public:
+  using KeyVisitor = std::function<void(const v1::Entry&)>;
+  // Calls `visit`, if given, for each key in order.
+  explicit ImageChecker(KeyVisitor visit = nullptr) : visit_(std::move(visit)) {}
+
   // Returns the parsed chunk.
   absl::StatusOr<v1::ImageChunk> Add(std::string_view chunk);
   absl::StatusOr<ImageSummary> Finish();
@@ -42,6 +47,7 @@ class ImageChecker {
   void CountKey(const v1::Entry& key);
   void EndPrefix();
 
+  KeyVisitor visit_;
   std::optional<v1::ImageHeader> header_;
   std::array<std::optional<std::string>, 4> last_keys_;  // Of each list of entries.
   std::set<std::string> sessions_, lock_holders_;

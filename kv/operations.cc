@@ -3,8 +3,10 @@
 #include <algorithm>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/json_writer.h"
 #include "base/text.h"
 #include "registry/image.h"
 #include "registry/records.h"
@@ -101,6 +103,13 @@ bool IsOfOneKey(const Operation& operation) {
   return operation.target() == Operation::TARGET_KEY &&
          operation.verb() != Operation::VERB_GET_TREE &&
          operation.verb() != Operation::VERB_DELETE_TREE;
+}
+
+bool FollowsSession(const registry::HealthCheck& check, const v1::Session& session) {
+  if (check.type != "session") return false;
+  JsonWriter name;
+  name.String(session.name());
+  return absl::StrContains(check.definition.get(), "\"SessionName\":" + name.Take());
 }
 
 }  // namespace
@@ -220,6 +229,17 @@ catalog::v1::Command CommandFor(const Operation& operation) {
   return command;
 }
 
+std::vector<const registry::HealthCheck*> SessionChecks(const registry::Snapshot& catalog,
+                                                        const v1::Session& session) {
+  std::vector<const registry::HealthCheck*> checks;
+  const registry::NodeEntry* const node = catalog.FindNode(registry::LowerCase(session.node()));
+  if (node == nullptr) return checks;
+  for (const auto& check : node->checks) {
+    if (FollowsSession(*check, session)) checks.push_back(check.get());
+  }
+  return checks;
+}
+
 std::optional<std::string> WhyInvalid(const registry::Snapshot& catalog,
                                       const v1::Session& session) {
   const registry::NodeEntry* const node = catalog.FindNode(registry::LowerCase(session.node()));
@@ -228,7 +248,8 @@ std::optional<std::string> WhyInvalid(const registry::Snapshot& catalog,
     for (const std::string& id : *ids) {
       const auto* const check = node->FindCheck(id);
       if (check == nullptr) return absl::StrFormat("Missing check '%s' registration", id);
-      if ((*check)->status == registry::Health::kCritical) {
+      const bool is_own = session.updates_checks() && FollowsSession(**check, session);
+      if ((*check)->status == registry::Health::kCritical && !is_own) {
         return absl::StrFormat("Check '%s' is in critical state", id);
       }
     }

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/container/flat_hash_set.h"
 #include "kv/store.h"
@@ -39,6 +40,9 @@ catalog::v1::Command CommandFor(const v1::Operation& operation);
 Outcome ReadCatalogRecord(const registry::Snapshot& catalog, const v1::Operation& operation,
                           v1::Result* result);
 
+// The checks of type `session` on the session's node whose Definition has its name as SessionName.
+std::vector<const registry::HealthCheck*> SessionChecks(const registry::Snapshot& catalog,
+                                                        const v1::Session& session);
 // Why the session's node and checks do not allow it; nullopt if they do.
 std::optional<std::string> WhyInvalid(const registry::Snapshot& catalog,
                                       const v1::Session& session);

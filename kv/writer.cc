@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "registry/image.h"
 #include "registry/records.h"
 
 namespace pharos::kv {
@@ -82,9 +83,10 @@ v1::Result Writer::Apply(const v1::Request& request, const Context& context, boo
     ApplyTransaction(request, context, with_records && request.transaction().returns_records(),
                      result);
   } else if (request.has_create_session()) {
-    if (const Outcome failed = CreateSession(request.create_session(), context)) {
-      AddError(0, *failed, result);
-    }
+    const Outcome failed = CreateSession(request.create_session(), request.time_unix_ms(), context);
+    if (failed) AddError(0, *failed, result);
+  } else if (request.has_raise_index()) {
+    RaiseIndex(request.raise_index(), context);
   } else if (request.has_upkeep()) {
     ApplyUpkeep(request, context);
   }
@@ -247,7 +249,16 @@ void Writer::DeleteTree(const std::string& prefix, uint64_t index) {
   is_changed_ = true;
 }
 
-Outcome Writer::CreateSession(const v1::Session& given, const Context& context) {
+void Writer::RaiseIndex(uint64_t minimum, const Context& context) {
+  if (minimum <= IndexAt(context)) return;
+  store_.index_offset = minimum - context.log_index;
+  // As after a restore, a reader's index may be of other data.
+  store_.restore_index = store_.sessions_index = minimum;
+  is_changed_ = changes_.many = true;
+}
+
+Outcome Writer::CreateSession(const v1::Session& given, int64_t time_unix_ms,
+                              const Context& context) {
   constexpr size_t kUuidBytes = 36;  // No ID may begin with another, for Store::locks.
   if (given.id().size() != kUuidBytes || store_.FindSession(given.id()) != nullptr) {
     return Failure{"the session ID is invalid or in use"};
@@ -263,6 +274,7 @@ Outcome Writer::CreateSession(const v1::Session& given, const Context& context) 
                          Ref<const Session>(session.release()));
   sessions_by_node_[registry::LowerCase(given.node())].insert(given.id());
   if (given.ttl_ms() > 0) events_.sessions.emplace_back(given.id(), given.ttl_ms());
+  if (given.updates_checks()) check_updates_.emplace_back(given, time_unix_ms);
   store_.sessions_index = IndexAt(context);
   is_changed_ = changes_.sessions = true;
   return std::nullopt;
@@ -280,6 +292,7 @@ void Writer::EndSession(const std::string& id, int64_t time_unix_ms, const Conte
   if (of_node->second.empty()) sessions_by_node_.erase(of_node);
   events_.ended_sessions.push_back(id);
   just_ended_.emplace(id, time_unix_ms);
+  if (session.updates_checks()) check_updates_.emplace_back(session, time_unix_ms);
   store_.sessions_index = index;
   is_changed_ = changes_.sessions = true;
 
@@ -305,6 +318,45 @@ void Writer::EndSession(const std::string& id, int64_t time_unix_ms, const Conte
     events_.lock_delays.emplace_back(id, delay_ms);
     delayed_keys_[id] = std::move(keys);
   }
+}
+
+void Writer::FinishEntry(const Context& context) {
+  // A check that becomes critical may end further sessions.
+  while (!check_updates_.empty()) {
+    for (const auto& [session, time_unix_ms] : std::exchange(check_updates_, {})) {
+      UpdateChecksOf(session, time_unix_ms, context);
+    }
+  }
+  DeleteQueriesOfEndedSessions(context);
+}
+
+// The checks pass while any session of that name is left on the node.
+void Writer::UpdateChecksOf(const v1::Session& changed, int64_t time_unix_ms,
+                            const Context& context) {
+  std::string live_id;
+  if (const auto of_node = sessions_by_node_.find(registry::LowerCase(changed.node()));
+      of_node != sessions_by_node_.end()) {
+    for (const std::string& id : of_node->second) {
+      const v1::Session& session = *store_.FindSession(id);
+      if (session.updates_checks() && session.name() == changed.name()) live_id = id;
+    }
+  }
+  catalog::v1::Command command;
+  command.set_time_unix_ms(time_unix_ms);
+  catalog::v1::Register& change = *command.mutable_register_();
+  change.mutable_node()->set_name(changed.node());
+  change.set_skip_node_update(true);
+  for (const registry::HealthCheck* check : SessionChecks(context.catalog.head(), changed)) {
+    catalog::v1::HealthCheck& updated = *change.add_checks();
+    registry::CopyCheck(*check, updated);
+    updated.set_status(live_id.empty() ? catalog::v1::HEALTH_STATUS_CRITICAL
+                                       : catalog::v1::HEALTH_STATUS_PASSING);
+    updated.set_output(live_id.empty() ? absl::StrFormat("Session '%s' is invalid", changed.id())
+                                       : absl::StrFormat("Session '%s' in force", live_id));
+  }
+  if (change.checks().empty() || !context.catalog.Apply(context.log_index, command).ok()) return;
+  context.catalog_changes.push_back(command);
+  OnCatalogChanged(command, context);
 }
 
 void Writer::DeleteQueriesOfEndedSessions(const Context& context) {

@@ -44,8 +44,9 @@ class Writer {
   v1::Result Apply(const v1::Request& request, const Context& context, bool with_records);
   // Ends the sessions whose node or checks the command has removed or made critical.
   void OnCatalogChanged(const catalog::v1::Command& command, const Context& context);
-  // Call it at the end of each entry, which is where client agents apply these changes.
-  void DeleteQueriesOfEndedSessions(const Context& context);
+  // Updates the checks and deletes the queries that depend on sessions. Call it at the end of each
+  // entry, which is where client agents apply these changes.
+  void FinishEntry(const Context& context);
 
   // Takes another store in this one's place: that of a Raft snapshot as it is, or that of a backup
   // that is restored at `log_index`.
@@ -67,16 +68,21 @@ class Writer {
   void Set(const Entry* before, Entry::Fields fields, uint64_t index);
   void Delete(const Entry& entry, uint64_t index);
   void DeleteTree(const std::string& prefix, uint64_t index);
+  void RaiseIndex(uint64_t minimum, const Context& context);
 
-  Outcome CreateSession(const v1::Session& given, const Context& context);
+  Outcome CreateSession(const v1::Session& given, int64_t time_unix_ms, const Context& context);
   void EndSession(const std::string& id, int64_t time_unix_ms, const Context& context);
   void ApplyUpkeep(const v1::Request& request, const Context& context);
   void CheckSessionsOf(const std::string& node, int64_t time_unix_ms, const Context& context);
+  void UpdateChecksOf(const v1::Session& changed, int64_t time_unix_ms, const Context& context);
+  void DeleteQueriesOfEndedSessions(const Context& context);
 
   Store store_;
   std::map<std::string, std::set<std::string>> sessions_by_node_;  // In lower case.
   std::map<std::string, std::vector<std::string>> delayed_keys_;   // By session.
   std::map<std::string, int64_t> just_ended_;                      // IDs, with the time.
+  // Sessions with updates_checks that this entry has created or ended, with the time.
+  std::vector<std::pair<v1::Session, int64_t>> check_updates_;
   bool is_changed_ = false;
   Changes changes_;
   TimerEvents events_;

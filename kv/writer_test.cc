@@ -49,7 +49,7 @@ class WriterTest : public testing::Test {
     const auto request = Parse<v1::Request>(text);
     EXPECT_TRUE(IsKnown(request));
     result_ = writer_.Apply(request, {++index_, catalog_, catalog_changes_}, true);
-    writer_.DeleteQueriesOfEndedSessions({index_, catalog_, catalog_changes_});
+    writer_.FinishEntry({index_, catalog_, catalog_changes_});
     std::vector<std::string> errors;
     for (const auto& error : result_.errors()) errors.push_back(error.what());
     return errors;

@@ -43,5 +43,13 @@ proto = declare_dependency(link_with: [proto_lib, discovery_proto_lib], sources:
   include_directories: source_root, dependencies: [protobuf])
 
 if whole
+  # Only for the command line.
+  import_pb = custom_target('import_pb',
+    input: 'import.proto',
+    output: ['import.pb.cc', 'import.pb.h'],
+    command: [protoc, '--proto_path=' + proto_source, '--cpp_out=' + proto_build, '@INPUT@'])
+  import_proto = declare_dependency(sources: import_pb[1],
+    link_with: static_library('import_proto', import_pb, dependencies: protobuf,
+      include_directories: source_root, override_options: generated))
   subdir('xds')
 endif

@@ -181,6 +181,7 @@ absl::StatusOr<LookupReply> ReadLookupReply(Octets message, uint16_t id, bool sh
   return LookupReply{.truncated = ldns_pkt_tc(raw),
                      .no_error = ldns_pkt_get_rcode(raw) == LDNS_RCODE_NOERROR &&
                                  ldns_pkt_edns_extended_rcode(raw) == 0,
+                     .no_name = ldns_pkt_get_rcode(raw) == LDNS_RCODE_NXDOMAIN,
                      .text = short_form ? RenderShort(raw) : Render(raw)};
 }
 

@@ -18,6 +18,7 @@ absl::StatusOr<std::vector<uint8_t>> MakeLookupQuery(std::string_view name, std:
 struct LookupReply {
   bool truncated = false;
   bool no_error = false;  // Rcode NOERROR.
+  bool no_name = false;   // Rcode NXDOMAIN.
   std::string text;       // The reply in dig's manner; with `short_form` only the answers' RDATA.
 };
 

@@ -12,7 +12,6 @@
 #include "base/text.h"
 #include "base/url.h"
 #include "http/api/read_options.h"
-#include "net/http/http_client.h"
 
 namespace pharos::agent {
 namespace {
@@ -42,9 +41,43 @@ absl::StatusOr<bool> Switch(std::string_view name, std::string_view text, bool o
       absl::StrFormat("%s is \"%s\"; expected true or false", name, text));
 }
 
+absl::StatusCode CodeOf(int http_status) {
+  using absl::StatusCode;
+  constexpr std::pair<int, StatusCode> kCodes[] = {
+      {401, StatusCode::kUnauthenticated},  {403, StatusCode::kPermissionDenied},
+      {404, StatusCode::kNotFound},         {408, StatusCode::kInternal},
+      {409, StatusCode::kAborted},          {413, StatusCode::kOutOfRange},
+      {429, StatusCode::kResourceExhausted}};
+  for (const auto& [status, code] : kCodes) {
+    if (status == http_status) return code;
+  }
+  return http_status >= 500 ? StatusCode::kInternal : StatusCode::kInvalidArgument;
+}
+
 absl::Status Unexpected(const ApiReply& reply) {
-  return absl::InternalError(absl::StrFormat("Unexpected response code: %d (%s)", reply.status,
-                                             std::string(absl::StripAsciiWhitespace(reply.body))));
+  return {CodeOf(reply.status),
+          absl::StrFormat("Unexpected response code: %d (%s)", reply.status,
+                          std::string(absl::StripAsciiWhitespace(reply.body)))};
+}
+
+absl::StatusOr<ApiReply> FoundOrMissing(absl::StatusOr<ApiReply> reply) {
+  // Without an index, a 404 comes from an agent that does not know the route, or from a proxy.
+  if (!reply.ok() || reply->status == 200 || (reply->status == 404 && reply->index() > 0)) {
+    return reply;
+  }
+  return Unexpected(*reply);
+}
+
+TlsSettings TlsSettingsOf(const ApiOptions& options) {
+  TlsSettings tls;
+  tls.ca_file = options.ca_file;
+  tls.ca_path = options.ca_path;
+  tls.cert_file = options.client_cert;
+  // One file may have both.
+  if (!tls.cert_file.empty()) {
+    tls.key_file = options.client_key.empty() ? tls.cert_file : options.client_key;
+  }
+  return tls;
 }
 
 void SetAddress(const std::string& given, bool tls, ApiOptions& options) {
@@ -109,10 +142,14 @@ absl::StatusOr<ApiOptions> ReadApiOptions(const ParsedFlags& parsed, const ReadE
   return options;
 }
 
-absl::StatusOr<ApiReply> ApiClient::Perform(std::string_view method, const std::string& path,
-                                            const QueryPairs& query, const std::string& body,
-                                            const std::function<bool(std::string_view)>& take,
-                                            const Blob* upload) const {
+ApiClient::ApiClient(ApiOptions options) : options_(std::move(options)) {
+  if (options_.reuses_connection) {
+    session_ = std::make_shared<net::HttpSession>(TlsSettingsOf(options_));
+  }
+}
+
+absl::StatusOr<ApiReply> ApiClient::Perform(const std::string& path, const QueryPairs& query,
+                                            net::HttpRequest request) const {
   // What an agent says of itself it says of no other datacenter.
   if (!options_.datacenter.empty() && (path.starts_with("agent/") || path.starts_with("dns/"))) {
     return absl::InvalidArgumentError(
@@ -129,34 +166,27 @@ absl::StatusOr<ApiReply> ApiClient::Perform(std::string_view method, const std::
     separator = '&';
   }
 
-  net::HttpRequest request{.url = std::move(url),
-                           .path_as_is = true,  // An ID may be `.` or `..`.
-                           .method = std::string(method),
-                           .body = body,
-                           .upload = upload,
-                           .credentials = options_.user_and_password,
-                           .unix_socket = options_.unix_path,
-                           .connect_timeout = kApiConnectTimeout,
-                           .timeout = options_.timeout,
-                           .tls_skip_verify = !options_.verify_tls,
-                           .tls_server_name = options_.tls_server_name,
-                           .reply_bytes_max = SIZE_MAX,  // A command may ask for the whole store.
-                           .on_body = take};
+  request.url = std::move(url);
+  request.path_as_is = true;  // An ID may be `.` or `..`.
+  request.credentials = options_.user_and_password;
+  request.unix_socket = options_.unix_path;
+  request.connect_timeout = kApiConnectTimeout;
+  request.timeout = options_.timeout;
+  request.reuses_connection = options_.reuses_connection;
+  request.tls_skip_verify = !options_.verify_tls;
+  request.tls_server_name = options_.tls_server_name;
+  request.reply_bytes_max = SIZE_MAX;  // A command may ask for the whole store.
   if (!options_.token.empty()) request.headers = {"X-Consul-Token: " + options_.token};
-  TlsSettings tls;
-  tls.ca_file = options_.ca_file;
-  tls.ca_path = options_.ca_path;
-  tls.cert_file = options_.client_cert;
-  // One file may have both.
-  if (!tls.cert_file.empty())
-    tls.key_file = options_.client_key.empty() ? tls.cert_file : options_.client_key;
-  ASSIGN_OR_RETURN(net::HttpReply reply, net::SendHttp(request, tls, options_.is_cancelled));
+  ASSIGN_OR_RETURN(net::HttpReply reply,
+                   session_ != nullptr
+                       ? session_->Send(request, options_.is_cancelled)
+                       : net::SendHttp(request, TlsSettingsOf(options_), options_.is_cancelled));
   return ApiReply{reply.code, std::move(reply.headers), std::move(reply.body)};
 }
 
 absl::StatusOr<ApiReply> ApiClient::Ask(std::string_view method, const std::string& path,
                                         const QueryPairs& query, const std::string& body) const {
-  return Perform(method, path, query, body, nullptr);
+  return Perform(path, query, {.method = std::string(method), .body = body});
 }
 
 absl::StatusOr<ApiReply> ApiClient::Send(std::string_view method, const std::string& path,
@@ -186,12 +216,20 @@ absl::StatusOr<nlohmann::json> ApiClient::SendJson(std::string_view method, cons
   return value;
 }
 
+absl::StatusOr<nlohmann::json> ApiClient::GetSelf() const {
+  ApiOptions local = options_;
+  local.datacenter.clear();
+  return ApiClient(std::move(local)).GetJson("agent/self");
+}
+
 absl::StatusOr<ApiReply> ApiClient::GetOrMissing(const std::string& path,
                                                  const QueryPairs& query) const {
-  ASSIGN_OR_RETURN(ApiReply reply, Ask("GET", path, query));
-  // Without an index, it comes from an agent that does not know the route, or from a proxy.
-  if (reply.status == 200 || (reply.status == 404 && reply.index() > 0)) return reply;
-  return Unexpected(reply);
+  return FoundOrMissing(Ask("GET", path, query));
+}
+
+absl::StatusOr<ApiReply> ApiClient::GetHeader(const std::string& path,
+                                              const QueryPairs& query) const {
+  return FoundOrMissing(Perform(path, query, {.wants_only_header = true}));
 }
 
 absl::Status ApiClient::Put(const std::string& path, const QueryPairs& query,
@@ -200,13 +238,14 @@ absl::Status ApiClient::Put(const std::string& path, const QueryPairs& query,
 }
 
 absl::Status ApiClient::Upload(const std::string& path, const Blob& body) const {
-  ASSIGN_OR_RETURN(const ApiReply reply, Perform("PUT", path, {}, "", nullptr, &body));
-  return reply.status == 200 ? absl::OkStatus() : Unexpected(reply);
+  ASSIGN_OR_RETURN(const ApiReply reply, Perform(path, {}, {.method = "PUT", .upload = &body}));
+  // A response with a body does not come from an agent.
+  return reply.status == 200 && reply.body.empty() ? absl::OkStatus() : Unexpected(reply);
 }
 
 absl::Status ApiClient::Stream(const std::string& path, const QueryPairs& query,
                                const std::function<bool(std::string_view)>& take) const {
-  ASSIGN_OR_RETURN(const ApiReply reply, Perform("GET", path, query, "", take));
+  ASSIGN_OR_RETURN(const ApiReply reply, Perform(path, query, {.on_body = take}));
   return reply.status == 200 ? absl::OkStatus() : Unexpected(reply);
 }
 

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "absl/time/time.h"
 #include "base/blob.h"
 #include "cli/client/flags.h"
+#include "net/http/http_client.h"
 
 namespace pharos::agent {
 
@@ -35,6 +37,8 @@ struct ApiOptions {
   bool stale = false;
   absl::Duration timeout = absl::ZeroDuration();  // Of each request; 0: none.
   std::function<bool()> is_cancelled;             // Asked during a request, if set.
+  // The client and its copies share one connection, so only one thread may use them.
+  bool reuses_connection = false;
 };
 
 // From the options, else from PHAROS_HTTP_ADDR and the like, else from CONSUL_HTTP_ADDR and the
@@ -54,14 +58,17 @@ using QueryPairs = std::vector<std::pair<std::string, std::string>>;
 
 class ApiClient {
  public:
-  explicit ApiClient(ApiOptions options) : options_(std::move(options)) {}
+  explicit ApiClient(ApiOptions options);
   const ApiOptions& options() const { return options_; }
 
   // `path` stands behind /v1/ and is encoded already; `query` is not. Unavailable when nobody
   // answers, in the form `Get "URL": REASON`.
   absl::StatusOr<ApiReply> Ask(std::string_view method, const std::string& path,
                                const QueryPairs& query = {}, const std::string& body = "") const;
-  // The same, and any status but 200 is an error: `Unexpected response code: 500 (TEXT)`.
+  // The same, and any status but 200 is an error: `Unexpected response code: 500 (TEXT)`. Its code
+  // is Unauthenticated for 401, PermissionDenied for 403, NotFound for 404, Aborted for 409,
+  // OutOfRange for 413, ResourceExhausted for 429, Internal for 408 and from 500 on, and otherwise
+  // InvalidArgument.
   absl::StatusOr<ApiReply> Get(const std::string& path, const QueryPairs& query = {}) const;
   absl::StatusOr<ApiReply> Send(std::string_view method, const std::string& path,
                                 const QueryPairs& query = {}, const std::string& body = "") const;
@@ -71,8 +78,12 @@ class ApiClient {
   absl::StatusOr<nlohmann::json> SendJson(std::string_view method, const std::string& path,
                                           const nlohmann::json& body = nullptr,
                                           const QueryPairs& query = {}) const;
+  // /v1/agent/self, also if the options select another datacenter.
+  absl::StatusOr<nlohmann::json> GetSelf() const;
   // Also accepts the 404 of a missing key.
   absl::StatusOr<ApiReply> GetOrMissing(const std::string& path, const QueryPairs& query) const;
+  // The same without the body, which the agent sends only the start of.
+  absl::StatusOr<ApiReply> GetHeader(const std::string& path, const QueryPairs& query) const;
   absl::Status Put(const std::string& path, const QueryPairs& query = {},
                    const std::string& body = "") const;
   // As Put, and reads the body while it is sent.
@@ -82,12 +93,11 @@ class ApiClient {
                       const std::function<bool(std::string_view)>& take) const;
 
  private:
-  absl::StatusOr<ApiReply> Perform(std::string_view method, const std::string& path,
-                                   const QueryPairs& query, const std::string& body,
-                                   const std::function<bool(std::string_view)>& take,
-                                   const Blob* upload = nullptr) const;
+  absl::StatusOr<ApiReply> Perform(const std::string& path, const QueryPairs& query,
+                                   net::HttpRequest request) const;
 
   ApiOptions options_;
+  std::shared_ptr<net::HttpSession> session_;  // Null unless it reuses its connection.
 };
 
 }  // namespace pharos::agent

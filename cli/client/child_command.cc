@@ -57,9 +57,10 @@ absl::StatusOr<int> RunChildCommand(const std::vector<std::string>& args,
 }
 
 absl::StatusOr<pid_t> StartChildCommand(const std::vector<std::string>& args, int input_fd,
-                                        const sigset_t& mask) {
+                                        const sigset_t& mask, pid_t group) {
   pid_t child = -1;
-  const int error = Spawn(args, {.input = input_fd, .user_signal_mask = &mask}, child);
+  const int error =
+      Spawn(args, {.input = input_fd, .group = group, .user_signal_mask = &mask}, child);
   if (error == 0) return child;
   return absl::UnavailableError(
       absl::StrFormat("cannot run \"%s\": %s", args[0], std::strerror(error)));

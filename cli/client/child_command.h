@@ -19,9 +19,10 @@ namespace pharos::agent {
 // command has ended. Only for a process with one thread.
 absl::StatusOr<int> RunChildCommand(const std::vector<std::string>& args, const std::string& input);
 
-// Only starts it, with the signal mask `mask`. Its process group has the ID that is returned.
+// Only starts it, with the signal mask `mask`. It leads a new process group unless `group` is
+// given.
 absl::StatusOr<pid_t> StartChildCommand(const std::vector<std::string>& args, int input_fd,
-                                        const sigset_t& mask);
+                                        const sigset_t& mask, pid_t group = 0);
 // From a status of waitpid(2).
 int ExitStatusOf(int wait_status);
 

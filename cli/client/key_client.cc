@@ -13,9 +13,6 @@
 namespace pharos::agent {
 namespace {
 
-// Within the default limits of every Consul version, after base64.
-constexpr size_t kBatchKeysMax = 64, kBatchBytesMax = size_t{256} << 10;
-
 size_t CountBatch(std::span<const KeyEntry> entries) {
   size_t count = 0;
   for (size_t bytes = 0; count < std::min(entries.size(), kBatchKeysMax); ++count) {
@@ -26,15 +23,11 @@ size_t CountBatch(std::span<const KeyEntry> entries) {
 }
 
 absl::Status WriteKeyBatch(const ApiClient& client, std::span<const KeyEntry> batch) {
-  nlohmann::json operations;
+  std::vector<KeyOperation> operations;
   for (const KeyEntry& entry : batch) {
-    operations.emplace_back()["KV"] = {{"Verb", "set"},
-                                       {"Key", entry.key},
-                                       {"Flags", entry.flags},
-                                       {"Value", absl::Base64Escape(entry.value)}};
+    operations.push_back({"set", entry.key, entry.value, entry.flags});
   }
-  return client.Put("txn", {},
-                    operations.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+  return RunTransaction(client, operations).status();
 }
 
 }  // namespace
@@ -94,7 +87,32 @@ absl::StatusOr<bool> ChangeKey(const ApiClient& client, std::string_view method,
                                std::string_view key, const QueryPairs& query,
                                const std::string& value) {
   ASSIGN_OR_RETURN(const ApiReply reply, client.Send(method, ExactKeyPath(key), query, value));
-  return reply.body.starts_with("true");
+  if (reply.body.starts_with("true") || reply.body.starts_with("false"))
+    return reply.body[0] == 't';
+  return absl::DataLossError("the response is neither true nor false; is this an agent's address?");
+}
+
+absl::StatusOr<std::vector<KeyEntry>> RunTransaction(const ApiClient& client,
+                                                     std::span<const KeyOperation> operations) {
+  nlohmann::json body = nlohmann::json::array();
+  for (const KeyOperation& each : operations) {
+    nlohmann::json& operation =
+        body.emplace_back()["KV"] = {{"Verb", each.verb}, {"Key", each.key}};
+    if (!each.value.empty()) operation["Value"] = absl::Base64Escape(each.value);
+    if (each.flags != 0) operation["Flags"] = each.flags;
+    if (each.index != 0) operation["Index"] = each.index;
+  }
+  ASSIGN_OR_RETURN(const nlohmann::json reply,
+                   client.SendJson("PUT", "txn", body, {{"consistent", ""}}));
+  const absl::Status invalid = absl::DataLossError("the response is not a transaction's result");
+  if (!reply.contains("Results")) return invalid;
+  std::vector<KeyEntry> entries;
+  for (const nlohmann::json& result : reply["Results"]) {
+    std::optional<KeyEntry> entry = ParseKeyEntry(result.contains("KV") ? result["KV"] : result);
+    if (!entry) return invalid;
+    entries.push_back(*std::move(entry));
+  }
+  return entries;
 }
 
 void WriteKeys(const ApiClient& client, std::span<const KeyEntry> entries,

@@ -40,6 +40,19 @@ absl::StatusOr<bool> ChangeKey(const ApiClient& client, std::string_view method,
                                std::string_view key, const QueryPairs& query,
                                const std::string& value = "");
 
+// Within the default limits of every Consul version, after base64.
+inline constexpr size_t kBatchKeysMax = 64, kBatchBytesMax = size_t{256} << 10;
+
+struct KeyOperation {
+  const char* verb;
+  std::string key;
+  std::string value = {};
+  uint64_t flags = 0, index = 0;
+};
+// Returns the entries of the result. Aborted if an operation has failed; nothing was changed then.
+absl::StatusOr<std::vector<KeyEntry>> RunTransaction(const ApiClient& client,
+                                                     std::span<const KeyOperation> operations);
+
 // Sets values and flags, many in one transaction. `report` gets each result, and returns whether
 // to continue.
 void WriteKeys(const ApiClient& client, std::span<const KeyEntry> entries,

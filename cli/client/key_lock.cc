@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
@@ -40,6 +42,15 @@ absl::StatusOr<bool> WriteHolders(const ApiClient& client, const std::string& ke
 }
 
 }  // namespace
+
+bool IsLockKey(const KeyEntry& entry) {
+  if (!entry.session.empty() || entry.flags == kLockMark || entry.flags == kSemaphoreMark) {
+    return true;
+  }
+  // Other libraries follow Consul's tutorial, which sets no flags.
+  return entry.key.ends_with(".lock") &&
+         absl::StrContains(absl::AsciiStrToLower(entry.value), "\"holders\"");
+}
 
 absl::StatusOr<KeyList> KeyLock::Read(const ApiClient& client, uint64_t index) const {
   QueryPairs query = {{"consistent", ""}};

@@ -11,6 +11,9 @@
 
 namespace pharos::agent {
 
+// Whether a session holds the key, or it belongs to a lock or a semaphore.
+bool IsLockKey(const KeyEntry& entry);
+
 class KeyLock {
  public:
   // `prefix` ends in a slash. With `holders_max` above 1 it is a semaphore.

@@ -14,6 +14,7 @@
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"
 #include "cli/client/key_client.h"
+#include "cli/client/key_export.h"
 
 namespace pharos::agent {
 namespace {
@@ -180,29 +181,6 @@ absl::StatusOr<int> ExportKeys(const ApiClient& client, const ParsedFlags& parse
   return kExitOk;
 }
 
-// All are checked before the first is written.
-absl::StatusOr<std::vector<KeyEntry>> ParseExport(const std::string& data, std::string prefix) {
-  const nlohmann::json list = nlohmann::json::parse(data, nullptr, false);
-  if (!list.is_array()) {
-    return absl::InvalidArgumentError(
-        "Cannot unmarshal data: expected a JSON list from `pharos kv export`, or @FILE");
-  }
-  if (!prefix.empty() && !prefix.ends_with('/')) prefix += '/';
-  std::vector<KeyEntry> entries;
-  for (const nlohmann::json& given : list) {
-    std::optional<KeyEntry> entry = ParseKeyEntry(given);
-    if (!entry) {
-      return absl::InvalidArgumentError(absl::StrFormat(
-          "Cannot unmarshal data: entry %d is invalid; expected \"key\", a number in \"flags\" and "
-          "base64 in \"value\"",
-          entries.size() + 1));
-    }
-    entry->key.insert(0, prefix);
-    entries.push_back(*std::move(entry));
-  }
-  return entries;
-}
-
 absl::StatusOr<int> ImportKeys(const ApiClient& client, const ParsedFlags& parsed,
                                std::ostream& out) {
   if (parsed.arguments.size() != 1) {
@@ -211,9 +189,12 @@ absl::StatusOr<int> ImportKeys(const ApiClient& client, const ParsedFlags& parse
             ? "Missing DATA argument"
             : absl::StrFormat("Too many arguments (expected 1, got %d)", parsed.arguments.size()));
   }
-  ASSIGN_OR_RETURN(const std::string data, ReadDataArgument(parsed.arguments[0]));
-  ASSIGN_OR_RETURN(const std::vector<KeyEntry> entries,
-                   ParseExport(data, std::string(parsed.Last("prefix"))));
+  ASSIGN_OR_RETURN(std::string data, ReadDataArgument(parsed.arguments[0]));
+  // All are checked before the first is written.
+  ASSIGN_OR_RETURN(std::vector<KeyEntry> entries, ParseKeyExport(std::move(data)));
+  std::string prefix(parsed.Last("prefix"));
+  if (!prefix.empty() && !prefix.ends_with('/')) prefix += '/';
+  for (KeyEntry& entry : entries) entry.key.insert(0, prefix);
   absl::Status first_error;
   WriteKeys(client, entries, [&](const KeyEntry& entry, const absl::Status& status) {
     if (status.ok()) out << "Imported: " << entry.key << "\n";

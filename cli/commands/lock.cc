@@ -1,16 +1,15 @@
 // `pharos lock`: runs a command while it holds a lock.
 //
-// Requests run on other threads. The main thread watches the clock, the signals and the command, so
-// that a request that hangs cannot keep the command running.
+// Requests run on other threads. The main thread watches the lock, the signals and the command, so
+// that a request that hangs cannot keep the command running. The supervisor stops the command if
+// this process cannot.
 
-#include <fcntl.h>
 #include <signal.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include <atomic>
-#include <cstdlib>
 #include <future>
+#include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
@@ -18,15 +17,17 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "base/boot_time.h"
 #include "base/mutex.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "cli/client/api_command.h"
 #include "cli/client/child_command.h"
 #include "cli/client/key_lock.h"
+#include "cli/client/supervisor.h"
 
 namespace pharos::agent {
 namespace {
@@ -34,17 +35,10 @@ namespace {
 constexpr absl::Duration kLockTtl = absl::Seconds(15);
 constexpr absl::Duration kRenewInterval = absl::Seconds(3);
 constexpr absl::Duration kLockRetryInterval = absl::Seconds(1);
-constexpr absl::Duration kStopGrace = absl::Seconds(5);  // From SIGTERM to SIGKILL.
 // The TTL and the grace period: by then a holder that cannot be reached has killed its command.
 constexpr absl::Duration kLockDelay = absl::Seconds(20);
+constexpr absl::Duration kLockPoll = absl::Milliseconds(25);
 constexpr int kExitChildFailed = 2;
-
-// Includes the time that the machine was suspended.
-absl::Duration SinceBoot() {
-  timespec now{};
-  clock_gettime(CLOCK_BOOTTIME, &now);
-  return absl::DurationFromTimespec(now);
-}
 
 struct LockOptions {
   std::string prefix, name;
@@ -116,6 +110,11 @@ class LockHolder {
   }
   bool has_tried() const { return has_tried_; }
   bool has_acquired() const { return has_acquired_; }
+  // The time since boot until which the session cannot expire.
+  absl::Duration deadline() const {
+    const MutexLock lock(mutex_);
+    return renewed_ + kLockTtl;
+  }
   // Why the lock cannot be acquired or relied on any longer.
   absl::Status status() const {
     const MutexLock lock(mutex_);
@@ -144,7 +143,7 @@ class LockHolder {
     for (absl::Duration pause = kRenewInterval; !WaitForStop(pause);) {
       const absl::Duration sent = SinceBoot();
       const absl::StatusOr<ApiReply> reply = client_.Send("PUT", "session/renew/" + session_);
-      if (absl::StrContains(reply.status().message(), "code: 404")) {
+      if (absl::IsNotFound(reply.status())) {
         return End(absl::NotFoundError("the session has ended"));
       }
       pause = reply.ok() ? kRenewInterval : kLockRetryInterval;
@@ -156,7 +155,10 @@ class LockHolder {
 
   // Other errors are retried for as long as the session is renewed.
   static bool IsFinal(const absl::Status& status) {
-    return absl::IsFailedPrecondition(status) || absl::StrContains(status.message(), "code: 40");
+    return IsOneOf(status.code(),
+                   {absl::StatusCode::kFailedPrecondition, absl::StatusCode::kInvalidArgument,
+                    absl::StatusCode::kUnauthenticated, absl::StatusCode::kPermissionDenied,
+                    absl::StatusCode::kNotFound});
   }
 
   // Returns the index to wait for next.
@@ -203,31 +205,30 @@ class LockSignals {
  public:
   LockSignals() {
     sigemptyset(&awaited_);
-    for (const int each :
-         {SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGTSTP, SIGPIPE}) {
+    for (const int each : {SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGPIPE}) {
       sigaddset(&awaited_, each);
     }
-    signal(SIGCHLD, SIG_DFL);
-    pthread_sigmask(SIG_BLOCK, &awaited_, &before_);
+    // At a terminal, Ctrl-Z suspends this process together with the command.
+    if (!HasControllingTerminal()) sigaddset(&awaited_, SIGTSTP);
+    pthread_sigmask(SIG_BLOCK, &awaited_, nullptr);
   }
-  const sigset_t& before() const { return before_; }
-  // Waits briefly; returns a signal that asks to stop, or 0. The others go to the group.
-  int Wait(pid_t group) const {
-    const timespec patience = absl::ToTimespec(absl::Milliseconds(50));
+  // Returns whether a signal has asked to stop. SIGUSR1 and SIGUSR2 go to `command`, if it is
+  // given.
+  bool WaitForStop(absl::Duration timeout, const Supervisor* command = nullptr) const {
+    const timespec patience = absl::ToTimespec(timeout);
     const int taken = sigtimedwait(&awaited_, nullptr, &patience);
-    if (taken == SIGTERM || taken == SIGINT || taken == SIGHUP || taken == SIGQUIT) return taken;
-    if (group > 0 && (taken == SIGUSR1 || taken == SIGUSR2)) kill(-group, taken);
-    return 0;
+    if (command != nullptr && (taken == SIGUSR1 || taken == SIGUSR2)) command->Signal(taken);
+    return IsOneOf(taken, {SIGTERM, SIGINT, SIGHUP, SIGQUIT});
   }
 
  private:
-  sigset_t awaited_{}, before_{};
+  sigset_t awaited_{};
 };
 
 absl::Status AwaitLock(const LockHolder& holder, const LockSignals& signals,
                        absl::Duration deadline) {
   while (!holder.has_acquired() && holder.status().ok()) {
-    if (signals.Wait(0) != 0 ||
+    if (signals.WaitForStop(kLockPoll) ||
         (holder.has_tried() && !holder.has_acquired() && SinceBoot() >= deadline)) {
       return absl::CancelledError("Shutdown triggered or timeout during lock acquisition");
     }
@@ -237,43 +238,35 @@ absl::Status AwaitLock(const LockHolder& holder, const LockSignals& signals,
   return absl::AbortedError("Lock acquisition failed: " + std::string(status.message()));
 }
 
-// Returns once the command and all that it started have ended. Has the command's status if it ended
-// by itself.
-std::optional<int> Supervise(pid_t child, const LockHolder& holder, const LockSignals& signals,
-                             std::ostream& err) {
-  int status = 0;
-  bool has_ended = false;
-  while (!(has_ended = waitpid(child, &status, WNOHANG) == child)) {
-    if (signals.Wait(child) != 0) break;
-    if (const absl::Status held = holder.status(); !held.ok()) {
-      err << "Lock lost, stopping the command: " << std::string(held.message()) << "\n";
-      break;
+// Returns the exit status of `lock`, once the command has ended or has been stopped.
+absl::StatusOr<int> RunLocked(std::unique_ptr<Supervisor> command, const std::string& session,
+                              const LockHolder& holder, const LockSignals& signals, int failure,
+                              std::ostream& err) {
+  absl::Duration deadline = holder.deadline();
+  command->Start({"CONSUL_LOCK_HELD=true", "CONSUL_LOCK_SESSION=" + session}, deadline);
+  std::optional<absl::StatusOr<int>> result;
+  absl::Status held;
+  while (!result && held.ok()) {
+    result = command->TakeResult();
+    // After the result, as Ctrl-C also reaches the command, which may end before we see the signal.
+    if (signals.WaitForStop(result ? absl::ZeroDuration() : kLockPoll, command.get()))
+      return kExitOk;
+    held = holder.status();
+    if (const absl::Duration next = holder.deadline(); std::exchange(deadline, next) != next) {
+      command->SetDeadline(next);
     }
   }
-  const std::optional<int> own_status =
-      has_ended ? std::optional(ExitStatusOf(status)) : std::nullopt;
-  kill(-child, SIGTERM);
-  for (const absl::Duration deadline = SinceBoot() + kStopGrace; SinceBoot() < deadline;) {
-    has_ended = has_ended || waitpid(child, &status, WNOHANG) == child;
-    if (has_ended && kill(-child, 0) != 0) return own_status;
-    signals.Wait(child);
+  if (result && result->ok()) {
+    // A command that was killed has not chosen what to leave running.
+    if (WIFEXITED(**result)) command->Leave();
+    const int status = ExitStatusOf(**result);
+    if (status != kExitOk) err << "Error running handler: exit status " << status << "\n";
+    return status == kExitOk ? kExitOk : failure;
   }
-  kill(-child, SIGKILL);
-  if (!has_ended) waitpid(child, &status, 0);
-  return own_status;
-}
-
-absl::StatusOr<int> RunLocked(const LockOptions& options, const ParsedFlags& parsed,
-                              const LockHolder& holder, const LockSignals& signals,
-                              std::ostream& err) {
-  const int input = parsed.Has("pass-stdin") ? dup(STDIN_FILENO) : open("/dev/null", O_RDONLY);
-  const absl::StatusOr<pid_t> child = StartChildCommand(options.command, input, signals.before());
-  close(input);
-  RETURN_IF_ERROR(child.status());
-  const std::optional<int> status = Supervise(*child, holder, signals, err);
-  if (status ? status == kExitOk : holder.status().ok()) return kExitOk;
-  if (status) err << "Error running handler: exit status " << *status << "\n";
-  return parsed.Has("child-exit-code") ? kExitChildFailed : kExitOk;
+  if (result && !absl::IsDeadlineExceeded(result->status())) return result->status();
+  err << "Lock lost, stopping the command: "
+      << (held.ok() ? "the session was not renewed in time" : std::string(held.message())) << "\n";
+  return failure;
 }
 
 absl::StatusOr<int> Lock(const ApiClient& given, const ParsedFlags& parsed,
@@ -282,6 +275,8 @@ absl::StatusOr<int> Lock(const ApiClient& given, const ParsedFlags& parsed,
   const auto tell = [&](const std::string& step) {
     if (parsed.Has("verbose")) streams.out << step << "\n" << std::flush;
   };
+  ASSIGN_OR_RETURN(std::unique_ptr<Supervisor> command,
+                   Supervisor::Make(options.command, parsed.Has("pass-stdin")));
   ApiOptions api = given.options();
   api.stale = false;
   api.timeout = kLockTtl;
@@ -291,8 +286,6 @@ absl::StatusOr<int> Lock(const ApiClient& given, const ParsedFlags& parsed,
     return absl::UnavailableError("Lock acquisition failed: failed to create session: " +
                                   std::string(session.status().message()));
   }
-  setenv("CONSUL_LOCK_HELD", "true", 1);
-  setenv("CONSUL_LOCK_SESSION", session->c_str(), 1);
   const LockSignals signals;
   const KeyLock lock(options.prefix, options.holders_max, *session);
   api.timeout = 2 * kLockTtl;
@@ -304,7 +297,8 @@ absl::StatusOr<int> Lock(const ApiClient& given, const ParsedFlags& parsed,
   absl::StatusOr<int> result = kExitError;
   if (acquired.ok()) {
     tell("Starting handler");
-    result = RunLocked(options, parsed, holder, signals, streams.err);
+    result = RunLocked(std::move(command), *session, holder, signals,
+                       parsed.Has("child-exit-code") ? kExitChildFailed : kExitOk, streams.err);
     tell("Releasing lock");
   }
   holder.Stop();
@@ -327,7 +321,8 @@ int RunLock(Arguments arguments, const Streams& streams) {
       "Usage: pharos lock [options] PREFIX COMMAND...\n\n"
       "  Waits for the lock PREFIX/.lock, runs COMMAND, and releases the lock. If the\n"
       "  lock is lost, or its session cannot be renewed for 15 seconds, COMMAND and its\n"
-      "  child processes get SIGTERM, and SIGKILL 5 seconds later.",
+      "  child processes get SIGTERM, and SIGKILL 5 seconds later. The same happens if\n"
+      "  this program is killed. What COMMAND leaves running when it exits keeps running.",
       {{"child-exit-code", "", "Exit with status 2 if COMMAND fails or the lock is lost."},
        {"monitor-retry", "count", "Ignored: errors are retried while the session is renewed."},
        {"n", "count", "Number of holders at a time. Default: 1."},

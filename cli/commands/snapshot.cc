@@ -2,17 +2,23 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <set>
 #include <string>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "absl/time/time.h"
 #include "base/blob.h"
 #include "base/file.h"
 #include "base/file_owner.h"
 #include "base/status_macros.h"
+#include "base/text.h"
+#include "base/utf8.h"
 #include "cli/client/api_command.h"
 #include "cluster/raft/state_machine.h"
 #include "http/routes/snapshot_archive.h"
@@ -29,17 +35,50 @@ absl::StatusOr<std::shared_ptr<const Blob>> OpenSnapshot(const std::string& path
   return std::make_shared<const Blob>(std::move(piped));
 }
 
-absl::StatusOr<cluster::StateMachine::Contents> CheckFile(const Blob& packed) {
+absl::StatusOr<cluster::StateMachine::Contents> CheckFile(
+    const Blob& packed, kv::ImageChecker::KeyVisitor visit_key = nullptr) {
   return cluster::StateMachine::Check(
-      [&packed](const ByteSink& image) { return http::UnpackSnapshot(packed.source(), image); });
+      [&packed](const ByteSink& image) { return http::UnpackSnapshot(packed.source(), image); },
+      std::move(visit_key));
 }
 
 uint64_t IndexOf(const log::v1::ImageInfo& info) {
   return std::max(info.index(), info.applied_index());
 }
 
-// The count and size of keys, tombstones and sessions, and of the largest prefixes.
-nlohmann::json MeasureKeys(const kv::ImageSummary& summary) {
+// For -kvdetails: the keys that begin with `filter`, grouped by their first `depth` segments.
+class KeyBreakdown {
+ public:
+  KeyBreakdown(std::string filter, size_t depth) : filter_(std::move(filter)), depth_(depth) {}
+
+  void Add(const kv::v1::Entry& entry) {
+    if (!entry.key().starts_with(filter_)) return;
+    size_t end = entry.key().find('/');
+    for (size_t i = 1; i < depth_ && end != std::string::npos; ++i) {
+      end = entry.key().find('/', end + 1);
+    }
+    kv::PrefixSize& size = sizes_[entry.key().substr(0, end)];
+    ++size.keys;
+    size.bytes += entry.key().size() + entry.value().size();
+  }
+  // The largest first.
+  std::vector<kv::PrefixSize> Sorted() const {
+    std::vector<kv::PrefixSize> all;
+    all.reserve(sizes_.size());
+    for (const auto& [prefix, size] : sizes_) all.push_back({prefix, size.keys, size.bytes});
+    std::ranges::stable_sort(all, std::greater(), &kv::PrefixSize::bytes);
+    return all;
+  }
+
+ private:
+  std::string filter_;
+  size_t depth_;
+  std::map<std::string, kv::PrefixSize> sizes_;
+};
+
+// The count and size of keys, tombstones and sessions, and of the prefixes.
+nlohmann::json MeasureKeys(const kv::ImageSummary& summary,
+                           const std::vector<kv::PrefixSize>& prefixes) {
   const auto row = [](const std::string& name, size_t count, size_t bytes) {
     return nlohmann::json{{"Name", name}, {"Count", count}, {"Sum", bytes}};
   };
@@ -48,9 +87,13 @@ nlohmann::json MeasureKeys(const kv::ImageSummary& summary) {
                             row("Tombstone", summary.tombstones.count, summary.tombstones.bytes),
                             row("Session", summary.sessions.count, summary.sessions.bytes)}},
                           {"StatsKV", nlohmann::json::array()}};
-  for (const kv::PrefixSize& each : summary.largest_prefixes) {
-    sizes["StatsKV"].push_back(row(each.prefix, each.keys, each.bytes));
+  size_t total = 0;
+  for (const kv::PrefixSize& each : prefixes) {
+    sizes["StatsKV"].push_back(row(ToUtf8(each.prefix), each.keys, each.bytes));
+    total += each.bytes;
   }
+  sizes["TotalSize"] = summary.keys.bytes + summary.tombstones.bytes + summary.sessions.bytes;
+  sizes["TotalSizeKV"] = total;
   return sizes;
 }
 
@@ -63,11 +106,41 @@ void PrintSizes(const char* heading, const nlohmann::json& sizes, std::ostream& 
   if (!sizes.empty()) out << "\n" << FormatTable(rows);
 }
 
+// For -append-filename. As in Consul, the parts have a fixed order and precede the extension.
+absl::StatusOr<std::string> ExtendFileName(const ApiClient& client, std::filesystem::path path,
+                                           const std::string& given) {
+  const std::set<std::string> wanted = absl::StrSplit(given, ',', absl::SkipEmpty());
+  if (wanted.empty()) return path.string();
+  if (!std::ranges::includes(std::set<std::string>{"dc", "node", "status", "version"}, wanted)) {
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "-append-filename is \"%s\"; expected some of version, dc, node and status, with commas",
+        given));
+  }
+  const std::string& datacenter = client.options().datacenter;
+  ASSIGN_OR_RETURN(const nlohmann::json self, client.GetSelf());
+  const auto text_at = [&self](const char* place) {
+    const nlohmann::json::json_pointer at(place);
+    return self.contains(at) && self[at].is_string() ? self[at].get<std::string>() : "";
+  };
+  const std::pair<const char*, std::string> parts[] = {
+      {"version", text_at("/Config/Version")},
+      {"dc", datacenter.empty() ? text_at("/Config/Datacenter") : datacenter},
+      {"node", text_at("/Config/NodeName")},
+      {"status", text_at("/Stats/consul/leader") == "true" ? "leader" : "follower"}};
+  std::string name = path.stem();
+  for (const auto& [part, text] : parts) {
+    if (wanted.contains(part)) name += "-" + absl::StrReplaceAll(text, {{"/", "_"}});
+  }
+  return path.replace_filename(name + path.extension().string()).string();
+}
+
 absl::StatusOr<int> Save(const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
   if (parsed.arguments.size() != 1) {
     return absl::InvalidArgumentError("expected one argument: the file to write");
   }
-  const std::string path(parsed.arguments[0]);
+  ASSIGN_OR_RETURN(
+      const std::string path,
+      ExtendFileName(client, parsed.arguments[0], std::string(parsed.Last("append-filename"))));
   ASSIGN_OR_RETURN(const std::shared_ptr<Blob> file, Blob::TemporaryAt(path + ".tmp"));
   absl::Status written;
   RETURN_IF_ERROR(client.Stream("snapshot", {}, [&](std::string_view piece) {
@@ -99,11 +172,22 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
   }
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
   ASSIGN_OR_RETURN(const auto packed, OpenSnapshot(std::string(parsed.arguments[0])));
-  ASSIGN_OR_RETURN(const auto contents, CheckFile(*packed));
+  const std::string_view depth_text = parsed.Last("kvdepth", "2");
+  size_t depth = 0;
+  if (!ParseInteger(depth_text, depth) || depth == 0) {
+    return absl::InvalidArgumentError(
+        absl::StrFormat("-kvdepth is \"%s\"; expected a positive integer", depth_text));
+  }
+  KeyBreakdown breakdown(std::string(parsed.Last("kvfilter")), depth);
+  const bool is_detailed = parsed.Has("kvdetails");
+  ASSIGN_OR_RETURN(const auto contents, CheckFile(*packed, [&](const kv::v1::Entry& key) {
+                     if (is_detailed) breakdown.Add(key);
+                   }));
   const auto& info = contents.info;
   const std::string id =
       absl::StrFormat("%d-%d-%d", info.term(), IndexOf(info), info.time_unix_ms());
-  nlohmann::json sizes = MeasureKeys(contents.keys);
+  nlohmann::json sizes =
+      MeasureKeys(contents.keys, is_detailed ? breakdown.Sorted() : contents.keys.largest_prefixes);
   if (as_json) {
     const nlohmann::json meta = {{"ID", id},
                                  {"Size", packed->size()},
@@ -125,7 +209,7 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
                       {"Queries", absl::StrFormat("%d", contents.header.queries())}});
   if (contents.keys.is_in_use) {
     PrintSizes("Type", sizes["Stats"], out);
-    PrintSizes("Prefix", sizes["StatsKV"], out);
+    PrintSizes(is_detailed ? "Key Name" : "Prefix", sizes["StatsKV"], out);
   }
   return kExitOk;
 }
@@ -137,16 +221,23 @@ int RunSnapshot(Arguments arguments, const Streams& streams) {
       "snapshot",
       {{"inspect", "Shows the metadata of a snapshot file",
         ApiCommand(
-            "Usage: pharos snapshot inspect FILE\n\n  Shows the metadata of a snapshot file.",
-            {kFormatFlag}, "Error inspecting snapshot", Inspect, Operands::kAnywhere)},
+            "Usage: pharos snapshot inspect [options] FILE\n\n  Shows the metadata of a snapshot "
+            "file.",
+            {kFormatFlag,
+             {"kvdepth", "count", "With -kvdetails, the segments of a prefix. Default: 2."},
+             {"kvdetails", "", "List the count and size of keys for every prefix."},
+             {"kvfilter", "prefix", "With -kvdetails, count only keys that begin with this."}},
+            "Error inspecting snapshot", Inspect, Operands::kAnywhere)},
        {"restore", "Replaces the catalog with a snapshot",
         ApiCommand("Usage: pharos snapshot restore [options] FILE\n\n"
                    "  Replaces the current catalog with the snapshot in FILE.",
                    {}, "Error restoring snapshot", Restore, Operands::kAnywhere)},
        {"save", "Saves a snapshot of the catalog",
-        ApiCommand("Usage: pharos snapshot save [options] FILE\n\n  Saves a snapshot of the "
-                   "catalog to FILE.",
-                   {}, "Error saving snapshot", Save, Operands::kAnywhere)}})(arguments, streams);
+        ApiCommand(
+            "Usage: pharos snapshot save [options] FILE\n\n  Saves a snapshot of the "
+            "catalog to FILE.",
+            {{"append-filename", "parts", "Add some of version, dc, node and status to the name."}},
+            "Error saving snapshot", Save, Operands::kAnywhere)}})(arguments, streams);
 }
 
 }  // namespace pharos::agent

@@ -167,6 +167,9 @@ uint32_t LogVersionOf(const log::v1::Entry& entry) {
 }
 
 uint32_t LogVersionOf(const kv::v1::Request& request) {
+  if (request.has_raise_index() || request.create_session().updates_checks()) {
+    return kRaisedIndexLogVersion;
+  }
   const bool is_new = std::ranges::any_of(request.transaction().operations(), [](const auto& each) {
     return std::ranges::any_of(each.record().services(),
                                [](const auto& one) { return IsNew(one); });

@@ -6,6 +6,7 @@
 //   - details that older versions accept and forget: a service's Proxy block, the time zone of an
 //     expiry, the form of failover targets, and unused settings of gateways and Autopilot.
 // Version 5 added restores of more than 2 GiB, which older versions abort.
+// Version 6 added raising the index of keys, and sessions that update checks.
 #pragma once
 
 #include <cstddef>
@@ -22,8 +23,9 @@ inline constexpr uint32_t kAclLogVersion = 2;
 inline constexpr uint32_t kKeysLogVersion = 3;
 inline constexpr uint32_t kLoginsLogVersion = 4;
 inline constexpr uint32_t kLargeRestoreLogVersion = 5;
+inline constexpr uint32_t kRaisedIndexLogVersion = 6;
 // The newest version that this program reads (proto/peer.proto, log_version).
-inline constexpr uint32_t kLogVersion = kLargeRestoreLogVersion;
+inline constexpr uint32_t kLogVersion = kRaisedIndexLogVersion;
 inline constexpr size_t kOlderTagBytesMax = 512;
 inline constexpr uint64_t kOlderRestoreBytesMax = uint64_t{2} << 30;
 

@@ -133,7 +133,7 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
     for (const kv::v1::Request& request : entry.requests()) {
       effects.results.push_back(keys_.Apply(request, context, effects.with_records));
     }
-    keys_.DeleteQueriesOfEndedSessions(context);
+    keys_.FinishEntry(context);
     if (!effects.catalog_changes.empty()) {
       key_effect_index_ = index;
       CountEntry(index, WithCatalogChanges(entry, effects));
@@ -148,7 +148,7 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
     outcomes.push_back(ApplyCommand(index, command, effects));
     keys_.OnCatalogChanged(command, context);
   }
-  keys_.DeleteQueriesOfEndedSessions(context);
+  keys_.FinishEntry(context);
   if (!effects.catalog_changes.empty()) key_effect_index_ = index;
   if (entry.has_restore()) {
     outcomes.push_back(TakePart(index, entry.restore()));
@@ -400,8 +400,9 @@ absl::Status StateMachine::Install(const ByteSource& image, const std::string& d
   return absl::OkStatus();
 }
 
-absl::StatusOr<StateMachine::Contents> StateMachine::Check(const ByteSource& image) {
-  kv::ImageChecker checker;
+absl::StatusOr<StateMachine::Contents> StateMachine::Check(const ByteSource& image,
+                                                           kv::ImageChecker::KeyVisitor visit_key) {
+  kv::ImageChecker checker(std::move(visit_key));
   const auto take_keys = [&checker](std::string_view chunk) { return checker.Add(chunk).status(); };
   ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX, take_keys));
   ASSIGN_OR_RETURN(kv::ImageSummary keys, checker.Finish());

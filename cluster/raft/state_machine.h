@@ -124,7 +124,8 @@ class StateMachine {
     uint32_t log_version = 1;  // That restoring it needs.
     kv::ImageSummary keys;
   };
-  static absl::StatusOr<Contents> Check(const ByteSource& image);
+  static absl::StatusOr<Contents> Check(const ByteSource& image,
+                                        kv::ImageChecker::KeyVisitor visit_key = nullptr);
 
   // The newest index that was applied; 1 before any.
   uint64_t last_index() const { return last_index_; }

@@ -118,8 +118,11 @@ void KeyWatchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOp
   ++catalog_.keys()->waiting();
   const uint64_t id = wait_list_.Add(*exchange, options.wait);
   IndexOf(reading.kind)[reading.name].insert(id);
-  waiters_.emplace(id, Waiter{exchange, std::move(reading), options, options.index,
-                              state.is_missing, round.store().restore_index});
+  // A higher index is another cluster's, unless this server may be behind.
+  const uint64_t index = options.consistency == Consistency::kStale ? options.index : state.index;
+  const uint64_t digest = reading.digest ? reading.digest(round.store()) : 0;
+  waiters_.emplace(id, Waiter{exchange, std::move(reading), options, index, state.is_missing,
+                              round.store().restore_index, digest});
 }
 
 void KeyWatchers::WithStore(std::function<void(const kv::Store&)> read) {
@@ -216,7 +219,8 @@ void KeyWatchers::WakeChanged() {
     const Waiter& waiter = found->second;
     const State state = round.StateOf(waiter.reading);
     const bool has_changed =
-        state.index > waiter.index && !(waiter.was_missing && state.is_missing);
+        state.index > waiter.index && !(waiter.was_missing && state.is_missing) &&
+        (!waiter.reading.digest || waiter.reading.digest(round.store()) != waiter.digest);
     if (has_changed || waiter.restore_index != round.store().restore_index) {
       round.RespondShared(Take(id));
     }

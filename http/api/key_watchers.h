@@ -29,6 +29,8 @@ struct KeyReading {
   // The response, without the headers that all reads have. It may depend only on its arguments and
   // on the request's path and query.
   std::function<Response(const kv::Store&, const Access&)> respond;
+  // Optional, if the index also moves for other changes: a read waits until this changes too.
+  std::function<uint64_t(const kv::Store&)> digest = nullptr;
 };
 
 class KeyWatchers {
@@ -55,9 +57,9 @@ class KeyWatchers {
     std::shared_ptr<Exchange> exchange;
     KeyReading reading;
     ReadStyle style;
-    uint64_t index = 0;  // The client's.
+    uint64_t index = 0;  // A higher one ends the wait.
     bool was_missing = false;
-    uint64_t restore_index = 0;
+    uint64_t restore_index = 0, digest = 0;
   };
   using ByName = std::map<std::string, std::set<uint64_t>, std::less<>>;
   // One version of the store, with what has been worked out from it for several requests.

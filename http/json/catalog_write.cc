@@ -35,11 +35,11 @@ catalog::v1::HealthStatus ParseStatus(std::string_view status) {
 
 bool IsOther(std::string_view status) { return !status.empty() && !registry::ParseHealth(status); }
 
-// Puts the word of another state where registry/other_state.h finds it.
-std::string WithOtherState(std::string definition, const std::string& status) {
+// Adds a member to the JSON object, which may be an empty string.
+std::string WithMember(std::string definition, std::string_view name, const std::string& value) {
   JsonWriter writer;
   writer.BeginObject();
-  writer.Field("Status", status);
+  writer.Field(name, value);
   writer.EndObject();
   std::string written = writer.Take();
   if (definition.empty()) return written;
@@ -75,7 +75,7 @@ absl::Status ReadServiceBody(const json& value, catalog::v1::Service& service) {
 
 absl::Status ReadCheck(const json& value, const std::string& node,
                        catalog::v1::HealthCheck& check) {
-  std::string status, check_node;
+  std::string status, check_node, session_name;
   ObjectReader reader(value, "HealthCheck");
   reader.String("Node", check_node)
       .String("CheckID", *check.mutable_id())
@@ -87,11 +87,14 @@ absl::Status ReadCheck(const json& value, const std::string& node,
       .String("Type", *check.mutable_type())
       .String("Interval", *check.mutable_interval())
       .String("Timeout", *check.mutable_timeout())
-      .With("Definition", [&check](const json& given) {
+      .With("Definition", [&](const json& given) {
         ASSIGN_OR_RETURN(const registry::CheckDefinition definition, ReadCatalogDefinition(given));
         check.set_definition(CatalogDefinitionJson(definition));
         if (check.type().empty()) check.set_type(registry::TypeWordOf(definition));
-        return absl::OkStatus();
+        return ObjectReader(given, "HealthCheckDefinition")
+            .String("SessionName", session_name)
+            .IgnoreOthers()
+            .Finish();
       });
   for (const char* unused : {"ServiceName", "ServiceTags", "Namespace", "Partition", "PeerName",
                              "CreateIndex", "ModifyIndex", "ExposedPort"}) {
@@ -104,7 +107,11 @@ absl::Status ReadCheck(const json& value, const std::string& node,
         check.id(), check_node, node));
   }
   check.set_status(ParseStatus(status));
-  if (IsOther(status)) check.set_definition(WithOtherState(check.definition(), status));
+  // Where kv::SessionChecks and registry::OtherState find them.
+  if (!session_name.empty()) {
+    check.set_definition(WithMember(check.definition(), "SessionName", session_name));
+  }
+  if (IsOther(status)) check.set_definition(WithMember(check.definition(), "Status", status));
   if (check.id().empty()) check.set_id(check.name());
   return absl::OkStatus();
 }

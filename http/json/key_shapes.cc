@@ -82,10 +82,11 @@ void WriteTransactionRecord(const kv::v1::Result::Record& record, JsonWriter& js
     if (service != nullptr) check->service_name = service->name;
     json.Key("Check");
     WriteCheck(*check, node.node().name(),
-               service == nullptr ? std::vector<std::string>() : service->tags.get(), json);
+               service == nullptr ? std::vector<std::string>() : service->tags.get(), json,
+               NoTags::kNull);
   } else if (service != nullptr) {
     json.Key("Service");
-    WriteService(*service, json);
+    WriteService(*service, json, NoTags::kNull);
   } else {
     json.Key("Node");
     WriteNode(*WithIndexes(registry::MakeNode(node.node(), ""), node), json);

@@ -1,13 +1,16 @@
 #include "http/json/session_body.h"
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/go_duration.h"
 #include "base/json_body.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 
 namespace pharos::http {
 namespace {
@@ -53,13 +56,31 @@ absl::Status ReadSessionChecks(const nlohmann::json& value, kv::v1::Session& ses
                       .Each("ServiceChecks", read_service_check)
                       .IgnoreOthers()
                       .Finish());
-  if (checks.empty()) return absl::OkStatus();
+  if (checks.empty() || node_checks.empty()) return absl::OkStatus();
   session.mutable_node_checks()->Add(node_checks.begin(), node_checks.end());
   if (checks != usual) session.mutable_checks()->Add(checks.begin(), checks.end());
   return absl::OkStatus();
 }
 
 }  // namespace
+
+absl::Status CheckSessionId(std::string_view id) {
+  constexpr size_t kUuidBytes = 36;
+  constexpr int kHyphensMax = 4;
+  const auto fail = [](const std::string& why) {
+    return absl::InternalError("failed session lookup: index error: " + why);
+  };
+  if (id.size() != kUuidBytes) return fail("UUID must be 36 characters");
+  if (const auto hyphens = std::ranges::count(id, '-'); hyphens > kHyphensMax) {
+    return fail(absl::StrFormat("UUID should have maximum of 4 \"-\"; got %d", hyphens));
+  }
+  for (const char c : id) {
+    if (c == '-' || HexDigit(c)) continue;
+    return fail(absl::StrFormat("Invalid UUID: encoding/hex: invalid byte: U+%04X '%s'",
+                                static_cast<uint8_t>(c), absl::CEscape(std::string(1, c))));
+  }
+  return absl::OkStatus();
+}
 
 absl::StatusOr<kv::v1::Session> ParseSessionBody(std::string_view body, const std::string& node,
                                                  absl::Duration ttl_min) {

@@ -17,4 +17,7 @@ inline constexpr char kNodeAliveCheck[] = "serfHealth";
 absl::StatusOr<kv::v1::Session> ParseSessionBody(std::string_view body, const std::string& node,
                                                  absl::Duration ttl_min);
 
+// Internal, with Consul's text, if the ID is not a UUID.
+absl::Status CheckSessionId(std::string_view id);
+
 }  // namespace pharos::http

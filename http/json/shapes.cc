@@ -59,6 +59,12 @@ void WriteIndexes(uint64_t create_index, uint64_t modify_index, JsonWriter& json
   json.UintField("ModifyIndex", modify_index);
 }
 
+void WriteTags(std::string_view name, const std::vector<std::string>& tags, NoTags no_tags,
+               JsonWriter& json) {
+  if (tags.empty() && no_tags == NoTags::kNull) return json.RawField(name, "null");
+  json.StringsField(name, tags);
+}
+
 }  // namespace
 
 void WriteTaggedAddresses(std::string_view key, const Service& service, JsonWriter& json) {
@@ -102,12 +108,12 @@ void WriteNode(const Node& node, JsonWriter& json) {
   json.EndObject();
 }
 
-void WriteService(const Service& service, JsonWriter& json) {
+void WriteService(const Service& service, JsonWriter& json, NoTags no_tags) {
   json.BeginObject();
   if (!service.details->kind.empty()) json.Field("Kind", service.details->kind);
   json.Field("ID", service.id);
   json.Field("Service", service.name);
-  json.StringsField("Tags", service.tags);
+  WriteTags("Tags", service.tags.get(), no_tags, json);
   json.Field("Address", service.address);
   WriteTaggedAddresses("TaggedAddresses", service, json);
   WritePairsOrNull("Meta", service.meta, json);
@@ -150,7 +156,7 @@ void WriteCatalogService(const Node& node, const Service& service, JsonWriter& j
 }
 
 void WriteCheck(const HealthCheck& check, std::string_view node,
-                const std::vector<std::string>& tags, JsonWriter& json) {
+                const std::vector<std::string>& tags, JsonWriter& json, NoTags no_tags) {
   json.BeginObject();
   json.Field("Node", node);
   json.Field("CheckID", check.id);
@@ -164,7 +170,7 @@ void WriteCheck(const HealthCheck& check, std::string_view node,
   json.Field("Output", check.output);
   json.Field("ServiceID", check.service_id);
   json.Field("ServiceName", check.service_name);
-  json.StringsField("ServiceTags", tags);
+  WriteTags("ServiceTags", tags, no_tags, json);
   json.Field("Type", check.type);
   json.Field("Interval", check.interval);
   json.Field("Timeout", check.timeout);

@@ -18,13 +18,17 @@ void WriteTaggedAddresses(std::string_view key, const registry::Service& service
 
 void WriteNode(const registry::Node& node, JsonWriter& json);
 // As in catalog/node and health/service.
-void WriteService(const registry::Service& service, JsonWriter& json);
+// How Consul writes an empty list of tags: as null only in the result of a transaction.
+enum class NoTags : uint8_t { kEmptyList, kNull };
+void WriteService(const registry::Service& service, JsonWriter& json,
+                  NoTags no_tags = NoTags::kEmptyList);
 // As in catalog/service: one object of the node and the instance.
 void WriteCatalogService(const registry::Node& node, const registry::Service& service,
                          JsonWriter& json);
 // `tags` are those of the check's service, none for a check of a node.
 void WriteCheck(const registry::HealthCheck& check, std::string_view node,
-                const std::vector<std::string>& tags, JsonWriter& json);
+                const std::vector<std::string>& tags, JsonWriter& json,
+                NoTags no_tags = NoTags::kEmptyList);
 
 // The checks that count for an instance: its node's own first, by id, then its own.
 std::vector<const registry::HealthCheck*> ChecksOf(const registry::NodeEntry& node,

@@ -14,6 +14,7 @@
 #include "base/status_macros.h"
 #include "http/json/catalog_write.h"
 #include "http/json/mesh_body.h"
+#include "http/json/session_body.h"
 #include "kv/operations.h"
 
 namespace pharos::http {
@@ -40,7 +41,7 @@ constexpr std::pair<std::string_view, Operation::Verb> kVerbs[] = {
 struct ReadOperation {
   Operation operation;
   std::string verb;
-  std::string problem;  // Why it can never succeed.
+  std::string problem, failure;  // For TransactionBody::refused and TransactionBody::failures.
 };
 
 ObjectReader::ReadValue Unsigned(std::string_view name, uint64_t& target) {
@@ -91,6 +92,9 @@ absl::Status ReadKeyOperation(const nlohmann::json& value, ReadOperation& read) 
                         kv::Quote(operation.key())));
   }
   if (operation.key().empty() && read.verb != "delete-tree") read.problem = "Must provide key";
+  if (read.verb == "lock" && !operation.session().empty()) {
+    read.failure = std::string(CheckSessionId(operation.session()).message());
+  }
   return absl::OkStatus();
 }
 
@@ -137,7 +141,7 @@ absl::Status ReadCatalogOperation(const nlohmann::json& value, std::string_view 
   reader.String("Verb", read.verb);
   if (target == "Service") reader.String("Node", *record.mutable_node()->mutable_name());
   RETURN_IF_ERROR(reader.With(target, read_record).Finish());
-  if (record.node().name().empty()) read.problem = "Must provide node";
+  if (target == "Node" && record.node().name().empty()) read.problem = "Must provide node";
   return absl::OkStatus();
 }
 
@@ -160,11 +164,17 @@ absl::Status AddOperation(const nlohmann::json& value, TransactionBody& body) {
       std::ranges::find(kVerbs, read.verb, &std::pair<std::string_view, Operation::Verb>::first);
   if (verb != std::end(kVerbs) && (target == "KV" || verb->second <= Operation::VERB_GET)) {
     read.operation.set_verb(verb->second);
-  } else if (read.problem.empty()) {
-    read.problem = absl::StrFormat("unknown %s verb %s", target, kv::Quote(read.verb));
+    body.only_reads = body.only_reads && kv::IsRead(read.operation);
+  } else {
+    read.failure = absl::StrFormat("unknown %s verb %s", target, kv::Quote(read.verb));
   }
+  const int position = body.transaction.operations_size();
   if (!read.problem.empty()) {
-    kv::AddError(body.transaction.operations_size(), {read.problem}, body.refused);
+    kv::AddError(position, {read.problem}, body.refused);
+  } else if (!read.failure.empty()) {
+    body.failures[static_cast<uint32_t>(position)] = std::move(read.failure);
+    read.operation.Clear();
+    read.operation.set_verb(Operation::VERB_GET);  // No key is empty.
   }
   *body.transaction.add_operations() = std::move(read.operation);
   return absl::OkStatus();

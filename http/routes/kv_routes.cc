@@ -14,6 +14,7 @@
 #include "base/utf8.h"
 #include "http/api/key_requests.h"
 #include "http/json/key_shapes.h"
+#include "http/json/session_body.h"
 #include "http/routes/routes.h"
 #include "http/server/errors.h"
 #include "kv/operations.h"
@@ -150,6 +151,8 @@ absl::StatusOr<Operation> ReadPut(const Request& request, const std::string& key
        {std::pair("acquire", Operation::VERB_LOCK), std::pair("release", Operation::VERB_UNLOCK)}) {
     const std::optional<std::string_view> session = request.Parameter(name);
     if (!session) continue;
+    if (verb == Operation::VERB_LOCK && !session->empty())
+      RETURN_IF_ERROR(CheckSessionId(*session));
     operation.set_verb(verb);
     operation.set_session(absl::AsciiStrToLower(ToUtf8(*session)));
   }
@@ -199,9 +202,28 @@ void WriteKeys(Api& api, const std::shared_ptr<Exchange>& exchange, const std::s
                    });
 }
 
+void RaiseKeyIndex(Api& api, const std::shared_ptr<Exchange>& exchange, const std::string&) {
+  constexpr uint64_t kIndexMax = uint64_t{1} << 52;  // JavaScript counts exactly up to twice this.
+  const absl::Status may = exchange->access()->Check(acl::Resource::kOperator, acl::Level::kWrite);
+  if (!may.ok()) return exchange->Respond(ErrorResponse(may));
+  const std::string_view text = exchange->request().Parameter("minimum").value_or("");
+  uint64_t minimum = 0;
+  if (!ParseInteger(text, minimum) || minimum > kIndexMax) {
+    return exchange->Respond(
+        TextResponse(400, absl::StrFormat("minimum is %s; expected an integer from 0 to 2^52",
+                                          kv::Quote(ToUtf8(text)))));
+  }
+  kv::v1::Request raise;
+  raise.set_raise_index(minimum);
+  SubmitKeyRequest(api, exchange, std::move(raise), [&api, exchange](const kv::v1::Result&) {
+    return BoolResponse(api, exchange->request(), true);
+  });
+}
+
 }  // namespace
 
 void AddKvRoutes(Api& api) {
+  AddKeyRoute(api, Method::kPut, "/v1/operator/kv-index", RaiseKeyIndex);
   AddKeyRoute(api, Method::kGet, "/v1/kv/", GetKeys);
   AddKeyRoute(api, Method::kPut, "/v1/kv/", WriteKeys);
   AddKeyRoute(api, Method::kDelete, "/v1/kv/", WriteKeys);

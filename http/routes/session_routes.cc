@@ -6,7 +6,8 @@
 
 #include "absl/strings/str_format.h"
 #include "base/random.h"
-#include "base/utf8.h"
+#include "base/status_macros.h"
+#include "base/text.h"
 #include "cluster/catalog/key_access.h"
 #include "http/api/key_requests.h"
 #include "http/json/key_shapes.h"
@@ -27,10 +28,9 @@ constexpr absl::Duration kRegistrationPoll = absl::Milliseconds(100);
 constexpr int kRegistrationPolls = 50;
 
 absl::StatusOr<std::string> ReadSessionId(const std::string& given) {
-  constexpr size_t kUuidBytes = 36;
   if (given.empty()) return absl::InvalidArgumentError("Missing session");
-  if (given.size() == kUuidBytes && IsUtf8(given)) return registry::LowerCase(given);
-  return absl::InternalError("failed session lookup: index error: UUID must be 36 characters");
+  RETURN_IF_ERROR(CheckSessionId(given));
+  return registry::LowerCase(given);
 }
 
 // The node's name as the catalog spells it; `name` if it is not registered.
@@ -57,6 +57,11 @@ bool AwaitsRegistration(const Api& api, const Session& session) {
   return kv::WhyInvalid(*catalog, of_agent).has_value();
 }
 
+bool HasSessionChecks(const Api& api, const Session& session) {
+  const Published<registry::Snapshot>::ReadGuard catalog(api.context().catalog.published());
+  return !kv::SessionChecks(*catalog, session).empty();
+}
+
 void CreateSession(Api& api, const SessionExchange& exchange, int polls_left) {
   const Request& request = exchange->request();
   const ApiContext& context = api.context();
@@ -79,6 +84,7 @@ void CreateSession(Api& api, const SessionExchange& exchange, int polls_left) {
   }
   const std::string id = NewUuid();
   session->set_id(id);
+  session->set_updates_checks(HasSessionChecks(api, *session));
   kv::v1::Request create;
   *create.mutable_create_session() = *std::move(session);
   const char* const hint = is_own_node && is_remote
@@ -146,22 +152,37 @@ void RenewSession(Api& api, const SessionExchange& exchange, const std::string& 
 }
 
 // An empty `id` or `node` (in lower case) matches all.
+void ForEachSession(const kv::Store& store, const std::string& id, const std::string& node,
+                    const std::function<void(const Session&)>& visit) {
+  for (auto at = store.sessions.From(kv::LowerBound(store.sessions, id).position);
+       at != store.sessions.end() && (id.empty() || (*at)->definition.id() == id); ++at) {
+    const Session& session = (*at)->definition;
+    if (node.empty() || registry::CompareIgnoringCase(session.node(), node) == 0) visit(session);
+  }
+}
+
 void ListSessions(Api& api, const SessionExchange& exchange, const std::string& id,
                   const std::string& node) {
   const auto respond = [id, node, empty = api.MakeJson(exchange->request())](const kv::Store& store,
                                                                              const Access& access) {
     JsonWriter json = empty;
     json.BeginArray();
-    for (auto at = store.sessions.From(kv::LowerBound(store.sessions, id).position);
-         at != store.sessions.end() && (id.empty() || (*at)->definition.id() == id); ++at) {
-      const Session& session = (*at)->definition;
-      if (!node.empty() && registry::CompareIgnoringCase(session.node(), node) != 0) continue;
+    ForEachSession(store, id, node, [&](const Session& session) {
       if (access.Sees(acl::Resource::kSession, session.node())) WriteSession(session, json);
-    }
+    });
     json.EndArray();
     return JsonResponse(json.Take());
   };
-  AnswerKeyRead(api, exchange, {KeyReading::Kind::kSessions, "", respond});
+  KeyReading reading{KeyReading::Kind::kSessions, "", respond};
+  if (!id.empty() || !node.empty()) {
+    reading.digest = [id, node](const kv::Store& store) {
+      uint64_t sum = 0;  // A session never changes.
+      ForEachSession(store, id, node,
+                     [&sum](const Session& each) { sum += StableHash(each.id()); });
+      return sum;
+    };
+  }
+  AnswerKeyRead(api, exchange, std::move(reading));
 }
 
 }  // namespace
@@ -169,7 +190,10 @@ void ListSessions(Api& api, const SessionExchange& exchange, const std::string& 
 void AddSessionRoutes(Api& api) {
   AddKeyRoute(api, Method::kPut, "/v1/session/create",
               [](Api& on, const SessionExchange& exchange, const std::string&) {
-                CreateSession(on, exchange, kRegistrationPolls);
+                // This server must know a check of type `session` that was just registered.
+                on.WhenReadable(exchange, {}, {}, [&on, exchange] {
+                  CreateSession(on, exchange, kRegistrationPolls);
+                });
               });
   AddKeyRoute(api, Method::kPut, "/v1/session/destroy/", DestroySession);
   AddKeyRoute(api, Method::kPut, "/v1/session/renew/", RenewSession);

@@ -1,6 +1,5 @@
 // /v1/txn: several operations on keys, nodes, services and checks, all or none.
 
-#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -113,9 +112,7 @@ void RunTransaction(Api& api, const std::shared_ptr<Exchange>& exchange, const s
   }
   const auto& operations = body->transaction.operations();
   const size_t value_bytes_max = api.context().keys.value_bytes_max;
-  const bool only_reads = std::ranges::all_of(operations, [](const kv::v1::Operation& each) {
-    return kv::IsRead(each) || each.verb() == kv::v1::Operation::VERB_UNSPECIFIED;
-  });
+  const bool only_reads = body->only_reads;
   const bool is_valid = body->refused.errors().empty();
   for (int i = 0; i < operations.size(); ++i) {
     if (operations[i].value().size() > value_bytes_max) {
@@ -131,8 +128,14 @@ void RunTransaction(Api& api, const std::shared_ptr<Exchange>& exchange, const s
     const std::string what(absl::IsPermissionDenied(may) ? "Permission denied" : may.message());
     kv::AddError(i, {what}, body->refused);
   }
-  const auto respond = [&api, exchange, only_reads](const Result& result) {
-    return ResultResponse(api, *exchange, result, only_reads);
+  const auto respond = [&api, exchange, only_reads,
+                        failures = body->failures](const Result& result) {
+    if (failures.empty()) return ResultResponse(api, *exchange, result, only_reads);
+    Result explained = result;
+    for (Result::Error& error : *explained.mutable_errors()) {
+      if (failures.contains(error.operation())) error.set_what(failures.at(error.operation()));
+    }
+    return ResultResponse(api, *exchange, explained, only_reads);
   };
   if (!body->refused.errors().empty()) return exchange->Respond(respond(body->refused));
   if (!only_reads) {

@@ -34,12 +34,28 @@ std::optional<CURLcode> PerformUntil(CURLM* multi, CURL* handle,
 
 absl::StatusOr<HttpReply> SendHttp(const HttpRequest& request, const TlsSettings& tls,
                                    const std::function<bool()>& is_cancelled) {
-  const OwnedPtr<CURLM, curl_multi_cleanup> multi(NewCurlMulti());
-  TlsClient client(tls);
-  HttpExchange exchange(request, client);
+  return HttpSession(tls).Send(request, is_cancelled);
+}
+
+struct HttpSession::State {
+  explicit State(TlsSettings settings) : tls(std::move(settings)) {}
+
+  TlsClient tls;
+  const OwnedPtr<CURLM, curl_multi_cleanup> multi{NewCurlMulti()};
+};
+
+HttpSession::HttpSession(TlsSettings tls) : state_(std::make_unique<State>(std::move(tls))) {}
+
+HttpSession::~HttpSession() = default;
+
+absl::StatusOr<HttpReply> HttpSession::Send(const HttpRequest& request,
+                                            const std::function<bool()>& is_cancelled) {
+  state_->tls.ForgetChangedFiles();
+  HttpExchange exchange(request, state_->tls);
   std::optional<absl::StatusOr<HttpReply>> result;
   while (!result) {
-    const std::optional<CURLcode> code = PerformUntil(multi.get(), exchange.handle(), is_cancelled);
+    const std::optional<CURLcode> code =
+        PerformUntil(state_->multi.get(), exchange.handle(), is_cancelled);
     if (!code)
       return absl::CancelledError(DescribeFailure(request.method, request.url, "canceled"));
     result = exchange.Finish(*code);

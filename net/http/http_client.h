@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 
 #include "absl/status/statusor.h"
 #include "net/http/http_request.h"
@@ -13,5 +14,23 @@ namespace pharos::net {
 // and the URL, or Cancelled. `is_cancelled` may be null; it is asked ten times a second.
 absl::StatusOr<HttpReply> SendHttp(const HttpRequest& request, const TlsSettings& tls = {},
                                    const std::function<bool()>& is_cancelled = nullptr);
+
+// For many requests: it loads the certificates once, and keeps the connection of a request with
+// reuses_connection open. One thread at a time.
+class HttpSession {
+ public:
+  explicit HttpSession(TlsSettings tls);
+  ~HttpSession();
+  HttpSession(const HttpSession&) = delete;
+  HttpSession& operator=(const HttpSession&) = delete;
+
+  // As SendHttp.
+  absl::StatusOr<HttpReply> Send(const HttpRequest& request,
+                                 const std::function<bool()>& is_cancelled);
+
+ private:
+  struct State;
+  const std::unique_ptr<State> state_;
+};
 
 }  // namespace pharos::net

@@ -33,6 +33,12 @@ curl_socket_t OpenLoopbackSocket(void*, curlsocktype, curl_sockaddr* to) {
                      : CURL_SOCKET_BAD;
 }
 
+int ShrinkReceiveWindow(void*, curl_socket_t socket, curlsocktype) {
+  constexpr int kBytes = 2048;
+  setsockopt(socket, SOL_SOCKET, SO_RCVBUF, &kBytes, sizeof kBytes);
+  return CURL_SOCKOPT_OK;
+}
+
 void SetText(CURL* handle, CURLoption option, const std::string& text) {
   if (!text.empty()) curl_easy_setopt(handle, option, text.c_str());
 }
@@ -104,10 +110,14 @@ void HttpExchange::ConfigureConnection() {
   curl_easy_setopt(handle_, CURLOPT_PROTOCOLS_STR, "http,https");
   curl_easy_setopt(handle_, CURLOPT_HTTP_VERSION, long{CURL_HTTP_VERSION_1_1});
   curl_easy_setopt(handle_, CURLOPT_NOSIGNAL, 1L);
-  // Each request looks up the name and connects anew, as a health check must.
+  // By default, each request looks up the name and connects again, as a health check must.
+  const long is_fresh = request_.reuses_connection && !request_.wants_only_header ? 0 : 1;
   curl_easy_setopt(handle_, CURLOPT_DNS_CACHE_TIMEOUT, 0L);
-  curl_easy_setopt(handle_, CURLOPT_FRESH_CONNECT, 1L);
-  curl_easy_setopt(handle_, CURLOPT_FORBID_REUSE, 1L);
+  curl_easy_setopt(handle_, CURLOPT_FRESH_CONNECT, is_fresh);
+  curl_easy_setopt(handle_, CURLOPT_FORBID_REUSE, is_fresh);
+  if (request_.wants_only_header) {
+    curl_easy_setopt(handle_, CURLOPT_SOCKOPTFUNCTION, ShrinkReceiveWindow);
+  }
   // Canceling a request must not wait for its lookup.
   curl_easy_setopt(handle_, CURLOPT_QUICK_EXIT, 1L);
   SetTimeout(handle_, CURLOPT_CONNECTTIMEOUT_MS, request_.connect_timeout);
@@ -226,8 +236,8 @@ size_t HttpExchange::OnBody(char* data, size_t, size_t size, void* self) {
   const HttpRequest& request = exchange.request_;
   Progress& progress = exchange.progress_;
   std::string& body = progress.reply.body;
-  if (request.on_body != nullptr && progress.reply.code == 200) {
-    progress.is_abandoned = !request.on_body({data, size});
+  if ((request.on_body != nullptr || request.wants_only_header) && progress.reply.code == 200) {
+    progress.is_abandoned = request.wants_only_header || !request.on_body({data, size});
     return progress.is_abandoned ? 0 : size;
   }
   progress.body_bytes += size;

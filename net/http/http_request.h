@@ -35,6 +35,8 @@ struct HttpRequest {
   Redirects redirects = Redirects::kNone;
   absl::Duration connect_timeout{};  // Zero: five minutes.
   absl::Duration timeout{};          // Zero: none. Each redirect starts it again.
+  // Only in an HttpSession. libcurl sends the request again if a reused connection was closed.
+  bool reuses_connection = false;
 
   bool tls_skip_verify = false;
   std::string tls_server_name{};  // Sent and verified instead of the URL's host.
@@ -46,6 +48,9 @@ struct HttpRequest {
   bool truncates_reply = false;               // Otherwise a longer body is an error.
   // Receives the body of a reply with status 200 as it arrives. False ends the transfer.
   std::function<bool(std::string_view)> on_body{};
+  // Closes the connection at the start of such a body. A small receive window keeps the server
+  // from sending more than a few kilobytes of it.
+  bool wants_only_header = false;
 };
 
 struct HttpReply {

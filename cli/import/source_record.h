@@ -1,0 +1,58 @@
+// Which cluster an import's source is, and how far it had got. It keeps an import from following a
+// cluster that has lost its data.
+//
+// Consul has no cluster ID, so a cluster counts as the same while it has one of the servers that it
+// had before. The record is the target's key `_pharos-import/sources/ID`, and the journals of that
+// source are below `_pharos-import/ID/`.
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "cli/client/api_client.h"
+
+namespace pharos::agent {
+
+struct SourceState {
+  std::set<std::string> servers;  // Their IDs.
+  uint64_t key_index = 0, node_index = 0;
+};
+
+absl::StatusOr<std::set<std::string>> ReadServerIds(const ApiClient& client);
+// Leaves `servers` empty. An index is 0 if the cluster lacks that feature.
+absl::StatusOr<SourceState> ReadSourceIndexes(const ApiClient& source);
+// Whether an error means that the token, or the agent's version, has no access to keys.
+bool IsWithoutKeys(const absl::Status& status);
+bool HaveCommonServer(const std::set<std::string>& a, const std::set<std::string>& b);
+
+class SourceRecord {
+ public:
+  // That of the cluster with these servers, else that of the address, else a new one.
+  static absl::StatusOr<SourceRecord> Find(const ApiClient& target, std::string address,
+                                           const std::set<std::string>& servers);
+
+  // Empty if nothing can be stored.
+  std::string folder() const;
+  // Whether `state` has the recorded cluster's servers, as far as both are known.
+  bool IsSameCluster(const SourceState& state) const;
+  // Why the source cannot be a later state of the recorded one; empty if it can.
+  std::string WhyNotContinued(const SourceState& state) const;
+  void Update(const SourceState& state);
+  // Until the next Update, WhyNotContinued says this. A source's index rises again with time.
+  void Stop(std::string why) { stopped_ = std::move(why); }
+  absl::Status Save() const;
+  // From now on, nothing is stored.
+  void KeepInMemory() { id_.clear(); }
+
+ private:
+  SourceRecord(const ApiClient& target, std::string address)
+      : target_(target), address_(std::move(address)) {}
+
+  const ApiClient& target_;
+  std::string address_, id_, stopped_;
+  SourceState state_;
+};
+
+}  // namespace pharos::agent
