@@ -6,6 +6,7 @@ Measures the key/value store on this machine, with data on its disk. Parts:
            (wrk), in turns with three etcd members (JSON gateway); medians of R rounds of S seconds
   waiting  CPU time and memory of 10,000 blocking reads while no key changes
   large    memory for N keys of 100 bytes; DNS latency when idle, during writes and during a tree delete
+  import   `pharos import -follow` of N such keys in one folder: time, memory, and the traffic of one changed key
 """
 import argparse
 import base64
@@ -26,7 +27,7 @@ parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.R
 parser.add_argument("-seconds", type=float, default=3)
 parser.add_argument("-rounds", type=int, default=3)
 parser.add_argument("-keys", type=int, default=1_000_000)
-parser.add_argument("-only", default="speed,waiting,large")
+parser.add_argument("-only", default="speed,waiting,large,import")
 parser.add_argument("-build", default="build-release")
 options = parser.parse_args()
 os.environ["PHAROS_BUILD"] = str(ROOT / options.build)
@@ -120,15 +121,52 @@ def for_seconds(seconds: float) -> Callable[[], bool]:
     return lambda: time.monotonic() < end
 
 
-def measure_large() -> None:
-    with Cluster.of_servers(1, config=CONFIG) as cluster, tempfile.NamedTemporaryFile("w") as export:
-        server = cluster[0]
+def fill(server: Agent, name_of: Callable[[int], str]) -> float:
+    """Returns the seconds that `kv import` takes."""
+    with tempfile.NamedTemporaryFile("w") as export:
         value = base64.b64encode(b"x" * 100).decode()
-        json.dump([{"key": f"large/{i % 1000}/{i}", "value": value} for i in range(options.keys)], export)
+        json.dump([{"key": name_of(i), "value": value} for i in range(options.keys)], export)
         export.flush()
         began = time.monotonic()
-        assert server.cli("kv", "import", f"@{export.name}")[0] == 0
-        print(f"large: {options.keys} keys imported in {time.monotonic() - began:.0f} s; "
+        assert server.cli("kv", "import", f"@{export.name}", seconds=1000)[0] == 0
+        return time.monotonic() - began
+
+
+def loopback_bytes() -> int:
+    return int(pathlib.Path("/proc/net/dev").read_text().partition("lo:")[2].split()[0])
+
+
+def measure_import() -> None:
+    with Cluster.of_servers(1, config=CONFIG) as old, Cluster.of_servers(1, config=CONFIG) as new:
+        source, target = old[0], new[0]
+        fill(source, lambda i: f"large/{i:07}")
+        store = sum(len(f"large/{i:07}") + 100 for i in range(options.keys))
+        began = time.monotonic()
+        with subprocess.Popen([support.PHAROS, "import", f"-from={url_of(source)}", f"-http-addr={url_of(target)}", "-follow"],
+                              stdout=subprocess.PIPE, text=True) as follower:
+            try:
+                assert follower.stdout and any(line.startswith("Following") for line in follower.stdout)
+                print(f"import: {options.keys} keys in {time.monotonic() - began:.0f} s; "
+                      f"{measure.resident_megabytes(follower.pid):.0f} MB resident")
+                traffic, delays = [], []
+                for i in range(1, 12):
+                    before, began = loopback_bytes(), time.monotonic()
+                    assert source.ask("PUT", f"/v1/kv/large/{i * 7919 % options.keys:07}", "changed").status == 200
+                    assert follower.stdout.readline().startswith("keys: 0 new, 1 changed")
+                    traffic.append(loopback_bytes() - before)
+                    delays.append(time.monotonic() - began)
+                moved = statistics.median(traffic)
+                print(f"  one changed key: {statistics.median(delays):.1f} s, {moved / 1000:.0f} kB on loopback, "
+                      f"{100 * moved / store:.2f}% of the names and values")
+            finally:
+                follower.terminate()
+
+
+def measure_large() -> None:
+    with Cluster.of_servers(1, config=CONFIG) as cluster:
+        server = cluster[0]
+        seconds = fill(server, lambda i: f"large/{i % 1000}/{i}")
+        print(f"large: {options.keys} keys imported in {seconds:.0f} s; "
               f"{measure.resident_megabytes(server.process.pid):.0f} MB resident")
         server.stop()
         began = time.monotonic()
@@ -148,6 +186,6 @@ def measure_large() -> None:
         assert delete.returncode == 0
 
 
-PARTS = {"speed": measure_speed, "waiting": measure_waiting, "large": measure_large}
+PARTS = {"speed": measure_speed, "waiting": measure_waiting, "large": measure_large, "import": measure_import}
 for part in options.only.split(","):
     PARTS[part]()

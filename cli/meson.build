@@ -68,11 +68,13 @@ cli_main = files('main.cc', 'image_entry.cc', 'process_one.cc') + (one_file ? fi
 cli_tests = files(
   'client/command_test.cc',
   'client/flags_test.cc',
+  'client/key_export_test.cc',
   'client/rolling_test.cc',
   'commands/banner_test.cc',
   'commands/lookup_test.cc',
   'doctor/diagnosis_test.cc',
   'doctor/service_unit_test.cc',
+  'import/import_item_test.cc',
   'setup/resolver_setup_test.cc',
   'setup/secure_steps_test.cc',
   'setup/tls_test.cc',

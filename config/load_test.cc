@@ -297,6 +297,16 @@ TEST(LoadConfig, MergesSourcesInTheirOrder) {
                                        "format must be set")));
 }
 
+TEST(LoadConfig, AcceptsCapitalExtensionsOnlyOfFilesThatAreNamed) {
+  const TestFiles files;
+  const std::string json = files.Write("a.JSON", R"({"data_dir": "/d"})");
+  const std::string hcl = files.Write("b.HCL", "node_name = \"named\"");
+  const auto named = LoadConfig({.paths = {json, hcl}}, FakeMachine());
+  ASSERT_TRUE(named.ok()) << named.status();
+  EXPECT_EQ(named->config.node_name, "named");
+  EXPECT_FALSE(LoadConfig({.paths = {files.folder()}}, FakeMachine()).ok());
+}
+
 TEST(LoadConfig, NamesTheSourceOfAnError) {
   const TestFiles files;
   const std::string bad = files.Write("bad.hcl", "server = yes");

@@ -87,6 +87,35 @@ class WriterTest : public testing::Test {
   v1::Result result_;
 };
 
+TEST_F(WriterTest, ARaisedIndexNeverFalls) {
+  Apply("raise_index: 1000");
+  Put("a");
+  EXPECT_EQ(Get("a").modify_index, 1001U);
+  Apply("raise_index: 500");
+  Put("b");
+  EXPECT_EQ(Get("b").modify_index, 1003U);
+}
+
+TEST_F(WriterTest, ASessionSetsItsChecksAndTakesOtherSessionsWithIt) {
+  Change(R"(register { node { name: "N" address: "10.0.0.1" }
+                       checks { id: "s" type: "session" status: HEALTH_STATUS_CRITICAL
+                                definition: '{"SessionName":"job"}' } })");
+  const auto status = [this] { return (*catalog_.head().FindNode("n")->FindCheck("s"))->status; };
+  const std::string owner(36, 'c'), dependent(36, 'd');
+  const auto create = [this](const std::string& id, const char* more) {
+    return Apply(
+        absl::StrCat("create_session { id: '", id, "' node: 'n' node_checks: 's' ", more, "}"));
+  };
+  EXPECT_THAT(create(dependent, ""), ElementsAre("Check 's' is in critical state"));
+  EXPECT_THAT(create(owner, "name: 'job' updates_checks: true"), IsEmpty());
+  EXPECT_EQ(status(), registry::Health::kPassing);
+  EXPECT_THAT(create(dependent, ""), IsEmpty());
+  Apply(absl::StrCat("end_sessions { ids: '", owner, "' }"));
+  EXPECT_EQ(status(), registry::Health::kCritical);
+  EXPECT_EQ(store().FindSession(dependent), nullptr);
+  EXPECT_EQ(catalog_changes_.size(), 2U);
+}
+
 TEST_F(WriterTest, AWriteThatChangesNothingKeepsTheIndex) {
   Put("a");
   const uint64_t written = index_;

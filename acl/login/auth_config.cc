@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "base/json_body.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "base/utf8.h"
 
 namespace pharos::acl {
@@ -59,6 +60,22 @@ absl::Status CheckJwtConfig(const JwtConfig& config) {
   return CheckMappings("ListClaimMappings", config.list_claims);
 }
 
+// As in Consul, a single string stands for a list of one, and a number may be written as a string.
+nlohmann::json WithWeakTypes(nlohmann::json config) {
+  if (!config.is_object()) return config;
+  for (const auto& [given, value] : config.items()) {
+    if (!value.is_string()) continue;
+    const std::string name = FoldFieldName(given), text = value.get<std::string>();
+    int64_t number = 0;
+    if (IsOneOf(name, {"jwtvalidationpubkeys", "jwtsupportedalgs", "boundaudiences"})) {
+      value = text.empty() ? nlohmann::json::array() : nlohmann::json::array({text});
+    } else if (name.ends_with("leeway") && (text.empty() || ParseInteger(text, number))) {
+      value = number;
+    }
+  }
+  return config;
+}
+
 absl::StatusOr<AuthConfig> ParseJwtConfig(const nlohmann::json& value) {
   JwtConfig config;
   std::string discovery_authorities;
@@ -80,8 +97,12 @@ absl::StatusOr<AuthConfig> ParseJwtConfig(const nlohmann::json& value) {
   if (!config.discovery_url.empty()) {
     config.authorities = std::move(discovery_authorities);
     if (config.issuer.empty()) config.issuer = config.discovery_url;
+    if (config.algorithms.empty()) config.algorithms = {"RS256"};
   }
-  if (config.algorithms.empty()) config.algorithms = {"RS256"};
+  // The keys then decide.
+  if (config.algorithms.empty()) {
+    config.algorithms.assign(std::begin(kJwtAlgorithms), std::end(kJwtAlgorithms));
+  }
   FillLeeway(config.clock_skew, absl::Seconds(60));
   FillLeeway(config.expiration_leeway, absl::Seconds(150));
   FillLeeway(config.not_before_leeway, absl::Seconds(150));
@@ -120,7 +141,7 @@ absl::StatusOr<AuthConfig> ParseKubernetesConfig(const nlohmann::json& value) {
 
 absl::StatusOr<AuthConfig> ParseAuthConfig(const v1::AuthMethod& method) {
   ASSIGN_OR_RETURN(const nlohmann::json value, ParseJsonBody(method.config()));
-  if (method.type() == "jwt") return ParseJwtConfig(value);
+  if (method.type() == "jwt") return ParseJwtConfig(WithWeakTypes(value));
   if (method.type() == "kubernetes") return ParseKubernetesConfig(value);
   return absl::InvalidArgumentError(
       absl::StrFormat("Type is \"%s\"; expected jwt or kubernetes", method.type()));

@@ -41,6 +41,7 @@ struct LoginIdentity {
   };
   std::vector<std::pair<std::string, std::string>> value, serviceaccount;
   std::vector<List> list;
+  std::vector<std::string> absent;  // Mapped names whose claim the token lacks.
 };
 
 // Has every variable that a login with this configuration may have.

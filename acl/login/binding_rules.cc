@@ -4,6 +4,7 @@
 #include <set>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/filter/parse.h"
@@ -64,6 +65,9 @@ absl::StatusOr<std::string> VariableOf(const std::string& name, const LoginIdent
   for (const auto& [key, value] : identity.value) {
     if (name == "value." + key) return absl::AsciiStrToLower(value);
   }
+  for (const std::string& key : identity.absent) {
+    if (name == "value." + key) return "";
+  }
   for (const auto& [key, value] : identity.serviceaccount) {
     if (name == "serviceaccount." + key) return absl::AsciiStrToLower(value);
   }
@@ -89,6 +93,15 @@ absl::StatusOr<std::string> Interpolate(const std::string& pattern, const LoginI
   }
 }
 
+// Variables are replaced in lower case, and Consul finds roles and policies in any case.
+template <typename Record>
+const Record* FindIgnoringCase(const std::vector<const Record*>& all, const std::string& name) {
+  const auto found = std::ranges::find_if(all, [&name](const Record* each) {
+    return absl::EqualsIgnoreCase(each->definition.name(), name);
+  });
+  return found == all.end() ? nullptr : *found;
+}
+
 absl::Status AddBinding(const State& state, const v1::BindingRule& rule,
                         const LoginIdentity& identity, const std::string& datacenter,
                         v1::Grants& grants) {
@@ -109,11 +122,14 @@ absl::Status AddBinding(const State& state, const v1::BindingRule& rule,
     node.set_datacenter(datacenter);
   } else if (type == "role") {
     is_valid = IsRoleName(name);
-    if (const auto* role = state.FindRoleByName(name)) grants.add_roles(role->definition.id());
+    const RoleRecord* role = state.FindRoleByName(name);
+    if (role == nullptr) role = FindIgnoringCase(state.Roles(), name);
+    if (role != nullptr) grants.add_roles(role->definition.id());
   } else if (type == "policy") {
     is_valid = IsPolicyName(name);
-    if (const auto* policy = state.FindPolicyByName(name))
-      grants.add_policies(policy->definition.id());
+    const PolicyRecord* policy = state.FindPolicyByName(name);
+    if (policy == nullptr) policy = FindIgnoringCase(state.Policies(), name);
+    if (policy != nullptr) grants.add_policies(policy->definition.id());
   } else {
     return absl::InvalidArgumentError(absl::StrFormat(
         "BindType is \"%s\"; expected service, node, role, policy or templated-policy", type));

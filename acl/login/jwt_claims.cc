@@ -74,7 +74,9 @@ absl::Status CheckClaimTimes(const JwtConfig& config, const nlohmann::json& clai
   absl::Time start =
       std::max(issued.value_or(absl::InfinitePast()), not_before.value_or(absl::InfinitePast()));
   const absl::Time end = expires.value_or(start + config.expiration_leeway);
-  if (!issued && !not_before) start = end - config.not_before_leeway;
+  // With discovery, Consul checks only `exp` of such a token.
+  if (!issued && !not_before && config.discovery_url.empty())
+    start = end - config.not_before_leeway;
   if (now + config.clock_skew >= start && now - config.clock_skew <= end) return absl::OkStatus();
   const auto text = [](absl::Time time) {
     return absl::FormatTime(absl::RFC3339_sec, time, absl::UTCTimeZone());
@@ -111,7 +113,10 @@ absl::StatusOr<LoginIdentity> IdentityOfClaims(const JwtConfig& config, std::str
   LoginIdentity identity;
   for (const auto& [claim, name] : config.claims) {
     const nlohmann::json* const found = FindClaim(*claims, claim);
-    if (found == nullptr) continue;
+    if (found == nullptr) {
+      identity.absent.push_back(name);
+      continue;
+    }
     ASSIGN_OR_RETURN(std::string text, ClaimText(*found, claim));
     identity.value.emplace_back(name, std::move(text));
   }

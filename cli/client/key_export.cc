@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "base/check.h"
 #include "base/status_macros.h"
 #include "config/syntax/source_text.h"
 
@@ -60,6 +61,10 @@ absl::StatusOr<std::vector<KeyEntry>> ParseKeyExport(std::string data) {
   const bool is_json = !json::parse(stream, take, false).is_discarded();
   RETURN_IF_ERROR(error);
   if (is_json) return entries;
+  // That parser reads on after an error.
+  stream.clear();
+  stream.seekg(0);
+  CHECK(!json::accept(stream));
   const bool is_cut = stream.eof() && !stream.view().ends_with(']');
   return ExportError(stream.view(), last_read(),
                      is_cut ? "the text ends here; expected the rest of the JSON list"

@@ -57,7 +57,12 @@ std::optional<Message> ReceiveMessage(int socket, absl::Duration timeout) {
 // The descendants of this process, except for orphans that have a session of their own.
 class Descendants {
  public:
-  // Returns how many it could signal.
+  // Includes the session of `child`, unless that is 0.
+  explicit Descendants(pid_t child) : child_(child) {
+    if (child > 0) sessions_.insert(getsid(child));
+  }
+
+  // Returns how many there are.
   int Signal(int signal) {
     std::multimap<pid_t, Process> children = ListByParent();
     int count = 0;
@@ -70,19 +75,19 @@ class Descendants {
         // As that of `su -c`. Its processes still count when our signal has made them orphans.
         sessions_.insert(session);
         parents.push_back(process);
-        if (kill(process, signal) == 0) ++count;
+        if (kill(process, signal) == 0 || errno == EPERM) ++count;
       }
     }
     return count;
   }
 
-  // `child`, unless it is 0, is stopped even if /proc does not show it. It is also waited for if it
-  // cannot be signaled, like a program that has changed its user.
-  void Stop(pid_t child) {
-    const auto signal_all = [&](int signal) {
+  // Waits also for those that cannot be signaled, like a program that has changed its user. The
+  // child is stopped even if /proc does not show it.
+  void Stop() {
+    const auto signal_all = [this](int signal) {
       const int count = Signal(signal);
-      if (count == 0 && child > 0 && kill(-child, signal) != 0) kill(child, signal);
-      return count > 0 || child > 0;
+      if (count == 0 && child_ > 0 && kill(-child_, signal) != 0) kill(child_, signal);
+      return count > 0 || child_ > 0;
     };
     const absl::Duration deadline = SinceBoot() + kStopGrace;
     signal_all(SIGTERM);
@@ -90,7 +95,7 @@ class Descendants {
     do {
       absl::SleepFor(kSupervisorPoll);
       for (pid_t ended = 0; (ended = waitpid(-1, nullptr, WNOHANG)) > 0;) {
-        if (ended == child) child = 0;
+        if (ended == child_) child_ = 0;
       }
     } while (signal_all(SinceBoot() < deadline ? 0 : SIGKILL));
   }
@@ -117,6 +122,7 @@ class Descendants {
     return all;
   }
 
+  pid_t child_;  // 0 once it has ended.
   std::set<pid_t> sessions_ = {getsid(0)};
 };
 
@@ -170,9 +176,10 @@ class SupervisorProcess {
       return SendMessage(socket_, Message::kFailed, 0, std::string(child.status().message()));
     }
     child_ = *child;
-    // In case both of our processes are killed at once.
-    const KillOnDeath last_resort(group == 0 ? -child_ : child_);
-    if (Watch()) Descendants().Stop(child_);
+    // In case both of our processes are killed at once. A group that our parent does not lead is
+    // that of a script, which must be spared.
+    const KillOnDeath last_resort(group == 0 ? -child_ : group == getppid() ? -group : child_);
+    if (Watch()) Descendants(child_).Stop();
   }
 
  private:
@@ -194,7 +201,7 @@ class SupervisorProcess {
       if (message->kind == Message::kDeadline) {
         deadline_ = absl::Nanoseconds(message->number);
       } else if (message->kind == Message::kSignal) {
-        Descendants().Signal(static_cast<int>(message->number));
+        Descendants(child_).Signal(static_cast<int>(message->number));
       } else {
         return message->kind != Message::kLeave;
       }
@@ -236,7 +243,7 @@ Supervisor::~Supervisor() {
   int status = 0;
   waitpid(process_, &status, 0);
   // If the supervisor was killed, its orphans are ours.
-  if (WIFSIGNALED(status)) Descendants().Stop(0);
+  if (WIFSIGNALED(status)) Descendants(0).Stop();
 }
 
 void Supervisor::Start(const std::vector<std::string>& variables, absl::Duration deadline) const {

@@ -77,10 +77,12 @@ absl::StatusOr<LockOptions> ReadLockOptions(const ParsedFlags& parsed) {
 }
 
 absl::StatusOr<std::string> CreateLockSession(const ApiClient& client, const LockOptions& options) {
-  const nlohmann::json session = {{"Name", options.name},
-                                  {"TTL", absl::FormatDuration(kLockTtl)},
-                                  {"LockDelay", absl::FormatDuration(kLockDelay)},
-                                  {"Behavior", options.holders_max > 1 ? "delete" : "release"}};
+  nlohmann::json session = {{"Name", options.name},
+                            {"TTL", absl::FormatDuration(kLockTtl)},
+                            {"LockDelay", absl::FormatDuration(kLockDelay)},
+                            {"Behavior", options.holders_max > 1 ? "delete" : "release"}};
+  // No lock-delay protects a semaphore, so a failed node check must not end the session early.
+  if (options.holders_max > 1) session["Checks"] = session["NodeChecks"] = nlohmann::json::array();
   ASSIGN_OR_RETURN(
       const ApiReply reply,
       client.Send("PUT", "session/create", {},

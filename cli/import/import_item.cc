@@ -10,7 +10,8 @@ uint64_t ImportDigest(std::string_view bytes) {
   return std::max<uint64_t>(SipHash24({}, AsOctets(bytes)), 1);
 }
 
-ImportAction DecideImport(const ImportPair& pair, const ImportRecord* record, bool is_atomic) {
+ImportAction DecideImport(const ImportPair& pair, const ImportRecord* record,
+                          bool may_be_half_written) {
   const ImportItem* const wanted = pair.wanted;
   const ImportItem* const existing = pair.existing;
   if ((wanted != nullptr && wanted->skip != nullptr) ||
@@ -33,8 +34,8 @@ ImportAction DecideImport(const ImportPair& pair, const ImportRecord* record, bo
     // The target may store the same item in another form.
     return wanted != nullptr && wanted->digest == record->digest ? ImportAction::kSame : change;
   }
-  const bool was_interrupted =
-      record->pending_digest != 0 && (!is_atomic || record->pending_digest == existing->digest);
+  const bool was_interrupted = record->pending_digest != 0 &&
+                               (may_be_half_written || record->pending_digest == existing->digest);
   return was_interrupted ? change : ImportAction::kConflict;
 }
 

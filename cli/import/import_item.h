@@ -17,7 +17,7 @@ struct ImportItem {
   std::string name = {};          // Only where each cluster assigns its own IDs.
   uint64_t digest = 0;            // Of the content.
   uint64_t version = 0;           // Changes when the item is written; never 0.
-  uint64_t index = 0;             // The ModifyIndex of a key.
+  uint64_t index = 0;             // Its ModifyIndex; 0 for a node.
   const char* skip = nullptr;     // Why it is neither copied nor changed; null if it may be.
   const char* problem = nullptr;  // Why writing it must fail.
   bool is_lost = false;           // With `skip`: it is lasting data, unlike a lock.
@@ -34,6 +34,7 @@ struct ImportRecord {
   // Set before a write that is not atomic with the record's, in case the import dies in between.
   uint64_t pending_digest = 0;
   std::string target_id = {};  // Only where each cluster assigns its own IDs.
+  uint64_t source_index = 0;   // The ModifyIndex of the source's item.
 
   bool operator==(const ImportRecord&) const = default;
 };
@@ -49,8 +50,9 @@ struct ImportPair {
 
 enum class ImportAction : uint8_t { kSame, kSkip, kOnlyInTarget, kWrite, kDelete, kConflict };
 
-// `record` may be null. Unless `is_atomic`, an interrupted write may have left any content.
-ImportAction DecideImport(const ImportPair& pair, const ImportRecord* record, bool is_atomic);
+// `record` may be null. `may_be_half_written`: see ImportKind.
+ImportAction DecideImport(const ImportPair& pair, const ImportRecord* record,
+                          bool may_be_half_written);
 
 // Whether deleting that many of the items that an import maintains needs confirmation.
 bool IsMassDeletion(size_t deleted, size_t maintained);

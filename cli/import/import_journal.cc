@@ -12,7 +12,7 @@
 namespace pharos::agent {
 namespace {
 
-constexpr size_t kRecordsPerEntry = 1000;  // At most 80 kB.
+constexpr size_t kRecordsPerEntry = 1000;  // At most 90 kB.
 
 auto EntryAt(const ImportJournal::Updates& all, size_t at) {
   return std::span(all).subspan(at, std::min(kRecordsPerEntry, all.size() - at));
@@ -75,7 +75,8 @@ absl::StatusOr<std::pair<std::vector<std::string>, uint64_t>> ImportJournal::Rea
       Apply(each.item(), {.digest = each.digest() == 0 ? each.version() : each.digest(),
                           .version = each.version(),
                           .pending_digest = each.pending_digest(),
-                          .target_id = each.target_id()});
+                          .target_id = each.target_id(),
+                          .source_index = each.source_index()});
     }
   }
   for (const auto& [key, record] : unsaved_) Apply(key, record);
@@ -94,12 +95,17 @@ absl::Status ImportJournal::Append(std::span<const Updates::value_type> updates,
     added.set_version(record.version);
     added.set_pending_digest(record.pending_digest);
     added.set_target_id(record.target_id);
+    added.set_source_index(record.source_index);
   }
   std::string name = absl::StrFormat("%016x", SecureRandomU64());
   operations.push_back({"set", folder_ + "log/" + name, entry.SerializeAsString()});
+  operations.push_back({"get-tree", folder_ + "last"});
   operations.push_back({"set", folder_ + "last", name});
-  RETURN_IF_ERROR(RunTransaction(target_, operations).status());
-  last_ = std::move(name);
+  ASSIGN_OR_RETURN(const std::vector<KeyEntry> results, RunTransaction(target_, operations));
+  // Only the read has a value. If another import has written, the next Load must not be skipped.
+  const bool is_next = std::ranges::all_of(
+      results, [this](const KeyEntry& each) { return each.value.empty() || each.value == last_; });
+  last_ = is_next && last_ ? std::optional(std::move(name)) : std::nullopt;
   ++entries_;
   return absl::OkStatus();
 }

@@ -29,7 +29,7 @@ class ImportJournal {
   using Updates = std::vector<std::pair<uint64_t, ImportRecord>>;
   using Records = absl::flat_hash_map<uint64_t, ImportRecord>;
   // The operations that Save adds to a transaction.
-  static constexpr size_t kOperations = 2;
+  static constexpr size_t kOperations = 3;
 
   // `folder` ends in a slash; if it is empty, the records are only kept in memory. Unless `writes`,
   // they are loaded but never saved.

@@ -28,6 +28,8 @@ struct ImportContext {
   uint64_t key_index = 0;  // Of the source's last change to any key, before this round reads.
   // From the source's ID of a policy, role or auth method to the ID of its copy.
   std::map<std::string, std::string> copies = {};
+  // Auth methods for which the target has binding rules of its own.
+  std::set<std::string> owners_in_use = {};
   // For a dry run; absent if unknown.
   std::optional<uint64_t> value_bytes_max = {};
   bool is_target_pharos = false;
@@ -56,7 +58,6 @@ class ImportKind {
     bool has_own_ids = false;      // Each cluster assigns its own.
     bool is_linked_to = false;     // It belongs in ImportContext::copies.
     bool is_acl = false;           // What only the target has is never pruned.
-    bool is_atomic = true;         // Write takes one request.
     bool is_read_in_full = false;  // A change to one item makes all be compared.
   };
 
@@ -83,6 +84,11 @@ class ImportKind {
   virtual std::optional<ImportItem> Rename(const ImportItem&, const std::string& /*name*/) const {
     return std::nullopt;
   }
+  // Whether pair.existing may be what an interrupted Write has left, and writing it removes
+  // nothing.
+  virtual bool MayBeHalfWritten(const ImportPair&) const { return false; }
+  // The ID of the item whose deletion also deletes this one; empty if there is none.
+  virtual std::string OwnerOf(const ImportItem&) const { return ""; }
   // For a dry run: why the target would refuse to write pair.wanted.
   virtual absl::Status Check(const ImportPair& pair) const = 0;
 

@@ -119,6 +119,7 @@ absl::Status Importer::Round() {
   }
   record_->Update(*state);
   context_.key_index = state->key_index;
+  context_.owners_in_use.clear();
   for (KindCopier& copier : copiers_) {
     ASSIGN_OR_RETURN(const bool has_changes, copier.Read());
     has_work = has_work || has_changes;

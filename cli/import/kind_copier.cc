@@ -28,7 +28,8 @@ bool HasProblem(const ImportPair& pair) {
 ImportRecord RecordOf(const ImportPair& pair, uint64_t version, const ImportKind::Traits& traits) {
   return {.digest = pair.wanted->digest,
           .version = version,
-          .target_id = traits.has_own_ids ? pair.target_id : ""};
+          .target_id = traits.has_own_ids ? pair.target_id : "",
+          .source_index = pair.wanted->index};
 }
 
 const char* WhyConflict(const ImportPair& pair, const ImportRecord* record) {
@@ -68,6 +69,7 @@ absl::StatusOr<bool> KindCopier::Read() {
   if (const absl::Status loaded = journal_.Load(); !loaded.ok()) return in("target", loaded);
   target_ = *std::move(target);
   has_work_ = true;
+  if (traits_.has_own_ids) FindOwnersInUse();
   return true;
 }
 
@@ -113,8 +115,25 @@ void KindCopier::ForEachPairByName(const std::function<void(ImportPair)>& visit)
   std::ranges::for_each(pairs, visit);
 }
 
+void KindCopier::FindOwnersInUse() {
+  ForEachPair([this](const ImportPair& pair) {
+    const ImportRecord* const record = journal_.Find(pair.record_key);
+    if (pair.existing == nullptr ||
+        (record != nullptr && record->version == pair.existing->version))
+      return;
+    if (std::string owner = kind_->OwnerOf(*pair.existing); !owner.empty())
+      context_.owners_in_use.insert(std::move(owner));
+  });
+}
+
 ImportAction KindCopier::Decide(const ImportPair& pair) const {
-  const ImportAction action = DecideImport(pair, journal_.Find(pair.record_key), traits_.is_atomic);
+  const ImportRecord* const record = journal_.Find(pair.record_key);
+  const bool is_pending = record != nullptr && record->pending_digest != 0;
+  ImportAction action = DecideImport(pair, record, is_pending && kind_->MayBeHalfWritten(pair));
+  if (action == ImportAction::kDelete && traits_.is_linked_to &&
+      context_.owners_in_use.contains(pair.target_id)) {
+    action = ImportAction::kConflict;
+  }
   if (action == ImportAction::kOnlyInTarget && is_first_ && options_.prunes && !traits_.is_acl) {
     return ImportAction::kDelete;
   }
@@ -124,16 +143,31 @@ ImportAction KindCopier::Decide(const ImportPair& pair) const {
 
 std::string KindCopier::WhyNotWritten() const {
   if (!has_work_) return "";
-  size_t deleted = 0, kept = 0;
+  // The copies of agents' nodes hold no data, and all go as the nodes move.
+  const auto counts = [](const ImportItem& item) {
+    return !item.is_mirror && item.skip == nullptr;
+  };
+  size_t deleted = 0, absent = 0;
+  std::string why;
   ForEachPair([&](const ImportPair& pair) {
-    // The copies of agents' nodes hold no data, and all go as the nodes move.
-    if (pair.existing == nullptr || pair.existing->is_mirror || pair.existing->skip != nullptr)
-      return;
-    if (pair.wanted != nullptr) ++kept;
-    if (pair.wanted == nullptr && Decide(pair) == ImportAction::kDelete) ++deleted;
+    const ImportAction action = Decide(pair);
+    if (action == ImportAction::kDelete && counts(*pair.existing)) ++deleted;
+    if (pair.wanted == nullptr) return;
+    if (pair.existing == nullptr && counts(*pair.wanted)) ++absent;
+    // The index of the whole source rises again with its first write after a restore.
+    const ImportRecord* const record = journal_.Find(pair.record_key);
+    if (action == ImportAction::kWrite && record != nullptr &&
+        pair.wanted->index < record->source_index) {
+      why = absl::StrFormat(
+          "the index of the source's %s has fallen from %d to %d, so the source was restored from "
+          "a snapshot",
+          Describe(pair), record->source_index, pair.wanted->index);
+    }
   });
-  const size_t maintained =
-      is_first_ || traits_.is_read_in_full ? deleted + kept : std::max(source_size_, deleted);
+  if (!why.empty() || !IsMassDeletion(deleted, deleted)) return why;
+  size_t maintained = deleted;
+  for (const auto& [id, item] : kind_->source()) maintained += counts(item) ? 1 : 0;
+  maintained -= absent;
   if (!IsMassDeletion(deleted, maintained)) return "";
   return absl::StrFormat(
       "%d of %d %s would be deleted from the target, as the source does not have them", deleted,
@@ -152,7 +186,7 @@ absl::Status KindCopier::Write() {
   // Deletions and renames free the names that new items may need.
   if (traits_.has_own_ids) {
     std::stable_partition(changes_.begin(), changes_.end(),
-                                  [](const ImportPair& pair) { return pair.existing != nullptr; });
+                          [](const ImportPair& pair) { return pair.existing != nullptr; });
   }
   const bool has_moved_aside =
       options_.mode == CopyOptions::Mode::kCopy && MoveAsideBlockedRenames();
@@ -162,12 +196,12 @@ absl::Status KindCopier::Write() {
   PrintCounts();
   is_first_ = false;
   changed_.clear();
-  source_size_ = kind_->source().size();
   if (counts_.failed + counts_.conflicts > 0)
     next_retry_ = MonotonicTime::Now() + kImportRetryInterval;
   std::vector<ImportPair>().swap(changes_);
   target_.clear();
   if (!has_moved_aside || !failed_.empty()) return absl::OkStatus();
+  changed_.insert("");
   // Without reading the source again, which the import has not judged.
   ASSIGN_OR_RETURN(target_, kind_->ReadTarget(nullptr));
   return Write();
@@ -199,7 +233,8 @@ void KindCopier::Plan(ImportPair pair) {
     case ImportAction::kSame:
       return;
     case ImportAction::kSkip:
-      return pair.wanted == nullptr ? Remember(pair, {}) : ReportSkip(pair);
+      if (pair.wanted != nullptr) ReportSkip(pair);
+      return;
     case ImportAction::kOnlyInTarget:
       // The target needs its own tokens and policies, but this may be one that was revoked.
       if (is_first_ && traits_.is_acl)
@@ -352,6 +387,7 @@ absl::Status KindCopier::WriteAlone(const ImportPair& pair) {
   if (written.ok()) {
     record.digest = pair.wanted == nullptr ? 0 : pair.wanted->digest;
     record.pending_digest = 0;
+    record.source_index = pair.wanted == nullptr ? 0 : pair.wanted->index;
   } else if (record.version != version) {
     record.digest = 1;  // Of a partial write, which matches no item.
   }

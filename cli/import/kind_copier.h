@@ -54,6 +54,7 @@ class KindCopier {
 
   void ForEachPair(const std::function<void(ImportPair)>& visit) const;
   void ForEachPairByName(const std::function<void(ImportPair)>& visit) const;
+  void FindOwnersInUse();
   ImportAction Decide(const ImportPair& pair) const;
   void Plan(ImportPair pair);
   void Verify(const ImportPair& pair, ImportAction action);
@@ -85,7 +86,6 @@ class KindCopier {
   ImportIds changed_, failed_;
   MonotonicTime next_retry_;
   std::set<uint64_t> said_;  // Digests of the important notes.
-  size_t source_size_ = 0;   // Before this round.
   // Of this round.
   bool has_work_ = false;
   ImportItems target_;

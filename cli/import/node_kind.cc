@@ -243,10 +243,20 @@ std::vector<json> Registrations(json node, const json& before) {
   return bodies;
 }
 
+// Whether each service and check of `node` is also in `a` or `b`.
+bool HasNothingElse(const json& node, const json& a, const json& b) {
+  for (const char* list : {"Services", "Checks"}) {
+    for (const auto& [id, record] : FieldOf(node, list).items()) {
+      if (!FieldOf(a, list).contains(id) && !FieldOf(b, list).contains(id)) return false;
+    }
+  }
+  return true;
+}
+
 class NodeKind : public ImportKind {
  public:
   explicit NodeKind(const ImportContext& context)
-      : ImportKind({.noun = "node", .plural = "nodes", .is_atomic = false}),
+      : ImportKind({.noun = "node", .plural = "nodes"}),
         context_(context),
         catalog_(context.source, context.follows),
         target_watch_(context.target, "catalog/nodes",
@@ -295,6 +305,14 @@ class NodeKind : public ImportKind {
     return MakeNodeItem(std::move(parts), false, context_);
   }
 
+  bool MayBeHalfWritten(const ImportPair& pair) const override {
+    if (pair.wanted == nullptr || pair.existing == nullptr || pair.wanted->skip != nullptr ||
+        pair.existing->skip != nullptr)
+      return false;
+    return HasNothingElse(json::parse(pair.existing->content), json::parse(pair.wanted->content),
+                          json());
+  }
+
   absl::Status Check(const ImportPair& pair) const override {
     if (!context_.is_target_pharos) return absl::OkStatus();
     for (const json& body : Registrations(json::parse(pair.wanted->content), json())) {
@@ -308,9 +326,13 @@ class NodeKind : public ImportKind {
   absl::Status Write(const ImportPair& pair, ImportRecord& record) override {
     const json before = pair.existing == nullptr ? json() : json::parse(pair.existing->content);
     if (pair.wanted == nullptr) return Deregister(before, json::object());
-    absl::Status written = Register(json::parse(pair.wanted->content), before);
+    const json wanted = json::parse(pair.wanted->content);
+    absl::Status written = Register(wanted, before);
     ASSIGN_OR_RETURN(const std::optional<ImportItem> now, ReadOne(pair.id));
     record.version = now ? now->version : 0;
+    // What a program has registered meanwhile is not ours.
+    if (now && (now->skip != nullptr || !HasNothingElse(json::parse(now->content), wanted, before)))
+      record.version = 1;
     record.pending_digest = 0;
     return written;
   }

@@ -207,7 +207,8 @@ class ObjectList {
     if (!item) return item;
     item->digest = ImportDigest(item->content);
     // Not the digest, as deleting a policy changes the content of its tokens.
-    item->version = std::max<uint64_t>(NumberField(object, "ModifyIndex"), 1);
+    item->index = NumberField(object, "ModifyIndex");
+    item->version = std::max<uint64_t>(item->index, 1);
     return item;
   }
 
@@ -284,7 +285,10 @@ class ObjectKind : public ImportKind {
 
   absl::Status ReadSource(ImportIds& changed) override {
     if (position_ == 0) RETURN_IF_ERROR(group_->Update());
-    if (generation_ != group_->generation()) changed.insert("");
+    // An item that could not be copied before may be, now that what it links to is.
+    const bool has_new_links =
+        traits().is_acl && std::exchange(copies_, context_.copies.size()) < context_.copies.size();
+    if (generation_ != group_->generation() || has_new_links) changed.insert("");
     generation_ = group_->generation();
     return absl::OkStatus();
   }
@@ -339,6 +343,10 @@ class ObjectKind : public ImportKind {
     return WithContent(item, content);
   }
 
+  std::string OwnerOf(const ImportItem& item) const override {
+    return traits().has_own_ids ? TextField(json::parse(item.content), "AuthMethod") : "";
+  }
+
   absl::Status Check(const ImportPair& pair) const override {
     return context_.is_target_pharos ? type_.check(pair.wanted->content) : absl::OkStatus();
   }
@@ -386,6 +394,7 @@ class ObjectKind : public ImportKind {
   const ImportContext& context_;
   ObjectList target_;
   uint64_t generation_ = 0;
+  size_t copies_ = 0;
   std::map<std::string, std::string> accessors_;  // Of the target's tokens, by secret.
 };
 

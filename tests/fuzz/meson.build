@@ -15,6 +15,7 @@ fuzz_targets = {
   'grpc_request': 'rpc',
   'http_request': 'http',
   'json_body': 'agent',
+  'key_export': 'agent',
   'log_entry': 'cluster',
   'log_segment': 'cluster',
   'login': 'agent',

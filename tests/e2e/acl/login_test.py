@@ -93,6 +93,16 @@ class Logins(unittest.TestCase):
             self.assert_refused(method, other.sign(name="web"), "signature")
             self.assert_refused(method, self.key.sign(name="web"), "algorithm")
 
+    def test_methods_behave_as_in_consul(self):
+        must(self.server, "PUT", "acl/role", {"Name": "Admins"})
+        key = Key(self.path, "unlisted", "ES256")
+        method = self.method({"JWTValidationPubKeys": key.pem, "BoundAudiences": "ci", "ClockSkewLeeway": "-1",
+                              "ClaimMappings": {"group": "group", "team": "team"}},
+                             [{"BindType": "role", "BindName": "${value.group}"}, {"BindType": "role", "BindName": "team-${value.team}"}])
+        token = self.token(method, key.sign(aud="ci", group="Admins", iat=int(time.time()) - 2))
+        self.assertEqual([role["Name"] for role in token["Roles"]], ["Admins"])
+        self.assert_refused(method, key.sign(aud="c", group="Admins", iat=int(time.time()) - 2), "audiences")
+
     def test_what_is_wrong_with_a_jwt_is_named(self):
         method = self.method({"JWTValidationPubKeys": [self.key.pem], "BoundAudiences": ["a"], "BoundIssuer": "i"})
         now, good = int(time.time()), {"name": "web", "aud": ["b", "a"], "iss": "i"}
@@ -100,7 +110,7 @@ class Logins(unittest.TestCase):
         for claims, why in (({"exp": now - 90}, "expired"), ({"iat": now - 300}, "expired"), ({"nbf": now + 120}, "not valid yet"),
                             ({"iat": None}, "no time"), ({"exp": "soon"}, "not a number"), ({"aud": "b"}, "audiences"),
                             ({"aud": None}, "audiences"), ({"iss": "j"}, "issuer"), ({"name": "a.b"}, "valid service name"),
-                            ({"name": None}, "not available"), ({"name": ["web"]}, "array")):
+                            ({"name": None}, "valid service name"), ({"name": ["web"]}, "array")):
             self.assert_refused(method, self.key.sign(**{**good, **claims}), why)
         header, payload, signature = self.key.sign(**good).split(".")
         self.assert_refused(method, ".".join([header, b64(json.dumps({**good, "iat": now, "name": "db"}).encode()), signature]), "signature")

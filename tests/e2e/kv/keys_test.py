@@ -1,5 +1,6 @@
 """Keys, sessions and their commands, through a client agent with ACLs on."""
 import base64
+import contextlib
 import json
 import os
 import pathlib
@@ -131,6 +132,41 @@ class Keys(unittest.TestCase):
         must(self.client, "PUT", "agent/check/fail/own")
         until(lambda: call(self.client, "PUT", "txn", fenced, MANAGER)[0] == 409, "the write is refused")
 
+    def test_a_check_of_type_session_follows_its_session(self):
+        def status():
+            return must(self.client, "GET", "health/node/monitor?stale")[0]["Status"]
+
+        must(self.client, "PUT", "catalog/register", {"Node": "monitor", "Address": "10.0.0.9", "Check": {
+            "Name": "alive", "Type": "session", "Definition": {"SessionName": "a \"b\""}}})
+        session = self.session(Node="monitor", Name='a "b"', NodeChecks=["alive"])
+        until(lambda: status() == "passing", "the client agent sees it pass")
+        must(self.client, "PUT", f"session/destroy/{session}")
+        until(lambda: status() == "critical", "the client agent sees it fail")
+
+    def test_sessions_and_transactions_answer_as_in_consul(self):
+        session = self.session(NodeChecks=[], Checks=["missing"])
+        self.assertEqual(call(self.client, "GET", "session/info/" + "x" * 36, token=MANAGER)[0], 500)
+        operations = [{"KV": {"Verb": verb, "Key": "absent", "Session": "x"}} for verb in ("zz", "get", "lock", "set")]
+        errors = call(self.client, "PUT", "txn", operations, MANAGER)[1]["Errors"]
+        self.assertEqual([each["What"] for each in errors], ['unknown KV verb "zz"', 'key "absent" doesn\'t exist',
+                                                             "failed session lookup: index error: UUID must be 36 characters"])
+        check = must(self.client, "PUT", "txn", [{"Check": {"Verb": "get", "Check": {"Node": "client", "CheckID": "serfHealth"}}}])
+        self.assertIsNone(check["Results"][0]["Check"]["ServiceTags"])
+
+        other = self.session()
+        index = call(self.server, "GET", f"session/info/{session}", token=MANAGER)[2]["X-Consul-Index"]
+        with contextlib.closing(secured.begin(self.server, "GET", f"session/info/{session}?index={index}", token=MANAGER)) as reader:
+            until(lambda: "pharos_kv_blocking_queries 2\n" in must(self.server, "GET", "agent/metrics?format=prometheus"), "it waits")
+            for each in other, session:
+                must(self.server, "PUT", f"session/destroy/{each}")
+            self.assertEqual(json.load(reader.getresponse()), [])
+
+    def test_an_index_of_another_cluster_ends_at_the_next_change(self):
+        with contextlib.closing(secured.begin(self.server, "GET", f"kv/moved?index={2**40}", token=MANAGER)) as reader:
+            until(lambda: "pharos_kv_blocking_queries 2\n" in must(self.server, "GET", "agent/metrics?format=prometheus"), "it waits")
+            must(self.server, "PUT", "kv/moved", 1)
+            self.assertEqual(reader.getresponse().status, 200)
+
     def test_a_lock_delay_lasts_as_long_as_it_says(self):
         successor = self.session()
         for i, (delay, is_free) in enumerate([("1ms", True)] * 5 + [("1m", False)]):
@@ -184,6 +220,10 @@ class Keys(unittest.TestCase):
         run(self.client, "snapshot", "save", self.folder / "backup")
         sizes = json.loads(run(self.client, "snapshot", "inspect", "-format=json", self.folder / "backup")[1])
         self.assertIn({"Name": "many/", "Count": 9, "Sum": 63}, sizes["StatsKV"])
+        run(self.server, "snapshot", "save", "-append-filename=status,node,dc", self.folder / "named.snap")
+        detailed = run(self.client, "snapshot", "inspect", "-format=json", "-kvdetails", "-kvdepth=1", "-kvfilter=many/",
+                       self.folder / "named-dc1-server-leader.snap")[1]
+        self.assertEqual(json.loads(detailed)["StatsKV"], [{"Name": "many", "Count": 9, "Sum": 63}])
         self.assertIn('pharos_kv_prefix_keys{prefix="many/"} 9', must(self.server, "GET", "agent/metrics?format=prometheus"))
 
 
