@@ -251,8 +251,10 @@ absl::StatusOr<int> RunLocked(std::unique_ptr<Supervisor> command, const std::st
   while (!result && held.ok()) {
     result = command->TakeResult();
     // After the result, as Ctrl-C also reaches the command, which may end before we see the signal.
-    if (signals.WaitForStop(result ? absl::ZeroDuration() : kLockPoll, command.get()))
+    if (signals.WaitForStop(result ? absl::ZeroDuration() : kLockPoll, command.get())) {
+      err << "Interrupted, stopping the command\n";
       return kExitOk;
+    }
     held = holder.status();
     if (const absl::Duration next = holder.deadline(); std::exchange(deadline, next) != next) {
       command->SetDeadline(next);

@@ -153,6 +153,7 @@ absl::StatusOr<int> Save(const ApiClient& client, const ParsedFlags& parsed, std
   RETURN_IF_ERROR(file->SaveAs(path));
   RETURN_IF_ERROR(GiveToDataOwner(path));
   out << absl::StrFormat("Saved and verified snapshot to index %d\n", IndexOf(contents.info));
+  if (path != parsed.arguments[0]) out << "File: " << path << "\n";
   return kExitOk;
 }
 
@@ -179,7 +180,8 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
         absl::StrFormat("-kvdepth is \"%s\"; expected a positive integer", depth_text));
   }
   KeyBreakdown breakdown(std::string(parsed.Last("kvfilter")), depth);
-  const bool is_detailed = parsed.Has("kvdetails");
+  const bool is_detailed = parsed.Has("kvdetails") || !parsed.Last("kvdepth").empty() ||
+                           !parsed.Last("kvfilter").empty();
   ASSIGN_OR_RETURN(const auto contents, CheckFile(*packed, [&](const kv::v1::Entry& key) {
                      if (is_detailed) breakdown.Add(key);
                    }));

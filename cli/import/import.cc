@@ -53,15 +53,20 @@ absl::StatusOr<CopyOptions> ReadCopyOptions(const ParsedFlags& parsed) {
       .has_whole_scope = parsed.Last("prefix").empty() && parsed.Last("exclude").empty()};
 }
 
-absl::Status ReadKeyScope(const ParsedFlags& parsed, ImportContext& context) {
+absl::Status ReadKeyScope(const ParsedFlags& parsed, ImportContext& context, std::ostream& err) {
   context.key_prefix = parsed.Last("prefix");
   context.excluded_prefixes = {std::string(kImportFolder)};
   for (const auto& [name, value] : parsed.values) {
+    if (name == "prefix" && value != context.key_prefix) {
+      if (parsed.Has("verify"))
+        return absl::InvalidArgumentError("-prefix is given more than once; expected one");
+      err << "Warning: only the last -prefix counts\n";
+    }
     if (name != "exclude") continue;
-    if (value.empty() || value.starts_with('/')) {
+    if (value.empty() || value.starts_with('/') || absl::StrContains(value, ',')) {
       return absl::InvalidArgumentError(
-          absl::StrFormat("-exclude is \"%s\"; expected the beginning of keys, without a leading "
-                          "slash, such as vault/",
+          absl::StrFormat("-exclude is \"%s\"; expected one prefix, such as vault/, without a "
+                          "leading slash or a comma. The option can be repeated",
                           value));
     }
     context.excluded_prefixes.push_back(value);
@@ -170,7 +175,7 @@ absl::StatusOr<int> Import(ApiOptions to, const ParsedFlags& parsed, const Strea
   to.stale = false;
   const ApiClient source(std::move(from)), target(std::move(to));
   ImportContext context{.source = source, .target = target, .follows = parsed.Has("follow")};
-  RETURN_IF_ERROR(ReadKeyScope(parsed, context));
+  RETURN_IF_ERROR(ReadKeyScope(parsed, context, streams.err));
   ASSIGN_OR_RETURN(const std::set<std::string> groups, ReadImportGroups(parsed, context));
   if (options.mode == ImportMode::kDryRun) ReadTargetLimits(context, streams.err);
   ImportKinds kinds;
@@ -178,11 +183,18 @@ absl::StatusOr<int> Import(ApiOptions to, const ParsedFlags& parsed, const Strea
   if (groups.contains("services")) AddNodeKind(context, kinds);
   if (groups.contains("queries")) AddQueryKind(context, kinds);
   if (groups.contains("keys")) AddKeyKind(context, kinds);
+  const ImportKind* const keys = groups.contains("keys") ? kinds.back().get() : nullptr;
   Importer importer(context, options, parsed.Has("force"), streams);
-  RETURN_IF_ERROR(importer.Start(std::move(kinds), groups.contains("keys")));
+  RETURN_IF_ERROR(importer.Start(std::move(kinds), keys != nullptr));
   streams.out << "Reading both clusters.\n" << std::flush;
   RETURN_IF_ERROR(importer.Round());
   ListNotImported(source, streams.out);
+  if (keys != nullptr && keys->source().empty() && !context.key_prefix.empty()) {
+    const std::string nothing =
+        absl::StrFormat("the source has no key that begins with \"%s\"", context.key_prefix);
+    if (options.mode == ImportMode::kVerify) return absl::NotFoundError(nothing);
+    streams.err << "Warning: " << nothing << "\n";
+  }
   if (options.mode == ImportMode::kVerify) {
     return FinishVerifying(importer.problems(), context, groups.contains("services"), parsed,
                            streams.out);

@@ -252,10 +252,7 @@ void KindCopier::Verify(const ImportPair& pair, ImportAction action) {
   std::string difference;
   if (action == ImportAction::kSkip) {
     if (pair.wanted == nullptr) return;
-    if (!pair.wanted->is_lost) {
-      ++counts_.skipped;
-      return;
-    }
+    if (!pair.wanted->is_lost) return ReportSkip(pair);
     difference = absl::StrCat("it cannot be copied, as ", pair.wanted->skip);
   } else if (action == ImportAction::kOnlyInTarget && traits_.is_acl) {
     return Note(streams_.out, "Only in the target, and not compared: " + Describe(pair));
@@ -370,6 +367,11 @@ absl::Status KindCopier::WriteAlone(const ImportPair& pair) {
       Remember(pair, {});
       return Report(pair, absl::OkStatus());
     }
+    if (now && pair.wanted != nullptr &&
+        now->digest == pair.wanted->digest) {  // By another import.
+      Remember(pair, RecordOf(pair, now->version, traits_));
+      return absl::OkStatus();
+    }
     const uint64_t planned = pair.existing == nullptr ? 0 : pair.existing->version;
     if ((now ? now->version : 0) != planned || (now && now->skip != nullptr))
       return ReportRace(pair);
@@ -419,7 +421,10 @@ absl::Status KindCopier::Report(const ImportPair& pair, const absl::Status& outc
   if (is_dry && pair.existing != nullptr) {
     streams_.out << "Would " << (pair.wanted == nullptr ? "delete " : "replace ") << Describe(pair)
                  << "\n";
-  } else if (!is_dry && done % kProgressStep == 0) {
+  } else if (is_first_ && (options_.overwrites || options_.prunes) && pair.existing != nullptr) {
+    Note(streams_.out, (pair.wanted == nullptr ? "Deleted " : "Replaced ") + Describe(pair));
+  }
+  if (!is_dry && done % kProgressStep == 0) {
     streams_.out << absl::StrFormat("%s: %d of %d\n", traits_.plural, done, changes_.size())
                  << std::flush;
   }

@@ -139,6 +139,8 @@ class Import(TwoClusters):
         self.copy()
         self.assertIn("services in DNS: 1 equal (0 without records), 0 different\nThe clusters agree.", self.copy("-verify"))
         self.assertIn("-dns-addr", self.copy("-verify", "-dns-addr=127.0.0.3:1", status=1))
+        for mistake, error in ("-prefix=typo/", "no key that begins"), ("-exclude=a/,b/", "can be repeated"):
+            self.assertIn(error, self.copy("-verify", mistake, status=1))
         must(self.target, "PUT", "kv/own/key", 1)
         self.assertIn('key "own/key": only the target has it', self.copy("-verify", status=1))
         self.copy("-verify", "-exclude=own/", "-exclude=other/")
@@ -175,6 +177,10 @@ class Import(TwoClusters):
 
 
 class Safety(TwoClusters):
+    def snapshot(self, verb):
+        subprocess.run([self.source.binary, "snapshot", verb, "-http-addr=127.0.0.2:8500", f"-token={MANAGER}",
+                        self.token_file.with_name("backup")], check=True, capture_output=True)
+
     def test_a_second_import_undoes_nothing(self):
         self.write(self.source, {f"vault/{name}": "old" for name in ("rotated", "deleted", "both", "follows", "goes")})
         self.copy()
@@ -206,11 +212,10 @@ class Safety(TwoClusters):
         self.assertEqual(self.keys(self.target, "many/"), {})
 
     def test_it_stops_when_the_source_is_restored(self):
-        backup = self.token_file.with_name("backup")
-        self.assertEqual(self.source.cli("snapshot", "save", f"-token={MANAGER}", backup)[0], 0)
+        self.snapshot("save")
         must(self.source, "PUT", "kv/app/a", 2)
         follower = self.follow()
-        self.assertEqual(self.source.cli("snapshot", "restore", f"-token={MANAGER}", backup)[0], 0)
+        self.snapshot("restore")
         self.assertEqual(follower.wait(30), 1)
         must(self.source, "PUT", "kv/later", 1)
         self.assertIn("has fallen", self.copy(status=1))
@@ -219,11 +224,10 @@ class Safety(TwoClusters):
         self.copy("-verify")
 
     def test_it_stops_when_the_source_was_restored_and_is_busy_again(self):
-        backup = self.token_file.with_name("backup")
-        self.assertEqual(self.source.cli("snapshot", "save", f"-token={MANAGER}", backup)[0], 0)
+        self.snapshot("save")
         must(self.source, "PUT", "kv/app/a", 2)
         self.copy()
-        self.assertEqual(self.source.cli("snapshot", "restore", f"-token={MANAGER}", backup)[0], 0)
+        self.snapshot("restore")
         must(self.source, "PUT", "kv/later", 1)
         must(self.source, "PUT", "catalog/register", {**EXTERNAL, "Node": "later"})
         self.assertIn('key "app/a" has fallen', self.copy(status=1))
