@@ -46,6 +46,12 @@ class Guide:
         assert len(found) == 1, f"{self.name} has {len(found)} {language} blocks with {part!r}; expected one"
         return found[0]
 
+    def inline(self, start):
+        """The first `code` in the prose that begins with `start`."""
+        found = re.search(rf"`({re.escape(start)}[^`]*)`", _FENCE.sub("", self.text))
+        assert found, f"{self.name} does not mention `{start}`"
+        return " ".join(found[1].split())
+
     def recipe(self, heading, changes):
         """The first block of a section, with the test's addresses and ports in it."""
         return replaced(self.section(heading).blocks[0].text, changes)

@@ -2,6 +2,8 @@
 import contextlib
 import json
 import pathlib
+import socket
+import ssl
 import subprocess
 import uuid
 
@@ -88,6 +90,29 @@ def stores(agent, secret):
             if path.is_file() and secret.encode() in path.read_bytes():
                 return True
     return False
+
+
+def shown_at(port, files, address=SERVER_IP, version=None, ciphers=None):
+    """The certificate that a client with these files is shown, as PEM; None if either side refuses."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(files["ca_file"])
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    if "cert_file" in files:
+        context.load_cert_chain(files["cert_file"], files["key_file"])
+    context.set_alpn_protocols(["h2", "http/1.1"])
+    if version:
+        context.maximum_version = version
+    if ciphers:
+        context.set_ciphers(ciphers)
+    try:
+        with socket.create_connection((address, port), 5) as plain, context.wrap_socket(plain, server_hostname="localhost") as tls:
+            # In TLS 1.3 a refusal comes after the handshake.
+            is_http2 = tls.selected_alpn_protocol() == "h2"
+            tls.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" if is_http2 else b"GET /v1/status/leader HTTP/1.0\r\n\r\n")
+            answer = tls.recv(100)
+            return ssl.DER_cert_to_PEM_cert(tls.getpeercert(True)) if answer and (is_http2 or b" 200 " in answer) else None
+    except (ssl.SSLError, ConnectionError):
+        return None
 
 
 class Authority:

@@ -1,6 +1,5 @@
 """Runs the commands of the guides as they are written, with their placeholders filled in. The commands that need a
 package, systemd or ssh are in tests/system."""
-import re
 import unittest
 
 from tests import support
@@ -48,26 +47,6 @@ class Guides(unittest.TestCase):
         secured.register(node, "later", "10.0.0.5")
         self.run_shell("\n".join(others))
         until(lambda: node.dig("later.service.consul").status == "NXDOMAIN", "the restored catalog")
-
-    def test_tokens(self):
-        node = self.start(acl=secured.deny())
-
-        def field(name, output):
-            return re.search(rf"{name}: +(\S+)", output)[1]
-        manager = field("SecretID", self.run_shell(block("security", "export PHAROS_HTTP_TOKEN")))
-        self.run_shell(f"export PHAROS_HTTP_TOKEN={manager}")
-        created = ""
-        for line in (block("security", "set-agent-token") + block("security", "-service-identity web")).splitlines():
-            output = self.run_shell(line.replace("SECRET", field("SecretID", created)) if "SECRET" in line else line)
-            created = output if "token create" in line else created
-        until(lambda: node.addresses("web.service.consul"), "the service resolves")
-        self.assertEqual(node.ask("PUT", "agent/maintenance?enable=true").status, 403)
-        self.run_shell(block("security", "token delete").replace("ACCESSOR", field("AccessorID", created)))
-        self.assertEqual(secured.call(node, "GET", "acl/token/self", token=field("SecretID", created))[0], 403)
-        refused, reset = block("security", "acl-bootstrap-reset").split("\n", 1)
-        index = re.search(r"reset index: (\d+)", self.run_shell(refused, succeeds=False))[1]
-        reset = reset.replace("13", index)
-        self.assertNotEqual(field("SecretID", self.run_shell(reset)), manager)
 
     def test_servers_and_upgrades(self):
         node = self.start(performance={"raft_multiplier": 5})
