@@ -28,24 +28,14 @@ absl::Status Failed(std::string_view what, const absl::Status& why) {
   return absl::Status(why.code(), absl::StrFormat("discover-aws: %s: %s", what, why.message()));
 }
 
-absl::StatusOr<AwsCredentials> FindCredentials(const DiscoverWords& words,
-                                               const std::string& region, AwsMetadata& metadata,
-                                               const StillWanted& wanted) {
-  AwsCredentials given{.key = Word(words, "access_key_id"),
-                       .secret = Word(words, "secret_access_key"),
-                       .session = Word(words, "session_token")};
-  if (given.complete()) return given;
-  absl::StatusOr<AwsCredentials> found = FindAwsCredentials(region, metadata, wanted);
-  if (found.ok()) return found;
-  return Failed("no credentials", found.status());
-}
-
-absl::StatusOr<std::string> FindRegion(const DiscoverWords& words, AwsMetadata& metadata) {
+absl::StatusOr<std::string> FindRegion(const DiscoverWords& words, const AwsSettings& settings,
+                                       AwsMetadata& metadata) {
   for (const std::string& region :
        {Word(words, "region"), Environment("AWS_REGION"), Environment("AWS_DEFAULT_REGION"),
-        AwsProfileSetting("region")}) {
+        settings.OfProfile("region")}) {
     if (!region.empty()) return region;
   }
+  if (!settings.profile_status().ok()) return Failed("no region", settings.profile_status());
   absl::StatusOr<std::string> region = metadata.Get("meta-data/placement/region");
   if (region.ok()) return region;
   return Failed(
@@ -53,10 +43,27 @@ absl::StatusOr<std::string> FindRegion(const DiscoverWords& words, AwsMetadata& 
       region.status());
 }
 
-std::string FindEndpoint(const DiscoverWords& words, const std::string& region) {
-  const std::string given = Word(words, "endpoint");
-  return given.empty() ? AwsEndpoint("ec2", "AWS_ENDPOINT_URL_EC2", region)
-                       : absl::StrCat(absl::StripSuffix(given, "/"), "/");
+// A signed request without its body.
+absl::StatusOr<HttpRequest> Ec2Request(const DiscoverWords& words, const StillWanted& wanted) {
+  const AwsSettings settings;
+  AwsMetadata metadata(settings, wanted);
+  ASSIGN_OR_RETURN(const std::string region, FindRegion(words, settings, metadata));
+  const absl::StatusOr<AwsCredentials> credentials =
+      FindAwsCredentials({Word(words, "access_key_id"), Word(words, "secret_access_key"),
+                          Word(words, "session_token")},
+                         settings, region, metadata, wanted);
+  if (!credentials.ok()) return Failed("no credentials", credentials.status());
+  const std::string endpoint = Word(words, "endpoint");
+  absl::StatusOr<HttpRequest> request =
+      settings.Request(endpoint.empty() ? settings.Endpoint("ec2", region)
+                                        : absl::StrCat(absl::StripSuffix(endpoint, "/"), "/"));
+  if (!request.ok()) return Failed("DescribeInstances", request.status());
+  request->aws_signature = absl::StrCat("aws:amz:", region, ":ec2");
+  request->credentials = absl::StrCat(credentials->key, ":", credentials->secret);
+  if (!credentials->session.empty()) {
+    request->headers.push_back(absl::StrCat("X-Amz-Security-Token: ", credentials->session));
+  }
+  return request;
 }
 
 // Adds what an instance has of the type that was asked for.
@@ -86,18 +93,7 @@ std::string Reason(const HttpReply& reply, const pugi::xml_document& document) {
 
 absl::StatusOr<std::vector<std::string>> DiscoverAws(const DiscoverWords& words,
                                                      const StillWanted& wanted) {
-  AwsMetadata metadata(wanted);
-  ASSIGN_OR_RETURN(const std::string region, FindRegion(words, metadata));
-  ASSIGN_OR_RETURN(const AwsCredentials credentials,
-                   FindCredentials(words, region, metadata, wanted));
-  HttpRequest request = ProviderRequest(FindEndpoint(words, region));
-  request.method = "POST";
-  request.aws_signature = absl::StrCat("aws:amz:", region, ":ec2");
-  request.credentials = absl::StrCat(credentials.key, ":", credentials.secret);
-  request.headers = {"Content-Type: application/x-www-form-urlencoded; charset=utf-8"};
-  if (!credentials.session.empty()) {
-    request.headers.push_back(absl::StrCat("X-Amz-Security-Token: ", credentials.session));
-  }
+  ASSIGN_OR_RETURN(HttpRequest request, Ec2Request(words, wanted));
   const std::string query =
       absl::StrCat("Action=DescribeInstances&Version=", kEc2Version,
                    "&Filter.1.Name=", EncodePathPart(absl::StrCat("tag:", Word(words, "tag_key"))),

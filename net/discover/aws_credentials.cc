@@ -2,17 +2,14 @@
 
 #include <algorithm>
 #include <array>
+#include <initializer_list>
 #include <nlohmann/json.hpp>
 #include <pugixml.hpp>
 #include <string_view>
-#include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
 #include "base/file.h"
 #include "base/status_macros.h"
 #include "base/url.h"
@@ -33,25 +30,23 @@ Found From(std::string_view source, const Found& found) {
   return absl::Status(why.code(), absl::StrFormat("%s: %s", source, why.message()));
 }
 
-// Of an INI file.
-std::string ReadSetting(const std::string& path, const std::string& section,
-                        const std::string& name) {
-  const std::string text = ReadFile(path, kAwsFileBytesMax).value_or("");
-  bool in_section = false;
-  std::string value;
-  for (absl::string_view line : absl::StrSplit(absl::StripPrefix(text, "\xef\xbb\xbf"), '\n')) {
-    line = absl::StripAsciiWhitespace(line.substr(0, std::min(line.find(" #"), line.find(" ;"))));
-    if (absl::ConsumePrefix(&line, "[")) {
-      in_section = absl::StripAsciiWhitespace(line.substr(0, line.find(']'))) == section;
-      continue;
-    }
-    const std::pair<absl::string_view, absl::string_view> parts =
-        absl::StrSplit(line, absl::MaxSplits('=', 1));
-    if (in_section && absl::EqualsIgnoreCase(absl::StripAsciiWhitespace(parts.first), name)) {
-      value = std::string(absl::StripAsciiWhitespace(parts.second));
-    }
+Found BothKeys(std::string_view source, const AwsCredentials& keys) {
+  if (keys.complete()) return keys;
+  return absl::InvalidArgumentError(
+      absl::StrFormat("%s has only %s; expected both an access key ID and a secret access key",
+                      source, keys.key.empty() ? "a secret access key" : "an access key ID"));
+}
+
+// Fails if the profile has one of these settings.
+absl::Status RefuseSettings(const AwsSettings& settings, std::initializer_list<const char*> names) {
+  for (const char* name : names) {
+    if (settings.OfProfile(name).empty()) continue;
+    return absl::UnimplementedError(absl::StrFormat(
+        "the profile \"%s\" has %s, which is not supported; expected access keys or "
+        "web_identity_token_file, or use exec=COMMAND with the AWS CLI",
+        settings.profile_name(), name));
   }
-  return value;
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::string> ReadTokenFile(const std::string& path) {
@@ -70,16 +65,15 @@ Found ParseKeys(const absl::StatusOr<std::string>& text) {
   return AwsCredentials{member("AccessKeyId"), member("SecretAccessKey"), member("Token")};
 }
 
-Found AssumeWebIdentity(const std::string& token_file, const std::string& role,
-                        const std::string& region, const StillWanted& wanted) {
+Found AssumeWebIdentity(const AwsSettings& settings, const std::string& region,
+                        const StillWanted& wanted) {
+  const std::string role = settings.Get("role_arn"), session = settings.Get("role_session_name");
   if (role.empty()) return absl::InvalidArgumentError("AWS_ROLE_ARN is not set");
-  ASSIGN_OR_RETURN(const std::string token, ReadTokenFile(token_file));
-  HttpRequest request = ProviderRequest(AwsEndpoint("sts", "AWS_ENDPOINT_URL_STS", region));
-  request.method = "POST";
-  request.headers = {"Content-Type: application/x-www-form-urlencoded"};
+  ASSIGN_OR_RETURN(const std::string token, ReadTokenFile(settings.Get("web_identity_token_file")));
+  ASSIGN_OR_RETURN(HttpRequest request, settings.Request(settings.Endpoint("sts", region)));
   request.body = absl::StrCat(
       "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=", EncodePathPart(role),
-      "&RoleSessionName=", EncodePathPart(Environment("AWS_ROLE_SESSION_NAME", "pharos")),
+      "&RoleSessionName=", EncodePathPart(session.empty() ? "pharos" : session),
       "&WebIdentityToken=", EncodePathPart(token));
   ASSIGN_OR_RETURN(const HttpReply reply, SendRequest(request, wanted));
   pugi::xml_document document;
@@ -133,38 +127,28 @@ Found AskInstance(AwsMetadata& metadata) {
 
 }  // namespace
 
-std::string AwsProfileSetting(const std::string& name) {
-  const std::string profile = Environment("AWS_PROFILE", "default");
-  const std::string folder = Environment("HOME", "/root") + "/.aws/";
-  const std::string config = Environment("AWS_CONFIG_FILE", folder + "config");
-  std::string value = ReadSetting(
-      Environment("AWS_SHARED_CREDENTIALS_FILE", folder + "credentials"), profile, name);
-  if (value.empty()) value = ReadSetting(config, "profile " + profile, name);
-  return value.empty() && profile == "default" ? ReadSetting(config, profile, name) : value;
-}
-
-std::string AwsEndpoint(const std::string& service, const char* variable,
-                        const std::string& region) {
-  const std::string given = Environment(variable, Environment("AWS_ENDPOINT_URL"));
-  if (!given.empty()) return absl::StrCat(absl::StripSuffix(given, "/"), "/");
-  return absl::StrCat("https://", service, ".", region, ".amazonaws.com",
-                      region.starts_with("cn-") ? ".cn/" : "/");
-}
-
-Found FindAwsCredentials(const std::string& region, AwsMetadata& metadata,
+Found FindAwsCredentials(const AwsCredentials& given, const AwsSettings& settings,
+                         const std::string& region, AwsMetadata& metadata,
                          const StillWanted& wanted) {
-  AwsCredentials keys{Environment("AWS_ACCESS_KEY_ID"), Environment("AWS_SECRET_ACCESS_KEY"),
+  if (!given.empty()) return BothKeys("the expression", given);
+  AwsCredentials keys{Environment("AWS_ACCESS_KEY_ID", Environment("AWS_ACCESS_KEY")),
+                      Environment("AWS_SECRET_ACCESS_KEY", Environment("AWS_SECRET_KEY")),
                       Environment("AWS_SESSION_TOKEN")};
-  if (keys.complete()) return keys;
-  const std::string identity =
-      Environment("AWS_WEB_IDENTITY_TOKEN_FILE", AwsProfileSetting("web_identity_token_file"));
-  if (!identity.empty()) {
-    const std::string role = Environment("AWS_ROLE_ARN", AwsProfileSetting("role_arn"));
-    return From("web identity", AssumeWebIdentity(identity, role, region, wanted));
+  if (!keys.empty()) return BothKeys("the environment", keys);
+  if (Environment("AWS_WEB_IDENTITY_TOKEN_FILE").empty()) {
+    RETURN_IF_ERROR(settings.profile_status());
+    RETURN_IF_ERROR(RefuseSettings(settings, {"source_profile", "credential_source"}));
   }
-  keys = {AwsProfileSetting("aws_access_key_id"), AwsProfileSetting("aws_secret_access_key"),
-          AwsProfileSetting("aws_session_token")};
-  if (keys.complete()) return keys;
+  if (!settings.Get("web_identity_token_file").empty()) {
+    return From("web identity", AssumeWebIdentity(settings, region, wanted));
+  }
+  RETURN_IF_ERROR(RefuseSettings(settings, {"role_arn"}));
+  keys = {settings.OfProfile("aws_access_key_id"), settings.OfProfile("aws_secret_access_key"),
+          settings.OfProfile("aws_session_token")};
+  if (!keys.empty())
+    return BothKeys(absl::StrCat("the profile \"", settings.profile_name(), "\""), keys);
+  RETURN_IF_ERROR(RefuseSettings(settings, {"credential_process", "sso_session", "sso_start_url",
+                                            "sso_account_id", "sso_role_name", "login_session"}));
   const std::string relative = Environment("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
   const std::string container = relative.empty() ? Environment("AWS_CONTAINER_CREDENTIALS_FULL_URI")
                                                  : "http://169.254.170.2" + relative;

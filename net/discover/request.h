@@ -19,6 +19,10 @@ HttpRequest ProviderRequest(std::string url);
 // As SendHttp. It trusts the request's CAs, or else the system's.
 absl::StatusOr<HttpReply> SendRequest(HttpRequest request, const StillWanted& wanted);
 
+// The same, but as in Kubernetes's clients, a reply with status 429 or 5xx and Retry-After makes it
+// wait and try again. Returns that reply if the waits would add up to more than the timeout.
+absl::StatusOr<HttpReply> SendWithRetries(const HttpRequest& request, const StillWanted& wanted);
+
 // The value of an environment variable, or `otherwise`.
 std::string Environment(const char* name, std::string_view otherwise = "");
 

@@ -122,8 +122,15 @@ void HttpExchange::ConfigureConnection() {
   curl_easy_setopt(handle_, CURLOPT_QUICK_EXIT, 1L);
   SetTimeout(handle_, CURLOPT_CONNECTTIMEOUT_MS, request_.connect_timeout);
   SetTimeout(handle_, CURLOPT_TIMEOUT_MS, request_.timeout);
-  if (!request_.use_proxy || Url(request_.url).is_loopback())
+  if (!request_.proxy.empty()) {
+    SetText(handle_, CURLOPT_PROXY, CompleteUrl(request_.proxy, "http"));
+    curl_easy_setopt(handle_, CURLOPT_NOPROXY, "");
+    // As in Go, the CAs of the request also verify its proxy.
+    SetPem(handle_, CURLOPT_PROXY_CAINFO_BLOB, request_.ca_pem);
+    if (!request_.ca_pem.empty()) curl_easy_setopt(handle_, CURLOPT_PROXY_CAPATH, nullptr);
+  } else if (!request_.use_proxy || Url(request_.url).is_loopback()) {
     curl_easy_setopt(handle_, CURLOPT_PROXY, "");
+  }
   curl_easy_setopt(handle_, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
   if (request_.loopback_only)
     curl_easy_setopt(handle_, CURLOPT_OPENSOCKETFUNCTION, OpenLoopbackSocket);

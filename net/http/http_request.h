@@ -31,6 +31,7 @@ struct HttpRequest {
 
   std::string unix_socket{};   // Connects to this path instead of the URL's host.
   bool use_proxy = false;      // The environment's, except for loopback.
+  std::string proxy{};         // A URL. Replaces the environment's, for every destination.
   bool loopback_only = false;  // Refuses any other destination, proxy or redirect.
   Redirects redirects = Redirects::kNone;
   absl::Duration connect_timeout{};  // Zero: five minutes.

@@ -12,6 +12,7 @@ import ssl
 import subprocess
 import tempfile
 import threading
+import time
 import unittest
 import urllib.parse
 
@@ -24,7 +25,7 @@ SPACE = "http://ec2.amazonaws.com/doc/2016-11-15/"
 
 
 class Mock:
-    """An HTTP server on loopback; `answer(method, path, headers, body)` returns status and text."""
+    """An HTTP server on loopback; `answer(method, path, headers, body)` returns status, text and any headers."""
 
     def __init__(self, answer, tls=None):
         mock = self
@@ -37,8 +38,10 @@ class Mock:
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
                 headers = {name.lower(): value for name, value in self.headers.items()}
                 mock.requests.append((self.command, self.path, headers, body))
-                status, text = answer(self.command, self.path, headers, body)
+                status, text, *more = answer(self.command, self.path, headers, body)
                 self.send_response(status)
+                for name, value in more:
+                    self.send_header(name, value)
                 self.send_header("Content-Length", str(len(text.encode())))
                 self.end_headers()
                 self.wfile.write(text.encode())
@@ -230,6 +233,41 @@ class Aws(CloudTest):
         self.assertEqual(self.signer(**sources, AWS_ROLE_ARN="arn:role/a"), ("WEB", "w"))
         self.assertIn("web identity: status 400: AccessDenied", self.discover(*self.WORDS, **sources, AWS_ROLE_ARN="b").stderr)
 
+    def test_credentials_that_cannot_be_used_are_not_replaced_by_others(self):
+        aws, config = self.mock(lambda *unused: (200, "")), self.folder() / "config"
+        keys = "aws_access_key_id = A\naws_secret_access_key = s\n"
+        environment = {"AWS_CONFIG_FILE": str(config), "AWS_REGION": "eu-west-1", "AWS_ENDPOINT_URL": aws.url,
+                       "AWS_EC2_METADATA_SERVICE_ENDPOINT": aws.url}
+        for text, more, want in (
+                ("[default]\n" + keys, {"AWS_PROFILE": "typo"}, 'profile "typo" does not exist'),
+                ("[ops]\n" + keys, {"AWS_DEFAULT_PROFILE": "ops", "AWS_REGION": ""}, "[profile ops]"),
+                ("[default]\nrole_arn = r\n" + keys, {}, "has role_arn"),
+                ("[default]\nrole_arn = r\nsource_profile = b", {}, "has source_profile"),
+                ("[default]\nrole_arn = r\ncredential_source = Ec2InstanceMetadata", {}, "has credential_source"),
+                ("[default]\ncredential_process = true", {}, "has credential_process"),
+                ("[default]\nsso_session = s", {}, "has sso_session"),
+                ("[default]\naws_access_key_id = A", {}, "has only an access key ID"),
+                ("[default]\n" + keys, {"AWS_SECRET_ACCESS_KEY": "s"}, "environment has only a secret"),
+                ("", {"AWS_SHARED_CREDENTIALS_FILE": str(config.parent)}, "cannot read"),
+                (keys, {}, "config:1: the setting is in no section")):
+            config.write_text(text)
+            self.assertIn(want, self.discover(*self.WORDS, **{**environment, **more}).stderr)
+        self.assertIn("expression has only", self.discover(*self.WORDS, "access_key_id=A", **environment).stderr)
+        self.assertEqual(aws.requests, [])
+        self.assertEqual(self.signer(AWS_PROFILE="typo", AWS_ACCESS_KEY="OLD", AWS_SECRET_KEY="s"), ("OLD", None))
+
+    def test_a_ca_bundle_is_trusted(self):
+        folder = self.folder()
+        authority = secured.Authority(folder)
+        ec2 = self.mock(lambda *unused: (200, page([instance("10.0.0.1")])), authority.issue("localhost"))
+        keys = {**self.keys(ec2), "AWS_ENDPOINT_URL": ec2.url.replace("127.0.0.1", "localhost")}
+        self.assertIn("certificate", self.discover(*self.WORDS, **keys).stderr)
+        (folder / "config").write_text(f"[default]\nca_bundle = {authority.pem}")
+        for setting in {"AWS_CA_BUNDLE": str(authority.pem)}, {"AWS_CONFIG_FILE": str(folder / "config")}:
+            found = self.discover(*self.WORDS, **keys, **setting)
+            self.assertEqual(found.stdout.split(), ["10.0.0.1"], found.stderr)
+        self.assertIn("has no certificate", self.discover(*self.WORDS, **keys, AWS_CA_BUNDLE="/dev/null").stderr)
+
     def test_says_what_went_wrong(self):
         for pages, want in (
                 ([(503, error("RequestLimitExceeded", "Request limit exceeded."))],
@@ -326,6 +364,68 @@ case $KUBERNETES_EXEC_INFO in *ExecCredential*) printf '{"status": {"token": "%s
         found = discover({"exec": {"command": "./plugin", "args": ["a; "], "env": [{"name": "WHO", "value": "b"}]}})
         self.assertEqual(api.requests[-1][2].get("authorization"), "Bearer a; b", found.stderr)
         self.assertIn("true printed no credentials", discover({"exec": {"command": "true", "env": None}}).stderr)
+
+    def with_fields(self, url, user="token: abc", cluster="", **environment):
+        """Looks up pods with these fields in the kubeconfig. `*base` is a map with the token `merged`."""
+        path = self.folder() / "config"
+        path.write_text("base: &base {token: merged}\ncurrent-context: c\ncontexts: [{name: c, context: {cluster: k, user: u}}]\n"
+                        f"clusters: [{{name: k, cluster: {{server: '{url}', {cluster}}}}}]\nusers: [{{name: u, user: {{{user}}}}}]\n")
+        return self.discover("provider=k8s", f"kubeconfig={path}", **environment)
+
+    def test_the_user_is_the_one_that_kubectl_would_be(self):
+        api = self.api([pod("10.1.0.1")])
+        empty = "client-certificate-data: null, client-key: '', auth-provider: ~, tokenFile: '', exec: null, as: '', as-groups: []"
+        for user, want in (
+                (f"token: abc, {empty}", {"authorization": "Bearer abc"}), (f"token: null, {empty}", {}),
+                ("<<: *base", {"authorization": "Bearer merged"}), ("token: own, <<: [*base]", {"authorization": "Bearer own"}),
+                ("token: first, token: last", {"authorization": "Bearer last"}),
+                ("username: a, password: b", {"authorization": "Basic YTpi"}),
+                ("token: t, as: bob, as-uid: '1', as-groups: [ops], as-user-extra: {a/b: [c]}",
+                 {"authorization": "Bearer t", "impersonate-user": "bob", "impersonate-uid": "1", "impersonate-group": "ops",
+                  "impersonate-extra-a%2fb": "c"})):
+            found = self.with_fields(api.url, user, "certificate-authority: '', tls-server-name: null, proxy-url: ''")
+            self.assertEqual(found.stdout.split(), ["10.1.0.1"], found.stderr)
+            self.assertEqual({name: value for name, value in api.requests[-1][2].items() if name.startswith(("auth", "imp"))}, want)
+
+    def test_what_cannot_be_honored_is_refused(self):
+        api = self.api([])
+        for fields, want in (
+                ({"user": "auth-provider: {name: oidc}"}, "auth-provider"), ({"user": "tokenFile: /dev/null"}, "is empty"),
+                ({"user": "client-certificate-data: YQ=="}, "no client-key"), ({"user": "token: [a]"}, "expected a string in token"),
+                ({"user": 'token: "a\\nb"'}, "expected one line"), ({"user": "<<: &loop {<<: *loop}"}, "maps are merged"),
+                ({"user": "exec: {command: 'true', interactiveMode: Always}"}, "interactiveMode"),
+                ({"cluster": "proxy-url: 'ftp://a:secret@127.0.0.1'"}, "ftp://a:***@"),
+                ({"cluster": "insecure-skip-tls-verify: true, certificate-authority-data: YQ=="}, "expected one")):
+            self.assertIn(want, self.with_fields(api.url, **fields).stderr)
+        self.assertEqual(api.requests, [])
+
+    def test_the_proxy_of_the_cluster_is_used_whatever_the_environment_says(self):
+        api, proxy = self.api([]), self.api([pod("10.1.0.1")])
+        found = self.with_fields(api.url, cluster=f"proxy-url: '{proxy.url}'", no_proxy="*")
+        self.assertEqual((found.stdout.split(), api.requests), (["10.1.0.1"], []), found.stderr)
+        self.assertTrue(proxy.requests[0][1].startswith(api.url))
+
+    def test_files_are_merged_and_come_before_the_pod(self):
+        api, home = self.api([pod("10.1.0.1")]), self.folder()
+        whole = self.kubeconfig(api.url)
+        (home / "user").write_text("users: [{name: me, user: {tokenFile: token}}]")
+        (home / "token").write_text("first\n")
+        found = self.discover("provider=k8s", KUBECONFIG=f":{home}/missing:{home}/user:{whole}")
+        self.assertEqual([each[2]["authorization"] for each in api.requests], ["Bearer first"], found.stderr)
+        (home / ".kube").mkdir()
+        (home / ".kube/config").symlink_to(whole)
+        found = self.discover("provider=k8s", HOME=str(home), KUBERNETES_SERVICE_HOST="127.0.0.1", KUBERNETES_SERVICE_PORT="1")
+        self.assertEqual(found.stdout.split(), ["10.1.0.1"], found.stderr)
+
+    def test_a_throttled_request_is_repeated_when_the_server_says(self):
+        replies = [(200, json.dumps({"items": [pod("10.1.0.1")]})), (429, "", ("Retry-After", "1"))]
+        began = time.monotonic()
+        self.assertEqual(self.with_fields(self.mock(lambda *unused: replies.pop()).url).stdout.split(), ["10.1.0.1"])
+        self.assertGreaterEqual(time.monotonic() - began, 1)
+        for seconds, requests in ("0", 11), ("3600", 1):
+            api = self.api((429, "", ("Retry-After", seconds)))
+            self.assertIn("status 429", self.with_fields(api.url).stderr)
+            self.assertEqual(len(api.requests), requests)
 
     def test_takes_the_hosts_addresses_if_asked(self):
         api = self.api([pod("10.1.0.1", annotations={"consul.hashicorp.com/auto-join-port": "serf"})])
