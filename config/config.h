@@ -214,7 +214,8 @@ struct ChecksConfig {
 struct StatsdTarget {
   std::string host = {};
   uint16_t port = 8125;
-  bool has_tags = false;  // DogStatsD.
+  std::string unix_socket = {};  // If set, the path of a datagram socket that replaces both.
+  bool has_tags = false;         // DogStatsD.
   std::vector<std::string> tags = {};
 };
 

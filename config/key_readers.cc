@@ -1,6 +1,7 @@
 // The parsers and readers that rows of config/schema_table.cc name.
 
 #include <net/if.h>
+#include <sys/un.h>
 #include <algorithm>
 #include <cstdint>
 #include <optional>
@@ -215,6 +216,16 @@ void ReadStatsdAddress(const Settings& settings, std::string_view key, Config& c
   if (target.has_tags) settings.Read("telemetry.dogstatsd_tags", target.tags);
   const std::string address = settings.Text(key);
   if (address.empty()) return;
+  if (address.starts_with("unix://") || address.starts_with("unixgram://")) {
+    target.unix_socket = address.substr(address.find("://") + 3);
+    if (target.unix_socket.empty() || target.unix_socket.size() >= sizeof(sockaddr_un::sun_path)) {
+      return settings.Warn(
+          key, absl::StrFormat(
+                   "%s is \"%s\"; expected a path of 1 to %d bytes. No metrics are sent there", key,
+                   address, sizeof(sockaddr_un::sun_path) - 1));
+    }
+    return config.telemetry.statsd.push_back(std::move(target));
+  }
   const std::string_view rest =
       std::string_view(address).substr(address.starts_with("udp://") ? 6 : 0);
   const size_t colon = rest.rfind(':');
@@ -226,10 +237,11 @@ void ReadStatsdAddress(const Settings& settings, std::string_view key, Config& c
   int port = target.port;
   if ((colon != std::string_view::npos &&
        !absl::SimpleAtoi(std::string(rest.substr(colon + 1)), &port)) ||
-      port < 1 || port > UINT16_MAX) {
+      port < 1 || port > UINT16_MAX || target.host.find('/') != std::string::npos) {
     return settings.Warn(
-        key, absl::StrFormat("%s is \"%s\"; expected HOST:PORT. No metrics are sent there", key,
-                             address));
+        key, absl::StrFormat(
+                 "%s is \"%s\"; expected HOST:PORT or unix://PATH. No metrics are sent there", key,
+                 address));
   }
   target.port = static_cast<uint16_t>(port);
   config.telemetry.statsd.push_back(std::move(target));

@@ -2,8 +2,10 @@
 
 #include <netdb.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 
 #include <algorithm>
+#include <bit>
 #include <cerrno>
 #include <cmath>
 #include <cstring>
@@ -21,6 +23,11 @@ namespace pharos::agent {
 namespace {
 
 constexpr size_t kStatsdDatagramBytes = 1400;
+constexpr size_t kStatsdUnixDatagramBytes = 8192;  // The Datadog agent's buffer.
+// Telegraf and statsd_exporter process a timer value once for each event that it stands for, and
+// statsd_exporter allocates all events of a line at once.
+constexpr uint64_t kTimerEventsMax = 10000;
+constexpr uint64_t kTimerLineEventsMax = 512;
 
 // Without the characters that separate lines, fields and tags.
 std::string StatsdWord(std::string text, std::string_view also = "") {
@@ -32,52 +39,90 @@ std::string StatsdWord(std::string text, std::string_view also = "") {
   return text;
 }
 
-// `VALUE|TYPE`, and the sample rate if there is one; empty if nothing happened.
-std::string StatsdValue(const Families::Family& family, size_t i, const Labels& labels,
-                        const Families& before) {
-  const prometheus::ClientMetric& metric = family.metrics.metric[i];
-  if (family.metrics.type == prometheus::MetricType::Gauge) {
-    return std::isfinite(metric.gauge.value) ? absl::StrFormat("%.15g|g", metric.gauge.value) : "";
+struct StatsdValue {
+  std::string text;         // `VALUE|TYPE`, and the sample rate if there is one.
+  const char* suffix = "";  // Of the name.
+};
+
+std::vector<StatsdValue> GaugeValues(double value) {
+  if (!std::isfinite(value)) return {};
+  // A value with a sign changes the gauge instead of setting it.
+  const StatsdValue set{absl::StrFormat("%.15g|g", value == 0 ? 0 : value)};
+  return value < 0 ? std::vector<StatsdValue>{{"0|g"}, set} : std::vector{set};
+}
+
+// Collectors count 1 / rate events, some after rounding down. That is exact for powers of two.
+std::vector<StatsdValue> TimerValues(double mean_s, uint64_t events) {
+  std::vector<StatsdValue> values = {{absl::StrCat(events, "|c"), ".events"}};
+  for (uint64_t left = std::min(events, kTimerEventsMax); left > 0;) {
+    const uint64_t weight = std::bit_floor(std::min(left, kTimerLineEventsMax));
+    values.push_back(
+        {absl::StrFormat("%.6f|ms|@%.10g", 1000 * mean_s, 1 / static_cast<double>(weight))});
+    left -= weight;
   }
+  return values;
+}
+
+// Empty if nothing happened.
+std::vector<StatsdValue> StatsdValues(const Families::Family& family, size_t i,
+                                      const Labels& labels, const Families& before) {
+  const prometheus::ClientMetric& metric = family.metrics.metric[i];
+  if (family.metrics.type == prometheus::MetricType::Gauge) return GaugeValues(metric.gauge.value);
   if (family.metrics.type == prometheus::MetricType::Counter) {
     const prometheus::ClientMetric* earlier = before.Find(family.metrics.name, labels);
-    const double added = metric.counter.value - (earlier == nullptr ? 0 : earlier->counter.value);
-    return added > 0 ? absl::StrFormat("%.15g|c", added) : "";
+    // Telegraf drops fractions, so they are left for a later interval.
+    const double added = std::floor(metric.counter.value) -
+                         (earlier == nullptr ? 0 : std::floor(earlier->counter.value));
+    if (added > 0) return {{absl::StrFormat("%.0f|c", added)}};
+    return {};
   }
-  // One sample with the mean stands for all events of the interval.
+  // The mean stands for all events of the interval.
   const Families::Timing& timing = family.timings[i];
   const Families::Timing* earlier = before.FindTiming(family.metrics.name, labels);
   const double events = timing.events - (earlier == nullptr ? 0 : earlier->events);
-  if (events <= 0) return "";
+  if (events < 1) return {};
   Durations durations =
       timing.durations.Since(earlier == nullptr ? Durations() : earlier->durations);
   if (durations.count() == 0) durations = timing.durations;
-  return absl::StrFormat("%.6f|ms|@%.10f", 1000 * durations.mean_s(), 1 / events);
+  return TimerValues(durations.mean_s(), static_cast<uint64_t>(events));
+}
+
+std::string StatsdLine(const std::string& name, const Labels& labels, const StatsdValue& value,
+                       const StatsdTarget& target) {
+  // statsd_exporter reads what follows `#` or `[` in a name as tags.
+  constexpr std::string_view kNotInNames = ":#[]";
+  std::string line = StatsdWord(name, kNotInNames) + value.suffix;
+  std::vector<std::string> tags;
+  tags.reserve(target.tags.size() + labels.size());
+  for (const std::string& tag : target.tags) tags.push_back(StatsdWord(tag));
+  for (const auto& [label, text] : labels) {
+    if (!target.has_tags) {
+      absl::StrAppend(&line, ".", StatsdWord(text, kNotInNames));
+    } else if (!text.empty()) {
+      tags.push_back(label + ":" + StatsdWord(text));
+    }
+  }
+  return absl::StrCat(line, ":", value.text, tags.empty() ? "" : "|#", absl::StrJoin(tags, ","),
+                      "\n");
 }
 
 }  // namespace
 
 std::vector<std::string> StatsdDatagrams(const Families& before, const Families& now,
                                          const StatsdTarget& target) {
+  const size_t bytes_max =
+      target.unix_socket.empty() ? kStatsdDatagramBytes : kStatsdUnixDatagramBytes;
   std::vector<std::string> datagrams;
   for (const Families::Family& family : now.all()) {
     if (!family.shown) continue;
     for (const auto& [labels, i] : family.by_labels) {
-      const std::string value = StatsdValue(family, i, labels, before);
-      if (value.empty()) continue;
-      std::string line = StatsdWord(family.dotted, ":");
-      std::vector<std::string> tags;
-      tags.reserve(target.tags.size() + labels.size());
-      for (const std::string& tag : target.tags) tags.push_back(StatsdWord(tag));
-      for (const auto& [name, text] : labels) {
-        if (target.has_tags) tags.push_back(name + ":" + StatsdWord(text));
-        if (!target.has_tags) absl::StrAppend(&line, ".", StatsdWord(text, ":"));
+      for (const StatsdValue& value : StatsdValues(family, i, labels, before)) {
+        const std::string line = StatsdLine(family.dotted, labels, value, target);
+        if (datagrams.empty() || datagrams.back().size() + line.size() > bytes_max) {
+          datagrams.emplace_back();
+        }
+        datagrams.back() += line;
       }
-      absl::StrAppend(&line, ":", value, tags.empty() ? "" : "|#", absl::StrJoin(tags, ","), "\n");
-      if (datagrams.empty() || datagrams.back().size() + line.size() > kStatsdDatagramBytes) {
-        datagrams.emplace_back();
-      }
-      datagrams.back() += line;
     }
   }
   return datagrams;
@@ -85,15 +130,21 @@ std::vector<std::string> StatsdDatagrams(const Families& before, const Families&
 
 void StatsdSender::Push(const Families& before, const Families& now) {
   if (lookup_ != nullptr) Fail("its name was not resolved in time");
-  lookup_ = std::make_unique<HostLookup>(
-      loop_, target_.host,
-      [this, datagrams = StatsdDatagrams(before, now, target_)](const HostAddresses& found) {
-        Send(found, datagrams);
-        lookup_.reset();
-      });
+  if (!queued_.empty()) Fail("it does not read its socket");
+  for (std::string& datagram : StatsdDatagrams(before, now, target_))
+    queued_.push_back(std::move(datagram));
+  if (!target_.unix_socket.empty()) {
+    sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+    target_.unix_socket.copy(address.sun_path, sizeof address.sun_path - 1);
+    return SendTo(reinterpret_cast<const sockaddr*>(&address), sizeof address);
+  }
+  lookup_ = std::make_unique<HostLookup>(loop_, target_.host, [this](const HostAddresses& found) {
+    SendToHost(found);
+    lookup_.reset();
+  });
 }
 
-void StatsdSender::Send(const HostAddresses& found, const std::vector<std::string>& datagrams) {
+void StatsdSender::SendToHost(const HostAddresses& found) {
   if (found.addresses.empty()) return Fail(gai_strerror(found.error));
   // Collectors on `localhost` often listen only on IPv4.
   auto chosen = std::ranges::find(found.addresses, AF_INET, &sockaddr_storage::ss_family);
@@ -102,21 +153,46 @@ void StatsdSender::Send(const HostAddresses& found, const std::vector<std::strin
   address.port = target_.port;
   sockaddr_storage to{};
   const socklen_t size = address.ToSockaddr(to);
-  const Socket udp(socket(to.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  if (connect(udp.fd(), reinterpret_cast<const sockaddr*>(&to), size) != 0) {
+  SendTo(reinterpret_cast<const sockaddr*>(&to), size);
+}
+
+void StatsdSender::SendTo(const sockaddr* address, socklen_t size) {
+  socket_ = Socket(socket(address->sa_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  if (socket_.fd() < 0 || connect(socket_.fd(), address, size) != 0)
     return Fail(std::strerror(errno));
+  writable_.Init(this, uv_poll_init, loop_, socket_.fd());
+  SendQueued();
+}
+
+void StatsdSender::SendQueued() {
+  for (; !queued_.empty(); queued_.pop_front()) {
+    if (send(socket_.fd(), queued_.front().data(), queued_.front().size(), 0) >= 0) continue;
+    if (errno != EAGAIN) return Fail(std::strerror(errno));
+    // By default, a Unix socket holds only ten datagrams.
+    uv_poll_start(writable_.get(), UV_WRITABLE, [](uv_poll_t* poll, int, int) {
+      static_cast<StatsdSender*>(poll->data)->SendQueued();
+    });
+    return;
   }
-  for (const std::string& datagram : datagrams) {
-    if (send(udp.fd(), datagram.data(), datagram.size(), 0) < 0) return Fail(std::strerror(errno));
-  }
+  Close();
   is_failing_ = false;
 }
 
+void StatsdSender::Close() {
+  queued_.clear();
+  writable_.Close();
+  socket_ = Socket();
+}
+
 void StatsdSender::Fail(const std::string& why) {
+  Close();
   ++failures_;
   if (std::exchange(is_failing_, true)) return;
-  PHAROS_LOG(kWarn, "agent.telemetry", "Cannot send metrics: host=%s port=%d error=%s",
-             target_.host, target_.port, why);
+  PHAROS_LOG(kWarn, "agent.telemetry", "Cannot send metrics: %s error=%s",
+             target_.unix_socket.empty()
+                 ? absl::StrFormat("host=%s port=%d", target_.host, target_.port)
+                 : "socket=" + target_.unix_socket,
+             why);
 }
 
 }  // namespace pharos::agent

@@ -1,6 +1,7 @@
 """What tools that were written for current versions of Consul send and expect."""
 import datetime
 import socket
+import tempfile
 import time
 import unittest
 
@@ -109,6 +110,14 @@ class CurrentClients(unittest.TestCase):
         call(self.agent, "GET", f"catalog/service/logged?stale&token={MANAGER}")
         until(lambda: "method=GET url=/v1/catalog/service/logged?stale&token=<hidden> status=200" in self.agent.log(), "the line")
         self.assertNotIn(MANAGER, self.agent.log())
+
+    def test_metrics_reach_a_unix_socket(self):
+        path = f"{self.enterContext(tempfile.TemporaryDirectory())}/dsd.socket"
+        self.enterContext(support.Agent({"telemetry": {"dogstatsd_addr": f"unix://{path}"}}))
+        collector = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        collector.bind(path)
+        collector.settimeout(30)
+        until(lambda: b"consul.state.nodes:" in collector.recv(8192), "a gauge", 60)
 
     def test_metrics_are_pushed(self):
         for port, line in (8125, "consul.state.nodes.dc1:1|g"), (8126, "consul.state.nodes:1|g|#env:test,datacenter:dc1"):
