@@ -126,7 +126,7 @@ void ReadProxy(FieldReader& fields, Problems& problems, ServiceDefinition& servi
   if (const Value* proxy = fields.Any("proxy")) {
     FieldReader(*proxy, fields.PathOf("proxy"), problems)
         .Read("destination_service_name", service.proxy_destination);
-    service.proxy = http::ProxyJson(ToJson(*proxy));
+    service.proxy = http::WithDestinationTypes(http::ProxyJson(ToJson(*proxy)));
   }
 }
 

@@ -250,7 +250,7 @@ void WriteGrants(const acl::State& state, const acl::v1::Grants& grants, JsonWri
     json.Field("TemplateName", each.template_());
     if (!each.name().empty()) {
       json.BeginObject("TemplateVariables");
-      json.Field("Name", each.name());
+      json.Field("name", each.name());
       json.EndObject();
     }
     WriteTexts("Datacenters", each.datacenters(), json);

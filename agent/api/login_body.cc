@@ -146,7 +146,7 @@ void WriteBindingRule(const acl::BindingRuleRecord& rule, JsonWriter& json) {
   json.Field("BindName", definition.bind_name());
   if (!definition.bind_var_name().empty()) {
     json.BeginObject("BindVars");
-    json.Field("Name", definition.bind_var_name());
+    json.Field("name", definition.bind_var_name());
     json.EndObject();
   }
   json.UintField("CreateIndex", rule.create_index);

@@ -12,6 +12,7 @@
 #include "base/json_body.h"
 #include "base/status_macros.h"
 #include "http/json/check_body.h"
+#include "http/json/mesh_body.h"
 #include "http/json/service_body.h"
 
 namespace pharos::agent {
@@ -82,6 +83,7 @@ absl::StatusOr<ServiceDefinition> ParseServiceBody(std::string_view body, bool s
       .Each("Checks", [&](const std::string&, const json& given) { return read_check(given); });
   RETURN_IF_ERROR(http::ReadServiceMembers(reader, "Port", service));
   if (service.id.empty()) service.id = service.name;
+  service.proxy = http::WithDestinationTypes(service.proxy);
   if (service.kind.empty()) service.proxy.clear();
   RETURN_IF_ERROR(CheckService(service));
   NameServiceChecks(service);

@@ -102,7 +102,8 @@ void PrintGrants(const json& object, std::ostream& out) {
   const json templated = object.value("TemplatedPolicies", json::array());
   if (!templated.empty()) out << "Templated Policies:\n";
   for (const json& each : templated) {
-    const std::string name = each.value("TemplateVariables", json::object()).value("Name", "");
+    const json variables = each.value("TemplateVariables", json::object());
+    const std::string name = variables.value("name", variables.value("Name", ""));  // Until 0.2.0.
     out << "   " << each.value("TemplateName", "") << (name.empty() ? "" : " for " + name) << "\n";
   }
 }

@@ -56,7 +56,7 @@ constexpr LoginOption kRuleOptions[] = {
     {{"bind-type", "type", "service, node, role, policy or templated-policy. Default: service."},
      "/BindType"},
     {{"bind-name", "name", "What to bind, with variables such as ${value.NAME}."}, "/BindName"},
-    {{"bind-vars", "name=value", "Variable of a templated policy."}, "/BindVars/Name"},
+    {{"bind-vars", "name=value", "Variable of a templated policy."}, "/BindVars/name"},
 };
 constexpr LoginKind kMethodKind = {"auth-method", "name", kMethodOptions};
 constexpr LoginKind kRuleKind = {"binding-rule", "id", kRuleOptions};

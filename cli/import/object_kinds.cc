@@ -45,6 +45,11 @@ void SortLinks(json& object) {
   }
 }
 
+// Pharos 0.2.0 spells the variable of a template `Name`.
+std::string VariableName(const json& variables) {
+  return TextField(variables, "name") + TextField(variables, "Name");
+}
+
 json PickWithLinks(const json& object, std::initializer_list<const char*> names) {
   json picked = Pick(object, names);
   for (const char* kind : {"Policies", "Roles"}) {
@@ -54,8 +59,7 @@ json PickWithLinks(const json& object, std::initializer_list<const char*> names)
   for (const json& given : FieldOf(object, "TemplatedPolicies")) {
     json& policy =
         picked["TemplatedPolicies"].emplace_back(Pick(given, {"TemplateName", "Datacenters"}));
-    const json& variables = FieldOf(given, "TemplateVariables");
-    const std::string name = TextField(variables, "Name") + TextField(variables, "name");
+    const std::string name = VariableName(FieldOf(given, "TemplateVariables"));
     if (!name.empty()) policy["TemplateVariables"]["Name"] = name;
   }
   SortLinks(picked);
@@ -103,7 +107,9 @@ std::optional<ImportItem> MakeAuthMethodItem(const json& method) {
 
 // A rule has no name, so it is known by what it does.
 std::optional<ImportItem> MakeBindingRuleItem(const json& rule) {
-  json content = Pick(rule, {"AuthMethod", "Selector", "BindType", "BindName", "BindVars"});
+  json content = Pick(rule, {"AuthMethod", "Selector", "BindType", "BindName"});
+  const std::string variable = VariableName(FieldOf(rule, "BindVars"));
+  if (!variable.empty()) content["BindVars"]["name"] = variable;
   std::string name = absl::StrFormat("%s: %s %s", TextField(rule, "AuthMethod"),
                                      TextField(rule, "BindType"), TextField(rule, "BindName"));
   if (content.contains("BindVars")) name += " " + content["BindVars"].dump();

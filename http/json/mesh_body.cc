@@ -116,11 +116,8 @@ std::string ProxyJson(const nlohmann::json& value) {
   NameList(proxy, "Upstreams", kUpstreamMembers);
   if (proxy.contains("Upstreams")) {
     for (Json& upstream : proxy["Upstreams"]) {
-      Json type = {{"DestinationType", "service"}};
-      type.update(upstream);
-      if (!type.contains("MeshGateway")) type["MeshGateway"] = Json::object();
-      NameNested(type, "MeshGateway", kGatewayMembers);
-      upstream = std::move(type);
+      if (!upstream.contains("MeshGateway")) upstream["MeshGateway"] = Json::object();
+      NameNested(upstream, "MeshGateway", kGatewayMembers);
     }
   }
   for (const char* const name : {"MeshGateway", "Expose"}) {
@@ -139,6 +136,17 @@ std::string ProxyJson(const nlohmann::json& value) {
     }
   }
   return proxy.dump(-1, ' ', false, Json::error_handler_t::replace);
+}
+
+std::string WithDestinationTypes(const std::string& proxy_json) {
+  Json proxy = Json::parse(proxy_json, nullptr, false);
+  if (!proxy.contains("Upstreams")) return proxy_json;
+  for (Json& upstream : proxy["Upstreams"]) {
+    Json typed = {{"DestinationType", "service"}};
+    typed.update(upstream);
+    upstream = std::move(typed);
+  }
+  return proxy.dump();
 }
 
 std::string ProxyForCatalog(const std::string& proxy_json) {

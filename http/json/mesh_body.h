@@ -14,6 +14,8 @@ absl::Status ReadProxy(const nlohmann::json& value, std::string& destination);
 // its defaults, as a JSON object. What is the proxy's own (`Config`) stays as it is. A member
 // of the wrong type is left out, as clients could not decode any list that contained it.
 std::string ProxyJson(const nlohmann::json& value);
+// Such JSON (may be empty) with the default that only agents add: an upstream is a `service`.
+std::string WithDestinationTypes(const std::string& proxy_json);
 // What the catalog stores of such JSON (may be empty): nothing if it has only the destination.
 std::string ProxyForCatalog(const std::string& proxy_json);
 // `Connect`: whether a service takes a mesh's connections itself.

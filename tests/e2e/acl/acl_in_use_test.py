@@ -93,7 +93,7 @@ class AtAClient(unittest.TestCase):
         self.acl("role", "update", "-id", role["ID"], "-policy-name=two", "-no-merge")
         token = self.acl("token", "create", "-role-name=r", "-service-identity=a", "-expires-ttl=1h",
                          "-templated-policy=builtin/service", "-var=name:web")
-        self.assertEqual(token["TemplatedPolicies"][0]["TemplateVariables"], {"Name": "web"})
+        self.assertEqual(token["TemplatedPolicies"][0]["TemplateVariables"], {"name": "web"})
         which = "-accessor-id=" + token["AccessorID"]
         self.assertEqual(len(self.acl("token", "update", which, "-append-service-identity=b")["ServiceIdentities"]), 2)
         self.assertEqual(self.acl("token", "read", which, "-expanded")["ExpandedPolicies"], [two])

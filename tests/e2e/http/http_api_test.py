@@ -405,6 +405,14 @@ class Api(support.AgentTest):
         proxy["Upstreams"][0].update(DestinationType="service", MeshGateway={})
         self.assertEqual(found, {**proxy, "MeshGateway": {}, "Expose": {}})
 
+    def test_the_catalog_adds_no_type_to_an_upstream(self):
+        self.addCleanup(self.client.put, "catalog/deregister", {"Node": "edge"})
+        upstream = {"DestinationName": "db", "LocalBindPort": 9191, "MeshGateway": {}}
+        self.assertEqual(self.client.put("catalog/register", {"Node": "edge", "Address": "192.0.2.1", "Service": {
+            "Service": "edge-proxy", "Kind": "connect-proxy", "Port": 8001,
+            "Proxy": {"DestinationServiceName": "foo", "Upstreams": [upstream]}}}).status, 200)
+        self.assertEqual(self.client.get("catalog/service/edge-proxy").json[0]["ServiceProxy"]["Upstreams"], [upstream])
+
     def test_events_are_waited_for_by_what_their_ids_say(self):
         event = self.client.put("event/fire/deploy", "x").json
         digits = event["ID"].replace("-", "")

@@ -81,7 +81,7 @@ class Objects(random.Random):
     def grants(self):
         return self.some(Policies=[{"Name": "builtin/global-read-only"}], NodeIdentities=[{"NodeName": self.name(), "Datacenter": "dc1"}],
                          ServiceIdentities=[{"ServiceName": self.name(), "Datacenters": self.several(self.name)}],
-                         TemplatedPolicies=[{"TemplateName": "builtin/node", "TemplateVariables": {"Name": self.name()}}],
+                         TemplatedPolicies=[{"TemplateName": "builtin/node", "TemplateVariables": {"name": self.name()}}],
                          Description=self.text())
 
     def write_agent_service(self):
@@ -142,7 +142,7 @@ class Objects(random.Random):
             DisplayName=self.text(), Description=self.text(), MaxTokenTTL="5m0s", TokenLocality=self.choice(["local", "global"]))}
         rule = {"AuthMethod": method["Name"], **self.some(Description=self.text(), Selector="value.b == c"), **self.choice([
             {"BindType": "role", "BindName": "${value.b}"},
-            {"BindType": "templated-policy", "BindName": "builtin/node", "BindVars": {"Name": "${value.b}"}}])}
+            {"BindType": "templated-policy", "BindName": "builtin/node", "BindVars": {"name": "${value.b}"}}])}
         self.put("acl/auth-method", method)
         paths = "acl/auth-method/" + method["Name"], "acl/binding-rule/" + self.put("acl/binding-rule", rule)["ID"]
         return [method, rule], lambda: [self.reader(path)() for path in paths]
