@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/json_body.h"
@@ -23,7 +24,8 @@ void FillLeeway(absl::Duration& leeway, absl::Duration usual) {
 }
 
 absl::Status CheckUrl(const char* field, const std::string& url) {
-  if (url.starts_with("https://") || url.starts_with("http://")) return absl::OkStatus();
+  if (absl::StartsWithIgnoreCase(url, "https://") || absl::StartsWithIgnoreCase(url, "http://"))
+    return absl::OkStatus();
   return absl::InvalidArgumentError(
       absl::StrFormat("%s is \"%s\"; expected an http:// or https:// URL", field, url));
 }
@@ -60,17 +62,48 @@ absl::Status CheckJwtConfig(const JwtConfig& config) {
   return CheckMappings("ListClaimMappings", config.list_claims);
 }
 
-// As in Consul, a single string stands for a list of one, and a number may be written as a string.
+void WeakenString(nlohmann::json& value) {
+  if (value.is_boolean()) value = value.get<bool>() ? "1" : "0";
+  if (value.is_number()) value = value.dump();
+}
+
+void WeakenList(nlohmann::json& value) {
+  // NOLINTNEXTLINE(readability-container-size-empty): no JSON string is empty().
+  if (value.empty() || value == "") value = nlohmann::json::array();
+  if (!value.is_array()) value = nlohmann::json::array({value});
+  for (nlohmann::json& each : value) WeakenString(each);
+}
+
+// HCL makes a list of maps out of a block.
+void WeakenMap(nlohmann::json& value) {
+  if (value.is_array() && std::ranges::all_of(value, &nlohmann::json::is_object)) {
+    nlohmann::json merged = nlohmann::json::object();
+    for (const nlohmann::json& each : value) merged.update(each);
+    value = std::move(merged);
+  }
+  for (nlohmann::json& each : value) WeakenString(each);
+}
+
+void WeakenDuration(nlohmann::json& value) {
+  int64_t number = 0;
+  if (value.is_string() && ParseInteger(value.get<std::string>(), number)) value = number;
+  if (value.is_number_float())
+    value = absl::ToInt64Nanoseconds(absl::Nanoseconds(value.get<double>()));
+}
+
+// Converts values to the types of their fields, as Consul does with mapstructure's weak decoding.
 nlohmann::json WithWeakTypes(nlohmann::json config) {
   if (!config.is_object()) return config;
   for (const auto& [given, value] : config.items()) {
-    if (!value.is_string()) continue;
-    const std::string name = FoldFieldName(given), text = value.get<std::string>();
-    int64_t number = 0;
+    const std::string name = FoldFieldName(given);
     if (IsOneOf(name, {"jwtvalidationpubkeys", "jwtsupportedalgs", "boundaudiences"})) {
-      value = text.empty() ? nlohmann::json::array() : nlohmann::json::array({text});
-    } else if (name.ends_with("leeway") && (text.empty() || ParseInteger(text, number))) {
-      value = number;
+      WeakenList(value);
+    } else if (name.ends_with("claimmappings")) {
+      WeakenMap(value);
+    } else if (name.ends_with("leeway")) {
+      WeakenDuration(value);
+    } else {
+      WeakenString(value);
     }
   }
   return config;
@@ -97,7 +130,7 @@ absl::StatusOr<AuthConfig> ParseJwtConfig(const nlohmann::json& value) {
   if (!config.discovery_url.empty()) {
     config.authorities = std::move(discovery_authorities);
     if (config.issuer.empty()) config.issuer = config.discovery_url;
-    if (config.algorithms.empty()) config.algorithms = {"RS256"};
+    config.discovers_algorithms = config.algorithms.empty();
   }
   // The keys then decide.
   if (config.algorithms.empty()) {
@@ -127,7 +160,7 @@ absl::StatusOr<AuthConfig> ParseKubernetesConfig(const nlohmann::json& value) {
   if (config.host.find("://") == std::string::npos) config.host.insert(0, "https://");
   while (config.host.ends_with('/')) config.host.pop_back();
   RETURN_IF_ERROR(CheckUrl("Host", config.host));
-  while (config.bearer_token.ends_with('\n')) config.bearer_token.pop_back();
+  config.bearer_token = std::string(TrimSpace(config.bearer_token));
   // It goes into a header.
   if (!std::ranges::all_of(config.bearer_token, [](char c) { return c > ' ' && c <= '~'; }) ||
       std::ranges::count(config.bearer_token, '.') != 2) {
@@ -152,7 +185,7 @@ LoginIdentity ExampleIdentity(const AuthConfig& config) {
   LoginIdentity identity;
   if (const auto* const jwt = std::get_if<JwtConfig>(&config)) {
     for (const auto& [claim, name] : jwt->claims) identity.value.emplace_back(name, kExample);
-    for (const auto& [claim, name] : jwt->list_claims) identity.list.push_back({name, {}});
+    for (const auto& [claim, name] : jwt->list_claims) identity.list.emplace_back().first = name;
   } else {
     identity.serviceaccount = {{"namespace", kExample}, {"name", kExample}, {"uid", kExample}};
   }

@@ -18,6 +18,7 @@ struct JwtConfig {
   std::string jwks_url, discovery_url;
   std::string authorities;  // PEM; empty: those of the system.
   std::vector<std::string> algorithms, audiences;
+  bool discovers_algorithms = false;  // Of `algorithms`, only RS256 and those the issuer lists.
   std::string issuer;
   // A claim or a JSON pointer, and its name in binding rules.
   std::vector<std::pair<std::string, std::string>> claims, list_claims;
@@ -35,12 +36,8 @@ absl::StatusOr<AuthConfig> ParseAuthConfig(const v1::AuthMethod& method);
 
 // What binding rules see of a login.
 struct LoginIdentity {
-  struct List {
-    std::string name;
-    std::vector<std::string> values;
-  };
   std::vector<std::pair<std::string, std::string>> value, serviceaccount;
-  std::vector<List> list;
+  std::vector<std::pair<std::string, std::vector<std::string>>> list;
   std::vector<std::string> absent;  // Mapped names whose claim the token lacks.
 };
 

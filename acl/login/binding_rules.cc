@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <span>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
@@ -14,48 +15,32 @@
 namespace pharos::acl {
 namespace {
 
-// `list.NAME` is a field of its own for each list claim, so the schema depends on the identity. The
-// accessors of a schema are plain functions, hence one for each position.
-constexpr size_t kListClaimsMax = 32;
-
-template <size_t... kPositions>
-constexpr auto ListAccessors(std::index_sequence<kPositions...>) {
-  return std::array{ListAccess{[](const void* identity) -> std::span<const std::string> {
-    return static_cast<const LoginIdentity*>(identity)->list[kPositions].values;
-  }}...};
-}
-
 absl::Status CheckSelectorKeys(const FilterNode& node, const LoginIdentity& example) {
   for (const FilterNode& child : node.children) RETURN_IF_ERROR(CheckSelectorKeys(child, example));
   if (node.match.path.empty()) return absl::OkStatus();
   const FilterStep& step = node.match.path.front();
   if (!step.key) return absl::OkStatus();
   const auto& pairs = step.field->name == "value" ? example.value : example.serviceaccount;
-  if (std::ranges::any_of(pairs, [&](const auto& pair) { return pair.first == *step.key; })) {
+  const auto is_it = [&step](const auto& pair) { return pair.first == *step.key; };
+  if (step.field->name == "list" ? std::ranges::any_of(example.list, is_it)
+                                 : std::ranges::any_of(pairs, is_it)) {
     return absl::OkStatus();
   }
   return absl::InvalidArgumentError(
-      absl::StrFormat("the auth method has no variable \"%s.%s\"", step.field->name, *step.key));
+      absl::StrFormat("the auth method has no variable \"%s.%s\"; expected a name that it maps "
+                      "(Consul does not check this)",
+                      step.field->name, *step.key));
 }
 
 // With `checks_keys`, a variable that the identity lacks is an error.
 absl::StatusOr<bool> Selects(const std::string& selector, const LoginIdentity& identity,
                              bool checks_keys) {
-  constexpr auto kAccessors = ListAccessors(std::make_index_sequence<kListClaimsMax>());
-  if (identity.list.size() > kListClaimsMax) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("the auth method has %d ListClaimMappings; expected at most %d",
-                        identity.list.size(), kListClaimsMax));
-  }
-  std::vector<FilterFieldEntry> lists;
-  lists.reserve(identity.list.size());
-  for (const LoginIdentity::List& list : identity.list)
-    lists.push_back({list.name, kAccessors[lists.size()]});
-  const FilterSchema list_schema{lists};
   const FilterFieldEntry fields[] = {
       FilterField<&LoginIdentity::value>("value").entry,
       FilterField<&LoginIdentity::serviceaccount>("serviceaccount").entry,
-      {"list", RecordAccess{[](const void* record) { return record; }, &list_schema}}};
+      {"list", ListMapAccess{[](const void* record) {
+         return std::span(static_cast<const LoginIdentity*>(record)->list);
+       }}}};
   ASSIGN_OR_RETURN(const FilterNode filter, ParseFilterNode(selector, {fields}));
   if (checks_keys) RETURN_IF_ERROR(CheckSelectorKeys(filter, identity));
   return MatchesRecord(filter, &identity);

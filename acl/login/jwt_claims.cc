@@ -1,6 +1,7 @@
 #include "acl/login/jwt_claims.h"
 
 #include <algorithm>
+#include <cmath>
 #include <nlohmann/json.hpp>
 #include <optional>
 
@@ -37,6 +38,9 @@ const nlohmann::json* FindClaim(const nlohmann::json& claims, const std::string&
 
 absl::StatusOr<std::string> ClaimText(const nlohmann::json& value, const std::string& name) {
   if (value.is_string()) return value.get<std::string>();
+  // As in Consul, a fraction is dropped. Adding zero turns -0 into 0.
+  if (value.is_number_float())
+    return absl::StrFormat("%.0f", std::trunc(value.get<double>()) + 0.0);
   if (value.is_number() || value.is_boolean()) return value.dump();
   return absl::InvalidArgumentError(
       absl::StrFormat("its claim \"%s\" has the type %s; expected a string, a number or a boolean",
@@ -58,8 +62,12 @@ absl::StatusOr<std::vector<std::string>> ClaimList(const nlohmann::json& claims,
 absl::StatusOr<std::optional<absl::Time>> ClaimTime(const nlohmann::json& claims,
                                                     const char* name) {
   const nlohmann::json* const found = FindClaim(claims, name);
-  if (found == nullptr) return std::nullopt;
+  if (found == nullptr || *found == 0) return std::nullopt;  // Go writes 0 for an unset time.
   if (found->is_number()) return absl::UnixEpoch() + absl::Seconds(found->get<double>());
+  if (int64_t seconds = 0;
+      found->is_string() && absl::SimpleAtoi(found->get<std::string>(), &seconds)) {
+    return absl::FromUnixSeconds(seconds);
+  }
   return absl::InvalidArgumentError(absl::StrFormat("its claim \"%s\" is not a number", name));
 }
 
@@ -74,9 +82,11 @@ absl::Status CheckClaimTimes(const JwtConfig& config, const nlohmann::json& clai
   absl::Time start =
       std::max(issued.value_or(absl::InfinitePast()), not_before.value_or(absl::InfinitePast()));
   const absl::Time end = expires.value_or(start + config.expiration_leeway);
-  // With discovery, Consul checks only `exp` of such a token.
-  if (!issued && !not_before && config.discovery_url.empty())
+  if (expires && !config.discovery_url.empty()) {
+    start = not_before.value_or(absl::InfinitePast());  // With discovery, Consul ignores `iat`.
+  } else if (!issued && !not_before) {
     start = end - config.not_before_leeway;
+  }
   if (now + config.clock_skew >= start && now - config.clock_skew <= end) return absl::OkStatus();
   const auto text = [](absl::Time time) {
     return absl::FormatTime(absl::RFC3339_sec, time, absl::UTCTimeZone());
@@ -84,9 +94,9 @@ absl::Status CheckClaimTimes(const JwtConfig& config, const nlohmann::json& clai
   return absl::InvalidArgumentError(absl::StrFormat(
       "it %s: it is valid from %s to %s, and the server's time is %s%s",
       now > end ? "has expired" : "is not valid yet", text(start), text(end), text(now),
-      !expires                 ? " (it has no exp; see ExpirationLeeway)"
-      : !issued && !not_before ? " (it has no iat or nbf; see NotBeforeLeeway)"
-                               : ""));
+      !expires                               ? " (it has no exp; see ExpirationLeeway)"
+      : !issued && !not_before && now <= end ? " (it has no iat or nbf; see NotBeforeLeeway)"
+                                             : ""));
 }
 
 }  // namespace
@@ -100,11 +110,17 @@ absl::StatusOr<LoginIdentity> IdentityOfClaims(const JwtConfig& config, std::str
   const nlohmann::json* const issuer = FindClaim(*claims, "iss");
   if (!config.issuer.empty() && (issuer == nullptr || *issuer != config.issuer)) {
     return absl::InvalidArgumentError(
-        absl::StrFormat("its issuer is %s; expected \"%s\"",
-                        issuer == nullptr ? "missing" : issuer->dump(), config.issuer));
+        absl::StrFormat("its issuer is %s; expected \"%s\"%s",
+                        issuer == nullptr ? "missing" : issuer->dump(), config.issuer,
+                        config.discovery_url.empty() || config.issuer == config.discovery_url
+                            ? ""
+                            : " (BoundIssuer, which Consul ignores with OIDCDiscoveryURL)"));
   }
   ASSIGN_OR_RETURN(const std::vector<std::string> audiences, ClaimList(*claims, "aud"));
-  if ((!audiences.empty() || !config.audiences.empty()) &&
+  // As in Consul, discovery without BoundAudiences accepts every audience.
+  const bool checks_audience =
+      !config.audiences.empty() || (!audiences.empty() && config.discovery_url.empty());
+  if (checks_audience &&
       std::ranges::find_first_of(audiences, config.audiences) == audiences.end()) {
     return absl::InvalidArgumentError(
         absl::StrFormat("its audiences are %s; expected one of BoundAudiences, %s",
@@ -121,8 +137,10 @@ absl::StatusOr<LoginIdentity> IdentityOfClaims(const JwtConfig& config, std::str
     identity.value.emplace_back(name, std::move(text));
   }
   for (const auto& [claim, name] : config.list_claims) {
+    if (FindClaim(*claims, claim) == nullptr) continue;
     ASSIGN_OR_RETURN(std::vector<std::string> values, ClaimList(*claims, claim));
-    identity.list.push_back({name, std::move(values)});
+    std::erase(values, "");
+    identity.list.emplace_back(name, std::move(values));
   }
   return identity;
 }

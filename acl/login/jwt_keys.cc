@@ -165,8 +165,11 @@ absl::StatusOr<JwtKeys> JwtKeys::FromKeySet(std::string_view json) {
   }
   JwtKeys set;
   for (const nlohmann::json& jwk : value->at("keys")) {
-    if (JoseField(jwk, "use") == "enc") continue;
-    if (auto key = Key::From(jwk)) set.keys_.push_back(std::move(key));
+    if (JoseField(jwk, "use") == "enc") {
+      set.has_encryption_keys_ = true;
+    } else if (auto key = Key::From(jwk)) {
+      set.keys_.push_back(std::move(key));
+    }
   }
   return set;
 }
@@ -185,20 +188,21 @@ absl::StatusOr<std::string> JwtKeys::Verify(const std::string& jwt,
   const std::string algorithm = JoseField(*header, "alg"), id = JoseField(*header, "kid");
   if (std::ranges::count(algorithms, algorithm) == 0) {
     return absl::InvalidArgumentError(
-        absl::StrFormat("its algorithm is \"%s\"; expected %s (JWTSupportedAlgs)",
+        absl::StrFormat("its algorithm is \"%s\"; expected %s (JWTSupportedAlgs, which Consul "
+                        "enforces only with OIDCDiscoveryURL)",
                         ToUtf8(algorithm, 64), absl::StrJoin(algorithms, ", ")));
   }
   // RFC 7515 section 4.1.11: no extension is understood.
   if (header->contains("crit"))
-    return absl::InvalidArgumentError("it has critical header parameters");
-  bool has_key = false;
+    return absl::InvalidArgumentError(
+        "it has critical header parameters; expected none (Consul may ignore them)");
   for (const std::shared_ptr<const Key>& key : keys_) {
     if (!id.empty() && !key->id.empty() && key->id != id) continue;
     if (key->Signed(jwt, algorithm)) return payload;
-    has_key = has_key || (!id.empty() && key->id == id);
   }
-  const std::string why = "its signature matches none of the auth method's keys";
-  return has_key ? absl::InvalidArgumentError(why) : absl::NotFoundError(why);
+  return absl::NotFoundError(absl::StrFormat(
+      "its signature matches none of the auth method's keys%s",
+      has_encryption_keys_ ? " (unlike in Consul, keys for encryption are not tried)" : ""));
 }
 
 }  // namespace pharos::acl

@@ -19,7 +19,7 @@ class JwtKeys {
   static absl::StatusOr<JwtKeys> FromKeySet(std::string_view json);
 
   // The payload of a token that one of the keys has signed with one of the algorithms. NotFound if
-  // its key may be one that is not in the set; otherwise InvalidArgument.
+  // none has signed it, whatever its key ID: an issuer may reuse an ID. Otherwise InvalidArgument.
   absl::StatusOr<std::string> Verify(const std::string& jwt,
                                      const std::vector<std::string>& algorithms) const;
 
@@ -28,6 +28,7 @@ class JwtKeys {
  private:
   struct Key;
   std::vector<std::shared_ptr<const Key>> keys_;  // Shared by copies of the set.
+  bool has_encryption_keys_ = false;
 };
 
 }  // namespace pharos::acl

@@ -14,7 +14,15 @@
 namespace pharos::acl {
 namespace {
 
-// A GET, or with a body a POST.
+const char* ReviewerHint(int status) {
+  if (status == 401)
+    return " (ServiceAccountJWT has expired or was revoked; update the auth method)";
+  return status == 403
+             ? " (ServiceAccountJWT must be allowed to create tokenreviews and get serviceaccounts)"
+             : "";
+}
+
+// A GET, or with a body a POST. NotFound if a GET finds nothing, ResourceExhausted for status 429.
 absl::StatusOr<nlohmann::json> AskKubernetes(const KubernetesConfig& config,
                                              const std::string& path, std::string body,
                                              const net::StillWanted& wanted) {
@@ -25,12 +33,17 @@ absl::StatusOr<nlohmann::json> AskKubernetes(const KubernetesConfig& config,
   request.body = std::move(body);
   request.ca_pem = config.authorities;
   request.timeout = absl::Seconds(5);
-  ASSIGN_OR_RETURN(const net::HttpReply reply, net::SendRequest(request, wanted));
+  ASSIGN_OR_RETURN(const net::HttpReply reply, net::SendWithRetries(request, wanted));
   absl::StatusOr<nlohmann::json> value = ParseJsonBody(reply.body);
   if (reply.code / 100 == 2 && value.ok()) return value;
-  return absl::UnavailableError(absl::StrFormat("%s %s returned status %d: %s", request.method,
-                                                net::RedactUrl(request.url), reply.code,
-                                                ToUtf8(reply.body, 256)));
+  const bool has_message =
+      value.ok() && value->contains("message") && value->at("message").is_string();
+  const std::string error = absl::StrFormat(
+      "%s %s returned status %d: %s%s", request.method, net::RedactUrl(request.url), reply.code,
+      ToUtf8(has_message ? value->at("message").get<std::string>() : reply.body, 256),
+      ReviewerHint(reply.code));
+  if (reply.code == 404 && request.method == "GET") return absl::NotFoundError(error);
+  return reply.code == 429 ? absl::ResourceExhaustedError(error) : absl::UnavailableError(error);
 }
 
 // Null if it is absent.
@@ -67,9 +80,15 @@ absl::StatusOr<LoginIdentity> ReviewToken(const KubernetesConfig& config, const 
   }
   const std::string path = absl::StrFormat("/api/v1/namespaces/%s/serviceaccounts/%s",
                                            EncodePathPart(parts[2]), EncodePathPart(parts[3]));
-  ASSIGN_OR_RETURN(const nlohmann::json account, AskKubernetes(config, path, "", wanted));
+  const absl::StatusOr<nlohmann::json> account = AskKubernetes(config, path, "", wanted);
+  // The API server caches reviews for ten seconds.
+  if (absl::IsNotFound(account.status())) {
+    return absl::InvalidArgumentError(
+        absl::StrFormat("its service account %s/%s does not exist", parts[2], parts[3]));
+  }
+  RETURN_IF_ERROR(account.status());
   const std::string name =
-      NestedText(account, {"metadata", "annotations", "consul.hashicorp.com/service-name"});
+      NestedText(*account, {"metadata", "annotations", "consul.hashicorp.com/service-name"});
   LoginIdentity identity;
   identity.serviceaccount = {{"namespace", parts[2]},
                              {"name", name.empty() ? parts[3] : name},

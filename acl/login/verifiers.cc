@@ -4,6 +4,8 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
 #include "acl/login/jwt_claims.h"
@@ -34,6 +36,16 @@ absl::Status TooManyLogins() {
       "too many logins are waiting for the identity provider; try again");
 }
 
+absl::Status WithClientCertificateHint(const absl::Status& error) {
+  const auto says = [&error](const char* text) { return absl::StrContains(error.message(), text); };
+  if (!says("certificate required") && !says("bad certificate") && !says("client certificate"))
+    return error;
+  return absl::UnavailableError(absl::StrCat(
+      error.message(),
+      " (as in Consul, keys are fetched without a client certificate; expected a URL that "
+      "needs none, or JWTValidationPubKeys)"));
+}
+
 absl::StatusOr<std::string> FetchDocument(const JwtConfig& config, const std::string& url,
                                           const net::StillWanted& wanted) {
   net::HttpRequest request = net::ProviderRequest(url);
@@ -41,23 +53,43 @@ absl::StatusOr<std::string> FetchDocument(const JwtConfig& config, const std::st
   request.timeout = absl::Seconds(5);
   request.redirects = net::Redirects::kFollowUnlessTlsIsLost;
   request.reply_bytes_max = kKeySetBytesMax;
-  ASSIGN_OR_RETURN(net::HttpReply reply, net::SendRequest(request, wanted));
-  if (reply.code == 200) return std::move(reply.body);
+  absl::StatusOr<net::HttpReply> reply = net::SendRequest(request, wanted);
+  if (!reply.ok()) return WithClientCertificateHint(reply.status());
+  if (reply->code == 200) return std::move(reply->body);
   return absl::UnavailableError(
-      absl::StrFormat("GET %s returned status %d; expected 200", net::RedactUrl(url), reply.code));
+      absl::StrFormat("GET %s returned status %d; expected 200", net::RedactUrl(url), reply->code));
 }
 
+struct KeySource {
+  std::string url;
+  std::vector<std::string> algorithms;
+};
+
+struct KnownKeys {
+  JwtKeys keys;
+  std::vector<std::string> algorithms;
+};
+
 // OpenID Connect Discovery 1.0, section 4.
-absl::StatusOr<std::string> FindKeySetUrl(const JwtConfig& config, const net::StillWanted& wanted) {
-  if (!config.jwks_url.empty()) return config.jwks_url;
+absl::StatusOr<KeySource> FindKeySource(const JwtConfig& config, const net::StillWanted& wanted) {
+  if (!config.jwks_url.empty()) return KeySource{config.jwks_url, config.algorithms};
   const std::string url = std::string(absl::StripSuffix(config.discovery_url, "/")) +
                           "/.well-known/openid-configuration";
   ASSIGN_OR_RETURN(const std::string text, FetchDocument(config, url, wanted));
-  std::string issuer, keys;
+  std::string issuer;
+  std::vector<std::string> listed;
+  KeySource source{"", config.algorithms};
   const absl::StatusOr<nlohmann::json> value = ParseJsonBody(text);
-  if (value.ok())
-    ObjectReader(*value, "Discovery").String("issuer", issuer).String("jwks_uri", keys);
-  if (issuer == config.discovery_url && !keys.empty()) return keys;
+  if (value.ok()) {
+    ObjectReader(*value, "Discovery")
+        .String("issuer", issuer)
+        .String("jwks_uri", source.url)
+        .Strings("id_token_signing_alg_values_supported", listed);
+  }
+  std::erase_if(source.algorithms, [&](const std::string& each) {
+    return config.discovers_algorithms && each != "RS256" && std::ranges::count(listed, each) == 0;
+  });
+  if (issuer == config.discovery_url && !source.url.empty()) return source;
   return absl::UnavailableError(absl::StrFormat(
       "%s has the issuer \"%s\"; expected \"%s\" and a jwks_uri", net::RedactUrl(url),
       issuer.substr(0, 256), net::RedactUrl(config.discovery_url)));
@@ -74,7 +106,7 @@ struct Verifiers::Method {
   v1::AuthMethod definition;
   AuthConfig config;
   Mutex mutex;
-  std::shared_ptr<const JwtKeys> keys ABSL_GUARDED_BY(mutex) = std::make_shared<JwtKeys>();
+  std::shared_ptr<const KnownKeys> known ABSL_GUARDED_BY(mutex);  // Null for Kubernetes.
   std::atomic<int64_t> refresh_ns = 0;
   // Used only by jobs, of which one runs at a time.
   MonotonicTime fetch_began = MonotonicTime::InfinitePast(),
@@ -91,7 +123,7 @@ absl::StatusOr<std::shared_ptr<Verifiers::Method>> Verifiers::Make(
   if (const auto* const jwt = std::get_if<JwtConfig>(&method->config)) {
     ASSIGN_OR_RETURN(JwtKeys keys, JwtKeys::FromPem(jwt->public_keys));
     const MutexLock lock(method->mutex);
-    method->keys = std::make_shared<JwtKeys>(std::move(keys));
+    method->known = std::make_shared<KnownKeys>(KnownKeys{std::move(keys), jwt->algorithms});
   }
   return method;
 }
@@ -112,14 +144,14 @@ absl::Status Verifiers::FetchKeys(Method& method) {
   const auto& config = std::get<JwtConfig>(method.config);
   const net::StillWanted wanted = [this] { return !pool_.is_stopping(); };
   ++counters_.key_fetches;
-  ASSIGN_OR_RETURN(const std::string url, FindKeySetUrl(config, wanted));
-  ASSIGN_OR_RETURN(const std::string text, FetchDocument(config, url, wanted));
+  ASSIGN_OR_RETURN(const KeySource source, FindKeySource(config, wanted));
+  ASSIGN_OR_RETURN(const std::string text, FetchDocument(config, source.url, wanted));
   absl::StatusOr<JwtKeys> keys = JwtKeys::FromKeySet(text);
   if (!keys.ok())
-    return absl::UnavailableError(net::RedactUrl(url) + ": " +
+    return absl::UnavailableError(net::RedactUrl(source.url) + ": " +
                                   std::string(keys.status().message()));
   const MutexLock lock(method.mutex);
-  method.keys = std::make_shared<JwtKeys>(*std::move(keys));
+  method.known = std::make_shared<KnownKeys>(KnownKeys{*std::move(keys), source.algorithms});
   return absl::OkStatus();
 }
 
@@ -138,13 +170,13 @@ void Verifiers::Check(const v1::AuthMethod& definition,
 
 absl::StatusOr<LoginIdentity> Verifiers::VerifyWithKnownKeys(Method& method,
                                                              const std::string& jwt) const {
-  std::shared_ptr<const JwtKeys> keys;
+  std::shared_ptr<const KnownKeys> known;
   {
     const MutexLock lock(method.mutex);
-    keys = method.keys;
+    known = method.known;
   }
   const auto& config = std::get<JwtConfig>(method.config);
-  ASSIGN_OR_RETURN(const std::string payload, keys->Verify(jwt, config.algorithms));
+  ASSIGN_OR_RETURN(const std::string payload, known->keys.Verify(jwt, known->algorithms));
   return IdentityOfClaims(config, payload, clock_.Now());
 }
 

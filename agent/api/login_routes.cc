@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "acl/login/binding_rules.h"
 #include "acl/login/verifiers.h"
@@ -19,9 +20,18 @@
 namespace pharos::agent {
 namespace {
 
+// As in Consul, auth methods are found in any case. Returns `name` if there is none.
+std::string StoredMethodName(const acl::State& state, const std::string& name) {
+  if (state.FindAuthMethod(name) != nullptr) return name;
+  for (const acl::AuthMethodRecord* method : state.AuthMethods()) {
+    if (absl::EqualsIgnoreCase(method->definition.name(), name)) return method->definition.name();
+  }
+  return name;
+}
+
 absl::Status WriteMethodByName(const acl::State& state, const http::Exchange& exchange,
                                const std::string& name, JsonWriter& json) {
-  const acl::AuthMethodRecord* const method = state.FindAuthMethod(name);
+  const acl::AuthMethodRecord* const method = state.FindAuthMethod(StoredMethodName(state, name));
   if (method == nullptr) return absl::NotFoundError("Requested auth method does not exist");
   const bool sees_secrets = exchange.access()->May(acl::Resource::kAcl, acl::Level::kWrite);
   WriteAuthMethod(*method, Detail::kAll, sees_secrets ? Secret::kShown : Secret::kHidden, json);
@@ -48,7 +58,8 @@ absl::Status WriteRuleById(const acl::State& state, const http::Exchange&, const
 
 absl::Status WriteRules(const acl::State& state, const http::Exchange& exchange, const std::string&,
                         JsonWriter& json) {
-  const std::string_view method = exchange.request().Parameter("authmethod").value_or("");
+  const std::string method =
+      StoredMethodName(state, std::string(exchange.request().Parameter("authmethod").value_or("")));
   json.BeginArray();
   for (const acl::BindingRuleRecord* rule : state.BindingRules()) {
     if (method.empty() || rule->definition.auth_method() == method) WriteBindingRule(*rule, json);
@@ -72,14 +83,15 @@ class LoginHandlers {
   absl::Status SetMethod(const Shared& exchange, const std::string& name) const {
     ASSIGN_OR_RETURN(acl::v1::AuthMethod method, ParseAuthMethodBody(exchange->request().body));
     if (!name.empty()) {
-      if (!method.name().empty() && method.name() != name) {
+      if (!method.name().empty() && !absl::EqualsIgnoreCase(method.name(), name)) {
         return absl::InvalidArgumentError(
             "Bad request: Auth method Name in URL and payload do not match");
       }
       const Guard snapshot(api_.context().catalog.published());
-      const acl::AuthMethodRecord* const before = snapshot->acl().FindAuthMethod(name);
+      const acl::AuthMethodRecord* const before =
+          snapshot->acl().FindAuthMethod(StoredMethodName(snapshot->acl(), name));
       if (before == nullptr) return absl::NotFoundError("Requested auth method does not exist");
-      method.set_name(name);
+      method.set_name(before->definition.name());
       if (method.type().empty()) method.set_type(before->definition.type());
     }
     if (method.token_locality() == "global" && agent_.acl_replication != nullptr) {
@@ -104,7 +116,10 @@ class LoginHandlers {
   absl::Status DeleteMethod(const Shared& exchange, const std::string& name) const {
     if (name.empty()) return absl::InvalidArgumentError("Missing auth method name");
     acl::v1::Change change;
-    change.mutable_delete_auth_method()->set_id(name);
+    {
+      const Guard snapshot(api_.context().catalog.published());
+      change.mutable_delete_auth_method()->set_id(StoredMethodName(snapshot->acl(), name));
+    }
     routes_.Propose(exchange, std::move(change), "", WriteTrue);
     return absl::OkStatus();
   }
@@ -123,6 +138,7 @@ class LoginHandlers {
       const acl::BindingRuleRecord* const before = snapshot->acl().FindBindingRule(rule.id());
       if (before != nullptr && rule.auth_method().empty())
         rule.set_auth_method(before->definition.auth_method());
+      rule.set_auth_method(StoredMethodName(snapshot->acl(), rule.auth_method()));
       const acl::AuthMethodRecord* const method =
           snapshot->acl().FindAuthMethod(rule.auth_method());
       if (method == nullptr) {
@@ -147,8 +163,10 @@ class LoginHandlers {
   }
 
   absl::Status Login(const Shared& exchange, const std::string&) const {
-    ASSIGN_OR_RETURN(const LoginRequest login, ParseLoginBody(exchange->request().body));
+    ASSIGN_OR_RETURN(LoginRequest login, ParseLoginBody(exchange->request().body));
     const Guard snapshot(api_.context().catalog.published());
+    login.auth_method = StoredMethodName(snapshot->acl(), login.auth_method);
+    absl::StripAsciiWhitespace(&login.bearer_token);  // Such as the line break that ends a file.
     const acl::AuthMethodRecord* const method = snapshot->acl().FindAuthMethod(login.auth_method);
     if (method == nullptr) {
       ++agent_.verifiers.counters().refused;

@@ -33,6 +33,11 @@ bool MatchesContainer(const FilterMatch& match, bool empty, bool holds) {
   return (match.op == FilterOperator::kIsEmpty ? empty : holds) != match.negated;
 }
 
+bool MatchesList(const FilterMatch& match, std::span<const std::string> list) {
+  const bool holds = std::find(list.begin(), list.end(), match.text) != list.end();
+  return MatchesContainer(match, list.empty(), holds);
+}
+
 bool MatchesPath(const FilterMatch& match, Path path, const void* record);
 
 struct Evaluator {
@@ -50,20 +55,24 @@ struct Evaluator {
     return (access.get(record) == match.boolean) != match.negated;
   }
 
-  bool operator()(const ListAccess& access) const {
-    const auto list = access.get(record);
-    const bool holds = std::find(list.begin(), list.end(), match.text) != list.end();
-    return MatchesContainer(match, list.empty(), holds);
-  }
+  bool operator()(const ListAccess& access) const { return MatchesList(match, access.get(record)); }
 
-  bool operator()(const MapAccess& access) const {
-    const auto map = access.get(record);
+  template <typename Map, typename MatchesValue>
+  bool MatchesMap(const Map& map, MatchesValue matches_value) const {
     const auto& key = path.front().key;
     const std::string& sought = key ? *key : match.text;
     const auto found = std::find_if(map.begin(), map.end(),
                                     [&](const auto& pair) { return pair.first == sought; });
     if (!key) return MatchesContainer(match, map.empty(), found != map.end());
-    return found == map.end() ? MatchesAbsent(match) : MatchesText(match, found->second);
+    return found == map.end() ? MatchesAbsent(match) : matches_value(match, found->second);
+  }
+
+  bool operator()(const MapAccess& access) const {
+    return MatchesMap(access.get(record), MatchesText);
+  }
+
+  bool operator()(const ListMapAccess& access) const {
+    return MatchesMap(access.get(record), MatchesList);
   }
 
   bool operator()(const RecordAccess& access) const {

@@ -43,6 +43,7 @@ const FilterSchema* SchemaBelow(const FilterFieldEntry& field) {
 
 bool HasKeys(const FilterFieldEntry& field) {
   return std::holds_alternative<MapAccess>(field.access) ||
+         std::holds_alternative<ListMapAccess>(field.access) ||
          std::holds_alternative<RecordMapAccess>(field.access);
 }
 
@@ -71,7 +72,8 @@ bool Fits(FilterOperator op, const FilterStep& last) {
   const auto& access = last.field->access;
   if (IsText(last)) return true;
   if (std::holds_alternative<RecordListAccess>(access)) return op == kIsEmpty;
-  if (std::holds_alternative<ListAccess>(access) || (HasKeys(*last.field) && !last.key)) {
+  if (std::holds_alternative<ListAccess>(access) || std::holds_alternative<ListMapAccess>(access) ||
+      (HasKeys(*last.field) && !last.key)) {
     return IsOneOf(op, {kIn, kIsEmpty});
   }
   if (SchemaBelow(*last.field) != nullptr) return false;

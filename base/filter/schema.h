@@ -20,6 +20,7 @@
 #include <type_traits>
 #include <utility>
 #include <variant>
+#include <vector>
 
 namespace pharos {
 
@@ -41,6 +42,9 @@ struct ListAccess {
 struct MapAccess {  // Text by unique keys.
   std::span<const std::pair<std::string, std::string>> (*get)(const void* record);
 };
+struct ListMapAccess {  // Lists by unique keys.
+  std::span<const std::pair<std::string, std::vector<std::string>>> (*get)(const void* record);
+};
 struct RecordAccess {  // A record in the record.
   const void* (*get)(const void* record);
   const FilterSchema* schema;
@@ -58,8 +62,8 @@ struct RecordListAccess {
 
 struct FilterFieldEntry {
   std::string_view name;  // As in the endpoint's JSON.
-  std::variant<TextAccess, IntegerAccess, BoolAccess, ListAccess, MapAccess, RecordAccess,
-               RecordMapAccess, RecordListAccess>
+  std::variant<TextAccess, IntegerAccess, BoolAccess, ListAccess, MapAccess, ListMapAccess,
+               RecordAccess, RecordMapAccess, RecordListAccess>
       access;
 };
 

@@ -48,9 +48,10 @@ class Key:
 
 
 class Provider:
-    """Answers each path with what `pages` has for it: JSON, a URL to redirect to, or a function of the request's body and headers."""
+    """Answers each path with what `pages` has for it: JSON, a URL to redirect to, a tuple of status, JSON and headers, or a
+    function of the request's body and headers that returns one of these."""
 
-    def __init__(self, certificate=None):
+    def __init__(self, certificate=None, port=0, verifies_clients=False):
         self.pages, self.asked = {}, []
         provider = self
 
@@ -60,9 +61,11 @@ class Provider:
                 provider.asked.append(self.path)
                 page = provider.pages.get(self.path)
                 page = page(body, self.headers) if callable(page) else page
-                self.send_response(404 if page is None else 301 if isinstance(page, str) else 200)
-                if isinstance(page, str):
-                    self.send_header("Location", page)
+                usual = (301, page, {"Location": page}) if isinstance(page, str) else (404 if page is None else 200, page, {})
+                status, page, headers = page if isinstance(page, tuple) else usual
+                self.send_response(status)
+                for name, value in headers.items():
+                    self.send_header(name, value)
                 self.send_header("Content-Length", str(len(json.dumps(page))))
                 self.end_headers()
                 self.wfile.write(json.dumps(page).encode())
@@ -72,11 +75,12 @@ class Provider:
             def log_message(self, *unused):
                 pass
 
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", port), Handler)
         self.url = f"http://127.0.0.1:{self.server.server_port}"
         if certificate:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(certificate["cert_file"], certificate["key_file"])
+            context.verify_mode = ssl.CERT_REQUIRED if verifies_clients else ssl.CERT_NONE
             self.server.socket = context.wrap_socket(self.server.socket, server_side=True)
             self.url = f"https://localhost:{self.server.server_port}"
 

@@ -1,5 +1,6 @@
 """Auth methods, binding rules and logins, with TLS, client agents and a second datacenter."""
 import concurrent.futures
+import copy
 import hmac
 import json
 import pathlib
@@ -103,6 +104,59 @@ class Logins(unittest.TestCase):
         self.assertEqual([role["Name"] for role in token["Roles"]], ["Admins"])
         self.assert_refused(method, key.sign(aud="c", group="Admins", iat=int(time.time()) - 2), "audiences")
 
+    def test_weak_types_and_claims_are_converted_as_in_consul(self):
+        method = self.method({"JWTValidationPubKeys": self.key.pem, "BoundAudiences": 7, "BoundIssuer": 8, "JWTSupportedAlgs": {},
+                              "ClaimMappings": [{"name": "name"}, {"job": "job"}], "ListClaimMappings": [{"groups": "groups"}],
+                              "ClockSkewLeeway": 6e10},
+                             [{"Selector": "list.groups is empty", "BindType": "service", "BindName": "${value.name}-${value.job}"}])
+        token = self.token(method, self.key.sign(aud="7", iss="8", name="web", job=12.0, groups=[""], exp=0) + "\n")
+        self.assertEqual(token["ServiceIdentities"], [{"ServiceName": "web-12"}])
+
+    def test_a_method_is_found_in_any_case(self):
+        method = "Builds"
+        self.method(rules=(), Name=method)
+        must(self.client, "PUT", "acl/binding-rule", {"AuthMethod": "BUILDS", "BindType": "service", "BindName": "web"})
+        self.assertEqual(self.token("builds", self.key.sign())["AuthMethod"], method)
+        must(self.client, "PUT", "acl/auth-method/builds", must(self.client, "GET", "acl/auth-method/BUILDS"))
+        self.assertEqual(len(must(self.client, "GET", "acl/binding-rules?authmethod=builds")), 1)
+        must(self.client, "DELETE", "acl/auth-method/builds")
+        self.assertEqual(call(self.client, "GET", f"acl/auth-method/{method}", token=MANAGER)[0], 404)
+
+    def test_discovery_checks_the_claims_that_consul_checks(self):
+        provider, now = self.enterContext(Provider()), int(time.time())
+        provider.pages = {"/.well-known/openid-configuration": {"issuer": provider.url, "jwks_uri": provider.url + "/keys"},
+                          "/keys": {"keys": [self.key.jwk()]}}
+        claims = {"name": "web", "iss": provider.url, "aud": "any", "iat": now + 600, "exp": now + 3600}
+        method = self.method({"OIDCDiscoveryURL": provider.url})
+        self.token(method, self.key.sign(**claims))
+        self.token(method, self.key.sign(**{**claims, "exp": str(now + 60)}))
+        self.assert_refused(method, self.key.sign(**claims, nbf=now + 600), "not valid yet")
+        other = copy.copy(self.key)
+        other.algorithm = "PS256"
+        self.assert_refused(method, other.sign(**claims), "expected RS256 ")
+        provider.pages["/.well-known/openid-configuration"]["id_token_signing_alg_values_supported"] = ["PS256", "none"]
+        self.token(self.method({"OIDCDiscoveryURL": provider.url}), other.sign(**claims))
+        for bound, why in ({"BoundAudiences": ["a"]}, "audiences"), ({"BoundIssuer": "i"}, "which Consul ignores"):
+            self.assert_refused(self.method({"OIDCDiscoveryURL": provider.url, **bound}), self.key.sign(**claims), why)
+
+    def test_a_key_url_that_needs_a_client_certificate_is_explained(self):
+        provider = self.enterContext(Provider(self.authority.issue("localhost"), verifies_clients=True))
+        body = {"Name": "m", "Type": "jwt", "Config": {"JWKSUrl": provider.url, "JWKSCACert": self.authority.pem.read_text()}}
+        self.assertIn("without a client certificate", call(self.client, "PUT", "acl/auth-method", body, MANAGER)[1])
+
+    def test_a_new_key_under_an_old_id_works_at_once_and_wrong_signatures_cause_few_fetches(self):
+        provider, new = self.enterContext(Provider()), Key(self.path, "replacement")
+        new.name = self.key.name
+        provider.pages["/keys"] = {"keys": [self.key.jwk()]}
+        method, old_jwt = self.method({"JWKSURL": provider.url + "/keys"}), self.key.sign(name="web")
+        self.token(method, old_jwt)
+        provider.pages["/keys"] = {"keys": [new.jwk()]}
+        self.token(method, new.sign(name="web"))
+        before, began = len(provider.asked), time.monotonic()
+        for _ in range(30):
+            self.assert_refused(method, old_jwt, "signature")
+        self.assertLessEqual(len(provider.asked) - before, 4 + time.monotonic() - began)
+
     def test_what_is_wrong_with_a_jwt_is_named(self):
         method = self.method({"JWTValidationPubKeys": [self.key.pem], "BoundAudiences": ["a"], "BoundIssuer": "i"})
         now, good = int(time.time()), {"name": "web", "aud": ["b", "a"], "iss": "i"}
@@ -134,11 +188,19 @@ class Logins(unittest.TestCase):
         must(self.client, "GET", "agent/self", token=token["SecretID"])
         token = self.token(method, self.key.sign(a={"b": "red"}, job=7, groups=["not-admins"]))
         self.assertEqual((token["NodeIdentities"], token["TemplatedPolicies"][0]["TemplateVariables"], token.get("Policies")),
-                         ([{"NodeName": "n7", "Datacenter": "dc1"}], {"Name": "red"}, None))
+                         ([{"NodeName": "n7", "Datacenter": "dc1"}], {"name": "red"}, None))
         self.assert_refused(method, self.key.sign(a={"b": "red"}), "no binding rule")
         for wrong in {"Selector": "value.typo == 1"}, {"Selector": "a in list.typo"}, {"BindName": "${value.typo}"}, {"BindType": "x"}:
             rule = {"AuthMethod": method, "BindType": "service", "BindName": "a", **wrong}
             self.assertEqual(call(self.client, "PUT", "acl/binding-rule", rule, MANAGER)[0], 400, wrong)
+
+    def test_selectors_with_absent_claims(self):
+        selectors = {"has": '"groups" in list and a in list.groups', "lacks": "groups not in list and a not in list.groups",
+                     "none": "list is empty and list.groups is empty", "pattern": 'value.name matches "^web"'}
+        method = self.method({"JWTValidationPubKeys": [self.key.pem], "ListClaimMappings": {"groups": "groups"}},
+                             [{"Selector": selector, "BindType": "service", "BindName": name} for name, selector in selectors.items()])
+        for claims, want in ({}, {"lacks", "none"}), ({"groups": "a", "name": "web-1"}, {"has", "pattern"}):
+            self.assertEqual({each["ServiceName"] for each in self.token(method, self.key.sign(**claims))["ServiceIdentities"]}, want)
 
     def test_invalid_methods_are_refused(self):
         keys = {"JWTValidationPubKeys": [self.key.pem]}
@@ -198,6 +260,16 @@ class Logins(unittest.TestCase):
             self.assertEqual(self.token(method, jwt)["ServiceIdentities"], [{"ServiceName": service}])
         self.assert_refused(method, "person", "alice")
         self.assert_refused(method, "forged", "bad token")
+        account = "/api/v1/namespaces/shop/serviceaccounts/cart"
+        replies = [{"metadata": {}}, (429, {}, {"Retry-After": "1"})]
+        provider.pages[account], began = lambda *unused: replies.pop(), time.monotonic()
+        self.token(method, "pod")
+        self.assertGreaterEqual(time.monotonic() - began, 1)
+        for reply, why, status in (((429, {"message": "slow down"}, {"Retry-After": "60"}), "slow down", 429),
+                                   ((401, {}, {}), "ServiceAccountJWT has expired", 500), ((403, {}, {}), "must be allowed", 500),
+                                   (None, "shop/cart does not exist", 403)):
+            provider.pages[account] = reply
+            self.assert_refused(method, "pod", why, status)
         untrusted = {**config, "CACert": secured.Authority(self.path, "other-ca").pem.read_text()}
         self.assert_refused(self.method(untrusted, rules, Type="kubernetes"), "pod", "certificate", 500)
         reader = secured.make_token(self.server, 'acl = "read"')
