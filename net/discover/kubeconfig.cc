@@ -129,7 +129,7 @@ absl::StatusOr<KubeMap> FindNamed(const std::vector<KubeMap>& files, const std::
 
 // An empty file would mean anonymous requests, or trust in the system's CAs.
 absl::StatusOr<std::string> ReadCredentialFile(const std::string& path) {
-  ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kKubeFileBytesMax));
+  ASSIGN_OR_RETURN(std::string text, ReadFile(path, kKubeFileBytesMax));
   if (absl::StripAsciiWhitespace(text).empty()) {
     return absl::InvalidArgumentError(path + " is empty");
   }
