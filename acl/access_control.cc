@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "registry/acl_state.h"
 
 namespace pharos::acl {
@@ -21,6 +22,20 @@ bool IsSame(std::string_view a, std::string_view b) {
 }
 
 }  // namespace
+
+std::string TokenDigestOf(const catalog::v1::PreparedQuery& query) {
+  return query.token().empty() ? query.token_digest() : DigestOf(query.token());
+}
+
+void AccessControl::SetCompletenessTest(CompletenessTest test) {
+  const MutexLock lock(mutex_);
+  completeness_test_ = std::move(test);
+}
+
+bool AccessControl::HasAllTokens(const State& state) const {
+  const MutexLock lock(mutex_);
+  return completeness_test_ == nullptr || completeness_test_(state);
+}
 
 Policy AccessControl::own_policy() const {
   if (!options_.enabled) return Policy::kOff;
@@ -56,13 +71,23 @@ std::string AccessControl::own_token(OwnToken which) const {
 AccessControl::Result AccessControl::Resolve(const registry::Snapshot& catalog,
                                              std::string_view secret, absl::Time now,
                                              Policy at_least) const {
+  if (std::max(policy(), at_least) == Policy::kOff) return Authorizer::Everything();
+  const bool down_policy_applies = down_ && options_.down != AccessOptions::Down::kAsKnown;
+  if (IsRootWord(secret) && !down_policy_applies) {
+    return absl::PermissionDeniedError("Cannot resolve root ACL");
+  }
+  return ResolveByDigest(catalog, DigestOf(secret.empty() ? kAnonymousSecret : secret), now,
+                         at_least);
+}
+
+AccessControl::Result AccessControl::ResolveByDigest(const registry::Snapshot& catalog,
+                                                     const std::string& digest, absl::Time now,
+                                                     Policy at_least) const {
   const Policy counts = std::max(policy(), at_least);
   if (counts == Policy::kOff) return Authorizer::Everything();
   if (down_ && options_.down == AccessOptions::Down::kAllow) return Authorizer::Everything();
   if (down_ && options_.down == AccessOptions::Down::kDeny) return Authorizer::Nothing();
-  if (IsRootWord(secret)) return absl::PermissionDeniedError("Cannot resolve root ACL");
-  return ResolveDigest(catalog.acl(), DigestOf(secret.empty() ? kAnonymousSecret : secret), counts,
-                       now);
+  return ResolveDigest(catalog.acl(), digest, counts, now);
 }
 
 AccessControl::Result AccessControl::ResolveDigest(const State& state, const std::string& digest,
@@ -100,6 +125,10 @@ AccessControl::Result AccessControl::ResolveDigest(const State& state, const std
         std::make_shared<const Authorizer>(std::vector<Rule>(), otherwise, kAnonymousTokenId);
   }
   if (known.authorizer == nullptr) {
+    if (token == nullptr && !HasAllTokens(state)) {
+      return absl::UnavailableError(
+          absl::StrCat(kCannotVerifyToken, ": this agent has not received the current tokens"));
+    }
     ++unknown_tokens_;
     return NotFound();
   }

@@ -49,6 +49,12 @@ enum class OwnToken : uint8_t {
 };
 inline constexpr size_t kOwnTokens = 6;
 
+// The start of each error that says why a token can be neither accepted nor refused.
+inline constexpr char kCannotVerifyToken[] = "Cannot verify the ACL token";
+
+// The digest of a prepared query's token; empty if it has none.
+std::string TokenDigestOf(const catalog::v1::PreparedQuery& query);
+
 // Any thread.
 class AccessControl {
  public:
@@ -75,13 +81,22 @@ class AccessControl {
   // What stands in for one that is not set is given in its place.
   std::string own_token(OwnToken which) const;
 
+  // Whether a token that `state` lacks does not exist, as far as `test` can tell. True without a
+  // test. It is called on any thread, and must not call this object.
+  using CompletenessTest = std::function<bool(const State& state)>;
+  void SetCompletenessTest(CompletenessTest test);
+  bool HasAllTokens(const State& state) const;
+
   // What the holder of `secret` may do (of an empty one: anybody). PermissionDenied ("ACL not
   // found") for a token that does not exist, or no longer: whoever has an old one is told. Under a
   // guard or a pin. While a token allows the same, the answer is the same object, unless very many
   // tokens are in use. `at_least` is the policy of the agent that a request came through.
+  // Unavailable for an unknown token unless HasAllTokens.
   using Result = absl::StatusOr<std::shared_ptr<const Authorizer>>;
   Result Resolve(const registry::Snapshot& catalog, std::string_view secret, absl::Time now,
                  Policy at_least = Policy::kOff) const;
+  Result ResolveByDigest(const registry::Snapshot& catalog, const std::string& digest,
+                         absl::Time now, Policy at_least = Policy::kOff) const;
   // The same where this agent itself is asked about, for which its recovery token will do.
   Result ResolveHere(const registry::Snapshot& catalog, std::string_view secret,
                      absl::Time now) const;
@@ -121,6 +136,7 @@ class AccessControl {
   std::atomic<uint64_t> own_tokens_version_{0};
   mutable std::atomic<uint64_t> unknown_tokens_{0};
   mutable Mutex mutex_;
+  CompletenessTest completeness_test_ ABSL_GUARDED_BY(mutex_);
   std::array<std::string, kOwnTokens> own_tokens_ ABSL_GUARDED_BY(mutex_);
   mutable absl::flat_hash_map<std::pair<std::string, Policy>, Known> known_
       ABSL_GUARDED_BY(mutex_);  // By digest.

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
@@ -83,6 +84,8 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   access.follows_servers = IsClient(config);
   access_ = std::make_unique<acl::AccessControl>(std::move(access));
   TakeOwnTokens(config, *access_);
+  const auto while_starting_or_stopping = [](const acl::State&) { return false; };
+  access_->SetCompletenessTest(while_starting_or_stopping);
   ASSIGN_OR_RETURN(role_, Role::Start(config, node_id_, clock_, *access_));
   stops_.AddStopOf(*role_);
   cluster::CatalogAccess& catalog = role_->catalog();
@@ -98,6 +101,19 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
                                 .tokens_stay = config.acl.replicate_tokens});
     stops_.AddResetOf(acl_replication_);
   }
+  access_->SetCompletenessTest(
+      [this,
+       creates_token = config.server && acl_replication_ == nullptr &&
+                       !config.acl.initial_management_token.empty()](const acl::State& state) {
+        const cluster::CatalogAccess& own = role_->catalog();
+        if (!own.has_leader() || (creates_token && state.index() == 0)) return false;
+        if (role_->is_on_demand()) return state.index() != 0;
+        return own.knowledge() == cluster::Knowledge::kAll &&
+               (acl_replication_ == nullptr || acl_replication_->status().index != 0);
+      });
+  stops_.Add(Subscription([this, while_starting_or_stopping] {
+    access_->SetCompletenessTest(while_starting_or_stopping);
+  }));
   metrics_ = std::make_unique<Metrics>(catalog, *local_, clock_, MakeTelemetryOptions(config));
   if (access_->may_be_enabled()) {
     visible_ = std::make_unique<VisibleCatalog>(catalog, whole_catalog(), *access_, clock_,
@@ -105,6 +121,9 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
     stops_.AddStopOf(*visible_);
     local_->AcknowledgeVia(visible_->mailbox());
   }
+  expiry_ =
+      std::make_unique<ExpiryWatch>(local_->loop(), config, catalog.published(), *access_, clock_);
+  stops_.AddResetOf(expiry_);
   web_ = std::make_unique<WebInterface>(
       config, WebInterface::Parts{.catalog = catalog,
                                   .clock = clock_,
@@ -148,6 +167,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
       .parts = &role_->remote().counters(),
       .logins = role_->replica() == nullptr ? &verifiers_.counters() : nullptr};
   if (gossip_ != nullptr) sources.pools = [this] { return gossip_->figures(); };
+  sources.credentials = [this] { return expiry_->credentials(); };
   stops_.Add(metrics_->ReadFrom(std::move(sources)));
   stops_.Add(metrics_->PushTo(config.telemetry.statsd));
   stops_.Add(local_->Every(Metrics::kInterval, [this] {
@@ -158,8 +178,6 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
     access_->SetDown((role_->replica() != nullptr && !role_->catalog().has_leader()) ||
                      (acl_replication_ != nullptr && acl_replication_->IsPrimaryLost()));
   }));
-  certificates_ = std::make_unique<CertificateWatch>(local_->loop(), CertificatesOf(config));
-  stops_.AddResetOf(certificates_);
   if (http_ != nullptr) {
     watches_ = std::make_unique<Watches>(local_->loop(), *http_);
     stops_.AddResetOf(watches_);
@@ -301,13 +319,19 @@ http::ApiContext Agent::MakeApiContext() {
       .node_name = registry::LowerCase(config.node_name),
       .access = access_.get(),
       .answers = role_->answers(),
+      .primary_datacenter = AclDatacenter(),
       .datacenters = [&remote] { return remote.paths().Datacenters(); },
       .forward =
           [this, &remote, primary = AclDatacenter()](peer::v1::HttpRequest request,
                                                      cluster::PartCache::HttpDone done) {
-            if (!primary.empty() && request.datacenter() != primary) {
+            if (access_->enabled()) {
               const Published<registry::Snapshot>::ReadGuard snapshot(role_->catalog().published());
-              if (IsForPrimary(request, snapshot->acl())) request.set_datacenter(primary);
+              if (!primary.empty() && IsForPrimary(request, snapshot->acl())) {
+                request.set_datacenter(primary);
+              }
+              if (!absl::EqualsIgnoreCase(request.datacenter(), access_->options().datacenter)) {
+                RemoveLocalToken(snapshot->acl(), request);
+              }
             }
             return remote.Http(std::move(request), std::move(done));
           },
@@ -335,6 +359,8 @@ void Agent::AddCatalogRoutes(http::Api& api) const {
   AddTargetRoutes(api);
   web_->AddCatalogRoutes(api);
   AddDatacenterRoutes(api);
+  AddKeyringRoutes(api, *api_);
+  AddAuthorityRoutes(api, *api_);
 }
 
 void Agent::AddRoutes(http::Api& api) const {
@@ -378,12 +404,14 @@ absl::Status Agent::StartHttp() {
             LoopMailbox::Post(
                 to_checks_, [this, listener = std::move(listener)] { metrics_->Follow(listener); });
           },
+      .peer_tls = role_->tls().source,
       .dns_cache = dns_.cache(),
       .gossip = gossip_.get(),
       .events = events_,
       .take_tokens =
           [this](std::function<void()> done) {
             local_->SyncSoon();
+            LoopMailbox::Post(to_checks_, [this] { expiry_->Look(); });
             if (visible_ == nullptr) return done();
             visible_->LookAgain(std::move(done));
           },
@@ -528,7 +556,7 @@ absl::Status Agent::Reload(const LoadedConfig& fresh) {
     });
     watches_->Set(next.watches);
   }
-  certificates_->Set(CertificatesOf(next));
+  expiry_->Reload(next);
   const std::string pending = absl::StrJoin(KeysThatNeedRestart(loaded_, fresh), ", ");
   // A fault is logged only once, and this warning belongs to every reload.
   if (!pending.empty()) PHAROS_LOG(kWarn, "agent", "%s: %s", kRestartNeeded, pending);

@@ -12,7 +12,7 @@
 #include "absl/status/statusor.h"
 #include "acl/login/verifiers.h"
 #include "agent/api/agent_api.h"
-#include "agent/listen/certificates.h"
+#include "agent/expiry/expiry_watch.h"
 #include "agent/listen/dns_listener.h"
 #include "agent/listen/network_watch.h"
 #include "agent/listen/visible_catalog.h"
@@ -151,7 +151,7 @@ class Agent {
   std::unique_ptr<http::Server> http_;
   std::unique_ptr<GrpcRegistrar> registrar_;
   std::unique_ptr<rpc::Server> grpc_;
-  std::unique_ptr<CertificateWatch> certificates_;
+  std::unique_ptr<ExpiryWatch> expiry_;
   std::unique_ptr<Watches> watches_;
   // Each part is added when it starts. This must stay the last member.
   StopList stops_;

@@ -43,6 +43,12 @@ void ReportTrouble(std::string_view component, const std::string& what, const ab
   }
 }
 
+void ForgetTrouble(const std::string& what) {
+  Reported& all = All();
+  const MutexLock lock(all.mutex);
+  all.troubles.erase(what);
+}
+
 std::map<std::string, std::string> Troubles() {
   Reported& all = All();
   const MutexLock lock(all.mutex);

@@ -17,6 +17,9 @@ namespace pharos {
 void ReportTrouble(std::string_view component, const std::string& what, const absl::Status& status,
                    LogLevel level = LogLevel::kError);
 
+// Ends a trouble without a line in the log.
+void ForgetTrouble(const std::string& what);
+
 // What there is now, and why.
 std::map<std::string, std::string> Troubles();
 

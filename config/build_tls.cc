@@ -90,6 +90,18 @@ void BuildIssuer(const Settings& settings, Config& config) {
 }
 
 void BuildAutoEncrypt(const Settings& settings, Config& config) {
+  if (config.server && settings.IsTrue("auto_encrypt.tls") &&
+      !settings.IsTrue("auto_encrypt.allow_tls")) {
+    settings.Warn("auto_encrypt.tls",
+                  "auto_encrypt.tls has no effect on a server; to issue certificates, set "
+                  "auto_encrypt.allow_tls");
+  }
+  if (!config.server && settings.IsTrue("auto_encrypt.allow_tls") &&
+      !settings.IsTrue("auto_encrypt.tls")) {
+    settings.Warn("auto_encrypt.allow_tls",
+                  "auto_encrypt.allow_tls has no effect on a client agent; to obtain a "
+                  "certificate, set auto_encrypt.tls");
+  }
   if (config.server) return BuildIssuer(settings, config);
   ClusterConfig& cluster = config.cluster;
   if (!settings.IsTrue("auto_encrypt.tls") || cluster.tls.has_certificate()) return;

@@ -207,8 +207,12 @@ absl::Status Catalog::ApplyOne(uint64_t index, const catalog::v1::Command& comma
     return Register(index, command.register_());
   }
   switch (command.change_case()) {
-    case catalog::v1::Command::kSetPreparedQuery:
-      return SetQuery(index, command.set_prepared_query());
+    case catalog::v1::Command::kSetPreparedQuery: {
+      catalog::v1::SetPreparedQuery change = command.set_prepared_query();
+      // A digest is no secret, so it must not stand in for a token here.
+      change.mutable_query()->clear_token_digest();
+      return SetQuery(index, change);
+    }
     case catalog::v1::Command::kDeletePreparedQuery:
       return DeleteQuery(index, command.delete_prepared_query().id());
     case catalog::v1::Command::kSetIngressGateway:

@@ -192,7 +192,7 @@ void WriteAcl(const acl::State& state, Secrets secrets, ChunkWriter& writer) {
   for (const acl::TokenRecord* token : state.Tokens()) {
     acl::v1::Token& added = *AddAcl(*token, writer).mutable_token();
     added = token->definition;
-    if (secrets == Secrets::kDigests) {
+    if (secrets != Secrets::kPlain) {
       added.clear_secret();
       added.clear_auth_method();
       added.clear_expires_utc_offset_s();
@@ -232,9 +232,13 @@ void WriteImage(const Snapshot& snapshot, const std::function<void(std::string)>
   };
   snapshot.ForEachServiceIndex(add_index(false));
   snapshot.ForEachConnectIndex(add_index(true));
-  snapshot.ForEachQuery([&writer](const PreparedQuery& query) {
+  snapshot.ForEachQuery([&writer, secrets](const PreparedQuery& query) {
     catalog::v1::ImageQuery& added = *writer.Add().mutable_query();
     *added.mutable_query() = query.definition;
+    if (secrets == Secrets::kNone && !query.definition.token().empty()) {
+      added.mutable_query()->set_token_digest(acl::DigestOf(query.definition.token()));
+      added.mutable_query()->clear_token();
+    }
     CopyIndexes(query, added);
     writer.Added();
   });

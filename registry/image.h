@@ -19,9 +19,12 @@ namespace pharos::registry {
 // About so many octets of records make a chunk; one record may be longer.
 inline constexpr size_t kImageChunkOctets = size_t{1} << 20;
 
-// Whether an image has the secrets of tokens, as servers and backups do, or their digests alone, by
-// which a token that is shown is known again: all that other agents get.
-enum class Secrets : uint8_t { kPlain, kDigests };
+// How an image holds the secrets of tokens.
+enum class Secrets : uint8_t {
+  kPlain,    // For servers and backups.
+  kDigests,  // For other agents. Prepared queries keep their tokens, which older agents need.
+  kNone,     // For a client agent's disk: those are digests, too.
+};
 
 // Records as messages, without their indexes.
 void CopyNode(const Node& node, catalog::v1::Node& to);

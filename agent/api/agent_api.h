@@ -18,6 +18,7 @@
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/zone_problem.h"
 #include "http/api/api.h"
+#include "net/tls/tls_source.h"
 #include "registry/freshness.h"
 
 namespace pharos::dns {
@@ -65,6 +66,7 @@ struct AgentApi {
   // Any thread: calls `listener` with that of each interval as one line, on the thread `checks`,
   // until it returns false.
   std::function<void(std::function<bool(const std::string&)> listener)> follow_metrics;
+  std::shared_ptr<TlsSource> peer_tls;  // Of connections to other agents.
   DnsCache& dns_cache;
   Pools* gossip;  // Null: this agent is in no pool.
   UserEvents& events;
@@ -102,8 +104,11 @@ void AddExplainRoute(http::Api& api, const AgentApi& agent);
 void AddReadyRoute(http::Api& api, const AgentApi& agent);
 // What keeps this agent from other datacenters.
 void AddDatacenterRoutes(http::Api& api);
-// The members of the pools and their keys.
+// The members of the pools, and their keys.
 void AddGossipRoutes(http::Api& api, const AgentApi& agent);
+void AddKeyringRoutes(http::Api& api, const AgentApi& agent);
+// The CA of auto_encrypt.
+void AddAuthorityRoutes(http::Api& api, const AgentApi& agent);
 // User events and network coordinates, which other datacenters may be asked about.
 void AddEventRoutes(http::Api& api, const AgentApi& agent);
 void AddCoordinateRoutes(http::Api& api, const AgentApi& agent);

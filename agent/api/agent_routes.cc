@@ -137,6 +137,9 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
     const std::optional<acl::Policy> policy = agent.access.servers_policy();
     all["catalog"]["servers_acl_policy"] = policy ? acl::PolicyWord(*policy) : "unknown";
   }
+  if (const TlsSettings tls = agent.peer_tls->settings(); tls.has_authorities()) {
+    all["internal_rpc"] = {{"ca_file", tls.ca_file}, {"ca_path", tls.ca_path}};
+  }
   if (server) all["raft"] = RaftStatistics(raft);
   all["runtime"] = {{"arch", "amd64"},
                     {"cpu_count", absl::StrCat(std::thread::hardware_concurrency())},

@@ -1,4 +1,4 @@
-// The routes about the members of the pools: listing, joining and leaving, and their keys.
+// The routes about the members of the pools: listing, joining and leaving.
 
 #include "agent/api/gossip_routes.h"
 
@@ -9,10 +9,8 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_join.h"
 #include "base/filter/schema.h"
 #include "base/json_body.h"
 #include "base/text.h"
@@ -21,15 +19,11 @@
 namespace pharos::agent {
 namespace {
 
-using gossip::KeyOperation;
-using gossip::KeyOutcome;
 using gossip::Member;
 using gossip::Pool;
 using http::JsonResponse;
 using http::Response;
 using Shared = std::shared_ptr<http::Exchange>;
-
-constexpr int kRelayFactorMax = 5;
 
 bool WantsWan(const http::Request& request) {
   // As in Consul, a bare `wan` is not enough.
@@ -141,152 +135,6 @@ void AnswerForceLeave(http::Api& api, const AgentApi& agent, const Shared& excha
   });
 }
 
-// Keys.
-
-// A request about keys goes to each pool that is encrypted, and is answered with all of them.
-struct KeyJob {
-  struct Ring {
-    bool wan;
-    KeyOutcome outcome;
-  };
-  std::vector<Ring> rings;
-  size_t open = 0;
-};
-
-void WriteCounts(const std::map<std::string, size_t>& counts, JsonWriter& json) {
-  json.BeginObject();
-  for (const auto& [key, count] : counts) json.UintField(key, count);
-  json.EndObject();
-}
-
-void WriteRings(const std::string& datacenter, const std::vector<KeyJob::Ring>& rings,
-                JsonWriter& json) {
-  json.BeginArray();
-  for (const auto& [wan, outcome] : rings) {
-    json.BeginObject();
-    json.BoolField("WAN", wan);
-    json.Field("Datacenter", datacenter);
-    json.Field("Segment", "");
-    if (!outcome.messages.empty()) {
-      json.PairsField("Messages", outcome.messages);
-    }
-    json.Key("Keys");
-    WriteCounts(outcome.keys, json);
-    json.Key("PrimaryKeys");
-    WriteCounts(outcome.primary_keys, json);
-    json.UintField("NumNodes", outcome.nodes);
-    json.EndObject();
-  }
-  json.EndArray();
-}
-
-Response KeysResponse(const AgentApi& agent, KeyOperation operation, const KeyJob& job,
-                      JsonWriter json) {
-  std::vector<std::string> errors;
-  for (const auto& [wan, outcome] : job.rings) {
-    if (outcome.status().ok()) continue;
-    errors.push_back(
-        absl::StrFormat("%s: %s", wan ? "WAN" : "LAN", std::string(outcome.status().message())));
-  }
-  // A list that some nodes gave is shown with what is wrong with the others; a change that some did
-  // not make has failed, and can be repeated.
-  const bool none = std::all_of(job.rings.begin(), job.rings.end(),
-                                [](const auto& ring) { return ring.outcome.keys.empty(); });
-  if (!errors.empty() && (operation != KeyOperation::kList || none)) {
-    return http::TextResponse(
-        500, absl::StrFormat("%d error%s occurred:\n\t* %s\n\n", errors.size(),
-                             errors.size() == 1 ? "" : "s", absl::StrJoin(errors, "\n\t* ")));
-  }
-  if (operation != KeyOperation::kList) return http::EmptyResponse(200);
-  WriteRings(agent.config.datacenter, job.rings, json);
-  return JsonResponse(json.Take());
-}
-
-// On the thread `gossip`: `use` only where every node that is alive has the key, as the others
-// would no longer understand anybody.
-void RunKeyOperation(const AgentApi& agent, Pool& pool, KeyOperation operation,
-                     const std::string& key, uint8_t relay_factor,
-                     std::function<void(const KeyOutcome&)> done) {
-  const auto start = [&pool, key, relay_factor](KeyOperation what, auto then) {
-    pool.Run([&](gossip::Serf& serf, MonotonicTime now) {
-      serf.StartKeyOperation(what, key, relay_factor, then, now);
-    });
-  };
-  if (operation != KeyOperation::kUse) return start(operation, std::move(done));
-  start(KeyOperation::kList, [&agent, start, key, done](const KeyOutcome& listed) {
-    const auto having = listed.keys.find(gossip::FormatKey(key));
-    const size_t count = having == listed.keys.end() ? 0 : having->second;
-    if (count == listed.nodes) {
-      // Not from within the call that ended the query before.
-      LoopMailbox::Post(agent.to_gossip, [start, done] { start(KeyOperation::kUse, done); });
-      return;
-    }
-    KeyOutcome refused = listed;
-    refused.errors.push_back("");
-    refused.messages["the key"] = absl::StrFormat(
-        "is installed on %d of %d nodes; install it on all of them first", count, listed.nodes);
-    done(refused);
-  });
-}
-
-void AnswerKeys(http::Api& api, const AgentApi& agent, const Shared& exchange,
-                KeyOperation operation) {
-  const http::Request& request = exchange->request();
-  if (agent.gossip == nullptr) return exchange->Respond(NoGossip());
-  int relay_factor = 0;
-  const std::string relay = TextParameter(request, "relay-factor");
-  if (!relay.empty() && (!absl::SimpleAtoi(relay, &relay_factor) || relay_factor < 0 ||
-                         relay_factor > kRelayFactorMax)) {
-    return exchange->Respond(http::TextResponse(
-        400, absl::StrFormat("relay-factor is \"%s\"; expected a number from 0 to %d", relay,
-                             kRelayFactorMax)));
-  }
-  std::string key;
-  if (operation != KeyOperation::kList) {
-    const absl::StatusOr<nlohmann::json> body = ParseJsonBody(request.body);
-    if (!body.ok()) return exchange->Respond(http::ErrorResponse(body.status()));
-    std::string base64;
-    ObjectReader reader(*body, "");
-    if (const absl::Status status = reader.String("Key", base64).IgnoreOthers().Finish();
-        !status.ok()) {
-      return exchange->Respond(http::ErrorResponse(status));
-    }
-    absl::StatusOr<std::string> parsed = gossip::ParseKey(base64);
-    if (!parsed.ok()) {
-      return exchange->Respond(http::TextResponse(
-          500, absl::StrCat("illegal base64 data: ", std::string(parsed.status().message()))));
-    }
-    key = *std::move(parsed);
-  }
-  const auto local_only = ParseBool(TextParameter(request, "local-only"));
-  Pool* const lan = agent.gossip->lan();
-  Pool* const wan = local_only.value_or(false) ? nullptr : agent.gossip->wan();
-  LoopMailbox::Post(
-      agent.to_gossip, [lan, wan, operation, key, relay_factor, &agent,
-                        answer = Answer(api, exchange), json = api.MakeJson(request)] {
-        const auto job = std::make_shared<KeyJob>();
-        std::vector<std::pair<bool, Pool*>> pools;
-        if (wan != nullptr) pools.emplace_back(true, wan);
-        pools.emplace_back(false, lan);
-        job->open = pools.size();
-        if (lan->keyring().empty()) {
-          return answer(http::TextResponse(
-              500, "1 error occurred:\n\t* Keyring is empty (encryption not enabled)\n\n"));
-        }
-        for (const auto& [is_wan, pool] : pools) {
-          RunKeyOperation(
-              agent, *pool, operation, key, static_cast<uint8_t>(relay_factor),
-              [job, is_wan = is_wan, answer, &agent, operation, json](const KeyOutcome& outcome) {
-                job->rings.push_back({is_wan, outcome});
-                if (--job->open > 0) return;
-                std::stable_sort(job->rings.begin(), job->rings.end(),
-                                 [](const auto& a, const auto& b) { return a.wan > b.wan; });
-                answer(KeysResponse(agent, operation, *job, json));
-              });
-        }
-      });
-}
-
 }  // namespace
 
 void WriteMember(const Member& member, JsonWriter& json) {
@@ -312,20 +160,6 @@ void AddGossipRoutes(http::Api& api, const AgentApi& agent) {
   AddAgentRoute(api, agent, Method::kPut, "/v1/agent/join/", http::kWriteAgent, AnswerJoin);
   AddAgentRoute(api, agent, Method::kPut, "/v1/agent/force-leave/", http::kWriteOperator,
                 AnswerForceLeave);
-  const std::pair<Method, KeyOperation> kOperations[] = {{Method::kGet, KeyOperation::kList},
-                                                         {Method::kPost, KeyOperation::kInstall},
-                                                         {Method::kPut, KeyOperation::kUse},
-                                                         {Method::kDelete, KeyOperation::kRemove}};
-  for (const auto& [method, operation] : kOperations) {
-    const acl::Level level =
-        operation == KeyOperation::kList ? acl::Level::kRead : acl::Level::kWrite;
-    AddAgentRoute(api, agent, method, "/v1/operator/keyring",
-                  Right::To(level, acl::Resource::kKeyring),
-                  [operation = operation](http::Api& its_api, const AgentApi& its_agent,
-                                          const Shared& exchange) {
-                    AnswerKeys(its_api, its_agent, exchange, operation);
-                  });
-  }
 }
 
 }  // namespace pharos::agent

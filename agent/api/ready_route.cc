@@ -31,7 +31,9 @@ std::string WhyDnsIsNotReady(const cluster::CatalogAccess& catalog, const AgentA
   }
   const dns::QuestionRights* const rights =
       agent.visible == nullptr ? nullptr : agent.visible->source().rights;
-  return rights == nullptr || rights->has_token ? "" : "the agent's DNS token does not exist";
+  if (rights == nullptr || rights->has_token) return "";
+  return agent.visible->HasAllTokens() ? "the agent's DNS token does not exist"
+                                       : "the agent has not received the current ACL tokens";
 }
 
 http::Response ReadyUnless(const std::string& why) {

@@ -68,8 +68,14 @@ std::string VisibleCatalog::WhyNothingIsSeen() const {
     return any;
   };
   if (has_services(source()) || !has_services(whole_)) return "";
+  if (!has_token_ && !HasAllTokens()) return "";  // The servers are the cause, not the token.
   return std::string("the agent's DNS token (acl.tokens.dns, or default) ") +
          (has_token_ ? "cannot read any service together with its node" : "does not exist");
+}
+
+bool VisibleCatalog::HasAllTokens() const {
+  return access_.HasAllTokens(
+      Published<registry::Snapshot>::ReadGuard(catalog_.published())->acl());
 }
 
 void VisibleCatalog::LookAgain(std::function<void()> done) {
@@ -112,7 +118,7 @@ void VisibleCatalog::Look() {
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
     found = FindToken(*snapshot);
-    knows_tokens = snapshot->acl().index() != 0;
+    knows_tokens = snapshot->acl().index() != 0 && !absl::IsUnavailable(found.status());
   }
   has_token_ = found.ok();
   const bool was_missing = std::exchange(token_missing_, knows_tokens && !has_token_);
@@ -136,7 +142,7 @@ void VisibleCatalog::Look() {
   freshness_.Set(freshness);
   if (changed && !has_token_ && !knows_tokens) {
     PHAROS_LOG(kInfo, "agent.dns",
-               "DNS is waiting for its token: this agent has not received any ACL tokens yet");
+               "DNS is waiting for its token: this agent has not received the current ACL tokens");
   } else if (token_missing_ && !was_missing) {
     PHAROS_LOG(
         kError, "agent.dns",

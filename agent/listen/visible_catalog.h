@@ -47,6 +47,8 @@ class VisibleCatalog {
   // From any thread: why the token lets questions see no service at all; empty if it does, or there
   // is none.
   std::string WhyNothingIsSeen() const;
+  // False while a token that this agent lacks may still exist.
+  bool HasAllTokens() const;
   // From any thread: looks at the token anew, and calls `done` on the thread once it counts.
   void LookAgain(std::function<void()> done);
   // What is posted here runs once DNS sees all changes that were published before.

@@ -176,20 +176,20 @@ class ZonePublisher::OnLoop {
     const uint64_t version = rights->access.version();
     const bool same_acls = std::exchange(access_version_, version) == version &&
                            snapshot.acl().index() == source_.whole->acl().index();
-    std::set<std::string> secrets;
-    snapshot.ForEachQuery([&secrets](const registry::PreparedQuery& query) {
-      if (!query.definition.token().empty()) secrets.insert(query.definition.token());
+    std::set<std::string> digests;
+    snapshot.ForEachQuery([&digests](const registry::PreparedQuery& query) {
+      std::string digest = acl::TokenDigestOf(query.definition);
+      if (!digest.empty()) digests.insert(std::move(digest));
     });
-    for (const std::string& secret : secrets) {
-      const auto last = source_.viewers.find(secret);
+    for (const std::string& digest : digests) {
+      const auto last = source_.viewers.find(digest);
       // Each failed lookup counts as a request with an unknown token.
       const bool still_missing =
           same_acls && last != source_.viewers.end() && last->second == acl::Authorizer::Nothing();
-      auto viewer =
-          still_missing
-              ? last->second
-              : rights->access.Resolve(snapshot, secret, now).value_or(acl::Authorizer::Nothing());
-      if (!acl::SeesAll(*viewer)) viewers.emplace(secret, std::move(viewer));
+      auto viewer = still_missing ? last->second
+                                  : rights->access.ResolveByDigest(snapshot, digest, now)
+                                        .value_or(acl::Authorizer::Nothing());
+      if (!acl::SeesAll(*viewer)) viewers.emplace(digest, std::move(viewer));
     }
     return viewers;
   }

@@ -83,6 +83,7 @@ void RegistrationTokens::LeaveOutRefused(const std::string& node_name,
   const auto what_is_missing = [&](const std::string& token, acl::Resource resource,
                                    const std::string& name) -> std::string {
     const acl::AccessControl::Result holder = access_->Resolve(*snapshot, token, now);
+    if (absl::IsUnavailable(holder.status())) return "its token has not reached this agent yet";
     if (!holder.ok()) return "its token does not exist";
     if ((*holder)->May(resource, acl::Level::kWrite, name)) return {};
     return absl::StrFormat(

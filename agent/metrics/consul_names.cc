@@ -265,6 +265,19 @@ bool IsShown(const TelemetryOptions& options, std::string_view dotted_name) {
   return shown;
 }
 
+void CollectConsulExpiry(const TelemetryOptions& options,
+                         const std::vector<Credential>& credentials, absl::Time now,
+                         Families& families) {
+  absl::Time end = absl::InfiniteFuture();
+  for (const Credential& each : credentials) {
+    if (each.kind == Credential::Kind::kCertificate) end = std::min(end, each.validity.end);
+  }
+  if (end == absl::InfiniteFuture()) return;
+  Adder(options, families)
+      .Gauge("agent.tls.cert.expiry", "Seconds until the agent's certificate expires.",
+             static_cast<double>(absl::ToInt64Seconds(end - now)));
+}
+
 void CollectConsulNames(const TelemetryOptions& options, dns::Server* dns, http::Server* http,
                         const cluster::CatalogAccess& access, const CatalogCounts& catalog,
                         const std::vector<PoolFigures>& pools, Families& families) {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "agent/metrics/collect.h"
+#include "agent/metrics/expiry_metrics.h"
 #include "agent/metrics/families.h"
 #include "agent/metrics/gossip_metrics.h"
 #include "cluster/catalog/catalog_access.h"
@@ -34,5 +35,9 @@ bool IsShown(const TelemetryOptions& options, std::string_view dotted_name);
 void CollectConsulNames(const TelemetryOptions& options, dns::Server* dns, http::Server* http,
                         const cluster::CatalogAccess& access, const CatalogCounts& catalog,
                         const std::vector<PoolFigures>& pools, Families& families);
+
+void CollectConsulExpiry(const TelemetryOptions& options,
+                         const std::vector<Credential>& credentials, absl::Time now,
+                         Families& families);
 
 }  // namespace pharos::agent

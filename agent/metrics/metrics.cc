@@ -63,6 +63,9 @@ Families Metrics::Collect() {
     const std::vector<PoolFigures> pools = sources_.pools();
     CollectGossip(pools, families);
     CollectConsulNames(options_, sources_.dns, sources_.http, catalog_, catalog, pools, families);
+    const std::vector<Credential> credentials = sources_.credentials();
+    CollectExpiry(credentials, now, families);
+    CollectConsulExpiry(options_, credentials, now, families);
     if (sources_.logins != nullptr) CollectLogins(*sources_.logins, catalog_, families);
   }
   CollectKeys(catalog_, families);

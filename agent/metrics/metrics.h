@@ -10,6 +10,7 @@
 #include "agent/listen/zone_publisher.h"
 #include "agent/local/local_agent.h"
 #include "agent/metrics/consul_names.h"
+#include "agent/metrics/expiry_metrics.h"
 #include "agent/metrics/families.h"
 #include "agent/metrics/gossip_metrics.h"
 #include "agent/metrics/history.h"
@@ -57,6 +58,8 @@ class Metrics {
     dns::KernelCache* kernel_cache = nullptr;
     const cluster::PartCacheCounters* parts = nullptr;
     const acl::LoginCounters* logins = nullptr;  // On servers.
+    // Called on the thread `checks`.
+    std::function<std::vector<Credential>()> credentials = [] { return std::vector<Credential>(); };
     // What the pools counted last.
     std::function<std::vector<PoolFigures>()> pools = [] { return std::vector<PoolFigures>(); };
   };

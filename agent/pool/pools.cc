@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "agent/pool/key_repair.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/times.h"
@@ -77,8 +78,16 @@ PoolOptions MakeOptions(const Config& config, const PoolConfig& pool, const std:
   options.retry_interval = pool.retry_interval;
   options.retry_max = pool.retry_max;
   options.snapshot_file = gossip::MemberListFile(config.data_dir, file);
-  if (config.gossip.keep_keys) options.keyring_file = gossip::KeyringFile(config.data_dir, file);
+  if (config.gossip.keep_keys) {
+    options.keyring_file = gossip::KeyringFile(config.data_dir, file);
+    options.removed_keys_file = gossip::RemovedKeysFile(config.data_dir, file);
+  }
   return options;
+}
+
+bool MayHaveRestarted(const gossip::MemberEvent& event) {
+  return event.kind == gossip::MemberEvent::Kind::kJoin ||
+         event.kind == gossip::MemberEvent::Kind::kUpdate;
 }
 
 // A server is `NODE.DATACENTER` there, on the port that its tags name, if they name one.
@@ -167,11 +176,14 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
   started_ = MonotonicTime::Now();
   on_servers_ = events.servers;
   is_leader_ = events.is_leader;
+  is_server_ = config.server;
+  mailbox_ = std::make_shared<LoopMailbox>(*loop_);
   // The WAN pool first: who hears of this server in the LAN pool brings it into the other at once.
   if (config.server && config.ports.serf_wan > 0) {
     wan_complete_ = events.wan_complete;
     const auto on_member = [this, member = events.wan_member](const gossip::MemberEvent& event) {
       member(event);
+      if (MayHaveRestarted(event)) joined_wan_.insert(event.member.name);
       if (publish_timer_ != nullptr) loop_->Post([this] { TellWanComplete(); });
     };
     ASSIGN_OR_RETURN(wan_,
@@ -183,7 +195,8 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
                         {.member =
                              [this, member = events.member](const gossip::MemberEvent& event) {
                                member(event);
-                               newcomers_ |= event.kind == gossip::MemberEvent::Kind::kJoin;
+                               if (is_server_ && MayHaveRestarted(event))
+                                 joined_lan_.insert(event.member.name);
                                const bool server = IsServer(event.member);
                                // Not at once: this is a call of the pool itself.
                                if (server && publish_timer_ != nullptr) {
@@ -200,7 +213,9 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
     publish_timer_->Every(kPublishEvery, [this] {
       Publish();
       TellServers();
-      TeachKeys();
+      RepairKeys(*lan_, std::exchange(joined_lan_, {}), is_leader_(), mailbox_);
+      if (wan_ != nullptr)
+        RepairKeys(*wan_, std::exchange(joined_wan_, {}), is_leader_(), mailbox_);
       TellWanComplete();
       WatchNamesakes();
     });
@@ -216,6 +231,7 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
 void Pools::Stop() {
   if (std::exchange(stopped_, true)) return;
   if (loop_ == nullptr) return;
+  if (mailbox_ != nullptr) mailbox_->Close();
   loop_->PostAndWait([this] {
     publish_timer_.reset();
     flood_timer_.reset();
@@ -303,22 +319,6 @@ void Pools::TellServers() {
     servers.push_back({.address = address.ToString(), .node_id = member.Tag("id"), .left = left});
   }
   on_servers_(servers);
-}
-
-void Pools::TeachKeys() {
-  if (!std::exchange(newcomers_, false) || !is_leader_()) return;
-  const std::vector<std::string> keys = lan_->keyring().keys();
-  if (keys.size() < 2) return;
-  for (const std::string& key : keys) {
-    lan_->Run([&key](gossip::Serf& serf, MonotonicTime now) {
-      const auto log = [](const gossip::KeyOutcome& outcome) {
-        if (outcome.status().ok()) return;
-        PHAROS_LOG(kWarn, "agent.server", "Some nodes are missing gossip keys: %s",
-                   std::string(outcome.status().message()));
-      };
-      serf.StartKeyOperation(gossip::KeyOperation::kInstall, key, 0, log, now);
-    });
-  }
 }
 
 void Pools::TellDistances() const {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -13,6 +14,7 @@
 #include "agent/metrics/gossip_metrics.h"
 #include "agent/pool/wan_watch.h"
 #include "base/loop.h"
+#include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/times.h"
 #include "cluster/gossip/pool.h"
@@ -87,8 +89,6 @@ class Pools {
   absl::Status StartPools(const Config& config, const std::string& node_id, const Events& events);
   void Publish();
   void TellServers();
-  // Who was away while a key was brought in gets it, as long as there are several.
-  void TeachKeys();
   void TellDistances() const;
   std::shared_ptr<const Coordinates> ReadCoordinates() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Brings the servers of the LAN pool into the WAN pool.
@@ -109,7 +109,9 @@ class Pools {
   std::string datacenter_, node_name_;
   std::function<void(const std::vector<PoolServer>&)> on_servers_;
   std::function<bool()> is_leader_;
-  bool newcomers_ = false;  // Somebody joined since keys were taught.
+  bool is_server_ = false;
+  std::set<std::string> joined_lan_, joined_wan_;  // Since the last RepairKeys.
+  std::shared_ptr<LoopMailbox> mailbox_;
   std::function<void(const std::string&, absl::Duration)> distance_;
   std::function<void(bool)> wan_complete_;
   mutable Mutex mutex_;

@@ -7,11 +7,13 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "acl/replication.h"
+#include "base/log.h"
 #include "base/trouble.h"
 #include "cluster/compat/log_version.h"
 #include "http/api/forward.h"
@@ -37,7 +39,40 @@ bool SaysLocal(const std::string& body) {
   return false;
 }
 
+const acl::TokenRecord* FindTokenOf(const peer::v1::HttpRequest& request, const acl::State& state) {
+  peer::v1::HttpRequest head;
+  *head.mutable_parameters() = request.parameters();
+  *head.mutable_headers() = request.headers();
+  return state.FindTokenByDigest(acl::DigestOf(http::TokenOf(http::FromMessage(std::move(head)))));
+}
+
+// Empty unless the change deletes something.
+std::string DescribeDeletion(const acl::State& state, const acl::v1::Change& change) {
+  if (const acl::PolicyRecord* const policy = state.FindPolicy(change.delete_policy().id())) {
+    return absl::StrFormat("policy \"%s\"", policy->definition.name());
+  }
+  if (const acl::RoleRecord* const role = state.FindRole(change.delete_role().id())) {
+    return absl::StrFormat("role \"%s\"", role->definition.name());
+  }
+  if (const acl::TokenRecord* const token = state.FindToken(change.delete_token().id())) {
+    return absl::StrFormat("token %s (\"%s\")", token->definition.accessor_id(),
+                           absl::CHexEscape(token->definition.description()));
+  }
+  return "";
+}
+
 }  // namespace
+
+void RemoveLocalToken(const acl::State& state, peer::v1::HttpRequest& request) {
+  const acl::TokenRecord* const token = FindTokenOf(request, state);
+  if (token == nullptr || !token->definition.local()) return;
+  for (peer::v1::HttpPair& parameter : *request.mutable_parameters()) {
+    if (parameter.name() == "token") parameter.clear_value();
+  }
+  for (peer::v1::HttpPair& header : *request.mutable_headers()) {
+    if (header.name() == "x-consul-token" || header.name() == "authorization") header.clear_value();
+  }
+}
 
 bool IsForPrimary(const peer::v1::HttpRequest& request, const acl::State& state) {
   constexpr std::string_view kPath = "/v1/acl/", kToken = "/v1/acl/token";
@@ -49,8 +84,7 @@ bool IsForPrimary(const peer::v1::HttpRequest& request, const acl::State& state)
     return false;
   }
   if (path == "/v1/acl/logout") {
-    const acl::TokenRecord* const own =
-        state.FindTokenByDigest(acl::DigestOf(http::TokenOf(http::FromMessage(request))));
+    const acl::TokenRecord* const own = FindTokenOf(request, state);
     return own != nullptr && !own->definition.local();
   }
   if (!path.starts_with(kToken)) return true;
@@ -153,6 +187,7 @@ absl::Status AclReplication::Take(const peer::v1::HttpResponse& response) {
   if (index == index_) older_ = 0;
   if (index == index_ || (index < index_ && ++older_ < kOlderMax)) return absl::OkStatus();
   older_ = 0;
+  if (index < index_) was_equal_ = false;
   catalog::v1::ImageChunk copy;
   if (!copy.ParseFromString(response.body())) {
     return absl::InternalError("cannot parse the response from the primary datacenter");
@@ -174,12 +209,14 @@ void AclReplication::MakeChanges() {
   }
   if (changes.empty()) {
     equal_ = {index_, own_index};
+    was_equal_ = true;
     const MutexLock lock(mutex_);
     status_.index = index_;
     return;
   }
   if (!catalog_.is_leader()) return;
   changes.resize(std::min(changes.size(), kChangesAtOnce));
+  LogDeletions(changes);
   changing_ = static_cast<int>(changes.size());
   for (acl::v1::Change& change : changes) {
     catalog::v1::Command command;
@@ -191,6 +228,26 @@ void AclReplication::MakeChanges() {
                          if (!status.ok()) Fail(std::string(status.message()));
                        });
                      });
+  }
+}
+
+// Until this datacenter has matched the primary once, what it loses may have been its own.
+void AclReplication::LogDeletions(const std::vector<acl::v1::Change>& changes) const {
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
+  int deletions = 0;
+  for (const acl::v1::Change& change : changes) {
+    const std::string what = DescribeDeletion(snapshot->acl(), change);
+    if (what.empty()) continue;
+    ++deletions;
+    if (was_equal_) continue;
+    PHAROS_LOG(kWarn, "agent.server",
+               "ACL replication deletes %s: the primary datacenter %s does not have it", what,
+               options_.primary);
+  }
+  if (was_equal_ && deletions > 0) {
+    PHAROS_LOG(kInfo, "agent.server",
+               "ACL replication deletes %d tokens, policies or roles, as %s did", deletions,
+               options_.primary);
   }
 }
 

@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include <vector>
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "acl/access_control.h"
@@ -29,6 +30,9 @@ inline constexpr char kAclIndexHeader[] = "X-Consul-Index";
 // Whether a request changes what is written in the primary datacenter. `state` is what was copied
 // from there, with the local tokens of this one.
 bool IsForPrimary(const peer::v1::HttpRequest& request, const acl::State& state);
+
+// Makes a request for another datacenter anonymous if its token is local to this one, as in Consul.
+void RemoveLocalToken(const acl::State& state, peer::v1::HttpRequest& request);
 
 class AclReplication {
  public:
@@ -63,6 +67,7 @@ class AclReplication {
   void OnCopy(absl::StatusOr<peer::v1::HttpResponse> response);
   absl::Status Take(const peer::v1::HttpResponse& response);
   void MakeChanges();
+  void LogDeletions(const std::vector<acl::v1::Change>& changes) const;
   void Fail(const std::string& why);
 
   Loop& loop_;
@@ -76,8 +81,9 @@ class AclReplication {
   // Of the loop.
   std::unique_ptr<LoopTimer> timer_;
   bool asking_ = false;
-  int pause_ = 0;     // Looks that are left out after a failure.
-  int changing_ = 0;  // Changes under way.
+  bool was_equal_ = false;  // To the primary, since the start or since its index fell.
+  int pause_ = 0;           // Looks that are left out after a failure.
+  int changing_ = 0;        // Changes under way.
   uint64_t index_ = 0;
   int older_ = 0;  // Answers, one after the other, of servers that are behind.
   catalog::v1::ImageChunk copy_;

@@ -104,7 +104,7 @@ absl::StatusOr<std::vector<KeyEntry>> RunTransaction(const ApiClient& client,
   }
   ASSIGN_OR_RETURN(const nlohmann::json reply,
                    client.SendJson("PUT", "txn", body, {{"consistent", ""}}));
-  const absl::Status invalid = absl::DataLossError("the response is not a transaction's result");
+  absl::Status invalid = absl::DataLossError("the response is not a transaction's result");
   if (!reply.contains("Results")) return invalid;
   std::vector<KeyEntry> entries;
   for (const nlohmann::json& result : reply["Results"]) {

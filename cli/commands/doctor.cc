@@ -22,8 +22,9 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "acl/access_control.h"
+#include "agent/expiry/credentials.h"
 #include "agent/listen/absent_addresses.h"
-#include "agent/listen/certificates.h"
 #include "agent/listen/dns_setup.h"
 #include "agent/listen/kernel_cache_texts.h"
 #include "agent/listen/xdp_texts.h"
@@ -36,6 +37,7 @@
 #include "base/times.h"
 #include "cli/client/api_command.h"
 #include "cli/doctor/diagnosis.h"
+#include "cli/doctor/file_access.h"
 #include "cli/doctor/port_holder.h"
 #include "cli/doctor/security_probes.h"
 #include "cli/setup/resolver_setup.h"
@@ -176,6 +178,37 @@ ApiClient FindAgent(const ApiClient& given, ParsedFlags parsed) {
   return options.ok() ? ApiClient(*options) : given;
 }
 
+// Root can read a file that the package's user cannot, so the agent would fail at its next start.
+void LookAtAccess(const std::string& path, Evidence& seen) {
+  const passwd* const user = getpwnam(kUser);
+  if (user == nullptr || geteuid() != 0 || seen.config_path != kConfigPath || !Exists(path)) return;
+  if (!UserMayRead(*user, path) && std::ranges::count(seen.unreadable, path) == 0)
+    seen.unreadable.push_back(path);
+}
+
+void LookAtTlsFiles(const Config& config, Evidence& seen) {
+  const std::vector<PortTls> ports = TlsInUse(config);
+  for (const PortTls& port : ports) {
+    if (port.files.issued) continue;
+    for (const std::string& path :
+         {port.files.ca_file, port.files.cert_file, port.files.key_file}) {
+      LookAtAccess(path, seen);
+    }
+    const std::string& path = port.files.cert_file;
+    if (port.files.has_certificate() && !ReadFile(path, kFileOctetsMax).ok() &&
+        std::ranges::count(seen.certificates, path, &Evidence::File::path) == 0) {
+      seen.certificates.push_back({.path = path, .error = "cannot be read"});
+    }
+  }
+  for (const Credential& credential : ReadCertificateFiles(ports, WallTime::Now())) {
+    std::string error = JudgeExpiry(credential, WallTime::Now()).text;
+    if (error.empty()) continue;
+    auto& files =
+        credential.kind == Credential::Kind::kAuthority ? seen.authorities : seen.certificates;
+    files.push_back({.path = credential.file, .error = std::move(error)});
+  }
+}
+
 void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence& seen) {
   const ConfigRequest request = RequestedFiles(parsed);
   // An agent that runs without this folder has another configuration, which is fine.
@@ -206,12 +239,8 @@ void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence
           : CheckUpstreams(MakeResolverOptions(config), dns.addresses, LocalAddresses());
   seen.recursors_error = std::string(upstreams.message());
   if (upstreams.ok()) seen.config_error = std::string(CheckCanStart(config).message());
-  for (const CertificateFile& file : CertificatesOf(config)) {
-    const absl::StatusOr<std::string> pem = ReadFile(file.path, kFileOctetsMax);
-    const std::string error =
-        pem.ok() ? JudgeCertificates(*pem, file.authorities, WallTime::Now()) : "cannot be read";
-    if (!error.empty()) seen.certificates.push_back({.path = file.path, .error = error});
-  }
+  LookAtTlsFiles(config, seen);
+  for (const std::string& path : loaded->names) LookAtAccess(path, seen);
   LookAtDisk(config, seen);
   if (!agent_answers) LookAtPorts(config, seen);
 }
@@ -446,6 +475,8 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
       reply.ok() && reply->status == 200 ? json::parse(reply->body, nullptr, false) : json();
   if (reply.ok() && reply->status == 403) {
     seen.refusal = reply->body;
+  } else if (reply.ok() && reply->body.starts_with(acl::kCannotVerifyToken)) {
+    seen.cannot_verify = reply->body;
   } else if (!self.is_object()) {
     seen.agent_error =
         reply.ok() ? absl::StrFormat("the response (HTTP %d) is not from an agent", reply->status)

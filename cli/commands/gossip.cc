@@ -92,6 +92,8 @@ absl::StatusOr<int> RunKeyringCommand(const ApiClient& client, const ParsedFlags
     ASSIGN_OR_RETURN(const ApiReply reply,
                      client.Ask(change.method, "operator/keyring", query, body.dump()));
     if (reply.status != 200) return absl::UnavailableError(reply.body);
+    // It names the nodes that were left out.
+    if (!reply.body.empty()) RETURN_IF_ERROR(PrintRings(reply.body, "Keys", out));
   }
   return kExitOk;
 }
@@ -166,7 +168,7 @@ int RunEvent(Arguments arguments, const Streams& streams) {
 
 int RunKeyring(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
-      "Usage: pharos keyring [options]\n\n  Manages gossip encryption keys.",
+      "Usage: pharos keyring [options]\n\n  Manages gossip encryption keys in all datacenters.",
       {{"list", "", "List the installed keys and how many nodes have each."},
        {"list-primary", "", "List the primary keys, which nodes use to encrypt."},
        {"install", "key", "Install a key on all nodes."},
@@ -174,7 +176,7 @@ int RunKeyring(Arguments arguments, const Streams& streams) {
        {"remove", "key", "Remove a key from all nodes. A primary key cannot be removed."},
        {"relay-factor", "count",
         "Number of other nodes that also relay each response, from 0 to 5."},
-       {"local-only", "", "Query only this datacenter's gossip pool."}},
+       {"local-only", "", "Cover only this datacenter's LAN pool."}},
       "Error", arguments, streams, RunKeyringCommand);
 }
 

@@ -10,9 +10,11 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "agent/expiry/credentials.h"
 #include "agent/listen/absent_addresses.h"
 #include "base/ip_address.h"
 #include "base/shell_word.h"
+#include "cli/doctor/security_findings.h"
 #include "cluster/catalog/state_limit_watch.h"
 #include "cluster/raft/troubles.h"
 #include "config/load.h"
@@ -153,14 +155,6 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
          "Certificates may be rejected, and log timestamps will differ between nodes.",
          "timedatectl set-ntp true"});
   }
-  for (const Evidence::File& file : seen.certificates) {
-    const bool over =
-        absl::StrContains(file.error, "expired") || absl::StrContains(file.error, "not valid");
-    findings.push_back(
-        {over, "certificate", absl::StrCat(file.path, " ", file.error),
-         "Other agents reject this agent once the certificate has expired.",
-         absl::StrFormat("pharos tls cert create %s", seen.server ? "-server" : "-client")});
-  }
 }
 
 void JudgeDns(const Evidence& seen, Findings& findings) {
@@ -216,7 +210,9 @@ void JudgeBootstrap(const Evidence& seen, Findings& findings) {
   if (!seen.leader_asked || !seen.leader.empty() || seen.voters > 0) return;
   if (seen.server && !seen.lacks_bootstrap) return;
   // A server that cannot join, or that does not show its members, may belong to a running cluster.
-  if (!seen.join_error.empty() || (seen.joins_others && !seen.refusal.empty())) return;
+  if (!seen.join_error.empty() ||
+      (seen.joins_others && (!seen.refusal.empty() || !seen.cannot_verify.empty())))
+    return;
   bool has_server = seen.server;
   for (const Evidence::Member& member : seen.members) {
     if (member.server && (member.bootstrap || member.expect > 0)) return;
@@ -422,6 +418,7 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
   }
   for (const Evidence::File& trouble : seen.troubles) {
     if (StopsServer(trouble.path) || trouble.path == kAdvertisedAddressLost ||
+        trouble.path.starts_with(kExpiresSoon) || trouble.path.starts_with(kNoLongerValid) ||
         trouble.path.starts_with(dns::kXdpTroublePrefix) ||
         trouble.path.starts_with(dns::kKernelCacheTroublePrefix)) {
       continue;
@@ -547,22 +544,6 @@ void JudgeKernelCache(const dns::KernelCacheStatus& status, Findings& findings) 
        .is_note = true});
 }
 
-void JudgeSecurity(const Evidence& seen, Findings& findings) {
-  if (!seen.permission_error.empty()) {
-    findings.push_back(
-        {false, "permission", absl::StrCat("Missing permission: ", seen.permission_error),
-         "Rejected registrations do not appear in DNS. A service defined in a file uses its own "
-         "`token`, or else acl.tokens.config_file_service_registration.",
-         "pharos acl token create -service-identity NAME"});
-  }
-  for (const std::string& warning : seen.unenforced) {
-    findings.push_back({false, "not-enforced", warning,
-                        "This setting does not provide the protection it implies.",
-                        absl::StrCat("pharos validate ", seen.config_path)});
-  }
-  findings.insert(findings.end(), seen.probed.begin(), seen.probed.end());
-}
-
 }  // namespace
 
 bool StopsServer(std::string_view trouble) {
@@ -591,7 +572,14 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
   }
   if (!down) JudgeBootstrap(seen, findings);
   JudgeMachine(seen, down, findings);
-  if (!seen.refusal.empty()) {
+  JudgeCredentials(seen, findings);
+  if (!seen.cannot_verify.empty()) {
+    findings.push_back({true, "no-tokens",
+                        absl::StrCat("The agent is running. ", seen.cannot_verify),
+                        "The token may be valid. The agent needs a server that has a leader: check "
+                        "retry_join, encrypt, the certificates and the servers.",
+                        "journalctl -u pharos -n 20; pharos doctor -token AGENT_RECOVERY_TOKEN"});
+  } else if (!seen.refusal.empty()) {
     findings.push_back({false, "token",
                         absl::StrCat("The agent is running but denied the request: ", seen.refusal),
                         "Without a token that has agent:read, only this machine can be checked.",

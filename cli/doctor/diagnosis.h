@@ -39,7 +39,8 @@ struct Evidence {
   struct File {
     std::string path, error;
   };
-  std::vector<File> certificates;
+  std::vector<File> certificates, authorities;
+  std::vector<std::string> unreadable;  // Files that the agent needs and its user cannot read.
   std::vector<std::string> unenforced;  // Warnings of security settings that do not hold.
   std::vector<std::string> recursors;   // As configured.
   std::string recursors_error;          // Why they are none: this agent itself is one.
@@ -62,6 +63,7 @@ struct Evidence {
   // The running agent; nothing below is known unless it answers.
   std::string agent_error;       // Why it does not answer; empty: it does.
   std::string dns_error;         // The same for DNS.
+  std::string cannot_verify;     // It answers, but cannot check any token that it does not know.
   std::string refusal;           // It answers, but tells this token nothing.
   std::string dns_token_error;   // Why its token lets DNS answer no service; empty: it does.
   std::string permission_error;  // What ACLs keep out of the catalog.

@@ -96,7 +96,7 @@ absl::StatusOr<SourceState> Importer::CheckSource() {
   absl::StatusOr<SourceState> state = ReadWholeState(context_.source);
   if (!state.ok()) return FromSource(state.status());
   const std::string why = record_->WhyNotContinued(*state);
-  const absl::Status stopped = why.empty() ? absl::OkStatus() : Stop(why);
+  absl::Status stopped = why.empty() ? absl::OkStatus() : Stop(why);
   if (stopped.ok()) {
     record_->Update(*state);
     return state;

@@ -344,7 +344,7 @@ absl::StatusOr<size_t> KindCopier::WriteTogether(std::span<const ImportPair> pai
   }
   pairs = pairs.first(operations.size());
   if (pairs.empty()) return 0;
-  const absl::Status saved = journal_.Save(updates, std::move(operations));
+  absl::Status saved = journal_.Save(updates, std::move(operations));
   if (saved.ok()) {
     for (const ImportPair& pair : pairs) RETURN_IF_ERROR(Report(pair, saved));
     return pairs.size();

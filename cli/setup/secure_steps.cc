@@ -16,12 +16,17 @@ template <typename Fits>
 std::vector<std::string> NamesOf(const std::vector<SecuredNode>& nodes, Fits fits) {
   std::vector<std::string> names;
   for (const SecuredNode& node : nodes) {
-    if (fits(node)) names.push_back(node.name);
+    if (fits(node)) names.push_back(node.label());
   }
   return names;
 }
 
 }  // namespace
+
+bool NodeSecrets::verifies_names() const {
+  const json::json_pointer key("/tls/internal_rpc/verify_server_hostname");
+  return tls && !(overrides.contains(key) && overrides[key] == false);
+}
 
 std::string WriteNodeSecrets(const NodeSecrets& secrets) {
   return json({{"Node", secrets.node},
@@ -30,7 +35,11 @@ std::string WriteNodeSecrets(const NodeSecrets& secrets) {
                {"AgentToken", secrets.agent_token},
                {"DefaultToken", secrets.default_token},
                {"RecoveryToken", secrets.recovery_token},
-               {"Late", secrets.late}})
+               {"Late", secrets.late},
+               {"Datacenter", secrets.datacenter},
+               {"Datacenters", secrets.datacenters},
+               {"ReplicationToken", secrets.replication_token},
+               {"Overrides", secrets.overrides}})
              .dump(2) +
          "\n";
 }
@@ -52,7 +61,14 @@ absl::StatusOr<NodeSecrets> ReadNodeSecrets(const std::string& text) {
       read("TLS", secrets.tls) && read("AgentToken", secrets.agent_token) &&
       read("DefaultToken", secrets.default_token) && read("RecoveryToken", secrets.recovery_token);
   if (!whole) return absl::DataLossError("not a valid file from `pharos setup secure`");
-  read("Late", secrets.late);  // Earlier versions did not write it.
+  // Earlier versions did not write these.
+  read("Late", secrets.late);
+  read("Datacenter", secrets.datacenter);
+  read("ReplicationToken", secrets.replication_token);
+  for (const json& name : given.value("Datacenters", json::array())) {
+    if (name.is_string()) secrets.datacenters.push_back(name);
+  }
+  if (given.value("Overrides", json()).is_object()) secrets.overrides = given["Overrides"];
   return secrets;
 }
 
@@ -79,7 +95,13 @@ std::string SecureSettings(const NodeSecrets& secrets, const std::string& folder
     }
     settings["acl"] = {
         {"enabled", true}, {"default_policy", demands ? "deny" : "allow"}, {"tokens", tokens}};
+    if (!secrets.datacenters.empty()) settings["primary_datacenter"] = secrets.datacenters[0];
+    if (!secrets.replication_token.empty()) {
+      settings["acl"]["tokens"]["replication"] = secrets.replication_token;
+      settings["acl"]["enable_token_replication"] = true;
+    }
   }
+  settings.merge_patch(secrets.overrides);
   return settings.dump(2) + "\n";
 }
 
@@ -101,10 +123,10 @@ bool IsClosed(const std::vector<SecuredNode>& nodes) {
 
 std::string WaitsFor(const std::vector<SecuredNode>& nodes, const SecuredNode& self) {
   const int next = self.step + 1;
-  const auto is_other = [&self](const SecuredNode& node) { return node.name != self.name; };
+  const auto is_other = [&self](const SecuredNode& node) { return node.label() != self.label(); };
   if (self.server) {
     const auto dead = NamesOf(nodes, [&](const SecuredNode& node) {
-      return is_other(node) && node.server && !node.alive;
+      return is_other(node) && node.server && !node.alive && node.datacenter == self.datacenter;
     });
     if (!dead.empty()) {
       return absl::StrFormat(

@@ -7,6 +7,7 @@
 //   3 demands  whoever does not is refused, and so is who has no token
 #pragma once
 
+#include <nlohmann/json.hpp>
 #include <string>
 #include <vector>
 
@@ -18,16 +19,23 @@ inline constexpr int kSecureSteps = 3;
 // The node's metadata say which step it has taken, so that every agent knows of all.
 inline constexpr char kSecureMeta[] = "pharos-secure";
 
-// What one node needs for all steps: its folder's secure.json. All but the name are secrets.
+// What one node needs for all steps: its folder's secure.json.
 struct NodeSecrets {
   std::string node;
+  std::string datacenter;  // Empty in the files of earlier versions.
+  // Those that take the steps together, the primary first; empty if there is only one.
+  std::vector<std::string> datacenters;
   std::string gossip_key;  // Empty: the gossip is encrypted already, and stays as it is.
   bool tls = false;        // False: the same of TLS.
   // Empty: access control was on already.
   std::string agent_token, default_token, recovery_token;
+  std::string replication_token;  // For a server outside the primary datacenter.
   bool late = false;  // The cluster is secure already, so the node begins with the last step.
+  // For a late node: the cluster's settings that replace those of the last step.
+  nlohmann::json overrides = nlohmann::json::object();
 
   bool acl() const { return !agent_token.empty(); }
+  bool verifies_names() const;
 };
 std::string WriteNodeSecrets(const NodeSecrets& secrets);
 absl::StatusOr<NodeSecrets> ReadNodeSecrets(const std::string& text);
@@ -44,6 +52,10 @@ struct SecuredNode {
   bool server = false, alive = false;
   int step = 0;
   bool verifies_names = false;  // verify_server_hostname
+  std::string datacenter = {};  // Empty: that of the agent that is asked.
+
+  // For the operator: with its datacenter, if that is another.
+  std::string label() const { return datacenter.empty() ? name : name + " (" + datacenter + ")"; }
 };
 
 // Whether a node that has taken no step can no longer reach the servers.

@@ -185,7 +185,10 @@ absl::Status DoCertificate(const ParsedFlags& parsed, const Streams& streams) {
   ASSIGN_OR_RETURN(options.days, ReadNumber(parsed, "days", options.days, 1));
   options.dns_names = ValuesOf(parsed, "additional-dnsname");
   options.ip_addresses = ValuesOf(parsed, "additional-ipaddress");
-  const std::string name = AuthorityName(holder.domain);
+  std::string name = AuthorityName(holder.domain);
+  // The names that `setup secure` uses.
+  if (!parsed.Has("ca") && !parsed.Has("key") && !Exists(name + ".pem") && Exists("ca-key.pem"))
+    name = "ca";
   const auto path = [&](std::string_view flag, const std::string& otherwise) {
     return absl::StrReplaceAll(std::string(parsed.Last(flag, otherwise)),
                                {{"#DOMAIN#", holder.domain}});
@@ -204,13 +207,14 @@ Runner CertCreateCommand() {
       "  private key, DC-KIND-DOMAIN-NUMBER-key.pem.",
       {{"additional-dnsname", "value", "Additional DNS name for the certificate. Repeatable."},
        {"additional-ipaddress", "value", "Additional IP address for the certificate. Repeatable."},
-       {"ca", "file", "CA certificate file. Default: #DOMAIN#-agent-ca.pem."},
+       {"ca", "file", "CA certificate file. Default: #DOMAIN#-agent-ca.pem, or else ca.pem."},
        {"cli", "", "Create a certificate for the CLI."},
        {"client", "", "Create a certificate for a client agent."},
        {"days", "int", "Validity of the certificate in days. Default: 365."},
        kDatacenter,
        kDomain,
-       {"key", "file", "CA private key file. Default: #DOMAIN#-agent-ca-key.pem."},
+       {"key", "file",
+        "CA private key file. Default: #DOMAIN#-agent-ca-key.pem, or else ca-key.pem."},
        {"node", "name", "With -server, add NAME.server.DC.DOMAIN to the certificate."},
        {"server", "", "Create a certificate for a server."}},
       DoCertificate);

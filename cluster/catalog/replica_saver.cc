@@ -34,6 +34,11 @@ std::optional<MonotonicTime> ReplicaSaver::Load() {
 void ReplicaSaver::Save(MonotonicTime current_at, bool is_last) {
   if (is_writing_ || !follower_.has_catalog()) return;
   if (std::exchange(is_replaced_, false)) saved_index_ = 0;
+  // Earlier versions stored the tokens of prepared queries.
+  if (std::exchange(is_first_save_, false) && follower_.HasQuerySecrets()) {
+    saved_index_ = 0;
+    follower_.ForgetUnsaved();
+  }
   const bool has_changed = follower_.index() != saved_index_;
   const MonotonicTime now = MonotonicTime::Now();
   if (!is_last && now - (has_changed ? saved_at_ : stamped_at_) < kSaveInterval) return;

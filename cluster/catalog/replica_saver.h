@@ -36,7 +36,7 @@ class ReplicaSaver {
   const Clock& clock_;
   ReplicaCounters& counters_;
   uint64_t saved_index_ = 0;  // The writer's while `is_writing_`.
-  bool is_replaced_ = false;
+  bool is_replaced_ = false, is_first_save_ = true;
   MonotonicTime saved_at_, stamped_at_;
   std::atomic<bool> is_writing_ = false;
   Loop writer_{"replica-keep"};

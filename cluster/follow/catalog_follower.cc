@@ -17,6 +17,11 @@ bool HasRights(const acl::State& state, const std::string& secret) {
   return token != nullptr && token->definition.grants().ByteSizeLong() > 0;
 }
 
+bool HasQueryToken(const catalog::v1::Command& command) {
+  return !command.set_prepared_query().query().token().empty() ||
+         std::ranges::any_of(command.batch().commands(), HasQueryToken);
+}
+
 }  // namespace
 
 CatalogFollower::CatalogFollower(std::string datacenter, std::string node, OwnTokens own_tokens)
@@ -126,6 +131,8 @@ absl::Status CatalogFollower::TakeChange(const peer::v1::Change& change) {
 
 absl::Status CatalogFollower::Apply(const peer::v1::Change& change) {
   ASSIGN_OR_RETURN(const log::v1::Entry entry, DecodeEntry(AsOctets(change.entry())));
+  // The change must not be stored as it is, so an image is.
+  if (std::ranges::any_of(entry.commands(), HasQueryToken)) unsaved_.reset();
   // What a command comes to is who proposed it told, and nothing to us.
   return state_.Apply(change.index(), entry).status();
 }
@@ -143,6 +150,15 @@ absl::Status CatalogFollower::Load(Octets image) {
   has_catalog_ = true;
   unsaved_.emplace();
   return absl::OkStatus();
+}
+
+bool CatalogFollower::HasQuerySecrets() const {
+  bool found = false;
+  const Published<registry::Snapshot>::ReadGuard snapshot(state_.published());
+  snapshot->ForEachQuery([&found](const registry::PreparedQuery& query) {
+    found = found || !query.definition.token().empty();
+  });
+  return found;
 }
 
 absl::Status CatalogFollower::LoadChanges(std::string_view changes) {

@@ -72,6 +72,7 @@ class CatalogFollower {
   // The changes since Load or the last call, serialized. nullopt if they do not lead from there to
   // the present catalog.
   std::optional<std::string> TakeUnsaved() { return std::exchange(unsaved_, std::string()); }
+  void ForgetUnsaved() { unsaved_.reset(); }
   // As in StateMachine: they last until a server sends a change, or they are discarded.
   absl::Status ApplyLocally(const catalog::v1::Command& command);
   void DiscardLocalChanges() { state_.DiscardLocalChanges(); }
@@ -79,8 +80,12 @@ class CatalogFollower {
   bool has_unpublished() const { return state_.has_unpublished(); }
   // Makes what was taken visible; what that changed is good until the next call.
   const registry::Changes& Publish() { return state_.Publish(); }
-  // What is published, as StateMachine::TakeImage.
-  ByteSource TakeImage(int64_t time_unix_ms) { return state_.TakeImage(0, time_unix_ms); }
+  // Whether what is published has the secret of a prepared query's token.
+  bool HasQuerySecrets() const;
+  // What is published, as StateMachine::TakeImage, without any secret.
+  ByteSource TakeImage(int64_t time_unix_ms) {
+    return state_.TakeImage(0, time_unix_ms, registry::Secrets::kNone);
+  }
 
  private:
   absl::Status TakeParts(const peer::v1::FollowResponse& response);

@@ -35,6 +35,12 @@ const uint8_t* Bytes(std::string_view text) {
   return reinterpret_cast<const uint8_t*>(text.data());
 }
 
+std::string DigestOfKey(std::string_view key) {
+  std::array<uint8_t, 32> digest{};
+  CHECK(EVP_Digest(key.data(), key.size(), digest.data(), nullptr, EVP_sha256(), nullptr) == 1);
+  return absl::BytesToHexString(std::string(AsText(digest)));
+}
+
 int Int(size_t octets) { return static_cast<int>(octets); }
 
 std::optional<std::string> DecryptWith(std::string_view key, Octets nonce, Octets cipher_text,
@@ -79,6 +85,7 @@ Keyring::Keyring(std::vector<std::string> keys) {
 
 absl::Status Keyring::Install(std::string key) {
   if (!IsKeySize(key.size())) return KeySizeError(key.size());
+  std::erase(removed_, DigestOfKey(key));
   if (std::find(keys_.begin(), keys_.end(), key) == keys_.end()) keys_.push_back(std::move(key));
   return absl::OkStatus();
 }
@@ -98,7 +105,13 @@ absl::Status Keyring::Remove(std::string_view key) {
         "removing the primary key is not allowed; switch to another key first");
   }
   keys_.erase(std::remove(keys_.begin(), keys_.end(), key), keys_.end());
+  if (!WasRemoved(key)) removed_.push_back(DigestOfKey(key));
+  if (removed_.size() > kRemovedKeysMax) removed_.erase(removed_.begin());
   return absl::OkStatus();
+}
+
+bool Keyring::WasRemoved(std::string_view key) const {
+  return std::ranges::count(removed_, DigestOfKey(key)) > 0;
 }
 
 std::string Keyring::Encrypt(EncryptionVersion version,

@@ -22,6 +22,8 @@ inline constexpr size_t kTagOctets = 16;
 // What encryption with kPlain adds.
 inline constexpr size_t kEncryptionOctets = 1 + kNonceOctets + kTagOctets;
 
+inline constexpr size_t kRemovedKeysMax = 256;
+
 // A key in standard base64, as configurations and files have it. InvalidArgument for anything but
 // 16, 24 or 32 octets; the message does not show the key.
 absl::StatusOr<std::string> ParseKey(std::string_view base64);
@@ -43,6 +45,12 @@ class Keyring {
   // FailedPrecondition for the primary key; one that is not there is no error.
   absl::Status Remove(std::string_view key);
 
+  // The last kRemovedKeysMax keys that were removed and not installed again, as SHA-256 digests in
+  // hexadecimal, oldest first.
+  const std::vector<std::string>& removed() const { return removed_; }
+  void SetRemoved(std::vector<std::string> digests) { removed_ = std::move(digests); }
+  bool WasRemoved(std::string_view key) const;
+
   // `additional` is authenticated and not part of the blob. The ring must have a key.
   std::string Encrypt(EncryptionVersion version, const std::array<uint8_t, kNonceOctets>& nonce,
                       Octets plain, Octets additional) const;
@@ -50,7 +58,7 @@ class Keyring {
   std::optional<std::string> Decrypt(Octets blob, Octets additional) const;
 
  private:
-  std::vector<std::string> keys_;
+  std::vector<std::string> keys_, removed_;
 };
 
 }  // namespace pharos::gossip

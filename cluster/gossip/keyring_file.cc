@@ -4,6 +4,8 @@
 #include <optional>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "base/json_writer.h"
 #include "base/status_macros.h"
 
@@ -31,6 +33,18 @@ DataFile KeyringFile(const std::string& data_dir, const std::string& pool) {
   return {data_dir,
           absl::StrCat("serf/", pool, ".keyring"),
           {.bytes_max = kFileOctetsMax, .is_valid = is_valid, .editable = true}};
+}
+
+DataFile RemovedKeysFile(const std::string& data_dir, const std::string& pool) {
+  return {data_dir, absl::StrCat("serf/", pool, ".removed-keys"), {.bytes_max = kFileOctetsMax}};
+}
+
+void LoadRemovedKeys(const DataFile& file, Keyring& keyring) {
+  keyring.SetRemoved(absl::StrSplit(file.Read().value_or(""), '\n', absl::SkipEmpty()));
+}
+
+absl::Status SaveRemovedKeys(const DataFile& file, const Keyring& keyring) {
+  return file.Write(absl::StrJoin(keyring.removed(), "\n") + "\n");
 }
 
 absl::StatusOr<LoadedKeyring> LoadKeyring(const DataFile& file, const std::string& configured) {

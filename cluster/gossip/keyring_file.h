@@ -30,4 +30,9 @@ absl::StatusOr<LoadedKeyring> LoadKeyring(const DataFile& file, const std::strin
 // Replaces the file, for its owner's eyes only.
 absl::Status SaveKeyring(const DataFile& file, const Keyring& keyring);
 
+// Keyring::removed, a line for each. It is a file of its own, as the keyring file is Consul's.
+DataFile RemovedKeysFile(const std::string& data_dir, const std::string& pool);
+void LoadRemovedKeys(const DataFile& file, Keyring& keyring);
+absl::Status SaveRemovedKeys(const DataFile& file, const Keyring& keyring);
+
 }  // namespace pharos::gossip

@@ -80,6 +80,7 @@ Pool::~Pool() {
 absl::Status Pool::Open() {
   ASSIGN_OR_RETURN(LoadedKeyring loaded, LoadKeys(options_));
   keyring_ = std::move(loaded.keyring);
+  LoadRemovedKeys(options_.removed_keys_file, keyring_);
   keyring_kept_ = loaded.kept;
   if (loaded.passes_over_configured) {
     PHAROS_LOG(kWarn, options_.log_component,
@@ -151,7 +152,10 @@ void Pool::StartSerf() {
   serf.keyring = &keyring_;
   serf.save_keys = [this](const Keyring& keyring) {
     if (!options_.keyring_file.is_stored()) return absl::OkStatus();
-    absl::Status saved = SaveKeyring(options_.keyring_file, keyring);
+    absl::Status saved = keyring.removed() == keyring_.removed()
+                             ? absl::OkStatus()
+                             : SaveRemovedKeys(options_.removed_keys_file, keyring);
+    if (saved.ok()) saved = SaveKeyring(options_.keyring_file, keyring);
     keyring_kept_ = keyring_kept_ || saved.ok();
     return saved;
   };

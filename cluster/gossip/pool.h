@@ -37,7 +37,8 @@ struct PoolOptions {
   SerfOptions serf;
   std::vector<Cidr> allowed;  // Whose nodes may be here; empty: everybody's.
   std::string encrypt_key;    // Base64; empty: none but those of the file.
-  DataFile keyring_file;      // By default, keys are kept in memory.
+  DataFile removed_keys_file;
+  DataFile keyring_file;  // By default, keys are kept in memory.
   bool verify_incoming = true, verify_outgoing = true;
   DataFile snapshot_file;  // By default, nothing is remembered.
   bool rejoin_after_leave = false;

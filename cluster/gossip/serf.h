@@ -71,6 +71,7 @@ struct KeyOutcome {
   std::map<std::string, std::string> messages = {};            // By node: what went wrong there.
   std::vector<std::string> errors = {};                        // Nodes that refused.
   std::map<std::string, size_t> keys = {}, primary_keys = {};  // Base64: on how many nodes.
+  std::map<std::string, std::vector<std::string>> keys_by_node = {};  // Base64.
   // OK if every node answered and none refused.
   absl::Status status() const;
 };
@@ -155,8 +156,10 @@ class Serf final : public SwimDelegate {
                          MonotonicTime now);
   absl::Status StartQuery(QueryRequest request, MonotonicTime now);
   // `key` as ParseKey gives it; nothing for kList. `relay_factor`: so many others pass answers on.
+  // With `only`, it is for those nodes alone, and does not install a key that they have removed.
   void StartKeyOperation(KeyOperation operation, const std::string& key, uint8_t relay_factor,
-                         const std::function<void(const KeyOutcome&)>& done, MonotonicTime now);
+                         const std::function<void(const KeyOutcome&)>& done, MonotonicTime now,
+                         const std::vector<std::string>& only = {});
   absl::Status SetTags(Tags tags, MonotonicTime now);
 
   SerfOutputs TakeOutputs();

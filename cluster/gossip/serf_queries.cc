@@ -210,6 +210,10 @@ std::string Serf::KeyAnswer(const Query& query) {
     answer.primary_key = answer.keys[0];
   } else if (!request) {
     answer.message = "malformed request";
+  } else if (query.name == NameOf(KeyOperation::kInstall) && !query.filters.empty() &&
+             options_.keyring->WasRemoved(request->key)) {
+    // The sender has not heard of the removal yet.
+    answer.result = true;
   } else {
     // Tried on a copy, so that what cannot be kept on disk is not used either.
     Keyring changed = *options_.keyring;
@@ -240,9 +244,9 @@ std::string Serf::KeyAnswer(const Query& query) {
 }
 
 void Serf::StartKeyOperation(KeyOperation operation, const std::string& key, uint8_t relay_factor,
-                             const std::function<void(const KeyOutcome&)>& done,
-                             MonotonicTime now) {
-  const size_t nodes = alive_count();
+                             const std::function<void(const KeyOutcome&)>& done, MonotonicTime now,
+                             const std::vector<std::string>& only) {
+  const size_t nodes = only.empty() ? alive_count() : only.size();
   QueryRequest request{.name = NameOf(operation),
                        .payload = EncodeMessage(SerfType::kKeyRequest, KeyRequest{.key = key}),
                        .relay_factor = relay_factor,
@@ -263,11 +267,13 @@ void Serf::StartKeyOperation(KeyOperation operation, const std::string& key, uin
                            }
                            if (!answer->message.empty()) keys.messages[from] = answer->message;
                            for (const std::string& base64 : answer->keys) ++keys.keys[base64];
+                           if (answer->result) keys.keys_by_node[from] = answer->keys;
                            if (!answer->primary_key.empty())
                              ++keys.primary_keys[answer->primary_key];
                          }
                          done(keys);
                        }};
+  if (!only.empty()) request.filters = {PackNodeFilter(only)};
   if (const absl::Status status = StartQuery(std::move(request), now); !status.ok()) {
     KeyOutcome refused{.nodes = nodes};
     refused.errors.push_back(options_.name);

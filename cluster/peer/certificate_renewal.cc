@@ -24,6 +24,12 @@ constexpr absl::Duration kRenewalBackoffMax = absl::Seconds(8);
 constexpr absl::Duration kIssueTimeout = absl::Seconds(4);
 // Servers that cannot be followed for so long may have another CA by now.
 constexpr absl::Duration kRefusedAfter = absl::Seconds(5);
+// A server may keep rejecting what the others issue, so each renewal for that waits longer.
+constexpr absl::Duration kRejectionPauseMax = absl::Minutes(1);
+
+std::string StampOfAuthorities(const TlsSettings& settings) {
+  return StampOfTlsFiles({.ca_file = settings.ca_file, .ca_path = settings.ca_path});
+}
 
 }  // namespace
 
@@ -74,7 +80,14 @@ void CertificateRenewal::Tick() {
   // After the clock was stepped back, the certificate may not be valid yet.
   const bool is_due =
       WallTime::Now() >= renew_at_ || WallTime::Now().date() < received_at_ - absl::Minutes(1);
-  if (now < retry_at_ || (!is_due && has_renewed_ && now - accepted_at_ < kRefusedAfter)) return;
+  if (now < retry_at_) return;
+  std::string authorities = StampOfAuthorities(options_.tls.source->settings());
+  const uint64_t rejections = *options_.tls.source->rejections();
+  const bool is_rejected = rejections != rejections_ && now - renewed_at_ >= rejection_pause_;
+  if (!is_due && !is_rejected && authorities == authorities_ &&
+      now - accepted_at_ < kRefusedAfter) {
+    return;
+  }
   std::vector<std::string> servers(servers_.begin(), servers_.end());
   if (servers.empty()) servers = options_.join;
   if (servers.empty()) return;
@@ -82,11 +95,18 @@ void CertificateRenewal::Tick() {
   const size_t turn = std::hash<std::string>()(options_.node) + attempts_++;
   const absl::Status renewed = RenewAt(servers[turn % servers.size()]);
   if (absl::IsCancelled(renewed)) return;
-  if (is_due)
+  if (is_due || is_rejected || renewed.ok())
     ReportTrouble("agent.tls", "Cannot obtain a certificate from any server (auto_encrypt)",
                   renewed);
-  if (renewed.ok()) accepted_at_ = MonotonicTime::Now();
-  has_renewed_ |= renewed.ok();
+  if (renewed.ok()) {
+    const bool is_repeated = is_rejected && now - renewed_at_ < 2 * kRejectionPauseMax;
+    rejection_pause_ = is_repeated
+                           ? std::clamp(2 * rejection_pause_, absl::Seconds(1), kRejectionPauseMax)
+                           : absl::ZeroDuration();
+    accepted_at_ = renewed_at_ = MonotonicTime::Now();
+    authorities_ = std::move(authorities);
+    rejections_ = *options_.tls.source->rejections();
+  }
   backoff_ = renewed.ok() ? kRenewalTick : std::min(2 * backoff_, kRenewalBackoffMax);
   // A certificate is due at once when its issuer's is about to expire.
   retry_at_ = MonotonicTime::Now() + (renewed.ok() ? 4 * kRenewalTick : backoff_);

@@ -50,8 +50,12 @@ class CertificateRenewal {
   const Options options_;
   std::set<std::string> servers_;
   size_t attempts_ = 0;
-  bool has_renewed_ =
-      false;  // Since the start, before which its names or the signer may have changed.
+  // At the last renewal: the stamp of the CA files, and the count of rejected connections. The
+  // stamp is empty at first, as the names or the signer may have changed before the start.
+  std::string authorities_;
+  uint64_t rejections_ = 0;
+  MonotonicTime renewed_at_ = MonotonicTime::InfinitePast();
+  absl::Duration rejection_pause_;
   absl::Time renew_at_ = absl::InfinitePast(), received_at_ = absl::InfinitePast();
   MonotonicTime retry_at_ = MonotonicTime::InfinitePast();
   MonotonicTime accepted_at_;  // When a server last took the certificate, or gave it.

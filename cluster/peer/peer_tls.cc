@@ -112,9 +112,13 @@ absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> PeerChannelCredentials
   const TlsRequest request = {.server_name = tls.ServerName(target.datacenter),
                               .skip_verify = !tls.verify_outgoing,
                               .http2 = true};
-  return net::GrpcChannelCredentials([source = tls.source, role, request]() -> SSL* {
+  const bool is_issued = target.shows_certificate && tls.source->settings().issued;
+  return net::GrpcChannelCredentials([source = tls.source, role, request, is_issued]() -> SSL* {
     const absl::StatusOr<TlsContext> context = source->ContextFor(role);
-    return context.ok() ? NewClientSsl(context->get(), request).value_or(nullptr) : nullptr;
+    SSL* const connection =
+        context.ok() ? NewClientSsl(context->get(), request).value_or(nullptr) : nullptr;
+    if (connection != nullptr && is_issued) CountRejection(connection, source->rejections());
+    return connection;
   });
 }
 

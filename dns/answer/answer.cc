@@ -48,10 +48,14 @@ std::optional<Handled> AnswerByRights(PendingReply& reply) {
     const auto resolved = ResolveQueryName(*whole, reply.question.name);
     // That there is no such query may be known to all.
     if (!resolved.ok()) return AnswerFromWhole(reply, *whole, *acl::Authorizer::Nothing());
-    if (const std::string& token = resolved->definition().token(); !token.empty()) {
+    if (const std::string digest = acl::TokenDigestOf(resolved->definition()); !digest.empty()) {
       const acl::AccessControl::Result viewer =
-          rights.access.Resolve(*whole, token, rights.clock.Now());
+          rights.access.ResolveByDigest(*whole, digest, rights.clock.Now());
       if (viewer.ok()) return AnswerFromWhole(reply, *whole, **viewer);
+      if (absl::IsUnavailable(viewer.status())) {
+        return reply.Refuse(Rcode::kServFail,
+                            {InfoCode::kNotReady, "the agent lacks the current ACL tokens"});
+      }
       return reply.Refuse(Rcode::kServFail,
                           {InfoCode::kProhibited, "the prepared query's token does not exist"});
     }
@@ -67,7 +71,8 @@ std::optional<Handled> AnswerByRights(PendingReply& reply) {
   // Or it has just arrived, and the thread that sets has_token is still to see it.
   const Published<registry::Snapshot>::ReadGuard whole(rights.whole);
   const std::string secret = rights.access.own_token(acl::OwnToken::kDns);
-  if (!secret.empty() && rights.access.Resolve(*whole, secret, rights.clock.Now()).ok()) {
+  if (secret.empty() || !absl::IsPermissionDenied(
+                            rights.access.Resolve(*whole, secret, rights.clock.Now()).status())) {
     return std::nullopt;
   }
   return reply.Refuse(Rcode::kServFail,

@@ -26,9 +26,9 @@ std::shared_ptr<const acl::Authorizer> ViewerElsewhere(PendingReply& reply,
   const Published<registry::Snapshot>::ReadGuard whole(rights.whole);
   if (queries != nullptr) {
     const auto resolved = ResolveQueryName(*queries, reply.question.name);
-    if (resolved.ok() && !resolved->definition().token().empty()) {
-      const auto own =
-          rights.access.Resolve(*whole, resolved->definition().token(), rights.clock.Now());
+    const std::string digest = resolved.ok() ? acl::TokenDigestOf(resolved->definition()) : "";
+    if (!digest.empty()) {
+      const auto own = rights.access.ResolveByDigest(*whole, digest, rights.clock.Now());
       if (own.ok()) return *own;
     }
   }

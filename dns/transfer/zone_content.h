@@ -52,7 +52,7 @@ struct ZoneChange {
   size_t octets() const;
 };
 
-// The permissions of prepared queries' tokens, by secret. A token that is not listed hides nothing.
+// The permissions of prepared queries' tokens, by digest. A token that is not listed hides nothing.
 using QueryViewers = std::map<std::string, std::shared_ptr<const acl::Authorizer>>;
 
 // What a version of the zone is made from.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "acl/access_control.h"
 #include "acl/sees.h"
 #include "dns/transfer/zone_content.h"
 #include "registry/prepared_query.h"
@@ -71,7 +72,7 @@ void ZoneContent::UpdateQuery(const std::string& name) {
   if (choice == nullptr) return;
   QueryState& state = queries_[name];
   const Selection& selection = choice->resolved.definition().service();
-  if (const auto viewer = viewers_.find(choice->resolved.definition().token());
+  if (const auto viewer = viewers_.find(acl::TokenDigestOf(choice->resolved.definition()));
       viewer != viewers_.end()) {
     meaning.viewer = viewer->second.get();
   }

@@ -8,6 +8,7 @@
 #include "http/api/forward.h"
 #include "http/api/key_watchers.h"
 #include "http/api/snapshot_transfer.h"
+#include "http/api/token_lookup.h"
 #include "http/server/errors.h"
 #include "registry/records.h"
 
@@ -44,7 +45,7 @@ Api::Api(Loop& loop, const ApiContext& context)
     key_watchers_ = std::make_unique<KeyWatchers>(loop, context.catalog, context.keys.hold);
   }
   router_.SetGate(
-      [this](Exchange& exchange, const Right& right) { return Admit(exchange, right); });
+      [this](const auto& exchange, const Right& right) { return Admit(exchange, right); });
   if (context_.access != nullptr && context_.access->may_be_enabled()) {
     open_ = std::make_unique<OpenRequests>(loop, context_.catalog.published(), *context_.access);
   }
@@ -52,17 +53,24 @@ Api::Api(Loop& loop, const ApiContext& context)
 
 Api::~Api() { mailbox_->Close(); }
 
-// A client that is refused gives up its lock, so a server that lags must not refuse a token.
+// A client that is refused gives up its lock, so a restarted server must not go by old policies.
 bool Api::MustCatchUpFor(const Request& request) const {
-  const cluster::CatalogAccess& catalog = context_.catalog;
-  if (key_watchers_ == nullptr || context_.access == nullptr || !context_.access->enabled() ||
-      !IsKeyPath(request.path) || catalog.IsReadable(cluster::ReadMode::kDefault)) {
+  return key_watchers_ != nullptr && context_.access != nullptr && context_.access->enabled() &&
+         IsKeyPath(request.path) && context_.catalog.knowledge() != cluster::Knowledge::kAll;
+}
+
+// After a restart, a client agent has only the digests of the tokens of prepared queries.
+bool Api::ReadsHiddenQueryToken(const Request& request) const {
+  if (context_.answers != Answers::kCatalog || request.method != Method::kGet ||
+      !request.path.starts_with("/v1/query") || request.path.ends_with("/execute")) {
     return false;
   }
-  if (catalog.knowledge() != cluster::Knowledge::kAll) return true;
-  const std::string secret = SecretOf(request);
-  const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
-  return !secret.empty() && snapshot->acl().FindTokenByDigest(acl::DigestOf(secret)) == nullptr;
+  bool hidden = false;
+  const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());
+  snapshot->ForEachQuery([&hidden](const registry::PreparedQuery& query) {
+    hidden = hidden || !query.definition.token_digest().empty();
+  });
+  return hidden && (context_.catalog.has_leader() || !request.HasParameter("stale"));
 }
 
 void Api::Route(const std::shared_ptr<Exchange>& exchange) {
@@ -103,8 +111,9 @@ void Api::Handle(std::shared_ptr<Exchange> exchange) {
     if (refusal) return exchange->Respond(*std::move(refusal));
   }
   if (context_.forward == nullptr) return Route(exchange);
-  const std::optional<std::string> datacenter =
+  std::optional<std::string> datacenter =
       AnsweredElsewhere(request, context_.defaults.datacenter, context_.answers);
+  if (!datacenter && ReadsHiddenQueryToken(request)) datacenter = context_.defaults.datacenter;
   if (!datacenter || IsKeptHere(request, *datacenter)) return Route(exchange);
   if (!router_.Admits(exchange)) return;
   if (request.path != kSnapshotPath) return Forward(exchange, *datacenter, std::nullopt);
@@ -230,32 +239,53 @@ absl::Status Api::CheckLargeRequest(const Request& head) {
   return absl::PermissionDeniedError("Permission denied: the token has no write permission");
 }
 
-absl::Status Api::Admit(Exchange& exchange, const Right& right) {
+absl::Status Api::CountInvalidToken(const Request& request, absl::Status why) {
+  const std::string& peer = request.peer;
+  if (failed_logins_.Add(peer.substr(0, peer.rfind(':')), context_.clock.Monotonic())) return why;
+  return absl::ResourceExhaustedError(
+      "Too many requests with unknown tokens from this address; try again later");
+}
+
+bool Api::Admit(const std::shared_ptr<Exchange>& exchange, const Right& right) {
   const acl::AccessControl* const control = context_.access;
-  const Request& request = exchange.request();
+  const Request& request = exchange->request();
   const bool via_deny = context_.forwarded && request.Header(kDefaultDenyHeader);
   if (control == nullptr || (!control->may_be_enabled() && !via_deny)) {
-    exchange.SetAccess(Access::Everything());
-    return absl::OkStatus();
+    exchange->SetAccess(Access::Everything());
+    return true;
   }
-  if (right.kind() == Right::Kind::kNone) return absl::OkStatus();
+  if (right.kind() == Right::Kind::kNone) return true;
   // What is answered from this agent's own memory, whatever becomes of the servers.
   const bool here = request.path.starts_with("/v1/agent/") || request.path == "/v1/event/list";
   const Access::Lookup lookup = {.here = here && !via_deny,
                                  .at_least = via_deny ? acl::Policy::kDeny : acl::Policy::kOff};
-  exchange.SetAccess(std::make_shared<Access>(*control, context_.clock, SecretOf(request), lookup));
-  exchange.SetRight(right);
-  absl::Status known = exchange.access()->Refresh(
-      *Published<registry::Snapshot>::ReadGuard(context_.catalog.published()));
-  if (!known.ok()) {
-    const std::string& peer = request.peer;
-    if (!failed_logins_.Add(peer.substr(0, peer.rfind(':')), context_.clock.Monotonic())) {
-      return absl::ResourceExhaustedError(
-          "Too many requests with unknown tokens from this address; try again later");
+  const auto access = std::make_shared<Access>(*control, context_.clock, SecretOf(request), lookup);
+  exchange->SetAccess(access);
+  exchange->SetRight(right);
+  absl::Status may =
+      access->Refresh(*Published<registry::Snapshot>::ReadGuard(context_.catalog.published()));
+  const bool needs_token = right.kind() != Right::Kind::kAny;
+  if (!may.ok() && needs_token && (absl::IsUnavailable(may) || may.message() == "ACL not found")) {
+    if (IsTokenKnown(context_, access->secret())) {
+      // It has expired, or has arrived just now.
+      may =
+          access->Refresh(*Published<registry::Snapshot>::ReadGuard(context_.catalog.published()));
+    } else {
+      exchange->SetRight(Right::None());  // So that it is not checked again while it waits.
+      LookUpToken(*this, exchange, access->secret(), [this, exchange](const absl::Status& found) {
+        if (found.ok()) return RouteNow(exchange);
+        exchange->Respond(ErrorResponse(
+            absl::IsUnavailable(found) ? found : CountInvalidToken(exchange->request(), found)));
+      });
+      return false;
     }
-    if (right.kind() != Right::Kind::kAny) return known;
   }
-  return CheckRouteRight(exchange, *control);
+  if (absl::IsPermissionDenied(may)) may = CountInvalidToken(request, may);
+  if (may.ok() || (!needs_token && !absl::IsResourceExhausted(may))) {
+    may = CheckRouteRight(*exchange, *control);
+  }
+  if (!may.ok()) exchange->Respond(ErrorResponse(may));
+  return may.ok();
 }
 
 bool Api::SeesThisAgent(const Access& access) const {

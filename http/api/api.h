@@ -54,6 +54,7 @@ struct ApiContext {
   // Requests come from other agents, which have said what token they go by.
   bool forwarded = false;
   Answers answers = Answers::kAll;
+  std::string primary_datacenter = {};  // Empty unless ACLs are replicated from there.
   // Any thread: all datacenters that are known, the nearest first.
   std::function<std::vector<std::string>()> datacenters;
   // Has a request answered by another agent, of the datacenter that it says; null: by nobody. What
@@ -94,6 +95,9 @@ class Api : public ThreadHandler {
   // For work that other threads have for this one; closed when the API ends.
   const std::shared_ptr<LoopMailbox>& mailbox() const { return mailbox_; }
 
+  // The request as another agent gets it, with the token that it goes by.
+  peer::v1::HttpRequest MakeForwarded(const Request& request, const std::string& datacenter) const;
+
   // A writer in the style that the request (or the agent) wants.
   JsonWriter MakeJson(const Request& request) const;
   // Proposes the command, and answers when it is done: as given, or the error.
@@ -132,6 +136,7 @@ class Api : public ThreadHandler {
   void RespondOnceTokenIsKnown(const std::shared_ptr<Exchange>& exchange, const Response& login,
                                const std::string& id, absl::Duration delay);
   bool MustCatchUpFor(const Request& request) const;
+  bool ReadsHiddenQueryToken(const Request& request) const;
   void Route(const std::shared_ptr<Exchange>& exchange);
   void RouteNow(const std::shared_ptr<Exchange>& exchange);
   // For a request about keys, which is sent again while no server can be reached.
@@ -140,9 +145,10 @@ class Api : public ThreadHandler {
   };
   void Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter,
                std::optional<Retry> retry);
-  peer::v1::HttpRequest MakeForwarded(const Request& request, const std::string& datacenter) const;
   // As Router::Gate.
-  absl::Status Admit(Exchange& exchange, const Right& right);
+  bool Admit(const std::shared_ptr<Exchange>& exchange, const Right& right);
+  // Counts a request with an invalid token. Returns `why`, or that there were too many.
+  absl::Status CountInvalidToken(const Request& request, absl::Status why);
   // Whether an agent that has parts of the catalog answers from them: it keeps the services that it
   // is asked for, as a cache would.
   bool IsKeptHere(const Request& request, const std::string& datacenter) const;

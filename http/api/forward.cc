@@ -124,6 +124,10 @@ bool MayBeForAnotherDatacenter(const Request& head, const std::string& own) {
 std::optional<std::string> AnsweredElsewhere(const Request& request, const std::string& own,
                                              Answers answers) {
   const std::string_view path = request.path;
+  if (path == "/v1/agent/connect/ca/roots" && answers != Answers::kAll) return own;
+  // It covers all datacenters by itself.
+  if (path == "/v1/operator/keyring" && request.Parameter("local-only") != "true")
+    return std::nullopt;
   // About this agent itself, whatever it says.
   if (!path.starts_with("/v1/") || path.starts_with("/v1/agent/") ||
       path == "/v1/catalog/datacenters" || path == "/v1/coordinate/datacenters" ||
@@ -136,7 +140,8 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
   if (!datacenter.empty() && datacenter != own) return datacenter;
   const bool servers_only = path.starts_with("/v1/snapshot") ||
                             (path.starts_with("/v1/operator/") && path != "/v1/operator/keyring") ||
-                            path.starts_with("/v1/acl/") || IsKeyPath(path);
+                            path.starts_with("/v1/acl/") || path == "/v1/connect/ca/roots" ||
+                            IsKeyPath(path);
   const bool of_catalog = servers_only || path.starts_with("/v1/catalog/") ||
                           path.starts_with("/v1/health/") || path.starts_with("/v1/query") ||
                           path.starts_with("/v1/config") || path.starts_with("/v1/internal/") ||

@@ -51,7 +51,8 @@ absl::Status Denied(const Access& access, const registry::PreparedQuery& query) 
 // Tokens are for those who could make them.
 void WriteTo(const Access& access, const registry::PreparedQuery& query,
              catalog::v1::PreparedQuery definition, JsonWriter& json) {
-  if (!definition.token().empty() && !access.May(acl::Resource::kAcl, acl::Level::kWrite)) {
+  if (!definition.token_digest().empty() ||
+      (!definition.token().empty() && !access.May(acl::Resource::kAcl, acl::Level::kWrite))) {
     definition.set_token(kHidden);
   }
   WriteQuery(definition, query.create_index, query.modify_index, json);
@@ -323,10 +324,12 @@ void TakeQueryToken(Api& api, Exchange& exchange, const std::string& name_or_id)
   if (control == nullptr || !control->enabled()) return;
   const Published<Snapshot>::ReadGuard snapshot(api.context().catalog.published());
   const auto resolved = registry::ResolveQuery(*snapshot, name_or_id);
-  if (!resolved.ok() || resolved->definition().token().empty()) return;
-  const std::string& token = resolved->definition().token();
+  std::string digest = resolved.ok() ? acl::TokenDigestOf(resolved->definition()) : "";
+  if (digest.empty()) return;
+  Access::Lookup lookup = exchange.access()->lookup();
+  lookup.by_digest = true;
   exchange.SetAccess(
-      std::make_shared<Access>(*control, api.context().clock, token, exchange.access()->lookup()));
+      std::make_shared<Access>(*control, api.context().clock, std::move(digest), lookup));
   // If that token does not exist, it sees nothing.
   exchange.SetRight(Right::Any());
   exchange.access()->Refresh(*snapshot).IgnoreError();

@@ -20,6 +20,9 @@ std::shared_ptr<Access> Access::Nothing() {
 }
 
 acl::AccessControl::Result Access::Resolve(const registry::Snapshot& catalog) const {
+  if (lookup_.by_digest) {
+    return control_->ResolveByDigest(catalog, secret_, clock_->Now(), lookup_.at_least);
+  }
   return lookup_.here ? control_->ResolveHere(catalog, secret_, clock_->Now())
                       : control_->Resolve(catalog, secret_, clock_->Now(), lookup_.at_least);
 }

@@ -33,6 +33,7 @@ class Access {
   struct Lookup {
     bool here = false;  // The request is about this agent, so its recovery token will do.
     acl::Policy at_least = acl::Policy::kOff;
+    bool by_digest = false;  // The digest is given in place of the secret.
   };
   // Sees nothing until it is refreshed. `control` and `clock` are borrowed.
   Access(const acl::AccessControl& control, const Clock& clock, std::string secret, Lookup lookup)

@@ -169,8 +169,8 @@ void Router::Route(const std::shared_ptr<Exchange>& exchange) const {
   const RouteOfMethod& route_of_method = found->second;
   if (gate_ == nullptr) {
     exchange->SetAccess(Access::Everything());
-  } else if (const absl::Status may = gate_(*exchange, route_of_method.right); !may.ok()) {
-    return exchange->Respond(ErrorResponse(may));
+  } else if (!gate_(exchange, route_of_method.right)) {
+    return;
   }
   if (const absl::Status narrows = CheckNarrowing(request); !narrows.ok()) {
     return exchange->Respond(ErrorResponse(narrows));

@@ -34,9 +34,9 @@ class Router {
   // lacks the right is answered before the handler hears of the request.
   void Add(Method method, std::string path, Right right, Handler handler);
 
-  // Gives a request its Access, or says why it may not do what takes the right. Without one,
-  // everybody may do everything.
-  using Gate = std::function<absl::Status(Exchange&, const Right&)>;
+  // Gives a request its Access. If it returns false, it answers the request or routes it again.
+  // Without a gate, everybody may do everything.
+  using Gate = std::function<bool(const std::shared_ptr<Exchange>&, const Right&)>;
   void SetGate(Gate gate) { gate_ = std::move(gate); }
 
   // Whether its client may do what it asks; else it is answered.

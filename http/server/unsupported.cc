@@ -7,6 +7,11 @@
 namespace pharos::http {
 
 Response AnswerWithoutRoute(const Request& request) {
+  if (request.path.ends_with("/connect/ca/roots")) {
+    return TextResponse(501,
+                        "Pharos does not support the service mesh, and this server has no CA for "
+                        "auto_encrypt (connect.ca_config)");
+  }
   // Consul without a license answers 404 too, and clients such as Nomad probe for that.
   constexpr int kEnterprise = 404, kNotImplemented = 501;
   constexpr struct {

@@ -18,6 +18,7 @@
 #include "base/owned.h"
 #include "base/status_macros.h"
 #include "base/text.h"
+#include "net/tls/certificate_info.h"
 
 namespace pharos {
 namespace {
@@ -209,6 +210,12 @@ absl::Status ReadIssuer(const CertificateAndKey& pem, Certificate& certificate, 
 
 // RFC 3820: the issuer's subject and one more common name, and no further delegation.
 absl::Status MakeProxy(const std::string& common_name, X509* issuer, X509* certificate) {
+  if (X509_NAME_entry_count(X509_get_subject_name(issuer)) == 0) {
+    return absl::FailedPreconditionError(
+        "the server's certificate has an empty subject, so it cannot sign for auto_encrypt (RFC "
+        "3820 section 3.1); "
+        "give it a common name, or set connect.ca_config");
+  }
   const OwnedPtr<PROXY_CERT_INFO_EXTENSION, PROXY_CERT_INFO_EXTENSION_free> info(
       PROXY_CERT_INFO_EXTENSION_new());
   info->pcPathLengthConstraint = ASN1_INTEGER_new();
@@ -219,12 +226,6 @@ absl::Status MakeProxy(const std::string& common_name, X509* issuer, X509* certi
       AddNameEntry(X509_get_subject_name(certificate), "CN", common_name) &&
       X509_add1_ext_i2d(certificate, NID_proxyCertInfo, info.get(), 1, X509V3_ADD_DEFAULT) == 1;
   return made ? absl::OkStatus() : Failed("creating a proxy certificate");
-}
-
-absl::Time TimeOf(const ASN1_TIME* time) {
-  std::tm parts{};
-  return ASN1_TIME_to_tm(time, &parts) == 1 ? absl::FromTM(parts, absl::UTCTimeZone())
-                                            : absl::UnixEpoch();
 }
 
 }  // namespace
@@ -322,13 +323,7 @@ absl::StatusOr<std::string> IssueCertificate(const CertificateAndKey& issuer,
   ASSIGN_OR_RETURN(std::string chain,
                    ToPem([&](BIO* bio) { return PEM_write_bio_X509(bio, certificate); }));
   // Written again one by one, as the issuer's file may also hold its key.
-  const Bio all = Reading(issuer.certificate);
-  while (const Certificate next{PEM_read_bio_X509(all.get(), nullptr, nullptr, nullptr)}) {
-    ASSIGN_OR_RETURN(const std::string pem,
-                     ToPem([&](BIO* bio) { return PEM_write_bio_X509(bio, next.get()); }));
-    chain += pem;
-  }
-  ERR_clear_error();
+  for (const CertificateInfo& each : ReadCertificates(issuer.certificate)) chain += each.pem;
   return chain;
 }
 
@@ -358,15 +353,12 @@ bool CanBeServer(std::string_view pem, const std::string& host) {
 }
 
 absl::Time HalfLifeOf(std::string_view pem) {
-  absl::Time begin = absl::InfinitePast(), end = absl::InfiniteFuture();
-  const Bio all = Reading(pem);
-  while (const Certificate next{PEM_read_bio_X509(all.get(), nullptr, nullptr, nullptr)}) {
-    if (begin == absl::InfinitePast())
-      begin = TimeOf(X509_get0_notBefore(next.get())) - absl::Seconds(kValidSinceS);
-    end = std::min(end, TimeOf(X509_get0_notAfter(next.get())));
-  }
-  ERR_clear_error();
-  return begin == absl::InfinitePast() ? begin : begin + (end - begin) / 2;
+  const std::vector<CertificateInfo> chain = ReadCertificates(pem);
+  if (chain.empty()) return absl::InfinitePast();
+  const absl::Time begin = chain[0].validity.begin - absl::Seconds(kValidSinceS);
+  absl::Time end = absl::InfiniteFuture();
+  for (const CertificateInfo& each : chain) end = std::min(end, each.validity.end);
+  return begin + (end - begin) / 2;
 }
 
 }  // namespace pharos

@@ -10,6 +10,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/mutex.h"
+#include "net/tls/rejections.h"
 #include "net/tls/tls_context.h"
 
 namespace pharos {
@@ -30,6 +31,8 @@ class TlsSource {
   void Set(TlsSettings settings);
   // The next connection reads the files, whether or not they have changed.
   void ReadAgain();
+  // Of the outgoing connections that were given to CountRejection.
+  const RejectionCount& rejections() const { return rejections_; }
 
  private:
   struct Made {
@@ -40,6 +43,7 @@ class TlsSource {
   };
 
   const std::string use_;
+  const RejectionCount rejections_ = std::make_shared<std::atomic<uint64_t>>(0);
   mutable Mutex mutex_;
   TlsSettings settings_ ABSL_GUARDED_BY(mutex_);
   std::vector<Made> made_ ABSL_GUARDED_BY(mutex_);

@@ -1,4 +1,5 @@
 """Tokens and certificates for the agents of a Cluster."""
+import base64
 import contextlib
 import json
 import pathlib
@@ -81,6 +82,14 @@ def reload(agent, **config):
     """The status and text of a reload with these changes."""
     agent.configure(**config)
     return call(agent, "PUT", "agent/reload", token=MANAGER)[:2]
+
+
+def set_reviewer(server, authority, claims):
+    """Writes the Kubernetes auth method `k8s`, with a reviewer token that has these claims."""
+    payload = base64.urlsafe_b64encode(json.dumps(claims).encode()).decode().rstrip("=")
+    must(server, "PUT", "acl/auth-method", {"Name": "k8s", "Type": "kubernetes", "Config": {
+        "Host": "https://127.0.0.1:6443", "CACert": authority.pem.read_text(),
+        "ServiceAccountJWT": f"eyJhbGciOiJSUzI1NiJ9.{payload}.c2ln"}})
 
 
 def stores(agent, secret):

@@ -23,7 +23,7 @@ export function LogIn({ why }: { why?: string }) {
     event.preventDefault();
     if (!secret) return setError('Enter a token.');
     try {
-      await request(url('v1/acl/token/self'), { secret });
+      await request(url('v1/acl/token/self?stale'), { secret });
     } catch (failure) {
       const refused = failure instanceof Failure && (failure.kind === 'expired' || failure.kind === 'forbidden');
       return setError(refused ? 'The agent does not recognize this token.' : `The token cannot be checked. ${failure instanceof Error ? failure.message : ''}`);

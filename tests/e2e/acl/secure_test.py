@@ -182,7 +182,7 @@ class SetupSecure(unittest.TestCase):
         for node in self.nodes:
             given = json.loads((node.etc / "secure" / "secure.json").read_text())
             shown += pathlib.Path(f"/proc/{node.process.pid}/cmdline").read_text()
-            for secret in (*secrets, *(given[key] for key in given if key.endswith(("Key", "Token")))):
+            for secret in (*secrets, *(given[key] for key in ("GossipKey", "AgentToken", "DefaultToken", "RecoveryToken"))):
                 self.assertTrue(secret)
                 self.assertNotIn(secret, shown)
             for path in [node.etc / "secure.json", *node.etc.glob("secure/*")]:

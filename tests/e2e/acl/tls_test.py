@@ -4,6 +4,7 @@ import pathlib
 import shutil
 import socket
 import ssl
+import subprocess
 import unittest
 
 from tests import support
@@ -146,6 +147,36 @@ class AutoEncrypt(TlsTest):
         secured.register(server, "db", "10.0.0.5")
         until(lambda: client.addresses("db.service.consul"), "the client follows again", 40)
 
+    def test_a_connected_client_renews_when_it_is_rejected_or_its_ca_file_changes(self):
+        both = pathlib.Path(self.cluster.folder) / "both.pem"
+        new = secured.Authority(self.cluster.folder, "new")
+        both.write_text(self.ca.pem.read_text() + new.pem.read_text())
+        server = self.start_issuer()
+        client = self.start_client(auto_encrypt={"tls": True}, ca_file=str(both), verify_incoming=False)
+        until(lambda: client.addresses("consul.service.consul"), "the client follows")
+        # Only the server's files change, and the connection that the client has stays open.
+        self.assertEqual(secured.reload(server, **new.issue(SERVER_NAME))[0], 200)
+        until(lambda: must(client, "PUT", "kv/probe", 1), "a write on a new connection")
+        renewals = client.log().count("Received a certificate")
+        self.assertGreater(renewals, 1)
+        both.write_text(new.pem.read_text())
+        until(lambda: client.log().count("Received a certificate") > renewals, "a renewal for the changed file")
+
+    def test_a_server_whose_certificate_has_no_subject_says_that_it_cannot_sign(self):
+        files = self.ca.issue(SERVER_NAME)
+        subprocess.run(["openssl", "req", "-x509", "-key", files["key_file"], "-out", files["cert_file"], "-subj", "/",
+                        "-CA", self.ca.pem, "-CAkey", self.ca.key, "-addext", "basicConstraints=CA:FALSE",
+                        "-addext", f"subjectAltName=critical,DNS:{SERVER_NAME}"], check=True)
+        self.start_server(auto_encrypt={"allow_tls": True}, **files)
+        client = self.start_asker(MANAGER)
+        until(lambda: "has an empty subject" in client.log(), "the reason")
+        self.assertNotIn("Received a certificate", client.log())
+
+    def test_the_key_of_the_other_role_is_named(self):
+        for role, key in ({}, "allow_tls"), (support.SERVER, "tls"):
+            agent = self.cluster.add(key, CLIENT_IP, auto_encrypt={key: True}, **role)
+            self.assertIn(f"auto_encrypt.{key} has no effect", agent.cli("validate", str(agent.config_path), one_line=True)[1])
+
     def test_its_certificate_does_not_make_a_server(self):
         server = self.start_issuer()
         client = self.start_asker(MANAGER)
@@ -162,6 +193,10 @@ class AutoEncrypt(TlsTest):
         self.start_issuer(root_cert=signer.pem.read_text(), private_key=signer.key.read_text())
         client = self.start_asker(MANAGER, ports=ALL_PORTS)
         until(lambda: shown_at(8501, {"ca_file": str(self.ca.pem)}, CLIENT_IP), "HTTPS can be verified")
+        for agent in self.cluster.agents:
+            for path in "connect/ca/roots", "agent/connect/ca/roots":
+                roots = until(lambda agent=agent, path=path: must(agent, "GET", path, token=""), path)["Roots"]
+                self.assertEqual([(root["Active"], root["RootCert"]) for root in roots], [(True, signer.pem.read_text())])
         self.assertNotIn("PRIVATE", json.dumps(must(self.cluster.agents[0], "GET", "agent/self")))
         until(lambda: client.addresses("consul.service.consul"), "the client follows")
 

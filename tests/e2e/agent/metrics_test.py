@@ -6,7 +6,7 @@ import socket
 import urllib.request
 
 from tests import support
-from tests.support import Cluster, until
+from tests.support import Cluster, secured, until
 
 DOCUMENT = support.ROOT / "docs" / "reference/metrics.md"
 SAMPLE = re.compile(r'([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{((?:[a-z_]+="(?:[^"\\]|\\.)*",?)*)\})? (\S+)')
@@ -65,7 +65,7 @@ class Metrics(support.AgentTest):
     def test_document_has_every_metric_and_no_other(self):
         rows = re.findall(r"^\| `([a-zA-Z_]+)` \| (\w+) \|", DOCUMENT.read_text(), re.MULTILINE)
         self.assertEqual(sorted(rows), sorted({
-            (name, kind) for shown in (self.read(), self.read_client())
+            (name, kind) for shown in (self.read(), self.read_client(), self.read_expiry())
             for name, (kind, _) in shown.items()}))
 
     @staticmethod

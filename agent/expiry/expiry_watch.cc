@@ -1,0 +1,174 @@
+#include "agent/expiry/expiry_watch.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/strip.h"
+#include "base/trouble.h"
+#include "net/tls/tls_context.h"
+#include "registry/records.h"
+
+namespace pharos::agent {
+namespace {
+
+constexpr absl::Duration kExpiryInterval = absl::Seconds(1);
+// A new token may still be on its way from the primary datacenter, or to an on-demand agent.
+constexpr absl::Duration kTokenArrivesWithin = absl::Seconds(5);
+
+constexpr std::pair<acl::OwnToken, const char*> kWatchedTokens[] = {
+    {acl::OwnToken::kDefault, "acl.tokens.default"},
+    {acl::OwnToken::kAgent, "acl.tokens.agent"},
+    {acl::OwnToken::kDns, "acl.tokens.dns"},
+    {acl::OwnToken::kReplication, "acl.tokens.replication"},
+    {acl::OwnToken::kConfigFileServiceRegistration, "acl.tokens.config_file_service_registration"}};
+
+std::string Describe(const Credential& credential) {
+  if (credential.kind == Credential::Kind::kReviewerToken) {
+    return absl::StrFormat("the reviewer token of auth method \"%s\"", credential.name);
+  }
+  if (credential.kind == Credential::Kind::kToken) return "the token " + credential.name;
+  const char* const what =
+      credential.kind == Credential::Kind::kAuthority ? "the CA" : "the certificate";
+  return credential.file.empty()
+             ? absl::StrCat(what, " in ", credential.name)
+             : absl::StrFormat("%s in %s (%s)", what, credential.file, credential.name);
+}
+
+std::string AdviceFor(const Credential& credential) {
+  switch (credential.kind) {
+    case Credential::Kind::kCertificate:
+      return "peers reject invalid certificates, so replace it";
+    case Credential::Kind::kAuthority:
+      return "all that it has signed ends with it, so replace the CA";
+    case Credential::Kind::kToken:
+      return "give this agent a new one";
+    case Credential::Kind::kReviewerToken:
+      break;
+  }
+  return "logins fail without it, so update the method with a new token that lasts longer";
+}
+
+}  // namespace
+
+ExpiryWatch::ExpiryWatch(Loop& loop, const Config& config,
+                         const Published<registry::Snapshot>& catalog,
+                         const acl::AccessControl& access, const Clock& clock)
+    : loop_(loop),
+      catalog_(catalog),
+      access_(access),
+      clock_(clock),
+      is_server_(!IsClient(config)),
+      replicates_(is_server_ &&
+                  config.primary_datacenter != registry::LowerCase(config.datacenter)),
+      signing_authority_(ValidityOfChain(config.cluster.auto_encrypt.root_cert, clock.Now())),
+      ports_(TlsInUse(config)),
+      repeated_at_(clock.Monotonic()) {
+  loop_.PostAndWait([this] {
+    Look();
+    timer_ = std::make_unique<LoopTimer>(loop_.uv());
+    timer_->Every(kExpiryInterval, [this] { Look(); });
+  });
+}
+
+ExpiryWatch::~ExpiryWatch() {
+  loop_.PostAndWait([this] { timer_.reset(); });
+}
+
+void ExpiryWatch::Reload(const Config& config) {
+  loop_.PostAndWait([&] {
+    ports_ = TlsInUse(config);
+    stamp_.clear();
+    Look();
+  });
+}
+
+void ExpiryWatch::Look() {
+  const absl::Time now = clock_.Now();
+  credentials_.clear();
+  Troubles troubles;
+  AddCertificates(now);
+  if (access_.enabled())
+    AddTokens(Published<registry::Snapshot>::ReadGuard(catalog_)->acl(), now, troubles);
+  for (const Credential& credential : credentials_) {
+    const ExpiryVerdict verdict = JudgeExpiry(credential, now);
+    if (verdict.text.empty()) continue;
+    troubles[(verdict.is_valid ? kExpiresSoon : kNoLongerValid) + Describe(credential)] =
+        absl::StrCat("it ", verdict.text, "; ", AdviceFor(credential));
+  }
+  Report(std::move(troubles));
+}
+
+void ExpiryWatch::AddCertificates(absl::Time now) {
+  // Which certificate of a file counts also depends on the time.
+  std::string stamp = absl::StrCat(absl::ToUnixSeconds(now) / 60);
+  for (const PortTls& port : ports_) {
+    if (port.files.has_certificate() || port.files.has_authorities())
+      stamp += StampOfTlsFiles(port.files);
+  }
+  if (stamp != stamp_) certificates_ = ReadCertificateFiles(ports_, now);
+  stamp_ = std::move(stamp);
+  credentials_ = certificates_;
+  if (!signing_authority_) return;
+  credentials_.push_back({Credential::Kind::kAuthority, "connect.ca_config.root_cert", "",
+                          *signing_authority_, NoticeFor(*signing_authority_)});
+}
+
+void ExpiryWatch::AddTokens(const acl::State& state, absl::Time now, Troubles& troubles) {
+  if (std::exchange(acl_index_, state.index()) != state.index())
+    reviewer_tokens_ = ReviewerTokensOf(state);
+  credentials_.insert(credentials_.end(), reviewer_tokens_.begin(), reviewer_tokens_.end());
+  const std::string default_secret = access_.own_token(acl::OwnToken::kDefault);
+  for (const auto& [which, key] : kWatchedTokens) {
+    const std::string secret = access_.own_token(which);
+    const bool is_replication = which == acl::OwnToken::kReplication;
+    const bool is_default_again =
+        which != acl::OwnToken::kDefault && !is_replication && secret == default_secret;
+    if (secret.empty() || is_default_again || (is_replication && !replicates_)) continue;
+    const std::string digest = acl::DigestOf(secret);
+    Credential credential = {Credential::Kind::kToken, key, "", {}, {}};
+    SeenToken& seen = seen_tokens_[which];
+    if (const acl::TokenRecord* const token = state.FindTokenByDigest(digest)) {
+      const acl::v1::Token& definition = token->definition;
+      seen.missing.clear();
+      if (definition.expires_unix_ms() == 0) continue;
+      seen = {digest, {.end = absl::FromUnixMillis(definition.expires_unix_ms())}};
+      credential.notice =
+          NoticeFor({absl::FromUnixMillis(definition.created_unix_ms()), seen.validity.end});
+    } else if (seen.digest != digest || now < seen.validity.end) {
+      // A server writes its own node without a token. Replication reports its own failures.
+      const bool is_needed = !is_replication && !(is_server_ && which == acl::OwnToken::kAgent);
+      if (seen.missing != digest && access_.HasAllTokens(state)) {
+        seen.missing = digest;
+        seen.missing_since = clock_.Monotonic();
+      }
+      if (is_needed && seen.missing == digest &&
+          clock_.Monotonic() - seen.missing_since >= kTokenArrivesWithin) {
+        troubles[kNoLongerValid + Describe(credential)] =
+            "it has expired, was deleted or has not been created; " + AdviceFor(credential);
+      }
+      continue;
+    }
+    credential.validity = seen.validity;
+    credentials_.push_back(std::move(credential));
+  }
+}
+
+void ExpiryWatch::Report(Troubles troubles) {
+  const bool repeats = clock_.Monotonic() - repeated_at_ >= absl::Hours(24);
+  if (repeats) repeated_at_ = clock_.Monotonic();
+  for (const auto& [what, why] : reported_) {
+    if (troubles.contains(what)) continue;
+    const bool has_expired =
+        troubles.contains(absl::StrCat(kNoLongerValid, absl::StripPrefix(what, kExpiresSoon)));
+    has_expired ? ForgetTrouble(what) : ReportTrouble("agent", what, absl::OkStatus());
+  }
+  for (const auto& [what, why] : troubles) {
+    if (repeats) ForgetTrouble(what);
+    ReportTrouble("agent", what, absl::FailedPreconditionError(why),
+                  what.starts_with(kExpiresSoon) ? LogLevel::kWarn : LogLevel::kError);
+  }
+  reported_ = std::move(troubles);
+}
+
+}  // namespace pharos::agent

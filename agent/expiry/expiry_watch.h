@@ -1,0 +1,68 @@
+// Reports the credentials that have expired or soon will as troubles (base/trouble.h), which the
+// log, `status` and `doctor` show, and repeats the warning in the log once a day.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "acl/access_control.h"
+#include "agent/expiry/credentials.h"
+#include "base/clock.h"
+#include "base/loop.h"
+#include "base/published.h"
+
+namespace pharos::agent {
+
+class ExpiryWatch {
+ public:
+  // What is borrowed outlives this. From another thread than the loop's, as is the destructor.
+  ExpiryWatch(Loop& loop, const Config& config, const Published<registry::Snapshot>& catalog,
+              const acl::AccessControl& access, const Clock& clock);
+  ~ExpiryWatch();
+  ExpiryWatch(const ExpiryWatch&) = delete;
+  ExpiryWatch& operator=(const ExpiryWatch&) = delete;
+
+  // From another thread than the loop's.
+  void Reload(const Config& config);
+  // Both on the loop's thread. Look is also called every second.
+  void Look();
+  const std::vector<Credential>& credentials() const { return credentials_; }
+
+ private:
+  using Troubles = std::map<std::string, std::string>;
+  struct SeenToken {
+    std::string digest;
+    Validity validity;
+    // A digest that was found not to exist, and since when. Losing the leader keeps that.
+    std::string missing = {};
+    MonotonicTime missing_since = MonotonicTime::InfiniteFuture();
+  };
+
+  void AddCertificates(absl::Time now);
+  void AddTokens(const acl::State& state, absl::Time now, Troubles& troubles);
+  void Report(Troubles troubles);
+
+  Loop& loop_;
+  const Published<registry::Snapshot>& catalog_;
+  const acl::AccessControl& access_;
+  const Clock& clock_;
+  const bool is_server_, replicates_;
+  const std::optional<Validity> signing_authority_;  // connect.ca_config.root_cert
+
+  // Of the loop.
+  std::vector<PortTls> ports_;
+  std::string stamp_;  // Of the files that `certificates_` were read from.
+  std::vector<Credential> certificates_, reviewer_tokens_, credentials_;
+  uint64_t acl_index_ = 0;  // At which `reviewer_tokens_` were read.
+  // An expired token is soon deleted, and then only this knows why it is gone.
+  std::map<acl::OwnToken, SeenToken> seen_tokens_;
+  Troubles reported_;
+  MonotonicTime repeated_at_;
+  std::unique_ptr<LoopTimer> timer_;
+};
+
+}  // namespace pharos::agent

@@ -1,0 +1,33 @@
+#include "agent/metrics/expiry_metrics.h"
+
+namespace pharos::agent {
+
+void CollectExpiry(const std::vector<Credential>& credentials, absl::Time now, Families& families) {
+  for (const Credential& credential : credentials) {
+    const auto left = static_cast<double>(absl::ToInt64Seconds(credential.validity.end - now));
+    switch (credential.kind) {
+      case Credential::Kind::kCertificate:
+        families.Gauge("pharos_tls_certificate_expiry_seconds",
+                       "Time until a certificate of this agent expires.", left,
+                       {{"key", credential.name}});
+        break;
+      case Credential::Kind::kAuthority:
+        families.Gauge("pharos_tls_ca_expiry_seconds",
+                       "Time until a CA that this agent depends on expires.", left,
+                       {{"key", credential.name}});
+        break;
+      case Credential::Kind::kToken:
+        families.Gauge("pharos_acl_token_expiry_seconds",
+                       "Time until a token of this agent expires.", left,
+                       {{"key", credential.name}});
+        break;
+      case Credential::Kind::kReviewerToken:
+        families.Gauge("pharos_acl_reviewer_token_expiry_seconds",
+                       "Time until the reviewer token of a Kubernetes auth method expires.", left,
+                       {{"method", credential.name}});
+        break;
+    }
+  }
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,81 @@
+#include "cli/doctor/security_findings.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "agent/expiry/credentials.h"
+#include "base/shell_word.h"
+
+namespace pharos::agent {
+
+void JudgeCredentials(const Evidence& seen, std::vector<Finding>& findings) {
+  const auto is_over = [](const Evidence::File& file) {
+    return absl::StrContains(file.error, "expired") || absl::StrContains(file.error, "not valid");
+  };
+  for (const Evidence::File& file : seen.certificates) {
+    findings.push_back({is_over(file), "certificate", absl::StrCat(file.path, " ", file.error),
+                        "Other agents reject this agent once the certificate has expired.",
+                        absl::StrFormat("pharos tls cert create %s  # in the CA's directory",
+                                        seen.server ? "-server" : "-client")});
+  }
+  for (const Evidence::File& file : seen.authorities) {
+    findings.push_back(
+        {is_over(file), "certificate", absl::StrCat(file.path, " ", file.error),
+         "Agents reject each other once their CA has expired.",
+         "pharos tls ca create  # and see \"Renewing certificates\" in the security guide"});
+  }
+  for (const std::string& path : seen.unreadable) {
+    findings.push_back({false, "unreadable", absl::StrCat("The user pharos cannot read ", path),
+                        "The agent cannot start or reload without this file.",
+                        absl::StrCat("chown pharos: ", ShellWord(path),
+                                     "  # and check the directories above it")});
+  }
+  for (const Evidence::File& trouble : seen.troubles) {
+    const bool is_invalid = trouble.path.starts_with(kNoLongerValid);
+    if (!is_invalid && !trouble.path.starts_with(kExpiresSoon)) continue;
+    const auto is_named = [&trouble](const Evidence::File& file) {
+      return absl::StrContains(trouble.path, file.path);
+    };
+    if (std::ranges::any_of(seen.certificates, is_named) ||
+        std::ranges::any_of(seen.authorities, is_named))
+      continue;
+    Finding finding = {
+        is_invalid, "certificate", absl::StrCat(trouble.path, ": ", trouble.error),
+        "Connections that depend on it fail once it has expired.",
+        "pharos tls --help  # and see \"Renewing certificates\" in the security guide"};
+    if (absl::StrContains(trouble.path, "reviewer token")) {
+      finding.name = "reviewer-token";
+      finding.means = "Pods cannot log in once it has expired.";
+      finding.mend =
+          "pharos acl auth-method update -name NAME -kubernetes-service-account-jwt @FILE";
+    } else if (absl::StrContains(trouble.path, "acl.tokens.")) {
+      finding.name = "agent-token";
+      finding.means =
+          "Without it, this agent cannot register its node and services, or answer DNS.";
+      finding.mend = "pharos acl set-agent-token TYPE SECRET";
+    }
+    findings.push_back(std::move(finding));
+  }
+}
+
+void JudgeSecurity(const Evidence& seen, std::vector<Finding>& findings) {
+  if (!seen.permission_error.empty()) {
+    findings.push_back(
+        {false, "permission", absl::StrCat("Missing permission: ", seen.permission_error),
+         "Rejected registrations do not appear in DNS. A service defined in a file uses its own "
+         "`token`, or else acl.tokens.config_file_service_registration.",
+         "pharos acl token create -service-identity NAME"});
+  }
+  for (const std::string& warning : seen.unenforced) {
+    findings.push_back({false, "not-enforced", warning,
+                        "This setting does not provide the protection it implies.",
+                        absl::StrCat("pharos validate ", seen.config_path)});
+  }
+  findings.insert(findings.end(), seen.probed.begin(), seen.probed.end());
+}
+
+}  // namespace pharos::agent
