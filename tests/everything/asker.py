@@ -117,7 +117,7 @@ class Asker:
             return None if addresses == {EXTERNAL_ADDRESS} else seen
         if rcode == wire.SERVFAIL:
             # An agent that was killed may start from a catalog that is older than its token.
-            lacks_token = error == PROHIBITED and (self.fleet.tokens.deleted or asked.agent.is_old)
+            lacks_token = error == PROHIBITED and (self.fleet.tokens.were_replaced or asked.agent.is_old)
             return None if not calm and (error in (NOT_READY, NO_AUTHORITY) or lacks_token) else seen
         if rcode != (wire.NOERROR if addresses else wire.NXDOMAIN):
             return seen

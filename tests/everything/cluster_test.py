@@ -2,7 +2,7 @@
 
 Needs root; it makes its own network namespaces.
 
-PHAROS_FAULT_SECONDS  how long faults go on (120)
+PHAROS_FAULT_SECONDS  how long faults go on (120); there are at least two rounds of them
 PHAROS_FAULT_SEED     which faults; the seed of each run is printed
 PHAROS                the binary, such as build-asan/agent/pharos
 PHAROS_OLD            an earlier version, for agents to be swapped with
@@ -21,7 +21,7 @@ from tests.support import namespace
 namespace.enter()
 STUBS = grpc_client.make_stubs()
 from tests import support
-from tests.everything import asker, faults, healed, keys, workload
+from tests.everything import asker, faults, healed, keys, procedures, workload
 from tests.everything.fleet import MIXED, Fleet, say
 
 SECONDS = float(os.environ.get("PHAROS_FAULT_SECONDS", "120"))
@@ -43,17 +43,21 @@ class EverythingOn(unittest.TestCase):
         checks.check()
         chance = random.Random(SEED)
         trouble = faults.Faults(fleet, chance, os.environ.get("PHAROS_OLD"))
+        operator = procedures.Procedures(fleet, chance)
         end = time.monotonic() + SECONDS
         with questions:
-            while time.monotonic() < end and not self.problems:
+            while (time.monotonic() < end or not operator.all_have_begun) and not self.problems:
+                events = [trouble.step] * chance.randrange(3, 9) + operator.begin_round()
+                chance.shuffle(events)
                 users.start()
                 # Once a key is written, no server can go back to an earlier version.
                 if not MIXED:
                     key_users.start()
                 try:
                     time.sleep(CALM_SECONDS)
-                    for _ in range(chance.randrange(3, 9)):
-                        say(trouble.step())
+                    fleet.calm_since = None
+                    for event in events:
+                        say(event())
                         time.sleep(chance.uniform(0.2, 4))
                     trouble.heal()
                 finally:
@@ -66,6 +70,7 @@ class EverythingOn(unittest.TestCase):
                     healed.eventually(key_users.read_all)
                     healed.eventually(key_users.servers_agree)
                     key_users.check()
+                operator.finish_round()
                 say(f"all is healed; {sum(questions.counts.values())} answers so far, "
                     f"the largest agent has {checks.last_memory >> 20} MiB")
         for agent in fleet.agents:

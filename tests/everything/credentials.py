@@ -1,16 +1,17 @@
-"""The cluster's certificates and tokens, and their rotation."""
+"""The cluster's certificates, tokens and gossip keys."""
+import base64
 import os
+import pathlib
 import shutil
 import subprocess
+import tempfile
 import uuid
 
 from tests import support
 from tests.support.wall_clock import HOUR, WallClock
 
 MANAGER = "5ec5ec5e-0000-4000-8000-000000000001"
-REPLICATION = "5ec5ec5e-0000-4000-8000-000000000002"
 SERVICES = "5ec5ec5e-0000-4000-8000-000000000003"
-GOSSIP_KEY = "ZmVkY2JhOTg3NjU0MzIxMA=="
 RULES = {
     "replication": 'acl = "read"',
     "services": 'service_prefix "" { policy = "write" } node_prefix "" { policy = "read" }',
@@ -18,22 +19,23 @@ RULES = {
     "dns": 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }',
     "narrow": 'service "narrow" { policy = "write" } node "outside" { policy = "read" }',
 }
-ROTATED = "agent", "dns", "narrow"
+ROTATED = "agent", "dns", "replication", "narrow"
 
 
 def new_secrets():
     return {policy: str(uuid.uuid4()) for policy in ROTATED}
 
 
-class Certificates:
+def new_gossip_key():
+    return base64.b64encode(os.urandom(32)).decode()
+
+
+class Authority:
     """One CA, and the newest certificates that it has signed."""
 
-    def __init__(self, folder, sanitized):
-        self.folder = folder / "tls"
-        self.folder.mkdir()
-        self.ca = self.folder / "consul-agent-ca.pem"
-        # So that they are valid when the agents' clocks are stepped back.
-        self.env = None if sanitized else {**os.environ, **WallClock(folder / "yesterday", -24 * HOUR).env}
+    def __init__(self, folder, env):
+        self.folder, self.env = folder, env
+        self.pem = folder / "consul-agent-ca.pem"
         self.renew()
 
     def renew(self):
@@ -47,19 +49,41 @@ class Certificates:
         stem = f"dc{dc}-{kind}-consul-0"
         return self.folder / f"{stem}.pem", self.folder / f"{stem}-key.pem"
 
+    def files(self, dc, ca_file):
+        """For secured.shown_at."""
+        return dict(zip(("cert_file", "key_file"), self.pair(dc, "cli")), ca_file=ca_file)
+
+
+class Certificates:
+    """All agents trust the file `ca`, and have certificates of `issuer`. They once trusted `removed`, if that is set."""
+
+    def __init__(self, folder, sanitized):
+        self.folder, self.ca = folder, folder / "ca.pem"
+        # So that they are valid when the agents' clocks are stepped back.
+        self.env = None if sanitized else {**os.environ, **WallClock(folder / "yesterday", -24 * HOUR).env}
+        self.issuer, self.removed = self.new_authority(), None
+        self.trust(self.issuer)
+
+    def new_authority(self):
+        return Authority(pathlib.Path(tempfile.mkdtemp(prefix="tls-", dir=self.folder)), self.env)
+
+    def trust(self, *authorities):
+        new = self.folder / "ca.new"
+        new.write_text("".join(each.pem.read_text() for each in authorities))
+        os.replace(new, self.ca)
+
     def install(self, agent):
         """Replaces the agent's certificate and key, each in one step."""
-        for source, name in zip(self.pair(agent.dc, "server" if agent.is_server else "client"), ("cert.pem", "key.pem")):
+        for source, name in zip(self.issuer.pair(agent.dc, "server" if agent.is_server else "client"), ("cert.pem", "key.pem")):
             shutil.copy(source, agent.folder / "new")
             os.replace(agent.folder / "new", agent.folder / name)
 
 
 class Tokens:
-    """`current` and, during a rotation, `next` have a secret for each policy of ROTATED. Those in
-    `retired` are still valid."""
+    """`current` has a secret for each policy of ROTATED. Every agent has refused those in `deleted`."""
 
     def __init__(self):
-        self.current, self.next, self.retired, self.deleted = new_secrets(), None, [], []
+        self.current, self.deleted, self.were_replaced = new_secrets(), [], False
 
     @staticmethod
     def create(server, secrets):
@@ -72,15 +96,14 @@ class Tokens:
         return True
 
     def create_first(self, server):
-        return self.create(server, {"replication": REPLICATION, "services": SERVICES, **self.current})
+        return self.create(server, {"services": SERVICES, **self.current})
 
-    def delete_retired(self, server):
-        """Whether all are gone now; may be called again."""
-        for secret in list(self.retired):
+    @staticmethod
+    def delete(server, secrets):
+        """Stops at the first failure; may be called again."""
+        for secret in secrets.values():
             status, token = server.call("GET", "acl/token/self", token=secret)
             if status == 200:
-                server.call("DELETE", f"acl/token/{token['AccessorID']}")
-            elif status == 403:
-                self.retired.remove(secret)
-                self.deleted.append(secret)
-        return not self.retired
+                status = server.call("DELETE", f"acl/token/{token['AccessorID']}")[0]
+            if status not in (200, 403):
+                return

@@ -4,7 +4,6 @@ import threading
 from tests import support
 from tests.support import until
 from tests.support.wall_clock import HOUR
-from . import credentials
 from .fleet import STEPS_CLOCK
 
 
@@ -13,7 +12,7 @@ class Faults:
     sequence, as no choice depends on what an agent answers."""
 
     KINDS = ["cut_wan", "cut", "pause", "kill", "stop", "kill_servers", "start", "start", "restart", "reload",
-             "reload_restart", "fill_disk", "rotate_tokens", "rotate_certificates", "swap", "step_clock", "step_clock"]
+             "reload_restart", "fill_disk", "rotate_certificates", "swap", "step_clock", "step_clock"]
 
     def __init__(self, fleet, random, old_binary):
         self.fleet, self.random, self.old_binary = fleet, random, old_binary
@@ -21,7 +20,6 @@ class Faults:
 
     def step(self):
         """Every kind has its turn before any has a second one."""
-        self.fleet.calm_since = None
         while True:
             self.deck = self.deck or self.random.sample(self.KINDS, len(self.KINDS))
             if done := getattr(self, self.deck.pop())():
@@ -126,15 +124,9 @@ class Faults:
             return not agent.disk_full and log.rfind("agent running!") > log.rfind("Starting Pharos agent")
         return self._do(lambda agent: agent.set_disk_full(True), "has a full disk", fits)
 
-    def rotate_tokens(self):
-        """Begins it. Operators go on only when all agents know the new tokens (healed.py)."""
-        self.fleet.tokens.next = self.fleet.tokens.next or credentials.new_secrets()
-        self.fleet.tokens.create(self.fleet.agents[0], self.fleet.tokens.next)
-        return "new tokens are asked for"
-
     def rotate_certificates(self):
         with self.fleet.rotation:
-            self.fleet.certificates.renew()
+            self.fleet.certificates.issuer.renew()
             for agent in self.fleet.agents:
                 self.fleet.certificates.install(agent)
         for agent in self.fleet.agents:

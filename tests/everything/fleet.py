@@ -19,6 +19,7 @@ from . import credentials
 PORTS = {"dns": 8600, "http": 8500, "https": 8501, "grpc": -1, "grpc_tls": 8503, "server": 8300, "serf_lan": 8301,
          "serf_wan": 8302}
 SERVERS, CLIENTS = 3, 2
+ADDED = SERVERS + CLIENTS  # The number of the client that joins later.
 OWNERS = 2, 3  # The agents that have services: a server and the full client.
 TESTER = "10.99.0.254"
 SECONDARY_PORT = 5353
@@ -61,7 +62,8 @@ class FleetAgent(Agent):
         self.config_path = self.folder / "conf.d/agent.json"
         self.is_server, self.on_demand = number < SERVERS, number == SERVERS + 1
         # These depend on what earlier versions lack, at the agent and at its servers.
-        self.follows_policy = self.auto_encrypt = self.on_demand and dc == 2 and not MIXED
+        self.follows_policy = self.on_demand and dc == 2 and not MIXED
+        self.auto_encrypt = self.follows_policy or (number == ADDED and not MIXED)
         self.has_kernel_cache = number in (1, SERVERS) and not MIXED
         self.peer, self.address = f"10.91.{dc}.{number + 1}", f"10.99.{dc}.{number + 1}"
         self.data = self.folder / "data"
@@ -89,13 +91,13 @@ class FleetAgent(Agent):
         new.write_text(json.dumps(content))
         os.replace(new, path)
 
-    def set_up(self, ca):
+    def set_up(self, ca, gossip_key):
         config = {
             "node_name": self.name, "datacenter": f"dc{self.dc}", "primary_datacenter": "dc1",
             "server": self.is_server, "data_dir": str(self.data), "bind_addr": self.peer, "client_addr": "0.0.0.0",
             "ports": PORTS, "retry_join": [f"10.91.{self.dc}.{i + 1}" for i in range(SERVERS)],
             "retry_interval": "1s", "retry_interval_wan": "1s", "leave_on_terminate": False, "log_level": "DEBUG",
-            "gossip_lan": {"profile": "local"}, "gossip_wan": {"profile": "local"}, "encrypt": credentials.GOSSIP_KEY,
+            "gossip_lan": {"profile": "local"}, "gossip_wan": {"profile": "local"}, "encrypt": gossip_key,
             "performance": {"raft_multiplier": 5, "rpc_hold_timeout": "2s"},
             "acl": {"enabled": True, "default_policy": "deny"},
             "tls": {"defaults": {"ca_file": str(ca), "cert_file": str(self.folder / "cert.pem"),
@@ -111,8 +113,8 @@ class FleetAgent(Agent):
             config["bootstrap_expect"] = SERVERS
             config.update(auto_encrypt={"allow_tls": True}, connect={"ca_config": {"leaf_cert_ttl": "30s"}})
             config["retry_join_wan"] = [f"10.91.{3 - self.dc}.{i + 1}" for i in range(SERVERS)]
-            config["acl"]["tokens"] = ({"initial_management": credentials.MANAGER} if self.dc == 1
-                                       else {"replication": credentials.REPLICATION})
+            if self.dc == 1:
+                config["acl"]["tokens"] = {"initial_management": credentials.MANAGER}
             config["dns_config"]["zone_transfer"] = {
                 "allow": ["127.0.0.1"], "keys": [secondaries.KEY_TEXT],
                 "notify": [f"127.0.0.1:{SECONDARY_PORT}"] if self.name == "dc1-0" else []}
@@ -131,7 +133,13 @@ class FleetAgent(Agent):
         self.configure(**config)
 
     def set_tokens(self, secrets):
-        self.replace("tokens", {"acl": {"tokens": {"agent": secrets["agent"], "dns": secrets["dns"]}}})
+        kinds = ["agent", "dns", *(["replication"] if self.is_server and self.dc == 2 else [])]
+        self.replace("tokens", {"acl": {"tokens": {kind: secrets[kind] for kind in kinds}}})
+
+    def tls_ports(self):
+        """The address and number of each."""
+        return [(self.address, PORTS["https"]), (self.address, PORTS["grpc_tls"]),
+                *([(self.peer, PORTS["server"])] if self.is_server else [])]
 
     @property
     def running(self):
@@ -200,6 +208,11 @@ class FleetAgent(Agent):
         assert status == 200, f"{path} at {self.name}: {status} {value}"
         return value
 
+    def expect_refusal_of(self, secrets):
+        for secret in secrets:
+            status = self.call("GET", "catalog/services?stale", token=secret)[0]
+            assert status == 403, f"{self.name} answers {status} to a deleted token"
+
     def query(self, name):
         with wire.udp(PORTS["dns"], self.address) as asker:
             asker.send(wire.query(name, edns=wire.opt()))
@@ -239,21 +252,47 @@ class Fleet:
         self.set_wan(True)
         self.certificates, self.tokens = credentials.Certificates(folder, SANITIZED), credentials.Tokens()
         self.rotation = threading.Lock()  # Held while certificates and keys do not match.
-        self.agents = [FleetAgent(folder, dc, number) for dc in (1, 2) for number in range(SERVERS + CLIENTS)]
+        self.gossip_keys = (credentials.new_gossip_key(),)  # The primary key first; None while they change.
         self.clock = WallClock(folder / "clock")
-        for agent in self.agents:
-            agent.env = self.clock.env if STEPS_CLOCK else None
-            stack.callback(run, "umount", "--lazy", agent.data)
-            stack.callback(agent.close)
-            self.certificates.install(agent)
-            agent.set_up(self.certificates.ca)
-            agent.set_tokens(self.tokens.current)
+        self._folder, self._stack = folder, stack
+        self.agents = [self._new_agent(dc, number) for dc in (1, 2) for number in range(SERVERS + CLIENTS)]
+        self.added = None
         recursor = stack.enter_context(upstream.Upstream(53, TESTER))
         recursor.add(EXTERNAL_NAME, "A", wire.record(EXTERNAL_NAME, "A", 2, socket.inet_aton(EXTERNAL_ADDRESS)))
         self.secondary = Secondary(self.agents[0])
         stack.callback(self.secondary.__exit__)
         # When everything was found healed; None if anything has failed since.
         self.calm_since = None
+
+    def _new_agent(self, dc, number):
+        agent = FleetAgent(self._folder, dc, number)
+        agent.env = self.clock.env if STEPS_CLOCK else None
+        self._stack.callback(run, "umount", "--lazy", agent.data)
+        self._stack.callback(agent.close)
+        self.certificates.install(agent)
+        agent.set_up(self.certificates.ca, self.gossip_keys[0])
+        agent.set_tokens(self.tokens.current)
+        return agent
+
+    def add_client(self, dc):
+        self.added = self._new_agent(dc, ADDED).start()
+        self.agents.append(self.added)
+
+    def expect_gossip_keys(self, keys):
+        """Every member of every pool has exactly these, and encrypts with the first."""
+        def expect(server, parameters, wan, size):
+            (pool,) = [each for each in server.get(f"operator/keyring{parameters}", seconds=20) if each["WAN"] == wan]
+            assert (pool["Keys"], pool["PrimaryKeys"]) == (dict.fromkeys(keys, size), {keys[0]: size}), \
+                f"{server.name} lists {pool}; expected {keys} on {size} nodes"
+        expect(self.agents[0], "", True, 2 * SERVERS)
+        for dc in 1, 2:
+            expect(self.of(dc)[0], "?local-only=true", False, len(self.of(dc)))
+
+    def write_through_each_agent(self):
+        for agent in self.agents:
+            for dc in 1, 2:
+                status, said = agent.call("PUT", f"catalog/register?dc=dc{dc}", {"Node": "written", "Address": "192.0.2.4"})
+                assert status == 200, f"a write to dc{dc} at {agent.name}: {status} {said}"
 
     def set_wan(self, up):
         self.wan = up

@@ -7,7 +7,7 @@ import grpc
 
 from tests.support import secured, until
 from . import credentials, crowd
-from .fleet import CLIENTS, MIXED, PORTS, SANITIZED, SERVERS, addresses_of_mine, say
+from .fleet import MIXED, PORTS, SANITIZED, SERVERS, addresses_of_mine, say
 
 PATIENCE_S = 60
 RAFT_CALL = "/pharos.peer.v1.Peers/Introduce"
@@ -35,7 +35,6 @@ class Healed:
         fleet = self.fleet
         for agent in fleet.agents:
             eventually(self.knows_members, agent)
-        self.finish_rotation()
         # Before anything is written again, which would hide a lost write.
         eventually(self.all_agree)
         for instance in self.workload.instances:
@@ -44,6 +43,8 @@ class Healed:
                 eventually(self.workload.write, fleet.of(instance.dc)[0], instance)
         for agent in fleet.agents:
             eventually(self.has_newest_credentials, agent)
+        if fleet.gossip_keys:
+            eventually(fleet.expect_gossip_keys, fleet.gossip_keys)
         eventually(self.all_agree)
         eventually(self.secondary_agrees)
         eventually(crowd.create, fleet.agents[0])
@@ -58,27 +59,15 @@ class Healed:
 
     def knows_members(self, agent):
         members = {each["Name"]: each["Status"] for each in agent.get("agent/members")}
-        assert list(members.values()) == [ALIVE] * (SERVERS + CLIENTS), f"{agent.name} knows of {members}"
-
-    def finish_rotation(self):
-        fleet, tokens = self.fleet, self.fleet.tokens
-        if tokens.next is None:
-            return
-        eventually(tokens.create, fleet.agents[0], tokens.next)
-        for agent in fleet.agents:
-            eventually(lambda: agent.get("catalog/services?stale", token=tokens.next["narrow"]))
-        tokens.retired += tokens.current.values()
-        tokens.current, tokens.next = tokens.next, None
-        for agent in fleet.agents:
-            agent.set_tokens(tokens.current)
-            eventually(lambda: agent.call("PUT", "agent/reload")[0] == 200)
-        eventually(tokens.delete_retired, fleet.agents[0])
+        assert list(members.values()) == [ALIVE] * len(self.fleet.of(agent.dc)), f"{agent.name} knows of {members}"
 
     def has_newest_credentials(self, agent):
-        for secret in self.fleet.tokens.deleted[-3:]:
-            assert agent.call("GET", "catalog/services?stale", token=secret)[0] == 403, f"{agent.name} accepts a deleted token"
+        agent.expect_refusal_of(self.fleet.tokens.deleted)
+        if removed := self.fleet.certificates.removed:
+            files = removed.files(agent.dc, self.fleet.certificates.ca)
+            assert not secured.shown_at(PORTS["https"], files, agent.address), f"{agent.name} accepts a removed CA"
         context = ssl.create_default_context(cafile=self.fleet.certificates.ca)
-        context.load_cert_chain(*self.fleet.certificates.pair(agent.dc, "cli"))
+        context.load_cert_chain(*self.fleet.certificates.issuer.pair(agent.dc, "cli"))
         with socket.create_connection((agent.address, PORTS["https"]), 5) as plain:
             with context.wrap_socket(plain, server_hostname="localhost") as secure:
                 shown = secure.getpeercert(binary_form=True)
@@ -94,7 +83,7 @@ class Healed:
             return
         # Only a server may send Raft's messages, and only one of this datacenter.
         for dc, kind in (agent.dc, "client"), (3 - agent.dc, "server"):
-            certificate, key = self.fleet.certificates.pair(dc, kind)
+            certificate, key = self.fleet.certificates.issuer.pair(dc, kind)
             tls = grpc.ssl_channel_credentials(self.fleet.certificates.ca.read_bytes(), key.read_bytes(), certificate.read_bytes())
             options = [("grpc.ssl_target_name_override", "localhost"), ("grpc.enable_http_proxy", 0)]
             with grpc.secure_channel(f"{agent.peer}:{PORTS['server']}", tls, options) as channel:
