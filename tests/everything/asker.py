@@ -104,7 +104,8 @@ class Asker:
         life, first = self._heard.get(agent, (None, 0))
         # What was asked before its first answer may have come while it was starting.
         had_started = life == asked.life and asked.at > first or asked.at - agent.life_began > SILENT_S
-        if asked.life == agent.life and had_started:
+        # During a restart in its process, the first answer may be from before the restart.
+        if not agent.restarting and asked.life == agent.life and had_started:
             self.report(f"{agent.name} {asked.name}: no answer")
 
     def _judge(self, message, asked):

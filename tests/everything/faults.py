@@ -109,12 +109,14 @@ class Faults:
     def reload_restart(self):
         def restart(agent):
             starts = agent.log().count("agent running!")
+            agent.restarting = True
             agent.new_life()
             # A reload may be running, so the answer can take long.
             if agent.call("PUT", "agent/reload?restart", seconds=60)[0] == 200:
                 until(lambda: agent.process.poll() is not None or agent.log().count("agent running!") > starts,
                           f"{agent.name} is back", 60, pause=0.2)
             agent.new_life()
+            agent.restarting = False
         return self._end_under_load(restart, "is restarted in its process", lambda agent: not agent.is_old)
 
     def fill_disk(self):

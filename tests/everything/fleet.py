@@ -69,7 +69,7 @@ class FleetAgent(Agent):
         self.data = self.folder / "data"
         self.data.mkdir()
         run("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "none", self.data)
-        self.cut = self.paused = self.disk_full = False
+        self.cut = self.paused = self.disk_full = self.restarting = False
         # A life ends when the agent is stopped, restarted or paused.
         self.life, self.life_began = 0, 0.0
         self._make_namespace()
