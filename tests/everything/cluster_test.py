@@ -5,7 +5,7 @@ Needs root; it makes its own network namespaces.
 PHAROS_FAULT_SECONDS  how long faults go on (120); there are at least two rounds of them
 PHAROS_FAULT_SEED     which faults; the seed of each run is printed
 PHAROS                the binary, such as build-asan/agent/pharos
-PHAROS_OLD            an earlier version, for agents to be swapped with
+PHAROS_OLD            an earlier version, which some servers start with and client agents are swapped with
 """
 import contextlib
 import os

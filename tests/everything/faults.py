@@ -146,8 +146,10 @@ class Faults:
         return f"the wall clock is stepped to {hours:+} hours"
 
     def swap(self):
+        """A server is only upgraded, as earlier versions refuse its converted log."""
         def swap(agent):
             agent.stop()
             agent.binary = support.PHAROS if agent.is_old else self.old_binary
             agent.start()
-        return self.old_binary and self._do(swap, "runs the other version", lambda agent: not agent.disk_full)
+        return self.old_binary and self._do(swap, "runs the other version",
+                                            lambda agent: not agent.disk_full and (agent.is_old or not agent.is_server))

@@ -65,6 +65,8 @@ class FleetAgent(Agent):
         self.follows_policy = self.on_demand and dc == 2 and not MIXED
         self.auto_encrypt = self.follows_policy or (number == ADDED and not MIXED)
         self.has_kernel_cache = number in (1, SERVERS) and not MIXED
+        if MIXED and self.is_server and number > 0:
+            self.binary = os.environ["PHAROS_OLD"]
         self.peer, self.address = f"10.91.{dc}.{number + 1}", f"10.99.{dc}.{number + 1}"
         self.data = self.folder / "data"
         self.data.mkdir()
