@@ -6,7 +6,7 @@ import socket
 import urllib.request
 
 from tests import support
-from tests.support import Cluster, secured, until
+from tests.support import Cluster, until
 
 DOCUMENT = support.ROOT / "docs" / "reference/metrics.md"
 SAMPLE = re.compile(r'([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{((?:[a-z_]+="(?:[^"\\]|\\.)*",?)*)\})? (\S+)')
