@@ -82,7 +82,7 @@ TEST(PublishedConfigurations, Load) {
        {"expecting 3 servers", "autopilot.redundancy_zone_tag"}},
       {"a server of the deployment guide",
        "consul.hcl",
-       R"(datacenter = "dc1"
+       R"(datacenter = "dc1"  server = true
           data_dir = "/opt/consul"
           encrypt = "h0xQpZKPQ8m96WDugYLUl6FFdx1uJkEiXTU/LlanSwA="
           verify_incoming = true  verify_outgoing = true  verify_server_hostname = true

@@ -79,13 +79,10 @@ absl::Status CheckClaimTimes(const JwtConfig& config, const nlohmann::json& clai
   if (!issued && !not_before && !expires) {
     return absl::InvalidArgumentError("it has no time; expected iat, nbf or exp");
   }
-  if (!expires && !config.discovery_url.empty()) {
-    return absl::InvalidArgumentError("it has no exp claim, which OIDCDiscoveryURL requires");
-  }
   absl::Time start =
       std::max(issued.value_or(absl::InfinitePast()), not_before.value_or(absl::InfinitePast()));
   const absl::Time end = expires.value_or(start + config.expiration_leeway);
-  if (!config.discovery_url.empty()) {
+  if (expires && !config.discovery_url.empty()) {
     start = not_before.value_or(absl::InfinitePast());  // With discovery, Consul ignores `iat`.
   } else if (!issued && !not_before) {
     start = end - config.not_before_leeway;

@@ -29,7 +29,8 @@ using Ring = nlohmann::ordered_json;  // One pool, as the API lists it.
 
 constexpr int kRelayFactorMax = 5;
 constexpr char kLanOnly[] = "local-only", kWanOnly[] = "wan-only";
-constexpr char kNodeIsDown[] = "is down, and keeps the keys that it has";
+constexpr char kNodeIsDown[] =
+    "is down and was left out; it cannot rejoin without the key that the pool uses";
 
 struct KeyRequest {
   KeyOperation operation = KeyOperation::kList;
@@ -82,6 +83,17 @@ void RunKeyOperation(const AgentApi& agent, Pool& pool, KeyOperation operation,
         "is installed on %d of %d nodes; install it on all of them first", count, listed.nodes);
     done(refused);
   });
+}
+
+// So that they are named, and not only counted.
+KeyOutcome WithSilentNodes(KeyOutcome outcome, const Pool& pool) {
+  if (outcome.responses >= outcome.nodes) return outcome;
+  for (const auto& [name, member] : pool.serf().members()) {
+    if (member.status != gossip::MemberStatus::kAlive || outcome.keys_by_node.contains(name))
+      continue;
+    outcome.messages.emplace(name, "no response");
+  }
+  return outcome;
 }
 
 Ring MakeRing(bool is_wan, const std::string& datacenter, const Pool& pool,
@@ -138,13 +150,15 @@ class KeyJob : public std::enable_shared_from_this<KeyJob> {
         if (datacenter != own) AskServer(datacenter, false);
       }
     }
+    is_without_servers_ = covers_all && !knows_servers && agent_.replica != nullptr;
     EndOne();
   }
 
   void RunHere(Pool& pool, bool is_wan) {
     ++open_;
     LoopMailbox::Post(agent_.to_gossip, [self = shared_from_this(), &pool, is_wan] {
-      const auto on_outcome = [self, &pool, is_wan](const KeyOutcome& outcome) {
+      const auto on_outcome = [self, &pool, is_wan](const KeyOutcome& reported) {
+        const KeyOutcome outcome = WithSilentNodes(reported, pool);
         LoopMailbox::Post(self->mailbox_, [self, is_wan, status = outcome.status(),
                                            ring = MakeRing(is_wan, self->agent_.config.datacenter,
                                                            pool, outcome)] {
@@ -201,6 +215,7 @@ class KeyJob : public std::enable_shared_from_this<KeyJob> {
     if (const size_t at = why.find(kBullet); at != std::string::npos)
       why.erase(0, at + kBullet.size());
     absl::StripTrailingAsciiWhitespace(&why);
+    if (why.starts_with("WAN: ") || why.starts_with("LAN: ")) why.erase(0, why.find(' ') + 1);
     errors_.push_back(absl::StrCat(is_wan ? "WAN" : "datacenter " + datacenter, ": ", why));
     rings_.push_back({{"WAN", is_wan},
                       {"Datacenter", datacenter},
@@ -222,6 +237,10 @@ class KeyJob : public std::enable_shared_from_this<KeyJob> {
       return std::ranges::any_of(
           rings_, [member](const Ring& ring) { return !ring.value(member, Ring()).empty(); });
     };
+    if (is_without_servers_) {
+      rings_[0]["Messages"]["servers"] =
+          "none is in this agent's pool, so only the nodes that are there were reached";
+    }
     const bool lists = request_.operation == KeyOperation::kList;
     if (!errors_.empty() && (!lists || !any_has("Keys"))) {
       return exchange_->Respond(http::TextResponse(
@@ -245,6 +264,7 @@ class KeyJob : public std::enable_shared_from_this<KeyJob> {
   const std::shared_ptr<http::Exchange> exchange_;
   const KeyRequest request_;
   size_t open_ = 0;
+  bool is_without_servers_ = false;
   std::vector<Ring> rings_;
   std::vector<std::string> errors_;
 };

@@ -84,7 +84,7 @@ void ExpiryWatch::Reload(const Config& config) {
 }
 
 void ExpiryWatch::Look() {
-  const absl::Time now = clock_.Now();
+  const WallTime now = clock_.Now();
   credentials_.clear();
   Troubles troubles;
   AddCertificates(now);

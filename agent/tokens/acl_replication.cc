@@ -158,7 +158,12 @@ void AclReplication::Look() {
 void AclReplication::OnCopy(absl::StatusOr<peer::v1::HttpResponse> response) {
   asking_ = false;
   const absl::Status taken = response.ok() ? Take(*response) : response.status();
-  if (!taken.ok()) return Fail(std::string(taken.message()));
+  if (!taken.ok()) {
+    Fail(std::string(taken.message()));
+    // An election there is soon over, and requests with new tokens wait for the copy.
+    if (!response.ok() || response->status() >= 500) pause_ = 0;
+    return;
+  }
   ReportTrouble("agent.server", "ACL replication from the primary datacenter is failing",
                 absl::OkStatus());
   {

@@ -91,6 +91,12 @@ absl::StatusOr<int> RunKeyringCommand(const ApiClient& client, const ParsedFlags
     body["Key"] = std::string(parsed.Last(change.flag, ""));
     ASSIGN_OR_RETURN(const ApiReply reply,
                      client.Ask(change.method, "operator/keyring", query, body.dump()));
+    if (reply.status == 500 && absl::StrContains(reply.body, "occurred:")) {
+      return absl::UnavailableError(
+          reply.body +
+          "Nodes and datacenters that are not named may have made the change. Repeat this step "
+          "until it succeeds before you take the next.");
+    }
     if (reply.status != 200) return absl::UnavailableError(reply.body);
     // It names the nodes that were left out.
     if (!reply.body.empty()) RETURN_IF_ERROR(PrintRings(reply.body, "Keys", out));

@@ -248,7 +248,9 @@ void JudgeServers(const Evidence& seen, Findings& findings) {
     if (member.expect > 0) expected.insert(member.expect);
     if (member.bootstrap) first.push_back(member.name);
   }
-  const bool no_quorum = seen.voters > 0 && seen.voters_alive * 2 <= seen.voters;
+  // An agent outside the servers' gossip pool sees none of them, though they have a leader.
+  const bool no_quorum = seen.voters > 0 && seen.voters_alive * 2 <= seen.voters &&
+                         (seen.leader.empty() || !gone.empty());
   if (no_quorum) {
     findings.push_back({true, "no-quorum",
                         absl::StrFormat("%d of %d servers are alive; down: %s", seen.voters_alive,

@@ -56,7 +56,9 @@ void JudgeCredentials(const Evidence& seen, std::vector<Finding>& findings) {
       finding.name = "agent-token";
       finding.means =
           "Without it, this agent cannot register its node and services, or answer DNS.";
-      finding.mend = "pharos acl set-agent-token TYPE SECRET";
+      finding.mend =
+          "pharos acl set-agent-token TYPE SECRET  # and for the next start, put it in acl.tokens, "
+          "which `setup secure` keeps in secure.json";
     }
     findings.push_back(std::move(finding));
   }

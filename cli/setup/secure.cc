@@ -311,7 +311,8 @@ absl::StatusOr<int> Setup::Add(SecuredNode node, bool yes) {
   RETURN_IF_ERROR(CheckCertificateName(node.name));
   if (!state_.exists()) {
     return absl::FailedPreconditionError(absl::StrFormat(
-        "%s contains no CA; expected the -state-dir of the machine where you started",
+        "%s was not made by this command; expected the -state-dir of the machine where you "
+        "started. A cluster that was secured entirely by hand also gets its machines by hand",
         state_.directory()));
   }
   RETURN_IF_ERROR(view_.ReadOwnSecrets());

@@ -68,11 +68,13 @@ std::optional<Handled> AnswerByRights(PendingReply& reply) {
   if (known == registry::Freshness::kAbsent || known == registry::Freshness::kCatchingUp) {
     return std::nullopt;
   }
+  if (!rights.access.HasAllTokens(Published<registry::Snapshot>::ReadGuard(rights.whole)->acl()))
+    return std::nullopt;
   // Or it has just arrived, and the thread that sets has_token is still to see it.
   const Published<registry::Snapshot>::ReadGuard whole(rights.whole);
   const std::string secret = rights.access.own_token(acl::OwnToken::kDns);
-  if (secret.empty() || !absl::IsPermissionDenied(
-                            rights.access.Resolve(*whole, secret, rights.clock.Now()).status())) {
+  if (!secret.empty() && !absl::IsPermissionDenied(
+                             rights.access.Resolve(*whole, secret, rights.clock.Now()).status())) {
     return std::nullopt;
   }
   return reply.Refuse(Rcode::kServFail,

@@ -418,12 +418,12 @@ TEST_F(ZoneTest, AQueryShowsOnlyWhatItsTokenMayRead) {
                              {acl::Resource::kNode, false, "live", acl::Level::kRead}},
       acl::Authorizer::Otherwise::kDeny, "");
   EXPECT_EQ(
-      restrict_to({{"t", live_only}}),
+      restrict_to({{acl::DigestOf("t"), live_only}}),
       (Lines{"own.query.consul. 0 IN A 10.7.0.1", "large.query.consul. 0 IN A 10.7.0.1",
              "geo-db.query.consul. 0 IN A 10.7.0.1", "geo-big.query.consul. 0 IN A 10.7.0.1"}));
   EXPECT_THAT(
       zone, Not(Contains(testing::ContainsRegex("(own|large|geo-db|geo-big).*query.*SRV.*test"))));
-  EXPECT_EQ(restrict_to({{"t", acl::Authorizer::Nothing()}}),
+  EXPECT_EQ(restrict_to({{acl::DigestOf("t"), acl::Authorizer::Nothing()}}),
             Lines{"own.query.consul. 0 IN NS ns.consul."})
       << "an alias would show what the token may not read";
   restrict_to({});
@@ -448,9 +448,9 @@ TEST_F(ZoneTest, AnIncrementalTransferFollowsTheTokenOfAQuery) {
     std::string_view shows;
     QueryViewers viewers;
     size_t first, second;  // Address records of each node.
-  } kRows[] = {{"the token is restricted", {{"t", only("one")}}, 1, 0},
-               {"its policy changes", {{"t", only("two")}}, 0, 1},
-               {"it is deleted", {{"t", acl::Authorizer::Nothing()}}, 0, 0},
+  } kRows[] = {{"the token is restricted", {{acl::DigestOf("t"), only("one")}}, 1, 0},
+               {"its policy changes", {{acl::DigestOf("t"), only("two")}}, 0, 1},
+               {"it is deleted", {{acl::DigestOf("t"), acl::Authorizer::Nothing()}}, 0, 0},
                {"it may read everything", {}, 1, 1}};
   for (const auto& row : kRows) {
     SCOPED_TRACE(row.shows);

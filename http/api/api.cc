@@ -21,6 +21,10 @@ std::string AccessorOf(const Response& login) {
   return token.is_object() ? token.value("AccessorID", "") : "";
 }
 
+std::string AddressOfPeer(const Request& request) {
+  return request.peer.substr(0, request.peer.rfind(':'));
+}
+
 }  // namespace
 
 Distances ApiContext::DistancesFrom(const std::string& near) const {
@@ -240,8 +244,7 @@ absl::Status Api::CheckLargeRequest(const Request& head) {
 }
 
 absl::Status Api::CountInvalidToken(const Request& request, absl::Status why) {
-  const std::string& peer = request.peer;
-  if (failed_logins_.Add(peer.substr(0, peer.rfind(':')), context_.clock.Monotonic())) return why;
+  if (failed_logins_.Add(AddressOfPeer(request), context_.clock.Monotonic())) return why;
   return absl::ResourceExhaustedError(
       "Too many requests with unknown tokens from this address; try again later");
 }
@@ -256,7 +259,8 @@ bool Api::Admit(const std::shared_ptr<Exchange>& exchange, const Right& right) {
   }
   if (right.kind() == Right::Kind::kNone) return true;
   // What is answered from this agent's own memory, whatever becomes of the servers.
-  const bool here = request.path.starts_with("/v1/agent/") || request.path == "/v1/event/list";
+  const bool here = request.path.starts_with("/v1/agent/") ||
+                    request.path.starts_with("/v1/dns/") || request.path == "/v1/event/list";
   const Access::Lookup lookup = {.here = here && !via_deny,
                                  .at_least = via_deny ? acl::Policy::kDeny : acl::Policy::kOff};
   const auto access = std::make_shared<Access>(*control, context_.clock, SecretOf(request), lookup);
@@ -270,6 +274,9 @@ bool Api::Admit(const std::shared_ptr<Exchange>& exchange, const Right& right) {
       // It has expired, or has arrived just now.
       may =
           access->Refresh(*Published<registry::Snapshot>::ReadGuard(context_.catalog.published()));
+    } else if (!context_.forwarded &&
+               failed_logins_.IsExhausted(AddressOfPeer(request), context_.clock.Monotonic())) {
+      may = absl::PermissionDeniedError("ACL not found");  // The servers are spared a flood.
     } else {
       exchange->SetRight(Right::None());  // So that it is not checked again while it waits.
       LookUpToken(*this, exchange, access->secret(), [this, exchange](const absl::Status& found) {

@@ -28,6 +28,12 @@ class FailedLogins {
     --its.left;
     return true;
   }
+  // Whether Add would return false.
+  bool IsExhausted(const std::string& client, MonotonicTime now) const {
+    const auto found = clients_.find(client);
+    return found != clients_.end() &&
+           found->second.left + absl::ToDoubleSeconds(now - found->second.seen) * kPerSecond < 1;
+  }
 
  private:
   struct Client {

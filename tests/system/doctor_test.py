@@ -60,6 +60,7 @@ class OneMachine(DoctorTest):
              "cat resolv.conf >/etc/resolv.conf"),
             ("trouble", "install -m 600 /dev/null /etc/pharos.d/y.hcl && systemctl reload pharos",
              "rm /etc/pharos.d/y.hcl && systemctl reload pharos"),
+            ("unreadable", "install -m 600 /dev/null /etc/pharos.d/z.hcl", "rm /etc/pharos.d/z.hcl"),
             ("maintenance", "pharos maint -enable", "pharos maint -disable"),
             ("checks", "curl -sfX PUT 127.0.0.1:8500/v1/agent/service/register -d '"
              '{"Name":"web","Check":{"TCP":"127.0.0.1:1","Interval":"1s"}}\'',

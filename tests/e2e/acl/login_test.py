@@ -131,7 +131,6 @@ class Logins(unittest.TestCase):
         self.token(method, self.key.sign(**claims))
         self.token(method, self.key.sign(**{**claims, "exp": str(now + 60)}))
         self.assert_refused(method, self.key.sign(**claims, nbf=now + 600), "not valid yet")
-        self.assert_refused(method, self.key.sign(name="web", iss=provider.url, iat=now), "no exp claim")
         other = copy.copy(self.key)
         other.algorithm = "PS256"
         self.assert_refused(method, other.sign(**claims), "expected RS256 ")

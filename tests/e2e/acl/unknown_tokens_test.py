@@ -70,7 +70,10 @@ class Tokens(unittest.TestCase):
             self.assertNotEqual(status, 0, said)
             self.assertIn(CANNOT_VERIFY, said)
             self.assertNotIn("ACL not found", said)
-        self.assertNotIn("does not exist", client.cli("status", "-token", recovery)[1] + client.ask("GET", "dns/ready").text)
+        for command in ["status"], ["explain"]:
+            said = client.cli(*command, "-token", recovery, *(["web.service.consul"] if command == ["explain"] else []), one_line=True)[1]
+            self.assertRegex(said, "no server is (known|reachable)")
+            self.assertNotIn("does not exist", said + client.ask("GET", "dns/ready").text)
 
     def test_the_token_of_a_prepared_query_stays_off_the_disk_of_a_client(self):
         server = secured.start_server(self.cluster)

@@ -6,7 +6,7 @@ import socket
 import urllib.request
 
 from tests import support
-from tests.support import Cluster, until
+from tests.support import Cluster, secured, until
 
 DOCUMENT = support.ROOT / "docs" / "reference/metrics.md"
 SAMPLE = re.compile(r'([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{((?:[a-z_]+="(?:[^"\\]|\\.)*",?)*)\})? (\S+)')
@@ -76,6 +76,23 @@ class Metrics(support.AgentTest):
             client = cluster.add_on_ports(0, ports, [], 0, {"server": False, "dns_config": {"xdp": ["none0"], "kernel_cache": ["none0"]}}).start()
             until(lambda: answers(client), "the API", strict=True)
             return parse(client.ask("GET", METRICS).text)
+
+    @staticmethod
+    def read_expiry():
+        """The gauges of a server whose certificate, CA and tokens expire."""
+        with Cluster() as cluster:
+            ports = dict(zip(("dns", "http", "server"), support.free_ports(3)))
+            ca = secured.Authority(cluster.folder)
+            server = cluster.add_on_ports(0, ports, [], 1, {"acl": {"enabled": True, "tokens": {"initial_management": secured.MANAGER}},
+                                                            "verify_outgoing": True, **ca.issue(secured.SERVER_NAME)}).start()
+            token = until(lambda: secured.must(server, "PUT", "acl/token", {"ExpirationTTL": "1h"}), "a token")
+            secured.must(server, "PUT", "agent/token/agent", {"Token": token["SecretID"]})
+            secured.set_reviewer(server, ca, {"exp": 2**32})
+
+            def shown():
+                return {name: family for name, family in parse(server.ask("GET", METRICS).text).items() if "expiry" in name}
+            until(lambda: len(shown()) == 5, "the gauges")
+            return shown()
 
     def test_questions_are_counted(self):
         family, srv = "pharos_dns_questions_total", 'type="SRV"'

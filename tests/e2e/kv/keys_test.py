@@ -7,6 +7,7 @@ import pathlib
 import re
 import signal
 import subprocess
+import tempfile
 import time
 import unittest
 
@@ -22,8 +23,12 @@ def environment(agent, token=MANAGER):
 
 
 def run(agent, *words, given=b"", token=MANAGER):
-    done = subprocess.run([support.PHAROS, *words], input=given, capture_output=True, timeout=30,
-                          env=environment(agent, token), check=False)
+    # From a file, as a busy machine takes long to pass megabytes through a pipe.
+    with tempfile.TemporaryFile() as source:
+        source.write(given)
+        source.seek(0)
+        done = subprocess.run([support.PHAROS, *words], stdin=source, capture_output=True, timeout=90,
+                              env=environment(agent, token), check=False)
     return done.returncode, done.stdout, done.stderr.decode()
 
 

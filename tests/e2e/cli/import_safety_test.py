@@ -1,0 +1,110 @@
+"""`pharos import` destroys nothing, whatever happens to the source or the target."""
+import shutil
+import subprocess
+
+from tests import support
+from tests.support import SERVER, namespace, secured, until
+from tests.support.secured import MANAGER, call, must
+from tests.support.two_clusters import EXTERNAL, TwoClusters
+
+
+class Safety(TwoClusters):
+    def snapshot(self, verb):
+        subprocess.run([self.source.binary, "snapshot", verb, "-http-addr=127.0.0.2:8500", f"-token={MANAGER}",
+                        self.token_file.with_name("backup")], check=True, capture_output=True)
+
+    def test_a_second_import_undoes_nothing(self):
+        self.write(self.source, {f"vault/{name}": "old" for name in ("rotated", "deleted", "both", "follows", "goes")})
+        self.copy()
+        self.write(self.target, {"vault/rotated": "new", "vault/deleted": None, "vault/both": "new", "vault/own": "new"})
+        self.write(self.source, {"vault/both": None, "vault/follows": "later", "vault/goes": None})
+        secured.revoke(self.target, self.secret)
+        must(self.target, "PUT", "catalog/register", {**EXTERNAL, "Address": "10.0.0.6"})
+        for _ in range(2):
+            self.assertEqual(self.copy(status=1).count("Conflict in"), 5)
+            self.assertEqual(self.keys(self.target, "vault/"),
+                             {"vault/rotated": "new", "vault/both": "new", "vault/follows": "later", "vault/own": "new"})
+            self.assertEqual(call(self.target, "GET", "acl/token/self", token=self.secret)[0], 403)
+            self.assertEqual(self.target.addresses("sql.service.consul"), ["10.0.0.6"])
+        self.copy("-only=keys", "-exclude=vault/")
+        self.copy("-overwrite")
+        self.assertEqual(self.keys(self.target, "vault/"), {**self.keys(self.source, "vault/"), "vault/own": "new"})
+        self.copy("-verify", "-exclude=vault/own")
+
+    def test_it_stops_before_it_deletes_much(self):
+        self.write(self.source, {f"many/{i}": "x" for i in range(30)})
+        follower = self.follow()
+        must(self.source, "DELETE", "kv/many/?recurse")
+        self.assertEqual(follower.wait(30), 1)
+        self.assertRegex(follower.said(), "(?s)30 of 32 keys would be deleted.*-force")
+        self.assertIn('Would delete key "many/7"', self.copy("-dry-run", status=1))
+        self.copy(status=1)
+        self.assertEqual(len(self.keys(self.target, "many/")), 30)
+        self.copy("-force")
+        self.assertEqual(self.keys(self.target, "many/"), {})
+
+    def test_it_stops_when_the_source_is_restored(self):
+        self.snapshot("save")
+        must(self.source, "PUT", "kv/app/a", 2)
+        follower = self.follow()
+        self.snapshot("restore")
+        self.assertEqual(follower.wait(30), 1)
+        must(self.source, "PUT", "kv/later", 1)
+        self.assertIn("has fallen", self.copy(status=1))
+        self.assertEqual(self.value("app/a"), "2")
+        self.copy("-force")
+        self.copy("-verify")
+
+    def test_it_stops_when_the_source_was_restored_and_is_busy_again(self):
+        self.snapshot("save")
+        must(self.source, "PUT", "kv/app/a", 2)
+        self.copy()
+        self.snapshot("restore")
+        must(self.source, "PUT", "kv/later", 1)
+        must(self.source, "PUT", "catalog/register", {**EXTERNAL, "Node": "later"})
+        self.assertIn('key "app/a" has fallen', self.copy(status=1))
+        self.assertEqual(self.value("app/a"), "2")
+
+    def test_an_auth_method_with_a_rule_of_the_target_is_kept(self):
+        self.copy()
+        rule = must(self.target, "PUT", "acl/binding-rule", {"AuthMethod": "ci", "BindType": "service", "BindName": "own"})
+        must(self.source, "DELETE", "acl/auth-method/ci")
+        self.assertIn('Conflict in auth method "ci"', self.copy(status=1))
+        self.assertEqual(must(self.target, "GET", "acl/binding-rules"), [rule])
+        must(self.target, "DELETE", f"acl/binding-rule/{rule['ID']}")
+        self.assertIn("auth methods: 0 new, 0 changed, 1 deleted", self.copy())
+
+    def test_it_stops_when_the_source_is_replaced(self):
+        self.copy()
+        self.source.kill()
+        shutil.rmtree(self.source.settings["data_dir"])
+        self.source.start()
+        until(lambda: must(self.source, "PUT", "kv/new", 1), "the new cluster leads")
+        self.assertIn("none of the servers", self.copy("-prune", status=1))
+        self.assertEqual(self.value("app/a"), '"first"')
+
+    def test_another_source_deletes_nothing_of_the_first(self):
+        self.copy()
+        other = self.cluster.start("other", "127.0.0.4", **SERVER)
+        until(lambda: must(other, "PUT", "kv/other", 1), "it leads")
+        self.copy("-from=127.0.0.4:8500")
+        self.assertEqual((self.value("other"), self.value("app/a")), ("1", '"first"'))
+
+    def test_renamed_policies_and_roles_keep_their_tokens(self):
+        other = must(self.source, "PUT", "acl/policy", {"Name": "other"})
+        role = must(self.source, "GET", "acl/role/name/apps")
+        follower = self.follow()
+        must(self.source, "PUT", f"acl/role/{role['ID']}", {"Name": "renamed", "Policies": role["Policies"]})
+        until(lambda: must(self.target, "GET", "acl/role/name/renamed"), "the role is renamed")
+        follower.kill()
+        app = must(self.source, "GET", f"acl/policy/{role['Policies'][0]['ID']}")
+        for policy, name in (app, "between"), (other, "app"), (app, "other"):
+            must(self.source, "PUT", f"acl/policy/{policy['ID']}", {"Name": name, "Rules": policy["Rules"]})
+        self.copy()
+        must(self.target, "GET", "kv/app/a", token=self.secret)
+        self.copy("-verify")
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    support.main()
