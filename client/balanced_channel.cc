@@ -1,122 +1,174 @@
 #include "pharos/balanced_channel.h"
 
 #include <arpa/inet.h>
-#include <grpcpp/create_channel.h>
-#include <grpcpp/support/channel_arguments.h>
 
 #include <algorithm>
 #include <array>
 #include <condition_variable>
-#include <set>
-#include <string_view>
 #include <tuple>
 #include <utility>
 #include <vector>
 
 #include "base/mutex.h"
 #include "connection.h"
+#include "endpoint_server.h"
 
 namespace pharos {
 namespace {
 
-// How soon an instance that refused a connection is tried again.
-constexpr int kReconnectMinMs = 50;
-constexpr int kChannelReconnectMaxMs = 1000;
-
-// How gRPC names the instance's address: `ipv4:`, `ipv6:`, and the rest; empty for a host name.
-std::pair<std::string_view, std::string> NameAddress(const Instance& instance) {
-  std::array<unsigned char, sizeof(in6_addr)> octets;
-  const std::string port = std::to_string(instance.port);
-  if (inet_pton(AF_INET, instance.address.c_str(), octets.data()) == 1) {
-    return {"ipv4:", instance.address + ":" + port};
+// In its canonical form; empty for a host name.
+std::string CanonicalAddress(const std::string& address) {
+  std::array<unsigned char, sizeof(in6_addr)> bytes;
+  std::array<char, INET6_ADDRSTRLEN> text{};
+  for (const int family : {AF_INET, AF_INET6}) {
+    if (inet_pton(family, address.c_str(), bytes.data()) != 1) continue;
+    inet_ntop(family, bytes.data(), text.data(), text.size());
   }
-  if (inet_pton(AF_INET6, instance.address.c_str(), octets.data()) == 1) {
-    return {"ipv6:", "[" + instance.address + "]:" + port};
-  }
-  return {};
+  return text.data();
 }
 
-// One family of addresses fits into a name; the one that more instances have.
-std::string MakeTarget(const std::vector<Instance>& instances) {
-  std::set<std::string> v4, v6;
+// A program that moves between agents is briefly registered at both, and counts once.
+client::Endpoints FindEndpoints(const std::vector<Instance>& instances) {
+  client::Endpoints endpoints;
   for (const Instance& instance : instances) {
-    const auto [scheme, address] = NameAddress(instance);
-    if (address.empty() || instance.port == 0) continue;
-    (scheme == "ipv4:" ? v4 : v6).insert(address);
+    const std::string address = CanonicalAddress(instance.address);
+    if (address.empty() || instance.port == 0 || instance.weight == 0) continue;
+    uint32_t& weight = endpoints[{address, instance.port}];
+    weight = std::max(weight, instance.weight);
   }
-  const std::set<std::string>& more = v6.size() > v4.size() ? v6 : v4;
-  std::string target;
-  for (const std::string& address : more) target += (target.empty() ? "" : ",") + address;
-  return target.empty() ? target : (v6.size() > v4.size() ? "ipv6:" : "ipv4:") + target;
+  return endpoints;
+}
+
+// `address:port` if there is exactly one endpoint, else empty.
+std::string OnlyAddress(const client::Endpoints& endpoints) {
+  if (endpoints.size() != 1) return "";
+  const auto& [address, port] = endpoints.begin()->first;
+  const bool v6 = address.find(':') != std::string::npos;
+  return (v6 ? "[" + address + "]" : address) + ":" + std::to_string(port);
+}
+
+// A service's name may contain any character.
+std::string ToHostName(std::string name) {
+  const auto is_other = [](char c) {
+    return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '.' &&
+           c != '_';
+  };
+  std::ranges::replace_if(name, is_other, '-');
+  return name;
 }
 
 }  // namespace
 
 class BalancedChannel::Impl {
  public:
-  Impl(const Agents& agents, std::string service, WatcherOptions options,
-       const std::shared_ptr<grpc::ChannelCredentials>& credentials)
-      : credentials_(MakeCredentials(credentials)),
-        // Fails at once, as nobody can listen there.
-        channel_(MakeChannel("ipv4:127.0.0.1:0")),
-        watcher_(agents, std::move(service), std::move(options),
+  Impl(const Agents& agents, const std::string& service, WatcherOptions options,
+       const std::shared_ptr<grpc::ChannelCredentials>& credentials, const std::string& server_name)
+      : credentials_(credentials == nullptr ? grpc::InsecureChannelCredentials() : credentials),
+        name_(server_name.empty() ? ToHostName(service) : server_name),
+        guesses_name_(credentials != nullptr && server_name.empty()),
+        server_(std::make_shared<client::EndpointServer>(ToHostName(service))),
+        candidates_{MakeCandidate(name_)},
+        watcher_(agents, service, std::move(options),
                  [this](const std::vector<Instance>& instances) { Take(instances); }) {}
 
   bool is_here() const { return origin_.is_here(); }
 
   bool Wait(std::chrono::milliseconds timeout) {
-    const MutexLock lock(mutex_);
-    return changed_.wait_for(mutex_, timeout, [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-      return !target_.empty();
-    });
+    MutexLock lock(mutex_);
+    const gpr_timespec deadline = gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
+                                               gpr_time_from_millis(timeout.count(), GPR_TIMESPAN));
+    const bool found = changed_.wait_for(
+        mutex_, timeout,
+        [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return !endpoints_.empty(); });
+    for (bool in_time = found; in_time && candidates_.size() > 1;) {
+      const auto [channel, state] = Choose();
+      if (state != GRPC_CHANNEL_IDLE && state != GRPC_CHANNEL_CONNECTING) break;
+      lock.Unlock();
+      in_time = channel->WaitForStateChange(state, deadline);
+      lock.Lock();
+    }
+    return found && server_->listening();
   }
 
   std::shared_ptr<grpc::Channel> Get() {
     const MutexLock lock(mutex_);
-    return channel_;
+    return candidates_.size() == 1 || !is_here() ? candidates_.front().channel : Choose().first;
+  }
+
+  grpc::Status status() {
+    if (!server_->listening()) {
+      return {grpc::StatusCode::RESOURCE_EXHAUSTED, "cannot open a Unix socket for the balancer"};
+    }
+    if (grpc::Status watching = watcher_.status(); !watching.ok()) return watching;
+    const MutexLock lock(mutex_);
+    if (!endpoints_.empty()) return grpc::Status::OK;
+    return {grpc::StatusCode::UNAVAILABLE,
+            "no healthy instance with an IP address, a port and a weight is visible to this token"};
   }
 
  private:
-  // The first use of gRPC starts its threads.
-  static std::shared_ptr<grpc::ChannelCredentials> MakeCredentials(
-      const std::shared_ptr<grpc::ChannelCredentials>& given) {
-    const client::SignalsBlocked blocked;
-    return given == nullptr ? grpc::InsecureChannelCredentials() : given;
+  // A channel verifies one name, so there is one for each name that the certificates may contain.
+  struct Candidate {
+    std::string name;
+    std::shared_ptr<grpc::Channel> channel;
+  };
+
+  Candidate MakeCandidate(const std::string& name) const {
+    return {name, server_->MakeChannel(credentials_, name)};
   }
 
-  std::shared_ptr<grpc::Channel> MakeChannel(const std::string& target) const {
-    const client::SignalsBlocked blocked;
-    grpc::ChannelArguments arguments;
-    arguments.SetLoadBalancingPolicyName("round_robin");
-    arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kReconnectMinMs);
-    arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kReconnectMinMs);
-    arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kChannelReconnectMaxMs);
-    arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-    return grpc::CreateCustomChannel(target, credentials_, arguments);
+  // The first candidate that has not failed. Once one has connected, it is the only one.
+  std::pair<std::shared_ptr<grpc::Channel>, grpc_connectivity_state> Choose()
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    for (const Candidate& candidate : candidates_) {
+      const grpc_connectivity_state state = candidate.channel->GetState(true);
+      if (state == GRPC_CHANNEL_TRANSIENT_FAILURE) continue;
+      const Candidate chosen = candidate;
+      if (state == GRPC_CHANNEL_READY) candidates_ = {chosen};
+      return {chosen.channel, state};
+    }
+    return {candidates_.front().channel, GRPC_CHANNEL_TRANSIENT_FAILURE};
   }
 
   void Take(const std::vector<Instance>& instances) {
-    const std::string target = MakeTarget(instances);
+    client::Endpoints endpoints = FindEndpoints(instances);
+    const std::string only = OnlyAddress(endpoints);
     const MutexLock lock(mutex_);
-    if (target == target_) return;
-    target_ = target;
-    channel_ = MakeChannel(target.empty() ? "ipv4:127.0.0.1:0" : target);
-    channel_->GetState(true);  // Connects at once.
+    if (endpoints == endpoints_) return;
+    server_->Set(endpoints);
+    // A channel without endpoints would go on failing calls for a moment after Wait has returned.
+    const bool were_none = endpoints_.empty();
+    const std::string& last_name = candidates_.back().name;
+    const bool name_is_gone = last_name == OnlyAddress(endpoints_) && last_name != only;
+    endpoints_ = std::move(endpoints);
+    if (were_none || name_is_gone) {
+      candidates_ = {MakeCandidate(name_)};
+      if (guesses_name_) candidates_.push_back(MakeCandidate(name_ + ".service.consul"));
+      if (guesses_name_ && !only.empty()) candidates_.push_back(MakeCandidate(only));
+      candidates_.front().channel->GetState(true);  // Connects at once.
+    }
     changed_.notify_all();
   }
 
   const client::Origin origin_;
   const std::shared_ptr<grpc::ChannelCredentials> credentials_;
+  const std::string name_;
+  const bool guesses_name_;
+  const std::shared_ptr<client::EndpointServer> server_;  // Shared with its channels.
   Mutex mutex_;
   std::condition_variable_any changed_;
-  std::string target_ ABSL_GUARDED_BY(mutex_);
-  std::shared_ptr<grpc::Channel> channel_ ABSL_GUARDED_BY(mutex_);
-  Watcher watcher_;  // Last: it calls Take.
+  client::Endpoints endpoints_ ABSL_GUARDED_BY(mutex_);
+  std::vector<Candidate> candidates_ ABSL_GUARDED_BY(mutex_);  // Never empty.
+  Watcher watcher_;                                            // Last: it calls Take.
 };
 
-BalancedChannel::BalancedChannel(const Agents& agents, std::string service, WatcherOptions options,
-                                 const std::shared_ptr<grpc::ChannelCredentials>& credentials)
-    : impl_(std::make_unique<Impl>(agents, std::move(service), std::move(options), credentials)) {}
+BalancedChannel::BalancedChannel(const Agents& agents, const std::string& service,
+                                 WatcherOptions options,
+                                 const std::shared_ptr<grpc::ChannelCredentials>& credentials,
+                                 const std::string& server_name) {
+  const client::SignalsBlocked blocked;  // gRPC starts threads.
+  impl_ = std::make_unique<Impl>(agents, service, std::move(options), credentials, server_name);
+}
 BalancedChannel::~BalancedChannel() {
   if (!impl_->is_here()) std::ignore = impl_.release();
 }
@@ -124,5 +176,8 @@ bool BalancedChannel::Wait(std::chrono::milliseconds timeout) const {
   return impl_->is_here() && impl_->Wait(timeout);
 }
 std::shared_ptr<grpc::Channel> BalancedChannel::Get() const { return impl_->Get(); }
+grpc::Status BalancedChannel::status() const {
+  return impl_->is_here() ? impl_->status() : client::InForkedChild();
+}
 
 }  // namespace pharos

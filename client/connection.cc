@@ -1,7 +1,9 @@
 #include "connection.h"
 
 #include <arpa/inet.h>
-#include <grpcpp/create_channel.h>
+#include <grpc/grpc.h>
+#include <grpcpp/completion_queue.h>
+#include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/support/channel_arguments.h>
 #include <netdb.h>
 #include <sys/socket.h>
@@ -9,6 +11,8 @@
 #include <algorithm>
 #include <array>
 #include <string_view>
+
+#include "wire_format.h"
 
 namespace pharos::client {
 namespace {
@@ -23,6 +27,10 @@ constexpr int kReconnectFirstMs = 20;
 constexpr int kReconnectMaxMs = 800;
 // For one try to connect: an agent that all its clients come back to needs a moment.
 constexpr int kConnectMs = 2000;
+constexpr std::chrono::milliseconds kProbeInterval(250);
+constexpr std::chrono::milliseconds kProbeTimeout(kConnectMs);
+// How long to stay after a move to an agent that then refused the stream.
+constexpr std::chrono::seconds kMoveRetryDelay(5);
 
 grpc::ChannelArguments MakeArguments(bool several) {
   grpc::ChannelArguments arguments;
@@ -69,6 +77,24 @@ std::string AddressTowards(const addrinfo& there) {
   return known ? text.data() : "";
 }
 
+// grpc.health.v1.Health.Check. Programs often link their own classes for it, and a second set would
+// conflict with them.
+bool CheckHealth(const std::shared_ptr<grpc::Channel>& channel, grpc::ClientContext& context,
+                 const std::string& service) {
+  grpc::CompletionQueue queue;
+  grpc::ByteBuffer response;
+  grpc::Status status;
+  const auto call = grpc::GenericStub(channel).PrepareUnaryCall(
+      &context, "/grpc.health.v1.Health/Check", ToBuffer(BytesField(1, service)), &queue);
+  call->StartCall();
+  call->Finish(&response, &status, &context);
+  void* tag = nullptr;
+  bool ok = false;
+  queue.Next(&tag, &ok);
+  constexpr uint32_t kServing = 1;
+  return status.ok() && FromBuffer(response) == NumberField(1, kServing);
+}
+
 }  // namespace
 
 SignalsBlocked::SignalsBlocked() {
@@ -83,38 +109,177 @@ SignalsBlocked::SignalsBlocked() {
 
 SignalsBlocked::~SignalsBlocked() { pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
 
-Connection::Connection(const Agents& agents, std::chrono::milliseconds backoff_min,
-                       std::chrono::milliseconds backoff_max)
-    : backoff_min_(backoff_min),
-      backoff_max_(std::max(backoff_min, backoff_max)),
-      backoff_(backoff_min),
-      addresses_(agents.addresses),
-      random_(std::random_device()()) {
-  const SignalsBlocked blocked;
-  if (addresses_.empty()) addresses_.emplace_back();
-  const auto credentials =
-      agents.credentials == nullptr ? grpc::InsecureChannelCredentials() : agents.credentials;
-  for (const std::string& address : addresses_) {
-    channels_.push_back(
-        grpc::CreateCustomChannel(address, credentials, MakeArguments(addresses_.size() > 1)));
-  }
+grpc::Status InForkedChild() {
+  return grpc::Status(grpc::StatusCode::FAILED_PRECONDITION,
+                      "this process was forked from the one that registered or watches; use the "
+                      "object in that process, or create it after the fork");
 }
 
-std::chrono::milliseconds Connection::Failed() {
-  at_ = (at_ + 1) % channels_.size();
+Connection::Connection(const Agents& agents, std::string service,
+                       std::chrono::milliseconds backoff_min, std::chrono::milliseconds backoff_max)
+    : settings_(agents),
+      service_(std::move(service)),
+      backoff_min_(backoff_min),
+      backoff_max_(std::max(backoff_min, backoff_max)),
+      backoff_(backoff_min),
+      random_(std::random_device()()),
+      channels_(settings_.size()),
+      errors_(settings_.size()) {
+  const SignalsBlocked blocked;
+  // gRPC reads the environment when it starts, which must not race with the program's setenv.
+  grpc_init();
+  if (size() > 1) monitor_ = std::thread([this] { Monitor(); });
+}
+
+Connection::~Connection() {
+  Stop();
+  if (monitor_.joinable()) monitor_.join();
+  channels_.clear();
+  grpc_shutdown();
+}
+
+// A channel that has failed is replaced. That reads the TLS files again, and gRPC would notice an
+// agent's return only every five seconds while no call is waiting.
+grpc::Status Connection::Prepare(size_t agent, grpc::ClientContext& context,
+                                 std::shared_ptr<grpc::Channel>& channel) {
+  if (channels_[agent] == nullptr || channels_[agent]->GetState(false) != GRPC_CHANNEL_READY) {
+    grpc::Status made = settings_.MakeChannel(agent, MakeArguments(size() > 1), channels_[agent]);
+    if (!made.ok()) return made;
+  }
+  channel = channels_[agent];
+  return settings_.AddToken(context);
+}
+
+grpc::Status Connection::RunStream(const Stream& stream) {
+  grpc::ClientContext context;
+  std::shared_ptr<grpc::Channel> channel;
+  MutexLock lock(mutex_);
+  if (stopped_) return grpc::Status::OK;
+  const bool moved = move_to_.has_value();
+  at_ = std::exchange(move_to_, std::nullopt).value_or(at_);
+  working_ = cut_off_ = false;
+  ++streams_;
+  grpc::Status status = Prepare(at_, context, channel);
+  if (status.ok()) {
+    context_ = &context;
+    lock.Unlock();
+    status = stream(channel, context);
+    lock.Lock();
+    context_ = nullptr;
+  }
+  if (moved && !working_) move_from_ = std::chrono::steady_clock::now() + kMoveRetryDelay;
+  working_ = false;
+  if (stopped_ || move_to_) return grpc::Status::OK;
+  if (status.ok()) status = {grpc::StatusCode::UNAVAILABLE, "the agent ended the stream"};
+  errors_[at_] = status;
+  return status;
+}
+
+bool Connection::Next() {
+  const MutexLock lock(mutex_);
+  if (move_to_) return !stopped_;
+  at_ = (at_ + 1) % size();
   const auto whole = static_cast<uint32_t>(backoff_.count());
   const std::chrono::milliseconds pause(
       std::uniform_int_distribution<uint32_t>(whole / 2, whole)(random_));
   backoff_ = std::min(backoff_ * 2, backoff_max_);
-  return pause;
+  return Sleep(pause);
 }
 
-bool Connection::FirstIsBack() const {
-  return at_ != 0 && channels_.front()->GetState(true) == GRPC_CHANNEL_READY;
+bool Connection::Sleep(std::chrono::milliseconds pause) {
+  return !stop_.wait_for(mutex_, pause,
+                         [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stopped_; });
+}
+
+void Connection::Stop() {
+  const MutexLock lock(mutex_);
+  stopped_ = true;
+  if (context_ != nullptr) context_->TryCancel();
+  if (probe_ != nullptr) probe_->TryCancel();
+  stop_.notify_all();
+}
+
+void Connection::Succeeded() {
+  const MutexLock lock(mutex_);
+  if (std::exchange(working_, true)) return;
+  backoff_ = backoff_min_;
+  for (size_t agent = 0; agent < size(); ++agent) {
+    if (agent != at_ || !cut_off_) errors_[agent] = grpc::Status::OK;
+  }
+}
+
+grpc::Status Connection::SetCutOff(bool cut_off, const std::string& reason) {
+  const MutexLock lock(mutex_);
+  cut_off_ = cut_off;
+  errors_[at_] = cut_off ? grpc::Status(grpc::StatusCode::UNAVAILABLE,
+                                        "the agent is cut off from the cluster: " + reason)
+                         : grpc::Status::OK;
+  return errors_[at_];
+}
+
+size_t Connection::at() const {
+  const MutexLock lock(mutex_);
+  return at_;
+}
+
+grpc::Status Connection::status() const {
+  const MutexLock lock(mutex_);
+  if (working_ && !cut_off_) return grpc::Status::OK;
+  if (size() == 1 && !errors_[0].ok()) return errors_[0];
+  // One agent's refusal says more than another's absence.
+  grpc::StatusCode code = grpc::StatusCode::UNAVAILABLE;
+  std::string message;
+  for (size_t agent = 0; agent < size(); ++agent) {
+    const grpc::Status& error = errors_[agent];
+    if (error.ok()) continue;
+    if (code == grpc::StatusCode::UNAVAILABLE) code = error.error_code();
+    message += (message.empty() ? "" : "; ") + settings_.target(agent) + ": ";
+    message += error.error_message();
+  }
+  return {code, message.empty() ? "no agent has responded yet" : message};
+}
+
+void Connection::Report(const grpc::Status& status) const {
+  if (!status.ok() && settings_.on_error() != nullptr) settings_.on_error()(status);
+}
+
+bool Connection::Serves(size_t agent) {
+  grpc::ClientContext context;
+  context.set_deadline(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
+                                    gpr_time_from_millis(kProbeTimeout.count(), GPR_TIMESPAN)));
+  std::shared_ptr<grpc::Channel> channel;
+  if (stopped_ || !Prepare(agent, context, channel).ok()) return false;
+  probe_ = &context;
+  mutex_.unlock();
+  const bool serves = CheckHealth(channel, context, service_);
+  mutex_.lock();
+  probe_ = nullptr;
+  return serves;
+}
+
+void Connection::Monitor() {
+  const MutexLock lock(mutex_);
+  while (Sleep(kProbeInterval)) {
+    if (context_ == nullptr || std::chrono::steady_clock::now() < move_from_) continue;
+    const uint64_t stream = streams_;
+    const size_t current = at_;
+    // An agent that is cut off may be unable to answer the stream's first request.
+    const bool stalled = !working_ && !cut_off_ && !Serves(current);
+    const auto needs = [&](size_t agent) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return context_ != nullptr && streams_ == stream && agent != current &&
+             (cut_off_ || (working_ ? agent == 0 : stalled));
+    };
+    for (size_t agent = 0; agent < size(); ++agent) {
+      if (!needs(agent) || !Serves(agent) || !needs(agent)) continue;
+      move_to_ = agent;
+      context_->TryCancel();
+      break;
+    }
+  }
 }
 
 std::string Connection::OwnAddress() const {
-  const auto [host, port] = Split(addresses_[at_]);
+  const auto [host, port] = Split(settings_.target(at()));
   addrinfo hints{};
   hints.ai_socktype = SOCK_DGRAM;
   addrinfo* found = nullptr;

@@ -1,8 +1,10 @@
 # What programs link that register or find services by gRPC. It takes nothing of the agent but the
 # messages, and is installed.
 client_lib = static_library('pharos-client',
+  'agent_settings.cc',
   'balanced_channel.cc',
   'connection.cc',
+  'endpoint_server.cc',
   'registration.cc',
   'watcher.cc',
   proto_headers,

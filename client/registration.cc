@@ -6,7 +6,10 @@
 #include <algorithm>
 #include <condition_variable>
 #include <deque>
+#include <functional>
 #include <map>
+#include <optional>
+#include <set>
 #include <thread>
 #include <tuple>
 #include <utility>
@@ -34,7 +37,7 @@ v1::Health ToMessage(Health health) {
 
 v1::InstanceSpec ToMessage(const InstanceSpec& instance) {
   v1::InstanceSpec message;
-  message.set_id(instance.id.empty() ? instance.service : instance.id);
+  message.set_id(instance.id);
   message.set_service(instance.service);
   message.set_port(instance.port);
   message.set_address(instance.address);
@@ -50,8 +53,38 @@ v1::InstanceSpec ToMessage(const InstanceSpec& instance) {
   return message;
 }
 
+const std::string& IdOf(const InstanceSpec& instance) {
+  return instance.id.empty() ? instance.service : instance.id;
+}
+
+// The agent ends the stream at a message that is too large or that it cannot parse.
+constexpr size_t kInstanceBytesMax = size_t{4} << 20;
+constexpr size_t kOutputBytesMax = size_t{1} << 20;
+constexpr size_t kRefusalsBytesMax = 4096;
+
+grpc::Status CheckSendable(const v1::InstanceSpec& instance) {
+  const std::string bytes = instance.SerializeAsString();
+  if (bytes.size() > kInstanceBytesMax) {
+    return {grpc::StatusCode::INVALID_ARGUMENT,
+            "an instance has " + std::to_string(bytes.size()) + " bytes; expected at most 4 MiB"};
+  }
+  if (v1::InstanceSpec().ParseFromString(bytes)) return grpc::Status::OK;
+  return {grpc::StatusCode::INVALID_ARGUMENT, "an instance on port " +
+                                                  std::to_string(instance.port()) +
+                                                  " has a field with binary data; expected UTF-8"};
+}
+
+// Whether one instance can be the reason that an agent refused `open`.
+bool MayConcernOneInstance(grpc::StatusCode code) {
+  return code == grpc::StatusCode::INVALID_ARGUMENT || code == grpc::StatusCode::ALREADY_EXISTS ||
+         code == grpc::StatusCode::PERMISSION_DENIED ||
+         code == grpc::StatusCode::RESOURCE_EXHAUSTED ||
+         code == grpc::StatusCode::FAILED_PRECONDITION;
+}
+
 // The agent could not parse a report whose output is not UTF-8, and would end the stream.
 std::string SendableOutput(std::string output) {
+  output.resize(std::min(output.size(), kOutputBytesMax));
   v1::HoldHealth report;
   report.set_output(output);
   if (v1::HoldHealth().ParseFromString(report.SerializeAsString())) return output;
@@ -63,16 +96,8 @@ std::string SendableOutput(std::string output) {
 // At another machine's agent: what is held there is still named while this program returns to its
 // own agent.
 constexpr std::chrono::milliseconds kGraceAbroad(1000);
-// How often it looks whether its own agent is back, and for how long it does not after that one
-// would not have it.
-constexpr std::chrono::milliseconds kLookHome(200);
-constexpr std::chrono::seconds kRefusedAtHome(5);
-
-grpc::Status InForkedChild() {
-  return grpc::Status(grpc::StatusCode::FAILED_PRECONDITION,
-                      "this process was forked from the one that registered; use the registration "
-                      "in that process, or register after the fork");
-}
+// For instances that the agent does not accept at present.
+constexpr std::chrono::seconds kRetryInterval(1);
 
 }  // namespace
 
@@ -80,14 +105,15 @@ class Registration::Impl {
  public:
   Impl(const Agents& agents, const std::vector<InstanceSpec>& instances,
        RegistrationOptions options)
-      : options_(options), connection_(agents, options.backoff_min, options.backoff_max) {
+      : options_(options),
+        connection_(agents, v1::Registration::service_full_name(), options.backoff_min,
+                    options.backoff_max),
+        lease_ids_(connection_.size()) {
     for (const InstanceSpec& instance : instances) {
-      v1::InstanceSpec message = ToMessage(instance);
-      const std::string id = message.id();
-      wanted_[id] = std::move(message);
+      Entry& entry = entries_[IdOf(instance)];
+      entry.accepted = entry.wanted = ToMessage(instance);
+      if (final_.ok()) final_ = CheckSendable(entry.wanted);
     }
-    lease_ids_.resize(connection_.size());
-    asked_ = 1;
     thread_ = client::StartThread([this] { Run(); });
   }
 
@@ -95,16 +121,13 @@ class Registration::Impl {
     {
       const MutexLock lock(mutex_);
       stopping_ = true;
-      changed_.notify_all();
       if (open_) {
         SendNext();
-      } else if (context_ != nullptr) {
-        context_->TryCancel();
+        changed_.wait_for(mutex_, options_.release_timeout,
+                          [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return !open_; });
       }
-      changed_.wait_for(mutex_, options_.release_timeout,
-                        [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return ended_; });
-      if (context_ != nullptr) context_->TryCancel();
     }
+    connection_.Stop();
     thread_.join();
   }
 
@@ -113,44 +136,55 @@ class Registration::Impl {
     const uint64_t asked = asked_;
     const bool done =
         changed_.wait_for(mutex_, timeout, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-          return done_ >= asked || !final_.ok() || ended_;
+          if (!final_.ok()) return true;
+          if (done_ < asked) return false;
+          const grpc::Status now = Status();
+          return !refused_.ok() || now.ok() ||
+                 now.error_code() == grpc::StatusCode::INVALID_ARGUMENT;
         });
     if (!final_.ok()) return final_;
-    if (done) return std::exchange(refused_, grpc::Status::OK);
-    return grpc::Status(grpc::StatusCode::DEADLINE_EXCEEDED,
-                        last_.ok() ? "no agent has responded yet" : last_.error_message());
+    if (done) return refused_.ok() ? Status() : std::exchange(refused_, grpc::Status::OK);
+    const grpc::Status why = Status();
+    return {grpc::StatusCode::DEADLINE_EXCEEDED,
+            why.ok() ? "the agent has not confirmed every change yet" : why.error_message()};
   }
 
   bool is_here() const { return origin_.is_here(); }
 
   void Set(const InstanceSpec& instance) {
-    const MutexLock lock(mutex_);
     v1::InstanceSpec message = ToMessage(instance);
-    const std::string id = message.id();
-    wanted_[id] = std::move(message);
-    outputs_.erase(id);
-    Ask(id, Change::kSet);
+    const grpc::Status sendable = CheckSendable(message);
+    const MutexLock lock(mutex_);
+    if (!sendable.ok()) return Refuse(sendable);
+    Entry& entry = entries_[IdOf(instance)];
+    entry.wanted = std::move(message);
+    entry.change = asked_ + 1;
+    Ask(IdOf(instance));
   }
 
   void Remove(const std::string& id) {
     const MutexLock lock(mutex_);
-    if (wanted_.erase(id) == 0) return;
-    outputs_.erase(id);
-    Ask(id, Change::kRemove);
+    if (entries_.erase(id) == 0) return;
+    missing_.erase(id);
+    Ask(id);
   }
 
   void SetHealth(const std::string& id, Health health, const std::string& output) {
     const MutexLock lock(mutex_);
-    const auto found = wanted_.find(id);
-    if (found == wanted_.end()) return;
-    found->second.set_health(ToMessage(health));
-    outputs_[id] = SendableOutput(output);
-    Ask(id, Change::kHealth);
+    const auto found = entries_.find(id);
+    if (found == entries_.end()) return;
+    Entry& entry = found->second;
+    entry.wanted.set_health(ToMessage(health));
+    if (entry.accepted) entry.accepted->set_health(ToMessage(health));
+    entry.output = SendableOutput(output);
+    entry.report = asked_ + 1;
+    entry.report_due = true;
+    Ask(id);
   }
 
-  bool held() {
+  grpc::Status status() {
     const MutexLock lock(mutex_);
-    return open_;
+    return Status();
   }
   uint64_t index() {
     const MutexLock lock(mutex_);
@@ -158,8 +192,16 @@ class Registration::Impl {
   }
 
  private:
-  // What is to be told of an instance; what comes later tells more.
-  enum class Change { kHealth, kSet, kRemove };
+  struct Entry {
+    v1::InstanceSpec wanted;
+    // The last version that an agent accepted, or the constructor's. An agent takes `open` as a
+    // whole or not at all, so only this version goes into it.
+    std::optional<v1::InstanceSpec> accepted;
+    uint64_t change = 0;  // The number of the Set that made `wanted`; 0 once that is answered.
+    std::string output;
+    uint64_t report = 0;  // The number of the SetHealth that gave `output`.
+    bool report_due = false;
+  };
 
   // One stream to one agent. gRPC's threads call; the thread below waits for the end.
   class Stream final : public grpc::ClientBidiReactor<v1::HoldRequest, v1::HoldResponse> {
@@ -167,7 +209,10 @@ class Registration::Impl {
     explicit Stream(Impl& impl) : impl_(impl) {}
     void OnReadDone(bool ok) override {
       const MutexLock lock(impl_.mutex_);
-      if (!ok) return;
+      if (!ok) {
+        impl_.writable_ = false;  // With no read in flight, gRPC may free the call at any time.
+        return;
+      }
       impl_.Take(response_);
       StartRead(&response_);
     }
@@ -179,7 +224,7 @@ class Registration::Impl {
     }
     void OnDone(const grpc::Status& status) override {
       const MutexLock lock(impl_.mutex_);
-      impl_.last_ = status;
+      status_ = status;
       impl_.open_ = impl_.writable_ = false;
       impl_.stream_ = nullptr;
       impl_.done_ = 0;  // Until an agent has all of it again.
@@ -187,148 +232,256 @@ class Registration::Impl {
     }
     v1::HoldRequest request_;
     v1::HoldResponse response_;
+    grpc::Status status_;
 
    private:
     Impl& impl_;
   };
 
-  void Ask(const std::string& id, Change what) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+  grpc::Status Status() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (!final_.ok()) return final_;
+    grpc::Status status = connection_.status();
+    if (open_ && !cut_off_ && !missing_.empty()) return missing_.begin()->second;
+    if (open_ || !status.ok()) return status;
+    return {grpc::StatusCode::UNAVAILABLE, "the stream has ended"};
+  }
+
+  void Enqueue(const std::string& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (queued_.insert(id).second) queue_.push_back(id);
+  }
+
+  void Ask(const std::string& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     ++asked_;
-    const auto [found, is_new] = pending_.try_emplace(id, what);
-    if (is_new) {
-      order_.push_back(id);
-    } else {
-      found->second = what == Change::kHealth ? std::max(found->second, what) : what;
-    }
+    if (stream_ != nullptr) Enqueue(id);  // Otherwise the next stream begins with it.
     SendNext();
   }
 
   // Sends what the agent is to know next, once it has answered what was sent before.
   void SendNext() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    if (stream_ == nullptr || !open_ || !writable_ || writing_) return;
+    if (!open_ || !writable_ || writing_) return;
     v1::HoldRequest& request = stream_->request_;
     request.Clear();
-    if (stopping_) {
-      request.mutable_release();
-    } else if (!order_.empty()) {
-      const std::string id = order_.front();
-      order_.pop_front();
-      const auto found = pending_.find(id);
-      switch (found->second) {
-        case Change::kSet:
-          sent_instance_ = wanted_[id];
-          *request.mutable_register_()->mutable_instance() = WithAddress(sent_instance_);
-          break;
-        case Change::kHealth:
-          request.mutable_health()->set_id(id);
-          request.mutable_health()->set_health(wanted_[id].health());
-          request.mutable_health()->set_output(outputs_[id]);
-          break;
-        case Change::kRemove:
-          request.mutable_deregister()->set_id(id);
-          break;
-      }
-      pending_.erase(found);
-    } else {
-      return;
+    if (stopping_) request.mutable_release();
+    while (request.request_case() == v1::HoldRequest::REQUEST_NOT_SET) {
+      if (queue_.empty()) return CaughtUp();
+      sent_id_ = std::move(queue_.front());
+      queue_.pop_front();
+      queued_.erase(sent_id_);
+      request = MakeRequest(sent_id_);
     }
     writable_ = false;
     writing_ = true;
-    sent_ = asked_;
     stream_->StartWrite(&request);
   }
 
+  // The next step from what the agent holds of `id` to what is wanted; empty if there is none.
+  v1::HoldRequest MakeRequest(const std::string& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    v1::HoldRequest request;
+    const auto held = held_.find(id);
+    const auto found = entries_.find(id);
+    if (found == entries_.end()) {
+      if (held == held_.end()) return request;
+      request.mutable_deregister()->set_id(held->second);
+      held_.erase(held);
+      return request;
+    }
+    Entry& entry = found->second;
+    if (entry.change != 0 || held == held_.end()) {
+      sent_instance_ = entry.wanted;
+      sent_change_ = entry.change;
+      v1::InstanceSpec& instance = *request.mutable_register_()->mutable_instance();
+      instance = ForAgent(entry.wanted);
+      if (held != held_.end()) instance.set_id(held->second);
+    } else if (std::exchange(entry.report_due, false)) {
+      request.mutable_health()->set_id(held->second);
+      request.mutable_health()->set_health(entry.wanted.health());
+      request.mutable_health()->set_output(entry.output);
+    }
+    return request;
+  }
+
+  void CaughtUp() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    done_ = asked_;
+    if (!HoldsNothing()) connection_.Succeeded();
+    changed_.notify_all();
+  }
+
+  bool HoldsNothing() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return held_.empty() && !missing_.empty();
+  }
+
   void Take(const v1::HoldResponse& response) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    changed_.notify_all();
+    if (response.has_agent_state()) {
+      cut_off_ = response.agent_state().cut_off();
+      const grpc::Status state = connection_.SetCutOff(cut_off_, response.agent_state().reason());
+      if (cut_off_) unreported_.push_back(state);
+      return;
+    }
     const v1::HoldRequest& request = stream_->request_;
     if (response.has_opened()) {
       lease_ids_[connection_.at()] = response.opened().lease_id();
       if (connection_.at() == 0) home_address_ = response.opened().node_address();
       index_ = response.opened().index();
-      open_ = true;
-      connected_ = was_held_ = true;
+      open_ = opened_ = was_held_ = true;
+      if (!singly_) connection_.Succeeded();
     } else if (response.has_done()) {
       index_ = response.done().index();
-      if (request.has_register_()) accepted_[sent_instance_.id()] = sent_instance_;
-      if (request.has_deregister()) accepted_.erase(request.deregister().id());
-    } else if (!request.has_deregister()) {
+      if (request.has_register_()) Accepted(request.register_().instance().id());
+    } else if (response.has_error()) {
+      const grpc::Status error(static_cast<grpc::StatusCode>(response.error().code()),
+                               response.error().message(), response.error().details());
       // What was to be removed and is not there is as it was to be.
-      refused_ = grpc::Status(static_cast<grpc::StatusCode>(response.error().code()),
-                              response.error().message(), response.error().details());
-      if (request.has_register_()) ForgetRefused(sent_instance_.id());
+      if (request.has_register_()) {
+        NotAccepted(error);
+      } else if (!request.has_deregister() || error.error_code() != grpc::StatusCode::NOT_FOUND) {
+        Refuse(error);
+      }
+    } else {
+      return;  // A newer agent's notice, which answers no request.
     }
     writable_ = true;
-    // What is still pending was asked for after this.
-    if (order_.empty()) done_ = sent_;
     SendNext();
-    changed_.notify_all();
   }
 
-  // The next `open` names all that is wanted and is taken as a whole: what was refused would take
-  // the rest with it.
-  void ForgetRefused(const std::string& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    const auto pending = pending_.find(id);
-    if (pending != pending_.end()) {
-      if (pending->second != Change::kHealth) return;  // Something newer is asked for.
-      pending_.erase(pending);
-      std::erase(order_, id);
-    }
-    const auto accepted = accepted_.find(id);
-    if (accepted == accepted_.end()) {
-      wanted_.erase(id);
+  void Accepted(const std::string& id_at_agent) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    held_[sent_id_] = id_at_agent;
+    missing_.erase(sent_id_);
+    const auto found = entries_.find(sent_id_);
+    if (found == entries_.end()) return;
+    Entry& entry = found->second;
+    if (entry.change == sent_change_) entry.change = 0;
+    entry.accepted = entry.change == 0 ? entry.wanted : sent_instance_;
+    if (entry.report < sent_change_) entry.output.clear();
+    entry.report_due = entry.report > sent_change_;
+    if (entry.report_due) Enqueue(sent_id_);
+  }
+
+  // A refused change is forgotten. What an agent had accepted before is retried.
+  void NotAccepted(const grpc::Status& error) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    const bool retries = sent_change_ == 0 || error.error_code() == grpc::StatusCode::UNAVAILABLE;
+    if (retries) {
+      unreported_.push_back(error);
     } else {
-      wanted_[id] = accepted->second;
+      Refuse(error);
+    }
+    const auto found = entries_.find(sent_id_);
+    if (found == entries_.end() || found->second.change != sent_change_) return;  // Superseded.
+    if (retries) {
+      missing_[sent_id_] = error;
+      return;
+    }
+    Entry& entry = found->second;
+    if (!entry.accepted || held_.contains(sent_id_)) missing_.erase(sent_id_);
+    if (entry.accepted) {
+      entry.wanted = *entry.accepted;
+      entry.change = 0;
+    } else {
+      entries_.erase(found);
+    }
+    Enqueue(sent_id_);
+  }
+
+  // The next Wait returns the first refusal, with the messages of later ones.
+  void Refuse(const grpc::Status& error) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (final_.ok()) unreported_.push_back(error);
+    changed_.notify_all();
+    if (refused_.ok()) {
+      refused_ = error;
+    } else if (refused_.error_message().size() < kRefusalsBytesMax) {
+      refused_ = {refused_.error_code(), refused_.error_message() + "; " + error.error_message(),
+                  refused_.error_details()};
     }
   }
 
-  // To an agent, no address means its own machine. Another machine's has to be told ours.
-  v1::InstanceSpec WithAddress(v1::InstanceSpec instance) const
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    if (instance.address().empty() && connection_.at() != 0) instance.set_address(own_address_);
+  // To an agent, the default address and ID mean its own machine's instance. Another machine's
+  // agent has to be told ours.
+  v1::InstanceSpec ForAgent(v1::InstanceSpec instance) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (instance.address().empty()) instance.set_address(own_address_);
+    if (instance.id().empty()) {
+      instance.set_id(instance.service() + (own_address_.empty() ? "" : "@" + own_address_));
+    }
     return instance;
   }
 
-  void Begin(Stream& stream, grpc::ClientContext& context) {
-    // As the agent of this machine has it, else as the way to the other one shows it.
-    const std::string seen = connection_.at() == 0 ? "" : connection_.OwnAddress();
-    const MutexLock lock(mutex_);
-    own_address_ = home_address_.empty() ? seen : home_address_;
-    stream_ = &stream;
-    context_ = &context;
-    // It tells all there is to tell.
-    pending_.clear();
-    order_.clear();
-    sent_ = asked_;
-    v1::HoldOpen& open = *stream.request_.mutable_open();
-    const auto grace =
-        connection_.at() == 0 ? options_.grace : std::max(options_.grace, kGraceAbroad);
-    open.set_lease_id(lease_ids_[connection_.at()]);
+  v1::HoldOpen MakeOpen() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    v1::HoldOpen open;
+    const size_t agent = connection_.at();
+    const auto grace = agent == 0 ? options_.grace : std::max(options_.grace, kGraceAbroad);
+    // Resuming with no instances would remove them; a new lease takes them over without a gap.
+    if (!singly_) open.set_lease_id(lease_ids_[agent]);
     open.set_ttl_ms(static_cast<uint32_t>(options_.ttl.count()));
     open.set_grace_ms(static_cast<uint32_t>(grace.count()));
-    for (const auto& [id, instance] : wanted_) *open.add_instances() = WithAddress(instance);
-    accepted_ = wanted_;
-    connected_ = false;
-    const auto stub = v1::Registration::NewStub(connection_.channel());
+    open.set_report_agent_state(true);
+    held_.clear();
+    missing_.clear();
+    queued_.clear();
+    queue_.clear();
+    for (auto& [id, entry] : entries_) {
+      if (singly_) {
+        missing_[id] = {grpc::StatusCode::UNAVAILABLE, "not all instances are registered yet"};
+      } else if (entry.accepted) {
+        held_[id] = (*open.add_instances() = ForAgent(*entry.accepted)).id();
+      }
+      entry.report_due = !entry.output.empty();
+      Enqueue(id);
+    }
+    const auto change = [this](const std::string& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return entries_.at(id).change;
+    };
+    std::ranges::stable_sort(queue_, {}, change);
+    return open;
+  }
+
+  void ReportErrors() ABSL_LOCKS_EXCLUDED(mutex_) {
+    MutexLock lock(mutex_);
+    const std::vector<grpc::Status> errors = std::exchange(unreported_, {});
+    lock.Unlock();
+    for (const grpc::Status& error : errors) connection_.Report(error);
+  }
+
+  grpc::Status Hold(const std::shared_ptr<grpc::Channel>& channel, grpc::ClientContext& context) {
+    // As the agent of this machine has it, else as the way to the other one shows it.
+    const bool at_home = connection_.at() == 0;
+    const std::string seen = at_home ? "" : connection_.OwnAddress();
+    const auto stub = v1::Registration::NewStub(channel);
+    Stream stream(*this);
+    MutexLock lock(mutex_);
+    own_address_ = at_home || home_address_.empty() ? seen : home_address_;
+    stream_ = &stream;
+    cut_off_ = false;
+    *stream.request_.mutable_open() = MakeOpen();
     stub->async()->Hold(&context, &stream);
     writing_ = true;
     stream.StartWrite(&stream.request_);
     stream.StartRead(&stream.response_);
     stream.StartCall();
+
+    std::optional<grpc::Status> given_up;
+    auto retry_at = std::chrono::steady_clock::now() + kRetryInterval;
+    while (stream_ != nullptr) {
+      if (!unreported_.empty()) {
+        lock.Unlock();
+        ReportErrors();
+        lock.Lock();
+      } else if (!given_up && done_ == asked_ && HoldsNothing() && connection_.size() > 1) {
+        given_up = missing_.begin()->second;  // Another agent may accept them.
+        context.TryCancel();
+      } else if (std::chrono::steady_clock::now() >= retry_at) {
+        retry_at = std::chrono::steady_clock::now() + kRetryInterval;
+        for (const auto& [id, error] : missing_) Enqueue(id);
+        SendNext();
+      } else {
+        changed_.wait_until(mutex_, retry_at);
+      }
+    }
+    return given_up.value_or(stream.status_);
   }
 
-  // Until the stream has ended. One to another machine's agent is ended, too, when the own agent is
-  // back: then it returns true.
-  bool WaitForEnd() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    const auto ended = [this]()
-                           ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stream_ == nullptr; };
-    bool returns = false;
-    while (connection_.at() != 0 && !returns && !changed_.wait_for(mutex_, kLookHome, ended)) {
-      const bool may_look = std::chrono::steady_clock::now() >= look_home_from_;
-      if (stopping_ || !open_ || !may_look || !connection_.FirstIsBack()) continue;
-      returns = true;
-      context_->TryCancel();
-    }
-    changed_.wait(mutex_, ended);
-    return returns;
+  // Whether to offer the instances one at a time to the agent that has refused them together.
+  bool ShouldSplit(grpc::StatusCode code) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (singly_ || opened_ || !MayConcernOneInstance(code)) return false;
+    return entries_.size() > 1 || (entries_.size() == 1 && entries_.begin()->second.change != 0);
   }
 
   // Whether the agent would say the same again. Not of what it has held already: then it is another
@@ -339,71 +492,64 @@ class Registration::Impl {
   }
 
   void Run() {
-    while (true) {
-      Stream stream(*this);
-      grpc::ClientContext context;
-      {
-        const MutexLock lock(mutex_);
-        if (stopping_ || !final_.ok()) break;
+    MutexLock lock(mutex_);
+    if (!final_.ok()) unreported_.push_back(final_);
+    while (!stopping_ && final_.ok()) {
+      opened_ = false;
+      lock.Unlock();
+      const grpc::Status ended = connection_.RunStream(std::bind_front(&Impl::Hold, this));
+      lock.Lock();
+      if (stopping_) break;
+      unreported_.push_back(ended);
+      singly_ = ShouldSplit(ended.error_code());
+      if (singly_) continue;
+      if (IsFinal(ended.error_code())) {
+        final_ = ended;
+        break;
       }
-      Begin(stream, context);
-      const MutexLock lock(mutex_);
-      const bool returns = WaitForEnd();
-      context_ = nullptr;
-      if (IsFinal(last_.error_code())) final_ = last_;
-      if (stopping_ || !final_.ok()) break;
-      if (connected_) connection_.Succeeded();
-      if (returned_ && !connected_) {
-        look_home_from_ = std::chrono::steady_clock::now() + kRefusedAtHome;
-      }
-      returned_ = returns;
-      if (returns) {
-        connection_.ReturnToFirst();
-        continue;
-      }
-      changed_.wait_for(mutex_, connection_.Failed(),
-                        [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stopping_; });
+      lock.Unlock();
+      ReportErrors();
+      connection_.Next();
+      lock.Lock();
     }
-    const MutexLock lock(mutex_);
-    ended_ = true;
     changed_.notify_all();
+    lock.Unlock();
+    ReportErrors();
   }
 
   const client::Origin origin_;
   const RegistrationOptions options_;
-  client::Connection connection_;  // Changed by the thread, between two streams.
+  client::Connection connection_;
   Mutex mutex_;
   std::condition_variable_any changed_;
-  std::map<std::string, v1::InstanceSpec> wanted_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, std::string> outputs_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, Change> pending_ ABSL_GUARDED_BY(mutex_);
-  std::deque<std::string> order_ ABSL_GUARDED_BY(mutex_);  // Ids in pending_, oldest first.
-  // Everything asked for is counted; sent_ and done_ say up to which count the agent was told, and
-  // has done so.
-  uint64_t asked_ ABSL_GUARDED_BY(mutex_) = 0, sent_ ABSL_GUARDED_BY(mutex_) = 0,
-                  done_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::map<std::string, Entry> entries_ ABSL_GUARDED_BY(mutex_);  // By the program's ID.
+  // Everything asked for is counted; done_ says up to which count the agent has answered.
+  uint64_t asked_ ABSL_GUARDED_BY(mutex_) = 1, done_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t index_ ABSL_GUARDED_BY(mutex_) = 0;
   std::vector<std::string> lease_ids_ ABSL_GUARDED_BY(mutex_);  // At each agent.
-  std::map<std::string, v1::InstanceSpec> accepted_
-      ABSL_GUARDED_BY(mutex_);  // As the agent has them, or was asked to.
-  v1::InstanceSpec sent_instance_ ABSL_GUARDED_BY(mutex_);  // Being registered.
-  std::string home_address_
-      ABSL_GUARDED_BY(mutex_);  // What the first agent's instances without an address have.
-  std::string own_address_ ABSL_GUARDED_BY(mutex_);   // What they are to have at another agent.
-  Stream* stream_ ABSL_GUARDED_BY(mutex_) = nullptr;  // Open now.
-  grpc::ClientContext* context_ ABSL_GUARDED_BY(mutex_) = nullptr;  // Its own.
-  bool open_ ABSL_GUARDED_BY(mutex_) = false;       // The agent holds the instances.
-  bool writable_ ABSL_GUARDED_BY(mutex_) = false;   // It has answered all that was sent.
-  bool writing_ ABSL_GUARDED_BY(mutex_) = false;    // The answer may be there before that is known.
-  bool connected_ ABSL_GUARDED_BY(mutex_) = false;  // The last stream got as far as that.
-  bool was_held_ ABSL_GUARDED_BY(mutex_) = false;   // Any did.
-  bool returned_ ABSL_GUARDED_BY(mutex_) =
-      false;  // The stream is one to the own agent, which was back.
-  std::chrono::steady_clock::time_point look_home_from_ ABSL_GUARDED_BY(mutex_);
+  // What the first agent's instances without an address have.
+  std::string home_address_ ABSL_GUARDED_BY(mutex_);
+  bool was_held_ ABSL_GUARDED_BY(mutex_) = false;  // Any agent has opened a lease.
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  bool ended_ ABSL_GUARDED_BY(mutex_) = false;
-  grpc::Status last_ ABSL_GUARDED_BY(mutex_), final_ ABSL_GUARDED_BY(mutex_),
-      refused_ ABSL_GUARDED_BY(mutex_);
+  grpc::Status final_ ABSL_GUARDED_BY(mutex_), refused_ ABSL_GUARDED_BY(mutex_);
+  std::vector<grpc::Status> unreported_ ABSL_GUARDED_BY(mutex_);  // For Agents::on_error.
+
+  // Of the current stream.
+  Stream* stream_ ABSL_GUARDED_BY(mutex_) = nullptr;
+  std::string own_address_ ABSL_GUARDED_BY(mutex_);                  // Empty at the first agent.
+  std::map<std::string, std::string> held_ ABSL_GUARDED_BY(mutex_);  // The agent's ID for each.
+  std::map<std::string, grpc::Status> missing_ ABSL_GUARDED_BY(mutex_);  // To be retried, and why.
+  std::deque<std::string> queue_ ABSL_GUARDED_BY(mutex_);  // IDs that may need a request.
+  std::set<std::string> queued_ ABSL_GUARDED_BY(mutex_);   // The same.
+  std::string sent_id_ ABSL_GUARDED_BY(mutex_);            // Of the request in flight.
+  v1::InstanceSpec sent_instance_ ABSL_GUARDED_BY(mutex_);
+  uint64_t sent_change_ ABSL_GUARDED_BY(mutex_) = 0;
+  bool singly_ ABSL_GUARDED_BY(mutex_) = false;  // `open` names no instance.
+  bool open_ ABSL_GUARDED_BY(mutex_) = false;    // The agent holds the lease.
+  bool opened_ ABSL_GUARDED_BY(mutex_) = false;  // It does, or did.
+  bool cut_off_ ABSL_GUARDED_BY(mutex_) = false;
+  bool writable_ ABSL_GUARDED_BY(mutex_) = false;  // It has answered all that was sent.
+  bool writing_ ABSL_GUARDED_BY(mutex_) = false;   // The answer may be there before that is known.
   std::thread thread_;
 };
 
@@ -414,7 +560,7 @@ Registration::~Registration() {
   if (!impl_->is_here()) std::ignore = impl_.release();
 }
 grpc::Status Registration::Wait(std::chrono::milliseconds timeout) {
-  return impl_->is_here() ? impl_->Wait(timeout) : InForkedChild();
+  return impl_->is_here() ? impl_->Wait(timeout) : client::InForkedChild();
 }
 void Registration::Set(const InstanceSpec& instance) {
   if (impl_->is_here()) impl_->Set(instance);
@@ -425,7 +571,10 @@ void Registration::Remove(const std::string& id) {
 void Registration::SetHealth(const std::string& id, Health health, const std::string& output) {
   if (impl_->is_here()) impl_->SetHealth(id, health, output);
 }
-bool Registration::held() const { return impl_->is_here() && impl_->held(); }
+bool Registration::held() const { return status().ok(); }
 uint64_t Registration::index() const { return impl_->is_here() ? impl_->index() : 0; }
+grpc::Status Registration::status() const {
+  return impl_->is_here() ? impl_->status() : client::InForkedChild();
+}
 
 }  // namespace pharos

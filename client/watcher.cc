@@ -4,6 +4,7 @@
 #include <grpcpp/support/client_callback.h>
 
 #include <condition_variable>
+#include <functional>
 #include <map>
 #include <thread>
 #include <tuple>
@@ -54,16 +55,12 @@ class Watcher::Impl {
       : options_(std::move(options)),
         service_(std::move(service)),
         listener_(std::move(listener)),
-        connection_(agents, options_.backoff_min, options_.backoff_max),
+        connection_(agents, v1::Discovery::service_full_name(), options_.backoff_min,
+                    options_.backoff_max),
         thread_(client::StartThread([this] { Run(); })) {}
 
   ~Impl() {
-    {
-      const MutexLock lock(mutex_);
-      stopping_ = true;
-      if (context_ != nullptr) context_->TryCancel();
-      changed_.notify_all();
-    }
+    connection_.Stop();
     thread_.join();
   }
 
@@ -83,6 +80,8 @@ class Watcher::Impl {
     return all;
   }
 
+  grpc::Status status() const { return connection_.status(); }
+
  private:
   v1::WatchRequest MakeRequest() const {
     v1::WatchRequest request;
@@ -91,6 +90,8 @@ class Watcher::Impl {
     for (const std::string& tag : options_.tags) selector.add_tags(tag);
     selector.set_filter(options_.filter);
     selector.set_include(options_.only_passing ? v1::INCLUDE_PASSING : v1::INCLUDE_HEALTHY);
+    selector.set_datacenter(options_.datacenter);
+    request.set_report_agent_state(true);
     // Another agent has another epoch, and sends the full set.
     request.set_resume_index(index_);
     request.set_resume_epoch(epoch_);
@@ -107,6 +108,7 @@ class Watcher::Impl {
       const MutexLock lock(mutex_);
       for (const v1::WatchResponse& part : parts_) Apply(part);
       known_ = true;
+      connection_.Succeeded();
       changed_.notify_all();
     }
     parts_.clear();
@@ -121,45 +123,42 @@ class Watcher::Impl {
     }
   }
 
-  void Run() {
-    while (true) {
-      grpc::ClientContext context;
-      {
-        const MutexLock lock(mutex_);
-        if (stopping_) return;
-        context_ = &context;
-      }
-      const auto stub = v1::Discovery::NewStub(connection_.channel());
-      const auto stream = stub->Watch(&context, MakeRequest());
-      v1::WatchResponse response;
-      while (stream->Read(&response)) {
-        connection_.Succeeded();
+  grpc::Status Follow(const std::shared_ptr<grpc::Channel>& channel, grpc::ClientContext& context) {
+    const auto stub = v1::Discovery::NewStub(channel);
+    const auto stream = stub->Watch(&context, MakeRequest());
+    v1::WatchResponse response;
+    while (stream->Read(&response)) {
+      if (response.has_agent_state()) {
+        const v1::AgentState& state = response.agent_state();
+        connection_.Report(connection_.SetCutOff(state.cut_off(), state.reason()));
+      } else {
         Take(response);
       }
-      parts_.clear();
-      stream->Finish();  // However it ended, what is known stays, and the next agent is asked.
-      const MutexLock lock(mutex_);
-      context_ = nullptr;
-      changed_.wait_for(mutex_, connection_.Failed(),
-                        [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stopping_; });
     }
+    parts_.clear();
+    return stream->Finish();
+  }
+
+  // However a stream ends, what is known stays, and the next agent is asked.
+  void Run() {
+    do {
+      connection_.Report(connection_.RunStream(std::bind_front(&Impl::Follow, this)));
+    } while (connection_.Next());
   }
 
   const client::Origin origin_;
   const WatcherOptions options_;
   const std::string service_;
   const Listener listener_;
-  client::Connection connection_;  // Of the thread, as are the next three.
-  uint64_t index_ = 0;
+  client::Connection connection_;
+  uint64_t index_ = 0;  // Of the thread, as are the next two.
   uint64_t epoch_ = 0;
   std::vector<v1::WatchResponse> parts_;  // Of a change whose last part is on its way.
   Mutex mutex_;
   std::condition_variable_any changed_;
   std::map<std::pair<std::string, std::string>, Instance> instances_
-      ABSL_GUARDED_BY(mutex_);                                      // By node and id.
-  grpc::ClientContext* context_ ABSL_GUARDED_BY(mutex_) = nullptr;  // Of the stream that is open.
+      ABSL_GUARDED_BY(mutex_);  // By node and id.
   bool known_ ABSL_GUARDED_BY(mutex_) = false;
-  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 
@@ -175,6 +174,9 @@ bool Watcher::Wait(std::chrono::milliseconds timeout) const {
 }
 std::vector<Instance> Watcher::instances() const {
   return impl_->is_here() ? impl_->instances() : std::vector<Instance>();
+}
+grpc::Status Watcher::status() const {
+  return impl_->is_here() ? impl_->status() : client::InForkedChild();
 }
 
 }  // namespace pharos

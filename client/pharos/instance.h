@@ -13,15 +13,15 @@ enum class Health { kPassing, kWarning, kCritical };
 
 // What a program registers.
 struct InstanceSpec {
-  std::string service;  // The name that DNS finds it by.
-  std::string id;       // Unique at the agent; empty: the service's name.
+  std::string service = {};  // The name that DNS finds it by.
+  std::string id = {};       // Unique at the agent; empty: the service's name.
   uint16_t port = 0;
-  std::string address;  // Empty: this machine's, as its agent has it.
-  std::vector<std::string> tags;
-  std::map<std::string, std::string> meta;
-  uint32_t weight = 1;          // While it passes, 1 to 65535,
-  uint32_t warning_weight = 1;  // and while it warns.
-  std::string region, zone;     // Empty: the node's.
+  std::string address = {};  // Empty: this machine's, as its agent has it.
+  std::vector<std::string> tags = {};
+  std::map<std::string, std::string> meta = {};
+  uint32_t weight = 1;                 // While it passes, 1 to 65535,
+  uint32_t warning_weight = 1;         // and while it warns.
+  std::string region = {}, zone = {};  // Empty: the node's.
   Health health = Health::kPassing;
 };
 

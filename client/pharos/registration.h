@@ -33,7 +33,12 @@ struct RegistrationOptions {
 // time, in order, and again after a reconnect, so that the agent comes to know the newest state.
 //
 // Instances without an address are on this machine, whichever agent has them: while the first agent
-// is away, they are registered at another one with the address that they had.
+// is away, they are registered at another one with the address that they had. Those without an ID
+// are `SERVICE@ADDRESS` there, as that machine may run the same service. The methods below still
+// take the service's name.
+//
+// An instance that the agent no longer accepts, for example after a change of policy, is reported
+// and retried. The others stay registered.
 //
 // A child that is forked from this process has no part in the registration: there every call does
 // nothing. A program that goes into the background (daemon(3)) registers after that.
@@ -61,6 +66,9 @@ class Registration {
   // Whether an agent holds the instances now, and its catalog's index when it last said so.
   bool held() const;
   uint64_t index() const;
+  // OK while held(). Otherwise why not: the agent's refusal, or UNAVAILABLE while no agent responds
+  // or the one in use is cut off from the cluster.
+  grpc::Status status() const;
 
  private:
   class Impl;

@@ -2,6 +2,8 @@
 // answers.
 #pragma once
 
+#include <grpcpp/support/status.h>
+
 #include <chrono>
 #include <functional>
 #include <memory>
@@ -14,11 +16,12 @@
 namespace pharos {
 
 struct WatcherOptions {
-  std::vector<std::string> tags;  // All of these.
-  std::string filter;             // As the HTTP API takes it.
-  bool only_passing = false;      // Else warning ones, too.
+  std::vector<std::string> tags = {};  // All of these.
+  std::string filter = {};             // As the HTTP API takes it.
+  bool only_passing = false;           // Else warning ones, too.
   std::chrono::milliseconds backoff_min{20};
   std::chrono::milliseconds backoff_max{500};
+  std::string datacenter = {};  // Empty: the agent's own.
 };
 
 // Any thread may call. In a child that is forked from this process it knows of nothing.
@@ -35,10 +38,14 @@ class Watcher {
   Watcher(const Watcher&) = delete;
   Watcher& operator=(const Watcher&) = delete;
 
-  // Waits until the instances are known; false after `timeout`.
+  // Waits until the instances are known; false after `timeout`, and status() says why.
   bool Wait(std::chrono::milliseconds timeout) const;
   // Those known now, by node and id.
   std::vector<Instance> instances() const;
+  // OK while instances() is current. Otherwise why it is not: the agent's refusal, or UNAVAILABLE
+  // while no agent responds or the one in use is cut off from the cluster. The watcher keeps
+  // trying.
+  grpc::Status status() const;
 
  private:
   class Impl;
