@@ -39,10 +39,8 @@ client::Endpoints FindEndpoints(const std::vector<Instance>& instances) {
   return endpoints;
 }
 
-// `address:port` if there is exactly one endpoint, else empty.
-std::string OnlyAddress(const client::Endpoints& endpoints) {
-  if (endpoints.size() != 1) return "";
-  const auto& [address, port] = endpoints.begin()->first;
+std::string ToAuthority(const client::Endpoints::key_type& endpoint) {
+  const auto& [address, port] = endpoint;
   const bool v6 = address.find(':') != std::string::npos;
   return (v6 ? "[" + address + "]" : address) + ":" + std::to_string(port);
 }
@@ -132,19 +130,21 @@ class BalancedChannel::Impl {
 
   void Take(const std::vector<Instance>& instances) {
     client::Endpoints endpoints = FindEndpoints(instances);
-    const std::string only = OnlyAddress(endpoints);
     const MutexLock lock(mutex_);
     if (endpoints == endpoints_) return;
     server_->Set(endpoints);
     // A channel without endpoints would go on failing calls for a moment after Wait has returned.
     const bool were_none = endpoints_.empty();
-    const std::string& last_name = candidates_.back().name;
-    const bool name_is_gone = last_name == OnlyAddress(endpoints_) && last_name != only;
     endpoints_ = std::move(endpoints);
-    if (were_none || name_is_gone) {
+    const bool name_is_gone =
+        candidates_.back().name == ToAuthority(named_) && !endpoints_.contains(named_);
+    if (!endpoints_.empty() && (were_none || name_is_gone)) {
+      named_ = endpoints_.begin()->first;
       candidates_ = {MakeCandidate(name_)};
-      if (guesses_name_) candidates_.push_back(MakeCandidate(name_ + ".service.consul"));
-      if (guesses_name_ && !only.empty()) candidates_.push_back(MakeCandidate(only));
+      if (guesses_name_) {
+        candidates_.push_back(MakeCandidate(name_ + ".service.consul"));
+        candidates_.push_back(MakeCandidate(ToAuthority(named_)));
+      }
       candidates_.front().channel->GetState(true);  // Connects at once.
     }
     changed_.notify_all();
@@ -158,6 +158,7 @@ class BalancedChannel::Impl {
   Mutex mutex_;
   std::condition_variable_any changed_;
   client::Endpoints endpoints_ ABSL_GUARDED_BY(mutex_);
+  client::Endpoints::key_type named_ ABSL_GUARDED_BY(mutex_);  // Its address is a candidate.
   std::vector<Candidate> candidates_ ABSL_GUARDED_BY(mutex_);  // Never empty.
   Watcher watcher_;                                            // Last: it calls Take.
 };

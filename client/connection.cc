@@ -157,7 +157,7 @@ grpc::Status Connection::RunStream(const Stream& stream) {
   if (stopped_) return grpc::Status::OK;
   const bool moved = move_to_.has_value();
   at_ = std::exchange(move_to_, std::nullopt).value_or(at_);
-  working_ = cut_off_ = false;
+  working_ = cut_off_ = stale_ = false;
   ++streams_;
   grpc::Status status = Prepare(at_, context, channel);
   if (status.ok()) {
@@ -204,16 +204,17 @@ void Connection::Succeeded() {
   if (std::exchange(working_, true)) return;
   backoff_ = backoff_min_;
   for (size_t agent = 0; agent < size(); ++agent) {
-    if (agent != at_ || !cut_off_) errors_[agent] = grpc::Status::OK;
+    if (agent != at_ || !stale_) errors_[agent] = grpc::Status::OK;
   }
 }
 
-grpc::Status Connection::SetCutOff(bool cut_off, const std::string& reason) {
+grpc::Status Connection::SetAgentState(bool cut_off, const std::string& reason) {
   const MutexLock lock(mutex_);
   cut_off_ = cut_off;
-  errors_[at_] = cut_off ? grpc::Status(grpc::StatusCode::UNAVAILABLE,
-                                        "the agent is cut off from the cluster: " + reason)
-                         : grpc::Status::OK;
+  stale_ = cut_off || !reason.empty();
+  errors_[at_] = stale_ ? grpc::Status(grpc::StatusCode::UNAVAILABLE,
+                                       (cut_off ? "the agent is cut off: " : "") + reason)
+                        : grpc::Status::OK;
   return errors_[at_];
 }
 
@@ -224,8 +225,9 @@ size_t Connection::at() const {
 
 grpc::Status Connection::status() const {
   const MutexLock lock(mutex_);
-  if (working_ && !cut_off_) return grpc::Status::OK;
-  if (size() == 1 && !errors_[0].ok()) return errors_[0];
+  if (working_ && !stale_) return grpc::Status::OK;
+  const bool refused = !errors_[0].ok() && errors_[0].error_code() != grpc::StatusCode::UNAVAILABLE;
+  if (size() == 1 && refused) return errors_[0];
   // One agent's refusal says more than another's absence.
   grpc::StatusCode code = grpc::StatusCode::UNAVAILABLE;
   std::string message;

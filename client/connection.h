@@ -83,9 +83,10 @@ class Connection {
 
   // The stream works: the next pause is the shortest again.
   void Succeeded();
-  // Records what the agent said of itself, and returns it as a status.
-  grpc::Status SetCutOff(bool cut_off, const std::string& reason);
-  // OK while the stream works and its agent is not cut off; otherwise each agent's last error.
+  // Records what the agent said of itself, and returns it as a status. A reason without
+  // `cut_off`, such as an unreachable datacenter, is an error that another agent would not fix.
+  grpc::Status SetAgentState(bool cut_off, const std::string& reason);
+  // OK while the stream works and its agent reports no problem; otherwise each agent's last error.
   grpc::Status status() const;
   // Passes an error to the program's callback. The caller must hold no lock.
   void Report(const grpc::Status& status) const;
@@ -121,6 +122,7 @@ class Connection {
   grpc::ClientContext* probe_ ABSL_GUARDED_BY(mutex_) = nullptr;    // Of the health check.
   bool working_ ABSL_GUARDED_BY(mutex_) = false;
   bool cut_off_ ABSL_GUARDED_BY(mutex_) = false;
+  bool stale_ ABSL_GUARDED_BY(mutex_) = false;  // Cut off, or another reason was given.
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<size_t> move_to_ ABSL_GUARDED_BY(mutex_);
   std::chrono::steady_clock::time_point move_from_ ABSL_GUARDED_BY(mutex_);  // No move before.

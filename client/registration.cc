@@ -314,7 +314,8 @@ class Registration::Impl {
     changed_.notify_all();
     if (response.has_agent_state()) {
       cut_off_ = response.agent_state().cut_off();
-      const grpc::Status state = connection_.SetCutOff(cut_off_, response.agent_state().reason());
+      const grpc::Status state =
+          connection_.SetAgentState(cut_off_, response.agent_state().reason());
       if (cut_off_) unreported_.push_back(state);
       return;
     }

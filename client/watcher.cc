@@ -130,13 +130,16 @@ class Watcher::Impl {
     while (stream->Read(&response)) {
       if (response.has_agent_state()) {
         const v1::AgentState& state = response.agent_state();
-        connection_.Report(connection_.SetCutOff(state.cut_off(), state.reason()));
+        connection_.Report(connection_.SetAgentState(state.cut_off(), state.reason()));
       } else {
         Take(response);
       }
     }
     parts_.clear();
-    return stream->Finish();
+    grpc::Status status = stream->Finish();
+    // Agents before 0.3.0 would resume without the instances that the token may see now.
+    if (status.error_message().find("permissions have changed") != std::string::npos) index_ = 0;
+    return status;
   }
 
   // However a stream ends, what is known stays, and the next agent is asked.

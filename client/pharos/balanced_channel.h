@@ -21,7 +21,7 @@ class BalancedChannel {
  public:
   // `credentials` are for the instances; null: no TLS. Their certificates must all contain
   // `server_name`. If that is empty, the first of these that works is used: SERVICE,
-  // SERVICE.service.consul, and the address of the only instance.
+  // SERVICE.service.consul, and one instance's address.
   BalancedChannel(const Agents& agents, const std::string& service, WatcherOptions options = {},
                   const std::shared_ptr<grpc::ChannelCredentials>& credentials = nullptr,
                   const std::string& server_name = "");

@@ -142,11 +142,13 @@ class Balancing(support.AgentTest):
                 self.reaches("a")
                 self.assertEqual(len(first.peers), 1)
 
-    def test_tls_with_the_address_of_the_only_instance(self):
-        ca_file, credentials = self.certified("IP:127.0.0.1")
+    def test_tls_with_a_certificate_that_lists_addresses(self):
+        ca_file, credentials = self.certified("IP:127.0.0.1,IP:127.0.0.2")
         self.add("a", credentials=credentials)
         self.balance(ca_file)
         self.assertEqual(self.program("call"), "a")
+        self.add("b", "127.0.0.2", credentials)
+        self.reaches("b")
 
     def test_a_certificate_of_another_service_is_refused(self):
         ca_file, credentials = self.certified("DNS:other")

@@ -1,6 +1,8 @@
 """The C++ client library's settings, and what it does when an agent refuses something."""
 import pathlib
 import signal
+import subprocess
+import sys
 import tempfile
 import unittest
 
@@ -69,7 +71,7 @@ class Settings(unittest.TestCase):
             ({**tls, "CONSUL_CLIENT_KEY": ""}, "^9 only CONSUL_CLIENT_CERT is set"),
             ({**tls, "CONSUL_CACERT": self.token_file}, "^9 CONSUL_CACERT .*expected a PEM file"),
             ({**tls, "CONSUL_TLS_SERVER_NAME": "other"}, "^14 .*other is not in peer certificate"),
-            ({**tls, "CONSUL_GRPC_ADDR": "https://127.0.0.1:8502"}, "^14 failed to connect"),
+            ({**tls, "CONSUL_GRPC_ADDR": "https://127.0.0.1:8502"}, "^14 127.0.0.1:8502: failed to connect"),
         ]:
             with self.subTest(error), CppDriver(**variables) as program:
                 program("register web 80")
@@ -146,6 +148,20 @@ class Refusals(unittest.TestCase):
             program('watch web Service.Metadata.version == "2"')
             until(lambda: self.assertRegex(program("watch-error"), "^3 .*Metadata") is None, "the error", 60)
 
+    def test_a_watcher_is_current_again_after_a_broken_connection_without_changes(self):
+        with Agent() as agent, CppDriver("127.0.0.1:7001") as program:
+            agent.register("web", "192.0.2.1")
+            program("watch web")
+            for _ in range(2):
+                with subprocess.Popen([sys.executable, "-m", "tests.support.slow_link", "127.0.0.1:7001", address_of(agent), "0"],
+                                      cwd=support.ROOT) as link:
+                    try:
+                        until(lambda: program("watch-error") == "OK", "the list is current", 60)
+                    finally:
+                        link.kill()
+                until(lambda: program("watch-error").startswith("14 "), "the list is stale", 60)
+                self.assertEqual(program("instances"), "192.0.2.1:80")
+
 
 class TwoAgents(unittest.TestCase):
     def setUp(self):
@@ -164,6 +180,14 @@ class TwoAgents(unittest.TestCase):
         self.program("remove web")
         self.assertEqual(self.program(WAIT), "OK")
         self.assertEqual(held_at(self.far), {"web": 1})
+
+    def test_a_first_agent_that_hangs_from_the_start_is_skipped(self):
+        self.near.signal(signal.SIGSTOP)
+        self.addCleanup(self.near.signal, signal.SIGCONT)
+        self.program("register web 80")
+        self.program("watch web")
+        self.assertEqual(self.program(WAIT), "OK")
+        until(lambda: self.program("instances") == "127.0.0.1:80", "the second agent's list", 60)
 
     def test_a_watcher_leaves_an_agent_that_hangs_and_returns(self):
         self.near.register("web", "192.0.2.1")
