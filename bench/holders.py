@@ -2,16 +2,14 @@
 
 usage: bench/holders.py PROGRAMS SECONDS [python|node|go|cpp]...
 
-Starts that many programs, each a service of its own, in Python, Node, Go and C++ (the examples of
-docs/reference/grpc.md, as tests/e2e/grpc/register_examples_test.py has left them in .cache, and
-tests/grpc/registrant.cc), and asks DNS for all of them over and over while programs are killed and
+Starts that many programs, each a service of its own, in Python, Node, Go and C++ (the drivers of
+tests/support/libraries.py), and asks DNS for all of them over and over while programs are killed and
 started again, and the agent is killed, stopped for a while, and left without a processor. Ends with how
 long DNS missed a program that lived, beyond the time that the agent was away, and how long it named one
 that was dead. Run it in a network of its own.
 """
 import atexit
 import os
-import pathlib
 import random
 import signal
 import socket
@@ -22,17 +20,9 @@ import threading
 import time
 from collections.abc import Callable
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-from tests import support
-from tests.support import Agent
+from tests.support import Agent, libraries
 
-EXAMPLES = ROOT / ".cache" / "register-examples"
-LANGUAGES = {
-    "python": ["/usr/bin/python3", str(EXAMPLES / "examples/grpc-python/register.py")],
-    "node": ["node", str(EXAMPLES / "examples/grpc-node/register.js")],
-    "go": [str(EXAMPLES / "build-go/register")],
-    "cpp": [str(support.BUILD / "tests/grpc/registrant")],
-}
+LANGUAGES = libraries.DRIVERS
 
 
 class Program:
@@ -40,13 +30,16 @@ class Program:
         self.language = language
         self.name = f"{self.language}-{number}"
         # A service manager gives the agent a share of the processors that a thousand others do not thin out.
-        self.command = ["nice", "-n", "15", *LANGUAGES[self.language], self.name, "8080", agent]
+        self.command = ["nice", "-n", "15", *LANGUAGES[self.language]]
+        self.environment = libraries.environment(PHAROS_GRPC_ADDR=agent)
         self.missed = self.overdue = 0.0  # The longest times, in seconds.
         self.start()
 
     def start(self) -> None:
         self.process = subprocess.Popen(self.command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
-                                        stderr=subprocess.DEVNULL)
+                                        stderr=subprocess.DEVNULL, env=self.environment, bufsize=0)
+        assert self.process.stdin
+        self.process.stdin.write(f"register {self.name} 8080\n".encode())
         self.alive, self.seen, self.since = True, False, time.monotonic()
 
     def kill(self) -> None:
@@ -106,6 +99,7 @@ class Observer(threading.Thread):
 
 
 def main(count: int, seconds: float, languages: list[str]) -> None:
+    libraries.prepare()
     random.seed(count)
     Agent.ready_seconds = 60
     with Agent({"log_level": "INFO"}, mode="server") as agent:

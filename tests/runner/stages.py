@@ -68,6 +68,10 @@ class Plan:
         # Installing the tools may have upgraded a header meanwhile.
         return Job("build", "build/programs-check", command, [first, self.tools])
 
+    @functools.cached_property
+    def libraries(self):
+        return Job("setup", "setup/client-libraries", [*PYTHON, "tests.support.libraries"], [self.tools])
+
     def build(self, name, *arguments, needs=()):
         after_programs = set(self.stages) - {"static", "asan", "tsan", "fuzz"}
         return Job("build", f"build/{name}", [*IDLE, "scripts/build", *arguments],
@@ -108,7 +112,9 @@ class Plan:
                   **{name: [f"scripts/check-{name}"] for name in ("includes", "lifetimes", "proto", "python")}}
         # The build installs the packages of ui/ too, which must not happen twice at once.
         needs = [self.tools if self.stages == ["static"] else self.programs]
-        return [Job("static", f"static/{name}", command, needs, slots=1) for name, command in checks.items()]
+        jobs = {name: Job("static", f"static/{name}", command, needs, slots=1) for name, command in checks.items()}
+        # It uses the linters that ui/lint installs.
+        return [*jobs.values(), Job("static", "static/clients", ["scripts/check-clients"], [jobs["ui"], self.libraries], slots=1)]
 
     def lint(self):
         return [Job("lint", "lint", [*IDLE, "scripts/lint"], [self.unit_tests])]
@@ -137,7 +143,7 @@ class Plan:
     def e2e(self):
         # The tests themselves have no network.
         npm = Job("setup", "setup/npm-clients", [*PYTHON, "tests.support.npm_client"], [self.tools])
-        return self.files("e2e", [self.programs, npm])
+        return self.files("e2e", [self.programs, npm, self.libraries])
 
     def chaos(self):
         jobs = self.files("chaos", [self.programs], slots=2, seconds=900)

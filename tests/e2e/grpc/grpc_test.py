@@ -1,6 +1,5 @@
 """Registration and discovery by gRPC, with Python's gRPC library as the client."""
 import json
-import os
 import pathlib
 import signal
 import socket
@@ -536,31 +535,6 @@ class StandardServices(GrpcTest):
         metrics = self.admin.GetMetrics(pb.GetMetricsRequest(prefix="pharos_grpc_")).metrics
         self.assertIn(("pharos_grpc_streams", "hold"),
                       [(each.name, each.labels.get("kind")) for each in metrics])
-
-
-class PythonExample(GrpcTest):
-    def test_holds_a_registration(self):
-        program = support.ROOT / "examples" / "grpc-python" / "register.py"
-        process = subprocess.Popen(
-            [grpc_client.DEBIAN_PYTHON, str(program), "py", "80", f"127.0.0.1:{self.port}"],
-            env={**os.environ, "PYTHONPATH": STUBS.name}, stdout=subprocess.PIPE, text=True)
-        try:
-            self.assertRegex(process.stdout.readline(), r"^py registered at index \d+$")
-            self.assertEqual(addresses(self.agent, "py"), ["127.0.0.1"])
-        finally:
-            process.kill()
-            process.wait()
-            process.stdout.close()
-        until(lambda: addresses(self.agent, "py") == [], "it is gone from DNS", 60, strict=True)
-
-    def test_says_why_it_cannot_register(self):
-        program = support.ROOT / "examples" / "grpc-python" / "register.py"
-        run = subprocess.run(
-            [grpc_client.DEBIAN_PYTHON, str(program), "p\ty", "80", f"127.0.0.1:{self.port}"],
-            env={**os.environ, "PYTHONPATH": STUBS.name}, capture_output=True, text=True,
-            timeout=20, check=False)
-        self.assertEqual(run.returncode, 1)
-        self.assertIn("INVALID_ARGUMENT: open.instances[0].service", run.stdout)
 
 
 class Authority:

@@ -1,0 +1,16 @@
+// The methods of proto/discovery.proto, which is part of the package.
+'use strict';
+const path = require('node:path');
+const loader = require('@grpc/proto-loader');
+
+const definition = loader.loadSync(path.join(__dirname, '../../proto/discovery.proto'), { longs: String, defaults: true });
+
+/** @param {string} service @param {string} name @returns {loader.MethodDefinition<any, any>} */
+function method(service, name) {
+  return /** @type {loader.ServiceDefinition} */ (definition[`pharos.discovery.v1.${service}`])[name];
+}
+
+/** In the order of their numbers, which start at 1. @type {import('pharos-client').Health[]} */
+const HEALTHS = ['passing', 'warning', 'critical'];
+
+module.exports = { HEALTHS, HOLD: method('Registration', 'Hold'), WATCH: method('Discovery', 'Watch') };

@@ -1,0 +1,156 @@
+// Keeps instances registered.
+'use strict';
+const { status } = require('@grpc/grpc-js');
+const { localAddress } = require('./agents');
+const { PharosError } = require('./error');
+const { Failover } = require('./failover');
+const { Lease } = require('./lease');
+const { HEALTHS, HOLD } = require('./messages');
+
+/** @import * as grpc from '@grpc/grpc-js' */
+/** @import { Health, InstanceSpec, RegistrationOptions } from 'pharos-client' */
+/** @import { Stream } from './failover' */
+
+const RELEASE_TIMEOUT_MS = 1000;
+const REMOTE_GRACE_MIN_MS = 1000; // Keeps the instances in DNS while they move back to the first agent.
+// An agent would end the stream on a larger message.
+const SPEC_BYTES_MAX = 4 << 20, OUTPUT_LENGTH_MAX = 1 << 20;
+const REFUSALS = [status.INVALID_ARGUMENT, status.ALREADY_EXISTS, status.PERMISSION_DENIED, status.RESOURCE_EXHAUSTED];
+
+/** Replaces unpaired surrogates, which an agent cannot parse. @param {string} text */
+const wellFormed = (text) => Buffer.from(String(text)).toString();
+
+/** @param {Health} health */
+function healthNumber(health) {
+  if (!HEALTHS.includes(health)) throw new TypeError(`the health is "${health}"; expected ${HEALTHS.join(', ')}`);
+  return HEALTHS.indexOf(health) + 1;
+}
+
+/** @param {InstanceSpec} instance @returns {[string, import('./lease').Entry]} */
+function entryOf({ service, id = '', port = 0, address = '', tags = [], meta = {}, weight = 1, warningWeight = 1, region = '', zone = '', health = 'passing' }) {
+  if (typeof service !== 'string') throw new TypeError(`the service is ${service}; expected a string`);
+  if (!Number.isInteger(Number(port))) throw new TypeError(`the port is ${port}; expected an integer`);
+  const spec = {
+    service: wellFormed(service), id: wellFormed(id), port, address: wellFormed(address), tags: tags.map(wellFormed),
+    meta: Object.fromEntries(Object.entries(meta).map((pair) => pair.map(wellFormed))),
+    weights: { passing: weight, warning: warningWeight },
+    locality: region || zone ? { region: wellFormed(region), zone: wellFormed(zone) } : null,
+  };
+  const bytes = HOLD.requestSerialize({ register: { instance: spec } }).length;
+  if (bytes > SPEC_BYTES_MAX) throw new RangeError(`the instance has ${bytes} bytes; expected at most ${SPEC_BYTES_MAX}`);
+  return [(spec.id || spec.service).toLowerCase(), { spec, health: healthNumber(health), output: '' }];
+}
+
+class Registration {
+  #options;
+  #lease;
+  #failover;
+  /** By agent. @type {Map<number, string>} */
+  #leaseIds = new Map();
+  /** Agents that refused the instances as a whole. @type {Set<number>} */
+  #oneByOne = new Set();
+  #homeAddress = '';
+  /** @type {grpc.ClientDuplexStream<object, object> | undefined} */
+  #call;
+  #isOpen = false;
+
+  /** @param {InstanceSpec | InstanceSpec[]} instances @param {RegistrationOptions} options */
+  constructor(instances, options = {}) {
+    this.#options = options;
+    this.#lease = new Lease([instances].flat().map(entryOf));
+    this.#failover = new Failover('Registration', options, {
+      call: (stream, client, metadata) => this.#open(stream, client, metadata),
+      receive: (stream, response) => this.#receive(stream, response),
+      ended: (stream, { code }) => this.#ended(stream, code),
+      tick: () => {
+        this.#lease.retryMissing();
+        this.#sendNext();
+      },
+    });
+  }
+
+  get held() {
+    return !this.error;
+  }
+
+  get error() {
+    return this.#failover.error ?? this.#lease.incomplete();
+  }
+
+  async wait(timeoutMs = Infinity) {
+    await this.#failover.waitUntil(() => this.held && this.#lease.settled(), timeoutMs, () => this.error);
+    const { refused } = this.#lease;
+    this.#lease.refused = null;
+    if (refused) throw refused;
+  }
+
+  /** @param {InstanceSpec} instance */
+  set(instance) {
+    this.#lease.put(...entryOf(instance));
+    this.#sendNext();
+  }
+
+  /** @param {string} id */
+  remove(id) {
+    this.#lease.remove(id.toLowerCase());
+    this.#sendNext();
+  }
+
+  /** @param {string} id @param {Health} health */
+  setHealth(id, health, output = '') {
+    const spec = this.#lease.wanted.get(id.toLowerCase())?.spec;
+    if (!spec) throw new PharosError(status.NOT_FOUND, `the registration has no instance "${id}"`);
+    this.#lease.put(id.toLowerCase(), { spec, health: healthNumber(health), output: wellFormed(String(output).slice(0, OUTPUT_LENGTH_MAX)) });
+    this.#sendNext();
+  }
+
+  close() {
+    if (this.#isOpen && !this.#failover.closing) this.#call?.write({ release: {} });
+    return this.#failover.close(this.#isOpen ? RELEASE_TIMEOUT_MS : 0);
+  }
+
+  #sendNext() {
+    const request = this.#isOpen && !this.#failover.closing && this.#lease.nextRequest();
+    if (request) this.#call?.write(request);
+    this.#failover.changed();
+  }
+
+  /** @param {Stream} stream @param {grpc.Client} client @param {grpc.Metadata} metadata */
+  async #open({ agent }, client, metadata) {
+    const address = agent === 0 ? '' : this.#homeAddress || await localAddress(this.#failover.addresses[agent]);
+    const empty = this.#oneByOne.has(agent);
+    const call = this.#call = client.makeBidiStreamRequest(HOLD.path, HOLD.requestSerialize, HOLD.responseDeserialize, metadata);
+    call.write({ open: {
+      leaseId: empty ? '' : this.#leaseIds.get(agent), ttlMs: this.#options.ttlMs,
+      graceMs: Math.max(this.#options.graceMs ?? 0, agent === 0 ? 0 : REMOTE_GRACE_MIN_MS),
+      instances: this.#lease.open(address, empty), reportAgentState: true,
+    } });
+    return call;
+  }
+
+  /** @param {Stream} stream @param {{opened?: {leaseId: string, nodeAddress: string}, error?: {code: status, message: string}}} response */
+  #receive(stream, { opened, error }) {
+    if (opened) {
+      this.#leaseIds.set(stream.agent, opened.leaseId);
+      this.#oneByOne.delete(stream.agent);
+      if (stream.agent === 0) this.#homeAddress = opened.nodeAddress;
+      this.#isOpen = true;
+      this.#failover.establish(stream);
+    } else if (error?.code === status.UNAVAILABLE) {
+      stream.end(error.code, error.message); // The next stream repeats the change.
+    } else {
+      const news = this.#lease.answer(error ? new PharosError(error.code, error.message) : null);
+      if (news) this.#failover.report(news);
+    }
+    this.#sendNext();
+  }
+
+  /** @param {Stream} stream @param {status} code */
+  #ended(stream, code) {
+    this.#isOpen = false;
+    if (REFUSALS.includes(code) && this.#lease.wanted.size > 1 && !stream.established) this.#oneByOne.add(stream.agent);
+    return code === status.ABORTED || (code === status.INVALID_ARGUMENT && this.#leaseIds.size === 0);
+  }
+}
+
+module.exports = { Registration };

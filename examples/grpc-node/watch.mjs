@@ -1,0 +1,2 @@
+import { Watcher } from 'pharos-client';
+new Watcher('orders', { onChange: console.log });
