@@ -12,6 +12,7 @@
 #include "base/ip_address.h"
 #include "base/text.h"
 #include "registry/command.h"
+#include "registry/records.h"
 #include "rpc/errors.h"
 
 namespace pharos::rpc {
@@ -151,13 +152,13 @@ absl::Status CheckOpen(const discovery::v1::HoldOpen& open) {
   fields.CheckLength("lease_id", open.lease_id(), kRequestIdOctetsMax);
   CheckMs(fields, "ttl_ms", open.ttl_ms(), kMsMin);
   CheckMs(fields, "grace_ms", open.grace_ms(), 1);
-  std::set<std::string_view> ids;
+  std::set<std::string> ids;
   for (int i = 0; i < open.instances_size() && problems.empty(); ++i) {
     const InstanceSpec& instance = open.instances(i);
     const Fields its_fields(problems, absl::StrFormat("open.instances[%d].", i));
     CheckInstance(instance, its_fields);
-    its_fields.Check(ids.insert(IdOf(instance)).second, "id", IdOf(instance),
-                     "IDs that are unique within the lease");
+    its_fields.Check(ids.insert(registry::LowerCase(IdOf(instance))).second, "id", IdOf(instance),
+                     "IDs that are unique within the lease, without regard to case");
   }
   return problems.status();
 }

@@ -4,6 +4,7 @@
 #include <uv.h>
 
 #include <algorithm>
+#include <nlohmann/json.hpp>
 
 #include "absl/strings/str_format.h"
 #include "base/log.h"
@@ -24,6 +25,9 @@ using rpc::Registrar;
 constexpr absl::Duration kRetryDelay = absl::Seconds(10);
 // Around an instance in a message: its field's number and its length.
 constexpr size_t kFieldOctets = 6;
+
+// In a stored lease, beside the fields of HoldOpen: the health outputs, by ID in lower case.
+constexpr char kOutputsKey[] = "outputs";
 
 size_t OctetsOf(const InstanceSpec& instance) { return instance.ByteSizeLong() + kFieldOctets; }
 
@@ -61,6 +65,13 @@ LocalAgent::Held MakeHeld(const InstanceSpec& instance, std::string output) {
           .output = std::move(output)};
 }
 
+std::string StoredOutput(const nlohmann::json& lease, const std::string& key) {
+  const auto outputs = lease.find(kOutputsKey);
+  if (outputs == lease.end()) return "";
+  const auto output = outputs->find(key);
+  return output != outputs->end() && output->is_string() ? output->get<std::string>() : "";
+}
+
 }  // namespace
 
 ServiceDefinition MakeDefinition(const InstanceSpec& instance) {
@@ -92,12 +103,15 @@ void Leases::Restore() {
   for (const KeptRegistration& kept : store_.Load(Kept::kLease)) {
     HoldRequest request;
     HoldOpen& open = *request.mutable_open();
-    const bool good = google::protobuf::util::JsonStringToMessage(kept.body, &open).ok() &&
+    google::protobuf::util::JsonParseOptions options;
+    options.ignore_unknown_fields = true;
+    const bool good = google::protobuf::util::JsonStringToMessage(kept.body, &open, options).ok() &&
                       open.lease_id() == kept.id && rpc::Validate(request).ok();
     if (!good) {
       PHAROS_LOG(kError, "agent", "Skipping corrupt stored lease \"%s\"", rpc::Excerpt(kept.id));
       continue;
     }
+    const nlohmann::json body = nlohmann::json::parse(kept.body, nullptr, false);
     Lease& lease = *(leases_[kept.id] = std::make_unique<Lease>());
     lease.id = kept.id;
     lease.ttl_ms = open.ttl_ms();
@@ -109,7 +123,7 @@ void Leases::Restore() {
       if (!free) continue;
       owners_[key] = &lease;
       Put(lease, key, instance);
-      held.push_back(MakeHeld(instance, ""));
+      held.push_back(MakeHeld(instance, StoredOutput(body, key)));
     }
     expiries_.Set(lease.id, absl::Milliseconds(lease.ttl_ms));
   }
@@ -175,7 +189,7 @@ absl::Status Leases::Claim(const InstanceSpec& instance, const Lease* lease) {
   const std::string& id = rpc::IdOf(instance);
   const auto owner = owners_.find(Key(id));
   if (owner == owners_.end()) {
-    if (agent_.state().FindService(id) == nullptr) return absl::OkStatus();
+    if (!agent_.state().service_spellings.contains(Key(id))) return absl::OkStatus();
     return InUse(id, "a configuration file or an API request");
   }
   if (owner->second == lease) return absl::OkStatus();
@@ -227,6 +241,7 @@ void Leases::Open(HoldOpen request, Registrar::Taken taken, Registrar::OpenDone 
     const std::string key = Key(rpc::IdOf(instance));
     const auto known = before.find(key);
     bool changed = true;
+    std::string known_output;
     if (known != before.end()) {
       changed = !SameSpec(known->second, instance);
       if (instance.health() == discovery::v1::HEALTH_UNSPECIFIED) {
@@ -237,11 +252,12 @@ void Leases::Open(HoldOpen request, Registrar::Taken taken, Registrar::OpenDone 
       if (rpc::IdOf(known->second) != rpc::IdOf(instance)) {
         removed.push_back(rpc::IdOf(known->second));
       }
+      known_output = OutputOf(instance);
       before.erase(known);
     } else {
-      Forget(key);
+      TakeOver(instance, removed);
     }
-    if (changed) set.push_back(MakeHeld(instance, ""));
+    if (changed) set.push_back(MakeHeld(instance, known_output));
     owners_[key] = lease;
     Put(*lease, key, std::move(instance));
   }
@@ -304,7 +320,7 @@ void Leases::Register(Lease& lease, InstanceSpec instance, Registrar::Done done)
   }
   std::vector<std::string> removed;
   if (is_new) {
-    Forget(key);
+    TakeOver(instance, removed);
   } else {
     if (instance.health() == discovery::v1::HEALTH_UNSPECIFIED) {
       instance.set_health(known->second.health());
@@ -312,7 +328,7 @@ void Leases::Register(Lease& lease, InstanceSpec instance, Registrar::Done done)
     if (rpc::IdOf(known->second) != id) removed.push_back(rpc::IdOf(known->second));
   }
   owners_[key] = &lease;
-  LocalAgent::Held held = MakeHeld(instance, "");
+  LocalAgent::Held held = MakeHeld(instance, is_new ? "" : OutputOf(instance));
   Put(lease, key, std::move(instance));
   KeepChange(lease);
   agent_.ChangeHeld({std::move(held)}, removed,
@@ -408,6 +424,21 @@ void Leases::Forget(const std::string& lower_id) {
   KeepChange(lease);
 }
 
+void Leases::TakeOver(const InstanceSpec& instance, std::vector<std::string>& removed) {
+  const std::string key = Key(rpc::IdOf(instance));
+  const auto owner = owners_.find(key);
+  if (owner == owners_.end()) return;
+  const std::string& old_id = rpc::IdOf(owner->second->instances.at(key));
+  if (old_id != rpc::IdOf(instance)) removed.push_back(old_id);
+  Forget(key);
+}
+
+std::string Leases::OutputOf(const InstanceSpec& instance) const {
+  const LocalCheck* const check = agent_.state().FindCheckLike(LeaseCheckId(rpc::IdOf(instance)));
+  const bool applies = check != nullptr && check->status == rpc::FromMessage(instance.health());
+  return applies ? check->output : "";
+}
+
 std::vector<std::string> Leases::Erase(const std::string& lease_id) {
   Lease& lease = *leases_.find(lease_id)->second;
   std::vector<std::string> ids;
@@ -430,9 +461,18 @@ void Leases::Keep(Lease& lease) {
   kept.set_lease_id(lease.id);
   kept.set_ttl_ms(lease.ttl_ms);
   kept.set_grace_ms(lease.grace_ms);
-  for (const auto& [key, instance] : lease.instances) *kept.add_instances() = instance;
+  nlohmann::json outputs;
+  for (const auto& [key, instance] : lease.instances) {
+    *kept.add_instances() = instance;
+    if (std::string output = OutputOf(instance); !output.empty()) outputs[key] = std::move(output);
+  }
   std::string body;
   const bool encoded = google::protobuf::util::MessageToJsonString(kept, &body).ok();
+  if (encoded && !outputs.empty()) {
+    nlohmann::json whole = nlohmann::json::parse(body, nullptr, false);
+    whole[kOutputsKey] = std::move(outputs);
+    body = whole.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  }
   const absl::Status put = encoded ? store_.Put(Kept::kLease, lease.id, body)
                                    : absl::InternalError("cannot encode the lease as JSON");
   if (!std::exchange(keeping_fails_, !put.ok()) && !put.ok()) {
@@ -449,13 +489,13 @@ void Leases::KeepChange(Lease& lease) {
 }
 
 void Leases::KeepLater(Lease& lease) {
-  if (unkept_.empty()) {
-    keep_timer_.Once(kKeepDelay, [this] {
-      const std::set<std::string> unkept = unkept_;
-      for (const std::string& id : unkept) Keep(*leases_.find(id)->second);
-    });
-  }
+  if (unkept_.empty()) keep_timer_.Once(kKeepDelay, [this] { Flush(); });
   unkept_.insert(lease.id);
+}
+
+void Leases::Flush() {
+  const std::set<std::string> unkept = unkept_;
+  for (const std::string& id : unkept) Keep(*leases_.find(id)->second);
 }
 
 void Leases::Expire(const DeadlineTimer<std::string>::Items& due) {

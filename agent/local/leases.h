@@ -53,6 +53,8 @@ class Leases {
 
   // Takes up what an agent before this one kept; each lease waits for its holder.
   void Restore();
+  // Stores the changes that are waiting for kKeepDelay.
+  void Flush();
 
   // As rpc::Registrar has them.
   void Open(discovery::v1::HoldOpen request, rpc::Registrar::Taken taken,
@@ -103,6 +105,11 @@ class Leases {
   void Report(Lease& lease, const discovery::v1::HoldHealth& report, rpc::Registrar::Done done);
   // Takes an instance out of whichever lease has it.
   void Forget(const std::string& lower_id);
+  // The same for an instance that replaces one of another lease. Adds the old ID to `removed` if it
+  // is spelled differently.
+  void TakeOver(const discovery::v1::InstanceSpec& instance, std::vector<std::string>& removed);
+  // The output of the last health report, unless the instance's health differs from that report's.
+  std::string OutputOf(const discovery::v1::InstanceSpec& instance) const;
   // Ends the lease and returns the ids of what it held.
   std::vector<std::string> Erase(const std::string& lease_id);
   void Keep(Lease& lease);

@@ -110,8 +110,9 @@ class LeasesTest : public testing::Test {
     return Change(session, request);
   }
   absl::StatusOr<uint64_t> Report(Registrar::Session session, const std::string& id,
-                                  discovery::v1::Health health) {
+                                  discovery::v1::Health health, const std::string& output = "") {
     HoldRequest request;
+    request.mutable_health()->set_output(output);
     request.mutable_health()->set_id(id);
     request.mutable_health()->set_health(health);
     return Change(session, request);
@@ -324,6 +325,43 @@ TEST_F(LeasesTest, KeepsLeasesOverARestartForTheirTtl) {
   EXPECT_THAT(Found(), ElementsAre("a:80=passing"));
   Start();
   EXPECT_EQ(Counts().leases, 1U) << "what has ended is not kept";
+}
+
+TEST_F(LeasesTest, HealthOutputSurvivesARestartAndAChange) {
+  const auto output = [this] {
+    Settle();
+    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
+    for (const auto& check : snapshot->FindNode("alpha")->checks) {
+      if (check->type == "lease") return check->output.get();
+    }
+    return std::string("no check");
+  };
+  const auto opened = Open({Spec("A")});
+  ASSERT_TRUE(Report(opened->session, "A", discovery::v1::HEALTH_WARNING, "disk 91%").ok());
+  Start();
+  EXPECT_THAT(Found(), ElementsAre("A:80=warning"));
+  EXPECT_EQ(output(), "disk 91%");
+  const auto back = Open({Spec("A", 81)}, opened->response.lease_id());
+  EXPECT_EQ(output(), "disk 91%");
+  InstanceSpec well = Spec("A");
+  well.set_health(discovery::v1::HEALTH_PASSING);
+  ASSERT_TRUE(Register(back->session, well).ok());
+  EXPECT_EQ(output(), "") << "it was about another health";
+}
+
+TEST_F(LeasesTest, AnIdTakenOverInAnotherSpellingLeavesNothingBehind) {
+  Lose(Open({Spec("Web"), Spec("Db")}, "", 60'000)->session);
+  const auto second = Open({Spec("web", 81)});
+  ASSERT_TRUE(Register(second->session, Spec("db", 82)).ok());
+  EXPECT_THAT(Found(), ElementsAre("db:82=passing", "web:81=passing"));
+  Lose(second->session);
+  EXPECT_THAT(Found(), IsEmpty());
+  agent_->loop().PostAndWait([this] { EXPECT_THAT(agent_->state().services, IsEmpty()); });
+}
+
+TEST_F(LeasesTest, RefusesAnIdThatARequestHasInAnotherSpelling) {
+  ASSERT_TRUE(RegisterByHttp("Web").ok());
+  EXPECT_TRUE(absl::IsAlreadyExists(Open({Spec("web")}).status()));
 }
 
 TEST_F(LeasesTest, KeepsAnOperatorsMaintenance) {

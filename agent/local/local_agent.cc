@@ -192,6 +192,7 @@ void LocalAgent::Open(bool goes_on) {
 void LocalAgent::Close() {
   mailbox_->Close();
   sync_.reset();
+  if (leases_ != nullptr) leases_->Flush();
   leases_.reset();
   registry_.reset();
   runner_.reset();
