@@ -449,8 +449,8 @@ absl::Status Agent::StartGrpc() {
       done(std::move(response));
     });
   };
-  ASSIGN_OR_RETURN(grpc_, rpc::Server::Start(options, role_->catalog(), *registrar_,
-                                             std::move(admin), access_.get()));
+  ASSIGN_OR_RETURN(grpc_,
+                   rpc::Server::Start(options, MakeApiContext(), *registrar_, std::move(admin)));
   stops_.AddStopOf(*grpc_);
   return absl::OkStatus();
 }

@@ -4,15 +4,12 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/strip.h"
-#include "base/clock.h"
-#include "base/status_macros.h"
 
 namespace pharos::rpc {
-namespace {
-
 std::string TokenOf(const ::grpc::CallbackServerContext& call) {
   const auto& metadata = call.client_metadata();
   const auto find = [&metadata](const char* name) {
@@ -20,26 +17,49 @@ std::string TokenOf(const ::grpc::CallbackServerContext& call) {
     return found == metadata.end() ? std::string()
                                    : std::string(found->second.data(), found->second.size());
   };
-  if (std::string token = find("x-consul-token"); !token.empty()) return token;
+  if (std::string token = find(kTokenKey); !token.empty()) return token;
   constexpr absl::string_view kBearer = "bearer ";
   const std::string header = find("authorization");
   return absl::StartsWithIgnoreCase(header, kBearer) ? header.substr(kBearer.size()) : "";
 }
 
-}  // namespace
+SharedAccess ReadAccess::MakeRemote(const std::string& datacenter, const acl::State& state) const {
+  // ACLs are off, or `down_policy` decides.
+  if (own_->everything() || &own_->authorizer() == acl::Authorizer::Nothing().get()) return own_;
+  const acl::TokenRecord* token = state.FindTokenByDigest(acl::DigestOf(own_->secret()));
+  if (token == nullptr || token->definition.local()) {
+    token = state.FindTokenByDigest(acl::DigestOf(acl::kAnonymousSecret));
+  }
+  struct Owner {
+    explicit Owner(acl::Authorizer made) : authorizer(std::move(made)), access(authorizer) {}
+    acl::Authorizer authorizer;
+    http::Access access;
+  };
+  using Otherwise = acl::Authorizer::Otherwise;
+  const auto owner = std::make_shared<Owner>(acl::Authorizer(
+      token == nullptr ? std::vector<acl::Rule>()
+                       : acl::RulesOf(state, token->definition.grants(), datacenter),
+      control_->policy() == acl::Policy::kDeny ? Otherwise::kDeny : Otherwise::kAllow,
+      token == nullptr ? acl::kAnonymousTokenId : token->definition.accessor_id()));
+  return {owner, &owner->access};
+}
 
-absl::StatusOr<SharedAccess> AccessOf(const Context& context,
-                                      const ::grpc::CallbackServerContext& call) {
-  static const RealClock kClock;
-  const acl::AccessControl* const control = context.access;
-  if (control == nullptr || !control->may_be_enabled()) return http::Access::Everything();
-  std::string secret = TokenOf(call);
-  if (secret.empty()) secret = control->own_token(acl::OwnToken::kDefault);
-  const Published<registry::Snapshot>::ReadGuard snapshot(context.catalog.published());
-  auto access =
-      std::make_shared<http::Access>(*control, kClock, std::move(secret), http::Access::Lookup());
-  RETURN_IF_ERROR(access->Refresh(*snapshot));
+const SharedAccess& ReadAccess::In(const std::string& datacenter,
+                                   const registry::Snapshot& catalog) {
+  if (datacenter.empty()) return own_;
+  SharedAccess& access = remote_[datacenter];
+  if (access == nullptr) access = MakeRemote(datacenter, catalog.acl());
   return access;
+}
+
+bool ReadAccess::IsRemoteCurrent(const registry::Snapshot& catalog) {
+  if (checked_acl_index_ == catalog.acl().index()) return true;
+  for (const auto& [datacenter, access] : remote_) {
+    if (!MakeRemote(datacenter, catalog.acl())->authorizer().IsLike(access->authorizer()))
+      return false;
+  }
+  checked_acl_index_ = catalog.acl().index();
+  return true;
 }
 
 const registry::ServiceEntry* FindVisible(const http::Access& access,

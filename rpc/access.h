@@ -4,22 +4,48 @@
 
 #include <grpcpp/support/server_callback.h>
 
+#include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
+#include <utility>
 
-#include "absl/status/status.h"
-#include "absl/status/statusor.h"
+#include "acl/access_control.h"
 #include "http/server/access.h"
-#include "rpc/context.h"
+#include "registry/snapshot.h"
 
 namespace pharos::rpc {
 
 using SharedAccess = std::shared_ptr<http::Access>;
 
-// PermissionDenied for a token that does not exist. Of a call without one, the agent's own counts.
-// On gRPC's threads, as the call may be over later.
-absl::StatusOr<SharedAccess> AccessOf(const Context& context,
-                                      const ::grpc::CallbackServerContext& call);
+inline constexpr char kTokenKey[] = "x-consul-token";
+
+// Empty if the call has none. On gRPC's threads, as the call may be over later.
+std::string TokenOf(const ::grpc::CallbackServerContext& call);
+
+// What a caller may read, in each datacenter. It never changes: a stream ends when its token's
+// permissions do. One thread at a time.
+class ReadAccess {
+ public:
+  // `control` is borrowed, and may be null if `own` allows everything.
+  ReadAccess(const acl::AccessControl* control, SharedAccess own)
+      : control_(control), own_(std::move(own)) {}
+
+  const SharedAccess& own() const { return own_; }
+  // In a datacenter; empty means the agent's own. In another one, the policies that apply there
+  // count, and a local token is anonymous, as for HTTP. `catalog` is the agent's own.
+  const SharedAccess& In(const std::string& datacenter, const registry::Snapshot& catalog);
+  // Whether In would still give the same permissions for the other datacenters.
+  bool IsRemoteCurrent(const registry::Snapshot& catalog);
+
+ private:
+  SharedAccess MakeRemote(const std::string& datacenter, const acl::State& state) const;
+
+  const acl::AccessControl* control_;
+  SharedAccess own_;
+  std::map<std::string, SharedAccess> remote_;  // By datacenter.
+  uint64_t checked_acl_index_ = 0;
+};
 
 // The caller's view of a service: null where it sees no instance, as if there were none.
 const registry::ServiceEntry* FindVisible(const http::Access& access,

@@ -30,16 +30,10 @@ const registry::HealthCheck* AgentCheckOf(const registry::NodeEntry& node) {
     discovery::v1::ListMembersResponse* response) {
   ++context_.counters.calls;
   const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  const absl::StatusOr<SharedAccess> access = AccessOf(context_, *call);
-  if (!access.ok()) {
-    answer->Fail(access.status());
-    return answer.get();
-  }
-  WhenThere(context_, {registry::Topic::Nodes()},
-            [this, access = *access, answer, response](const absl::Status& there) {
-              if (!there.ok()) return answer->Fail(there);
-              answer->Answer([&] { FillMembers(*access, *response); });
-            });
+  WhenReadable(context_, *call, {{"", registry::Topic::Nodes()}}, answer,
+               [this, answer, response](ReadAccess& caller) {
+                 answer->Answer([&] { FillMembers(*caller.own(), *response); });
+               });
   return answer.get();
 }
 
@@ -83,18 +77,17 @@ void AdminService::FillMembers(const http::Access& access,
     discovery::v1::GetMetricsResponse* response) {
   ++context_.counters.calls;
   const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  const absl::StatusOr<SharedAccess> access = AccessOf(context_, *call);
-  const std::string node = context_.access == nullptr ? "" : context_.access->options().node_name;
-  const absl::Status may = access.ok()
-                               ? (*access)->Check(acl::Resource::kAgent, acl::Level::kRead, node)
-                               : access.status();
-  if (!may.ok()) {
-    answer->Fail(may);
-  } else {
-    source_.metrics(request->prefix(), [answer, response](discovery::v1::GetMetricsResponse found) {
-      answer->Answer([&] { *response = std::move(found); });
-    });
-  }
+  WhenAuthorized(
+      context_, *call, answer,
+      [this, prefix = request->prefix(), answer, response](const SharedAccess& access) {
+        const std::string node =
+            context_.access == nullptr ? "" : context_.access->options().node_name;
+        const absl::Status may = access->Check(acl::Resource::kAgent, acl::Level::kRead, node);
+        if (!may.ok()) return answer->Fail(may);
+        source_.metrics(prefix, [answer, response](discovery::v1::GetMetricsResponse found) {
+          answer->Answer([&] { *response = std::move(found); });
+        });
+      });
   return answer.get();
 }
 

@@ -10,23 +10,31 @@
 #include "acl/access_control.h"
 #include "base/loop_mailbox.h"
 #include "cluster/catalog/catalog_access.h"
-#include "registry/topic.h"
+#include "cluster/follow/part_cache.h"
+#include "rpc/catalogs.h"
+#include "rpc/cluster_contact.h"
 #include "rpc/counters.h"
 #include "rpc/registrar.h"
+#include "rpc/service_name.h"
 #include "rpc/streams.h"
 #include "rpc/topic_hub.h"
 
 namespace pharos::rpc {
 
+class TokenVerifier;
+
 struct Context {
   cluster::CatalogAccess& catalog;
+  cluster::PartCache& remote;
   Registrar& registrar;
   const acl::AccessControl* access;  // Who may do what; null: everybody everything.
-  std::string datacenter;            // Lower case.
+  NameScope names;
   // Tells the catalog indexes of this process from those of another; not 0.
   uint64_t epoch = 0;
+  const ClusterContact& contact;
   // To the thread `grpc`, where streams take their steps.
   std::shared_ptr<LoopMailbox> mailbox;
+  TokenVerifier& tokens;
   // Of that thread.
   TopicHub& hub;
   Streams& streams;
@@ -35,9 +43,27 @@ struct Context {
   const std::atomic<bool>& stopping;
 };
 
-// Calls `then` once what the topics are about is there: at once and on this thread where it is
-// already, else on the thread `grpc`, and not at all when the server has ended by then.
-void WhenThere(const Context& context, const std::vector<registry::Topic>& topics,
+// The catalogs as they are now. For short use, like the guards that it holds.
+class CurrentCatalogs {
+ public:
+  explicit CurrentCatalogs(const Context& context)
+      : own_(context.catalog.published()),
+        remote_(context.remote.published()),
+        catalogs_(*own_, &*remote_) {}
+
+  const Catalogs& operator*() const { return catalogs_; }
+  const Catalogs* operator->() const { return &catalogs_; }
+
+ private:
+  const Published<registry::Snapshot>::ReadGuard own_;
+  const Published<registry::RemoteCatalogs>::ReadGuard remote_;
+  const Catalogs catalogs_;
+};
+
+// Calls `then` once the subjects are there, which are fetched one after the other: at once and on
+// this thread where they are already, else on the thread `grpc`, and not at all when the server has
+// ended by then.
+void WhenThere(const Context& context, std::vector<Subject> subjects,
                cluster::CatalogAccess::StatusDone then);
 
 }  // namespace pharos::rpc

@@ -23,7 +23,8 @@ struct RpcCounters {
   std::atomic<uint64_t> caught_up{0};        // Watchers that fell behind and got the full set.
   std::atomic<uint64_t> stalled{0};          // Streams ended as their client did not read.
   std::atomic<uint64_t> xds_nacks{0};
-  DurationHistogram hold_changes;  // From a holder's request until it is answered.
+  std::atomic<uint64_t> token_lookups{0};  // Calls that wait for their token to be verified.
+  DurationHistogram hold_changes;          // From a holder's request until it is answered.
 };
 
 // Of all kinds together.

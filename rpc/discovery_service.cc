@@ -6,6 +6,7 @@
 #include <memory>
 #include <utility>
 
+#include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
@@ -39,25 +40,28 @@ absl::Status CheckPrefix(const std::string& prefix) {
   return problems.status();
 }
 
-// Who may see the same follows the same view. One that is there keeps what this is made from.
-std::string KeyOf(const http::Access& access) {
-  return absl::StrCat(absl::Hex(reinterpret_cast<uintptr_t>(&access.authorizer())), "\n");
+// Callers with the same permissions and the same request follow the same view.
+std::string KeyOfView(const InstanceQuery& query) {
+  return absl::StrCat("i", query.scope.access->authorizer().fingerprint(), "\n", query.key);
+}
+std::string KeyOfView(const http::Access& access, const std::string& lower_prefix) {
+  return absl::StrCat("s", access.authorizer().fingerprint(), "\n", lower_prefix);
 }
 
-// The indexes of another epoch, or of none, say nothing.
-uint64_t ResumeIndex(uint64_t index, uint64_t epoch, const Context& context) {
-  return epoch == context.epoch ? index : 0;
+// An index identifies a state only of one view in one process. Never 0.
+uint64_t EpochOf(const std::string& view_key, const Context& context) {
+  return std::max<uint64_t>(absl::HashOf(context.epoch, view_key), 1);
 }
 
 }  // namespace
 
-absl::Status DiscoveryService::Fill(const SharedAccess& access,
+absl::Status DiscoveryService::Fill(ReadAccess& caller, InstanceQuery query,
                                     const discovery::v1::LookupRequest& request,
                                     discovery::v1::LookupResponse& response) {
-  ASSIGN_OR_RETURN(InstanceQuery query, MakeInstanceQuery(request.selector(), context_.datacenter));
-  query.scope.access = access;
-  const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
-  if (FindVisible(*access, *snapshot, query.lower_service) == nullptr) {
+  const CurrentCatalogs catalogs(context_);
+  ASSIGN_OR_RETURN(const Snapshot* const snapshot, catalogs->Find(query.subject()));
+  query.scope.access = caller.In(query.datacenter, catalogs->own());
+  if (FindVisible(*query.scope.access, *snapshot, query.lower_service) == nullptr) {
     return WithReason(
         absl::NotFoundError(absl::StrFormat("no instance of service \"%s\" is registered",
                                             Excerpt(request.selector().service()))),
@@ -73,25 +77,24 @@ absl::Status DiscoveryService::Fill(const SharedAccess& access,
       std::swap(instances[i], instances[i + random_.Below(rest)]);
     }
     instances.resize(count);
+  } else {
+    // A watch can resume only from a complete set.
+    response.set_epoch(EpochOf(KeyOfView(query), context_));
   }
   for (const registry::Instance* instance : instances) {
-    FillInstance(*instance, *response.add_instances());
+    FillInstance(*instance, query.translate, *response.add_instances());
   }
   response.set_index(snapshot->ServiceIndex(query.lower_service));
-  response.set_epoch(context_.epoch);
   return absl::OkStatus();
 }
 
-absl::Status DiscoveryService::Fill(const SharedAccess& access,
-                                    const discovery::v1::ListServicesRequest& request,
-                                    discovery::v1::ListServicesResponse& response) {
-  RETURN_IF_ERROR(CheckPrefix(request.prefix()));
-  const std::string prefix = registry::LowerCase(request.prefix());
+void DiscoveryService::Fill(const http::Access& access, const std::string& lower_prefix,
+                            discovery::v1::ListServicesResponse& response) {
   const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
   std::vector<const registry::ServiceEntry*> services;
   snapshot->ForEachService([&](const registry::ServiceEntry& service) {
-    const bool wanted = service.name.starts_with(prefix);
-    if (wanted && FindVisible(*access, *snapshot, service.name)) services.push_back(&service);
+    const bool wanted = service.name.starts_with(lower_prefix);
+    if (wanted && FindVisible(access, *snapshot, service.name)) services.push_back(&service);
   });
   std::sort(services.begin(), services.end(),
             [](const auto* a, const auto* b) { return a->name < b->name; });
@@ -99,25 +102,7 @@ absl::Status DiscoveryService::Fill(const SharedAccess& access,
     FillSummary(*service, *response.add_services());
   }
   response.set_index(snapshot->index());
-  response.set_epoch(context_.epoch);
-  return absl::OkStatus();
-}
-
-template <typename Request, typename Response>
-void DiscoveryService::AnswerWhenThere(const registry::Topic& topic,
-                                       const ::grpc::CallbackServerContext& call,
-                                       const Request& request, Response* response,
-                                       const std::shared_ptr<UnaryCall>& answer) {
-  const absl::StatusOr<SharedAccess> access = AccessOf(context_, call);
-  if (!access.ok()) return answer->Fail(access.status());
-  // The request and the response are the call's, which may be over when it is there.
-  WhenThere(context_, {topic},
-            [this, access = *access, request, response, answer](const absl::Status& there) {
-              Response filled;
-              const absl::Status status = there.ok() ? Fill(access, request, filled) : there;
-              if (!status.ok()) return answer->Fail(status);
-              answer->Answer([&] { *response = std::move(filled); });
-            });
+  response.set_epoch(EpochOf(KeyOfView(access, lower_prefix), context_));
 }
 
 ::grpc::ServerUnaryReactor* DiscoveryService::Lookup(::grpc::CallbackServerContext* call,
@@ -125,8 +110,19 @@ void DiscoveryService::AnswerWhenThere(const registry::Topic& topic,
                                                      discovery::v1::LookupResponse* response) {
   ++context_.counters.calls;
   const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  const std::string service = registry::LowerCase(request->selector().service());
-  AnswerWhenThere(registry::Topic::Service(service), *call, *request, response, answer);
+  const absl::StatusOr<InstanceQuery> query =
+      MakeInstanceQuery(request->selector(), context_.names);
+  if (!query.ok()) {
+    answer->Fail(query.status());
+    return answer.get();
+  }
+  WhenReadable(context_, *call, {query->subject()}, answer,
+               [this, query = *query, request = *request, response, answer](ReadAccess& caller) {
+                 discovery::v1::LookupResponse filled;
+                 const absl::Status status = Fill(caller, query, request, filled);
+                 if (!status.ok()) return answer->Fail(status);
+                 answer->Answer([&] { *response = std::move(filled); });
+               });
   return answer.get();
 }
 
@@ -135,47 +131,56 @@ void DiscoveryService::AnswerWhenThere(const registry::Topic& topic,
     discovery::v1::ListServicesResponse* response) {
   ++context_.counters.calls;
   const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  AnswerWhenThere(registry::Topic::Services(), *call, *request, response, answer);
+  WhenReadable(
+      context_, *call, {{"", registry::Topic::Services()}}, answer,
+      [this, prefix = request->prefix(), response, answer](ReadAccess& caller) {
+        if (const absl::Status valid = CheckPrefix(prefix); !valid.ok()) return answer->Fail(valid);
+        answer->Answer([&] { Fill(*caller.own(), registry::LowerCase(prefix), *response); });
+      });
   return answer.get();
+}
+
+absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
+                                      const discovery::v1::WatchRequest& request) {
+  ASSIGN_OR_RETURN(InstanceQuery query, MakeInstanceQuery(request.selector(), context_.names));
+  query.scope.access = caller.In(query.datacenter, CurrentCatalogs(context_)->own());
+  stream.SetReportsState(request.report_agent_state());
+  const std::string key = KeyOfView(query);
+  const uint64_t epoch = EpochOf(key, context_);
+  return watches_.Follow(
+      stream, key, [&] { return std::make_unique<InstancesView>(epoch, std::move(query)); },
+      request.resume_epoch() == epoch ? request.resume_index() : 0);
+}
+
+absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
+                                      const discovery::v1::WatchServicesRequest& request) {
+  RETURN_IF_ERROR(CheckPrefix(request.prefix()));
+  const std::string prefix = registry::LowerCase(request.prefix());
+  const std::string key = KeyOfView(*caller.own(), prefix);
+  const uint64_t epoch = EpochOf(key, context_);
+  return watches_.Follow(
+      stream, key, [&] { return std::make_unique<ServicesView>(epoch, prefix, caller.own()); },
+      request.resume_epoch() == epoch ? request.resume_index() : 0);
+}
+
+template <typename Request>
+WatchStream* DiscoveryService::StartWatch(::grpc::CallbackServerContext* call,
+                                          const ::grpc::ByteBuffer& octets) {
+  return WatchStream::Start(
+      context_, watches_, call,
+      [this, request = Parse<Request>(octets)](WatchStream& stream, ReadAccess& caller) {
+        return request.ok() ? Follow(stream, caller, *request) : request.status();
+      });
 }
 
 ::grpc::ServerWriteReactor<::grpc::ByteBuffer>* DiscoveryService::Watch(
     ::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* octets) {
-  return WatchStream::Start(
-      context_, watches_, call,
-      [this, access = AccessOf(context_, *call),
-       request = Parse<discovery::v1::WatchRequest>(*octets)](WatchStream& stream) -> absl::Status {
-        RETURN_IF_ERROR(access.status());
-        RETURN_IF_ERROR(request.status());
-        ASSIGN_OR_RETURN(InstanceQuery query,
-                         MakeInstanceQuery(request->selector(), context_.datacenter));
-        query.scope.access = *access;
-        stream.SetAccess(*access);
-        const std::string key = absl::StrCat("i", KeyOf(**access), query.key);
-        return watches_.Follow(
-            stream, key,
-            [&] { return std::make_unique<InstancesView>(context_.epoch, std::move(query)); },
-            ResumeIndex(request->resume_index(), request->resume_epoch(), context_));
-      });
+  return StartWatch<discovery::v1::WatchRequest>(call, *octets);
 }
 
 ::grpc::ServerWriteReactor<::grpc::ByteBuffer>* DiscoveryService::WatchServices(
     ::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* octets) {
-  return WatchStream::Start(
-      context_, watches_, call,
-      [this, access = AccessOf(context_, *call),
-       request = Parse<discovery::v1::WatchServicesRequest>(*octets)](
-          WatchStream& stream) -> absl::Status {
-        RETURN_IF_ERROR(access.status());
-        RETURN_IF_ERROR(request.status());
-        RETURN_IF_ERROR(CheckPrefix(request->prefix()));
-        const std::string prefix = registry::LowerCase(request->prefix());
-        stream.SetAccess(*access);
-        return watches_.Follow(
-            stream, absl::StrCat("s", KeyOf(**access), prefix),
-            [&] { return std::make_unique<ServicesView>(context_.epoch, prefix, *access); },
-            ResumeIndex(request->resume_index(), request->resume_epoch(), context_));
-      });
+  return StartWatch<discovery::v1::WatchServicesRequest>(call, *octets);
 }
 
 }  // namespace pharos::rpc

@@ -37,15 +37,17 @@ class DiscoveryService final : public DiscoveryBase {
       ::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* request) override;
 
  private:
-  // Answers once what the topic is about is there.
-  template <typename Request, typename Response>
-  void AnswerWhenThere(const registry::Topic& topic, const ::grpc::CallbackServerContext& call,
-                       const Request& request, Response* response,
-                       const std::shared_ptr<UnaryCall>& answer);
-  absl::Status Fill(const SharedAccess& access, const discovery::v1::LookupRequest& request,
+  absl::Status Fill(ReadAccess& caller, InstanceQuery query,
+                    const discovery::v1::LookupRequest& request,
                     discovery::v1::LookupResponse& response);
-  absl::Status Fill(const SharedAccess& access, const discovery::v1::ListServicesRequest& request,
-                    discovery::v1::ListServicesResponse& response);
+  void Fill(const http::Access& access, const std::string& lower_prefix,
+            discovery::v1::ListServicesResponse& response);
+  absl::Status Follow(WatchStream& stream, ReadAccess& caller,
+                      const discovery::v1::WatchRequest& request);
+  absl::Status Follow(WatchStream& stream, ReadAccess& caller,
+                      const discovery::v1::WatchServicesRequest& request);
+  template <typename Request>
+  WatchStream* StartWatch(::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer& octets);
 
   const Context& context_;
   Watches& watches_;

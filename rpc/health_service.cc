@@ -1,16 +1,18 @@
 #include "rpc/health_service.h"
 
+#include <algorithm>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "absl/strings/str_format.h"
 #include "registry/records.h"
-#include "registry/topic.h"
 #include "rpc/access.h"
 #include "rpc/errors.h"
 #include "rpc/sending_stream.h"
+#include "rpc/service_name.h"
+#include "rpc/token_verifier.h"
 #include "rpc/unary_call.h"
 
 namespace pharos::rpc {
@@ -18,20 +20,44 @@ namespace {
 
 using ::grpc::health::v1::HealthCheckRequest;
 using ::grpc::health::v1::HealthCheckResponse;
+using ServingStatus = HealthCheckResponse::ServingStatus;
 
-constexpr std::string_view kOwnServices = "pharos.discovery.v1.";
+// A watcher is told UNKNOWN if another datacenter has not answered in this time.
+constexpr absl::Duration kFirstStatusWait = absl::Seconds(2);
 
-bool IsOwn(const std::string& name) { return name.empty() || name.starts_with(kOwnServices); }
+// The status of the agent or of one of its own services; nullopt for any other name. The empty name
+// is what liveness probes ask for, so it must not fail on all agents when the servers do.
+std::optional<ServingStatus> OwnStatus(const std::string& name, const Context& context) {
+  const auto status_of = [](const discovery::v1::AgentState& state) {
+    return state.cut_off() ? HealthCheckResponse::NOT_SERVING : HealthCheckResponse::SERVING;
+  };
+  if (name.empty() || name == "pharos.discovery.v1.Admin") return HealthCheckResponse::SERVING;
+  if (name == "pharos.discovery.v1.Registration") return status_of(context.contact.ForHolders());
+  if (name == "pharos.discovery.v1.Discovery") return status_of(context.contact.ForWatchers());
+  return std::nullopt;
+}
 
-HealthCheckResponse::ServingStatus StatusOf(const std::string& name, const SharedAccess& access,
-                                            const Context& context) {
-  if (IsOwn(name)) return HealthCheckResponse::SERVING;
-  const Published<registry::Snapshot>::ReadGuard snapshot(context.catalog.published());
-  const registry::ServiceEntry* service =
-      FindVisible(*access, *snapshot, registry::LowerCase(name));
-  if (service == nullptr) return HealthCheckResponse::SERVICE_UNKNOWN;
-  return service->all.everyone.healthy_count() > 0 ? HealthCheckResponse::SERVING
-                                                   : HealthCheckResponse::NOT_SERVING;
+// The registered name, or else a DNS name. The names of gRPC services have dots, so a bare `a.b`
+// selects no tag here.
+ServiceName ParseCheckedName(const std::string& name, const NameScope& scope) {
+  const ServiceName::Reading literal = {.service = registry::LowerCase(name)};
+  std::optional<ServiceName> parsed = ParseServiceName(name, scope);
+  if (!parsed || !parsed->is_dns_name) return {.readings = {literal}};
+  if (parsed->datacenter.empty()) parsed->readings.insert(parsed->readings.begin(), literal);
+  return *std::move(parsed);
+}
+
+ServingStatus StatusOf(const ServiceName& name, ReadAccess& caller, const Context& context) {
+  const CurrentCatalogs catalogs(context);
+  const absl::StatusOr<NamedService> named = FindNamed(name, caller, *catalogs);
+  if (absl::IsUnavailable(named.status())) return HealthCheckResponse::UNKNOWN;
+  if (!named.ok()) return HealthCheckResponse::SERVICE_UNKNOWN;
+  const auto& instances = named->entry.instances;
+  const bool serves =
+      std::any_of(instances.begin(), instances.end(), [&named](const auto& instance) {
+        return instance->health != registry::Health::kCritical && named->Includes(*instance);
+      });
+  return serves ? HealthCheckResponse::SERVING : HealthCheckResponse::NOT_SERVING;
 }
 
 // Sends the status at once and whenever it changes.
@@ -40,28 +66,39 @@ class HealthStream final : public SendingStream<::grpc::ServerWriteReactor<Healt
   HealthStream(const Context& context, ::grpc::CallbackServerContext* call, std::string name)
       : SendingStream(context, call, context.counters.health_streams),
         name_(std::move(name)),
-        access_(AccessOf(context, *call)) {}
+        parsed_(ParseCheckedName(name_, context.names)),
+        is_own_(OwnStatus(name_, context).has_value()),
+        token_(TokenOf(*call)) {}
 
-  const http::Access* access() const override { return access_.ok() ? access_->get() : nullptr; }
+  void ReportState() override {
+    if (is_own_ || !sent_) SendNext();
+  }
 
  private:
   void Opened() override {
-    if (!access_.ok()) return End(access_.status());
-    std::vector<registry::Topic> topics;
-    if (!IsOwn(name_)) topics.push_back(registry::Topic::Service(registry::LowerCase(name_)));
-    Follow(topics, [this](const std::set<registry::Topic>&) { SendNext(); });
+    if (is_own_) return SendNext();
+    Authorize(token_, [this](const absl::Status& known) {
+      if (!known.ok()) return End(known);
+      Follow(parsed_.Subjects(), [this](const std::set<registry::Topic>&) { SendNext(); });
+    });
   }
   void SendNext() override {
-    if (!may_send()) return;
-    const HealthCheckResponse::ServingStatus status = StatusOf(name_, *access_, context());
+    if (!may_send() || (!is_own_ && !caller())) return;
+    const std::optional<ServingStatus> own = OwnStatus(name_, context());
+    const ServingStatus status = own ? *own : StatusOf(parsed_, *caller(), context());
     if (sent_ && response_.status() == status) return;
+    if (status == HealthCheckResponse::UNKNOWN && MonotonicTime::Now() - opened_ < kFirstStatusWait)
+      return;
     response_.set_status(status);
     sent_ = true;
     Send(response_);
   }
 
   const std::string name_;
-  const absl::StatusOr<SharedAccess> access_;
+  const ServiceName parsed_;
+  const bool is_own_;
+  const std::string token_;
+  const MonotonicTime opened_ = MonotonicTime::Now();
   HealthCheckResponse response_;
   bool sent_ = false;
 };
@@ -74,25 +111,22 @@ class HealthStream final : public SendingStream<::grpc::ServerWriteReactor<Healt
   ++context_.counters.calls;
   const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
   const std::string& name = request->service();
-  std::vector<registry::Topic> topics;
-  if (!IsOwn(name)) topics.push_back(registry::Topic::Service(registry::LowerCase(name)));
-  const absl::StatusOr<SharedAccess> access = AccessOf(context_, *call);
-  if (!access.ok()) {
-    answer->Fail(access.status());
+  if (const auto own = OwnStatus(name, context_)) {
+    answer->Answer([&] { response->set_status(*own); });
     return answer.get();
   }
-  WhenThere(context_, topics,
-            [this, access = *access, answer, name, response](const absl::Status& there) {
-              if (!there.ok()) return answer->Fail(there);
-              const HealthCheckResponse::ServingStatus status = StatusOf(name, access, context_);
-              if (status == HealthCheckResponse::SERVICE_UNKNOWN) {
-                return answer->Fail(
-                    WithReason(absl::NotFoundError(absl::StrFormat(
-                                   "no instance of service \"%s\" is registered", Excerpt(name))),
-                               "UNKNOWN_SERVICE"));
-              }
-              answer->Answer([&] { response->set_status(status); });
-            });
+  const ServiceName parsed = ParseCheckedName(name, context_.names);
+  WhenReadable(context_, *call, parsed.Subjects(), answer,
+               [this, answer, name, parsed, response](ReadAccess& caller) {
+                 const ServingStatus status = StatusOf(parsed, caller, context_);
+                 if (status == HealthCheckResponse::SERVICE_UNKNOWN) {
+                   return answer->Fail(WithReason(
+                       absl::NotFoundError(absl::StrFormat(
+                           "no instance of service \"%s\" is registered", Excerpt(name))),
+                       "UNKNOWN_SERVICE"));
+                 }
+                 answer->Answer([&] { response->set_status(status); });
+               });
   return answer.get();
 }
 

@@ -7,14 +7,15 @@
 #include "base/status_macros.h"
 #include "registry/records.h"
 #include "rpc/errors.h"
+#include "rpc/token_verifier.h"
 #include "rpc/validate.h"
 
 namespace pharos::rpc {
 
 using discovery::v1::HoldRequest;
 
-HoldStream* HoldStream::Start(const Context& context, absl::StatusOr<SharedAccess> access) {
-  const auto stream = std::make_shared<HoldStream>(context, std::move(access));
+HoldStream* HoldStream::Start(const Context& context, std::string token) {
+  const auto stream = std::make_shared<HoldStream>(context, std::move(token));
   stream->self_ = stream;
   stream->Post([](HoldStream& self) {
     self.context_.streams.Add(&self);
@@ -31,9 +32,9 @@ HoldStream* HoldStream::Start(const Context& context, absl::StatusOr<SharedAcces
   return stream.get();
 }
 
-HoldStream::HoldStream(const Context& context, absl::StatusOr<SharedAccess> access)
+HoldStream::HoldStream(const Context& context, std::string token)
     : context_(context),
-      access_(std::move(access)),
+      token_(std::move(token)),
       count_(context.counters, context.counters.hold_streams) {}
 
 // Steps come in the order posted, and none after the loop has ended.
@@ -53,11 +54,14 @@ void HoldStream::OnReadDone(bool ok) {
 
 void HoldStream::OnWriteDone(bool ok) {
   Post([ok](HoldStream& self) {
-    self.writing_ = false;
+    const Writing written = std::exchange(self.writing_, Writing::kNothing);
     if (self.finished_) return self.Finish(self.end_);
     if (!ok) return self.End(absl::CancelledError("lease holder disconnected"));
-    if (self.released_) return self.End(absl::OkStatus());
-    self.StartRead(&self.request_);
+    if (written == Writing::kResponse) {
+      if (self.released_) return self.End(absl::OkStatus());
+      self.StartRead(&self.request_);
+    }
+    self.WriteNext();
   });
 }
 
@@ -89,15 +93,24 @@ void HoldStream::Take() {
     if (opens) return End(valid);
     return Respond(valid);
   }
+  if (opens) return VerifyAndOpen();
   if (const absl::Status known = RefreshAccess(); !known.ok()) return End(known);
-  if (opens) return Open();
   if (request_.has_release()) return Release();
   Change();
 }
 
+void HoldStream::VerifyAndOpen() {
+  context_.tokens.Verify(token_,
+                         [self = shared_from_this()](const absl::StatusOr<SharedAccess>& access) {
+                           if (!access.ok()) return self->End(access.status());
+                           if (self->finished_) return;
+                           self->access_ = *access;
+                           self->Open();
+                         });
+}
+
 absl::Status HoldStream::RefreshAccess() const {
-  if (!access_.ok()) return access_.status();
-  http::Access& access = **access_;
+  http::Access& access = *access_;
   const acl::Authorizer* const before = &access.authorizer();
   RETURN_IF_ERROR(
       access.Refresh(*Published<registry::Snapshot>::ReadGuard(context_.catalog.published())));
@@ -113,11 +126,12 @@ void HoldStream::OnAccessChanged(const absl::Status&) {
 }
 
 void HoldStream::Open() {
+  reports_state_ = request_.open().report_agent_state();
   for (const discovery::v1::InstanceSpec& instance : request_.open().instances()) {
     held_[registry::LowerCase(IdOf(instance))] = instance.service();
   }
   context_.registrar.Open(
-      *access_, std::move(*request_.mutable_open()),
+      access_, std::move(*request_.mutable_open()),
       [weak = weak_from_this()](const absl::Status& why) {
         if (const auto self = weak.lock()) {
           self->Post([why](HoldStream& stream) { stream.OnTaken(why); });
@@ -143,7 +157,7 @@ void HoldStream::OnOpened(const absl::StatusOr<Registrar::Opened>& opened) {
 }
 
 void HoldStream::Change() {
-  context_.registrar.Change(*access_, *session_, request_,
+  context_.registrar.Change(access_, *session_, request_,
                             [self = shared_from_this()](const absl::StatusOr<uint64_t>& outcome) {
                               self->Post([outcome](HoldStream& stream) {
                                 if (outcome.ok()) stream.NoteHeld();
@@ -191,8 +205,22 @@ void HoldStream::Respond(const absl::StatusOr<uint64_t>& outcome) {
 
 void HoldStream::Write() {
   context_.counters.hold_changes.Add(uv_hrtime() - taken_ns_);
-  writing_ = true;
-  StartWrite(&response_);
+  response_due_ = true;
+  WriteNext();
+}
+
+void HoldStream::WriteNext() {
+  if (finished_ || writing_ != Writing::kNothing) return;
+  if (std::exchange(response_due_, false)) {
+    writing_ = Writing::kResponse;
+    return StartWrite(&response_);
+  }
+  if (!reports_state_ || !session_) return;
+  discovery::v1::AgentState state = context_.contact.ForHolders();
+  if (!Differ(state, report_.agent_state())) return;
+  *report_.mutable_agent_state() = std::move(state);
+  writing_ = Writing::kReport;
+  StartWrite(&report_);
 }
 
 void HoldStream::End(const absl::Status& status) {
@@ -207,7 +235,7 @@ void HoldStream::End(const absl::Status& status) {
     context_.registrar.Lost(*session_);
   }
   // gRPC forbids Finish while a write is in flight.
-  if (!writing_) Finish(end_);
+  if (writing_ == Writing::kNothing) Finish(end_);
 }
 
 }  // namespace pharos::rpc

@@ -24,10 +24,10 @@ class HoldStream final
       public std::enable_shared_from_this<HoldStream> {
  public:
   // Begins to read. What is returned belongs to gRPC until it is done.
-  // `access` is the holder's; an error of it ends the stream.
-  static HoldStream* Start(const Context& context, absl::StatusOr<SharedAccess> access);
+  // `token` is the holder's; the stream ends if it is not valid.
+  static HoldStream* Start(const Context& context, std::string token);
 
-  HoldStream(const Context& context, absl::StatusOr<SharedAccess> access);
+  HoldStream(const Context& context, std::string token);
 
   // gRPC's threads.
   void OnReadDone(bool ok) override;
@@ -38,7 +38,8 @@ class HoldStream final
   void Stop() override { End(absl::OkStatus()); }
   // One response waits at most, and nothing is read until it is taken.
   void CheckProgress(uint64_t) override {}
-  const http::Access* access() const override { return access_.ok() ? access_->get() : nullptr; }
+  void ReportState() override { WriteNext(); }
+  const http::Access* access() const override { return access_.get(); }
   // It goes on for as long as its token may write all that it holds.
   void OnAccessChanged(const absl::Status&) override;
 
@@ -47,6 +48,7 @@ class HoldStream final
   void Post(Step step);
 
   void Take();
+  void VerifyAndOpen();
   absl::Status RefreshAccess() const;
   void Open();
   void Change();
@@ -56,20 +58,27 @@ class HoldStream final
   void OnOpened(const absl::StatusOr<Registrar::Opened>& opened);
   void OnTaken(const absl::Status& why);
   void Respond(const absl::StatusOr<uint64_t>& outcome);
+  // Sends `response_`, after a report that may be in flight.
   void Write();
+  void WriteNext();
   // The holder is gone without a release, or is sent away.
   void End(const absl::Status& status);
 
   const Context& context_;
-  const absl::StatusOr<SharedAccess> access_;
+  const std::string token_;
+  SharedAccess access_;  // Null until the token is verified.
   StreamCount count_;
   std::shared_ptr<HoldStream> self_;
   discovery::v1::HoldRequest request_;
   discovery::v1::HoldResponse response_;
+  discovery::v1::HoldResponse report_;  // The last state that was sent.
   std::optional<Registrar::Session> session_;
   std::map<std::string, std::string> held_;  // The service of each id, which is in lower case.
   bool released_ = false;
-  bool writing_ = false;
+  bool reports_state_ = false;
+  bool response_due_ = false;
+  enum class Writing : uint8_t { kNothing, kResponse, kReport };
+  Writing writing_ = Writing::kNothing;
   bool finished_ = false;
   ::grpc::Status end_;           // Once finished.
   uint64_t request_number_ = 0;  // Of the request that is being taken.

@@ -4,8 +4,8 @@
 #include <set>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "base/ip_address.h"
 #include "base/status_macros.h"
 #include "http/api/catalog_read.h"
 #include "http/json/shapes.h"
@@ -57,15 +57,12 @@ void AppendToKey(std::string_view text, std::string& key) {
 }  // namespace
 
 absl::StatusOr<InstanceQuery> MakeInstanceQuery(const discovery::v1::Selector& selector,
-                                                const std::string& datacenter) {
+                                                const NameScope& scope) {
   RETURN_IF_ERROR(Validate(selector));
-  if (!selector.datacenter().empty() && registry::LowerCase(selector.datacenter()) != datacenter) {
-    return WithReason(absl::NotFoundError(
-                          absl::StrFormat("selector.datacenter is \"%s\"; this agent knows \"%s\"",
-                                          Excerpt(selector.datacenter()), datacenter)),
-                      "UNKNOWN_DATACENTER");
-  }
   InstanceQuery query;
+  query.datacenter = registry::LowerCase(selector.datacenter());
+  if (query.datacenter == scope.datacenter) query.datacenter.clear();
+  query.translate = scope.translate && !query.datacenter.empty();
   query.lower_service = registry::LowerCase(selector.service());
   for (const std::string& tag : selector.tags()) {
     query.scope.tags.push_back(registry::LowerCase(tag));
@@ -80,6 +77,7 @@ absl::StatusOr<InstanceQuery> MakeInstanceQuery(const discovery::v1::Selector& s
     return problems.status();
   }
   query.filter = *std::move(filter);
+  AppendToKey(query.datacenter, query.key);
   AppendToKey(query.lower_service, query.key);
   absl::StrAppend(&query.key, static_cast<int>(query.include), ",");
   for (const std::string& tag : query.scope.tags) AppendToKey(tag, query.key);
@@ -121,14 +119,24 @@ registry::Health FromMessage(discovery::v1::Health health) {
   }
 }
 
-void FillInstance(const registry::Instance& instance, discovery::v1::Instance& message) {
+std::string AddressOf(const registry::Instance& instance, bool translate) {
+  const registry::DnsAddresses& dns = instance.dns;
+  if (translate && dns.for_a == registry::AddressKind::kV4) return IpAddress::V4(dns.v4).ToString();
+  if (translate && dns.for_aaaa == registry::AddressKind::kV6)
+    return IpAddress::V6(dns.v6).ToString();
+  const registry::Service& service = *instance.service;
+  return (service.address.empty() ? instance.node->address : service.address).str();
+}
+
+void FillInstance(const registry::Instance& instance, bool translate,
+                  discovery::v1::Instance& message) {
   const registry::Node& node = *instance.node;
   const registry::Service& service = *instance.service;
   message.set_id(service.id.str());
   message.set_service(service.name.str());
   message.set_node(node.name);
   message.set_datacenter(node.datacenter.str());
-  message.set_address((service.address.empty() ? node.address : service.address).str());
+  message.set_address(AddressOf(instance, translate));
   message.set_port(service.port);
   for (const std::string& tag : service.tags) message.add_tags(tag);
   for (const auto& [key, value] : service.meta) (*message.mutable_meta())[key] = value;

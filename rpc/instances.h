@@ -11,28 +11,37 @@
 #include "http/filter/record_schemas.h"
 #include "proto/discovery.pb.h"
 #include "registry/snapshot.h"
+#include "rpc/catalogs.h"
+#include "rpc/service_name.h"
 
 namespace pharos::rpc {
 
 // A selector, checked and ready to be asked of snapshots. Immutable.
 struct InstanceQuery {
   std::string lower_service;
+  std::string datacenter;  // Lower case; empty for the agent's own.
+  bool translate = false;  // Instances are named by their WAN addresses.
   http::ReadScope scope;
   registry::Include include = registry::Include::kHealthy;
   http::ReadFilter<http::HealthServiceView> filter;
   std::string key;  // The same for queries that always have the same answer.
+
+  Subject subject() const { return {datacenter, registry::Topic::Service(lower_service)}; }
 };
 
-// InvalidArgument for what Validate finds and for a filter that is none; NotFound for a datacenter
-// other than `datacenter`.
+// InvalidArgument for what Validate finds and for a filter that is none.
 absl::StatusOr<InstanceQuery> MakeInstanceQuery(const discovery::v1::Selector& selector,
-                                                const std::string& datacenter);
+                                                const NameScope& scope);
 
 // Those that fit, by node name and id in lower case. Borrows from the snapshot.
 std::vector<const registry::Instance*> FindInstances(const InstanceQuery& query,
                                                      const registry::Snapshot& snapshot);
 
-void FillInstance(const registry::Instance& instance, discovery::v1::Instance& message);
+// The instance's address, else its node's. With `translate`, the one that DNS gives, which is the
+// WAN address in a catalog of another datacenter.
+std::string AddressOf(const registry::Instance& instance, bool translate);
+void FillInstance(const registry::Instance& instance, bool translate,
+                  discovery::v1::Instance& message);
 discovery::v1::Health ToMessage(registry::Health health);
 registry::Health FromMessage(discovery::v1::Health health);
 

@@ -52,6 +52,9 @@ class Registrar {
   virtual void Release(Session session, Done done) = 0;
   // The stream broke: the lease's grace begins.
   virtual void Lost(Session session) = 0;
+
+  // Why DNS excludes every instance of this agent's node; empty if it does not. Answers at once.
+  virtual std::string NodeFault(const registry::Snapshot& catalog) const = 0;
 };
 
 }  // namespace pharos::rpc

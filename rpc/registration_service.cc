@@ -18,16 +18,14 @@ template <typename Request, typename Response>
     call->Fail(valid);
     return call.get();
   }
-  const absl::StatusOr<SharedAccess> access = AccessOf(context_, from);
-  if (!access.ok()) {
-    call->Fail(access.status());
-    return call.get();
-  }
-  (context_.registrar.*method)(*access, request,
-                               [call, response](const absl::StatusOr<uint64_t>& outcome) {
-                                 if (!outcome.ok()) return call->Fail(outcome.status());
-                                 call->Answer([&] { response->set_index(*outcome); });
-                               });
+  WhenAuthorized(context_, from, call,
+                 [this, method, request, call, response](const SharedAccess& access) {
+                   (context_.registrar.*method)(
+                       access, request, [call, response](const absl::StatusOr<uint64_t>& outcome) {
+                         if (!outcome.ok()) return call->Fail(outcome.status());
+                         call->Answer([&] { response->set_index(*outcome); });
+                       });
+                 });
   return call.get();
 }
 
@@ -51,7 +49,7 @@ template <typename Request, typename Response>
 
 ::grpc::ServerBidiReactor<discovery::v1::HoldRequest, discovery::v1::HoldResponse>*
 RegistrationService::Hold(::grpc::CallbackServerContext* call) {
-  return HoldStream::Start(context_, AccessOf(context_, *call));
+  return HoldStream::Start(context_, TokenOf(*call));
 }
 
 }  // namespace pharos::rpc

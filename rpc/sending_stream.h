@@ -8,7 +8,9 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -18,6 +20,7 @@
 #include "registry/topic.h"
 #include "rpc/context.h"
 #include "rpc/errors.h"
+#include "rpc/token_verifier.h"
 
 namespace pharos::rpc {
 
@@ -55,6 +58,10 @@ class SendingStream : public Reactor,
   void Stop() override {
     End(absl::UnavailableError("the agent is shutting down; retry or use another agent"));
   }
+  const http::Access* access() const override { return caller_ ? caller_->own().get() : nullptr; }
+  bool IsRemoteAccessCurrent(const registry::Snapshot& catalog) override {
+    return !caller_ || caller_->IsRemoteCurrent(catalog);
+  }
   void OnAccessChanged(const absl::Status& why) override { End(why); }
   void CheckProgress(uint64_t now_ns) override {
     if (!sending_ || now_ns - sending_since_ns_ < Streams::kStallNs) return;
@@ -82,6 +89,17 @@ class SendingStream : public Reactor,
   bool may_send() const { return !finished_ && !sending_ && !lacks_; }
   bool finished() const { return finished_; }
   const Context& context() const { return context_; }
+  // Verifies the token, and calls `then` unless the stream has ended by then. On success, caller()
+  // is set.
+  void Authorize(const std::string& token, std::function<void(const absl::Status&)> then) {
+    context_.tokens.Verify(token, [self = this->shared_from_this(), then = std::move(then)](
+                                      const absl::StatusOr<SharedAccess>& access) {
+      if (self->finished_) return;
+      if (access.ok()) self->caller_.emplace(self->context_.access, *access);
+      then(access.status());
+    });
+  }
+  ReadAccess* caller() { return caller_ ? &*caller_ : nullptr; }
   // `message` stays as it is until the next call of SendNext.
   template <typename Message>
   void Send(const Message& message) {
@@ -89,11 +107,16 @@ class SendingStream : public Reactor,
     sending_since_ns_ = uv_hrtime();
     this->StartWrite(&message);
   }
-  // SendNext is to be thought of, too, when one of these topics changes; in place of earlier ones.
-  // It is called, too, once what concerns them is there; until then nothing is to be sent.
-  void Follow(const std::vector<registry::Topic>& topics, TopicHub::Wake wake) {
+  // SendNext is to be thought of, too, when one of these subjects changes; in place of earlier
+  // ones. It is called, too, once those of the agent's own datacenter are there; until then nothing
+  // is to be sent. Another datacenter holds nothing up.
+  void Follow(const std::vector<Subject>& subjects, TopicHub::Wake wake) {
     const uint64_t before = wake_id_;
-    wake_id_ = context_.hub.Add(topics, std::move(wake));
+    std::vector<registry::Topic> topics;
+    for (const Subject& subject : subjects) {
+      if (!subject.is_remote()) topics.push_back(subject.topic);
+    }
+    wake_id_ = context_.hub.Add(subjects, std::move(wake));
     context_.hub.Remove(before);
     lacks_ = true;
     // It may be there only when the stream, or its server, has ended.
@@ -133,6 +156,7 @@ class SendingStream : public Reactor,
   ::grpc::CallbackServerContext* call_;
   StreamCount count_;
   std::shared_ptr<SendingStream> self_;
+  std::optional<ReadAccess> caller_;
   ::grpc::Status end_;  // Once finished.
   uint64_t wake_id_ = 0;
   bool sending_ = false, finished_ = false, lacks_ = false;

@@ -22,6 +22,7 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "cluster/peer/peer_tls.h"
+#include "http/api/api.h"
 #include "http/server/unix_socket.h"
 #include "net/grpc/grpc_ports.h"
 #include "rpc/admin_service.h"
@@ -30,6 +31,7 @@
 #include "rpc/health_service.h"
 #include "rpc/registration_service.h"
 #include "rpc/tls_failures.h"
+#include "rpc/token_verifier.h"
 #include "rpc/validate.h"
 #include "rpc/xds_service.h"
 
@@ -109,46 +111,59 @@ absl::Status CheckTls(const ServerOptions& options) {
 }
 
 absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options,
-                                                      cluster::CatalogAccess& catalog,
-                                                      Registrar& registrar, AdminSource admin,
-                                                      const acl::AccessControl* access) {
+                                                      const http::ApiContext& api,
+                                                      Registrar& registrar, AdminSource admin) {
   RETURN_IF_ERROR(CheckTls(options));
-  std::unique_ptr<Server> server(new Server(options, catalog, registrar, std::move(admin), access));
+  std::unique_ptr<Server> server(new Server(options, api, registrar, std::move(admin)));
   RETURN_IF_ERROR(server->Listen(options));
   return server;
 }
 
-Server::Server(const ServerOptions& options, cluster::CatalogAccess& catalog, Registrar& registrar,
-               AdminSource admin, const acl::AccessControl* access)
-    : loop_(std::make_unique<Loop>("grpc")) {
+Server::Server(const ServerOptions& options, const http::ApiContext& api, Registrar& registrar,
+               AdminSource admin)
+    : loop_(std::make_unique<Loop>("grpc")),
+      contact_(std::make_unique<ClusterContact>(api.catalog)) {
   loop_->PostAndWait([&] {
-    hub_ = std::make_unique<TopicHub>(*loop_, catalog);
-    context_ = std::make_unique<Context>(Context{.catalog = catalog,
+    const auto mailbox = std::make_shared<LoopMailbox>(*loop_);
+    hub_ = std::make_unique<TopicHub>(*loop_, mailbox, api.catalog, *api.remote, streams_);
+    tokens_ = std::make_unique<TokenVerifier>(*loop_, mailbox, api, counters_);
+    context_ = std::make_unique<Context>(Context{.catalog = api.catalog,
+                                                 .remote = *api.remote,
                                                  .registrar = registrar,
-                                                 .access = access,
-                                                 .datacenter = options.datacenter,
+                                                 .access = api.access,
+                                                 .names = {.datacenter = options.datacenter,
+                                                           .domains = options.domains,
+                                                           .translate = api.defaults.translate},
                                                  .epoch = NewEpoch(),
-                                                 .mailbox = std::make_shared<LoopMailbox>(*loop_),
+                                                 .contact = *contact_,
+                                                 .mailbox = mailbox,
+                                                 .tokens = *tokens_,
                                                  .hub = *hub_,
                                                  .streams = streams_,
                                                  .counters = counters_,
                                                  .stopping = stopping_});
     watches_ = std::make_unique<Watches>(*context_);
     timer_ = std::make_unique<LoopTimer>(loop_->uv());
-    timer_->Every(kSweepInterval, [this] {
-      watches_->Sweep(uv_hrtime());
-      streams_.CheckProgress(uv_hrtime());
-      if (context_->access == nullptr || !context_->access->enabled()) return;
-      const Published<registry::Snapshot>::ReadGuard snapshot(context_->catalog.published());
-      streams_.CheckAccess(*snapshot);
-    });
+    timer_->Every(kSweepInterval, [this] { Sweep(); });
   });
   registration_ = std::make_unique<RegistrationService>(*context_);
   discovery_ = std::make_unique<DiscoveryService>(*context_, *watches_, SecureRandomU64());
   health_ = std::make_unique<HealthService>(*context_);
   admin_ = std::make_unique<AdminService>(*context_, std::move(admin));
-  xds_resources_ = std::make_unique<XdsResources>();
+  xds_resources_ = std::make_unique<XdsResources>(context_->names);
   xds_ = std::make_unique<XdsService>(*context_, *xds_resources_);
+}
+
+void Server::Sweep() {
+  watches_->Sweep(uv_hrtime());
+  streams_.CheckProgress(uv_hrtime());
+  {
+    const Published<registry::Snapshot>::ReadGuard snapshot(context_->catalog.published());
+    contact_->SetNodeFault(context_->registrar.NodeFault(*snapshot), MonotonicTime::Now());
+    if (context_->access != nullptr && context_->access->enabled()) streams_.CheckAccess(*snapshot);
+  }
+  hub_->CheckDatacenters();
+  streams_.ReportState();
 }
 
 absl::Status Server::Listen(const ServerOptions& options) {
@@ -211,6 +226,7 @@ void Server::Stop() {
     timer_.reset();
     watches_.reset();
     hub_.reset();
+    tokens_.reset();
     context_->mailbox->Close();
   });
 }

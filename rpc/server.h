@@ -22,12 +22,18 @@ namespace grpc {
 class Server;
 }
 
+namespace pharos::http {
+struct ApiContext;
+}
+
 namespace pharos::rpc {
 
 class AdminService;
+class ClusterContact;
 class DiscoveryService;
 class HealthService;
 class RegistrationService;
+class TokenVerifier;
 class TopicHub;
 class Watches;
 class XdsResources;
@@ -40,6 +46,7 @@ struct ServerOptions {
   TlsSettings tls;
   bool verify_clients = false;  // A TLS client without a certificate of the authorities is refused.
   std::string datacenter;       // Lower case.
+  std::vector<std::string> domains;  // Of DNS: lower case, with the final dot.
   http::UnixSocketOptions unix_sockets;
   // A connection that is silent for so long is pinged, and given up when the ping is not answered
   // in time: how soon a holder is missed whose machine has vanished, or that hangs.
@@ -52,12 +59,11 @@ absl::Status CheckTls(const ServerOptions& options);
 
 class Server {
  public:
-  // What is borrowed outlives this; without `access`, everybody may do everything. Errors are for
-  // the operator: which address or file, and why.
+  // What is borrowed outlives this; `api` is copied. Errors are for the operator: which address
+  // or file, and why.
   static absl::StatusOr<std::unique_ptr<Server>> Start(const ServerOptions& options,
-                                                       cluster::CatalogAccess& catalog,
-                                                       Registrar& registrar, AdminSource admin,
-                                                       const acl::AccessControl* access = nullptr);
+                                                       const http::ApiContext& api,
+                                                       Registrar& registrar, AdminSource admin);
   // Ends every stream with Unavailable; what they hold stays with the registrar.
   void Stop();
   ~Server();
@@ -68,15 +74,18 @@ class Server {
   net::GrpcPorts::Counts connections() const { return ports_->counts(); }
 
  private:
-  Server(const ServerOptions& options, cluster::CatalogAccess& catalog, Registrar& registrar,
-         AdminSource admin, const acl::AccessControl* access);
+  Server(const ServerOptions& options, const http::ApiContext& api, Registrar& registrar,
+         AdminSource admin);
   absl::Status Listen(const ServerOptions& options);
+  void Sweep();
 
   RpcCounters counters_;
   std::atomic<bool> stopping_ = false;
   std::unique_ptr<Loop> loop_;
   Streams streams_;
+  std::unique_ptr<ClusterContact> contact_;
   std::unique_ptr<TopicHub> hub_;
+  std::unique_ptr<TokenVerifier> tokens_;
   std::unique_ptr<Context> context_;
   std::unique_ptr<Watches> watches_;
   std::unique_ptr<LoopTimer> timer_;

@@ -10,6 +10,9 @@ namespace pharos::rpc {
 void Streams::CheckAccess(const registry::Snapshot& catalog) {
   // Most come with one of a few tokens, and those of one have the same rights.
   absl::flat_hash_map<std::pair<const acl::Authorizer*, std::string>, absl::Status> looked_at;
+  const absl::Status changed =
+      absl::UnavailableError("the token's permissions have changed; retry the request");
+  checked_acl_index_ = catalog.acl().index();
   for (Stream* stream : Copy()) {
     const http::Access* const access = stream->access();
     if (access == nullptr) continue;
@@ -20,11 +23,14 @@ void Streams::CheckAccess(const registry::Snapshot& catalog) {
       if (!current.ok()) {
         found->second = current.status();
       } else if (!*current) {
-        found->second =
-            absl::UnavailableError("the token's permissions have changed; retry the request");
+        found->second = changed;
       }
     }
-    if (!found->second.ok()) stream->OnAccessChanged(found->second);
+    if (!found->second.ok()) {
+      stream->OnAccessChanged(found->second);
+    } else if (!stream->IsRemoteAccessCurrent(catalog)) {
+      stream->OnAccessChanged(changed);
+    }
   }
 }
 

@@ -1,31 +1,36 @@
 #include "rpc/topic_hub.h"
 
-#include <thread>
 #include <utility>
-
-#include "rpc/context.h"
 
 namespace pharos::rpc {
 
-void WhenThere(const Context& context, const std::vector<registry::Topic>& topics,
-               cluster::CatalogAccess::StatusDone then) {
-  context.catalog.Fetch(topics, [mailbox = context.mailbox, caller = std::this_thread::get_id(),
-                                 then = std::move(then)](const absl::Status& there) {
-    if (std::this_thread::get_id() == caller) return then(there);
-    LoopMailbox::Post(mailbox, [then, there] { then(there); });
-  });
-}
-
-TopicHub::TopicHub(Loop& loop, cluster::CatalogAccess& catalog)
-    : catalog_(catalog),
+TopicHub::TopicHub(Loop& loop, std::shared_ptr<LoopMailbox> mailbox,
+                   cluster::CatalogAccess& catalog, cluster::PartCache& remote, Streams& streams)
+    : mailbox_(std::move(mailbox)),
+      catalog_(catalog),
+      remote_(remote),
+      streams_(streams),
       feed_(loop, catalog, [this](const std::set<registry::Topic>& topics) { OnChange(topics); }) {}
 
-uint64_t TopicHub::Add(std::vector<registry::Topic> topics, Wake wake) {
+uint64_t TopicHub::Add(const std::vector<Subject>& subjects, Wake wake) {
   const uint64_t id = ++last_id_;
-  for (const registry::Topic& topic : topics) by_topic_[topic].insert(id);
+  Waiter waiter;
+  waiter.wake = std::move(wake);
+  for (const Subject& subject : subjects) {
+    if (!subject.is_remote()) {
+      if (by_topic_[subject.topic].insert(id).second) waiter.topics.push_back(subject.topic);
+      continue;
+    }
+    waiter.remote_topics.insert(subject.topic);
+    waiter.remote_watchers.push_back(
+        remote_.Watch(subject.datacenter, subject.topic, false,
+                      [this, mailbox = mailbox_, id, topic = subject.topic] {
+                        LoopMailbox::Post(mailbox, [this, id, topic] { Notify(id, {topic}); });
+                      }));
+  }
   feed_.Want(true);
-  std::shared_ptr<void> held = catalog_.KeepFetched(topics);
-  waiters_.emplace(id, Waiter{std::move(topics), std::move(wake), std::move(held)});
+  waiter.held = catalog_.KeepFetched(waiter.topics);
+  waiters_.emplace(id, std::move(waiter));
   return id;
 }
 
@@ -47,12 +52,30 @@ void TopicHub::OnChange(const std::set<registry::Topic>& topics) {
     const auto found = by_topic_.find(topic);
     if (found != by_topic_.end()) ids.insert(found->second.begin(), found->second.end());
   }
-  for (const uint64_t id : ids) {
-    const auto found = waiters_.find(id);
-    if (found == waiters_.end()) continue;
-    const Wake wake = found->second.wake;  // It may remove itself.
-    wake(topics);
+  for (const uint64_t id : ids) Notify(id, topics);
+}
+
+void TopicHub::Notify(uint64_t id, const std::set<registry::Topic>& topics) {
+  streams_.CheckAccessIfChanged(*Published<registry::Snapshot>::ReadGuard(catalog_.published()));
+  const auto found = waiters_.find(id);
+  if (found == waiters_.end()) return;
+  const Wake wake = found->second.wake;  // It may remove itself.
+  wake(topics);
+}
+
+void TopicHub::CheckDatacenters() {
+  {
+    const Published<registry::RemoteCatalogs>::ReadGuard remote(remote_.published());
+    std::set<std::string> datacenters(remote->nearest.begin(), remote->nearest.end());
+    if (datacenters == datacenters_ && remote->complete == knows_all_datacenters_) return;
+    datacenters_ = std::move(datacenters);
+    knows_all_datacenters_ = remote->complete;
   }
+  std::vector<std::pair<uint64_t, std::set<registry::Topic>>> affected;
+  for (const auto& [id, waiter] : waiters_) {
+    if (!waiter.remote_topics.empty()) affected.emplace_back(id, waiter.remote_topics);
+  }
+  for (const auto& [id, topics] : affected) Notify(id, topics);
 }
 
 }  // namespace pharos::rpc

@@ -4,9 +4,13 @@
 #include <grpcpp/support/server_callback.h>
 
 #include <atomic>
+#include <functional>
 #include <memory>
+#include <vector>
 
 #include "absl/status/status.h"
+#include "rpc/access.h"
+#include "rpc/context.h"
 #include "rpc/errors.h"
 
 namespace pharos::rpc {
@@ -31,6 +35,8 @@ class UnaryCall final : public ::grpc::ServerUnaryReactor {
     if (!answered_.exchange(true)) Finish(ToGrpcStatus(status));
   }
 
+  bool is_answered() const { return answered_; }
+
   void OnCancel() override { Fail(absl::CancelledError("the client canceled the request")); }
   void OnDone() override { self_.reset(); }
 
@@ -38,5 +44,15 @@ class UnaryCall final : public ::grpc::ServerUnaryReactor {
   std::atomic<bool> answered_ = false;
   std::shared_ptr<UnaryCall> self_;
 };
+
+// Calls `then` with the permissions of the call's token, or fails the call. `then` may run later,
+// on the thread `grpc`, so it must own a copy of the request.
+void WhenAuthorized(const Context& context, const ::grpc::CallbackServerContext& call,
+                    const std::shared_ptr<UnaryCall>& answer,
+                    std::function<void(const SharedAccess&)> then);
+// The same, once the subjects are there as well.
+void WhenReadable(const Context& context, const ::grpc::CallbackServerContext& call,
+                  std::vector<Subject> subjects, const std::shared_ptr<UnaryCall>& answer,
+                  std::function<void(ReadAccess&)> then);
 
 }  // namespace pharos::rpc

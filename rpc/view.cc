@@ -61,21 +61,28 @@ class FullSet {
 bool View::Refresh(const registry::Snapshot& snapshot, const std::set<registry::Topic>* topics) {
   index_ = std::max<uint64_t>(IndexIn(snapshot), 1);
   std::optional<::grpc::ByteBuffer> step = Update(snapshot, version_ == 0 ? nullptr : topics);
-  if (version_ == 0) {
-    version_ = 1;
-    oldest_index_ = index_;
-    return true;
+  const bool is_new = version_ == 0 || step;
+  if (version_ != 0 && step) {
+    steps_octets_ += step->Length();
+    steps_.push_back({version_ + 1, *std::move(step)});
   }
-  if (!step) return false;
-  steps_octets_ += step->Length();
-  steps_.push_back({++version_, index_, *std::move(step)});
-  full_.clear();
+  if (is_new) {
+    ++version_;
+    full_.clear();
+  }
   while (steps_.size() > kChangesMax || steps_octets_ > kChangesOctetsMax) {
-    oldest_index_ = steps_.front().index;
     steps_octets_ -= steps_.front().message.Length();
     steps_.pop_front();
   }
-  return true;
+  NoteIndex();
+  return is_new;
+}
+
+void View::NoteIndex() {
+  const auto [at, is_new] = versions_.try_emplace(index_, version_);
+  if (!is_new && at->second != version_) at->second = 0;
+  // Some indexes change nothing in the set, so there are more of them than steps.
+  if (versions_.size() > 2 * kChangesMax) versions_.erase(versions_.begin());
 }
 
 const ::grpc::ByteBuffer* View::StepFrom(uint64_t version) const {
@@ -84,11 +91,10 @@ const ::grpc::ByteBuffer* View::StepFrom(uint64_t version) const {
 }
 
 std::optional<uint64_t> View::VersionAt(uint64_t index) const {
-  if (index < oldest_index_ || index > index_) return std::nullopt;
-  uint64_t version = version_;
-  for (auto step = steps_.rbegin(); step != steps_.rend() && step->index > index; ++step) {
-    --version;
-  }
+  const auto found = versions_.find(index);
+  if (found == versions_.end()) return std::nullopt;
+  const uint64_t version = found->second;
+  if (version != version_ && StepFrom(version) == nullptr) return std::nullopt;
   return version;
 }
 
@@ -99,9 +105,7 @@ const std::vector<::grpc::ByteBuffer>& View::Full(const registry::Snapshot& snap
 
 ::grpc::ByteBuffer View::Unchanged() const { return EncodeUnchanged(); }
 
-std::vector<registry::Topic> InstancesView::Topics() const {
-  return {registry::Topic::Service(query_.lower_service)};
-}
+std::vector<Subject> InstancesView::Subjects() const { return {query_.subject()}; }
 
 uint64_t InstancesView::IndexIn(const registry::Snapshot& snapshot) const {
   return snapshot.ServiceIndex(query_.lower_service);
@@ -110,8 +114,6 @@ uint64_t InstancesView::IndexIn(const registry::Snapshot& snapshot) const {
 std::optional<::grpc::ByteBuffer> InstancesView::Update(const registry::Snapshot& snapshot,
                                                         const std::set<registry::Topic>*) {
   discovery::v1::WatchResponse changes;
-  // A token that is gone sees nothing any more.
-  static_cast<void>(query_.scope.access->Refresh(snapshot));
   std::vector<Seen> now;
   auto old = seen_.begin();
   // Whether `a` comes before the instance, in the order of the catalog.
@@ -153,7 +155,7 @@ std::optional<::grpc::ByteBuffer> InstancesView::Update(const registry::Snapshot
                    .node_index = instance->node->modify_index,
                    .service_index = instance->service->modify_index,
                    .health = instance->health});
-    FillInstance(*instance, *changes.add_changed());
+    FillInstance(*instance, query_.translate, *changes.add_changed());
   }
   for (; old != seen_.end(); ++old) remove(*old);
   seen_ = std::move(now);
@@ -168,7 +170,7 @@ std::vector<::grpc::ByteBuffer> InstancesView::EncodeFull(
   FullSet<discovery::v1::WatchResponse> full(index(), epoch());
   for (const registry::Instance* instance : FindInstances(query_, snapshot)) {
     discovery::v1::Instance message;
-    FillInstance(*instance, message);
+    FillInstance(*instance, query_.translate, message);
     full.Add(std::move(message));
   }
   return full.Take();
@@ -182,8 +184,10 @@ std::vector<::grpc::ByteBuffer> InstancesView::EncodeFull(
 }
 
 // What changes an instance is a change of a node, a service or a check.
-std::vector<registry::Topic> ServicesView::Topics() const {
-  return {registry::Topic::Services(), registry::Topic::Checks(), registry::Topic::Nodes()};
+std::vector<Subject> ServicesView::Subjects() const {
+  return {{"", registry::Topic::Services()},
+          {"", registry::Topic::Checks()},
+          {"", registry::Topic::Nodes()}};
 }
 
 uint64_t ServicesView::IndexIn(const registry::Snapshot& snapshot) const {
@@ -208,7 +212,6 @@ void ServicesView::UpdateOne(const std::string& name, const registry::ServiceEnt
 std::optional<::grpc::ByteBuffer> ServicesView::Update(const registry::Snapshot& snapshot,
                                                        const std::set<registry::Topic>* topics) {
   discovery::v1::WatchServicesResponse changes;
-  static_cast<void>(access_->Refresh(snapshot));
   if (topics != nullptr) {
     for (const registry::Topic& topic : *topics) {
       if (topic.kind() != registry::Topic::Kind::kService) continue;

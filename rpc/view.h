@@ -34,8 +34,8 @@ class View {
   explicit View(uint64_t epoch) : epoch_(epoch) {}
   virtual ~View() = default;
 
-  // What a change must concern to change the set.
-  virtual std::vector<registry::Topic> Topics() const = 0;
+  // What a change must concern to change the set. All are of one datacenter.
+  virtual std::vector<Subject> Subjects() const = 0;
 
   // Brings the view up to the snapshot; `topics` are those of what was published since it last was,
   // null when they are not known. Returns whether a new version was made.
@@ -45,7 +45,8 @@ class View {
   uint64_t version() const { return version_; }
   // The step from a version to the next; null where it is not kept any more.
   const ::grpc::ByteBuffer* StepFrom(uint64_t version) const;
-  // The version that a client has who was told `index`; nullopt where that is not known any more.
+  // The version that a client has who was told `index`; nullopt unless the view itself has seen the
+  // set at that index, and still has the steps since.
   std::optional<uint64_t> VersionAt(uint64_t index) const;
   // The whole set at this version, in one message or several that belong together. `snapshot` is
   // the one of the last Refresh where FullIsRead.
@@ -70,14 +71,17 @@ class View {
  private:
   struct Step {
     uint64_t version;  // That it leads to.
-    uint64_t index;    // Of that.
     ::grpc::ByteBuffer message;
   };
+
+  void NoteIndex();
 
   const uint64_t epoch_;
   uint64_t version_ = 0;
   uint64_t index_ = 0;
-  uint64_t oldest_index_ = 0;  // Of the version that the first step leads from.
+  // The version at each recent index. It is 0 if the index has had several, as after changes that a
+  // cut-off agent made only locally.
+  std::map<uint64_t, uint64_t> versions_;
   std::deque<Step> steps_;
   size_t steps_octets_ = 0;
   std::vector<::grpc::ByteBuffer> full_;  // Empty: not made yet.
@@ -86,7 +90,7 @@ class View {
 class InstancesView final : public View {
  public:
   InstancesView(uint64_t epoch, InstanceQuery query) : View(epoch), query_(std::move(query)) {}
-  std::vector<registry::Topic> Topics() const override;
+  std::vector<Subject> Subjects() const override;
   bool FullIsRead() const override { return true; }
 
  protected:
@@ -113,7 +117,7 @@ class ServicesView final : public View {
   // `access` is that of all who follow it.
   ServicesView(uint64_t epoch, std::string lower_prefix, std::shared_ptr<http::Access> access)
       : View(epoch), lower_prefix_(std::move(lower_prefix)), access_(std::move(access)) {}
-  std::vector<registry::Topic> Topics() const override;
+  std::vector<Subject> Subjects() const override;
   bool FullIsRead() const override { return false; }
 
  protected:

@@ -171,6 +171,17 @@ TEST_F(ViewTest, ResumesFromWhatItStillKnows) {
   EXPECT_EQ(view->StepFrom(*oldest - 1), nullptr);
 }
 
+TEST_F(ViewTest, DoesNotResumeFromAStateThatItNeverSaw) {
+  const std::unique_ptr<View> view = MakeView();
+  Set("alpha", "w1", 1);
+  view->Refresh(*snapshot_, nullptr);
+  Set("alpha", "brief", 2);
+  const uint64_t looked_up_at = index_;
+  Remove("alpha", "brief");
+  EXPECT_FALSE(view->Refresh(*snapshot_, nullptr));
+  EXPECT_EQ(view->VersionAt(looked_up_at), std::nullopt);
+}
+
 TEST_F(ViewTest, KeepsStepsWithinABoundOfOctets) {
   const std::unique_ptr<View> view = MakeView();
   view->Refresh(*snapshot_, nullptr);

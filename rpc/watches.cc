@@ -6,7 +6,9 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/str_format.h"
 #include "rpc/errors.h"
+#include "rpc/token_verifier.h"
 
 namespace pharos::rpc {
 
@@ -28,9 +30,10 @@ absl::Status Watches::Follow(WatchStream& stream, const std::string& key,
     }
     auto followed = std::make_unique<Followed>();
     followed->view = make();
+    followed->subject = followed->view->Subjects().front();
     // Told of changes before it reads, so that none is missed.
     followed->wake_id =
-        context_.hub.Add(followed->view->Topics(),
+        context_.hub.Add(followed->view->Subjects(),
                          [this, at = followed.get()](const std::set<registry::Topic>& topics) {
                            Refresh(*at, topics);
                          });
@@ -40,31 +43,29 @@ absl::Status Watches::Follow(WatchStream& stream, const std::string& key,
   Followed& followed = *found->second;
   followed.streams.insert(&stream);
   stream.followed_ = &followed;
-  // It may be there only when the stream, or its server, has ended.
-  context_.catalog.Fetch(followed.view->Topics(),
-                         [mailbox = context_.mailbox, weak = stream.weak_from_this(),
-                          resume_index](const absl::Status& there) {
-                           LoopMailbox::Post(mailbox, [weak, there, resume_index] {
-                             const auto self = weak.lock();
-                             if (self == nullptr || self->finished_) return;
-                             if (!there.ok()) return self->End(there);
-                             self->watches_.Begin(*self, resume_index);
-                           });
-                         });
+  WhenThere(context_, followed.view->Subjects(),
+            [weak = stream.weak_from_this(), resume_index](const absl::Status& there) {
+              const auto self = weak.lock();
+              if (self == nullptr || self->finished_) return;
+              if (!there.ok()) return self->End(there);
+              self->watches_.Begin(*self, resume_index);
+            });
   return absl::OkStatus();
 }
 
 void Watches::Begin(WatchStream& stream, uint64_t resume_index) {
   stream.begun_ = true;
   View& view = *stream.followed_->view;
-  const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
-  if (view.version() == 0 || view.FullIsRead()) view.Refresh(*snapshot, nullptr);
+  const CurrentCatalogs catalogs(context_);
+  const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(stream.followed_->subject);
+  if (!snapshot.ok()) return stream.End(snapshot.status());
+  if (view.version() == 0 || view.FullIsRead()) view.Refresh(**snapshot, nullptr);
   const std::optional<uint64_t> has =
       resume_index == 0 ? std::nullopt : view.VersionAt(resume_index);
   if (!has) {
     stream.version_ = view.version();
     ++context_.counters.encoded;
-    stream.Send(view.Full(*snapshot));
+    stream.Send(view.Full(**snapshot));
   } else if (*has == view.version()) {
     stream.version_ = *has;
     stream.Send(view.Unchanged());
@@ -84,24 +85,37 @@ void Watches::Leave(WatchStream& stream) {
 void Watches::SendNext(WatchStream& stream) {
   if (stream.followed_ == nullptr || stream.sending_ || !stream.begun_) return;
   View& view = *stream.followed_->view;
-  if (stream.version_ == view.version()) return;
+  if (stream.version_ == view.version()) return stream.SendStateIfChanged();
   if (const ::grpc::ByteBuffer* step = view.StepFrom(stream.version_)) {
     ++stream.version_;
     return stream.Send(*step);
   }
-  const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
-  if (view.FullIsRead()) view.Refresh(*snapshot, nullptr);
+  const CurrentCatalogs catalogs(context_);
+  const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(stream.followed_->subject);
+  if (!snapshot.ok()) return stream.End(snapshot.status());
+  if (view.FullIsRead()) view.Refresh(**snapshot, nullptr);
   stream.version_ = view.version();
   ++context_.counters.caught_up;
-  stream.Send(view.Full(*snapshot));
+  stream.Send(view.Full(**snapshot));
 }
 
 void Watches::Refresh(Followed& followed, const std::set<registry::Topic>& topics) {
+  absl::Status found;
   {
-    const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
-    if (followed.view->Refresh(*snapshot, &topics)) ++context_.counters.encoded;
+    const CurrentCatalogs catalogs(context_);
+    const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(followed.subject);
+    found = snapshot.status();
+    if (found.ok() && followed.view->Refresh(**snapshot, &topics)) ++context_.counters.encoded;
   }
-  for (WatchStream* stream : followed.streams) SendNext(*stream);
+  // A stream that ends leaves the set.
+  const std::vector<WatchStream*> streams(followed.streams.begin(), followed.streams.end());
+  for (WatchStream* stream : streams) {
+    if (found.ok()) {
+      SendNext(*stream);
+    } else if (stream->begun_) {
+      stream->End(found);
+    }
+  }
 }
 
 void Watches::Sweep(uint64_t now_ns) {
@@ -121,7 +135,7 @@ WatchStream* WatchStream::Start(const Context& context, Watches& watches,
                                 ::grpc::CallbackServerContext* call, Begin begin) {
   const auto stream = std::make_shared<WatchStream>(context, watches, call);
   stream->self_ = stream;
-  stream->Post([begin = std::move(begin)](WatchStream& self) {
+  stream->Post([begin = std::move(begin), token = TokenOf(*call)](WatchStream& self) {
     self.context_.streams.Add(&self);
     if (self.finished_) return;
     if (self.context_.stopping) return self.Stop();
@@ -129,8 +143,14 @@ WatchStream* WatchStream::Start(const Context& context, Watches& watches,
       return self.End(WithRetry(absl::ResourceExhaustedError("too many open streams on this agent"),
                                 absl::Seconds(1)));
     }
-    const absl::Status begun = begin(self);
-    if (!begun.ok()) self.End(begun);
+    self.context_.tokens.Verify(token, [begin, verified = self.shared_from_this()](
+                                           const absl::StatusOr<SharedAccess>& access) {
+      if (!access.ok()) return verified->End(access.status());
+      if (verified->finished_) return;
+      const absl::Status begun =
+          begin(*verified, verified->caller_.emplace(verified->context_.access, *access));
+      if (!begun.ok()) verified->End(begun);
+    });
   });
   return stream.get();
 }
@@ -160,6 +180,24 @@ void WatchStream::Send(const ::grpc::ByteBuffer& message) {
 void WatchStream::Send(const std::vector<::grpc::ByteBuffer>& parts) {
   parts_.assign(parts.begin() + 1, parts.end());
   Send(parts.front());
+}
+
+void WatchStream::SendStateIfChanged() {
+  if (!reports_state_) return;
+  discovery::v1::AgentState state = context_.contact.ForWatchers();
+  const Subject& subject = followed_->subject;
+  if (subject.is_remote() && CurrentCatalogs(context_)->IsUnreachable(subject)) {
+    state.set_datacenter_unreachable(true);
+    if (!state.cut_off()) {
+      state.set_reason(
+          absl::StrFormat("the agent cannot reach datacenter \"%s\"", Excerpt(subject.datacenter)));
+    }
+  }
+  if (!Differ(state, reported_)) return;
+  reported_ = std::move(state);
+  discovery::v1::WatchResponse report;
+  *report.mutable_agent_state() = reported_;
+  Send(Encode(report));
 }
 
 void WatchStream::OnWriteDone(bool ok) {

@@ -7,6 +7,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -48,6 +49,7 @@ class Watches {
   friend class WatchStream;
   struct Followed {
     std::unique_ptr<View> view;
+    Subject subject;  // The first of the view's.
     uint64_t wake_id = 0;
     uint64_t deserted_ns = 0;  // Since when it has no watcher.
     absl::flat_hash_set<WatchStream*> streams;
@@ -66,8 +68,9 @@ class WatchStream final : public ::grpc::ServerWriteReactor<::grpc::ByteBuffer>,
                           public Stream,
                           public std::enable_shared_from_this<WatchStream> {
  public:
-  using Begin = std::function<absl::Status(WatchStream&)>;
-  // `begin` is called on the thread `grpc` and makes it follow a view; an error ends the stream.
+  using Begin = std::function<absl::Status(WatchStream&, ReadAccess&)>;
+  // `begin` is called on the thread `grpc` once the token is verified, and makes it follow a view;
+  // an error ends the stream.
   static WatchStream* Start(const Context& context, Watches& watches,
                             ::grpc::CallbackServerContext* call, Begin begin);
 
@@ -79,11 +82,16 @@ class WatchStream final : public ::grpc::ServerWriteReactor<::grpc::ByteBuffer>,
 
   void Stop() override;
   void CheckProgress(uint64_t now_ns) override;
-  const http::Access* access() const override { return access_.get(); }
+  const http::Access* access() const override { return caller_ ? caller_->own().get() : nullptr; }
+  bool IsRemoteAccessCurrent(const registry::Snapshot& catalog) override {
+    return !caller_ || caller_->IsRemoteCurrent(catalog);
+  }
   void OnAccessChanged(const absl::Status& why) override { End(why); }
 
-  // By what right it follows a view.
-  void SetAccess(std::shared_ptr<const http::Access> access) { access_ = std::move(access); }
+  void ReportState() override { watches_.SendNext(*this); }
+
+  // Only for Watch, whose responses can carry the agent's state.
+  void SetReportsState(bool reports) { reports_state_ = reports; }
 
  private:
   friend class Watches;
@@ -91,6 +99,7 @@ class WatchStream final : public ::grpc::ServerWriteReactor<::grpc::ByteBuffer>,
   void Post(Step step);
   void Send(const ::grpc::ByteBuffer& message);
   void Send(const std::vector<::grpc::ByteBuffer>& parts);
+  void SendStateIfChanged();
   void End(const absl::Status& status);
 
   const Context& context_;
@@ -98,11 +107,13 @@ class WatchStream final : public ::grpc::ServerWriteReactor<::grpc::ByteBuffer>,
   ::grpc::CallbackServerContext* call_;
   StreamCount count_;
   std::shared_ptr<WatchStream> self_;
-  std::shared_ptr<const http::Access> access_;
+  std::optional<ReadAccess> caller_;
   Watches::Followed* followed_ = nullptr;
   uint64_t version_ = 0;                  // That the client has, or is being sent.
   ::grpc::ByteBuffer message_;            // Being sent.
   std::deque<::grpc::ByteBuffer> parts_;  // That belong to it and go next.
+  discovery::v1::AgentState reported_;
+  bool reports_state_ = false;
   bool begun_ = false;
   bool sending_ = false;
   bool finished_ = false;

@@ -10,7 +10,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/ip_address.h"
-#include "base/text.h"
 #include "proto/xds/cluster.pb.h"
 #include "proto/xds/endpoint.pb.h"
 #include "proto/xds/http_connection_manager.pb.h"
@@ -18,6 +17,7 @@
 #include "proto/xds/route.pb.h"
 #include "proto/xds/router.pb.h"
 #include "registry/records.h"
+#include "rpc/instances.h"
 
 namespace pharos::rpc {
 namespace {
@@ -37,13 +37,8 @@ constexpr std::array<std::string_view, kXdsTypes> kTypeUrls = {
     "type.googleapis.com/envoy.config.cluster.v3.Cluster",
     "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
 };
-constexpr size_t kNameOctetsMax = 512;
 // Clients refuse an assignment whose localities together weigh more than 32 bits hold.
 constexpr uint64_t kWeightsMax = uint64_t{1} << 31;
-
-bool IsClusterLabel(std::string_view text) {
-  return !text.empty() && text.size() <= 63 && IsAlphanumericOr("-_", text);
-}
 
 void SetFromUs(core::ConfigSource& source) {
   source.mutable_ads();
@@ -89,30 +84,25 @@ Cluster MakeCluster(const std::string& name) {
 // looks at the weights of localities only.
 using Place = std::tuple<std::string, std::string, uint32_t>;
 
-std::map<Place, std::vector<core::SocketAddress>> FindPlaces(const XdsName& name,
-                                                             const pharos::http::Access& access,
-                                                             const registry::Snapshot& snapshot) {
-  std::map<Place, std::vector<core::SocketAddress>> places;
-  const registry::ServiceEntry* service = snapshot.FindService(name.lower_service);
-  if (service == nullptr) return places;
+using Places = std::map<Place, std::vector<core::SocketAddress>>;
+
+Places FindPlaces(const NamedService& named, bool translate) {
+  Places places;
   // Clients refuse an assignment that names an address and port twice. Of instances that share
   // them, as those of a program that has moved on to another agent, the one with the most weight
   // counts.
   std::map<std::pair<std::string, uint32_t>, Place> endpoints;
-  for (const auto& instance : service->instances) {
-    const registry::Service& its = *instance->service;
-    const bool counts = instance->health != registry::Health::kCritical && its.port != 0 &&
-                        instance->srv_weight > 0 &&
-                        (name.lower_tag.empty() || HasTag(its, name.lower_tag)) &&
-                        access.Sees(*instance);
+  for (const auto& instance : named.entry.instances) {
+    const uint16_t port = named.PortOf(*instance);
+    const bool counts = instance->health != registry::Health::kCritical && port != 0 &&
+                        instance->srv_weight > 0 && named.Includes(*instance);
     if (!counts) continue;
     // A client cannot do anything with a host name.
-    const std::optional<IpAddress> address =
-        IpAddress::Parse(its.address.empty() ? instance->node->address : its.address);
+    const std::optional<IpAddress> address = IpAddress::Parse(AddressOf(*instance, translate));
     if (!address) continue;
     const registry::LocalityView at = registry::LocalityOf(*instance);
     Place place = {std::string(at.region), std::string(at.zone), instance->srv_weight};
-    const auto [known, is_new] = endpoints.try_emplace({address->ToString(), its.port}, place);
+    const auto [known, is_new] = endpoints.try_emplace({address->ToString(), port}, place);
     if (!is_new && std::get<2>(known->second) < std::get<2>(place))
       known->second = std::move(place);
   }
@@ -124,13 +114,9 @@ std::map<Place, std::vector<core::SocketAddress>> FindPlaces(const XdsName& name
   return places;
 }
 
-ClusterLoadAssignment MakeEndpoints(const std::string& name, const XdsName& parsed,
-                                    const pharos::http::Access& access,
-                                    const registry::Snapshot& snapshot) {
+ClusterLoadAssignment MakeAssignment(const std::string& name, const Places& places) {
   ClusterLoadAssignment assignment;
   assignment.set_cluster_name(name);
-  const std::map<Place, std::vector<core::SocketAddress>> places =
-      FindPlaces(parsed, access, snapshot);
   uint64_t sum = 0;
   for (const auto& [place, addresses] : places) sum += std::get<2>(place) * addresses.size();
   const uint64_t divisor = sum / kWeightsMax + 1;
@@ -174,19 +160,24 @@ std::optional<XdsType> ParseTypeUrl(std::string_view type_url) {
   return static_cast<XdsType>(found - kTypeUrls.begin());
 }
 
-std::optional<XdsName> ParseXdsName(std::string_view name) {
-  if (name.size() > kNameOctetsMax) return std::nullopt;
-  const size_t dot = name.find('.');
-  const std::string_view service = dot == std::string_view::npos ? name : name.substr(dot + 1);
-  const std::string_view tag = dot == std::string_view::npos ? "" : name.substr(0, dot);
-  if (!IsClusterLabel(service) || (dot != std::string_view::npos && !IsClusterLabel(tag)))
-    return std::nullopt;
-  return XdsName{registry::LowerCase(service), registry::LowerCase(tag)};
+XdsResource XdsResources::MakeEndpoints(const std::string& name, const ServiceName& parsed,
+                                        const Catalogs& catalogs) {
+  const absl::StatusOr<NamedService> named =
+      FindNamed(parsed, caller_ == nullptr ? everything_ : *caller_, catalogs);
+  const Places places =
+      named.ok() ? FindPlaces(*named, scope_.translate && !parsed.datacenter.empty()) : Places();
+  XdsResource resource = Pack(MakeAssignment(name, places));
+  resource.problem = named.status();
+  if (named.ok() && places.empty()) {
+    resource.problem =
+        absl::NotFoundError("no instance is healthy and has an IP address and a port");
+  }
+  return resource;
 }
 
 const XdsResource* XdsResources::Get(XdsType type, const std::string& name,
-                                     const registry::Snapshot& snapshot) {
-  const std::optional<XdsName> parsed = ParseXdsName(name);
+                                     const Catalogs& catalogs) {
+  const std::optional<ServiceName> parsed = ParseServiceName(name, scope_);
   if (!parsed) return nullptr;
   switch (type) {
     case XdsType::kListener:
@@ -201,12 +192,20 @@ const XdsResource* XdsResources::Get(XdsType type, const std::string& name,
     case XdsType::kEndpoints:
       break;
   }
-  const uint64_t index = std::max<uint64_t>(snapshot.ServiceIndex(parsed->lower_service), 1);
+  std::vector<uint64_t> indexes;
+  for (const Subject& subject : parsed->Subjects()) {
+    const absl::StatusOr<const registry::Snapshot*> snapshot = catalogs.Find(subject);
+    if (!snapshot.ok()) {
+      made_ = MakeEndpoints(name, *parsed, catalogs);
+      return &made_;
+    }
+    indexes.push_back((*snapshot)->ServiceIndex(subject.topic.name()));
+  }
   if (endpoints_.size() >= kKeptMax && !endpoints_.contains(name)) endpoints_.clear();
   Kept& kept = endpoints_[name];
-  if (kept.service_index != index) {
-    kept.service_index = index;
-    kept.resource = Pack(MakeEndpoints(name, *parsed, *access_, snapshot));
+  if (kept.service_indexes != indexes) {
+    kept.service_indexes = std::move(indexes);
+    kept.resource = MakeEndpoints(name, *parsed, catalogs);
   }
   return &kept.resource;
 }

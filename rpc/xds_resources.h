@@ -9,11 +9,11 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "google/protobuf/any.pb.h"
-#include "http/server/access.h"
-#include "registry/snapshot.h"
+#include "rpc/service_name.h"
 
 namespace pharos::rpc {
 
@@ -24,16 +24,14 @@ std::string_view TypeUrlOf(XdsType type);
 // nullopt for a type that is not served.
 std::optional<XdsType> ParseTypeUrl(std::string_view type_url);
 
-// What a name asks for: `orders`, or with a tag as in DNS, `v1.orders`; any letter case.
-struct XdsName {
-  std::string lower_service;
-  std::string lower_tag;  // Empty: none.
-};
-std::optional<XdsName> ParseXdsName(std::string_view name);
-
 struct XdsResource {
   std::string version;  // The same for the same content.
   google::protobuf::Any content;
+  // Why endpoints are missing, for the log. Unavailable: their datacenter has not answered yet, so
+  // the content must not be sent.
+  absl::Status problem;
+
+  bool is_pending() const { return absl::IsUnavailable(problem); }
 };
 
 // Makes resources, each once for all streams. One thread.
@@ -42,19 +40,24 @@ class XdsResources {
   // Names whose endpoints are kept; beyond it all are made anew when they are asked for.
   static constexpr size_t kKeptMax = 10'000;
 
-  // Of all that the caller may see.
-  explicit XdsResources(std::shared_ptr<http::Access> access = http::Access::Everything())
-      : access_(std::move(access)) {}
+  // Of all that `caller`, which is borrowed, may see; null: everything.
+  explicit XdsResources(NameScope scope = {}, ReadAccess* caller = nullptr)
+      : scope_(std::move(scope)), caller_(caller) {}
 
-  // The resource; null for a name that is none. Good until the next call.
-  const XdsResource* Get(XdsType type, const std::string& name, const registry::Snapshot& snapshot);
+  // The resource; null for a name that is none (rpc/service_name.h). Good until the next call.
+  const XdsResource* Get(XdsType type, const std::string& name, const Catalogs& catalogs);
 
  private:
   struct Kept {
-    uint64_t service_index = 0;
+    std::vector<uint64_t> service_indexes;  // Of each reading of the name.
     XdsResource resource;
   };
-  const std::shared_ptr<http::Access> access_;
+  XdsResource MakeEndpoints(const std::string& name, const ServiceName& parsed,
+                            const Catalogs& catalogs);
+
+  const NameScope scope_;
+  ReadAccess* const caller_;
+  ReadAccess everything_{nullptr, http::Access::Everything()};
   absl::flat_hash_map<std::string, Kept> endpoints_;  // By name.
   XdsResource made_;
 };

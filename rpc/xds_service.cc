@@ -1,14 +1,13 @@
 #include "rpc/xds_service.h"
 
-#include <algorithm>
-#include <iterator>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "base/log.h"
+#include "absl/strings/str_format.h"
 #include "registry/topic.h"
 #include "rpc/access.h"
 #include "rpc/errors.h"
@@ -20,29 +19,36 @@ namespace {
 template <typename Session>
 using XdsReactor = ::grpc::ServerBidiReactor<typename Session::Request, typename Session::Response>;
 
+// The bootstrap file of gRPC's xDS clients has no setting for call metadata, but has one for this.
+std::string TokenOfNode(const ::envoy::config::core::v3::Node& node) {
+  const auto& fields = node.metadata().fields();
+  const auto found = fields.find(std::string(kTokenKey));
+  return found == fields.end() ? "" : found->second.string_value();
+}
+
 // One ADS stream: one response waits for the client at most, the next is made when it is taken.
 template <typename Session>
 class XdsStream final : public SendingStream<XdsReactor<Session>> {
  public:
-  static XdsStream* Start(const Context& context, XdsResources& resources,
+  static XdsStream* Start(const Context& context, XdsResources& resources, XdsLog& log,
                           ::grpc::CallbackServerContext* call) {
-    XdsStream* stream = Base::template Start<XdsStream>(context, resources, call);
+    XdsStream* stream = Base::template Start<XdsStream>(context, resources, log, call);
     stream->StartRead(&stream->request_);
     return stream;
   }
 
-  XdsStream(const Context& context, XdsResources& resources, ::grpc::CallbackServerContext* call)
+  XdsStream(const Context& context, XdsResources& resources, XdsLog& log,
+            ::grpc::CallbackServerContext* call)
       : Base(context, call, context.counters.xds_streams),
-        access_(AccessOf(context, *call)),
-        own_resources_(access_.ok() ? *access_ : http::Access::Nothing()),
-        resources_(access_.ok() && (*access_)->everything() ? resources : own_resources_) {}
-
-  const http::Access* access() const override { return access_.ok() ? access_->get() : nullptr; }
+        token_(TokenOf(*call)),
+        log_(log),
+        shared_resources_(resources) {}
 
   void OnReadDone(bool ok) override {
     this->Post([this, ok](Base&) {
       if (this->finished()) return;
       if (!ok) return this->End(absl::OkStatus());
+      if (this->caller() == nullptr) return TakeFirst();
       Take();
     });
   }
@@ -50,10 +56,26 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
  private:
   using Base = SendingStream<XdsReactor<Session>>;
 
+  // Only the first request is sure to have the node.
+  void TakeFirst() {
+    node_id_ = Excerpt(request_.node().id());
+    this->Authorize(token_.empty() ? TokenOfNode(request_.node()) : token_,
+                    [this](const absl::Status& known) {
+                      if (!known.ok()) {
+                        Warn(absl::StrFormat("Refused an xDS client's token: error=\"%s\"",
+                                             std::string(known.message())));
+                        return this->End(known);
+                      }
+                      if (!this->access()->everything())
+                        own_resources_.emplace(this->context().names, this->caller());
+                      Take();
+                    });
+  }
+
   void Take() {
-    if (!access_.ok()) return this->End(access_.status());
     XdsRefusal refusal;
     const absl::Status taken = session_.Take(request_, refusal);
+    LogProblems();
     if (!refusal.type_url.empty()) Refused(refusal);
     if (!taken.ok()) {
       ++this->context().counters.invalid;
@@ -64,67 +86,91 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
     this->StartRead(&request_);
   }
 
+  void Warn(const std::string& message) {
+    log_.Warn(absl::StrFormat("%s node=\"%s\"", message, node_id_), MonotonicTime::Now());
+  }
+
+  void LogProblems() {
+    for (const std::string& problem : session_.TakeProblems()) Warn(problem);
+  }
+
   void Refused(const XdsRefusal& refusal) {
     ++this->context().counters.xds_nacks;
-    // One line a stream: a client may refuse as often as it likes.
-    if (std::exchange(refused_, true)) return;
-    PHAROS_LOG(kWarn, "grpc", "An xDS client rejected an update: type=%s error=%s",
-               Excerpt(refusal.type_url), Excerpt(refusal.message));
+    Warn(absl::StrFormat("An xDS client rejected an update: type=%s error=%s",
+                         Excerpt(refusal.type_url), Excerpt(refusal.message)));
   }
 
   // Waits for changes of the services whose endpoints are wanted.
   void FollowServices() {
-    std::set<std::string> services = session_.Services();
-    if (services == services_) return;
-    services_ = std::move(services);
-    std::vector<registry::Topic> topics;
-    topics.reserve(services_.size());
-    for (const std::string& service : services_)
-      topics.push_back(registry::Topic::Service(service));
-    this->Follow(std::move(topics), [this](const std::set<registry::Topic>& changed) {
+    std::set<std::string> names = session_.EndpointNames();
+    if (names == names_) return;
+    names_by_topic_.clear();
+    std::vector<Subject> subjects;
+    for (const std::string& name : names) {
+      const std::optional<ServiceName> parsed = ParseServiceName(name, this->context().names);
+      if (!parsed) continue;
+      for (Subject& subject : parsed->Subjects()) {
+        names_by_topic_[subject.topic].push_back(name);
+        subjects.push_back(std::move(subject));
+      }
+      if (subjects.back().is_remote() && !names_.contains(name))
+        WarnIfUnreachable(name, subjects.back());
+    }
+    names_ = std::move(names);
+    this->Follow(subjects, [this](const std::set<registry::Topic>& changed) {
       std::set<std::string> touched;
-      std::copy_if(services_.begin(), services_.end(), std::inserter(touched, touched.end()),
-                   [&](const std::string& service) {
-                     return changed.contains(registry::Topic::Service(service));
-                   });
+      for (const auto& [topic, its_names] : names_by_topic_) {
+        if (changed.contains(topic)) touched.insert(its_names.begin(), its_names.end());
+      }
       session_.Touch(touched);
       SendNext();
     });
   }
 
+  // Nothing is sent for such a name, so that a client keeps the endpoints that it has.
+  void WarnIfUnreachable(const std::string& name, const Subject& subject) {
+    WhenThere(
+        this->context(), {subject},
+        [this, self = this->shared_from_this(), name](const absl::Status& there) {
+          if (there.ok() || absl::IsNotFound(there)) return;
+          Warn(absl::StrFormat("An xDS client is waiting for endpoints: name=\"%s\" error=\"%s\"",
+                               Excerpt(name), std::string(there.message())));
+        });
+  }
+
   void SendNext() override {
     if (!this->may_send()) return;
-    std::optional<typename Session::Response> next;
-    {
-      const Published<registry::Snapshot>::ReadGuard snapshot(this->context().catalog.published());
-      next = session_.Next(resources_, *snapshot);
-    }
+    std::optional<typename Session::Response> next = session_.Next(
+        own_resources_ ? *own_resources_ : shared_resources_, *CurrentCatalogs(this->context()));
+    LogProblems();
     if (!next) return;
     response_ = *std::move(next);
     ++this->context().counters.sent;
     this->Send(response_);
   }
 
-  const absl::StatusOr<SharedAccess> access_;
-  XdsResources own_resources_;  // Of a caller who may not see everything.
-  XdsResources& resources_;
+  const std::string token_;
+  XdsLog& log_;
+  XdsResources& shared_resources_;
+  std::optional<XdsResources> own_resources_;  // Of a caller who may not see everything.
   Session session_;
-  std::set<std::string> services_;
+  std::string node_id_;
+  std::set<std::string> names_;  // Whose endpoints are wanted.
+  std::map<registry::Topic, std::vector<std::string>> names_by_topic_;
   typename Session::Request request_;
   typename Session::Response response_;
-  bool refused_ = false;
 };
 
 }  // namespace
 
 ::grpc::ServerBidiReactor<SotwSession::Request, SotwSession::Response>*
 XdsService::StreamAggregatedResources(::grpc::CallbackServerContext* call) {
-  return XdsStream<SotwSession>::Start(context_, resources_, call);
+  return XdsStream<SotwSession>::Start(context_, resources_, log_, call);
 }
 
 ::grpc::ServerBidiReactor<DeltaSession::Request, DeltaSession::Response>*
 XdsService::DeltaAggregatedResources(::grpc::CallbackServerContext* call) {
-  return XdsStream<DeltaSession>::Start(context_, resources_, call);
+  return XdsStream<DeltaSession>::Start(context_, resources_, log_, call);
 }
 
 }  // namespace pharos::rpc

@@ -4,6 +4,7 @@
 
 #include "proto/xds/ads.grpc.pb.h"
 #include "rpc/context.h"
+#include "rpc/xds_log.h"
 #include "rpc/xds_session.h"
 
 namespace pharos::rpc {
@@ -24,6 +25,7 @@ class XdsService final
  private:
   const Context& context_;
   XdsResources& resources_;
+  XdsLog log_;  // Of the thread `grpc`.
 };
 
 }  // namespace pharos::rpc

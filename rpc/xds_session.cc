@@ -9,50 +9,63 @@
 namespace pharos::rpc {
 namespace {
 
-absl::Status UnknownType(const std::string& type_url) {
-  return absl::InvalidArgumentError(
-      absl::StrFormat("type_url is \"%s\"; expected the type URL of a Listener, "
-                      "RouteConfiguration, Cluster or ClusterLoadAssignment (v3)",
-                      Excerpt(type_url)));
-}
-
 absl::Status TooMany(size_t count) {
   return absl::ResourceExhaustedError(absl::StrFormat(
       "%d resources of one type requested; expected at most %d", count, kXdsNamesMax));
 }
 
-// The names in `versions` whose service is one of these.
 template <typename Wanted>
-void TouchNames(const std::set<std::string>& lower_services, Wanted& wanted) {
-  for (const auto& [name, version] : wanted.versions) {
-    const std::optional<XdsName> parsed = ParseXdsName(name);
-    if (parsed && lower_services.contains(parsed->lower_service)) wanted.touched.insert(name);
+void TouchNames(const std::set<std::string>& names, Wanted& wanted) {
+  for (const std::string& name : names) {
+    if (wanted.versions.contains(name)) wanted.touched.insert(name);
   }
 }
 
 template <typename Wanted>
-std::set<std::string> ServicesOf(const Wanted& wanted) {
-  std::set<std::string> services;
-  for (const auto& [name, version] : wanted.versions) {
-    if (const std::optional<XdsName> parsed = ParseXdsName(name)) {
-      services.insert(parsed->lower_service);
-    }
-  }
-  return services;
+std::set<std::string> NamesOf(const Wanted& wanted) {
+  std::set<std::string> names;
+  for (const auto& [name, version] : wanted.versions) names.insert(names.end(), name);
+  return names;
 }
+
+// A first request without names subscribes to all resources of these types. None is offered that
+// way, but the client waits to be told so.
+bool HasWildcard(XdsType type) { return type == XdsType::kListener || type == XdsType::kCluster; }
 
 constexpr size_t kEndpointsAt = static_cast<size_t>(XdsType::kEndpoints);
 
 }  // namespace
 
-absl::Status SotwSession::Take(const Request& request, XdsRefusal& refusal) {
-  const std::optional<XdsType> type = ParseTypeUrl(request.type_url());
-  if (!type) return UnknownType(request.type_url());
-  Wanted& wanted = wanted_[static_cast<size_t>(*type)];
-  // About an older response than the last: a newer request is on its way.
-  if (!request.response_nonce().empty() && request.response_nonce() != wanted.nonce) {
-    return absl::OkStatus();
+std::optional<XdsType> XdsProblems::TypeOf(const std::string& type_url) {
+  const std::optional<XdsType> type = ParseTypeUrl(type_url);
+  if (!type) {
+    problems_.push_back(absl::StrFormat(
+        "Ignoring an xDS request for an unsupported type; expected a Listener, RouteConfiguration, "
+        "Cluster or ClusterLoadAssignment (v3): type=\"%s\"",
+        Excerpt(type_url.substr(type_url.rfind('/') + 1))));
   }
+  return type;
+}
+
+void XdsProblems::NoteProblem(const std::string& name, const XdsResource* resource) {
+  if (resource == nullptr) {
+    problems_.push_back(absl::StrFormat(
+        "An xDS client asked for an invalid name; expected a service, such as orders or "
+        "orders.service.consul: name=\"%s\"",
+        Excerpt(name)));
+  } else if (!resource->problem.ok()) {
+    problems_.push_back(absl::StrFormat("An xDS client gets no endpoints: name=\"%s\" error=\"%s\"",
+                                        Excerpt(name), std::string(resource->problem.message())));
+  }
+}
+
+// The nonce is not looked at. Requests arrive in order, so the last one always has the names that
+// are wanted, and only a new name is answered. Skipping requests with a stale nonce would save a
+// response at most, and would silence clients that bring the nonce of an earlier stream.
+absl::Status SotwSession::Take(const Request& request, XdsRefusal& refusal) {
+  const std::optional<XdsType> type = TypeOf(request.type_url());
+  if (!type) return absl::OkStatus();
+  Wanted& wanted = wanted_[static_cast<size_t>(*type)];
   if (request.has_error_detail()) {
     refusal = {request.type_url(), request.error_detail().message()};
   }
@@ -66,20 +79,20 @@ absl::Status SotwSession::Take(const Request& request, XdsRefusal& refusal) {
     more |= known == wanted.versions.end();
     versions.emplace(name, known == wanted.versions.end() ? "" : known->second);
   }
-  const bool first = wanted.nonce.empty() && request.response_nonce().empty();
-  wanted.all |= more || (first && !versions.empty());
+  const bool is_first = !std::exchange(wanted.is_requested, true);
+  wanted.all |= more || (is_first && HasWildcard(*type));
   wanted.versions = std::move(versions);
   return absl::OkStatus();
 }
 
-void SotwSession::Touch(const std::set<std::string>& lower_services) {
-  TouchNames(lower_services, wanted_[kEndpointsAt]);
+void SotwSession::Touch(const std::set<std::string>& names) {
+  TouchNames(names, wanted_[kEndpointsAt]);
 }
 
-std::set<std::string> SotwSession::Services() const { return ServicesOf(wanted_[kEndpointsAt]); }
+std::set<std::string> SotwSession::EndpointNames() const { return NamesOf(wanted_[kEndpointsAt]); }
 
 std::optional<SotwSession::Response> SotwSession::Next(XdsResources& resources,
-                                                       const registry::Snapshot& snapshot) {
+                                                       const Catalogs& catalogs) {
   for (size_t at = 0; at < kXdsTypes; ++at) {
     Wanted& wanted = wanted_[at];
     if (!wanted.all && wanted.touched.empty()) continue;
@@ -90,27 +103,33 @@ std::optional<SotwSession::Response> SotwSession::Next(XdsResources& resources,
     for (auto& [name, version] : wanted.versions) {
       // Only of endpoints (and routes) may a response leave out what the client has.
       if (!all && !touched.contains(name)) continue;
-      const XdsResource* resource = resources.Get(static_cast<XdsType>(at), name, snapshot);
-      if (resource == nullptr) continue;  // A client takes what it does not get for nonexistent.
-      if (!all && resource->version == version) continue;
+      const XdsResource* resource = resources.Get(static_cast<XdsType>(at), name, catalogs);
+      if (resource == nullptr) {
+        NoteProblem(name, resource);
+        continue;  // A client takes what it does not get for nonexistent.
+      }
+      if (resource->is_pending() || (!all && resource->version == version)) continue;
+      NoteProblem(name, resource);
       version = resource->version;
       *response.add_resources() = resource->content;
       changed = true;
     }
-    if (!changed && !all) continue;
-    wanted.nonce = absl::StrCat(++last_nonce_);
+    if (!changed && (!all || at == kEndpointsAt)) continue;
     response.set_type_url(std::string(TypeUrlOf(static_cast<XdsType>(at))));
-    response.set_nonce(wanted.nonce);
-    response.set_version_info(absl::StrCat(snapshot.index(), "-", wanted.nonce));
+    response.set_nonce(absl::StrCat(++last_nonce_));
+    response.set_version_info(absl::StrCat(catalogs.own().index(), "-", last_nonce_));
     return response;
   }
   return std::nullopt;
 }
 
 absl::Status DeltaSession::Take(const Request& request, XdsRefusal& refusal) {
-  const std::optional<XdsType> type = ParseTypeUrl(request.type_url());
-  if (!type) return UnknownType(request.type_url());
+  const std::optional<XdsType> type = TypeOf(request.type_url());
+  if (!type) return absl::OkStatus();
   Wanted& wanted = wanted_[static_cast<size_t>(*type)];
+  const bool is_first = !std::exchange(wanted.is_requested, true);
+  wanted.must_answer |=
+      is_first && HasWildcard(*type) && request.resource_names_subscribe().empty();
   if (request.has_error_detail()) {
     refusal = {request.type_url(), request.error_detail().message()};
   }
@@ -135,39 +154,44 @@ absl::Status DeltaSession::Take(const Request& request, XdsRefusal& refusal) {
   return absl::OkStatus();
 }
 
-void DeltaSession::Touch(const std::set<std::string>& lower_services) {
-  TouchNames(lower_services, wanted_[kEndpointsAt]);
+void DeltaSession::Touch(const std::set<std::string>& names) {
+  TouchNames(names, wanted_[kEndpointsAt]);
 }
 
-std::set<std::string> DeltaSession::Services() const { return ServicesOf(wanted_[kEndpointsAt]); }
+std::set<std::string> DeltaSession::EndpointNames() const { return NamesOf(wanted_[kEndpointsAt]); }
 
 std::optional<DeltaSession::Response> DeltaSession::Next(XdsResources& resources,
-                                                         const registry::Snapshot& snapshot) {
+                                                         const Catalogs& catalogs) {
   for (size_t at = 0; at < kXdsTypes; ++at) {
     Wanted& wanted = wanted_[at];
-    if (wanted.asked.empty() && wanted.touched.empty()) continue;
+    const bool must_answer = std::exchange(wanted.must_answer, false);
+    if (wanted.asked.empty() && wanted.touched.empty() && !must_answer) continue;
     const std::set<std::string> asked = std::exchange(wanted.asked, {});
     std::set<std::string> names = std::exchange(wanted.touched, {});
     names.insert(asked.begin(), asked.end());
     Response response;
     for (const std::string& name : names) {
-      const XdsResource* resource = resources.Get(static_cast<XdsType>(at), name, snapshot);
+      const XdsResource* resource = resources.Get(static_cast<XdsType>(at), name, catalogs);
       if (resource == nullptr) {
+        NoteProblem(name, resource);
         response.add_removed_resources(name);
         continue;
       }
+      if (resource->is_pending()) continue;
       std::string& version = wanted.versions[name];
       if (version == resource->version && !asked.contains(name)) continue;
+      NoteProblem(name, resource);
       version = resource->version;
       auto& sent = *response.add_resources();
       sent.set_name(name);
       sent.set_version(version);
       *sent.mutable_resource() = resource->content;
     }
-    if (response.resources().empty() && response.removed_resources().empty()) continue;
+    if (response.resources().empty() && response.removed_resources().empty() && !must_answer)
+      continue;
     response.set_type_url(std::string(TypeUrlOf(static_cast<XdsType>(at))));
     response.set_nonce(absl::StrCat(++last_nonce_));
-    response.set_system_version_info(absl::StrCat(snapshot.index()));
+    response.set_system_version_info(absl::StrCat(catalogs.own().index()));
     return response;
   }
   return std::nullopt;

@@ -8,6 +8,8 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "proto/xds/ads.pb.h"
@@ -24,20 +26,35 @@ struct XdsRefusal {
   std::string message;
 };
 
+// What a client has asked for and cannot have, in words for the log.
+class XdsProblems {
+ public:
+  std::vector<std::string> TakeProblems() { return std::exchange(problems_, {}); }
+
+ protected:
+  // nullopt for a type that is not served.
+  std::optional<XdsType> TypeOf(const std::string& type_url);
+  // `resource` is null for a name that is none.
+  void NoteProblem(const std::string& name, const XdsResource* resource);
+
+ private:
+  std::vector<std::string> problems_;
+};
+
 // State of the world: each request names all resources of its type that are wanted.
-class SotwSession {
+class SotwSession : public XdsProblems {
  public:
   using Request = ::envoy::service::discovery::v3::DiscoveryRequest;
   using Response = ::envoy::service::discovery::v3::DiscoveryResponse;
 
-  // InvalidArgument for a type that is not served; ResourceExhausted for too many names.
+  // ResourceExhausted for too many names. A request for a type that is not served is ignored.
   absl::Status Take(const Request& request, XdsRefusal& refusal);
-  // Of these services something may have changed.
-  void Touch(const std::set<std::string>& lower_services);
+  // The endpoints of these names may have changed.
+  void Touch(const std::set<std::string>& names);
   // What is to be sent next; nullopt when nothing is.
-  std::optional<Response> Next(XdsResources& resources, const registry::Snapshot& snapshot);
-  // The services whose endpoints are wanted, in lower case.
-  std::set<std::string> Services() const;
+  std::optional<Response> Next(XdsResources& resources, const Catalogs& catalogs);
+  // The names whose endpoints are wanted.
+  std::set<std::string> EndpointNames() const;
 
  private:
   struct Wanted {
@@ -45,28 +62,30 @@ class SotwSession {
         versions;                   // By name, as the client was told; empty: nothing.
     std::set<std::string> touched;  // Of these names.
     bool all = false;               // The whole type is to be sent.
-    std::string nonce;              // Of the last response.
+    bool is_requested = false;
   };
   std::array<Wanted, kXdsTypes> wanted_;
   uint64_t last_nonce_ = 0;
 };
 
 // Incremental: requests say what is wanted besides, and what not any more.
-class DeltaSession {
+class DeltaSession : public XdsProblems {
  public:
   using Request = ::envoy::service::discovery::v3::DeltaDiscoveryRequest;
   using Response = ::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 
   absl::Status Take(const Request& request, XdsRefusal& refusal);
-  void Touch(const std::set<std::string>& lower_services);
-  std::optional<Response> Next(XdsResources& resources, const registry::Snapshot& snapshot);
-  std::set<std::string> Services() const;
+  void Touch(const std::set<std::string>& names);
+  std::optional<Response> Next(XdsResources& resources, const Catalogs& catalogs);
+  std::set<std::string> EndpointNames() const;
 
  private:
   struct Wanted {
     std::map<std::string, std::string> versions;
     std::set<std::string> touched;
     std::set<std::string> asked;  // To be answered whatever the client has.
+    bool is_requested = false;
+    bool must_answer = false;  // Even with nothing.
   };
   std::array<Wanted, kXdsTypes> wanted_;
   uint64_t last_nonce_ = 0;

@@ -20,6 +20,7 @@ namespace {
 
 using ::envoy::config::endpoint::v3::ClusterLoadAssignment;
 using testing::ElementsAre;
+using testing::HasSubstr;
 using testing::IsEmpty;
 
 class XdsSessionTest : public testing::Test {
@@ -110,12 +111,12 @@ TEST_F(XdsSessionTest, LeadsFromAListenerToTheEndpoints) {
   response = session.Next(resources_, *snapshot_);
   ::envoy::config::cluster::v3::Cluster cluster;
   ASSERT_TRUE(response->resources(0).UnpackTo(&cluster));
-  EXPECT_THAT(session.Services(), IsEmpty());
+  EXPECT_THAT(session.EndpointNames(), IsEmpty());
   ASSERT_TRUE(
       session
           .Take(Want(XdsType::kEndpoints, {cluster.eds_cluster_config().service_name()}), refusal_)
           .ok());
-  EXPECT_THAT(session.Services(), ElementsAre("orders"));
+  EXPECT_THAT(session.EndpointNames(), ElementsAre("orders"));
   response = session.Next(resources_, *snapshot_);
   EXPECT_THAT(EndpointsOf(response->resources(0)), ElementsAre("*1 10.0.0.9:80"));
 }
@@ -136,7 +137,7 @@ TEST_F(XdsSessionTest, NamesInstancesThatCanBeCalled) {
                                                      "a*6 10.0.0.9:80", "b*1 10.0.0.7:80"));
   const auto* tagged = resources_.Get(XdsType::kEndpoints, "v1.orders", *snapshot_);
   EXPECT_THAT(EndpointsOf(tagged->content), ElementsAre("a*1 10.0.0.1:80"));
-  EXPECT_EQ(resources_.Get(XdsType::kEndpoints, "a.b.c", *snapshot_), nullptr);
+  EXPECT_EQ(resources_.Get(XdsType::kEndpoints, "*", *snapshot_), nullptr);
   EXPECT_EQ(resources_.Get(XdsType::kListener, "", *snapshot_), nullptr);
   const auto* none = resources_.Get(XdsType::kEndpoints, "nobody", *snapshot_);
   EXPECT_THAT(EndpointsOf(none->content), IsEmpty()) << "may come, and calls may wait for it";
@@ -166,23 +167,60 @@ TEST_F(XdsSessionTest, SendsEndpointsAgainWhenTheyChangeAndOnlyThen) {
   EXPECT_THAT(EndpointsOf(second->resources(0)), ElementsAre("*1 10.0.0.9:82"));
   EXPECT_NE(second->version_info(), response->version_info());
 
-  auto stale = Want(XdsType::kEndpoints, {}, response->nonce());
-  ASSERT_TRUE(session.Take(stale, refusal_).ok());
-  EXPECT_THAT(session.Services(), ElementsAre("orders", "other")) << "about an older response";
   auto nack = Want(XdsType::kEndpoints, {"orders", "other"}, second->nonce());
   nack.mutable_error_detail()->set_message("no");
   ASSERT_TRUE(session.Take(nack, refusal_).ok());
   EXPECT_EQ(refusal_.message, "no");
   EXPECT_EQ(session.Next(resources_, *snapshot_), std::nullopt) << "it would refuse it again";
   ASSERT_TRUE(session.Take(Want(XdsType::kEndpoints, {"orders"}, second->nonce()), refusal_).ok());
-  EXPECT_THAT(session.Services(), ElementsAre("orders"));
+  EXPECT_THAT(session.EndpointNames(), ElementsAre("orders"));
 }
 
-TEST_F(XdsSessionTest, RefusesWhatItDoesNotServe) {
+TEST_F(XdsSessionTest, AnswersNewNamesWhateverTheNonce) {
+  SotwSession session;
+  std::vector<std::string> names;
+  for (const std::string nonce : {"of an earlier stream", "1", "1", "", "99"}) {
+    names.push_back("s" + std::to_string(names.size()));
+    ASSERT_TRUE(session.Take(Want(XdsType::kEndpoints, names, nonce), refusal_).ok());
+    const auto response = session.Next(resources_, *snapshot_);
+    ASSERT_TRUE(response) << nonce;
+    EXPECT_EQ(static_cast<size_t>(response->resources_size()), names.size());
+    ASSERT_TRUE(session.Take(Want(XdsType::kEndpoints, names, nonce), refusal_).ok());
+    EXPECT_EQ(session.Next(resources_, *snapshot_), std::nullopt) << "nothing new is asked for";
+  }
+}
+
+TEST_F(XdsSessionTest, AnswersAWildcardOnceWithNothing) {
+  SotwSession session;
+  ASSERT_TRUE(session.Take(Want(XdsType::kCluster, {}), refusal_).ok());
+  const auto response = session.Next(resources_, *snapshot_);
+  ASSERT_TRUE(response);
+  EXPECT_THAT(response->resources(), IsEmpty());
+  ASSERT_TRUE(session.Take(Want(XdsType::kCluster, {}, response->nonce()), refusal_).ok());
+  EXPECT_EQ(session.Next(resources_, *snapshot_), std::nullopt);
+}
+
+TEST_F(XdsSessionTest, SendsNoEndpointsOfADatacenterThatHasNotAnswered) {
+  XdsResources resources({.datacenter = "dc1", .domains = {"consul."}});
+  registry::RemoteCatalogs remote;
+  remote.datacenters["dc2"];
+  SotwSession session;
+  ASSERT_TRUE(session.Take(Want(XdsType::kEndpoints, {"a.service.dc2.consul"}), refusal_).ok());
+  EXPECT_EQ(session.Next(resources, {*snapshot_, &remote}), std::nullopt);
+  remote.datacenters.clear();
+  session.Touch({"a.service.dc2.consul"});
+  const auto response = session.Next(resources, {*snapshot_, &remote});
+  ASSERT_TRUE(response);
+  EXPECT_THAT(EndpointsOf(response->resources(0)), IsEmpty());
+  EXPECT_THAT(session.TakeProblems(), ElementsAre(HasSubstr("unknown datacenter")));
+}
+
+TEST_F(XdsSessionTest, IgnoresOtherTypesAndRefusesTooManyNames) {
   SotwSession session;
   SotwSession::Request request;
   request.set_type_url("type.googleapis.com/envoy.extensions.Secret");
-  EXPECT_TRUE(absl::IsInvalidArgument(session.Take(request, refusal_)));
+  EXPECT_TRUE(session.Take(request, refusal_).ok());
+  EXPECT_THAT(session.TakeProblems(), ElementsAre(HasSubstr("envoy.extensions.Secret")));
   std::vector<std::string> many;
   for (size_t i = 0; i <= kXdsNamesMax; ++i) many.push_back("s" + std::to_string(i));
   EXPECT_TRUE(absl::IsResourceExhausted(session.Take(Want(XdsType::kCluster, many), refusal_)));
@@ -199,13 +237,13 @@ TEST_F(XdsSessionTest, SendsIncrementsToThoseWhoAskForThem) {
   DeltaSession::Request request;
   request.set_type_url(std::string(TypeUrlOf(XdsType::kEndpoints)));
   request.add_resource_names_subscribe("orders");
-  request.add_resource_names_subscribe("not.a.name");
+  request.add_resource_names_subscribe("xdstp://a/b");
   ASSERT_TRUE(session.Take(request, refusal_).ok());
   const auto first = session.Next(resources_, *snapshot_);
   ASSERT_TRUE(first);
   ASSERT_EQ(first->resources_size(), 1);
   EXPECT_EQ(first->resources(0).name(), "orders");
-  EXPECT_THAT(first->removed_resources(), ElementsAre("not.a.name"));
+  EXPECT_THAT(first->removed_resources(), ElementsAre("xdstp://a/b"));
   EXPECT_EQ(session.Next(resources_, *snapshot_), std::nullopt);
 
   Set({.id = "o1", .port = 81});

@@ -29,6 +29,8 @@ rpc::ServerOptions MakeGrpcOptions(const Config& config) {
     options.tls_addresses = GrpcAddresses(config.addresses.grpc_tls, config.ports.grpc_tls);
   }
   options.datacenter = config.datacenter;
+  options.domains = {config.dns.domain};
+  if (!config.dns.alt_domain.empty()) options.domains.push_back(config.dns.alt_domain);
   options.unix_sockets = {.user = config.http.unix_user,
                           .group = config.http.unix_group,
                           .mode = config.http.unix_mode};

@@ -7,6 +7,7 @@
 #include "agent/local/body.h"
 #include "agent/local/leases.h"
 #include "agent/local/permissions.h"
+#include "agent/local/standing.h"
 #include "base/status_macros.h"
 #include "http/json/service_body.h"
 #include "rpc/errors.h"
@@ -137,6 +138,10 @@ void GrpcRegistrar::Release(Session session, Done done) {
 
 void GrpcRegistrar::Lost(Session session) {
   LoopMailbox::Post(mailbox_, [this, session] { local_.leases().Lost(session); });
+}
+
+std::string GrpcRegistrar::NodeFault(const registry::Snapshot& catalog) const {
+  return WhyNotInStanding(catalog, node_);
 }
 
 void GrpcRegistrar::Once(const std::string& key, const std::function<void(Done)>& work, Done done) {

@@ -21,7 +21,9 @@ class GrpcRegistrar final : public rpc::Registrar {
 
   // `local` is stopped before this ends, as it keeps callbacks that use this.
   explicit GrpcRegistrar(LocalAgent& local)
-      : local_(local), mailbox_(std::make_shared<LoopMailbox>(local.loop())) {}
+      : local_(local), mailbox_(std::make_shared<LoopMailbox>(local.loop())) {
+    local.loop().PostAndWait([this] { node_ = local_.node(); });
+  }
   ~GrpcRegistrar() override { mailbox_->Close(); }
 
   void Register(Caller caller, discovery::v1::RegisterRequest request, Done done) override;
@@ -32,6 +34,7 @@ class GrpcRegistrar final : public rpc::Registrar {
               Done done) override;
   void Release(Session session, Done done) override;
   void Lost(Session session) override;
+  std::string NodeFault(const registry::Snapshot& catalog) const override;
 
  private:
   // A request by its method and request id, and who else waits for its answer.
@@ -55,6 +58,7 @@ class GrpcRegistrar final : public rpc::Registrar {
 
   LocalAgent& local_;
   const std::shared_ptr<LoopMailbox> mailbox_;
+  catalog::v1::Node node_;  // A copy for other threads; its name and ID never change.
   absl::flat_hash_map<std::string, Answer> answers_;
   std::deque<std::string> answered_;  // Keys, oldest first.
 };

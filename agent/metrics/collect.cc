@@ -195,6 +195,8 @@ void CollectGrpc(const rpc::Server& server, Families& families) {
                    counters.caught_up);
   families.Counter("pharos_grpc_xds_nacks_total", "xDS resources rejected by a client.",
                    counters.xds_nacks);
+  families.Gauge("pharos_grpc_token_lookups",
+                 "gRPC calls waiting for an unknown token to be verified.", counters.token_lookups);
   families.Histogram("pharos_grpc_hold_change_seconds",
                      "Time to answer a request on a Hold stream.", counters.hold_changes);
 }

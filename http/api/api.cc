@@ -269,7 +269,7 @@ bool Api::Admit(const std::shared_ptr<Exchange>& exchange, const Right& right) {
   absl::Status may =
       access->Refresh(*Published<registry::Snapshot>::ReadGuard(context_.catalog.published()));
   const bool needs_token = right.kind() != Right::Kind::kAny;
-  if (!may.ok() && needs_token && (absl::IsUnavailable(may) || may.message() == "ACL not found")) {
+  if (!may.ok() && needs_token && IsAboutUnknownToken(may)) {
     if (IsTokenKnown(context_, access->secret())) {
       // It has expired, or has arrived just now.
       may =

@@ -19,17 +19,17 @@ constexpr absl::Duration kTokenPollMax = absl::Milliseconds(100);
 
 class TokenLookup : public std::enable_shared_from_this<TokenLookup> {
  public:
-  TokenLookup(Api& api, std::shared_ptr<Exchange> exchange, std::string secret,
+  TokenLookup(const ApiContext& context, TokenWaiter waiter, std::string secret,
               std::function<void(const absl::Status&)> done)
-      : api_(api),
-        exchange_(std::move(exchange)),
+      : context_(context),
+        waiter_(std::move(waiter)),
         secret_(std::move(secret)),
         done_(std::move(done)) {}
 
   void Start() {
-    api_.context().catalog.WhenReadable(
+    context_.catalog.WhenReadable(
         cluster::ReadMode::kDefault,
-        [self = shared_from_this(), mailbox = api_.mailbox()](const absl::Status& status) {
+        [self = shared_from_this(), mailbox = waiter_.mailbox](const absl::Status& status) {
           LoopMailbox::Post(mailbox, [self, status] { self->OnCaughtUp(status); });
         });
   }
@@ -41,18 +41,17 @@ class TokenLookup : public std::enable_shared_from_this<TokenLookup> {
   }
 
   void OnCaughtUp(const absl::Status& status) {
-    const ApiContext& context = api_.context();
-    if (exchange_->gone()) return;
-    if (IsTokenKnown(context, secret_)) return done_(absl::OkStatus());
+    if (waiter_.is_gone()) return;
+    if (IsTokenKnown(context_, secret_)) return done_(absl::OkStatus());
     if (!status.ok()) return GiveUp(status.message());
-    if (context.answers != Answers::kAll) return Ask(context.defaults.datacenter);
-    if (context.primary_datacenter.empty()) return Wait(/*exists=*/false);
-    if (exchange_->request().Header(kAskedBySecondaryHeader)) return Refuse();
-    Ask(context.primary_datacenter);
+    if (context_.answers != Answers::kAll) return Ask(context_.defaults.datacenter);
+    if (context_.primary_datacenter.empty()) return Wait(/*exists=*/false);
+    if (waiter_.is_asked_by_secondary) return Refuse();
+    Ask(context_.primary_datacenter);
   }
 
   void Ask(const std::string& datacenter) {
-    const bool is_primary = datacenter != api_.context().defaults.datacenter;
+    const bool is_primary = datacenter != context_.defaults.datacenter;
     peer::v1::HttpRequest request;
     request.set_datacenter(datacenter);
     request.set_method("GET");
@@ -61,8 +60,8 @@ class TokenLookup : public std::enable_shared_from_this<TokenLookup> {
     token.set_name("x-consul-token");
     token.set_value(ToUtf8(secret_));
     if (is_primary) request.add_headers()->set_name(kAskedBySecondaryHeader);
-    api_.context().remote->Http(
-        std::move(request), [self = shared_from_this(), mailbox = api_.mailbox(),
+    context_.remote->Http(
+        std::move(request), [self = shared_from_this(), mailbox = waiter_.mailbox,
                              is_primary](absl::StatusOr<peer::v1::HttpResponse> response) {
           LoopMailbox::Post(mailbox, [self, is_primary, response = std::move(response)] {
             self->OnAnswer(response, is_primary);
@@ -84,26 +83,25 @@ class TokenLookup : public std::enable_shared_from_this<TokenLookup> {
 
   // Unless the token is known to exist, this waits only while the first tokens are being created.
   void Wait(bool exists) {
-    Poll(exists, api_.context().clock.Monotonic() + api_.context().keys.hold, kFirstTokenPoll);
+    Poll(exists, context_.clock.Monotonic() + context_.keys.hold, kFirstTokenPoll);
   }
 
   void Poll(bool exists, MonotonicTime deadline, absl::Duration delay) {
-    const ApiContext& context = api_.context();
-    const bool is_complete = context.access->HasAllTokens(
-        Published<registry::Snapshot>::ReadGuard(context.catalog.published())->acl());
-    if (IsTokenKnown(context, secret_)) return done_(absl::OkStatus());
+    const bool is_complete = context_.access->HasAllTokens(
+        Published<registry::Snapshot>::ReadGuard(context_.catalog.published())->acl());
+    if (IsTokenKnown(context_, secret_)) return done_(absl::OkStatus());
     if (!exists && is_complete) return Refuse();
-    if (context.clock.Monotonic() >= deadline) {
+    if (context_.clock.Monotonic() >= deadline) {
       return GiveUp(exists ? "it exists, but has not been replicated to this agent"
                            : "the leader has not created the initial tokens");
     }
-    api_.After(exchange_, delay, [self = shared_from_this(), exists, deadline, delay] {
+    waiter_.after(delay, [self = shared_from_this(), exists, deadline, delay] {
       self->Poll(exists, deadline, std::min(2 * delay, kTokenPollMax));
     });
   }
 
-  Api& api_;
-  const std::shared_ptr<Exchange> exchange_;
+  const ApiContext& context_;
+  const TokenWaiter waiter_;
   const std::string secret_;
   const std::function<void(const absl::Status&)> done_;
 };
@@ -115,10 +113,26 @@ bool IsTokenKnown(const ApiContext& context, const std::string& secret) {
   return snapshot->acl().FindTokenByDigest(acl::DigestOf(secret)) != nullptr;
 }
 
-void LookUpToken(Api& api, std::shared_ptr<Exchange> exchange, std::string secret,
+bool IsAboutUnknownToken(const absl::Status& refreshed) {
+  return absl::IsUnavailable(refreshed) || refreshed.message() == "ACL not found";
+}
+
+void LookUpToken(const ApiContext& context, TokenWaiter waiter, std::string secret,
                  std::function<void(const absl::Status&)> done) {
-  std::make_shared<TokenLookup>(api, std::move(exchange), std::move(secret), std::move(done))
+  std::make_shared<TokenLookup>(context, std::move(waiter), std::move(secret), std::move(done))
       ->Start();
+}
+
+void LookUpToken(Api& api, const std::shared_ptr<Exchange>& exchange, std::string secret,
+                 std::function<void(const absl::Status&)> done) {
+  TokenWaiter waiter = {
+      .mailbox = api.mailbox(),
+      .is_gone = [exchange] { return exchange->gone(); },
+      .after = [&api, exchange](
+                   absl::Duration delay,
+                   std::function<void()> then) { api.After(exchange, delay, std::move(then)); },
+      .is_asked_by_secondary = exchange->request().Header(kAskedBySecondaryHeader).has_value()};
+  LookUpToken(api.context(), std::move(waiter), std::move(secret), std::move(done));
 }
 
 }  // namespace pharos::http

@@ -49,7 +49,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       [](const discovery::v1::RegisterRequest& request) { CheckTaken(request.instance()); });
   Try<discovery::v1::UpdateHealthRequest>(data, size, [](const auto&) {});
   Try<discovery::v1::Selector>(data, size, [](const discovery::v1::Selector& selector) {
-    const auto query = rpc::MakeInstanceQuery(selector, "dc1");
+    const auto query = rpc::MakeInstanceQuery(selector, {.datacenter = "dc1", .domains = {}});
     Require(!query.ok() || !query->lower_service.empty());
   });
   return 0;

@@ -36,14 +36,14 @@ const pharos::registry::Snapshot& World() {
 template <typename Session>
 void Try(const uint8_t* data, size_t size) {
   Session session;
-  XdsResources resources;
+  XdsResources resources({.datacenter = "dc1", .domains = {"consul."}});
   const size_t half = size / 2;
   for (const auto& [at, length] : {std::pair(size_t{0}, half), std::pair(half, size - half)}) {
     typename Session::Request request;
     if (!request.ParseFromArray(data + at, static_cast<int>(length))) continue;
     XdsRefusal refusal;
     if (!session.Take(request, refusal).ok()) return;
-    Require(session.Services().size() <= pharos::rpc::kXdsNamesMax);
+    Require(session.EndpointNames().size() <= pharos::rpc::kXdsNamesMax);
     session.Touch({"orders"});
     int responses = 0;
     while (const auto response = session.Next(resources, World())) {

@@ -513,11 +513,11 @@ class StandardServices(GrpcTest):
     def test_answers_health_of_any_service(self):
         health = health_pb2_grpc.HealthStub(self.channel)
         serving = health_pb2.HealthCheckResponse.SERVING
-        for name in ["", "filed", "pharos.discovery.v1.Discovery"]:
+        for name in ["", "filed", "filed.service.consul", "pharos.discovery.v1.Discovery"]:
             answer = health.Check(health_pb2.HealthCheckRequest(service=name))
             self.assertEqual(answer.status, serving, name)
-        self.assert_fails(grpc.StatusCode.NOT_FOUND, health.Check,
-                          health_pb2.HealthCheckRequest(service="nobody"))
+        for name in "nobody", "pharos.discovery.v1.Nobody":
+            self.assert_fails(grpc.StatusCode.NOT_FOUND, health.Check, health_pb2.HealthCheckRequest(service=name))
         watch = health.Watch(health_pb2.HealthCheckRequest(service="hale"), timeout=120)
         self.assertEqual(next(watch).status, health_pb2.HealthCheckResponse.SERVICE_UNKNOWN)
         self.register("hale", ttl_ms=60_000)

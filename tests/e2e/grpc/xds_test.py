@@ -2,6 +2,7 @@
 import json
 import os
 import subprocess
+import queue
 import threading
 import time
 
@@ -77,11 +78,11 @@ class XdsTest(support.AgentTest):
         process.wait_for(lambda lines: any(line.startswith("ready") for line in lines))
         return process
 
-    def caller(self, service="orders", pause=0.002):
+    def caller(self, service="orders", pause=0.002, metadata=None):
         bootstrap = {"xds_servers": [{"server_uri": self.address,
                                       "channel_creds": [{"type": "insecure"}],
                                       "server_features": ["xds_v3"]}],
-                     "node": {"id": "test"}}
+                     "node": {"id": "test", "metadata": metadata or {}}}
         process = Process("xds_caller.py", service, str(pause),
                           env={"GRPC_XDS_BOOTSTRAP_CONFIG": json.dumps(bootstrap)})
         self.addCleanup(process.__exit__)
@@ -132,6 +133,41 @@ class RealClient(XdsTest):
         self.server("l1", "later")
         caller.wait_for(lambda lines: "l1" in lines)
 
+    def test_understands_the_names_that_people_type(self):
+        port = self.server("t1", "typed").lines[0].split()[1]
+        self.server("d1", "shop.Typed")
+        self.agent.register("portless", "127.0.0.1", Port=0)
+        for name, instance in (("typed.service.consul", "t1"), ("typed.service.dc1.consul.:443", "t1"), ("typed:8080", "t1"),
+                               (f"portless:{port}", "t1"), ("shop.Typed", "d1")):
+            with self.subTest(name):
+                caller = self.caller(name, pause=0.1)
+                self.assertEqual(caller.wait_for(lambda lines: lines)[0], instance)
+                caller.process.kill()
+
+
+class Tokens(XdsTest):
+    MANAGER = "5ec5ec5e-0000-4000-8000-000000000001"
+    config = {**XdsTest.config, "acl": {"enabled": True, "default_policy": "deny",
+                                        "tokens": {"initial_management": MANAGER, "default": MANAGER}}}
+
+    def test_a_client_presents_one_in_its_node_and_follows_its_policy(self):
+        def put(path, body):
+            reply = self.agent.ask("PUT", path, body, self.MANAGER)
+            self.assertEqual(reply.status, 200, reply.text)
+            return reply.json
+
+        policy = put("acl/policy", {"Name": "shop", "Rules": 'node_prefix "" { policy = "read" }'})
+        token = put("acl/token", {"Policies": [{"Name": "shop"}]})
+        self.server("a")
+        self.caller(metadata={"x-consul-token": "no such token"})
+        until(lambda: "Refused an xDS client's token" in self.agent.log(), "the unknown token is logged", 60)
+        caller = self.caller(pause=0.1, metadata={"x-consul-token": token["SecretID"]})
+        until(lambda: "service:read" in self.agent.log(), "the denial is logged", 60)
+        self.assertNotIn("a", caller.lines)
+        self.assertNotIn(token["SecretID"], self.agent.log())
+        put(f"acl/policy/{policy['ID']}", {"Name": "shop", "Rules": policy["Rules"] + ' service "orders" { policy = "read" }'})
+        caller.wait_for(lambda lines: "a" in lines)
+
 
 class ByHand(XdsTest):
     def setUp(self):
@@ -167,11 +203,17 @@ class ByHand(XdsTest):
         more.set()
         call.cancel()
 
-    def test_refuses_what_it_does_not_serve(self):
-        with self.assertRaises(grpc.RpcError) as caught:
-            list(self.ads.StreamAggregatedResources(
-                iter([ads_pb2.DiscoveryRequest(type_url="type.googleapis.com/x")]), timeout=60))
-        self.assertEqual(caught.exception.code(), grpc.StatusCode.INVALID_ARGUMENT)
+    def test_an_unknown_type_or_name_is_logged_once_and_the_stream_goes_on(self):
+        requests = queue.Queue()
+        self.addCleanup(requests.put, None)
+        call = self.ads.StreamAggregatedResources(iter(requests.get, None), timeout=60)
+        for _ in range(3):
+            requests.put(ads_pb2.DiscoveryRequest(type_url="type.googleapis.com/envoy.Secret"))
+            requests.put(ads_pb2.DiscoveryRequest(type_url=ENDPOINTS))
+            requests.put(ads_pb2.DiscoveryRequest(type_url=ENDPOINTS, resource_names=["misspelt"], response_nonce="old"))
+            self.assertEqual(self.endpoints(next(call).resources[0]), [])
+        until(lambda: 'name="misspelt"' in self.agent.log(), "the name is logged", 60)
+        self.assertEqual([self.agent.log().count(word) for word in ("envoy.Secret", "misspelt")], [1, 1])
 
     def test_counts_refusals(self):
         sent = threading.Event()
