@@ -33,6 +33,7 @@ class Etcd:
                         f"http://127.0.0.1:{port}/v3/maintenance/status", b"{}", method="POST")
                     status = json.load(urllib.request.urlopen(request, timeout=1))
                     if status.get("leader") == status["header"]["member_id"]:
+                        self.leader_port = port
                         self.url = f"http://127.0.0.1:{port}/v3/kv/put"
                         return self
             time.sleep(0.1)

@@ -1,6 +1,7 @@
 subdir('catalog_agent')
 subdir('echo')
 subdir('followers')
+subdir('grpc_compare')
 subdir('grpc_load')
 subdir('instructions')
 subdir('load')
