@@ -1,5 +1,5 @@
 // Uses the client library as standard input says: one command a line, and one line in answer.
-// tests/e2e/grpc/libraries_test.py describes the commands that the drivers of all languages share.
+// tests/support/libraries.py describes the commands that the drivers of all languages share.
 // Agents, token and TLS come from the environment.
 #include <grpcpp/generic/generic_stub.h>
 

@@ -100,7 +100,7 @@ class Driver:
         self.language = language
         self._log = tempfile.NamedTemporaryFile("a")
         self.process = subprocess.Popen(DRIVERS[language], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._log,
-                                        text=True, env=environment(**variables))
+                                        text=True, errors="surrogateescape", env=environment(**variables))
 
     def __call__(self, command: str) -> str:
         assert self.process.stdin and self.process.stdout

@@ -14,7 +14,7 @@ grpc_client.use_debian_python()
 namespace.enter()
 from tests import support
 from tests.support import secured
-from tests.support.cpp_driver import CppDriver
+from tests.support.libraries import Driver
 
 import grpc
 
@@ -40,9 +40,9 @@ class Backend:
 class Balancing(support.AgentTest):
     def setUp(self):
         self.service = "s" + uuid.uuid4().hex[:8]
-        # The library must use no proxy, and must not need the program's own xDS configuration.
-        self.program = self.enterContext(CppDriver(f"127.0.0.1:{self.agent.ports['grpc']}", http_proxy="http://127.0.0.1:9",
-                                                   GRPC_XDS_BOOTSTRAP_CONFIG="{}"))
+        # The library must not use the program's own xDS configuration.
+        self.program = self.enterContext(Driver("cpp", CONSUL_GRPC_ADDR=f"127.0.0.1:{self.agent.ports['grpc']}",
+                                                GRPC_XDS_BOOTSTRAP_CONFIG="{}"))
 
     def register(self, name, port, address="127.0.0.1", **more):
         self.agent.register(self.service, address, ID=self.service + name, Port=port, **more)

@@ -11,10 +11,14 @@ from tests.support import namespace, until
 namespace.enter()
 from tests import support
 from tests.support import Agent, secured
-from tests.support.cpp_driver import CppDriver
+from tests.support.libraries import Driver
 from tests.support.secured import MANAGER, writes
 
 WAIT = "wait 60000"
+
+
+def driver(*addresses, **variables):
+    return Driver("cpp", **{"CONSUL_GRPC_ADDR": ",".join(addresses), **variables})
 
 
 def address_of(agent):
@@ -56,7 +60,7 @@ class Settings(unittest.TestCase):
             "GRPC_CACERT": {**token, **self.tls, "CONSUL_GRPC_CACERT": self.tls["CONSUL_CACERT"], "CONSUL_CACERT": "/missing"},
             "http://": {**token, "CONSUL_GRPC_CACERT": "/missing", "CONSUL_GRPC_ADDR": "http://127.0.0.1:8502"},
         }.items():
-            with self.subTest(shows), CppDriver(**variables) as program:
+            with self.subTest(shows), driver(**variables) as program:
                 program("register web 80")
                 self.assertEqual(program(WAIT), "OK")
 
@@ -73,7 +77,7 @@ class Settings(unittest.TestCase):
             ({**tls, "CONSUL_TLS_SERVER_NAME": "other"}, "^14 .*other is not in peer certificate"),
             ({**tls, "CONSUL_GRPC_ADDR": "https://127.0.0.1:8502"}, "^14 127.0.0.1:8502: failed to connect"),
         ]:
-            with self.subTest(error), CppDriver(**variables) as program:
+            with self.subTest(error), driver(**variables) as program:
                 program("register web 80")
                 program("watch web")
                 for command in ("error", "watch-error"):
@@ -82,7 +86,7 @@ class Settings(unittest.TestCase):
 
     def test_a_token_file_is_read_again(self):
         path = self.folder / "later"
-        with CppDriver(CONSUL_HTTP_TOKEN_FILE=path) as program:
+        with driver(CONSUL_HTTP_TOKEN_FILE=path) as program:
             program("register web 80")
             until(lambda: "cannot read" in program("error"), "the missing file is reported", 60)
             path.write_text(self.token)
@@ -92,7 +96,7 @@ class Settings(unittest.TestCase):
         files = secured.Authority(self.folder, "other").issue("agent")
         with Agent({"ports": {"grpc_tls": 8513}, "tls": {"grpc": files}, "acl": secured.deny(initial_management=MANAGER)}):
             for own, variable in [(MANAGER, "wrong"), ("", MANAGER)]:
-                with self.subTest(own), CppDriver("localhost:8513", CONSUL_HTTP_TOKEN=variable) as program:
+                with self.subTest(own), driver("localhost:8513", CONSUL_HTTP_TOKEN=variable) as program:
                     program(f"credentials {files['ca_file']} {own}")
                     program("register web 80")
                     self.assertEqual(program(WAIT), "OK")
@@ -100,7 +104,7 @@ class Settings(unittest.TestCase):
     def test_losing_the_permission_for_one_instance_keeps_the_other(self):
         both = writes("service", "kept") + writes("service", "lost")
         token = secured.make_token(self.agent, both)
-        with CppDriver(CONSUL_HTTP_TOKEN=token) as program:
+        with driver(CONSUL_HTTP_TOKEN=token) as program:
             program("register lost 80")
             program("set kept 81")
             self.assertEqual(program(WAIT), "OK")
@@ -114,7 +118,7 @@ class Settings(unittest.TestCase):
 class Refusals(unittest.TestCase):
     def test_changes_made_during_an_outage_are_refused_one_by_one(self):
         agent = Agent()
-        with agent, CppDriver(address_of(agent)) as program:
+        with agent, driver(address_of(agent)) as program:
             program("register web 80")
             program("health web warning disk is full")
             self.assertEqual(program(WAIT), "OK")
@@ -132,7 +136,7 @@ class Refusals(unittest.TestCase):
 
     def test_an_id_that_was_taken_during_an_outage_keeps_no_other_away(self):
         agent = Agent()
-        with agent, CppDriver(address_of(agent)) as program:
+        with agent, driver(address_of(agent)) as program:
             program("register web 80")
             program("set api 81")
             self.assertEqual(program(WAIT), "OK")
@@ -144,12 +148,12 @@ class Refusals(unittest.TestCase):
             self.assertEqual(program(WAIT), "OK")
 
     def test_a_watcher_names_the_mistake_in_its_filter(self):
-        with Agent() as agent, CppDriver(address_of(agent)) as program:
+        with Agent() as agent, driver(address_of(agent)) as program:
             program('watch web Service.Metadata.version == "2"')
             until(lambda: self.assertRegex(program("watch-error"), "^3 .*Metadata") is None, "the error", 60)
 
     def test_a_watcher_is_current_again_after_a_broken_connection_without_changes(self):
-        with Agent() as agent, CppDriver("127.0.0.1:7001") as program:
+        with Agent() as agent, driver("127.0.0.1:7001") as program:
             agent.register("web", "192.0.2.1")
             program("watch web")
             for _ in range(2):
@@ -167,7 +171,7 @@ class TwoAgents(unittest.TestCase):
     def setUp(self):
         self.near = self.enterContext(Agent())
         self.far = self.enterContext(Agent({"bind_addr": "127.0.0.2"}))
-        self.program = self.enterContext(CppDriver(address_of(self.near), address_of(self.far)))
+        self.program = self.enterContext(driver(address_of(self.near), address_of(self.far)))
 
     def test_a_default_id_does_not_collide_at_the_other_agent(self):
         self.program("register web 80")

@@ -8,6 +8,7 @@ import tempfile
 
 from tests import support
 from tests.support import Agent, until
+from tests.support.guide import Guide
 
 PROGRAMS = support.BUILD / "examples" / "grpc-service"
 CALLS = 1500
@@ -56,9 +57,9 @@ class Example(support.AgentTest):
         super().setUpClass()
         cls.address = f"127.0.0.1:{cls.agent.ports['grpc']}"
 
-    def start(self, program, *arguments):
+    def start(self, program, *arguments, env=None):
         process = subprocess.Popen([str(PROGRAMS / program), *arguments], text=True,
-                                   stdout=subprocess.PIPE)
+                                   stdout=subprocess.PIPE, env=env)
 
         def end():
             process.kill()
@@ -107,25 +108,41 @@ class Example(support.AgentTest):
         self.assertEqual(bad.returncode, 1)
         self.assertIn("open.instances[0].id", bad.stderr)
 
+    def build_outside(self, *sources):
+        """The programs, built against the installed library with warnings as errors."""
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="pharos-install-")))
+        subprocess.run(["meson", "install", "-C", str(support.BUILD), "--no-rebuild", "--tags",
+                        "devel"], env={**os.environ, "DESTDIR": str(folder)}, check=True,
+                       capture_output=True)
+        found = list(folder.rglob("pharos-client.pc"))
+        self.assertEqual(len(found), 1)
+        flags = subprocess.run(
+            ["pkg-config", f"--define-variable=prefix={folder}/usr/local", "--cflags", "--libs",
+             "pharos-client"], env={**os.environ, "PKG_CONFIG_PATH": str(found[0].parent)},
+            check=True, capture_output=True, text=True).stdout.split()
+        programs = [folder / f"program{number}" for number in range(len(sources))]
+        for program, source in zip(programs, sources):
+            program.with_suffix(".cc").write_text(source)
+            subprocess.run(["g++", "-std=c++20", "-Wall", "-Wextra", "-Werror", str(program.with_suffix(".cc")),
+                            "-o", str(program), *flags], check=True)
+        return programs
+
     def test_the_library_can_be_used_outside_of_the_tree(self):
-        with tempfile.TemporaryDirectory(prefix="pharos-install-") as folder:
-            subprocess.run(["meson", "install", "-C", str(support.BUILD), "--no-rebuild", "--tags",
-                            "devel"], env={**os.environ, "DESTDIR": folder}, check=True,
-                           capture_output=True)
-            found = list(pathlib.Path(folder).rglob("pharos-client.pc"))
-            self.assertEqual(len(found), 1)
-            prefix = pathlib.Path(folder) / "usr" / "local"
-            flags = subprocess.run(
-                ["pkg-config", f"--define-variable=prefix={prefix}", "--cflags", "--libs",
-                 "pharos-client"], env={**os.environ, "PKG_CONFIG_PATH": str(found[0].parent)},
-                check=True, capture_output=True, text=True).stdout.split()
-            program = pathlib.Path(folder) / "program"
-            program.with_suffix(".cc").write_text(PROGRAM)
-            subprocess.run(["g++", "-std=c++20", str(program.with_suffix(".cc")), "-o",
-                            str(program), *flags], check=True)
-            run = subprocess.run([str(program), self.address], capture_output=True, text=True,
-                                 timeout=60, check=False)
-            self.assertEqual(run.stdout, "10.7.0.1 passing\n0 left\n", run.stderr)
+        program, = self.build_outside(PROGRAM)
+        run = subprocess.run([str(program), self.address], capture_output=True, text=True,
+                             timeout=60, check=False)
+        self.assertEqual(run.stdout, "10.7.0.1 passing\n0 left\n", run.stderr)
+
+    def test_the_programs_of_the_manual_register_and_watch(self):
+        manual = Guide("client-libraries", (support.ROOT / "docs/reference/client-libraries.md").read_text())
+        register, watch = self.build_outside(*(block.text for block in manual.section("C++").blocks))
+        with Agent() as agent:
+            environment = {**os.environ, "PHAROS_GRPC_ADDR": f"127.0.0.1:{agent.ports['grpc']}"}
+            registrant = self.start(register, env=environment)
+            until(lambda: agent.addresses("orders.service.consul") == ["127.0.0.1"], "it is in DNS", 60)
+            self.assertEqual(self.start(watch, env=environment).stdout.readline(), "127.0.0.1:8080\n")
+            registrant.kill()
+            until(lambda: not agent.addresses("orders.service.consul"), "it is gone from DNS", 60)
 
     def test_comes_back_to_a_restarted_agent(self):
         with Agent() as agent:
