@@ -4,14 +4,14 @@ const dgram = require('node:dgram');
 const dns = require('node:dns/promises');
 const { once } = require('node:events');
 const fs = require('node:fs');
+const net = require('node:net');
 const os = require('node:os');
-const grpc = require('@grpc/grpc-js');
-const { PharosError } = require('./error');
+const { PharosError, status } = require('./error');
 
 /** @import { Agents } from 'pharos-client' */
 
 /** @param {string} message */
-const misconfigured = (message) => new PharosError(grpc.status.FAILED_PRECONDITION, message);
+const misconfigured = (message) => new PharosError(status.FAILED_PRECONDITION, message);
 /** @param {string[]} names */
 const firstSet = (...names) => names.find((name) => process.env[name]) ?? '';
 /** The name of the variable that is set, or an empty string. @param {string} suffix */
@@ -23,7 +23,7 @@ const caVariable = () => variable('GRPC_CACERT') || variable('CACERT');
 /** @param {string} name */
 function readFile(name) {
   try {
-    return name ? fs.readFileSync(value(name)) : null;
+    return name ? fs.readFileSync(value(name)) : undefined;
   } catch (error) {
     throw misconfigured(`cannot read ${name}: ${error}`);
   }
@@ -45,35 +45,30 @@ function tokenMetadata(agents) {
 
 /** @param {string} address */
 function parse(address) {
-  if (address.startsWith('unix:')) return { target: address, secure: false };
+  if (address.startsWith('unix:')) return { target: address, host: '', port: 0, secure: false };
   const [, scheme, target, host, port] = /^(?:(https?):\/\/)?(([^/]+):(\d+))\/?$/.exec(address) ?? [];
   if (!target) throw misconfigured(`the address is "${address}"; expected HOST:PORT, https://HOST:PORT or unix:///PATH`);
   const implied = Boolean(variable('GRPC_CACERT') || (port === '8503' && variable('CACERT')));
   return { target, host: host.replace(/^\[|\]$/g, ''), port: Number(port), secure: scheme ? scheme === 'https' : implied };
 }
 
-/**
- * Each stream has a new channel, which reads renewed certificates and skips gRPC's long reconnect delays.
- * @param {Agents} agents @param {string} address
- */
-function connect(agents, address) {
-  const { target, secure } = parse(address);
-  const metadata = grpc.Metadata.fromHttp2Headers(tokenMetadata(agents));
+/** @param {string} host */
+function tlsFromEnvironment(host) {
+  const certificate = variable('CLIENT_CERT'), key = variable('CLIENT_KEY');
+  if (!certificate !== !key) throw misconfigured(`only ${certificate || key} is set; expected both a client certificate and its key`);
+  const servername = value(variable('TLS_SERVER_NAME')) || (net.isIP(host) ? undefined : host);
+  return { ca: readFile(caVariable()), cert: readFile(certificate), key: readFile(key), servername };
+}
+
+/** Reads the files again, so that renewed ones take effect. @param {Agents} agents @param {string} address @returns {import('./call').Endpoint} */
+function endpointOf(agents, address) {
+  const { target, host, port, secure } = parse(address);
   const several = addressesOf(agents).length > 1; // With one agent, there is no reason to give up on it early.
-  /** @type {grpc.ChannelOptions} */
-  const options = {
-    'grpc.keepalive_time_ms': several ? 2000 : 10000, 'grpc.keepalive_timeout_ms': several ? 5000 : 20000,
-    'grpc.max_receive_message_length': -1, 'grpc.use_local_subchannel_pool': 1, 'grpc.enable_http_proxy': 0,
-    'grpc.enable_channelz': 0, 'grpc.enable_retries': 0, 'grpc.service_config_disable_resolution': 1,
+  return {
+    authority: host ? target : 'localhost', socket: host ? { host, port } : { path: target.replace(/^unix:(\/\/)?/, '') },
+    tls: agents.tls ?? (secure ? tlsFromEnvironment(host) : undefined), metadata: tokenMetadata(agents),
+    pingIntervalMs: several ? 2000 : 10000, pingTimeoutMs: several ? 5000 : 20000,
   };
-  let credentials = agents.credentials;
-  if (secure && !credentials) {
-    const certificate = variable('CLIENT_CERT'), key = variable('CLIENT_KEY'), name = variable('TLS_SERVER_NAME');
-    if (!certificate !== !key) throw misconfigured(`only ${certificate || key} is set; expected both a client certificate and its key`);
-    credentials = grpc.credentials.createSsl(readFile(caVariable()), readFile(key), readFile(certificate));
-    if (name) options['grpc.ssl_target_name_override'] = value(name);
-  }
-  return { client: new grpc.Client(target, credentials ?? grpc.credentials.createInsecure(), options), metadata };
 }
 
 /** This machine's address on the route to an agent; empty if there is none. Nothing is sent. @param {string} address */
@@ -96,7 +91,7 @@ async function localAddress(address) {
 
 /** @param {Agents} agents */
 function xdsBootstrap(agents = {}) {
-  if (agents.credentials) throw misconfigured('credentials cannot be written to an xDS bootstrap; set the TLS variables instead');
+  if (agents.tls) throw misconfigured('the tls option cannot be written to an xDS bootstrap; set the TLS variables instead');
   const config = {
     ca_certificate_file: process.env[caVariable()],
     certificate_file: process.env[variable('CLIENT_CERT')],
@@ -107,4 +102,4 @@ function xdsBootstrap(agents = {}) {
   return JSON.stringify({ xds_servers: servers, node: { id: os.hostname(), locality: {}, metadata: tokenMetadata(agents) } });
 }
 
-module.exports = { addressesOf, connect, localAddress, xdsBootstrap };
+module.exports = { addressesOf, endpointOf, localAddress, xdsBootstrap };

@@ -1,14 +1,20 @@
 'use strict';
-const { status } = require('@grpc/grpc-js');
+
+/** gRPC's status codes. */
+const status = {
+  OK: 0, CANCELLED: 1, UNKNOWN: 2, INVALID_ARGUMENT: 3, DEADLINE_EXCEEDED: 4, NOT_FOUND: 5, ALREADY_EXISTS: 6,
+  PERMISSION_DENIED: 7, RESOURCE_EXHAUSTED: 8, FAILED_PRECONDITION: 9, ABORTED: 10, OUT_OF_RANGE: 11, UNIMPLEMENTED: 12,
+  INTERNAL: 13, UNAVAILABLE: 14, DATA_LOSS: 15, UNAUTHENTICATED: 16,
+};
 
 class PharosError extends Error {
-  /** @param {status} code @param {string} details */
+  /** @param {number} code @param {string} details */
   constructor(code, details) {
-    super(`${status[code]}: ${details}`);
+    super(`${Object.keys(status)[code] ?? code}: ${details}`);
     this.name = 'PharosError';
     this.code = code;
     this.details = details;
   }
 }
 
-module.exports = { PharosError };
+module.exports = { PharosError, status };

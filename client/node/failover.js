@@ -1,17 +1,16 @@
 // What Registration and Watcher share: a loop that keeps a stream open to the first agent that works.
 'use strict';
+const { once } = require('node:events');
 const { setTimeout: delay } = require('node:timers/promises');
-const { status } = require('@grpc/grpc-js');
-const { addressesOf, connect } = require('./agents');
-const { PharosError } = require('./error');
-
-/** @import * as grpc from '@grpc/grpc-js' */
+const { addressesOf, endpointOf } = require('./agents');
+const { startCall } = require('./call');
+const { PharosError, status } = require('./error');
+const { HEALTH_CHECK } = require('./messages');
 
 const BACKOFF_MIN_MS = 50, BACKOFF_MAX_MS = 1000;
 const PROBE_INTERVAL_MS = 1000, PROBE_TIMEOUT_MS = 2000;
 const RESPONSE_TIMEOUT_MS = 20000; // For the first response of a stream.
 const AVOID_AFTER_REFUSAL_MS = 5000;
-const SERVING = Buffer.from([0x08, 0x01]); // An encoded grpc.health.v1.HealthCheckResponse.
 
 /** Waits for 75 to 125 percent of the time. False if the signal comes first. @param {number} ms @param {AbortSignal} signal */
 const sleep = (ms, signal) => delay(ms * (0.75 + Math.random() / 2), true, { signal }).catch(() => false);
@@ -24,13 +23,15 @@ class Stream {
   moveTo = -1;
   /** Aborted with the reason why it ended. */
   controller = new AbortController();
+  /** Set once the call has started. @type {((request: object) => void) | undefined} */
+  send;
 
   /** @param {number} agent An index into the addresses. */
   constructor(agent) {
     this.agent = agent;
   }
 
-  /** Only the first call counts. @param {status} code @param {string} details */
+  /** Only the first call counts. @param {number} code @param {string} details */
   end(code, details) {
     this.controller.abort(new PharosError(code, details));
   }
@@ -38,7 +39,8 @@ class Stream {
 
 /**
  * @typedef {object} Protocol What Registration and Watcher add to Failover.
- * @property {(stream: Stream, client: grpc.Client, metadata: grpc.Metadata) => Promise<grpc.ClientReadableStream<any>>} call
+ * @property {import('./call').Method} method
+ * @property {(stream: Stream) => object | Promise<object>} firstRequest
  * @property {(stream: Stream, response: any) => void} receive Handles any response but the agent's state.
  * @property {(stream: Stream, error: PharosError) => boolean} ended Returns whether the error is final.
  * @property {() => void} [tick] Called about once a second while there is a stream.
@@ -159,27 +161,20 @@ class Failover {
   /** Runs a stream, and returns why it ended. @param {Stream} stream @returns {Promise<PharosError>} */
   async #follow(stream) {
     const { signal } = stream.controller;
-    let connection, call;
     try {
-      connection = connect(this.#agents, this.addresses[stream.agent]);
-      call = await this.#protocol.call(stream, connection.client, connection.metadata);
-      call.on('error', (/** @type {grpc.ServiceError} */ error) => stream.end(error.code, error.details));
-      call.on('end', () => stream.end(status.UNAVAILABLE, 'the agent ended the stream'));
-      call.on('data', (response) => {
-        if (signal.aborted) return;
+      const request = await this.#protocol.firstRequest(stream);
+      stream.send = startCall(endpointOf(this.#agents, this.addresses[stream.agent]), this.#protocol.method, stream.controller, (response) => {
         if (response.agentState) this.#setAgentState(stream, response.agentState);
         else this.#protocol.receive(stream, response);
         this.changed();
       });
+      stream.send(request);
       await this.#supervise(stream);
-      return signal.reason;
     } catch (error) {
-      // gRPC throws on a malformed key or certificate.
-      return error instanceof PharosError ? error : new PharosError(status.FAILED_PRECONDITION, String(error));
-    } finally {
-      call?.cancel();
-      connection?.client.close();
+      // Such as a malformed key or certificate.
+      stream.end(status.FAILED_PRECONDITION, error instanceof PharosError ? error.details : String(error));
     }
+    return signal.reason;
   }
 
   /** @param {Stream} stream @param {{cutOff: boolean, reason: string}} state */
@@ -218,19 +213,19 @@ class Failover {
   /** @param {number} agent @param {AbortSignal} signal */
   async #isServing(agent, signal) {
     if (signal.aborted || performance.now() < this.#avoidUntil[agent]) return false;
-    const request = Buffer.from([0x0a, this.#service.length, ...Buffer.from(this.#service)]); // A HealthCheckRequest.
-    const same = (/** @type {Buffer} */ bytes) => bytes;
-    return new Promise((resolve) => {
-      const { client, metadata } = connect(this.#agents, this.addresses[agent]);
-      const cancel = () => call.cancel();
-      const call = client.makeUnaryRequest('/grpc.health.v1.Health/Check', same, same, request, metadata,
-        { deadline: Date.now() + PROBE_TIMEOUT_MS }, (_, response) => {
-          signal.removeEventListener('abort', cancel);
-          client.close();
-          resolve(response?.equals(SERVING));
-        });
-      signal.addEventListener('abort', cancel);
-    }).catch(() => false);
+    const probe = new AbortController(), ended = once(probe.signal, 'abort');
+    const cancel = () => probe.abort(), timer = setTimeout(cancel, PROBE_TIMEOUT_MS);
+    signal.addEventListener('abort', cancel);
+    let serving = false;
+    try {
+      startCall(endpointOf(this.#agents, this.addresses[agent]), HEALTH_CHECK, probe, (response) => (serving = response))(this.#service);
+      await ended;
+    } catch {
+      cancel(); // A stream to this agent would report the reason.
+    }
+    clearTimeout(timer);
+    signal.removeEventListener('abort', cancel);
+    return serving;
   }
 }
 

@@ -1,5 +1,5 @@
 // Registers and discovers services through a Pharos agent. The manual is docs/reference/client-libraries.md.
-import type { ChannelCredentials, status } from '@grpc/grpc-js';
+import type { ConnectionOptions } from 'node:tls';
 
 export type Health = 'passing' | 'warning' | 'critical';
 
@@ -9,7 +9,7 @@ export interface Agents {
   addresses?: string[] | string;
   token?: string;
   /** Replaces the TLS variables. */
-  credentials?: ChannelCredentials;
+  tls?: ConnectionOptions;
 }
 
 /** What a program registers. proto/discovery.proto has the limits of each field. */
@@ -35,10 +35,10 @@ export interface Instance extends Readonly<Required<Omit<InstanceSpec, 'warningW
   readonly datacenter: string;
 }
 
-/** A gRPC status. */
+/** A gRPC status. The message begins with the name of its code. */
 export class PharosError extends Error {
-  constructor(code: status, details: string);
-  code: status;
+  constructor(code: number, details: string);
+  code: number;
   details: string;
 }
 

@@ -1,7 +1,6 @@
 // The instances of a registration: what the program wants, what the agent has, and which request comes next.
 'use strict';
-const { status } = require('@grpc/grpc-js');
-const { PharosError } = require('./error');
+const { PharosError, status } = require('./error');
 
 /**
  * @typedef {{id: string, service: string, address: string}} Spec An InstanceSpec message. Never modified; compared by identity.

@@ -13,4 +13,12 @@ function method(service, name) {
 /** In the order of their numbers, which start at 1. @type {import('pharos-client').Health[]} */
 const HEALTHS = ['passing', 'warning', 'critical'];
 
-module.exports = { HEALTHS, HOLD: method('Registration', 'Hold'), WATCH: method('Discovery', 'Watch') };
+/** Takes the name of a service, and returns whether it is SERVING. @type {import('./call').Method} */
+const HEALTH_CHECK = {
+  path: '/grpc.health.v1.Health/Check',
+  requestStream: false,
+  requestSerialize: (service) => Buffer.from([0x0a, service.length, ...Buffer.from(service)]),
+  responseDeserialize: (bytes) => bytes.equals(Buffer.from([0x08, 0x01])),
+};
+
+module.exports = { HEALTH_CHECK, HEALTHS, HOLD: method('Registration', 'Hold'), WATCH: method('Discovery', 'Watch') };

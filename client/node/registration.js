@@ -1,13 +1,11 @@
 // Keeps instances registered.
 'use strict';
-const { status } = require('@grpc/grpc-js');
 const { localAddress } = require('./agents');
-const { PharosError } = require('./error');
+const { PharosError, status } = require('./error');
 const { Failover } = require('./failover');
 const { Lease } = require('./lease');
 const { HEALTHS, HOLD } = require('./messages');
 
-/** @import * as grpc from '@grpc/grpc-js' */
 /** @import { Health, InstanceSpec, RegistrationOptions } from 'pharos-client' */
 /** @import { Stream } from './failover' */
 
@@ -44,22 +42,23 @@ function entryOf({ service, id = '', port = 0, address = '', tags = [], meta = {
 class Registration {
   #options;
   #lease;
+  /** @type {Failover} */
   #failover;
   /** By agent. @type {Map<number, string>} */
   #leaseIds = new Map();
   /** Agents that refused the instances as a whole. @type {Set<number>} */
   #oneByOne = new Set();
   #homeAddress = '';
-  /** @type {grpc.ClientDuplexStream<object, object> | undefined} */
-  #call;
-  #isOpen = false;
+  /** Set while the lease is open. @type {Stream | null} */
+  #stream = null;
 
   /** @param {InstanceSpec | InstanceSpec[]} instances @param {RegistrationOptions} options */
   constructor(instances, options = {}) {
     this.#options = options;
     this.#lease = new Lease([instances].flat().map(entryOf));
     this.#failover = new Failover('Registration', options, {
-      call: (stream, client, metadata) => this.#open(stream, client, metadata),
+      method: HOLD,
+      firstRequest: (stream) => this.#openRequest(stream),
       receive: (stream, response) => this.#receive(stream, response),
       ended: (stream, { code }) => this.#ended(stream, code),
       tick: () => {
@@ -105,36 +104,34 @@ class Registration {
   }
 
   close() {
-    if (this.#isOpen && !this.#failover.closing) this.#call?.write({ release: {} });
-    return this.#failover.close(this.#isOpen ? RELEASE_TIMEOUT_MS : 0);
+    if (!this.#failover.closing) this.#stream?.send?.({ release: {} });
+    return this.#failover.close(this.#stream ? RELEASE_TIMEOUT_MS : 0);
   }
 
   #sendNext() {
-    const request = this.#isOpen && !this.#failover.closing && this.#lease.nextRequest();
-    if (request) this.#call?.write(request);
+    const request = this.#stream && !this.#failover.closing && this.#lease.nextRequest();
+    if (request) this.#stream?.send?.(request);
     this.#failover.changed();
   }
 
-  /** @param {Stream} stream @param {grpc.Client} client @param {grpc.Metadata} metadata */
-  async #open({ agent }, client, metadata) {
+  /** @param {Stream} stream */
+  async #openRequest({ agent }) {
     const address = agent === 0 ? '' : this.#homeAddress || await localAddress(this.#failover.addresses[agent]);
     const empty = this.#oneByOne.has(agent);
-    const call = this.#call = client.makeBidiStreamRequest(HOLD.path, HOLD.requestSerialize, HOLD.responseDeserialize, metadata);
-    call.write({ open: {
+    return { open: {
       leaseId: empty ? '' : this.#leaseIds.get(agent), ttlMs: this.#options.ttlMs,
       graceMs: Math.max(this.#options.graceMs ?? 0, agent === 0 ? 0 : REMOTE_GRACE_MIN_MS),
       instances: this.#lease.open(address, empty), reportAgentState: true,
-    } });
-    return call;
+    } };
   }
 
-  /** @param {Stream} stream @param {{opened?: {leaseId: string, nodeAddress: string}, error?: {code: status, message: string}}} response */
+  /** @param {Stream} stream @param {{opened?: {leaseId: string, nodeAddress: string}, error?: {code: number, message: string}}} response */
   #receive(stream, { opened, error }) {
     if (opened) {
       this.#leaseIds.set(stream.agent, opened.leaseId);
       this.#oneByOne.delete(stream.agent);
       if (stream.agent === 0) this.#homeAddress = opened.nodeAddress;
-      this.#isOpen = true;
+      this.#stream = stream;
       this.#failover.establish(stream);
     } else if (error?.code === status.UNAVAILABLE) {
       stream.end(error.code, error.message); // The next stream repeats the change.
@@ -145,9 +142,9 @@ class Registration {
     this.#sendNext();
   }
 
-  /** @param {Stream} stream @param {status} code */
+  /** @param {Stream} stream @param {number} code */
   #ended(stream, code) {
-    this.#isOpen = false;
+    this.#stream = null;
     if (REFUSALS.includes(code) && this.#lease.wanted.size > 1 && !stream.established) this.#oneByOne.add(stream.agent);
     return code === status.ABORTED || (code === status.INVALID_ARGUMENT && this.#leaseIds.size === 0);
   }

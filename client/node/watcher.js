@@ -1,7 +1,7 @@
 // Follows the instances of a service.
 'use strict';
 const { isDeepStrictEqual } = require('node:util');
-const { status } = require('@grpc/grpc-js');
+const { status } = require('./error');
 const { Failover } = require('./failover');
 const { HEALTHS, WATCH } = require('./messages');
 
@@ -40,7 +40,8 @@ class Watcher {
     this.#request = WATCH.requestDeserialize(WATCH.requestSerialize({ selector, reportAgentState: true }));
     this.#onChange = options.onChange;
     this.#failover = new Failover('Discovery', options, {
-      call: async (_, client, metadata) => client.makeServerStreamRequest(WATCH.path, WATCH.requestSerialize, WATCH.responseDeserialize, this.#request, metadata),
+      method: WATCH,
+      firstRequest: () => this.#request,
       receive: (stream, response) => this.#receive(stream, response),
       ended: (_, { code, details }) => {
         this.#parts = [];

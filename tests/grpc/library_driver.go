@@ -84,6 +84,12 @@ func run(command string, words []string) string {
 		return strconv.FormatBool(watcher.Stale())
 	case "watch-error":
 		return describe(watcher.Err())
+	case "xds":
+		bootstrap, err := agents.XDSBootstrap()
+		if err != nil {
+			return describe(err)
+		}
+		return string(bootstrap)
 	default:
 		log.Fatalf("unknown command: %s", command)
 	}

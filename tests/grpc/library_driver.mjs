@@ -1,6 +1,6 @@
 // Drives the Node library with the commands that tests/support/libraries.py lists.
 import { createInterface } from 'node:readline';
-import { PharosError, Registration, Watcher } from 'pharos-client';
+import { PharosError, Registration, Watcher, xdsBootstrap } from 'pharos-client';
 
 /** @type {import('pharos-client').Agents} */
 let agents = {};
@@ -27,6 +27,7 @@ const commands = {
   instances: () => watcher?.instances.map(({ address, port }) => `${address}:${port}`).sort().join(' '),
   stale: () => watcher?.stale,
   'watch-error': () => status(watcher?.error),
+  xds: () => xdsBootstrap(agents),
 };
 
 for await (const line of createInterface({ input: process.stdin })) {

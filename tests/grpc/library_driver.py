@@ -47,6 +47,8 @@ class Driver:
                 return str(self.watcher.stale).lower()
             case ["watch-error"]:
                 return status(self.watcher.error)
+            case ["xds"]:
+                return self.agents.xds_bootstrap()
             case _:
                 sys.exit(f"unknown command: {words}")
         return "OK"

@@ -16,6 +16,7 @@ of its input with one line: OK, or a gRPC status as `NUMBER message`, unless not
   instances                    ADDRESS:PORT of each, sorted
   stale                        true or false
   watch-error                  why it is stale
+  xds                          the xDS bootstrap; not in C++, which has BalancedChannel
   close                        closes both
 """
 import functools

@@ -1,6 +1,7 @@
 """One set of scenarios for all client libraries. They run at the same time, against a server and a client agent."""
 import contextlib
 import itertools
+import json
 import socket
 import subprocess
 import time
@@ -11,6 +12,8 @@ from tests.support import namespace
 namespace.enter()
 from tests import support
 from tests.support import Cluster, libraries, secured, until
+from tests.support.grpc_client import DEBIAN_PYTHON
+from tests.support.guide import Guide
 from tests.support.secured import CLIENT_IP, MANAGER, READS, SERVER_IP
 
 LOCAL, REMOTE, DOWN = f"{CLIENT_IP}:8502", f"{SERVER_IP}:8502", "127.0.0.1:8502"
@@ -180,6 +183,47 @@ class Scenarios(unittest.TestCase):
         self.eventually_registered("killed-NAME", *at_home)
         programs.eventually_list(f"{CLIENT_IP}:81", f"{SERVER_IP}:80")
 
+    def test_an_agent_that_drops_packets_is_skipped_and_does_not_delay_the_exit(self):
+        shell("nft add table inet drops ; add chain inet drops input { type filter hook input priority 0 ; }")
+        shell("nft add rule inet drops input tcp dport 8999 drop")
+        programs = self.start("127.0.0.1:8999", REMOTE)
+        programs.run("register dropped-NAME 80", WAIT)
+        # The first agent has never said what this machine's address is.
+        self.eventually_registered("dropped-NAME", ("server", "127.0.0.1", 80))
+
+    def test_a_watcher_takes_a_list_of_several_messages(self):
+        ports = range(1000, 1048)
+        for port in ports:  # 1.5 MB in all; a message has at most 1 MiB.
+            secured.must(self.server, "PUT", "catalog/register", {"Node": "outside", "Address": "192.0.2.1", "Service": {
+                "ID": str(port), "Service": "large", "Port": port, "Meta": {f"key{i}": "x" * 500 for i in range(64)}}})
+        programs = self.start(REMOTE)
+        programs.run("watch large")
+        programs.eventually("stale", "false")
+        programs.expect("instances", " ".join(f"192.0.2.1:{port}" for port in ports))
+
+    def test_a_cut_off_agent_is_left_or_reported(self):
+        movers, stayers = self.start(LOCAL, REMOTE), self.start(LOCAL)
+        secured.register(self.server, "billing", "10.0.0.1")
+        for programs, service in (movers, "mover-NAME"), (stayers, "stayer-NAME"):
+            programs.run(f"register {service} 80", "watch billing", WAIT)
+            programs.eventually_list("10.0.0.1:0")
+        with partition():
+            secured.register(self.server, "billing", "10.0.0.2")
+            movers.eventually_list("10.0.0.2:0")
+            self.eventually_registered("mover-NAME", ("server", CLIENT_IP, 80))
+            movers.eventually("held", "true")
+            movers.eventually("stale", "false")
+            for command in "error", "watch-error":
+                stayers.eventually(command, "14 ", "cut off")
+            stayers.expect("held", "false")
+            stayers.expect("stale", "true")
+            stayers.eventually_list("10.0.0.1:0")
+        stayers.eventually_list("10.0.0.2:0")
+        stayers.eventually("held", "true")
+        stayers.eventually("stale", "false")
+        for service in "mover-NAME", "stayer-NAME":
+            self.eventually_registered(service, ("local", CLIENT_IP, 80))
+
     def test_a_changed_policy_affects_only_what_it_names(self):
         def denying(prefix):
             return f'{WRITES} service_prefix "{prefix}" {{ policy = "deny" }}'
@@ -220,6 +264,20 @@ class Scenarios(unittest.TestCase):
         programs.eventually("watch-error", "3 ", "Metadata")
         programs.expect("stale", "true")
         programs.expect(WAIT, "3 ", "512 bytes")
+
+    def test_the_xds_bootstrap_has_the_agents_and_the_token(self):
+        programs = Programs([each for each in self.start(REMOTE, f"https://{LOCAL}", CONSUL_CACERT="/ca.pem").drivers
+                             if each.language != "cpp"])
+        first, *others = map(json.loads, programs.answers("xds").values())
+        self.assertEqual(others, [first, first])
+        self.assertEqual(first["xds_servers"][1]["channel_creds"], [{"type": "tls", "config": {"ca_certificate_file": "/ca.pem"}}])
+        # The agent's own health service stands in for the program's.
+        programs.drivers[0]("register orders 8502")
+        manual = Guide("client-libraries", (support.ROOT / "docs/reference/client-libraries.md").read_text())
+        program = ["import grpc, os, pharos_client", manual.block("xds_bootstrap", "python"),
+                   f"channel.unary_unary('/grpc.health.v1.Health/Check')(b'', wait_for_ready=True, timeout={SECONDS})"]
+        subprocess.run([DEBIAN_PYTHON, "-c", "\n".join(program)], check=True, env=libraries.environment(
+            CONSUL_GRPC_ADDR=REMOTE, CONSUL_HTTP_TOKEN=self.token, no_proxy="127.0.0.2,orders"))
 
     def test_retries_neither_stop_nor_flood(self):
         with contextlib.ExitStack() as stack:
