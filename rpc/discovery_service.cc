@@ -53,6 +53,15 @@ uint64_t EpochOf(const std::string& view_key, const Context& context) {
   return std::max<uint64_t>(absl::HashOf(context.epoch, view_key), 1);
 }
 
+// Without a leader an agent applies its own changes locally, so one index may have several states.
+bool AreIndexesUnique(const Context& context) { return context.catalog.has_leader(); }
+
+// 0 if the client needs the full set.
+template <typename Request>
+uint64_t ResumeIndex(const Request& request, uint64_t epoch, const Context& context) {
+  return request.resume_epoch() == epoch && AreIndexesUnique(context) ? request.resume_index() : 0;
+}
+
 }  // namespace
 
 absl::Status DiscoveryService::Fill(ReadAccess& caller, InstanceQuery query,
@@ -77,7 +86,7 @@ absl::Status DiscoveryService::Fill(ReadAccess& caller, InstanceQuery query,
       std::swap(instances[i], instances[i + random_.Below(rest)]);
     }
     instances.resize(count);
-  } else {
+  } else if (AreIndexesUnique(context_)) {
     // A watch can resume only from a complete set.
     response.set_epoch(EpochOf(KeyOfView(query), context_));
   }
@@ -102,7 +111,8 @@ void DiscoveryService::Fill(const http::Access& access, const std::string& lower
     FillSummary(*service, *response.add_services());
   }
   response.set_index(snapshot->index());
-  response.set_epoch(EpochOf(KeyOfView(access, lower_prefix), context_));
+  if (AreIndexesUnique(context_))
+    response.set_epoch(EpochOf(KeyOfView(access, lower_prefix), context_));
 }
 
 ::grpc::ServerUnaryReactor* DiscoveryService::Lookup(::grpc::CallbackServerContext* call,
@@ -149,7 +159,7 @@ absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
   const uint64_t epoch = EpochOf(key, context_);
   return watches_.Follow(
       stream, key, [&] { return std::make_unique<InstancesView>(epoch, std::move(query)); },
-      request.resume_epoch() == epoch ? request.resume_index() : 0);
+      ResumeIndex(request, epoch, context_));
 }
 
 absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
@@ -160,7 +170,7 @@ absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
   const uint64_t epoch = EpochOf(key, context_);
   return watches_.Follow(
       stream, key, [&] { return std::make_unique<ServicesView>(epoch, prefix, caller.own()); },
-      request.resume_epoch() == epoch ? request.resume_index() : 0);
+      ResumeIndex(request, epoch, context_));
 }
 
 template <typename Request>

@@ -101,9 +101,10 @@ void HoldStream::Take() {
 
 void HoldStream::VerifyAndOpen() {
   context_.tokens.Verify(token_,
-                         [self = shared_from_this()](const absl::StatusOr<SharedAccess>& access) {
+                         [weak = weak_from_this()](const absl::StatusOr<SharedAccess>& access) {
+                           const auto self = weak.lock();
+                           if (self == nullptr || self->finished_) return;
                            if (!access.ok()) return self->End(access.status());
-                           if (self->finished_) return;
                            self->access_ = *access;
                            self->Open();
                          });

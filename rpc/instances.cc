@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "base/ip_address.h"
@@ -149,6 +150,15 @@ void FillInstance(const registry::Instance& instance, bool translate,
     message.mutable_locality()->set_zone(std::string(locality.zone));
   }
   message.set_health(ToMessage(instance.health));
+}
+
+uint64_t HashOfInstance(const registry::Instance& instance) {
+  const registry::Service& service = *instance.service;
+  const registry::LocalityView locality = registry::LocalityOf(instance);
+  return 1U | absl::HashOf(service.id.str(), service.name.str(), instance.node->name,
+                           AddressOf(instance, false), service.port, service.tags.get(),
+                           service.meta.get(), service.weight_passing, service.weight_warning,
+                           std::string(locality.region), std::string(locality.zone));
 }
 
 void FillSummary(const registry::ServiceEntry& service, discovery::v1::ServiceSummary& message) {

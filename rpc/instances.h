@@ -42,6 +42,8 @@ std::vector<const registry::Instance*> FindInstances(const InstanceQuery& query,
 std::string AddressOf(const registry::Instance& instance, bool translate);
 void FillInstance(const registry::Instance& instance, bool translate,
                   discovery::v1::Instance& message);
+// Of all that FillInstance writes, but for health. Never 0.
+uint64_t HashOfInstance(const registry::Instance& instance);
 discovery::v1::Health ToMessage(registry::Health health);
 registry::Health FromMessage(discovery::v1::Health health);
 

@@ -92,9 +92,10 @@ class SendingStream : public Reactor,
   // Verifies the token, and calls `then` unless the stream has ended by then. On success, caller()
   // is set.
   void Authorize(const std::string& token, std::function<void(const absl::Status&)> then) {
-    context_.tokens.Verify(token, [self = this->shared_from_this(), then = std::move(then)](
+    context_.tokens.Verify(token, [weak = this->weak_from_this(), then = std::move(then)](
                                       const absl::StatusOr<SharedAccess>& access) {
-      if (self->finished_) return;
+      const auto self = weak.lock();
+      if (self == nullptr || self->finished_) return;
       if (access.ok()) self->caller_.emplace(self->context_.access, *access);
       then(access.status());
     });

@@ -142,7 +142,8 @@ std::optional<::grpc::ByteBuffer> InstancesView::Update(const registry::Snapshot
       is = std::move(*old++);
       const bool same = is.node_index == instance->node->modify_index &&
                         is.service_index == instance->service->modify_index &&
-                        is.health == instance->health;
+                        is.health == instance->health &&
+                        (is.hash == 0 || is.hash == HashOfInstance(*instance));
       if (same) {
         now.push_back(std::move(is));
         continue;
@@ -150,11 +151,14 @@ std::optional<::grpc::ByteBuffer> InstancesView::Update(const registry::Snapshot
       // A key is compared exactly by clients.
       if (is.node != instance->node->name || is.id != instance->service->id) remove(is);
     }
+    const bool is_latest =
+        std::max(instance->node->modify_index, instance->service->modify_index) >= snapshot.index();
     now.push_back({.node = instance->node->name,
                    .id = instance->service->id.str(),
                    .node_index = instance->node->modify_index,
                    .service_index = instance->service->modify_index,
-                   .health = instance->health});
+                   .health = instance->health,
+                   .hash = is_latest ? HashOfInstance(*instance) : 0});
     FillInstance(*instance, query_.translate, *changes.add_changed());
   }
   for (; old != seen_.end(); ++old) remove(*old);

@@ -106,6 +106,9 @@ class InstancesView final : public View {
     std::string node, id;
     uint64_t node_index = 0, service_index = 0;
     registry::Health health = registry::Health::kPassing;
+    // 0 unless it was changed at the catalog's latest index. A cut-off agent makes all its local
+    // changes at that index.
+    uint64_t hash = 0;
   };
 
   const InstanceQuery query_;

@@ -41,7 +41,7 @@ absl::Status Watches::Follow(WatchStream& stream, const std::string& key,
     ++context_.counters.views;
   }
   Followed& followed = *found->second;
-  followed.streams.insert(&stream);
+  followed.streams.emplace(stream.connection_, &stream);
   stream.followed_ = &followed;
   WhenThere(context_, followed.view->Subjects(),
             [weak = stream.weak_from_this(), resume_index](const absl::Status& there) {
@@ -77,7 +77,7 @@ void Watches::Begin(WatchStream& stream, uint64_t resume_index) {
 
 void Watches::Leave(WatchStream& stream) {
   if (stream.followed_ == nullptr) return;
-  stream.followed_->streams.erase(&stream);
+  stream.followed_->streams.erase({stream.connection_, &stream});
   if (stream.followed_->streams.empty()) stream.followed_->deserted_ns = uv_hrtime();
   stream.followed_ = nullptr;
 }
@@ -108,8 +108,8 @@ void Watches::Refresh(Followed& followed, const std::set<registry::Topic>& topic
     if (found.ok() && followed.view->Refresh(**snapshot, &topics)) ++context_.counters.encoded;
   }
   // A stream that ends leaves the set.
-  const std::vector<WatchStream*> streams(followed.streams.begin(), followed.streams.end());
-  for (WatchStream* stream : streams) {
+  for (auto at = followed.streams.begin(); at != followed.streams.end();) {
+    WatchStream* const stream = (at++)->second;
     if (found.ok()) {
       SendNext(*stream);
     } else if (stream->begun_) {
@@ -143,14 +143,15 @@ WatchStream* WatchStream::Start(const Context& context, Watches& watches,
       return self.End(WithRetry(absl::ResourceExhaustedError("too many open streams on this agent"),
                                 absl::Seconds(1)));
     }
-    self.context_.tokens.Verify(token, [begin, verified = self.shared_from_this()](
-                                           const absl::StatusOr<SharedAccess>& access) {
-      if (!access.ok()) return verified->End(access.status());
-      if (verified->finished_) return;
-      const absl::Status begun =
-          begin(*verified, verified->caller_.emplace(verified->context_.access, *access));
-      if (!begun.ok()) verified->End(begun);
-    });
+    self.context_.tokens.Verify(
+        token, [begin, weak = self.weak_from_this()](const absl::StatusOr<SharedAccess>& access) {
+          const auto verified = weak.lock();
+          if (verified == nullptr || verified->finished_) return;
+          if (!access.ok()) return verified->End(access.status());
+          const absl::Status begun =
+              begin(*verified, verified->caller_.emplace(verified->context_.access, *access));
+          if (!begun.ok()) verified->End(begun);
+        });
   });
   return stream.get();
 }
@@ -160,6 +161,7 @@ WatchStream::WatchStream(const Context& context, Watches& watches,
     : context_(context),
       watches_(watches),
       call_(call),
+      connection_(std::hash<std::string>()(call->peer())),
       count_(context.counters, context.counters.watch_streams) {}
 
 template <typename Step>

@@ -8,12 +8,12 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/container/flat_hash_set.h"
 #include "registry/topic.h"
 #include "rpc/context.h"
 #include "rpc/view.h"
@@ -52,7 +52,8 @@ class Watches {
     Subject subject;  // The first of the view's.
     uint64_t wake_id = 0;
     uint64_t deserted_ns = 0;  // Since when it has no watcher.
-    absl::flat_hash_set<WatchStream*> streams;
+    // By connection: a client then reads its messages together, instead of waking up for each.
+    std::set<std::pair<size_t, WatchStream*>> streams;
   };
 
   void Begin(WatchStream& stream, uint64_t resume_index);
@@ -105,6 +106,7 @@ class WatchStream final : public ::grpc::ServerWriteReactor<::grpc::ByteBuffer>,
   const Context& context_;
   Watches& watches_;
   ::grpc::CallbackServerContext* call_;
+  const size_t connection_;  // A hash of the client's address.
   StreamCount count_;
   std::shared_ptr<WatchStream> self_;
   std::optional<ReadAccess> caller_;

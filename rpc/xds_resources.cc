@@ -192,19 +192,20 @@ const XdsResource* XdsResources::Get(XdsType type, const std::string& name,
     case XdsType::kEndpoints:
       break;
   }
-  std::vector<uint64_t> indexes;
+  std::vector<uint64_t> identities;
   for (const Subject& subject : parsed->Subjects()) {
     const absl::StatusOr<const registry::Snapshot*> snapshot = catalogs.Find(subject);
     if (!snapshot.ok()) {
       made_ = MakeEndpoints(name, *parsed, catalogs);
       return &made_;
     }
-    indexes.push_back((*snapshot)->ServiceIndex(subject.topic.name()));
+    const registry::ServiceEntry* const entry = (*snapshot)->FindService(subject.topic.name());
+    identities.push_back(entry == nullptr ? 0 : entry->identity.value());
   }
   if (endpoints_.size() >= kKeptMax && !endpoints_.contains(name)) endpoints_.clear();
   Kept& kept = endpoints_[name];
-  if (kept.service_indexes != indexes) {
-    kept.service_indexes = std::move(indexes);
+  if (kept.identities != identities) {
+    kept.identities = std::move(identities);
     kept.resource = MakeEndpoints(name, *parsed, catalogs);
   }
   return &kept.resource;

@@ -49,7 +49,9 @@ class XdsResources {
 
  private:
   struct Kept {
-    std::vector<uint64_t> service_indexes;  // Of each reading of the name.
+    // Of the service entry for each reading of the name; 0: none. Indexes would not do, because the
+    // changes that a cut-off agent makes locally all have the same one.
+    std::vector<uint64_t> identities;
     XdsResource resource;
   };
   XdsResource MakeEndpoints(const std::string& name, const ServiceName& parsed,

@@ -131,8 +131,9 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
   void WarnIfUnreachable(const std::string& name, const Subject& subject) {
     WhenThere(
         this->context(), {subject},
-        [this, self = this->shared_from_this(), name](const absl::Status& there) {
-          if (there.ok() || absl::IsNotFound(there)) return;
+        [this, weak = this->weak_from_this(), name](const absl::Status& there) {
+          const auto self = weak.lock();
+          if (self == nullptr || there.ok() || absl::IsNotFound(there)) return;
           Warn(absl::StrFormat("An xDS client is waiting for endpoints: name=\"%s\" error=\"%s\"",
                                Excerpt(name), std::string(there.message())));
         });

@@ -195,6 +195,27 @@ class CutOff(ClusterTest):
             self.assertEqual(health.next().status, Status.SERVING)
             self.assertTrue(all(stream.responses.empty() for stream in unaware))
 
+    def test_streams_follow_the_changes_that_it_makes_locally(self):
+        server = self.start_ready("server", 2, **SERVER)
+        client = self.start_ready("client", 3, retry_join=[server.address])
+        caller = Caller(self, client)
+        hold = caller.hold("orders", report=False)
+        hold.next()
+        watch, xds = caller.watch(report=False), caller.endpoints("orders")
+        first = watch.next()
+        xds.next()
+        server.kill()
+        # A change that waits for a server shows locally after a second.
+        for address in "10.0.0.1", "10.0.0.2":
+            hold.send(pb.HoldRequest(register=pb.HoldRegister(instance=pb.InstanceSpec(service="orders", address=address, port=80))))
+            self.assertEqual([each.address for each in watch.next().changed], [address])
+            self.assertEqual(addresses(xds.next()), {"orders": [address]})
+        self.assertTrue(caller.watch(first).next().full)
+        hold.call.cancel()
+        self.assertEqual(addresses(xds.next()), {"orders": []})
+        server.start()
+        until(lambda: not server.get("catalog/node/client")["Services"], "the instance leaves the catalog", SECONDS)
+
     def test_an_election_is_not_reported_and_a_lost_quorum_is(self):
         join = [f"127.0.0.{number}" for number in (2, 3, 4)]
         servers = [self.start(f"s{number}", number, server=True, bootstrap_expect=3, retry_join=join) for number in (2, 3, 4)]
