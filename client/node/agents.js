@@ -56,7 +56,7 @@ function parse(address) {
 function tlsFromEnvironment(host) {
   const certificate = variable('CLIENT_CERT'), key = variable('CLIENT_KEY');
   if (!certificate !== !key) throw misconfigured(`only ${certificate || key} is set; expected both a client certificate and its key`);
-  const servername = value(variable('TLS_SERVER_NAME')) || (net.isIP(host) ? undefined : host);
+  const servername = value(variable('TLS_SERVER_NAME')) || (net.isIP(host) ? '' : host);
   return { ca: readFile(caVariable()), cert: readFile(certificate), key: readFile(key), servername };
 }
 

@@ -5,6 +5,7 @@ const { PharosError, status } = require('./error');
 const { Failover } = require('./failover');
 const { Lease } = require('./lease');
 const { HEALTHS, HOLD } = require('./messages');
+const { checkKeys, checkOptions } = require('./options');
 
 /** @import { Health, InstanceSpec, RegistrationOptions } from 'pharos-client' */
 /** @import { Stream } from './failover' */
@@ -25,7 +26,9 @@ function healthNumber(health) {
 }
 
 /** @param {InstanceSpec} instance @returns {[string, import('./lease').Entry]} */
-function entryOf({ service, id = '', port = 0, address = '', tags = [], meta = {}, weight = 1, warningWeight = 1, region = '', zone = '', health = 'passing' }) {
+function entryOf(instance) {
+  checkKeys('the instance', instance, ['service', 'id', 'port', 'address', 'tags', 'meta', 'weight', 'warningWeight', 'region', 'zone', 'health']);
+  const { service, id = '', port = 0, address = '', tags = [], meta = {}, weight = 1, warningWeight = 1, region = '', zone = '', health = 'passing' } = instance;
   if (typeof service !== 'string') throw new TypeError(`the service is ${service}; expected a string`);
   if (!Number.isInteger(Number(port))) throw new TypeError(`the port is ${port}; expected an integer`);
   const spec = {
@@ -54,6 +57,7 @@ class Registration {
 
   /** @param {InstanceSpec | InstanceSpec[]} instances @param {RegistrationOptions} options */
   constructor(instances, options = {}) {
+    checkOptions(options, ['graceMs', 'ttlMs']);
     this.#options = options;
     this.#lease = new Lease([instances].flat().map(entryOf));
     this.#failover = new Failover('Registration', options, {

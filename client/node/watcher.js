@@ -4,6 +4,7 @@ const { isDeepStrictEqual } = require('node:util');
 const { status } = require('./error');
 const { Failover } = require('./failover');
 const { HEALTHS, WATCH } = require('./messages');
+const { checkOptions } = require('./options');
 
 /** @import { Instance, WatcherOptions } from 'pharos-client' */
 /**
@@ -34,6 +35,7 @@ class Watcher {
 
   /** @param {string} service @param {WatcherOptions} options */
   constructor(service, options = {}) {
+    checkOptions(options, ['tags', 'filter', 'datacenter', 'onlyPassing', 'onChange']);
     const { tags, filter, datacenter, onlyPassing } = options;
     const selector = { service, tags, filter, datacenter, include: onlyPassing ? 'INCLUDE_PASSING' : 'INCLUDE_HEALTHY' };
     // Encoding it copies it, and throws on a field of the wrong type.

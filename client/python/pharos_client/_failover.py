@@ -2,6 +2,7 @@
 import abc
 import atexit
 import dataclasses
+import inspect
 import logging
 import os
 import random
@@ -43,8 +44,16 @@ class Stream:
     ended: threading.Event = dataclasses.field(default_factory=threading.Event)
 
 
+def check_callback(name: str, callback: object) -> None:
+    if callback is not None and (not callable(callback) or inspect.iscoroutinefunction(callback)):
+        raise TypeError(f"{name} is {callback!r}; expected a function that is not async")
+
+
 class Failover(abc.ABC):
     def __init__(self, service: str, agents: _agents.Agents | None, on_error: Callable[[Error], object] | None) -> None:
+        if not isinstance(agents, _agents.Agents | None):
+            raise TypeError(f"agents is a {type(agents).__name__}; expected Agents(addresses=...)")
+        check_callback("on_error", on_error)
         self._service = f"{PACKAGE}.{service}"
         self._agents = agents or _agents.Agents()
         self._addresses = _agents.addresses(self._agents)
@@ -132,7 +141,7 @@ class Failover(abc.ABC):
         try:
             if not self._closing.is_set():
                 callback(value)
-        except Exception:
+        except BaseException:  # Even sys.exit() would end only this thread, and leave a list that looks current.
             LOG.exception("a callback failed")
 
     def _establish(self, stream: Stream) -> None:

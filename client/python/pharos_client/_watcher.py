@@ -5,7 +5,7 @@ from typing import Any
 import grpc
 
 from . import _agents, _messages
-from ._failover import Code, Failover, Stream
+from ._failover import Code, Failover, Stream, check_callback
 from ._messages import Message
 from ._types import Error, Health, Instance, tag_list
 
@@ -28,6 +28,7 @@ class Watcher(Failover):
                  agents: _agents.Agents | None = None, tags: Sequence[str] = (), filter: str = "", datacenter: str = "",
                  only_passing: bool = False, on_error: Callable[[Error], object] | None = None) -> None:
         super().__init__("Discovery", agents, on_error)
+        check_callback("on_change", on_change)
         self._on_change = on_change
         self._request = _messages.WatchRequest(report_agent_state=True, selector={
             "service": service, "tags": tag_list(tags), "filter": filter, "datacenter": datacenter,
