@@ -18,8 +18,8 @@ PROGRAMS = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/follower
             "tests/grpc/library_driver", "tests/grpc/registrant"]
 RELEASE = ["agent/pharos", "bench/instructions/instructions", "bench/instructions/startup", "tests/sim/sim"]
 # Tests start in this order once their builds are done: those that wait longest for a build come first.
-STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "e2e", "conformance",
-          "static", "lint", "analyze", "asan", "tsan", "fuzz"]
+STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "kubernetes", "e2e",
+          "conformance", "static", "lint", "analyze", "asan", "tsan", "fuzz"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
 
 
@@ -173,6 +173,10 @@ class Plan:
         packages = Job("system", "system/packages", ["sh", "-c", 'rm -rf "$0" && scripts/package "$0"', str(PACKAGES)],
                        [self.release], slots=1)
         return self.files("system", [roots, browser, packages], slots=2, seconds=900, env={"PACKAGES": str(PACKAGES)})
+
+    def kubernetes(self):
+        control_plane = Job("setup", "setup/kubernetes", ["scripts/setup", "kubernetes"], [self.tools])
+        return self.files("kubernetes", [self.programs, control_plane], slots=2, seconds=900)
 
     def sanitized_unit_tests(self, stage, sanitizers, agent):
         built = self.build(f"{stage}-tests", "-s", sanitizers, "meson-test-prereq", needs=[agent])
