@@ -315,15 +315,35 @@ Runner Read(const AclKind& kind) {
                     });
 }
 
+// With -replace, the ID of the object that `create` replaces. Empty if it creates a new one.
+absl::StatusOr<std::string> IdToReplace(const ApiClient& client, const AclKind& kind,
+                                        const ParsedFlags& parsed) {
+  if (!parsed.Has("replace")) return std::string();
+  const std::string accessor(parsed.Last("accessor"));
+  const std::string name(parsed.Last("name"));
+  if (accessor.empty() && name.empty()) {
+    return absl::InvalidArgumentError(&kind == &kToken ? "-replace needs -accessor"
+                                                       : "-replace needs -name");
+  }
+  absl::StatusOr<std::string> id = FindId(client, kind, accessor, name);
+  if (absl::IsNotFound(id.status())) return std::string();
+  return id;
+}
+
 Runner Create(const AclKind& kind, std::vector<Flag> flags) {
+  flags.push_back({"replace", "", "Replace the one with this name or accessor ID, if it exists."});
+  flags.push_back({"quiet", "", "Print nothing on success."});
   return ApiCommand(absl::StrFormat("Usage: pharos acl %s create [options]", kind.word),
                     std::move(flags), "Failed to create",
                     [&kind](const ApiClient& client, const ParsedFlags& parsed,
                             std::ostream& out) -> absl::StatusOr<int> {
                       json object = json::object();
                       RETURN_IF_ERROR(AddMembers(client, kind, parsed, object));
+                      ASSIGN_OR_RETURN(const std::string id, IdToReplace(client, kind, parsed));
+                      if (!id.empty()) object.emplace(kind.id_name, id);
                       ASSIGN_OR_RETURN(const json made,
-                                       client.SendJson("PUT", PathOf(kind), object));
+                                       client.SendJson("PUT", PathOf(kind, id), object));
+                      if (parsed.Has("quiet")) return kExitOk;
                       return Show(kind, made, parsed, out);
                     });
 }
