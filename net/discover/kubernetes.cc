@@ -91,6 +91,7 @@ absl::StatusOr<std::vector<std::string>> DiscoverKubernetes(const DiscoverWords&
                             absl::StrFormat("is \"%s\"; expected true or false", given));
   }
   std::vector<std::string> addresses;
+  size_t unready_count = 0;
   std::string next;
   for (int page = 0; page < kPodPagesMax; ++page) {
     request->url = next.empty() ? base : absl::StrCat(base, "&continue=", EncodePathPart(next));
@@ -107,12 +108,17 @@ absl::StatusOr<std::vector<std::string>> DiscoverKubernetes(const DiscoverWords&
       for (const json& pod : list.value("items", json::array())) {
         const std::string address = AddressOf(pod, of_host);
         if (!address.empty()) addresses.push_back(address);
+        if (!IsReady(pod.value("status", json::object()))) ++unready_count;
       }
       next = list.value("metadata", json::object()).value("continue", "");
     } catch (const json::exception& error) {
       return KubernetesFailed("listing pods", error.what());
     }
-    if (next.empty()) return addresses;
+    if (!next.empty()) continue;
+    if (!addresses.empty() || unready_count == 0) return addresses;
+    return KubernetesFailed(
+        absl::StrFormat("skipped %d matching pods that are not ready", unready_count),
+        "if their readiness needs a leader, join a headless Service with publishNotReadyAddresses");
   }
   return KubernetesFailed("listing pods", absl::StrFormat("more than %d pages", kPodPagesMax));
 }
