@@ -15,7 +15,7 @@ foreach name : ['catalog', 'dnstap', 'image', 'log', 'rpc_status', 'acl', 'kv']
     command: [protoc, '--proto_path=' + proto_source, '--cpp_out=' + proto_build,
               whole ? '@INPUT@' : 'proto/' + name + '.proto'])
 endforeach
-foreach name : ['discovery', 'health', 'peer']
+foreach name : ['discovery', 'health', 'peer', 'dataplane']
   protos += custom_target(name + '_pb',
     input: name + '.proto',
     output: [name + '.pb.cc', name + '.pb.h', name + '.grpc.pb.cc', name + '.grpc.pb.h'],
@@ -36,7 +36,8 @@ generated = ['warning_level=0', 'werror=false']
 discovery_proto_lib = static_library('discovery_proto', protos[7], dependencies: [grpc, protobuf],
   include_directories: source_root, override_options: generated)
 proto_lib = static_library('proto', protos[0], protos[1], protos[2], protos[3], protos[4],
-  protos[5], protos[6], protos[8], protos[9], dependencies: [grpc, protobuf], include_directories: source_root,
+  protos[5], protos[6], protos[8], protos[9], protos[10],
+  dependencies: [grpc, protobuf], include_directories: source_root,
   override_options: generated, build_by_default: whole)
 # Order: who includes a generated header is compiled after it was made.
 proto = declare_dependency(link_with: [proto_lib, discovery_proto_lib], sources: proto_headers,

@@ -27,6 +27,7 @@
 #include "net/grpc/grpc_ports.h"
 #include "rpc/admin_service.h"
 #include "rpc/context.h"
+#include "rpc/dataplane_service.h"
 #include "rpc/discovery_service.h"
 #include "rpc/health_service.h"
 #include "rpc/registration_service.h"
@@ -150,6 +151,7 @@ Server::Server(const ServerOptions& options, const http::ApiContext& api, Regist
   discovery_ = std::make_unique<DiscoveryService>(*context_, *watches_, SecureRandomU64());
   health_ = std::make_unique<HealthService>(*context_);
   admin_ = std::make_unique<AdminService>(*context_, std::move(admin));
+  dataplane_ = std::make_unique<DataplaneService>();
   xds_resources_ = std::make_unique<XdsResources>(context_->names);
   xds_ = std::make_unique<XdsService>(*context_, *xds_resources_);
 }
@@ -197,6 +199,7 @@ absl::Status Server::Listen(const ServerOptions& options) {
   builder.RegisterService(discovery_.get());
   builder.RegisterService(health_.get());
   builder.RegisterService(admin_.get());
+  builder.RegisterService(dataplane_.get());
   builder.RegisterService(xds_.get());
   server_ = builder.BuildAndStart();
   if (server_ == nullptr) return absl::UnavailableError("cannot start the gRPC server");

@@ -30,6 +30,7 @@ namespace pharos::rpc {
 
 class AdminService;
 class ClusterContact;
+class DataplaneService;
 class DiscoveryService;
 class HealthService;
 class RegistrationService;
@@ -93,6 +94,7 @@ class Server {
   std::unique_ptr<DiscoveryService> discovery_;
   std::unique_ptr<HealthService> health_;
   std::unique_ptr<AdminService> admin_;
+  std::unique_ptr<DataplaneService> dataplane_;
   std::unique_ptr<XdsResources> xds_resources_;
   std::unique_ptr<XdsService> xds_;
   std::unique_ptr<::grpc::Server> server_;

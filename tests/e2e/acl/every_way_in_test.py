@@ -175,6 +175,7 @@ FIELDS = {"service": HIDDEN, "id": HIDDEN, "name": HIDDEN, "resource_names": HID
           "type_url": "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment"}
 # They say nothing of what is registered, or are about whoever asks.
 OPEN = {"/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
+        "/hashicorp.consul.dataplane.DataplaneService/GetSupportedDataplaneFeatures",
         "/pharos.discovery.v1.Admin/GetLeader"}
 
 

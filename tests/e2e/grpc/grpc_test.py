@@ -510,6 +510,10 @@ class StandardServices(GrpcTest):
             response_deserializer=factory.GetPrototype(method.output_type).FromString)(request)
         self.assertIn("filed", [each.name for each in answer.services])
 
+    def test_reports_no_dataplane_features(self):
+        call = self.channel.unary_unary("/hashicorp.consul.dataplane.DataplaneService/GetSupportedDataplaneFeatures")
+        self.assertEqual(call(b"", timeout=60), b"")
+
     def test_answers_health_of_any_service(self):
         health = health_pb2_grpc.HealthStub(self.channel)
         serving = health_pb2.HealthCheckResponse.SERVING
