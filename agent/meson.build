@@ -119,7 +119,8 @@ agent_lib = static_library('agent',
   include_directories: source_root,
   dependencies: agent_needs)
 
-agent = declare_dependency(link_with: [cli_lib, agent_lib], dependencies: [base, login, dns, cluster, http, rpc, config])
+agent = declare_dependency(link_with: [cli_lib, sync_lib, agent_lib],
+  dependencies: [base, login, dns, cluster, http, rpc, config])
 
 executable('pharos', cli_main,
   link_args: one_file ? ['-static-pie', '-Wl,--wrap=getaddrinfo,--gc-sections'] : [],
@@ -161,3 +162,6 @@ agent_test = executable('agent_test',
   override_options: one_unit,
   dependencies: [agent, proto, grpc, nghttp2, openssl, gtest, gmock, json])
 test('agent', agent_test, protocol: 'gtest')
+
+sync_test = executable('sync_test', sync_tests, override_options: one_unit, dependencies: [agent, gtest, gmock, json])
+test('sync', sync_test, protocol: 'gtest')

@@ -47,6 +47,7 @@ const Command kCommands[] = {
     {"setup", "Configures this machine's resolver, or secures a cluster", RunSetup},
     {"snapshot", "Saves, restores and inspects snapshots", RunSnapshot},
     {"status", "Summarizes the health of this node", RunStatus},
+    {"sync", "Registers Kubernetes Services in the catalog", RunSync},
     {"tls", "Creates a CA and certificates for a cluster", RunTls},
     {"validate", "Validates configuration files and directories", RunValidate},
     {"version", "Prints the Pharos version", RunVersion},

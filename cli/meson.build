@@ -68,7 +68,23 @@ cli_lib = static_library('cli',
   include_directories: source_root,
   dependencies: [agent_needs, import_proto])
 
+sync_lib = static_library('sync',
+  'sync/catalog_writer.cc',
+  'sync/difference.cc',
+  'sync/election.cc',
+  'sync/mapping.cc',
+  'sync/mirror.cc',
+  'sync/object_store.cc',
+  'sync/objects.cc',
+  'sync/sync.cc',
+  'sync/syncer.cc',
+  override_options: one_unit,
+  include_directories: source_root,
+  dependencies: agent_needs)
+
 cli_main = files('main.cc', 'image_entry.cc', 'process_one.cc') + (one_file ? files('../base/static_names.cc') : [])
+
+sync_tests = files('sync/mapping_test.cc', 'sync/objects_test.cc')
 
 cli_tests = files(
   'client/command_test.cc',

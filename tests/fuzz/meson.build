@@ -16,6 +16,7 @@ fuzz_targets = {
   'http_request': 'http',
   'json_body': 'agent',
   'key_export': 'agent',
+  'kubernetes_watch': 'agent',
   'log_entry': 'cluster',
   'log_segment': 'cluster',
   'login': 'agent',

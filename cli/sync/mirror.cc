@@ -1,0 +1,249 @@
+#include "cli/sync/mirror.h"
+
+#include <pthread.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "base/status_macros.h"
+#include "base/url.h"
+#include "base/utf8.h"
+#include "cli/sync/json_fields.h"
+#include "cli/sync/waiting.h"
+#include "net/discover/kubeconfig.h"
+#include "net/discover/request.h"
+
+namespace pharos::agent::k8s {
+namespace {
+
+constexpr int kObjectsPerPage = 100, kListPagesMax = 100'000;
+// A dead connection is noticed only when the server fails to end the watch.
+constexpr absl::Duration kWatchDuration = absl::Seconds(30), kWatchGrace = absl::Seconds(5);
+
+struct Resource {
+  const char *group, *name;
+};
+
+Resource ResourceOf(Kind kind) {
+  constexpr Resource kResources[kKindCount] = {{"/api/v1/", "services"},
+                                               {"/apis/discovery.k8s.io/v1/", "endpointslices"},
+                                               {"/api/v1/", "nodes"},
+                                               {"/apis/networking.k8s.io/v1/", "ingresses"}};
+  return kResources[static_cast<size_t>(kind)];
+}
+
+// Reads the credentials each time, as they rotate.
+absl::StatusOr<net::HttpRequest> RequestFor(Kind kind, const std::string& kubeconfig,
+                                            const net::StillWanted& wanted) {
+  ASSIGN_OR_RETURN(net::HttpRequest request, net::FindKubernetesServer(kubeconfig, wanted));
+  absl::StrAppend(&request.url, ResourceOf(kind).group, ResourceOf(kind).name);
+  return request;
+}
+
+absl::StatusOr<std::string> BodyOf(absl::StatusOr<net::HttpReply> sent) {
+  ASSIGN_OR_RETURN(net::HttpReply reply, std::move(sent));
+  if (reply.code == 200) return std::move(reply.body);
+  const Json body = Json::parse(reply.body, nullptr, false);
+  const bool has_message = body.contains("message") && body["message"].is_string();
+  absl::StatusCode code = absl::StatusCode::kInternal;
+  if (reply.code == 401 || reply.code == 403) code = absl::StatusCode::kPermissionDenied;
+  if (reply.code == 410) code = absl::StatusCode::kOutOfRange;
+  return absl::Status(
+      code, absl::StrFormat("status %d: %s", reply.code,
+                            ToUtf8(has_message ? Text(body, "message") : reply.body, 300)));
+}
+
+}  // namespace
+
+Mirror::Mirror(std::string kubeconfig, MappingOptions options)
+    : kubeconfig_(std::move(kubeconfig)), options_(std::move(options)) {
+  if (options_.uses_ingress) kinds_.push_back(Kind::kIngress);
+  Refresh();
+  for (const Kind kind : kinds_) {
+    threads_.emplace_back([this, kind](const std::stop_token& stop) { Follow(kind, stop); });
+  }
+}
+
+void Mirror::Follow(Kind kind, const std::stop_token& stop) {
+  pthread_setname_np(pthread_self(), "sync-watch");
+  Backoff backoff;
+  while (!stop.stop_requested()) {
+    const uint64_t refreshes = refreshes_;
+    const Wanted wanted = [&] { return !stop.stop_requested() && refreshes == refreshes_; };
+    absl::StatusOr<std::string> version = List(kind, wanted);
+    absl::Status status = version.status();
+    while (status.ok() && wanted()) {
+      const absl::Duration start = SinceBoot();
+      status = Watch(kind, wanted, *version);
+      if (status.ok() && SinceBoot() - start < absl::Seconds(1)) backoff.Wait(stop);
+    }
+    // After any failure it lists again: the server may have been restored from a backup.
+    {
+      const MutexLock lock(mutex_);
+      if (!wanted()) continue;
+      SetStatus(kind, status);
+    }
+    if (absl::IsOutOfRange(status)) {
+      PHAROS_LOG(kInfo, "sync", "Listing %s again: reason=%s", ResourceOf(kind).name,
+                 status.message());
+    } else {
+      backoff.Log(absl::StrCat("Reading ", ResourceOf(kind).name), status);
+    }
+    backoff.Wait(stop);
+  }
+}
+
+absl::StatusOr<std::string> Mirror::List(Kind kind, const Wanted& wanted) {
+  ASSIGN_OR_RETURN(net::HttpRequest request, RequestFor(kind, kubeconfig_, wanted));
+  const std::string first = absl::StrCat(request.url, "?limit=", kObjectsPerPage);
+  request.url = first;
+  std::vector<Object> objects;
+  size_t bytes = 0;
+  for (int pages = 0; pages < kListPagesMax; ++pages) {
+    ASSIGN_OR_RETURN(const std::string body, BodyOf(net::SendWithRetries(request, wanted)));
+    ASSIGN_OR_RETURN(ListPage page, ParseListPage(kind, body));
+    for (Object& object : page.objects) {
+      bytes += object.bytes;
+      objects.push_back(std::move(object));
+    }
+    RETURN_IF_ERROR(CheckStoreBytes(bytes));
+    if (!page.next.empty()) {
+      request.url = absl::StrCat(first, "&continue=", EncodePathPart(page.next));
+      continue;
+    }
+    const MutexLock lock(mutex_);
+    if (!wanted()) return absl::CancelledError("canceled");
+    PHAROS_LOG(kDebug, "sync", "Listed %s: count=%d", ResourceOf(kind).name, objects.size());
+    RETURN_IF_ERROR(store_.Replace(kind, std::move(objects)));
+    ++totals_.lists;
+    SetStatus(kind, absl::OkStatus());
+    NoteChange();
+    return std::move(page.version);
+  }
+  return absl::ResourceExhaustedError(absl::StrFormat("more than %d pages", kListPagesMax));
+}
+
+absl::Status Mirror::Watch(Kind kind, const Wanted& wanted, std::string& version) {
+  ASSIGN_OR_RETURN(net::HttpRequest request, RequestFor(kind, kubeconfig_, wanted));
+  net::HttpRequest probe = request;
+  absl::StrAppendFormat(&request.url,
+                        "?watch=1&resourceVersion=%s&allowWatchBookmarks=true&timeoutSeconds=%d",
+                        EncodePathPart(version), absl::ToInt64Seconds(kWatchDuration));
+  request.timeout = kWatchDuration + kWatchGrace;
+  WatchParser parser(kind);
+  absl::Status status;
+  bool is_silent = true;
+  request.on_body = [&](std::string_view bytes) {
+    status = parser.Feed(bytes, [&](WatchEvent event) {
+      is_silent = false;
+      version = event.version;
+      return Apply(std::move(event));
+    });
+    return status.ok();
+  };
+  const absl::Duration start = SinceBoot();
+  const absl::Status sent = BodyOf(net::SendWithRetries(request, wanted)).status();
+  RETURN_IF_ERROR(status);
+  RETURN_IF_ERROR(sent);
+  if (!is_silent || SinceBoot() - start < kWatchDuration - kWatchGrace) return absl::OkStatus();
+  // Either nothing has changed, or the server was restored to before `version`. Only a list fails
+  // then; this one matches no object.
+  probe.url += "?fieldSelector=metadata.name%3D-&resourceVersion=" + EncodePathPart(version);
+  return BodyOf(net::SendRequest(std::move(probe), wanted)).status();
+}
+
+absl::Status Mirror::Apply(WatchEvent event) {
+  if (event.type == WatchEvent::Type::kBookmark) return absl::OkStatus();
+  const MutexLock lock(mutex_);
+  ++totals_.events;
+  if (event.type == WatchEvent::Type::kDelete) {
+    store_.Erase(event.object.kind(), event.object.key);
+  } else {
+    RETURN_IF_ERROR(store_.Put(std::move(event.object)));
+  }
+  NoteChange();
+  return absl::OkStatus();
+}
+
+void Mirror::NoteChange() {
+  if (totals_.cluster_id.empty()) {
+    const Service* const api = store_.FindService("default.kubernetes");
+    if (api != nullptr) totals_.cluster_id = api->uid;
+  }
+  if (!tracks_changes_) store_.TakeChanged();
+  changed_.notify_all();
+}
+
+void Mirror::SetStatus(Kind kind, const absl::Status& status) {
+  Feed& feed = feeds_[static_cast<size_t>(kind)];
+  if (feed.status.ok()) feed.stale_since = SinceBoot();
+  feed.status = status;
+  feed.is_pending = false;
+  changed_.notify_all();
+}
+
+void Mirror::Refresh() {
+  const MutexLock lock(mutex_);
+  ++refreshes_;
+  store_.Invalidate();
+  for (const Kind kind : kinds_) {
+    SetStatus(kind, absl::UnavailableError("not listed yet"));
+    feeds_[static_cast<size_t>(kind)].is_pending = true;
+  }
+}
+
+Mirror::State Mirror::CurrentState() const {
+  State state = totals_;
+  state.bytes = store_.bytes();
+  for (const Kind kind : kinds_) {
+    const Feed& feed = feeds_[static_cast<size_t>(kind)];
+    // Without permission to list nodes, only NodePort Services fail.
+    const bool is_optional = kind == Kind::kNode && !feed.is_pending && !store_.is_listed(kind);
+    if (feed.status.ok() || is_optional) continue;
+    state.status.Update(absl::UnavailableError(
+        absl::StrCat("Kubernetes ", ResourceOf(kind).name, ": ", feed.status.message())));
+    state.stale_for = std::max(state.stale_for, SinceBoot() - feed.stale_since);
+  }
+  return state;
+}
+
+Mirror::State Mirror::state() const {
+  const MutexLock lock(mutex_);
+  return CurrentState();
+}
+
+bool Mirror::AwaitCurrent(const std::stop_token& stop, absl::Duration timeout) {
+  const MutexLock lock(mutex_);
+  return changed_.wait_for(
+      mutex_, stop, absl::ToChronoNanoseconds(timeout),
+      [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return CurrentState().status.ok(); });
+}
+
+std::set<std::string> Mirror::AwaitChanges(const std::stop_token& stop, absl::Duration timeout) {
+  const MutexLock lock(mutex_);
+  changed_.wait_for(mutex_, stop, absl::ToChronoNanoseconds(timeout),
+                    [this]()
+                        ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return store_.has_changed(); });
+  return store_.TakeChanged();
+}
+
+std::set<std::string> Mirror::TrackChanges() {
+  const MutexLock lock(mutex_);
+  tracks_changes_ = true;
+  store_.TakeChanged();
+  return store_.ServiceKeys();
+}
+
+void Mirror::IgnoreChanges() {
+  const MutexLock lock(mutex_);
+  tracks_changes_ = false;
+}
+
+absl::StatusOr<Registration> Mirror::Map(const std::string& key) const {
+  const MutexLock lock(mutex_);
+  return MapService(store_, key, options_);
+}
+
+}  // namespace pharos::agent::k8s
