@@ -343,6 +343,12 @@ users:
         self.assertEqual(urllib.parse.parse_qs(parsed.query)["labelSelector"],
                          ["app=consul,component=server"])
 
+    def test_says_that_all_pods_were_skipped_as_not_ready(self):
+        api = self.api([pod("10.1.0.1", ready="False")], [pod("", phase="Pending")])
+        found = self.discover("provider=k8s", KUBECONFIG=self.kubeconfig(api.url))
+        self.assertEqual(found.returncode, 1)
+        self.assertIn("skipped 2 matching pods that are not ready", found.stderr)
+
     def test_follows_plugins_server_names_and_contexts_without_a_user(self):
         folder = self.folder()
         tls = secured.Authority(folder).issue("kubernetes.test")
