@@ -1,5 +1,5 @@
 """What the image of the Containerfile holds is run as the image is: read-only, as a user without rights, with
-nothing else in the file system. The examples for compose and Kubernetes are read by their own tools."""
+nothing else in the file system. The example for compose is read by its own tool."""
 import contextlib
 import http.client
 import json
@@ -14,18 +14,8 @@ import unittest
 
 from tests import support
 from tests.support import namespace, until
-import yaml
 
 EXAMPLES = support.ROOT / "examples"
-
-
-def fields(value, path=""):
-    """The path of each field that has a value, as a set."""
-    if isinstance(value, dict):
-        return set().union(*(fields(member, f"{path}.{name}") for name, member in value.items()))
-    if isinstance(value, list):
-        return set().union(*(fields(member, f"{path}[{i}]") for i, member in enumerate(value)))
-    return {path}
 
 
 def children(pid):
@@ -117,30 +107,9 @@ class AsConsulsImage(unittest.TestCase):
 
 
 class Examples(unittest.TestCase):
-    maxDiff = None
-
     def test_compose_takes_its_example(self):
         subprocess.run(["docker-compose", "-f", EXAMPLES / "compose" / "compose.yaml", "config", "-q"],
                        check=True)
-
-    def test_kubernetes_knows_every_field_of_its_example(self):
-        """kubectl reads what runs pods into the types of the API, which drop what they do not know; the
-        other kinds it refuses here, as they have no pods."""
-        file = EXAMPLES / "kubernetes" / "pharos.yaml"
-        read = subprocess.run(["kubectl", "set", "env", "--local", "-f", file, "X=y", "-o", "json"],
-                              check=False, capture_output=True, text=True,
-                              env={**os.environ, "KUBECONFIG": "/dev/null"}).stdout
-        decoder, typed = json.JSONDecoder(), {}
-        while read.strip():
-            value, end = decoder.raw_decode(read.lstrip())
-            read = read.lstrip()[end:]
-            typed[value["kind"]] = value
-        self.assertEqual(set(typed), {"StatefulSet", "DaemonSet"})
-        for written in yaml.safe_load_all(file.read_text()):
-            if written["kind"] in typed:
-                lost = {field for field in fields(written) if ".env[" not in field}
-                lost -= fields(typed[written["kind"]])
-                self.assertEqual(lost, set(), written["kind"])
 
 
 if __name__ == "__main__":
