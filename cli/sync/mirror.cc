@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "base/url.h"
 #include "base/utf8.h"
 #include "cli/sync/json_fields.h"
@@ -55,6 +56,21 @@ absl::StatusOr<std::string> BodyOf(absl::StatusOr<net::HttpReply> sent) {
                             ToUtf8(has_message ? Text(body, "message") : reply.body, 300)));
 }
 
+// A watch is silent if nothing changes, but also if the server was restored to before `version`.
+// Versions that are not numbers cannot be compared.
+absl::Status CheckNotRestored(Kind kind, net::HttpRequest request, const std::string& version,
+                              const net::StillWanted& wanted) {
+  request.url += "?limit=1";
+  ASSIGN_OR_RETURN(const std::string body, BodyOf(net::SendWithRetries(request, wanted)));
+  ASSIGN_OR_RETURN(const ListPage page, ParseListPage(kind, body));
+  uint64_t ours = 0, theirs = 0;
+  if (!ParseInteger(version, ours) || !ParseInteger(page.version, theirs) || theirs >= ours) {
+    return absl::OkStatus();
+  }
+  return absl::OutOfRangeError(
+      absl::StrFormat("the server's version went back from %d to %d", ours, theirs));
+}
+
 }  // namespace
 
 Mirror::Mirror(std::string kubeconfig, MappingOptions options)
@@ -77,7 +93,10 @@ void Mirror::Follow(Kind kind, const std::stop_token& stop) {
     while (status.ok() && wanted()) {
       const absl::Duration start = SinceBoot();
       status = Watch(kind, wanted, *version);
-      if (status.ok() && SinceBoot() - start < absl::Seconds(1)) backoff.Wait(stop);
+      if (!status.ok()) break;
+      if (SinceBoot() - start < absl::Seconds(1)) backoff.Wait(stop);
+      const MutexLock lock(mutex_);
+      ++totals_.resumed_watches;
     }
     // After any failure it lists again: the server may have been restored from a backup.
     {
@@ -148,10 +167,7 @@ absl::Status Mirror::Watch(Kind kind, const Wanted& wanted, std::string& version
   RETURN_IF_ERROR(status);
   RETURN_IF_ERROR(sent);
   if (!is_silent || SinceBoot() - start < kWatchDuration - kWatchGrace) return absl::OkStatus();
-  // Either nothing has changed, or the server was restored to before `version`. Only a list fails
-  // then; this one matches no object.
-  probe.url += "?fieldSelector=metadata.name%3D-&resourceVersion=" + EncodePathPart(version);
-  return BodyOf(net::SendRequest(std::move(probe), wanted)).status();
+  return CheckNotRestored(kind, std::move(probe), version, wanted);
 }
 
 absl::Status Mirror::Apply(WatchEvent event) {

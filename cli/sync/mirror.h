@@ -30,7 +30,7 @@ class Mirror {
     absl::Duration stale_for;  // Zero if it is current.
     std::string cluster_id;    // The first UID seen of the Service default/kubernetes, if any.
     size_t bytes = 0;
-    uint64_t lists = 0, events = 0;
+    uint64_t lists = 0, events = 0, resumed_watches = 0;
   };
   State state() const;
 

@@ -166,6 +166,7 @@ std::string Syncer::Metrics() const {
   add("failed_services", now.failed_services, "Services that could not be synced.");
   add("objects_bytes", state.bytes, "Size of the stored Kubernetes objects.");
   add("lists_total", state.lists, "Completed lists.");
+  add("resumed_watches_total", state.resumed_watches, "Watches resumed without a list.");
   add("events_total", state.events, "Watch events, without bookmarks.");
   add("transactions_total", now.counters.transactions, "Applied transactions.");
   add("changes_total", now.counters.changes, "Instances written or deregistered.");

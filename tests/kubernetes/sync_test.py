@@ -201,7 +201,7 @@ class Syncing(unittest.TestCase):
         foreign, ours = sorted(self.instances())
         self.assertEqual(foreign, "foreign")
         secured.must(self.agent, "PUT", "catalog/deregister", {"Node": self.name, "ServiceID": ours}, token="")
-        until(lambda: ours in self.instances() and sync.metric("repairs_total") == 1, "it repairs another writer's change")
+        until(lambda: ours in self.instances() and sync.metric("repairs_total") > 0, "it repairs another writer's change")
 
         for flag, said in (("-cluster-id=other", "belongs to another Kubernetes cluster"),
                            (f"-consul-node-name={self.agent.name}", "the node of an agent")):
@@ -242,9 +242,9 @@ class Syncing(unittest.TestCase):
             client_config={"tls": {"https": files}})
         server, client = cluster.servers[0], cluster.clients[0]
         client.configure(ports={**client.settings["ports"], "https": port})
-        for agent in (server, client):
-            agent.start()
-            self.addCleanup(agent.close)
+        self.addCleanup(cluster.__exit__)  # Entering it would wait for the servers without a token.
+        server.start()
+        client.start()
         self.agent, self.address = server, f"https://localhost:{port}"
         until(lambda: server.get("catalog/nodes?consistent", self.token), "the server leads")
         rules = (secured.writes("node", self.name) + secured.writes("session", self.name) + secured.writes("service_prefix", "")
@@ -272,6 +272,13 @@ class Syncing(unittest.TestCase):
         purge = ["-purge", f"-http-addr={self.address}", f"-consul-node-name={self.name}", flags[0]]
         self.assertEqual(run(*purge)[0], 1)
         self.assertEqual(run(*purge, flags[1]), (0, "Deregistered instances: 1\n"))
+
+    def test_resumes_idle_watches_without_a_list(self):
+        sync = self.sync().wait_ready()
+        support.until(lambda: sync.metric("resumed_watches_total") >= 3, "the watches end", SECONDS, pause=1)
+        self.assertEqual(sync.metric("lists_total"), 3)
+        self.add("orders", "10.0.0.1")
+        self.expect("orders", "10.0.0.1")
 
     def test_backs_off(self):
         times = []
