@@ -76,6 +76,9 @@ def dig(port, name, type="A", *options, server=DNS_HOST, seconds=3, prefix=()):
                *(["+nocookie"] if over_kernel_cache.ON else []), *options, "-q", name, "-t", type]
     run = over_kernel_cache.repeated(port, lambda: subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                                                   text=True, check=False))
+    if source and "UDP setup with" in run.stdout and "address in use" in run.stdout:
+        # Another program took the port after it was found free, so nothing was sent.
+        return dig(port, name, type, *options, server=server, seconds=seconds, prefix=prefix)
     if "status:" not in run.stdout:
         raise NoReply(f"no reply to {' '.join(command)}:\n{run.stdout}")
     return Reply(run.stdout)
