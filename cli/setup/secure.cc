@@ -296,7 +296,7 @@ absl::Status Setup::CheckCanBegin() const {
                         view_.agent.datacenter, view_.agent.primary_datacenter));
   }
   for (const std::string& other : view_.other_datacenters) {
-    const absl::Status asked = view_.Client().Get("acl/policies", {{"dc", other}}).status();
+    absl::Status asked = view_.Client().Get("acl/policies", {{"dc", other}}).status();
     if (absl::IsUnauthenticated(asked)) continue;  // "ACL support disabled"
     if (!asked.ok() && !absl::IsPermissionDenied(asked)) return asked;
     return absl::FailedPreconditionError(absl::StrFormat(

@@ -22,7 +22,7 @@ absl::StatusOr<CertificateAndKey> LoadOrCreateAuthority(const std::string& folde
   if (Exists(folder + "/ca.pem")) return LoadAuthority(folder + "/ca.pem", folder + "/ca-key.pem");
   AuthorityOptions options;
   options.common_name = absl::StrFormat("Pharos Agent CA %x", SecureRandomU64());
-  ASSIGN_OR_RETURN(const CertificateAndKey authority, CreateAuthority(options));
+  ASSIGN_OR_RETURN(CertificateAndKey authority, CreateAuthority(options));
   RETURN_IF_ERROR(ReplaceFile(folder + "/ca-key.pem", authority.key));
   RETURN_IF_ERROR(ReplaceFile(folder + "/ca.pem", authority.certificate));
   return authority;

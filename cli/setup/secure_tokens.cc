@@ -29,7 +29,7 @@ struct SetupPolicy {
 // wanted.
 absl::StatusOr<std::string> FindOrCreatePolicy(const ApiClient& client, const SetupPolicy& wanted) {
   for (int number = 1;; ++number) {
-    const std::string name = number == 1 ? wanted.name : absl::StrCat(wanted.name, "-", number);
+    std::string name = number == 1 ? wanted.name : absl::StrCat(wanted.name, "-", number);
     const absl::StatusOr<json> found = client.GetJson("acl/policy/name/" + name);
     if (!found.ok() || !found->is_object()) {
       const json body = {

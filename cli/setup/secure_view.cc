@@ -12,6 +12,7 @@
 #include "absl/strings/strip.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "cli/client/api_command.h"
 #include "cli/setup/secure_files.h"
 #include "cluster/members/gossip_tags.h"
@@ -20,6 +21,8 @@ namespace pharos::agent {
 namespace {
 
 using nlohmann::json;
+
+constexpr absl::Duration kDatacenterBackWithin = absl::Seconds(30);
 
 int StepOf(const json& meta) {
   int step = 0;
@@ -31,9 +34,15 @@ int StepOf(const json& meta) {
 absl::StatusOr<json> GetFrom(const SecureView& view, const std::string& datacenter,
                              const std::string& path, QueryPairs query = {}) {
   query.insert(query.end(), {{"dc", datacenter}, {"consistent", "1"}});
-  absl::StatusOr<json> list =
-      view.Client(view.secrets ? view.secrets->default_token : "").GetJson(path, query);
-  if (!list.ok() || list->empty()) list = view.Client().GetJson(path, query);
+  const MonotonicTime deadline = MonotonicTime::Now() + kDatacenterBackWithin;
+  absl::StatusOr<json> list;
+  while (true) {
+    list = view.Client(view.secrets ? view.secrets->default_token : "").GetJson(path, query);
+    if (!list.ok() || list->empty()) list = view.Client().GetJson(path, query);
+    // Its servers may have just restarted for their own step.
+    if (!absl::IsInternal(list.status()) || MonotonicTime::Now() >= deadline) break;
+    absl::SleepFor(absl::Milliseconds(200));
+  }
   if (!list.ok() || (list->is_array() && !list->empty())) return list;
   return absl::PermissionDeniedError(
       "the list is empty; expected a token that can read all nodes and services");
