@@ -17,6 +17,7 @@
 #include <array>
 #include <cstdarg>
 
+#include "absl/status/status.h"
 #include "absl/synchronization/mutex.h"
 
 namespace {
@@ -154,6 +155,13 @@ bool absl::CondVar::WaitWithTimeout(Mutex* mu, Duration timeout) {
 bool absl::CondVar::WaitWithDeadline(Mutex* mu, Time deadline) {
   static void* const replaced = FindReplaced();
   return ::Wait<bool>(replaced, this, mu, deadline);
+}
+
+// Copies of a status share its message. The library's function counts them in the same way, but
+// unseen.
+void absl::Status::UnrefNonInlined(uintptr_t rep) {
+  status_internal::StatusRep* const shared = RepToPointer(rep);
+  if (shared->ref.fetch_sub(1, std::memory_order_acq_rel) == 1) delete shared;
 }
 
 // libuv closes descriptors by a raw system call. Unseen, the next user of the number would seem to
