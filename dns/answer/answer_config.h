@@ -71,6 +71,7 @@ enum class LocalityPreference : uint8_t { kOff, kPrefer };
 // How long a round trip from one node to another takes; InfiniteDuration where that is not known.
 using RoundTrips = std::function<absl::Duration(const registry::Node& to)>;
 
+struct SigningKeys;
 struct TransferConfig;
 
 struct AnswerConfig {
@@ -117,6 +118,8 @@ struct AnswerConfig {
   // and forward_zones.
   bool rebind_protection = false;
   SuffixMap<std::monostate> rebind_allow;
+  // Null: answers are not signed (dns/dnssec/signing_keys.h).
+  std::shared_ptr<const SigningKeys> dnssec;
 
   // Whether there is anybody to ask about a name that is not ours.
   bool CanForward(const Name& name) const {
