@@ -10,7 +10,8 @@
 
 namespace pharos {
 
-enum class Transport : uint8_t { kUdp, kTcp };
+// kTls and kHttps are DNS over TLS and over HTTPS. Their sockets are TCP sockets.
+enum class Transport : uint8_t { kUdp, kTcp, kTls, kHttps };
 
 // Whether a socket may be bound to an address that this machine does not have. Such a socket
 // receives traffic from the moment that an interface gets the address (IP_FREEBIND).

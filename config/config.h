@@ -52,6 +52,8 @@ struct Addresses {
 struct Ports {
   int dns = 8600;
   int dns_alt = -1;
+  int dns_tls = -1;
+  int dns_https = -1;
   int http = 8500;
   int https = -1;
   int grpc = -1;
@@ -66,6 +68,7 @@ struct Ports {
     if (dns < 0) return {};
     return dns_alt > 0 && dns_alt != dns ? std::vector{dns, dns_alt} : std::vector{dns};
   }
+  bool HasEncryptedDns() const { return dns_tls > 0 || dns_https > 0; }
 };
 
 // Fields of the zones' SOA record (RFC 1035 section 3.3.13); min_ttl is the negative TTL (RFC
@@ -123,6 +126,9 @@ struct DnsConfig {
   std::vector<dns::CookieSecret> cookie_secrets;  // The first makes cookies, all are accepted.
   int tcp_connections_per_client_max = 256;       // 0: no limit but the one above.
   int forwards_per_client_max = 256;              // Of each thread.
+  TlsSettings tls;                                // Of ports.dns_tls and ports.dns_https.
+  bool verify_incoming = false;                   // Their clients need a certificate of ours.
+  std::vector<Cidr> trusted_proxies;              // Whose X-Forwarded-For header names the client.
   dns::RateLimitOptions rate_limit;
   dns::XdpOptions xdp;
   dns::KernelCacheOptions kernel_cache;
