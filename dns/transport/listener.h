@@ -34,6 +34,7 @@ struct ReplyPath {
   // Queries arrive faster than they are handled, so the kernel is about to drop some.
   bool overloaded = false;
   uint32_t local_interface = 0;  // The index, if that address is link-local.
+  uint32_t request_id = 0;       // HTTPS: which request of the connection.
   // TCP: which connection, whose number is never used again for another, and how long it is kept
   // open without a query.
   uint64_t connection_id = 0;

@@ -28,6 +28,7 @@ struct Edns {
   bool dnssec_ok = false;
   bool wants_nsid = false;       // RFC 5001 section 2.1.
   bool wants_keepalive = false;  // RFC 7828 section 3.2.1.
+  bool wants_padding = false;    // RFC 7830 section 4.
   bool has_options = false;      // Any but the client subnet.
   // Data of the client subnet option (RFC 7871 section 6) and of the COOKIE option (RFC 7873
   // section 4), borrowed from the message; empty if there is none.

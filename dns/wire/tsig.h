@@ -81,7 +81,9 @@ class TsigContext {
   std::string last_mac_;
 };
 
-// What a signature adds to a message.
+// The server's time, which only a signature with the error BADTIME has.
+inline constexpr size_t kTsigServerTimeOctets = 6;
+// What a signature adds to a message, including the server's time.
 size_t TsigOctets(const TsigKey& key);
 // Appends the TSIG record of a reply that cannot be signed: the key is not known, or the signature
 // was wrong.

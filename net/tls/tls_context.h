@@ -26,6 +26,8 @@ struct TlsRole {
     kIfShown,         // An invalid certificate ends the handshake, a missing one does not.
     kAlways,
   };
+  // A DNS port has its own ALPN names, and resumes sessions (net/tls/session_tickets.h).
+  enum class DnsPort : uint8_t { kNone, kTls, kHttps };
   bool is_server = true;
   Verify verify = Verify::kNever;
   bool http2 = false;             // Else HTTP/1.1.
@@ -34,6 +36,7 @@ struct TlsRole {
   // `issuer` (PEM, may be empty) has signed.
   bool accepts_issued = false;
   std::string issuer{};
+  DnsPort dns_port = DnsPort::kNone;
 
   friend bool operator==(const TlsRole&, const TlsRole&) = default;
 };

@@ -58,10 +58,22 @@ std::string TlsStream::ClientProblem() const {
 }
 
 std::string TlsStream::TakeOutput() {
-  BIO* out = SSL_get_wbio(ssl_.get());
-  std::string output(BIO_ctrl_pending(out), '\0');
-  if (!output.empty()) BIO_read(out, output.data(), static_cast<int>(output.size()));
+  std::string output;
+  TakeOutput(output);
   return output;
+}
+
+void TlsStream::TakeOutput(std::string& output) {
+  BIO* out = SSL_get_wbio(ssl_.get());
+  output.resize(BIO_ctrl_pending(out));
+  if (!output.empty()) BIO_read(out, output.data(), static_cast<int>(output.size()));
+}
+
+std::string_view TlsStream::protocol() const {
+  const unsigned char* name = nullptr;
+  unsigned bytes = 0;
+  SSL_get0_alpn_selected(ssl_.get(), &name, &bytes);
+  return {reinterpret_cast<const char*>(name), bytes};
 }
 
 }  // namespace pharos

@@ -26,6 +26,8 @@ class TlsStream {
   void Shutdown();
   // What to send, which is then taken out.
   std::string TakeOutput();
+  // The same into a buffer that is used again.
+  void TakeOutput(std::string& output);
 
   // After the handshake: why the client's certificate is not good; empty if it is, or if none was
   // asked for. The handshake itself succeeds without one, so that the client can be told in words
@@ -33,6 +35,9 @@ class TlsStream {
   std::string ClientProblem() const;
 
   bool handshake_done() const { return SSL_is_init_finished(ssl_.get()) == 1; }
+  bool is_resumed() const { return SSL_session_reused(ssl_.get()) == 1; }
+  // What ALPN has selected; empty: nothing.
+  std::string_view protocol() const;
 
  private:
   TlsContext context_;
