@@ -82,7 +82,13 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
 
 size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOctets reply) {
   if (read.kind == ReadQuery::kOther) return 0;
-  if (read.query.edns && !AcceptEdns(context, *read.query.edns)) return 0;
+  if (read.query.edns) {
+    if (!AcceptEdns(context, *read.query.edns)) return 0;
+    // SignedAnswers uses the look-up.
+    if (read.query.edns->dnssec_ok && context.config.dnssec != nullptr &&
+        read.kind == ReadQuery::kService)
+      return 0;
+  }
   if (read.kind == ReadQuery::kExternal) return AnswerFromCache(read, context, reply);
   const size_t octets = ReadyAnswers::Answer(read.query, read.service, context, reply);
   return octets > 0 ? octets : AnswerHostName(read, context, reply);

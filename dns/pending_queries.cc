@@ -67,10 +67,11 @@ struct PendingQueries::Waiting {
 };
 
 PendingQueries::PendingQueries(AnswerSources& sources, Resolver& resolver, ReplyFinisher& finisher,
-                               WorkerCounters& counters)
+                               SignedAnswers& signed_answers, WorkerCounters& counters)
     : sources_(sources),
       resolver_(resolver),
       finisher_(finisher),
+      signed_answers_(signed_answers),
       counters_(counters),
       late_reply_(kMessageOctetsMax) {}
 
@@ -165,8 +166,14 @@ void PendingQueries::FollowAliases(const std::shared_ptr<Waiting>& waiting) {
     AnswerContext context = sources_.MakeContext(waiting->path);
     context.may_resolve = false;
     context.unavailable = &waiting->unavailable;
+    // Only this part is signed: the recursor's part may have forged records of our zones.
     const OwnAnswer own =
-        AnswerOwnName(waiting->query, *next, question.qtype, context, kMessageOctetsMax);
+        AnswerOwnName(waiting->query, *next, question.qtype, context, kMessageOctetsMax,
+                      [this](const Query& query, const AnswerContext& from, MutableOctets reply) {
+                        if (!from.config.SignsFor(query)) return Answer(query, from, reply);
+                        Random unused = from.random;
+                        return signed_answers_.Answer(query, nullptr, from, reply, unused);
+                      });
     sources_.EndBatch();
     if (own.handled.outcome == Outcome::kNeedsPart) {
       return WantPart(waiting, own.handled, &PendingQueries::FollowAliases);
@@ -291,7 +298,11 @@ void PendingQueries::AnswerResolved(const std::shared_ptr<Waiting>& waiting) {
   context.unavailable = &waiting->unavailable;
   const MutableOctets target =
       waiting->at_once ? waiting->reply_at_once : MutableOctets(late_reply_);
-  const Handled handled = HandleQuery(waiting->query.message, context, waiting->query, target);
+  Handled handled = HandleQuery(waiting->query.message, context, waiting->query, target);
+  if (handled.outcome == Outcome::kReply && context.config.SignsFor(waiting->query)) {
+    handled.reply_octets =
+        signed_answers_.Sign(waiting->query, context, target, handled.reply_octets);
+  }
   sources_.EndBatch();
   switch (handled.outcome) {
     case Outcome::kResolve:

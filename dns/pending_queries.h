@@ -11,6 +11,7 @@
 #include "dns/answer_sources.h"
 #include "dns/forward/resolver.h"
 #include "dns/reply_finisher.h"
+#include "dns/signed_answers.h"
 #include "dns/transport/client_counts.h"
 #include "dns/transport/listener.h"
 #include "dns/worker_counters.h"
@@ -29,9 +30,9 @@ class PendingQueries {
   // How often one answer may turn out to need further host names.
   static constexpr int kResolveRoundsMax = 3;
 
-  // Borrows all four.
+  // Borrows all five.
   PendingQueries(AnswerSources& sources, Resolver& resolver, ReplyFinisher& finisher,
-                 WorkerCounters& counters);
+                 SignedAnswers& signed_answers, WorkerCounters& counters);
   ~PendingQueries();
 
   // How many of one client's queries may wait; one more gets SERVFAIL at once.
@@ -77,6 +78,7 @@ class PendingQueries {
   AnswerSources& sources_;
   Resolver& resolver_;
   ReplyFinisher& finisher_;
+  SignedAnswers& signed_answers_;
   WorkerCounters& counters_;
   size_t per_client_max_ = 0;
   std::vector<uint8_t> late_reply_;  // Where answers that come later are written.

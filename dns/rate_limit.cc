@@ -114,8 +114,9 @@ RateLimitDecision RateLimiter::Judge(const IpAddress& client, const ResponseClas
   const int64_t elapsed_ms = std::clamp<int64_t>(now_ms - bucket.used_ms, 0, most_ms);
   bucket.used_ms = now_ms;
   bucket.balance = std::min(bucket.balance + elapsed_ms * rate, full) - kThousandths;
+  const bool is_within_rate = bucket.balance >= 0;
   bucket.balance = std::max(bucket.balance, -full * options_.window_s);
-  if (bucket.balance >= 0) {
+  if (is_within_rate) {
     bucket.limiting = false;
     return {};
   }

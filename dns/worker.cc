@@ -25,9 +25,11 @@ Worker::Worker(const Published<registry::Snapshot>& catalog, std::unique_ptr<Res
       sources_(catalog, clock, std::move(config), seed),
       fast_path_(resolver_->cache_reader()),
       finisher_(sources_, clock, counters_),
-      pending_(sources_, *resolver_, finisher_, counters_) {
+      signed_answers_(counters_, seed),
+      pending_(sources_, *resolver_, finisher_, signed_answers_, counters_) {
   sources_.SetPreparedChoices(prepared_choices_);
   fast_path_.SetConfig(sources_.config());
+  signed_answers_.SetConfig(sources_.config());
   SetOptions({});
 }
 
@@ -36,6 +38,7 @@ void Worker::Close(std::function<void()> closed) { resolver_->Close(std::move(cl
 void Worker::SetConfig(std::shared_ptr<const AnswerConfig> config) {
   sources_.SetConfig(std::move(config));
   fast_path_.SetConfig(sources_.config());
+  signed_answers_.SetConfig(sources_.config());
 }
 
 void Worker::SetOptions(const WorkerOptions& options) {
@@ -102,8 +105,14 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
                                                              const ReplyPath& path,
                                                              MutableOctets reply) {
   Query& query = read.query;
-  const Random random_before = context.random;
-  const Handled handled = HandleParsedQuery(read.parsed, context, query, reply);
+  Random random_before = context.random;
+  const bool is_signed = context.config.SignsFor(query) && read.parsed == ParseResult::kQuery &&
+                         AcceptEdns(context, *query.edns);
+  const Handled handled =
+      is_signed ? signed_answers_.Answer(query,
+                                         read.kind == ReadQuery::kService ? &read.service : nullptr,
+                                         context, reply, random_before)
+                : HandleParsedQuery(read.parsed, context, query, reply);
   CountQuery(query, context);
   switch (handled.outcome) {
     case Outcome::kReply:

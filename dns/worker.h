@@ -19,6 +19,7 @@
 #include "dns/pending_queries.h"
 #include "dns/rate_limit.h"
 #include "dns/reply_finisher.h"
+#include "dns/signed_answers.h"
 #include "dns/transport/listener.h"
 #include "dns/transport/server.h"
 #include "dns/worker_counters.h"
@@ -102,6 +103,7 @@ class Worker : public ThreadHandler {
   AnswerSources sources_;
   FastPath fast_path_;
   ReplyFinisher finisher_;
+  SignedAnswers signed_answers_;
   PendingQueries pending_;
   int batch_depth_ = 0;
   uint64_t batches_ = 0;

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "base/counter.h"
+#include "dns/dnssec/signing_counters.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -37,6 +38,7 @@ struct WorkerCounters {
   Counter cookies_client_only, cookies_valid, cookies_invalid;
   // From a batch's first query to its last answer, for each query of every 16th batch.
   DurationHistogram latency;
+  SigningCounters signing;
 };
 
 }  // namespace pharos::dns

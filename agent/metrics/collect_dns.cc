@@ -43,6 +43,21 @@ void CollectWorker(const dns::WorkerCounters& counters, Families& families) {
   families.Gauge("pharos_dns_prepared_query_cache_bytes",
                  "Size of cached prepared query results and filtered services in bytes.",
                  counters.prepared_choice_bytes.value());
+  const dns::SigningCounters& signing = counters.signing;
+  families.Counter("pharos_dnssec_responses_total", "Signed responses.",
+                   signing.signed_replies.value());
+  families.Counter("pharos_dnssec_signatures_total",
+                   "Signatures that were computed because the cache had none.",
+                   signing.signatures.value());
+  const char* const unsigned_name = "pharos_dnssec_failures_total";
+  const char* const unsigned_help =
+      "Queries answered with SERVFAIL because they could not be signed.";
+  families.Counter(unsigned_name, unsigned_help, signing.without_key.value(),
+                   {{"reason", "no_key"}});
+  families.Counter(unsigned_name, unsigned_help, signing.limited.value(),
+                   {{"reason", "rate_limit"}});
+  families.Gauge("pharos_dnssec_cache_bytes", "Size of the signature cache in bytes.",
+                 signing.cache_bytes.value());
   families.Counter("pharos_dns_stale_total",
                    "DNS queries received while the catalog was stale or too old to serve.",
                    counters.stale.value());

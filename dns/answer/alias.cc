@@ -44,19 +44,21 @@ void JoinAnswers(const UpstreamAnswer& rest, UpstreamAnswer& chain) {
   chain.additional = rest.additional;
 }
 
-OwnAnswer AnswerOwnName(const Query& like, const Name& name, RrType type,
-                        const AnswerContext& context, size_t octets_max) {
-  std::vector<uint8_t> asked(name.wire().begin(), name.wire().end());
-  asked.resize(name.size() + 4);
-  StoreU16(&asked[name.size()], static_cast<uint16_t>(type));
-  StoreU16(&asked[name.size() + 2], static_cast<uint16_t>(RrClass::kIn));
-  Query query = like;
+DerivedQuery::DerivedQuery(const Query& like, const Name& name, RrType type) : query(like) {
+  uint8_t* const at = PutBytes(question_.data(), name.wire());
+  Put16(Put16(at, static_cast<uint16_t>(type)), static_cast<uint16_t>(RrClass::kIn));
   query.qname = name;
   query.qtype = type;
   query.message = {};
-  query.question = asked;
+  query.question = Octets(question_).first(name.size() + 4);
+}
+
+OwnAnswer AnswerOwnName(const Query& like, const Name& name, RrType type,
+                        const AnswerContext& context, size_t octets_max, AnswerFunction answer) {
+  const DerivedQuery derived(like, name, type);
+  const Query& query = derived.query;
   std::vector<uint8_t> reply(octets_max);
-  OwnAnswer own{.handled = Answer(query, context, reply), .answer = {}};
+  OwnAnswer own{.handled = answer(query, context, reply), .answer = {}};
   if (own.handled.outcome != Outcome::kReply) return own;
   UpstreamQuery known;
   known.question.qname = known.spelled = name;

@@ -6,6 +6,8 @@
 #include <cstddef>
 #include <optional>
 
+#include <array>
+#include "absl/functional/function_ref.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/answer_config.h"
 #include "dns/forward/alias_end.h"
@@ -30,6 +32,22 @@ std::optional<Name> FindOpenAlias(const AnswerConfig& config, const UpstreamQues
 // Adds what was answered about the name that `chain` ends at.
 void JoinAnswers(const UpstreamAnswer& rest, UpstreamAnswer& chain);
 
+// The query `like`, but for another name and type. Borrows from itself, so it is not copied.
+class DerivedQuery {
+ public:
+  DerivedQuery(const Query& like, const Name& name, RrType type);
+  DerivedQuery(const DerivedQuery&) = delete;
+  DerivedQuery& operator=(const DerivedQuery&) = delete;
+
+  Query query;
+
+ private:
+  std::array<uint8_t, kNameOctetsMax + 4> question_;
+};
+
+using AnswerFunction =
+    absl::FunctionRef<Handled(const Query&, const AnswerContext&, MutableOctets)>;
+
 // What the agent itself answers about a name of ours.
 struct OwnAnswer {
   Handled handled;
@@ -38,6 +56,7 @@ struct OwnAnswer {
 };
 // As the client of `like` would get it, in at most `octets_max`. An outcome of kDrop: none.
 OwnAnswer AnswerOwnName(const Query& like, const Name& name, RrType type,
-                        const AnswerContext& context, size_t octets_max);
+                        const AnswerContext& context, size_t octets_max,
+                        AnswerFunction answer = Answer);
 
 }  // namespace pharos::dns

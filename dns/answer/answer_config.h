@@ -20,6 +20,7 @@
 #include "base/ip_address.h"
 #include "dns/wire/cookie.h"
 #include "dns/wire/name.h"
+#include "dns/wire/query.h"
 #include "dns/wire/suffix_map.h"
 #include "registry/types.h"
 
@@ -124,6 +125,10 @@ struct AnswerConfig {
   // Whether there is anybody to ask about a name that is not ours.
   bool CanForward(const Name& name) const {
     return recursion_available && (!only_forward_zones || forward_zones.Find(name) != nullptr);
+  }
+  // Whether the client gets signatures for records of our zones.
+  bool SignsFor(const Query& query) const {
+    return dnssec != nullptr && query.edns && query.edns->dnssec_ok;
   }
   bool IsTransferred(const Name& zone) const {
     return transfer != nullptr && std::ranges::count(transferred_zones, zone) > 0;

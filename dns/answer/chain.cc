@@ -6,6 +6,8 @@
 #include "dns/answer/explain.h"
 #include "dns/answer/soa_record.h"
 #include "dns/answer/zone_answer.h"
+#include "dns/forward/upstream_message.h"
+#include "dns/wire/rdata.h"
 
 namespace pharos::dns {
 namespace {
@@ -99,7 +101,8 @@ void ChainFollower::Follow(Name target, uint16_t target_offset, RrType type, Sec
     std::optional<Octets> next;
     if (question.form == NameForm::kNode) {
       // A service's ANY has the addresses of a node, and not what else is said of it.
-      const bool with_meta = type == RrType::kAny && section == Section::kAnswer && !ttl_s;
+      const bool with_meta = (type == RrType::kAny && section == Section::kAnswer && !ttl_s) ||
+                             (type == RrType::kTxt && WantsProofs(section));
       next = FollowNode(question, owner, type, section, record_ttl_s);
       const registry::NodeEntry* const entry =
           with_meta ? reply_.snapshot.FindNode(question.name) : nullptr;
@@ -194,7 +197,12 @@ std::optional<Name> ChainFollower::FollowOutside(const Name& target, uint16_t ta
                                                  RrType type, Section section,
                                                  std::optional<uint32_t> ttl_s) {
   if (!reply_.config.CanForward(target)) return std::nullopt;
-  const UpstreamQuestion question{.qname = target, .qtype = TypeToFollow(type)};
+  const bool wants_proofs = WantsProofs(section);
+  const UpstreamQuestion question{
+      .qname = target,
+      .qtype = TypeToFollow(type),
+      .checking_disabled = wants_proofs && reply_.query.checking_disabled,
+      .dnssec_ok = wants_proofs};
   const auto known = std::ranges::find_if(
       reply_.context.external,
       [&question](const auto& external) { return external.question == question; });
@@ -223,11 +231,12 @@ std::optional<Name> ChainFollower::FollowOutside(const Name& target, uint16_t ta
   const auto addresses = std::ranges::find_if(records, [](const Record* record) {
     return record->type == RrType::kA || record->type == RrType::kAaaa;
   });
-  const auto count = static_cast<uint32_t>(records.end() - addresses);
-  if (count > 1)
-    std::rotate(addresses, addresses + reply_.context.random.Below(count), records.end());
+  const auto signatures = std::find_if(
+      addresses, records.end(), [](const Record* record) { return record->type == kTypeRrsig; });
+  const auto count = static_cast<uint32_t>(signatures - addresses);
+  if (count > 1) std::rotate(addresses, addresses + reply_.context.random.Below(count), signatures);
   if (!AddFollowed(target, target_offset, records, type, section, ttl_s)) return std::nullopt;
-  if (section == Section::kAnswer && !back && answer.rcode == Rcode::kNxDomain) {
+  if (section == Section::kAnswer && !back && (answer.rcode == Rcode::kNxDomain || wants_proofs)) {
     EndChainWith(answer);
   }
   return back;
@@ -299,8 +308,10 @@ bool ChainFollower::AddFollowed(const Name& target, uint16_t target_offset,
   for (const Record* const each : records) {
     const Record& record = *each;
     const bool address = record.type == RrType::kA || record.type == RrType::kAaaa;
-    const bool wanted = record.type == RrType::kCname || record.type == TypeToFollow(type) ||
-                        (type == RrType::kAny && address);
+    const bool wanted =
+        record.type == RrType::kCname || record.type == TypeToFollow(type) ||
+        (type == RrType::kAny && address) ||
+        ((record.type == kTypeRrsig || record.type == kTypeDname) && WantsProofs(section));
     if (!wanted || (section == Section::kAdditional && !address && type != RrType::kA)) continue;
     const bool same_rrset =
         last != nullptr && last->type == record.type && last->owner == record.owner;
@@ -341,7 +352,20 @@ void ChainFollower::EndChain(const NameQuestion& target, Rcode rcode) {
   reply_.must_truncate = reply_.must_truncate || !added;
 }
 
+void ChainFollower::EndChainWithProofs(const UpstreamAnswer& answer) {
+  if (answer.rcode == Rcode::kNxDomain) reply_.chain_end = answer.rcode;
+  for (const Record& record : answer.authority) {
+    const RrType type = RrsetType(record);
+    if (type != RrType::kSoa && type != kTypeNsec && type != kTypeNsec3) continue;
+    if (!reply_.writer.AddRecord(Section::kAuthority, record.type, {{}, record.owner.wire()},
+                                 record.ttl_s, record.rdata)) {
+      reply_.must_truncate = true;
+    }
+  }
+}
+
 void ChainFollower::EndChainWith(const UpstreamAnswer& answer) {
+  if (WantsProofs(Section::kAnswer)) return EndChainWithProofs(answer);
   if (!reply_.config.standard || reply_.must_truncate) return;
   reply_.chain_end = answer.rcode;
   for (const Record& record : answer.authority) {

@@ -44,6 +44,11 @@ class ChainFollower {
   // nothing, there is the SOA record (RFC 6604 section 3, RFC 2308 section 2).
   void EndChain(const NameQuestion& target, Rcode rcode);
   void EndChainWith(const UpstreamAnswer& answer);
+  // A validator needs the signatures and denials of the whole chain, in both profiles.
+  bool WantsProofs(Section section) const {
+    return reply_.config.SignsFor(reply_.query) && section == Section::kAnswer;
+  }
+  void EndChainWithProofs(const UpstreamAnswer& answer);
   // SERVFAIL in both profiles: the name at the end may have records, but cannot be looked up.
   void FailChain();
   Rcode RcodeAtEnd(const NameQuestion& name, const std::optional<Candidates>& candidates) const;

@@ -43,16 +43,6 @@ void SplitLabels(const Name& qname, std::array<char, kNameOctetsMax>& lower, Lab
   labels.text = {lower.data(), at == 0 ? 0 : at - 1};
 }
 
-// The zone the name is in: the longer one where one zone is inside the other.
-const Zone* FindZone(const Name& qname, const AnswerConfig& config) {
-  const Zone* found = nullptr;
-  for (const Zone& zone : config.zones) {
-    if (!qname.IsAtOrBelow(zone.name)) continue;
-    if (found == nullptr || zone.name.size() > found->name.size()) found = &zone;
-  }
-  return found;
-}
-
 std::optional<NameForm> Keyword(std::string_view label) {
   if (label == "service") return NameForm::kService;
   if (label == "node") return NameForm::kNode;
@@ -161,6 +151,15 @@ NameForm FormWithoutKeyword(const Labels& labels, size_t count, const AnswerConf
 }
 
 }  // namespace
+
+const Zone* FindZone(const Name& qname, const AnswerConfig& config) {
+  const Zone* found = nullptr;
+  for (const Zone& zone : config.zones) {
+    if (!qname.IsAtOrBelow(zone.name)) continue;
+    if (found == nullptr || zone.name.size() > found->name.size()) found = &zone;
+  }
+  return found;
+}
 
 [[gnu::flatten]] void ParseNameQuestion(const Name& qname, RrType qtype, const AnswerConfig& config,
                                         NameQuestion& question) {

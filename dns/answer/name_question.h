@@ -57,6 +57,9 @@ struct NameQuestion {
   std::array<char, kNameOctetsMax> lower;
 };
 
+// The zone the name is in: the longer one where one zone is inside the other. Null outside.
+const Zone* FindZone(const Name& qname, const AnswerConfig& config);
+
 // Never fails: a name in no form is kNone or kOutside. `qtype` matters to one rule, and only unless
 // `config.standard`, as a name exists for all types or for none: only for SRV is `.service`
 // optional behind `_<service>._<tag>`. The zones are borrowed from `config`.

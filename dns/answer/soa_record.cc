@@ -22,6 +22,19 @@ bool SameBytes(const uint8_t* at, Octets bytes) {
   return std::memcmp(at, bytes.data(), bytes.size()) == 0;
 }
 
+// Two names and five numbers (RFC 1035 section 3.3.13).
+size_t SoaRdataOctets(const Zone& zone) {
+  return zone.mname.size() + zone.rname.size() + 5 * sizeof(uint32_t);
+}
+
+[[gnu::always_inline]] inline void PutSoaRdata(uint8_t* at, const Zone& zone,
+                                               const AnswerContext& context) {
+  const SoaTimes& times = context.config.soa;
+  at = PutBytes(PutBytes(at, zone.mname.wire()), zone.rname.wire());
+  at = Put32(Put32(Put32(at, SoaSerial(context)), times.refresh_s), times.retry_s);
+  Put32(Put32(at, times.expire_s), times.minimum_s);
+}
+
 }  // namespace
 
 uint32_t CatalogSerial(const registry::Snapshot& snapshot) {
@@ -39,15 +52,16 @@ NameParts ZoneInQuestion(const Query& query, const Zone& zone) {
 
 bool AddSoaRecord(ReplyWriter& writer, Section section, const NameParts& owner, const Zone& zone,
                   const AnswerContext& context) {
-  const SoaTimes& times = context.config.soa;
-  // Two names and five numbers (RFC 1035 section 3.3.13).
-  const size_t octets = zone.mname.size() + zone.rname.size() + 5 * sizeof(uint32_t);
-  uint8_t* at = writer.AddEmptyRecord(section, RrType::kSoa, owner, times.minimum_s, octets);
+  uint8_t* const at = writer.AddEmptyRecord(section, RrType::kSoa, owner,
+                                            context.config.soa.minimum_s, SoaRdataOctets(zone));
   if (at == nullptr) return false;
-  at = PutBytes(PutBytes(at, zone.mname.wire()), zone.rname.wire());
-  at = Put32(Put32(Put32(at, SoaSerial(context)), times.refresh_s), times.retry_s);
-  Put32(Put32(at, times.expire_s), times.minimum_s);
+  PutSoaRdata(at, zone, context);
   return true;
+}
+
+Octets WriteSoaRdata(const Zone& zone, const AnswerContext& context, SoaRdataBuffer& buffer) {
+  PutSoaRdata(buffer.data(), zone, context);
+  return Octets(buffer).first(SoaRdataOctets(zone));
 }
 
 }  // namespace pharos::dns

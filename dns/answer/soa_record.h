@@ -16,4 +16,8 @@ NameParts ZoneInQuestion(const Query& query, const Zone& zone);
 bool AddSoaRecord(ReplyWriter& writer, Section section, const NameParts& owner, const Zone& zone,
                   const AnswerContext& context);
 
+// The RDATA of that record alone. The result borrows from `buffer`.
+using SoaRdataBuffer = std::array<uint8_t, 2 * kNameOctetsMax + 5 * sizeof(uint32_t)>;
+Octets WriteSoaRdata(const Zone& zone, const AnswerContext& context, SoaRdataBuffer& buffer);
+
 }  // namespace pharos::dns

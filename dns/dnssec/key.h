@@ -15,7 +15,6 @@
 
 namespace pharos::dns {
 
-inline constexpr RrType kTypeNsec = RrType{47};
 inline constexpr RrType kTypeDnskey = RrType{48};
 inline constexpr uint8_t kDnssecAlgorithm = 13;
 inline constexpr uint32_t kDnskeyTtlSeconds = 300;

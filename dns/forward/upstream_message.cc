@@ -148,12 +148,6 @@ std::optional<Name> Substitute(const Name& name, const Name& from, const Name& t
   return Name::FromWire(wire);
 }
 
-// The type of the RRset that a record is in or signs (RFC 4034 section 3.1.1).
-RrType RrsetType(const Record& record) {
-  const bool signs = record.type == kTypeRrsig && record.rdata.size() >= 2;
-  return signs ? static_cast<RrType>(LoadU16(record.rdata.data())) : record.type;
-}
-
 // The names an answer is about, in the order they are reached.
 class Chain {
  public:
@@ -195,6 +189,11 @@ uint8_t* PutPadding(uint8_t* at, size_t offset) {
 }
 
 }  // namespace
+
+RrType RrsetType(const Record& record) {
+  const bool signs = record.type == kTypeRrsig && record.rdata.size() >= 2;
+  return signs ? static_cast<RrType>(LoadU16(record.rdata.data())) : record.type;
+}
 
 bool ReadRecords(Octets message, size_t offset, UpstreamAnswer& answer, ReplyTraits* traits) {
   RecordReader reader(message, offset);

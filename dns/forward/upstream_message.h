@@ -86,6 +86,9 @@ ReplyKind ReadUpstreamReply(const UpstreamQuery& query, Transport transport, Mut
 bool ReadRecords(Octets message, size_t offset, UpstreamAnswer& answer,
                  ReplyTraits* traits = nullptr);
 
+// The type of the RRset that a record is in or signs (RFC 4034 section 3.1.1).
+RrType RrsetType(const Record& record);
+
 // Drops records of `answer` (the answer section of a reply about `qname`) whose owner is neither
 // the QNAME nor reached from it by the section's CNAME and DNAME records. Sorts the rest for
 // clients that read a reply once, in order: each alias comes before its target, and each RRset is

@@ -1,12 +1,12 @@
 #include "dns/kernel_cache/entry.h"
 
 #include <algorithm>
-#include <optional>
 #include <span>
 #include <utility>
 
 #include "base/check.h"
 #include "dns/wire/name.h"
+#include "dns/wire/record_places.h"
 #include "dns/worker_counters.h"
 
 namespace pharos::dns {
@@ -15,49 +15,9 @@ namespace {
 static_assert(AnswerKind::kCount == 4 * (kCountedTypes.size() + 1));
 static_assert(AnswerKind::kCount <= kCacheMissed);
 
-constexpr size_t kFixedBytes = 10, kTtlInFixed = 4, kSoaNumbersBytes = 20;
+constexpr size_t kTtlInFixed = 4, kSoaNumbersBytes = 20;
 constexpr size_t kOwnerPointerBytes = 2;
 constexpr std::string_view kTooLong = "the response is longer than 512 bytes";
-
-struct RecordPlace {
-  RrType type;
-  bool is_answer;
-  Octets owner;  // As it is written.
-  size_t fixed_at;
-  Octets rdata;
-
-  size_t rdata_at() const { return fixed_at + kFixedBytes; }
-  bool is_address() const {
-    return (type == RrType::kA && rdata.size() == 4) ||
-           (type == RrType::kAaaa && rdata.size() == 16);
-  }
-};
-
-// For a reply that we wrote ourselves. Without OPT.
-std::vector<RecordPlace> FindRecords(Octets reply) {
-  const auto past_name = [reply](size_t at) {
-    Name name;
-    const std::optional<size_t> past = ReadName(reply, at, name);
-    CHECK(past.has_value());
-    return *past;
-  };
-  const size_t answers = LoadU16(&reply[6]);
-  const size_t count = answers + LoadU16(&reply[8]) + LoadU16(&reply[10]);
-  std::vector<RecordPlace> records;
-  size_t at = past_name(kHeaderOctets) + 4;
-  for (size_t i = 0; i < count; ++i) {
-    const size_t fixed_at = past_name(at);
-    const RecordPlace record{
-        .type = static_cast<RrType>(LoadU16(&reply[fixed_at])),
-        .is_answer = i < answers,
-        .owner = reply.subspan(at, fixed_at - at),
-        .fixed_at = fixed_at,
-        .rdata = reply.subspan(fixed_at + kFixedBytes, LoadU16(&reply[fixed_at + 8]))};
-    at = record.rdata_at() + record.rdata.size();
-    if (record.type != RrType::kOpt) records.push_back(record);
-  }
-  return records;
-}
 
 // The program expects a compression pointer as the owner of each record but the first.
 bool HasOnlyPointers(std::span<const RecordPlace> rrset) {
@@ -100,7 +60,8 @@ KernelEntry MakeServiceEntry(RrType qtype, std::vector<std::vector<uint8_t>> rep
   }
   KernelEntry entry = StartEntry(qtype, false, std::move(replies));
   if (entry.replies.empty()) return entry;
-  const std::vector<RecordPlace> records = FindRecords(entry.replies.front());
+  std::vector<RecordPlace> records;
+  FindRecords(entry.replies.front(), records);
   for (const RecordPlace& record : records) {
     if (record.type != RrType::kSoa) continue;
     entry.head.serial_at =
@@ -117,7 +78,8 @@ KernelEntry MakeServiceEntry(RrType qtype, std::vector<std::vector<uint8_t>> rep
 KernelEntry MakeExternalEntry(RrType qtype, Octets reply) {
   KernelEntry entry = StartEntry(qtype, true, {{reply.begin(), reply.end()}});
   if (entry.replies.empty()) return entry;
-  const std::vector<RecordPlace> records = FindRecords(reply);
+  std::vector<RecordPlace> records;
+  FindRecords(reply, records);
   if (records.size() > kCacheTtlsMax) return {.why_not = "the response has more than 16 records"};
   for (const RecordPlace& record : records) {
     entry.head.ttl_at[entry.head.ttl_count++] =
@@ -125,14 +87,14 @@ KernelEntry MakeExternalEntry(RrType qtype, Octets reply) {
   }
   const auto owner_of = [reply](const RecordPlace& record) {
     Name name;
-    ReadName(reply, record.fixed_at - record.owner.size(), name);
+    ReadName(reply, record.owner_at(), name);
     return name;
   };
   for (std::span<const RecordPlace> rest = records; !rest.empty();) {
     const RecordPlace& first = rest.front();
     const auto end = std::ranges::find_if(rest, [&](const RecordPlace& record) {
-      return !record.is_address() || record.type != first.type ||
-             record.is_answer != first.is_answer || owner_of(record) != owner_of(first);
+      return !record.is_address() || record.type != first.type || record.section != first.section ||
+             owner_of(record) != owner_of(first);
     });
     const std::span<const RecordPlace> rrset(rest.begin(), end);
     rest = rest.subspan(std::max<size_t>(rrset.size(), 1));

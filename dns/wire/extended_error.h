@@ -13,6 +13,7 @@ namespace pharos::dns {
 enum class InfoCode : uint16_t {
   kOther = 0,  // The text says it.
   kStaleAnswer = 3,
+  kSignatureExpired = 7,
   kCachedError = 13,
   kNotReady = 14,
   kBlocked = 15,

@@ -12,6 +12,8 @@ namespace pharos::dns {
 // Types we need numbers of, beside those of types.h, for the names they hold.
 inline constexpr RrType kTypeDname = RrType{39};
 inline constexpr RrType kTypeRrsig = RrType{46};
+inline constexpr RrType kTypeNsec = RrType{47};
+inline constexpr RrType kTypeNsec3 = RrType{50};
 
 // Where the names are in RDATA of a type: after some octets that are no name, one name or two, and
 // then octets to the end. `names` is 0 for types whose RDATA is opaque to us (RFC 3597 section 3).

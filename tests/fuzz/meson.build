@@ -34,7 +34,7 @@ fuzz_targets = {
 # What a target has besides.
 fuzz_sources = {
   'message': files('message_catalog.cc', 'message_input.cc', 'message_model.cc',
-    'message_reply.cc', 'message_world.cc'),
+    'message_reply.cc', 'message_world.cc', '../../dns/testing/validator.cc'),
 }
 
 replay_main = static_library('replay_main', 'replay_main.cc', dependencies: base)
