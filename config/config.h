@@ -84,6 +84,12 @@ struct SoaConfig {
 // (docs/reference/configuration.md).
 enum class DnsProfile : uint8_t { kConsul, kStandard };
 
+struct DnssecConfig {
+  bool enabled = false;  // This agent signs its answers.
+  // Of a server: how long its signatures of the DNSKEY set are valid.
+  absl::Duration key_validity = absl::Hours(720);
+};
+
 struct DnsConfig {
   std::string domain = "consul.";  // Lower case with the final dot, as is alt_domain.
   std::string alt_domain;          // Empty: none.
@@ -134,6 +140,7 @@ struct DnsConfig {
   dns::KernelCacheOptions kernel_cache;
   dns::DnstapOptions dnstap;
   dns::QueryLogOptions query_log;
+  DnssecConfig dnssec;
 };
 
 // Who may have the zone as a whole (dns/transfer/transfer.h), and who is told when it changes.

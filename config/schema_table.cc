@@ -257,6 +257,9 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Row("dns_config.cache_bytes", kReload, MEMBER(dns.cache_octets), 0, INT64_MAX),
       Row("dns_config.cache_negative_ttl_max", kReload, MEMBER(dns.cache_negative_ttl_max),
           absl::ZeroDuration(), absl::Hours(24)),
+      Row("dns_config.dnssec.enabled", kReload, MEMBER(dns.dnssec.enabled)),
+      Row("dns_config.dnssec.key_validity", kReload, MEMBER(dns.dnssec.key_validity),
+          absl::Hours(1), absl::Hours(8760)),
 
       // Zone transfers.
       List("dns_config.zone_transfer.allow", kReload, MEMBER(zone.transfer.allow), ParseNetwork),

@@ -42,7 +42,7 @@ void AddEntries(const ImageEntries& given, std::vector<EntryRef>& entries) {
 
 size_t CountRecords(const Store& store) {
   return store.keys.size() + store.tombstones.size() + store.tree_tombstones.size() +
-         store.lock_delays.size() + store.sessions.size();
+         store.lock_delays.size() + store.internal.size() + store.sessions.size();
 }
 
 }  // namespace
@@ -76,6 +76,7 @@ void WriteImage(const Store& store, std::string_view prefix,
   write(store.tombstones, *chunk.mutable_tombstones());
   write(store.tree_tombstones, *chunk.mutable_tree_tombstones());
   write(store.lock_delays, *chunk.mutable_lock_delays());
+  write(store.internal, *chunk.mutable_internal());
   for (const auto& session : store.sessions) {
     *chunk.add_sessions() = session->definition;
     bytes += chunk.sessions().rbegin()->ByteSizeLong();
@@ -93,11 +94,13 @@ absl::StatusOr<v1::ImageChunk> ImageChecker::Add(std::string_view chunk) {
   if (read.has_header()) header_ = read.header();
   size_t list = 0;
   for (const ImageEntries* const entries :
-       {&read.keys(), &read.tombstones(), &read.tree_tombstones(), &read.lock_delays()}) {
+       {&read.keys(), &read.tombstones(), &read.tree_tombstones(), &read.lock_delays(),
+        &read.internal()}) {
     RETURN_IF_ERROR(CheckSorted(*entries, last_keys_[list++]));
     records_ += static_cast<uint64_t>(entries->size());
   }
   AddSizes(read.keys(), summary_.keys);
+  AddSizes(read.internal(), summary_.internal);
   AddSizes(read.tombstones(), summary_.tombstones);
   AddSizes(read.tree_tombstones(), summary_.tombstones);
   for (const v1::Entry& key : read.keys()) CountKey(key);
@@ -143,7 +146,8 @@ absl::StatusOr<ImageSummary> ImageChecker::Finish() {
   if (!std::ranges::includes(sessions_, lock_holders_)) return Damaged("a lock has no session");
   if (records_ + sessions_.size() != header_->records()) return Damaged("some are missing");
   EndPrefix();
-  summary_.is_in_use = header_->keys_index() != 0 || header_->sessions_index() != 0;
+  summary_.is_in_use =
+      header_->keys_index() != 0 || header_->sessions_index() != 0 || summary_.internal.count > 0;
   summary_.sessions.count = sessions_.size();
   return std::move(summary_);
 }
@@ -160,6 +164,7 @@ absl::Status ImageReader::Add(std::string_view chunk) {
   AddEntries(read.tombstones(), tombstones_);
   AddEntries(read.tree_tombstones(), tree_tombstones_);
   AddEntries(read.lock_delays(), lock_delays_);
+  AddEntries(read.internal(), internal_);
   for (const v1::Session& session : read.sessions()) AddSession(session);
   return absl::OkStatus();
 }
@@ -181,6 +186,7 @@ absl::StatusOr<Store> ImageReader::Finish() {
   store_.tombstones = EntryList(std::move(tombstones_));
   store_.tree_tombstones = EntryList(std::move(tree_tombstones_));
   store_.lock_delays = EntryList(std::move(lock_delays_));
+  store_.internal = EntryList(std::move(internal_));
   return std::move(store_);
 }
 

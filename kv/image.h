@@ -28,7 +28,7 @@ struct ImageSummary {
     size_t count = 0, bytes = 0;
   };
   bool is_in_use = false;
-  Size keys, tombstones, sessions;
+  Size keys, tombstones, sessions, internal;
   std::vector<PrefixSize> largest_prefixes;  // Up to ten, those with the most keys first.
 };
 
@@ -49,7 +49,7 @@ class ImageChecker {
 
   KeyVisitor visit_;
   std::optional<v1::ImageHeader> header_;
-  std::array<std::optional<std::string>, 4> last_keys_;  // Of each list of entries.
+  std::array<std::optional<std::string>, 5> last_keys_;  // Of each list of entries.
   std::set<std::string> sessions_, lock_holders_;
   uint64_t records_ = 0;
   PrefixSize prefix_;  // Of the last key in a folder.
@@ -66,7 +66,7 @@ class ImageReader {
   void AddSession(const v1::Session& given);
 
   ImageChecker checker_;
-  std::vector<EntryRef> keys_, tombstones_, tree_tombstones_, lock_delays_;
+  std::vector<EntryRef> keys_, tombstones_, tree_tombstones_, lock_delays_, internal_;
   Store store_;
 };
 

@@ -28,6 +28,8 @@ struct Store {
   EntryList locks;
   // Keys that cannot be locked, each with the session that held it and the delay in ms as flags.
   EntryList lock_delays;
+  // The servers' own secrets, such as DNSSEC keys. Transactions and the HTTP API cannot reach them.
+  EntryList internal;
   Sessions sessions;  // By ID.
   size_t session_bytes = 0;
 
@@ -41,7 +43,7 @@ struct Store {
   bool is_loading = false;
 
   // False until the first change. Only a store in use needs servers that know of keys.
-  bool is_in_use() const { return keys_index != 0 || sessions_index != 0; }
+  bool is_in_use() const { return keys_index != 0 || sessions_index != 0 || internal.size() > 0; }
   // Null if there is none.
   const v1::Session* FindSession(std::string_view id) const;
   // X-Consul-Index for a read of all keys with a prefix. It looks at them all.

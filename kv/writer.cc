@@ -56,6 +56,7 @@ void Writer::Restore(Store backup, uint64_t log_index) {
   backup.keys_index = std::max<uint64_t>(backup.keys_index, 1);
   backup.index_offset = index - log_index;
   backup.restore_index = index;
+  if (backup.internal.size() == 0) backup.internal = store_.internal;
   Replace(std::move(backup));
 }
 
@@ -87,6 +88,9 @@ v1::Result Writer::Apply(const v1::Request& request, const Context& context, boo
     if (failed) AddError(0, *failed, result);
   } else if (request.has_raise_index()) {
     RaiseIndex(request.raise_index(), context);
+  } else if (request.has_set_internal()) {
+    const Outcome failed = SetInternal(request.set_internal(), IndexAt(context));
+    if (failed) AddError(0, *failed, result);
   } else if (request.has_upkeep()) {
     ApplyUpkeep(request, context);
   }
@@ -247,6 +251,21 @@ void Writer::DeleteTree(const std::string& prefix, uint64_t index) {
   changes_.AddTree(prefix);
   store_.keys_index = index;
   is_changed_ = true;
+}
+
+Outcome Writer::SetInternal(const v1::SetInternal& change, uint64_t index) {
+  const Entry* const before = store_.internal.Find(change.key());
+  if (change.index() != (before == nullptr ? 0 : before->modify_index())) {
+    return Conflict("set", change.key(), ", index is stale");
+  }
+  if (change.value().empty()) {
+    store_.internal.Erase(change.key());
+  } else {
+    store_.internal.Set(
+        Entry::Make({.key = change.key(), .value = change.value(), .modify_index = index}));
+  }
+  is_changed_ = true;
+  return std::nullopt;
 }
 
 void Writer::RaiseIndex(uint64_t minimum, const Context& context) {

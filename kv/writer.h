@@ -49,7 +49,7 @@ class Writer {
   void FinishEntry(const Context& context);
 
   // Takes another store in this one's place: that of a Raft snapshot as it is, or that of a backup
-  // that is restored at `log_index`.
+  // that is restored at `log_index`. A backup without internal entries leaves the current ones.
   void Replace(Store store);
   void Restore(Store backup, uint64_t log_index);
 
@@ -68,6 +68,7 @@ class Writer {
   void Set(const Entry* before, Entry::Fields fields, uint64_t index);
   void Delete(const Entry& entry, uint64_t index);
   void DeleteTree(const std::string& prefix, uint64_t index);
+  Outcome SetInternal(const v1::SetInternal& change, uint64_t index);
   void RaiseIndex(uint64_t minimum, const Context& context);
 
   Outcome CreateSession(const v1::Session& given, int64_t time_unix_ms, const Context& context);

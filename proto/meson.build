@@ -52,5 +52,13 @@ if whole
   import_proto = declare_dependency(sources: import_pb[1],
     link_with: static_library('import_proto', import_pb, dependencies: protobuf,
       include_directories: source_root, override_options: generated))
+  # Only for the agent.
+  dnssec_pb = custom_target('dnssec_pb',
+    input: 'dnssec.proto',
+    output: ['dnssec.pb.cc', 'dnssec.pb.h'],
+    command: [protoc, '--proto_path=' + proto_source, '--cpp_out=' + proto_build, '@INPUT@'])
+  dnssec_proto = declare_dependency(sources: dnssec_pb[1],
+    link_with: static_library('dnssec_proto', dnssec_pb, dependencies: protobuf,
+      include_directories: source_root, override_options: generated))
   subdir('xds')
 endif

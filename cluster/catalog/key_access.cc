@@ -16,7 +16,7 @@ void KeyAccess::Submit(kv::v1::Request request, Done done) {
   proposals_.Add(call, [call, &durations, began_ns = uv_hrtime(),
                         done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
     if (!outcome.ok()) return done(outcome.status());
-    durations.Add(uv_hrtime() - began_ns);
+    if (!call->request.has_set_internal()) durations.Add(uv_hrtime() - began_ns);
     done(std::move(call->result));
   });
 }

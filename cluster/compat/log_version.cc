@@ -167,6 +167,7 @@ uint32_t LogVersionOf(const log::v1::Entry& entry) {
 }
 
 uint32_t LogVersionOf(const kv::v1::Request& request) {
+  if (request.has_set_internal()) return kInternalEntriesLogVersion;
   if (request.has_raise_index() || request.create_session().updates_checks()) {
     return kRaisedIndexLogVersion;
   }

@@ -7,6 +7,7 @@
 //     expiry, the form of failover targets, and unused settings of gateways and Autopilot.
 // Version 5 added restores of more than 2 GiB, which older versions abort.
 // Version 6 added raising the index of keys, and sessions that update checks.
+// Version 7 added the servers' internal entries, which hold the DNSSEC keys.
 #pragma once
 
 #include <cstddef>
@@ -24,8 +25,9 @@ inline constexpr uint32_t kKeysLogVersion = 3;
 inline constexpr uint32_t kLoginsLogVersion = 4;
 inline constexpr uint32_t kLargeRestoreLogVersion = 5;
 inline constexpr uint32_t kRaisedIndexLogVersion = 6;
+inline constexpr uint32_t kInternalEntriesLogVersion = 7;
 // The newest version that this program reads (proto/peer.proto, log_version).
-inline constexpr uint32_t kLogVersion = kRaisedIndexLogVersion;
+inline constexpr uint32_t kLogVersion = kInternalEntriesLogVersion;
 inline constexpr size_t kOlderTagBytesMax = 512;
 inline constexpr uint64_t kOlderRestoreBytesMax = uint64_t{2} << 30;
 

@@ -15,9 +15,9 @@
 
 namespace pharos::cluster {
 
-// The newest version; newer ones are refused. Version 2 has blocks of keys and sessions. An image
-// without any is written as version 1, which all versions of Pharos read.
-inline constexpr uint32_t kImageVersion = 2;
+// The newest version; newer ones are refused. Version 2 has blocks of keys and sessions, and
+// version 3 internal entries in them. An image is written in the oldest version that can hold it.
+inline constexpr uint32_t kImageVersion = 3;
 // How such a block begins, and no serialized message does.
 inline constexpr std::string_view kKeysBlock("\0kv", 3);
 // A longer block is none of ours.

@@ -37,7 +37,8 @@ void RefuseTooNew(const StateMachine& state, const ServerHealth& servers,
                   std::optional<uint64_t> leader, ProposalBatch& batch) {
   // All servers could read a version when it was first used, also those that are down now.
   const uint32_t in_use =
-      std::max(state.log_version(), state.keys().is_in_use() ? kKeysLogVersion : 0);
+      std::max({state.log_version(), state.keys().is_in_use() ? kKeysLogVersion : 0,
+                state.keys().internal.size() > 0 ? kInternalEntriesLogVersion : 0});
   std::erase_if(batch, [&](Proposal& proposal) {
     const auto check = [&](uint32_t version) {
       const uint32_t needed = std::max(version, proposal.log_version);

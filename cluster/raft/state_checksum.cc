@@ -153,8 +153,9 @@ uint64_t StateChecksum::Update(const registry::Snapshot& catalog, const kv::Stor
   if (&catalog.ingress() != &catalog_.ingress()) {
     sum_ += SumOfGateways(catalog.ingress()) - SumOfGateways(catalog_.ingress());
   }
-  sum_ += ListDifference(keys_.keys.entries(), keys.keys.entries(),
-                         [](const kv::Entry& entry) { return entry.key(); });
+  const auto key_of = [](const kv::Entry& entry) { return entry.key(); };
+  sum_ += ListDifference(keys_.keys.entries(), keys.keys.entries(), key_of);
+  sum_ += ListDifference(keys_.internal.entries(), keys.internal.entries(), key_of);
   sum_ += ListDifference(keys_.sessions, keys.sessions, [](const kv::Session& session) {
     return std::string_view(session.definition.id());
   });

@@ -32,6 +32,10 @@ bool IsLarge(const kv::Store& store) {
          kLargeStoreBytes;
 }
 
+uint32_t ImageVersionFor(const kv::Store& store) {
+  return store.internal.size() > 0 ? 3 : store.is_in_use() ? 2 : 1;
+}
+
 bool HasSecrets(const catalog::v1::Command& command) {
   return command.has_acl() || std::any_of(command.batch().commands().begin(),
                                           command.batch().commands().end(), HasSecrets);
@@ -277,7 +281,7 @@ ByteSource StateMachine::TakeImage(uint64_t term, int64_t time_unix_ms, registry
                                : std::make_shared<const Published<registry::Snapshot>::Pin>(guard);
   return [info = std::move(info), pin = std::move(pin), keys = std::move(keys),
           secrets](const ByteSink& sink) {
-    ImageStreamWriter writer(sink, keys != nullptr && (*keys)->is_in_use() ? kImageVersion : 1);
+    ImageStreamWriter writer(sink, keys == nullptr ? 1 : ImageVersionFor(**keys));
     writer.Add(info.SerializeAsString());
     const auto add = [&writer](const std::string& chunk) { writer.Add(chunk); };
     registry::WriteImage(**pin, add, secrets);
@@ -341,6 +345,7 @@ absl::StatusOr<kv::Store> StateMachine::ReloadKeys(const ByteSource& image) {
   empty.keys_index = keys().keys_index;
   empty.sessions_index = keys().sessions_index;
   empty.index_offset = keys().index_offset;
+  empty.internal = keys().internal;  // A backup may have none.
   keys_.Replace(empty);
   while (keys_.FreeGarbage()) {
   }
@@ -406,7 +411,10 @@ absl::StatusOr<StateMachine::Contents> StateMachine::Check(const ByteSource& ima
   const auto take_keys = [&checker](std::string_view chunk) { return checker.Add(chunk).status(); };
   ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX, take_keys));
   ASSIGN_OR_RETURN(kv::ImageSummary keys, checker.Finish());
-  const uint32_t by_content = keys.is_in_use ? kKeysLogVersion : read.has_acl ? kAclLogVersion : 1;
+  const uint32_t by_content = keys.internal.count > 0 ? kInternalEntriesLogVersion
+                              : keys.is_in_use        ? kKeysLogVersion
+                              : read.has_acl          ? kAclLogVersion
+                                                      : 1;
   const uint32_t log_version = std::max(by_content, read.info.log_version());
   return Contents{.info = std::move(read.info),
                   .header = std::move(read.header),

@@ -149,8 +149,8 @@ uint64_t OperationGrowth(const kv::v1::Operation& operation, const registry::Sna
 }  // namespace
 
 uint64_t KeyStoreBytes(const kv::Store& keys) {
-  return keys.keys.bytes() + keys.locks.bytes() + keys.session_bytes +
-         kKeyOverhead * (keys.keys.size() + keys.locks.size()) +
+  return keys.keys.bytes() + keys.locks.bytes() + keys.internal.bytes() + keys.session_bytes +
+         kKeyOverhead * (keys.keys.size() + keys.locks.size() + keys.internal.size()) +
          kMessageOverhead * keys.sessions.size();
 }
 
