@@ -11,6 +11,8 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "agent/data_dir.h"
+#include "agent/dnssec/key_holder.h"
+#include "agent/dnssec/key_keeper.h"
 #include "agent/listen/absent_addresses.h"
 #include "agent/listen/grpc_setup.h"
 #include "agent/listen/http_setup.h"
@@ -68,6 +70,8 @@ absl::StatusOr<std::unique_ptr<Agent>> Agent::Start(LoadedConfig loaded, HandedS
   return agent;
 }
 
+Agent::Agent() = default;
+
 // Work in these mailboxes may use any part, so they close before `stops_` stops the first.
 Agent::~Agent() {
   if (to_checks_ != nullptr) to_checks_->Close();
@@ -121,8 +125,8 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
     stops_.AddStopOf(*visible_);
     local_->AcknowledgeVia(visible_->mailbox());
   }
-  expiry_ =
-      std::make_unique<ExpiryWatch>(local_->loop(), config, catalog.published(), *access_, clock_);
+  expiry_ = std::make_unique<ExpiryWatch>(local_->loop(), config, catalog.published(), *access_,
+                                          clock_, [this] { return dns_.answer_config(); });
   stops_.AddResetOf(expiry_);
   web_ = std::make_unique<WebInterface>(
       config, WebInterface::Parts{.catalog = catalog,
@@ -149,12 +153,14 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
                                       .round_trips = RoundTripsByGossip(),
                                       .add_names = [this] { return web_->AddDnsThread(); },
                                       .handed = sockets}));
+  PrepareDnssec();
   WatchListenAddresses();
   RETURN_IF_ERROR(StartGrpc());
   RETURN_IF_ERROR(StartHttp());
   if (opened) opened(*this);
   if (goes_on && config.server) WaitForDatacenters(role_->remote());
   RETURN_IF_ERROR(dns_.Serve(config));
+  key_holder_->Start();
   Metrics::Sources sources = {
       .dns = dns_.server(),
       .resolver = dns_.resolver(),
@@ -186,6 +192,24 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
     PHAROS_LOG(kWarn, "agent", "Watches are disabled: they require the HTTP API, which is off");
   }
   return absl::OkStatus();
+}
+
+void Agent::PrepareDnssec() {
+  if (role_->catalog().keys() != nullptr) {
+    key_keeper_ = std::make_unique<KeyKeeper>(network_.loop(), loaded_.config, role_->catalog(),
+                                              role_->remote(), *access_, clock_);
+    stops_.AddResetOf(key_keeper_);
+  }
+  key_holder_ = std::make_unique<KeyHolder>(
+      loaded_.config,
+      KeyHolder::Parts{.loop = network_.loop(),
+                       .keeper = key_keeper_.get(),
+                       .remote = role_->remote(),
+                       .access = *access_,
+                       .clock = clock_,
+                       .serves_dns = dns_.answer_config() != nullptr,
+                       .use = [this](auto keys) { dns_.SetSigningKeys(std::move(keys)); }});
+  stops_.AddResetOf(key_holder_);
 }
 
 void Agent::WatchListenAddresses() {
@@ -361,6 +385,7 @@ void Agent::AddCatalogRoutes(http::Api& api) const {
   AddDatacenterRoutes(api);
   AddKeyringRoutes(api, *api_);
   AddAuthorityRoutes(api, *api_);
+  AddDnssecRoutes(api, *api_);
 }
 
 void Agent::AddRoutes(http::Api& api) const {
@@ -398,6 +423,7 @@ absl::Status Agent::StartHttp() {
       .visible = visible_.get(),
       .replica = role_->replica(),
       .acl_replication = acl_replication_.get(),
+      .key_keeper = key_keeper_.get(),
       .verifiers = verifiers_,
       .follow_metrics =
           [this](auto listener) {
@@ -549,6 +575,8 @@ absl::Status Agent::Reload(const LoadedConfig& fresh) {
   SetLogLevel(next.log.level);
   metrics_->SetFilter(next.telemetry.prefix_filter);
   change_dns();
+  if (key_keeper_ != nullptr) key_keeper_->Reload(next);
+  key_holder_->Reload(next);
   if (http_ != nullptr) {
     http_->SetConnectionsPerClientMax(next.http.connections_per_client_max);
     http_->ForEachThread([&next](http::ThreadHandler& handler, int) {

@@ -38,6 +38,9 @@
 
 namespace pharos::agent {
 
+class KeyHolder;
+class KeyKeeper;
+
 // All calls on the main thread.
 class Agent {
  public:
@@ -96,11 +99,12 @@ class Agent {
   std::vector<http::Listen> http_addresses() const;
 
  private:
-  Agent() = default;
+  Agent();
   absl::Status StartParts(HandedSockets* sockets, const Opened& opened);
   // Where tokens, policies and roles are written; empty: here.
   std::string AclDatacenter() const;
   absl::Status StartGossip();
+  void PrepareDnssec();
   absl::Status StartHttp();
   absl::Status StartGrpc();
   // Checks the TLS settings of a reload; what is returned applies them.
@@ -148,6 +152,8 @@ class Agent {
   std::unique_ptr<VisibleCatalog> visible_;  // Null: everybody may ask for everything.
   NetworkWatch network_;
   DnsListener dns_;
+  std::unique_ptr<KeyKeeper> key_keeper_;  // Null on a client agent.
+  std::unique_ptr<KeyHolder> key_holder_;
   std::unique_ptr<http::Server> http_;
   std::unique_ptr<GrpcRegistrar> registrar_;
   std::unique_ptr<rpc::Server> grpc_;

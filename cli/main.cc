@@ -22,6 +22,7 @@ const Command kCommands[] = {
     {"cache", "Inspects or flushes the DNS cache", RunCache},
     {"catalog", "Lists datacenters, nodes and services", RunCatalog},
     {"discover", "Prints the addresses that cloud auto-join finds", RunDiscover},
+    {"dnssec", "Shows and replaces the keys that sign DNS answers", RunDnssec},
     {"doctor", "Diagnoses problems on this node and suggests fixes", RunDoctor},
     {"event", "Sends a custom event to the cluster", RunEvent},
     {"explain", "Explains how a DNS query is answered", RunExplain},

@@ -259,6 +259,20 @@ TEST_F(WriterTest, IndexesGrowAfterARestoreFromALongerLog) {
   EXPECT_EQ(Get("a").modify_index, 1005U);
 }
 
+TEST_F(WriterTest, InternalEntriesAreApartFromKeys) {
+  EXPECT_THAT(Apply("set_internal { key: 'a' value: 'secret' }"), IsEmpty());
+  const uint64_t written = index_;
+  EXPECT_THAT(Apply("set_internal { key: 'a' value: 'late' }"), testing::SizeIs(1));
+  EXPECT_THAT(Txn({"GET_TREE key: ''", "DELETE_TREE key: ''"}), IsEmpty());
+  EXPECT_THAT(result_.records(), IsEmpty());
+  ASSERT_EQ(ThroughImage().internal.size(), 1);
+  EXPECT_EQ(ThroughImage().internal[0].value(), "secret");
+  writer_.Restore({}, ++index_);
+  EXPECT_EQ(store().internal.size(), 1) << "a backup without any leaves them";
+  EXPECT_THAT(Apply(absl::StrCat("set_internal { key: 'a' index: ", written, " }")), IsEmpty());
+  EXPECT_EQ(store().internal.size(), 0);
+}
+
 TEST(SharedIndex, AKeyWhoseIndexWasReturnedIsNotWrittenAgain) {
   const auto set = [](const std::string& key, const std::string& more = "") {
     return Parse<v1::Request>("transaction { operations { verb: VERB_SET key: '" + key + "' } " +

@@ -36,6 +36,7 @@ class Verifiers;
 namespace pharos::agent {
 
 class AclRouter;
+class KeyKeeper;
 class UnresolvedHosts;
 class VisibleCatalog;
 
@@ -62,6 +63,7 @@ struct AgentApi {
   const cluster::ReplicaCatalog* replica;  // Null: this agent is a server.
   // Of a server whose access control is another datacenter's; else null.
   const AclReplication* acl_replication;
+  KeyKeeper* key_keeper;  // Null on a client agent.
   acl::Verifiers& verifiers;
   // Any thread: calls `listener` with that of each interval as one line, on the thread `checks`,
   // until it returns false.
@@ -97,6 +99,7 @@ void AddRegistrationRoutes(http::Api& api, const AgentApi& agent);
 void AddAgentRoutes(http::Api& api, const AgentApi& agent);
 void AddMonitorRoute(http::Api& api);
 void AddDnsRoutes(http::Api& api, const AgentApi& agent);
+void AddDnssecRoutes(http::Api& api, const AgentApi& agent);
 void AddMetricsRoutes(http::Api& api, const AgentApi& agent);
 // Services as targets for Prometheus.
 void AddTargetRoutes(http::Api& api);

@@ -17,6 +17,7 @@
 #include "agent/api/agent_api.h"
 #include "agent/api/catalog_state.h"
 #include "agent/api/debug_config.h"
+#include "agent/dnssec/signing_status.h"
 #include "agent/listen/kernel_cache_texts.h"
 #include "agent/listen/unresolved_hosts.h"
 #include "agent/listen/visible_catalog.h"
@@ -110,6 +111,9 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
   }
   for (const dns::ZoneProblem& problem : agent.zone_problems()) {
     all["zone_problems"][problem.Key()] = problem.text;
+  }
+  if (const auto answers = agent.answer_config(); answers != nullptr && answers->dnssec) {
+    all[kSigningSection] = SigningStatus(*answers);
   }
   if (agent.xdp != nullptr) {
     for (const dns::XdpStatus& status : agent.xdp->Status()) {

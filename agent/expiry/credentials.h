@@ -14,6 +14,8 @@ namespace pharos::agent {
 // unhealthy.
 inline constexpr char kExpiresSoon[] = "Expires soon: ";
 inline constexpr char kNoLongerValid[] = "Not valid: ";
+// How one of them ends.
+inline constexpr char kDnssecSignature[] = "the signature of the DNSSEC keys";
 
 // The TLS settings of a port that is in use.
 struct PortTls {

@@ -6,6 +6,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
 #include "base/trouble.h"
+#include "dns/dnssec/signing_keys.h"
 #include "net/tls/tls_context.h"
 #include "registry/records.h"
 
@@ -27,6 +28,7 @@ std::string Describe(const Credential& credential) {
   if (credential.kind == Credential::Kind::kReviewerToken) {
     return absl::StrFormat("the reviewer token of auth method \"%s\"", credential.name);
   }
+  if (credential.kind == Credential::Kind::kDnssecKeys) return kDnssecSignature;
   if (credential.kind == Credential::Kind::kToken) return "the token " + credential.name;
   const char* const what =
       credential.kind == Credential::Kind::kAuthority ? "the CA" : "the certificate";
@@ -43,6 +45,8 @@ std::string AdviceFor(const Credential& credential) {
       return "all that it has signed ends with it, so replace the CA";
     case Credential::Kind::kToken:
       return "give this agent a new one";
+    case Credential::Kind::kDnssecKeys:
+      return "validating resolvers get no answers without it, and only a server can renew it";
     case Credential::Kind::kReviewerToken:
       break;
   }
@@ -53,11 +57,13 @@ std::string AdviceFor(const Credential& credential) {
 
 ExpiryWatch::ExpiryWatch(Loop& loop, const Config& config,
                          const Published<registry::Snapshot>& catalog,
-                         const acl::AccessControl& access, const Clock& clock)
+                         const acl::AccessControl& access, const Clock& clock,
+                         ReadAnswerConfig answers)
     : loop_(loop),
       catalog_(catalog),
       access_(access),
       clock_(clock),
+      answers_(std::move(answers)),
       is_server_(!IsClient(config)),
       replicates_(is_server_ &&
                   config.primary_datacenter != registry::LowerCase(config.datacenter)),
@@ -88,6 +94,7 @@ void ExpiryWatch::Look() {
   credentials_.clear();
   Troubles troubles;
   AddCertificates(now);
+  AddDnssecKeys();
   if (access_.enabled())
     AddTokens(Published<registry::Snapshot>::ReadGuard(catalog_)->acl(), now, troubles);
   for (const Credential& credential : credentials_) {
@@ -112,6 +119,13 @@ void ExpiryWatch::AddCertificates(absl::Time now) {
   if (!signing_authority_) return;
   credentials_.push_back({Credential::Kind::kAuthority, "connect.ca_config.root_cert", "",
                           *signing_authority_, NoticeFor(*signing_authority_)});
+}
+
+void ExpiryWatch::AddDnssecKeys() {
+  const std::shared_ptr<const dns::AnswerConfig> answers = answers_();
+  if (answers == nullptr || answers->dnssec == nullptr || !answers->dnssec->zone_key) return;
+  const Validity validity = {answers->dnssec->inception, answers->dnssec->expires};
+  credentials_.push_back({Credential::Kind::kDnssecKeys, "", "", validity, NoticeFor(validity)});
 }
 
 void ExpiryWatch::AddTokens(const acl::State& state, absl::Time now, Troubles& troubles) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -14,14 +15,16 @@
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/published.h"
+#include "dns/answer/answer_config.h"
 
 namespace pharos::agent {
 
 class ExpiryWatch {
  public:
+  using ReadAnswerConfig = std::function<std::shared_ptr<const dns::AnswerConfig>()>;
   // What is borrowed outlives this. From another thread than the loop's, as is the destructor.
   ExpiryWatch(Loop& loop, const Config& config, const Published<registry::Snapshot>& catalog,
-              const acl::AccessControl& access, const Clock& clock);
+              const acl::AccessControl& access, const Clock& clock, ReadAnswerConfig answers);
   ~ExpiryWatch();
   ExpiryWatch(const ExpiryWatch&) = delete;
   ExpiryWatch& operator=(const ExpiryWatch&) = delete;
@@ -43,6 +46,7 @@ class ExpiryWatch {
   };
 
   void AddCertificates(absl::Time now);
+  void AddDnssecKeys();
   void AddTokens(const acl::State& state, absl::Time now, Troubles& troubles);
   void Report(Troubles troubles);
 
@@ -50,6 +54,7 @@ class ExpiryWatch {
   const Published<registry::Snapshot>& catalog_;
   const acl::AccessControl& access_;
   const Clock& clock_;
+  const ReadAnswerConfig answers_;
   const bool is_server_, replicates_;
   const std::optional<Validity> signing_authority_;  // connect.ca_config.root_cert
 

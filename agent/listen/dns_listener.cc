@@ -139,6 +139,13 @@ void DnsListener::UseAnswerConfig(const std::shared_ptr<const dns::AnswerConfig>
       [&answers](dns::ThreadHandler& handler, int) { WorkerOf(handler).SetConfig(answers); });
 }
 
+void DnsListener::SetSigningKeys(std::shared_ptr<const dns::SigningKeys> keys) {
+  if (sources_ == nullptr) return;
+  const auto answers = std::make_shared<dns::AnswerConfig>(*answer_config());
+  answers->dnssec = std::move(keys);
+  server_ == nullptr ? SetAnswerConfig(answers) : UseAnswerConfig(answers);
+}
+
 void DnsListener::FollowNetwork() {
   network_->Follow(
       {.set_resolver =
@@ -244,6 +251,7 @@ absl::StatusOr<std::function<void()>> DnsListener::Prepare(const LoadedConfig& n
 // On the thread `network`, so that no change of the network comes between its steps.
 void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) {
   prepared.answers.may_recurse = network.may_recurse;
+  prepared.answers.dnssec = answer_config()->dnssec;
   wants_zone_ = prepared.zone.enabled();
   if (zones_ != nullptr) zones_->Set(prepared.zone, prepared.answers);
   const auto answers = std::make_shared<const dns::AnswerConfig>(std::move(prepared.answers));

@@ -70,6 +70,9 @@ class DnsListener {
   // the rest, and cannot fail.
   absl::StatusOr<std::function<void()>> Prepare(const LoadedConfig& next);
 
+  // On the thread `network`, and not during Open or Serve. Null: answers are not signed.
+  void SetSigningKeys(std::shared_ptr<const dns::SigningKeys> keys);
+
   // Closes the ports and ends the threads. The cache and the answer configuration remain.
   void Stop();
 

@@ -21,6 +21,10 @@ void CollectExpiry(const std::vector<Credential>& credentials, absl::Time now, F
                        "Time until a token of this agent expires.", left,
                        {{"key", credential.name}});
         break;
+      case Credential::Kind::kDnssecKeys:
+        families.Gauge("pharos_dnssec_key_expiry_seconds",
+                       "Time for which this agent can sign answers without servers.", left);
+        break;
       case Credential::Kind::kReviewerToken:
         families.Gauge("pharos_acl_reviewer_token_expiry_seconds",
                        "Time until the reviewer token of a Kubernetes auth method expires.", left,

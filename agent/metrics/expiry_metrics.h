@@ -11,7 +11,7 @@
 namespace pharos::agent {
 
 struct Credential {
-  enum class Kind : uint8_t { kCertificate, kAuthority, kToken, kReviewerToken };
+  enum class Kind : uint8_t { kCertificate, kAuthority, kToken, kReviewerToken, kDnssecKeys };
   Kind kind = Kind::kCertificate;
   std::string name;  // Its configuration key, or the name of its auth method.
   std::string file;  // Empty if it is in none.

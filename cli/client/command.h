@@ -87,6 +87,7 @@ int RunSync(Arguments arguments, const Streams& streams);
 int RunWatch(Arguments arguments, const Streams& streams);
 int RunLookup(Arguments arguments, const Streams& streams);
 int RunDiscover(Arguments arguments, const Streams& streams);
+int RunDnssec(Arguments arguments, const Streams& streams);
 int RunDoctor(Arguments arguments, const Streams& streams);
 int RunSetup(Arguments arguments, const Streams& streams);
 int RunSetupSecure(Arguments arguments, const Streams& streams);

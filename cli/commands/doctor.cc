@@ -23,6 +23,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "acl/access_control.h"
+#include "agent/dnssec/signing_status.h"
 #include "agent/expiry/credentials.h"
 #include "agent/listen/absent_addresses.h"
 #include "agent/listen/dns_setup.h"
@@ -424,6 +425,11 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   for (const auto& [key, text] : zone_problems.items()) {
     seen.zone_problems.push_back({.path = key, .error = text.get<std::string>()});
   }
+  seen.signing = statistics.value(kSigningSection, seen.signing);
+  seen.protects_zone_key =
+      (config.value("ACLsEnabled", false) && config.value("ACLDefaultPolicy", "") == "deny" &&
+       config.value("VerifyOutgoing", false)) ||
+      config.value("DevMode", false);
   for (const auto& [section, texts] : statistics.items()) {
     if (section == kKernelCacheSection)
       seen.kernel_cache = KernelCacheStatusOf(texts.get<XdpTexts>());

@@ -14,6 +14,7 @@
 #include "agent/listen/absent_addresses.h"
 #include "base/ip_address.h"
 #include "base/shell_word.h"
+#include "cli/doctor/dnssec_findings.h"
 #include "cli/doctor/security_findings.h"
 #include "cluster/catalog/state_limit_watch.h"
 #include "cluster/raft/troubles.h"
@@ -421,7 +422,7 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
   for (const Evidence::File& trouble : seen.troubles) {
     if (StopsServer(trouble.path) || trouble.path == kAdvertisedAddressLost ||
         trouble.path.starts_with(kExpiresSoon) || trouble.path.starts_with(kNoLongerValid) ||
-        trouble.path.starts_with(dns::kXdpTroublePrefix) ||
+        IsAboutDnssec(trouble.path) || trouble.path.starts_with(dns::kXdpTroublePrefix) ||
         trouble.path.starts_with(dns::kKernelCacheTroublePrefix)) {
       continue;
     }
@@ -591,6 +592,7 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
     if (has_address) JudgeCluster(seen, findings);  // Otherwise it would blame the others.
     JudgeAgent(seen, findings);
     JudgeZones(seen, findings);
+    JudgeDnssec(seen, findings);
     JudgeXdp(seen, findings);
     JudgeKernelCache(seen.kernel_cache, findings);
   }

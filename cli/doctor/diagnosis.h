@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -95,6 +96,9 @@ struct Evidence {
   std::vector<File> script_outputs;  // The ID and the output of each script check that fails.
   // Each with its key (dns/transfer/zone_problem.h) and its text.
   std::vector<File> zone_problems;
+  // The section of agent/dnssec/signing_status.h; empty unless the agent is to sign.
+  std::map<std::string, std::string> signing;
+  bool protects_zone_key = false;  // With ACLs that deny by default, and TLS between agents.
   std::vector<dns::XdpStatus> xdp;
   dns::KernelCacheStatus kernel_cache;
   // What the agent itself says that it cannot do, each with the reason.

@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/expiry/credentials.h"
 #include "base/shell_word.h"
+#include "cli/doctor/dnssec_findings.h"
 
 namespace pharos::agent {
 
@@ -35,6 +36,7 @@ void JudgeCredentials(const Evidence& seen, std::vector<Finding>& findings) {
                                      "  # and check the directories above it")});
   }
   for (const Evidence::File& trouble : seen.troubles) {
+    if (IsAboutDnssec(trouble.path)) continue;
     const bool is_invalid = trouble.path.starts_with(kNoLongerValid);
     if (!is_invalid && !trouble.path.starts_with(kExpiresSoon)) continue;
     const auto is_named = [&trouble](const Evidence::File& file) {

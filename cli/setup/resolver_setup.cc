@@ -17,30 +17,59 @@ namespace {
 constexpr std::string_view kResolvedStub = "127.0.0.53";
 constexpr char kHead[] = "Written by `pharos setup`; `pharos setup -undo` takes it back.\n";
 
+// One line for each trust anchor.
+std::string AnchorLines(const ResolverSituation& situation, auto make_line) {
+  std::string lines;
+  for (const std::string& anchor : situation.anchors)
+    absl::StrAppend(&lines, make_line(anchor), "\n");
+  return lines;
+}
+
+std::string OnlyValidatesWith(const ResolverSituation& situation, const char* setting) {
+  if (situation.anchors.empty()) return "";
+  return absl::StrCat("the trust anchor has an effect only if this resolver has ", setting, ".");
+}
+
 ResolverPlan ForResolved(const ResolverSituation& situation) {
+  const std::string anchors = AnchorLines(situation, [&](const std::string& anchor) {
+    return absl::StrCat(situation.domain, ". IN DS ", anchor);
+  });
+  const std::string trust = "/etc/dnssec-trust-anchors.d/pharos";
   return {.name = "systemd-resolved",
           .files = {{"/etc/systemd/resolved.conf.d/pharos.conf",
                      absl::StrFormat("# %s[Resolve]\nDNS=%s:%d\nDomains=~%s\n", kHead,
                                      situation.dns_address, situation.dns_port, situation.domain)},
-                    {"/etc/dnssec-trust-anchors.d/pharos.negative", situation.domain + "\n"}},
-          .units = {"systemd-resolved"}};
+                    anchors.empty() ? FileChange{trust + ".negative", situation.domain + "\n"}
+                                    : FileChange{trust + ".positive", anchors}},
+          .units = {"systemd-resolved"},
+          .warning = OnlyValidatesWith(situation, "DNSSEC=yes")};
 }
 
 ResolverPlan ForDnsmasq(const ResolverSituation& situation) {
+  const std::string anchors = AnchorLines(situation, [&](const std::string& anchor) {
+    return absl::StrCat("trust-anchor=", situation.domain, ",",
+                        absl::StrReplaceAll(anchor, {{" ", ","}}));
+  });
   return {.name = "dnsmasq",
           .files = {{"/etc/dnsmasq.d/pharos.conf",
-                     absl::StrFormat("# %sserver=/%s/%s#%d\nrebind-domain-ok=/%s/\n", kHead,
+                     absl::StrFormat("# %sserver=/%s/%s#%d\nrebind-domain-ok=/%s/\n%s", kHead,
                                      situation.domain, situation.dns_address, situation.dns_port,
-                                     situation.domain)}},
-          .units = {"dnsmasq"}};
+                                     situation.domain, anchors)}},
+          .units = {"dnsmasq"},
+          .warning = OnlyValidatesWith(situation, "the option dnssec")};
 }
 
+// Without forward-no-cache, the root's cached denial of the domain would override an anchor.
 ResolverPlan ForUnbound(const ResolverSituation& situation) {
+  std::string trust = AnchorLines(situation, [&](const std::string& anchor) {
+    return absl::StrFormat("  trust-anchor: \"%s. DS %s\"", situation.domain, anchor);
+  });
+  if (trust.empty()) trust = absl::StrFormat("  domain-insecure: \"%s\"\n", situation.domain);
   return {.name = "unbound",
           .files = {{"/etc/unbound/unbound.conf.d/pharos.conf",
                      absl::StrFormat("# %1$sserver:\n"
                                      "  do-not-query-localhost: no\n"
-                                     "  domain-insecure: \"%2$s\"\n"
+                                     "%5$s"
                                      "  private-domain: \"%2$s\"\n"
                                      "  infra-host-ttl: 1\n"
                                      "forward-zone:\n"
@@ -48,7 +77,7 @@ ResolverPlan ForUnbound(const ResolverSituation& situation) {
                                      "  forward-addr: %3$s@%4$d\n"
                                      "  forward-no-cache: yes\n",
                                      kHead, situation.domain, situation.dns_address,
-                                     situation.dns_port)}},
+                                     situation.dns_port, trust)}},
           .units = {"unbound"}};
 }
 
@@ -57,19 +86,34 @@ absl::StatusOr<ResolverPlan> ForBind(const ResolverSituation& situation, const R
                  kOptions[] = "/etc/bind/named.conf.options";
   std::string local = read(kLocal).value_or("");
   std::string options = read(kOptions).value_or("");
-  const size_t begin = options.find("options {");
-  if (begin == std::string::npos || absl::StrContains(options, "validate-except")) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("%s differs from the Debian default; add this to its options block: "
-                        "validate-except { \"%s\"; };",
-                        kOptions, situation.domain));
-  }
   if (!local.empty() && !local.ends_with('\n')) local += '\n';
   absl::StrAppendFormat(
       &local,
       "// %szone \"%s\" {\n  type forward;\n  forward only;\n  forwarders { %s port "
       "%d; };\n};\n",
       kHead, situation.domain, situation.dns_address, situation.dns_port);
+  const bool has_exceptions = absl::StrContains(options, "validate-except");
+  if (!situation.anchors.empty()) {
+    local += AnchorLines(situation, [&](const std::string& anchor) {
+      const size_t digest = anchor.rfind(' ') + 1;
+      return absl::StrFormat("trust-anchors { \"%s.\" static-ds %s\"%s\"; };", situation.domain,
+                             anchor.substr(0, digest), anchor.substr(digest));
+    });
+    return ResolverPlan{
+        .name = "BIND",
+        .files = {{kLocal, local}},
+        .units = {"named"},
+        .warning = has_exceptions
+                       ? "validate-except overrides the trust anchor if it lists the domain."
+                       : ""};
+  }
+  const size_t begin = options.find("options {");
+  if (begin == std::string::npos || has_exceptions) {
+    return absl::FailedPreconditionError(
+        absl::StrFormat("%s differs from the Debian default; add this to its options block: "
+                        "validate-except { \"%s\"; };",
+                        kOptions, situation.domain));
+  }
   options.insert(options.find('{', begin) + 1,
                  absl::StrFormat("\n\tvalidate-except { \"%s\"; };", situation.domain));
   return ResolverPlan{

@@ -22,6 +22,8 @@ struct ResolverSituation {
   std::string dns_address;  // Where the agent answers DNS.
   int dns_port = 8600;
   std::string resolv_conf;  // The content of /etc/resolv.conf.
+  // The DS records of the domain, as `TAG ALGORITHM DIGEST_TYPE DIGEST`. Empty if it is unsigned.
+  std::vector<std::string> anchors{};
 };
 
 struct FileChange {

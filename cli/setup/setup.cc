@@ -14,6 +14,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "agent/dnssec/signing_status.h"
 #include "agent/listen/dns_setup.h"
 #include "base/file.h"
 #include "base/ip_address.h"
@@ -253,13 +254,54 @@ absl::StatusOr<ResolverSituation> LookAround(const ApiClient& client) {
     }
   }
   found.resolv_conf = ReadText(kResolvConf).value_or("");
+  const json signing = self.value("Stats", json::object()).value(kSigningSection, json::object());
+  found.anchors = absl::StrSplit(signing.value(kSigningAnchors, ""), ',', absl::SkipEmpty());
+  if (!signing.empty() && found.anchors.empty()) {
+    return absl::FailedPreconditionError(
+        "the agent is to sign its answers but has no DNSSEC keys yet; see `pharos doctor`");
+  }
   return found;
 }
 
-absl::StatusOr<int> Apply(const ResolverPlan& plan, const std::string& domain, std::ostream& out) {
+// The files of an earlier setup whose trust anchors are not the agent's any more; otherwise none.
+json FilesWithOtherAnchors(const ResolverSituation& situation) {
+  const json journal = json::parse(ReadText(kJournal).value_or(""), nullptr, false);
+  // The agent, as the machine's resolver, does not validate.
+  const bool differs = journal.is_object() &&
+                       journal.value("Units", json()) != json::array({"pharos"}) &&
+                       journal.value("Anchors", json::array()) != json(situation.anchors);
+  return differs ? journal.value("Files", json::array()) : json::array();
+}
+
+// Reads a file as it was before setup wrote `earlier`.
+std::optional<std::string> ReadTextBefore(const json& earlier, const std::string& path) {
+  for (const json& entry : earlier) {
+    if (entry.value("Path", "") != path) continue;
+    return entry.contains("Content") ? std::optional(entry.value("Content", "")) : std::nullopt;
+  }
+  return ReadText(path);
+}
+
+// Takes back all of the files, or none if one was edited.
+absl::Status TakeBackUnedited(const json& earlier) {
+  for (const json& entry : earlier) {
+    const std::string path = entry.value("Path", ""), written = entry.value("Written", "");
+    if (ReadText(path).value_or(written) == written) continue;
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "%s was modified after setup; change its trust anchors to those of `pharos dnssec ds` "
+        "manually",
+        path));
+  }
+  for (const json& entry : earlier) RETURN_IF_ERROR(TakeBack(entry));
+  return absl::OkStatus();
+}
+
+absl::StatusOr<int> Apply(const ResolverPlan& plan, const ResolverSituation& situation,
+                          std::ostream& out) {
+  const std::string& domain = situation.domain;
   json files = json::array();
   for (const FileChange& change : plan.files) files.push_back(Remember(change));
-  const json journal = {{"Files", files}, {"Units", plan.units}};
+  const json journal = {{"Files", files}, {"Units", plan.units}, {"Anchors", situation.anchors}};
   RETURN_IF_ERROR(CreateDirectories(std::filesystem::path(kJournal).parent_path()));
   RETURN_IF_ERROR(ReplaceFile(kJournal, journal.dump(2)));
   absl::Status done;
@@ -296,19 +338,27 @@ absl::StatusOr<int> SetUpResolver(const ApiClient& client, const ParsedFlags& pa
   }
   if (parsed.Has("undo")) return Undo(out);
   ASSIGN_OR_RETURN(ResolverSituation situation, LookAround(client));
-  if (Works(situation.domain)) {
+  const json earlier = FilesWithOtherAnchors(situation);
+  if (earlier.empty() && Works(situation.domain)) {
     out << "This machine's resolver already forwards queries to the agent.\n";
     return kExitOk;
   }
-  if (ReadText(kJournal)) {
+  if (earlier.empty() && ReadText(kJournal)) {
     return absl::FailedPreconditionError(
         "the resolver was set up earlier but does not forward queries to the agent; run `pharos "
         "setup -undo` first");
   }
   ASSIGN_OR_RETURN(situation.kind, DetectResolver(situation.resolv_conf, FindPortHolder(kDnsPort)));
-  ASSIGN_OR_RETURN(const ResolverPlan plan, PlanResolver(situation, ReadText));
+  ASSIGN_OR_RETURN(const ResolverPlan plan, PlanResolver(situation, [&](const std::string& path) {
+                     return ReadTextBefore(earlier, path);
+                   }));
   out << "Detected resolver: " << plan.name << "\n\n";
   for (const FileChange& change : plan.files) ShowChange(change, out);
+  for (const json& entry : earlier) {
+    const std::string path = entry.value("Path", "");
+    if (std::ranges::count(plan.files, path, &FileChange::path) > 0) continue;
+    ShowChange({path, entry.value("Content", "")}, out);
+  }
   out << "\n";
   if (!plan.warning.empty()) out << "Warning: " << plan.warning << "\n\n";
   if (!parsed.Has("yes")) {
@@ -318,7 +368,8 @@ absl::StatusOr<int> SetUpResolver(const ApiClient& client, const ParsedFlags& pa
   }
   if (geteuid() != 0)
     return absl::PermissionDeniedError("-yes modifies system files; run it as root");
-  return Apply(plan, situation.domain, out);
+  RETURN_IF_ERROR(TakeBackUnedited(earlier));
+  return Apply(plan, situation, out);
 }
 
 }  // namespace
@@ -332,8 +383,8 @@ int RunSetup(Arguments arguments, const Streams& streams) {
       "  Configures this machine's resolver (systemd-resolved, dnsmasq, unbound, BIND\n"
       "  or plain /etc/resolv.conf) to forward service queries to the agent. By\n"
       "  default, only shows the changes. With -yes, applies them, tests the result and\n"
-      "  reverts them if the test fails. To secure a cluster, see `pharos setup\n"
-      "  secure -h`.",
+      "  reverts them if the test fails. If the agent signs its answers, installs or\n"
+      "  updates the trust anchors. To secure a cluster, see `pharos setup secure -h`.",
       {{"undo", "", "Revert the changes made by setup."},
        {"uninstall", "",
         "Like -undo. If /etc/resolv.conf then still lists only the agent, also replace it with the "

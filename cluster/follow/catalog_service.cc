@@ -1,5 +1,6 @@
 #include "cluster/follow/catalog_service.h"
 
+#include <grpc/grpc_security_constants.h>
 #include <grpcpp/grpcpp.h>
 
 #include <algorithm>
@@ -60,6 +61,13 @@ uint32_t LogVersionOfCaller(const grpc::CallbackServerContext& context) {
 
 bool WantsOnlyDirect(const grpc::CallbackServerContext& context) {
   return context.client_metadata().contains(kOnlyDirect);
+}
+
+bool IsOverTls(const grpc::CallbackServerContext& context) {
+  const auto peer = context.auth_context();
+  if (peer == nullptr) return false;
+  const auto types = peer->FindPropertyValues(GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME);
+  return !types.empty() && (types[0] == "ssl" || types[0] == "tls");
 }
 
 // A call that is written to for as long as it lasts: by a follower of the catalog, or who watches a
@@ -253,6 +261,12 @@ class CatalogService : public Methods {
                                  const peer::v1::HttpRequest* request,
                                  peer::v1::HttpResponse* response) override {
     const auto call = AnswerCall<peer::v1::HttpResponse>::Make(response);
+    if (request->path().starts_with(kSecretsPath) && policy_ != acl::Policy::kOff &&
+        !IsOverTls(*context)) {
+      call->Answer(absl::PermissionDeniedError(
+          "with ACLs, servers send private keys only over TLS; set verify_outgoing"));
+      return call.get();
+    }
     call->SetOnGone(events_.OnHttp(*request, WantsOnlyDirect(*context),
                                    [call](absl::StatusOr<peer::v1::HttpResponse> result) {
                                      call->Answer(std::move(result));

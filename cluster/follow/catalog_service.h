@@ -26,6 +26,9 @@ inline constexpr const char* kOnlyDirect = "pharos-only-direct";
 // the catalog. Servers of earlier versions send none.
 inline constexpr const char* kAclPolicyKey = "pharos-acl-policy";
 
+// The start of the paths of forwarded requests that return private keys. With ACLs, they need TLS.
+inline constexpr const char* kSecretsPath = "/secrets/";
+
 class CatalogEvents {
  public:
   virtual ~CatalogEvents() = default;

@@ -26,7 +26,8 @@ struct SigningKeys {
   // The RDATA of the DNSKEY set, which is the same for all zones and has kDnskeyTtlSeconds.
   std::vector<std::string> dnskeys;
   std::vector<ZoneSignatures> signatures;
-  absl::Time expires = absl::InfinitePast();  // Of the first of `signatures` to do so.
+  absl::Time inception = absl::InfinitePast();  // Of `signatures`.
+  absl::Time expires = absl::InfinitePast();    // Of the first of `signatures` to do so.
 };
 
 }  // namespace pharos::dns

@@ -1,4 +1,5 @@
 """`pharos setup` with each resolver that Debian has, on machines where nothing else is set up."""
+import re
 import unittest
 
 from tests import support
@@ -62,6 +63,43 @@ class Setup(unittest.TestCase):
         options = node.run("cat /etc/bind/named.conf*").stdout
         self.try_setup(node, "BIND")
         self.assertEqual(node.run("cat /etc/bind/named.conf*").stdout, options)
+
+    def try_signing(self, node, validates):
+        """The resolver follows the agent from unsigned to signed, through a new key-signing key, and back."""
+        def sign(enabled):
+            node.run(f"echo 'dns_config {{ dnssec {{ enabled = {enabled} }} }}' >/etc/pharos.d/dnssec.hcl && pharos reload")
+
+        def has_anchors(count):
+            info = node.run("pharos info").stdout
+            return len(re.findall(" 13 2 ", info)) == count
+        node.run("pharos setup -yes")
+        sign("true")
+        for command, count in ("true", 1), ("pharos dnssec rotate -ksk", 2), ("pharos dnssec rotate -ksk -finish -now", 1):
+            node.run(command)
+            support.until(lambda: has_anchors(count), "the agent has the keys")
+            node.run("pharos setup -yes")
+            node.run(validates)
+        self.assertIn("already forwards queries to the agent", node.run("pharos setup -yes").stdout)
+        sign("false")
+        node.run("pharos setup -yes")
+        node.run(FOUND)
+        self.assertNotEqual(node.run(validates, check=False).returncode, 0)
+        node.run("pharos setup -undo")
+        self.assertEqual(node.run("grep -rls consul /etc/bind /etc/unbound /etc/dnsmasq.d /etc/dnssec-trust-anchors.d", check=False).stdout, "")
+
+    def test_trust_anchors(self):
+        authentic = "dig +dnssec @127.0.0.1 consul.service.consul | grep 'flags:.* ad'"
+        node = self.node("echo nameserver 127.0.0.1 >/etc/resolv.conf", "echo dnssec >/etc/dnsmasq.d/validate.conf",
+                         "grep ^trust-anchor /usr/share/dnsmasq-base/trust-anchors.conf >>/etc/dnsmasq.d/validate.conf",
+                         address="10.0.0.1/24")
+        for unit in "unbound", "named", "dnsmasq":
+            with self.subTest(unit):
+                node.run(f"systemctl start {unit}")
+                self.try_signing(node, authentic)
+            node.run(f"systemctl stop {unit}")
+        node.run("echo DNSSEC=yes >>/etc/systemd/resolved.conf && systemctl restart systemd-resolved && "
+                 "ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf")
+        self.try_signing(node, authentic.replace("127.0.0.1", "127.0.0.53"))
 
     def test_no_resolver_and_removal_of_the_package(self):
         self.try_setup(self.node(), "none (the agent will act as the resolver)", "apt-get remove -y pharos")

@@ -79,11 +79,12 @@ class Metrics(support.AgentTest):
 
     @staticmethod
     def read_expiry():
-        """The gauges of a server whose certificate, CA and tokens expire."""
+        """The gauges of a server whose certificate, CA, tokens and DNSSEC keys expire."""
         with Cluster() as cluster:
             ports = dict(zip(("dns", "http", "server"), support.free_ports(3)))
             ca = secured.Authority(cluster.folder)
             server = cluster.add_on_ports(0, ports, [], 1, {"acl": {"enabled": True, "tokens": {"initial_management": secured.MANAGER}},
+                                                            "dns_config": {"dnssec": {"enabled": True}},
                                                             "verify_outgoing": True, **ca.issue(secured.SERVER_NAME)}).start()
             token = until(lambda: secured.must(server, "PUT", "acl/token", {"ExpirationTTL": "1h"}), "a token")
             secured.must(server, "PUT", "agent/token/agent", {"Token": token["SecretID"]})
@@ -91,7 +92,7 @@ class Metrics(support.AgentTest):
 
             def shown():
                 return {name: family for name, family in parse(server.ask("GET", METRICS).text).items() if "expiry" in name}
-            until(lambda: len(shown()) == 5, "the gauges")
+            until(lambda: len(shown()) == 6, "the gauges")
             return shown()
 
     def test_questions_are_counted(self):

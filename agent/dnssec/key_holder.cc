@@ -1,0 +1,171 @@
+#include "agent/dnssec/key_holder.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "agent/dnssec/grant.h"
+#include "agent/dnssec/signing_status.h"
+#include "base/log.h"
+#include "base/trouble.h"
+#include "registry/records.h"
+
+namespace pharos::agent {
+namespace {
+
+constexpr absl::Duration kGrantRetry = absl::Seconds(1), kGrantRetryIfRefused = absl::Seconds(5);
+constexpr absl::Duration kGrantTimeout = absl::Seconds(15), kGrantIntervalMax = absl::Minutes(2);
+
+bool IsGrant(std::string_view content) {
+  dnssec::v1::Grant grant;
+  return grant.ParseFromString(std::string(content)) && ReadGrant(grant).ok();
+}
+
+dnssec::v1::Signer SignerOf(const Config& config, bool serves_dns) {
+  const DnsConfig& dns = config.dns;
+  dnssec::v1::Signer signer;
+  signer.set_node(config.node_name);
+  if (!dns.dnssec.enabled || !serves_dns) return signer;
+  for (const std::string& domain : {dns.domain, dns.alt_domain}) {
+    const std::optional<dns::Name> zone = dns::Name::FromText(domain);
+    if (!domain.empty() && zone) signer.add_zones(zone->Lower().ToText());
+  }
+  absl::Duration longest = std::max(dns.node_ttl, absl::Seconds(dns.soa.min_ttl_s));
+  for (const auto& [service, ttl] : dns.service_ttl) longest = std::max(longest, ttl);
+  signer.set_longest_ttl_s(
+      static_cast<uint32_t>(std::min<int64_t>(absl::ToInt64Seconds(longest), UINT32_MAX)));
+  return signer;
+}
+
+}  // namespace
+
+KeyHolder::KeyHolder(const Config& config, Parts parts)
+    : parts_(std::move(parts)),
+      datacenter_(registry::LowerCase(config.datacenter)),
+      file_(config.data_dir, "dnssec-key", {.is_valid = IsGrant}),
+      mailbox_(std::make_shared<LoopMailbox>(parts_.loop)),
+      cannot_sign_(kCannotSign, LogLevel::kError),
+      cannot_renew_("This agent cannot renew its DNSSEC keys", LogLevel::kWarn) {
+  parts_.loop.PostAndWait([&] {
+    timer_ = std::make_unique<LoopTimer>(parts_.loop.uv());
+    Load();
+    Configure(config);
+  });
+}
+
+KeyHolder::~KeyHolder() {
+  mailbox_->Close();
+  parts_.loop.PostAndWait([this] { timer_.reset(); });
+}
+
+void KeyHolder::Start() {
+  parts_.loop.PostAndWait([this] { Ask(); });
+}
+
+void KeyHolder::Reload(const Config& config) {
+  parts_.loop.PostAndWait([&] {
+    Configure(config);
+    Ask();
+  });
+}
+
+void KeyHolder::Load() {
+  const absl::StatusOr<std::string> stored = file_.Read();
+  may_be_recorded_ = stored.ok() || absl::IsDataLoss(stored.status());
+  if (!may_be_recorded_ || (stored.ok() && IsGrant(*stored) && grant_.ParseFromString(*stored))) {
+    return;
+  }
+  PHAROS_LOG(kWarn, "agent.dnssec", "Discarding the damaged DNSSEC key in %s", file_.path());
+  is_stored_ = false;
+}
+
+void KeyHolder::Configure(const Config& config) {
+  const bool signed_before = signs();
+  signer_ = SignerOf(config, parts_.serves_dns);
+  if (!signs()) {
+    if (grant_.generation() != 0) is_stored_ = false;
+    grant_.Clear();
+    cannot_sign_.Report(absl::OkStatus(), parts_.clock.Monotonic());
+    cannot_renew_.Report(absl::OkStatus(), parts_.clock.Monotonic());
+  }
+  Store();
+  if (signs() != signed_before) Publish();
+}
+
+void KeyHolder::Publish() {
+  if (!signs()) return parts_.use(nullptr);
+  parts_.use(std::make_shared<const dns::SigningKeys>(
+      ReadGrant(grant_).value_or(dns::SigningKeys{.problem = "no signing key"})));
+}
+
+void KeyHolder::Store() {
+  if (is_stored_) return;
+  const absl::Status stored =
+      grant_.generation() == 0 ? file_.Remove() : file_.Write(grant_.SerializeAsString());
+  is_stored_ = stored.ok();
+  // A restart must not bring back keys that the servers believe to be out of use.
+  if (!is_stored_) file_.Remove().IgnoreError();
+  ReportTrouble("agent.dnssec", "The DNSSEC key in data_dir cannot be updated", stored);
+}
+
+bool KeyHolder::CoversZones() const {
+  return std::ranges::equal(signer_.zones(), grant_.zones(), {}, {},
+                            [](const auto& zone) -> const std::string& { return zone.name(); });
+}
+
+void KeyHolder::Ask() {
+  if (const auto cancel = std::exchange(cancel_, nullptr)) cancel();
+  may_be_recorded_ = may_be_recorded_ || signs();
+  if (!may_be_recorded_) return;
+  dnssec::v1::GrantRequest request;
+  *request.mutable_signer() = signer_;
+  request.mutable_signer()->set_generation(grant_.generation());
+  request.mutable_signer()->set_expires_unix_s(grant_.expires_unix_s());
+  if (CoversZones()) request.set_issued_unix_s(grant_.issued_unix_s());
+  const auto done = [this, mailbox = mailbox_, number = ++requests_](
+                        const absl::StatusOr<dnssec::v1::GrantResponse>& response) {
+    LoopMailbox::Post(mailbox, [this, number, response] {
+      if (number == requests_) OnResponse(response);
+    });
+  };
+  timer_->Once(kGrantTimeout, [done] { done(absl::UnavailableError("no server has answered")); });
+  if (parts_.keeper != nullptr) return parts_.keeper->Grant(std::move(request), done);
+  cancel_ = AskForKeys(parts_.remote,
+                       {.datacenter = datacenter_,
+                        .path = kGrantPath,
+                        .token = parts_.access.own_token(acl::OwnToken::kAgent),
+                        .body = request.SerializeAsString()},
+                       [done](const absl::StatusOr<std::string>& body) {
+                         dnssec::v1::GrantResponse response;
+                         if (!body.ok()) return done(body.status());
+                         if (response.ParseFromString(*body)) return done(response);
+                         done(absl::InternalError("the server's response cannot be read"));
+                       });
+}
+
+void KeyHolder::OnResponse(const absl::StatusOr<dnssec::v1::GrantResponse>& response) {
+  ++requests_;
+  absl::Status status = response.status();
+  const bool is_refused = absl::IsPermissionDenied(status) || absl::IsUnimplemented(status);
+  absl::Duration pause = is_refused ? kGrantRetryIfRefused : kGrantRetry;
+  if (!signs()) {
+    may_be_recorded_ = !status.ok() && !is_refused;
+  } else if (response.ok() && !response->has_grant()) {
+    pause =
+        std::clamp(absl::Milliseconds(response->ask_again_ms()), kGrantRetry, kGrantIntervalMax);
+  } else if (response.ok() && (status = ReadGrant(response->grant()).status()).ok()) {
+    // A rollover waits for the next request.
+    if (grant_.generation() != response->grant().generation()) pause = absl::ZeroDuration();
+    grant_ = response->grant();
+    is_stored_ = false;
+    Publish();
+  }
+  Store();
+  if (signs()) {
+    const bool has_keys = CoversZones();
+    cannot_sign_.Report(has_keys ? absl::OkStatus() : status, parts_.clock.Monotonic());
+    cannot_renew_.Report(has_keys ? status : absl::OkStatus(), parts_.clock.Monotonic());
+  }
+  timer_->Once(pause, [this] { Ask(); });
+}
+
+}  // namespace pharos::agent

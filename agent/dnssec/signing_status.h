@@ -1,0 +1,25 @@
+// What a signing agent says about itself in /v1/agent/self, for `doctor` and `setup`.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "dns/answer/answer_config.h"
+
+namespace pharos::agent {
+
+// A trouble (base/trouble.h).
+inline constexpr char kCannotSign[] = "This agent cannot sign DNS answers";
+
+// The section of Stats, which only an agent with dns_config.dnssec.enabled has, and its keys.
+inline constexpr char kSigningSection[] = "dnssec";
+inline constexpr char kSigningZoneKey[] = "zone_key";  // Its tag. Absent without keys, as are:
+inline constexpr char kSigningExpires[] = "expires";   // RFC 3339.
+// The RDATA of the DS records of `domain`, as text, separated by commas.
+inline constexpr char kSigningAnchors[] = "trust_anchors";
+inline constexpr char kSigningTransfers[] = "transfers_zone";  // Present if it does.
+
+// `answers.dnssec` is set.
+std::map<std::string, std::string> SigningStatus(const dns::AnswerConfig& answers);
+
+}  // namespace pharos::agent

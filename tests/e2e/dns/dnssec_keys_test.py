@@ -1,0 +1,120 @@
+"""Who gets the DNSSEC keys, and where they are stored."""
+import pathlib
+import stat
+import unittest
+
+from tests import support
+from tests.support import SERVER, Agent, Cluster, namespace, secured, until
+from tests.support.dnssec import SIGNS, private_keys, signing, tags, wait_for_keys
+from tests.support.secured import MANAGER
+from tests.support.wall_clock import HOUR, WallClock
+
+EXPIRY = "pharos_dnssec_key_expiry_seconds"
+
+
+class OneAgent(unittest.TestCase):
+    def test_keys_are_made_when_an_agent_first_signs(self):
+        with Agent({"alt_domain": "Example.test"}) as agent:
+            self.assertIn("there are no DNSSEC keys yet", agent.cli("dnssec", "ds")[1])
+            self.assertEqual(agent.ask("PUT", "operator/dnssec/rotate").status, 409)
+            self.assertEqual(secured.reload(agent, dns_config={"dnssec": {"enabled": True, "key_validity": "48h"}})[0], 200)
+            wait_for_keys(agent)
+            tag = tags(agent, "key-signing")["active"]
+            self.assertRegex(agent.cli("dnssec", "ds")[1],
+                             rf"^consul\. IN DS {tag} 13 2 [0-9A-F]{{64}}\nexample\.test\. IN DS {tag} 13 2 [0-9A-F]{{64}}\n$")
+            self.assertAlmostEqual(agent.metric(EXPIRY), 48 * HOUR, delta=120)
+            self.assertIn("The DNSSEC keys of this agent last until " + signing(agent)["expires"], agent.cli("doctor", one_line=True)[1])
+            for words, said in (("-finish", "finish needs ksk"), ("-ksk -now", "now needs finish"), ("-ksk -finish", "only one key-signing key")):
+                self.assertIn(said, agent.cli("dnssec", "rotate", *words.split())[1])
+
+    def test_doctor_warns_of_transfers_and_of_an_unprotected_key(self):
+        with Agent({"dns_config": SIGNS | {"zone_transfer": {"allow": ["127.0.0.1"]}}}, mode="server") as agent:
+            wait_for_keys(agent)
+            said = agent.cli("doctor")[1]
+            self.assertIn("dnssec-transfers", said)
+            self.assertIn("dnssec-unprotected", said)
+
+    def test_a_snapshot_restores_the_keys(self):
+        with Agent(mode="server") as first, Agent({"dns_config": SIGNS}, mode="server") as second:
+            until(first.leader, "a leader")
+            without, backup = first.folder / "without.snap", first.folder / "backup.snap"
+            self.assertEqual(first.cli("snapshot", "save", without)[0], 0)
+            secured.reload(first, dns_config=SIGNS)
+            tag, anchors = wait_for_keys(first), first.cli("dnssec", "ds")
+            self.assertEqual(first.cli("snapshot", "save", backup)[0], 0)
+            wait_for_keys(second)
+            self.assertEqual(second.cli("snapshot", "restore", backup)[0], 0)
+            until(lambda: wait_for_keys(second) == tag, "it signs with the restored key")
+            self.assertEqual(second.cli("dnssec", "ds"), anchors)
+            self.assertEqual(second.cli("snapshot", "restore", without)[0], 0)
+            self.assertEqual(second.cli("dnssec", "ds"), anchors, "a snapshot from before DNSSEC leaves the keys")
+
+
+class Clients(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster())
+
+    def client(self, name, number, **config):
+        return self.cluster.add(name, f"127.0.0.{number}", retry_join=[secured.SERVER_IP], **config)
+
+    def test_only_signing_agents_get_a_key(self):
+        server = self.cluster.start("server", secured.SERVER_IP, **SERVER, log_level="TRACE")
+        plain = self.client("plain", 10).start()
+        signer = self.client("signer", 11, dns_config=SIGNS, catalog_replica="on-demand", alt_domain="own.test").start()
+        wait_for_keys(signer)
+        self.assertIn("own.test. IN DS", plain.cli("dnssec", "ds")[1])
+        self.assertEqual(stat.S_IMODE((signer.folder / "data/dnssec-key").stat().st_mode), 0o600)
+        self.assertEqual(len(private_keys(signer)), 1)
+        self.assertEqual(len(private_keys(server) - private_keys(signer)), 1)
+        self.assertEqual(server.ask("GET", "kv/?recurse").status, 404)
+        for agent in server, plain:
+            for path in "/secrets/dnssec/grant", "/secrets/dnssec/keys?dc=dc1":
+                self.assertEqual(agent.http.ask("POST", path).status, 404)
+        server.register("web", "192.0.2.1")
+        until(lambda: plain.addresses("web.service.consul"), "the other client has the changes since")
+        plain.stop()
+        self.assertEqual(private_keys(plain), set())
+
+        secured.reload(signer, dns_config={})
+        self.assertEqual(private_keys(signer), set())
+        self.assertEqual(signing(signer), {})
+        until(lambda: server.get("operator/dnssec")["Datacenters"][0]["Signers"] == 0, "the server no longer counts it")
+
+    def test_servers_renew_daily_and_an_agent_outlives_them(self):
+        clock = WallClock(pathlib.Path(self.cluster.folder, "clock"))
+        server, signer = self.cluster.add("server", secured.SERVER_IP, **SERVER), self.client("signer", 10, dns_config=SIGNS)
+        for agent in server, signer:
+            agent.env = clock.env
+            agent.start()
+        tag, expires = wait_for_keys(signer), signing(signer)["expires"]
+        clock.set(25 * HOUR)
+        until(lambda: signing(signer)["expires"] > expires, "the signature is renewed")
+        server.kill()
+        signer.kill()
+        clock.set(700 * HOUR)
+        self.assertEqual(wait_for_keys(signer.start()), tag)
+        until(lambda: 44 * HOUR < signer.metric(EXPIRY) <= 46 * HOUR, "the gauge counts from the renewal")
+        self.assertIn("warning dnssec-keys: Expires soon", signer.cli("doctor", one_line=True)[1])
+        clock.set(750 * HOUR)
+        until(lambda: "CRITICAL dnssec-keys: Not valid" in signer.cli("doctor", one_line=True)[1], "doctor says so")
+
+    def test_with_acls_a_key_needs_a_permission_and_tls(self):
+        authority = secured.Authority(self.cluster.folder)
+        server = secured.start_server(self.cluster, **authority.issue(secured.SERVER_NAME))
+        rules = 'node_prefix "" { policy = "write" } '
+        token, tls = secured.make_token(server, rules), {"ca_file": str(authority.pem), "verify_outgoing": True}
+        clear = self.client("clear", 10, dns_config=SIGNS, acl=secured.deny(agent=MANAGER)).start()
+        weak = self.client("weak", 11, dns_config=SIGNS, acl=secured.deny(agent=token), **tls).start()
+        for agent, why in (clear, "private keys only over TLS"), (weak, "keyring:write"):
+            until(lambda: why in agent.log(), f"{agent.name} says why it cannot sign", 60)
+            self.assertEqual(private_keys(agent), set())
+        self.assertRegex(clear.cli("doctor", "-token", MANAGER, one_line=True)[1], "CRITICAL dnssec-keys: This agent cannot sign.*TLS")
+        secured.set_rules(server, token, rules + 'keyring = "write"')
+        wait_for_keys(weak, MANAGER)
+        self.assertNotIn("dnssec-unprotected", weak.cli("doctor", "-token", MANAGER)[1])
+        self.assertEqual(weak.ask("PUT", "operator/dnssec/rotate", token=token).status, 403)
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    support.main()

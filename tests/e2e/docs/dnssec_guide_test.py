@@ -1,0 +1,82 @@
+"""Runs the procedures of the DNSSEC guide. Trust anchors of resolvers are in tests/system/setup_test.py."""
+import pathlib
+import unittest
+
+from tests import support
+from tests.support import SERVER, Cluster, namespace, secondaries, until
+from tests.support.dnssec import tags, validates, wait_for_keys
+from tests.support.guide import Guide, run_procedure
+from tests.support.secured import Node
+from tests.support.shell import AgentShell
+from tests.support.wall_clock import WallClock
+
+GUIDE = Guide("dnssec")
+NAME = "consul.service.consul"
+
+
+class SigningKnot(secondaries.Knot):
+    def config(self):
+        return super().config() + GUIDE.block("dnssec-signing", "").replace("dnssec-signing", "    dnssec-signing")
+
+
+class DnssecGuide(unittest.TestCase):
+    def test_sign_on_a_secondary(self):
+        with Cluster.of_servers(1, config={"dns_config": {"zone_transfer": {"allow": ["127.0.0.1"]}}}) as cluster:
+            agent = cluster[0]
+            until(lambda: agent.addresses(NAME), "it has registered itself")
+            with SigningKnot(agent.dns_port) as knot:
+                until(lambda: knot.dig(NAME).rdata(type="A"), lambda: f"Knot has the zone\n{knot.log()}")
+                said = run_procedure(GUIDE.section("Sign on a secondary"), AgentShell(agent),
+                                     values={"keymgr": f"/usr/sbin/keymgr -c {knot.folder}/config"})
+                anchor = said.splitlines()[0].replace(" DS ", " IN DS ")
+                for name in NAME, "none.service.consul":
+                    self.assertTrue(validates("127.0.0.1", knot.port, name, [anchor]), said)
+
+    def test_sign_on_agents(self):
+        cluster = self.enterContext(Cluster())
+        clock = WallClock(pathlib.Path(cluster.folder, "clock"))
+        agent = cluster.add("server", "127.0.0.2", kind=Node, **SERVER)
+        agent.env = clock.env
+        until(agent.start().leader, "it leads")
+        shell, settings = AgentShell(agent), agent.etc / "dnssec.hcl"
+
+        def anchors():
+            return agent.cli("dnssec", "ds")[1].splitlines()
+
+        settings.write_text(GUIDE.block("enabled", "hcl"))
+        said = run_procedure(GUIDE.section("Sign on agents"), shell, steps={"delv": lambda: wait_for_keys(agent)})
+        self.assertIn("fully validated", said)
+
+        first = anchors()
+        said = run_procedure(GUIDE.section("Replace the zone key"), shell)
+        self.assertIn("The next zone key starts to sign", said)
+
+        def wait_five_minutes():
+            until(lambda: agent.get("operator/dnssec")["NextStep"], "the agent has the keys")
+            clock.set(302)
+            until(lambda: "previous" in tags(agent, "zone"), "the new zone key signs")
+            until(lambda: agent.get("operator/dnssec")["NextStep"], "the agent has the keys")
+            clock.set(604)
+            until(lambda: "previous" not in tags(agent, "zone"), "the old zone key is withdrawn")
+            until(lambda: "try again in" in agent.ask("PUT", "operator/dnssec/rotate?ksk&finish").text, "the agent has the keys")
+            clock.set(906)
+            until(lambda: agent.metric("pharos_dnssec_key_expiry_seconds") < 720 * 3600 - 300, "its clock is stepped")
+        run_procedure(GUIDE.section("Replace the key-signing key"), shell, steps={"-finish": wait_five_minutes})
+        self.assertEqual(len({*first, *anchors()}), 2)
+
+        stolen = wait_for_keys(agent)
+        run_procedure(GUIDE.section("Replace a stolen key"), shell, invariants=[
+            lambda: wait_for_keys(agent) != stolen, lambda: validates(agent.address, agent.dns_port, NAME, anchors())])
+        self.assertNotIn(stolen, tags(agent, "zone").values())
+
+        last = anchors()
+        settings.write_text(settings.read_text().replace("enabled = true", GUIDE.inline("enabled")))
+        run_procedure(GUIDE.section("Stop signing"), shell)
+        self.assertFalse((agent.folder / "data/dnssec-key").exists())
+        self.assertFalse(validates(agent.address, agent.dns_port, NAME, last))
+        self.assertEqual(anchors(), last)
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    support.main()
