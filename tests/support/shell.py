@@ -64,7 +64,7 @@ class AgentShell(Shell):
     def _execute(self, script):
         ours, theirs = socket.socketpair()
         errors = []
-        systemd = threading.Thread(target=self._serve_systemctl, args=(ours, errors))
+        systemd = threading.Thread(target=self._serve_systemctl, args=(ours, errors, "pharos leave" in script))
         systemd.start()
         systemctl = f'systemctl() {{ echo "$*" >&{theirs.fileno()}; read -r -u {theirs.fileno()}; return "$REPLY"; }}\n'
         environment = {"PATH": f"{self.home}/bin:{PHAROS.parent}:{os.environ['PATH']}", "HOME": str(self.home), "PHAROS_HTTP_TOKEN": self.token,
@@ -81,20 +81,22 @@ class AgentShell(Shell):
             raise errors[0]
         return done.returncode, done.stdout
 
-    def _serve_systemctl(self, connection, errors):
+    def _serve_systemctl(self, connection, errors, has_left):
         with connection.makefile() as requests:
             for request in requests:
                 try:
-                    self._systemctl(request.split())
+                    self._systemctl(request.split(), has_left)
                 except Exception as error:
                     errors.append(error)
                 connection.sendall(b"1\n" if errors else b"0\n")
 
-    def _systemctl(self, words):
+    def _systemctl(self, words, has_left):
         agent = self.agent
         assert words in ([action, "pharos"] for action in ("start", "stop", "restart", "reload")), f"systemctl {words}"
         if words[0] == "reload":
             agent.signal(signal.SIGHUP)
+        if words[0] == "stop" and has_left:
+            assert agent.wait_exit() == 0, f"{agent.name} did not leave\n{agent.log(30)}"
         if words[0] in ("stop", "restart") and agent.process is not None:
             agent.stop()
         if words[0] in ("start", "restart") and agent.process is None:

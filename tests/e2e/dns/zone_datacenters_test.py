@@ -11,11 +11,11 @@ from tests.support.secured import MANAGER, must
 namespace.enter()
 
 LOCAL, FIRST, SECOND = "127.0.0.1", "127.0.0.2", "127.0.0.3"
-GUIDE = (support.ROOT / "docs/guides/zone-transfers.md").read_text()
+MANUAL = "".join((support.ROOT / "docs" / part / "zone-transfers.md").read_text() for part in ("guides", "reference"))
 
 
 def guide_block(part):
-    (found,) = [each for each in re.findall(r"^ *```\w*\n(.*?)```", GUIDE, re.DOTALL | re.MULTILINE) if part in each]
+    (found,) = [each for each in re.findall(r"^ *```\w*\n(.*?)```", MANUAL, re.DOTALL | re.MULTILINE) if part in each]
     return found
 
 

@@ -36,8 +36,7 @@ class Datacenters(GuideTest):
                 self.assertEqual(agent.datacenters(), ["dc1"])
         shells = {"remote": shell(others[0]), "leaving": [shell(server) for server in others], "": shell(self.servers[0])}
         self.follow(GUIDE.section("Remove a datacenter"), shells, fault=stop_one, invariants=[is_forgotten])
-        for server in others:
-            self.assertEqual(server.wait_exit(), 0)
+        self.assertEqual([server.process for server in others], [None, None])
 
 
 if __name__ == "__main__":

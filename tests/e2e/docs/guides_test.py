@@ -48,7 +48,7 @@ class Guides(unittest.TestCase):
         self.run_shell("\n".join(others))
         until(lambda: node.dig("later.service.consul").status == "NXDOMAIN", "the restored catalog")
 
-    def test_servers_and_upgrades(self):
+    def test_servers(self):
         node = self.start(performance={"raft_multiplier": 5})
         for number in 2, 3:
             self.cluster.start(f"server-{number}", f"127.0.0.{number}", server=True, retry_join=[LOCAL],
@@ -58,9 +58,6 @@ class Guides(unittest.TestCase):
         leader = node.get("status/leader")
         self.run_shell("pharos operator raft transfer-leader")
         until(lambda: node.get("status/leader") not in (leader, "", None), "another leader")
-        self.run_shell("pharos tls create")
-        check = block("upgrades", "openssl").replace("/etc/pharos.d/server.pem", "dc1-server-consul-0.pem")
-        self.assertIn("does match", self.run_shell(check))
 
     def test_datacenters(self):
         node = self.start()

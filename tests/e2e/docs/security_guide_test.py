@@ -343,6 +343,28 @@ class Datacenters(SecurityTest):
             AgentShell(agent).run(f"pharos acl set-agent-token -token {manager} default {reader}")
             until(lambda: agent.addresses(name) == [ADDRESS], f"{agent.name} resolves a name of dc1")
 
+    def test_promote_a_secondary(self):
+        primary = start_server(self.cluster)
+        settings = {"datacenter": "dc2", "acl": deny(replication=MANAGER, agent=MANAGER, dns=MANAGER)}
+        secondary = self.add("secondary", OTHER_IP, **settings, **support.SERVER, retry_join_wan=[SERVER_IP])
+        client = self.add("client", CLIENT_IP, **settings, retry_join=[OTHER_IP])
+        for agent in secondary, client:
+            agent.write("etc/primary.json", {"primary_datacenter": "dc1"})
+            agent.start()
+        reader = make_token(primary, READS)
+        until(lambda: is_valid(client, reader), "the token is replicated", 60)
+        until(lambda: register(secondary, "web", ADDRESS) or client.addresses(NAME), "the service resolves", 60)
+        section = GUIDE.section("Promoting a secondary")
+
+        def lose_the_primary():
+            primary.kill()
+            for agent in secondary, client:
+                (agent.etc / "primary.json").unlink()
+                agent.write("etc/primary.hcl", section.block("primary_datacenter", "hcl"))
+        run_procedure(section, {"each": [shell(secondary), shell(client)]}, fault=lose_the_primary,
+                      invariants=[lambda: is_valid(client, reader), lambda: client.addresses(NAME) == [ADDRESS]])
+        self.assertIs(must(client, "GET", "acl/token/self", token=make_token(client, READS))["Local"], False)
+
 
 if __name__ == "__main__":
     namespace.enter()

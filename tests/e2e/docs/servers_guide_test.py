@@ -37,7 +37,8 @@ class Changes(GuideTest):
     def test_add_and_remove_a_server(self):
         self.add(self.add_server("fourth", "127.0.0.5"))
         leader = next(server for server in self.servers if server.raft_address == server.leader())
-        self.follow(GUIDE.section("Remove a server"), shell(leader), invariants=[lambda: leader.process is None or leader.wait_exit() == 0])
+        self.follow(GUIDE.section("Remove a server"), shell(leader))
+        self.assertNotIn(leader, self.running_servers())
 
     def test_replace_a_failed_server_with_its_name_or_node_id(self):
         first, second, third = self.servers
