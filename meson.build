@@ -139,8 +139,8 @@ subdir('cluster')
 subdir('http')
 subdir('rpc')
 subdir('config')
-agent_needs = [base, net_http, discover, proto, dnssec_proto, login, dns, xdp, cluster, http, rpc, config, grpc, json, ldns, nghttp2,
-               openssl, prometheus, re2]
+agent_needs = [base, net_http, discover, proto, dnssec_proto, login, dns, xdp, cluster, http, doh, rpc, config, grpc, json,
+               ldns, nghttp2, openssl, prometheus, re2]
 # The program is linked in agent/, from the libraries of both folders.
 subdir('cli')
 subdir('agent')

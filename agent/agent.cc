@@ -519,11 +519,12 @@ void Agent::LogStarted() const {
                "Any machine with a certificate from the CA can act as a server; set "
                "verify_server_hostname");
   }
-  for (const SocketAddress& address : dns_addresses()) {
-    if (IsAbsentAddress(address.ip)) continue;
-    for (const char* network : {"udp", "tcp"}) {
+  for (const Transport transport :
+       {Transport::kUdp, Transport::kTcp, Transport::kTls, Transport::kHttps}) {
+    for (const SocketAddress& address : dns_addresses(transport)) {
+      if (IsAbsentAddress(address.ip)) continue;
       PHAROS_LOG(kInfo, "agent", "Started DNS server: address=%s network=%s", address.ToString(),
-                 network);
+                 dns::TransportName(transport));
     }
   }
   for (const http::Listen& listen : http_addresses()) {
@@ -546,6 +547,7 @@ absl::StatusOr<std::function<void()>> Agent::PrepareTls(const Config& next) {
       {role_->tls().source.get(), next.cluster.tls}};
   if (grpc_ != nullptr && grpc_->tls() != nullptr)
     sources.emplace_back(grpc_->tls(), next.grpc.tls);
+  if (dns_.certificates() != nullptr) sources.emplace_back(dns_.certificates(), next.dns.tls);
   // Under unchanged names, files that cannot be used are reported, and the old ones stay in use.
   for (const auto& [source, settings] : sources) {
     if (settings != source->settings()) RETURN_IF_ERROR(source->Check(settings));

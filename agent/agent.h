@@ -94,7 +94,9 @@ class Agent {
   cluster::CatalogAccess& catalog() { return role_->catalog(); }
   const std::string& node_id() const { return node_id_; }
   // Where DNS is answered.
-  std::vector<SocketAddress> dns_addresses() const { return dns_.addresses(); }
+  std::vector<SocketAddress> dns_addresses(Transport transport = Transport::kUdp) const {
+    return dns_.addresses(transport);
+  }
   // Where HTTP and HTTPS are.
   std::vector<http::Listen> http_addresses() const;
 

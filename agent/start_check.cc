@@ -78,6 +78,17 @@ absl::Status CheckDnsCanStart(const Config& config, UnreadableFiles& unreadable)
   return CheckUpstreams(resolver, server.addresses, LocalAddresses());
 }
 
+absl::Status CheckEncryptedDnsCanStart(const Config& config, UnreadableFiles& unreadable) {
+  dns::EncryptionOptions encryption = MakeServerOptions(config).encryption;
+  if (!encryption.enabled()) return absl::OkStatus();
+  TlsSettings tls = config.dns.tls;
+  unreadable.DropFrom(tls, encryption.verify_clients);
+  const absl::Status usable = MakeTlsContext(tls, encryption.RoleFor(Transport::kTls)).status();
+  return usable.ok()
+             ? usable
+             : absl::Status(usable.code(), absl::StrFormat("tls.dns: %s", usable.message()));
+}
+
 absl::Status CheckHttpsCanStart(const Config& config, UnreadableFiles& unreadable) {
   http::ServerOptions https = MakeHttpOptions(config);
   unreadable.DropFrom(https.tls, https.verify_clients);
@@ -101,6 +112,7 @@ absl::Status CheckAllCanStart(const Config& config, UnreadableFiles& unreadable)
   RETURN_IF_ERROR(ValidateRegistration(config));
   RETURN_IF_ERROR(CheckDnsCanStart(config, unreadable));
   RETURN_IF_ERROR(CheckHttpsCanStart(config, unreadable));
+  RETURN_IF_ERROR(CheckEncryptedDnsCanStart(config, unreadable));
   RETURN_IF_ERROR(CheckGrpcCanStart(config, unreadable));
   return CheckPeersCanStart(config, unreadable);
 }

@@ -23,9 +23,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-from bench import chart, mix_servers, rivals, traffic
+from bench import chart, encrypted, mix_servers, rivals, traffic
 from bench.measure import cpu_seconds, pin, resident_megabytes, user_seconds
 from tests.support import namespace, wire
+from tests.support.encrypted_dns import get_target
 
 USUAL = (1000, 3)
 USUAL_SERVERS = ("echo", "agent", "knot", "nsd", "unbound")
@@ -58,12 +59,20 @@ class RealRow:
     cached: bool = True
 
 
+@dataclasses.dataclass
+class EncryptedRow:
+    """Open connections, each with `outstanding` queries, to the servers of bench/encrypted.py."""
+    mode: str
+    connections: int
+    outstanding: int
+
+
 # Blocks of a mix that are replayed over and over: enough to ask for each service some ten times.
 REAL_BLOCKS = 200
 REAL_LOAD = ["-sockets", str(traffic.SOURCE_PORTS), "-window", "128"]
 UNCACHED: traffic.Mix = [(1, lambda n: [(traffic.Query(traffic.external(n), "A", wire.NOERROR, 1),)])]
 
-ROWS: dict[str, Row | RealRow] = {
+ROWS: dict[str, Row | RealRow | EncryptedRow] = {
     "real: node": RealRow(traffic.MIXES["node"], tuple(mix_servers.SERVERS)),
     "real: forwarder": RealRow(traffic.MIXES["forwarder"], ("echo", "agent", "knot", "nsd")),
     "real: pod": RealRow(traffic.MIXES["pod"], tuple(mix_servers.SERVERS)),
@@ -81,7 +90,11 @@ ROWS: dict[str, Row | RealRow] = {
     "mixed, one port, merged": Row(USUAL, [*FEW_SOURCES, *MERGED_SOURCE], (), MERGING, mixed=True),
     "5,000 a second": Row(USUAL, [*PLAIN, "-rate", "5000"], ["-rcode", "0", "-answers", "3"]),
     "20,000 a second": Row(USUAL, [*PLAIN, "-rate", "20000"], ["-rcode", "0", "-answers", "3"]),
-    "TCP": Row(USUAL, ["tcp"], servers=("agent", "knot", "nsd", "unbound")),
+    "TCP": Row(USUAL, ["dnsperf", "-m", "tcp", "-c", "8", "-q", "128"], servers=("agent", "knot", "nsd", "unbound")),
+    "DoT": EncryptedRow("dot", 8, 16),
+    "DoT, one at a time": EncryptedRow("dot", 16, 1),
+    "DoH": EncryptedRow("doh", 8, 16),
+    "DoH, one at a time": EncryptedRow("doh", 16, 1),
     "forwarded, cached": Row(USUAL, OUTSIDE, ["-rcode", "0", "-answers", "1"],
                              ("echo", "agent", "unbound"), outside_ttl_s=3600),
     # So few at a time that they have different names: the same would be asked once.
@@ -120,7 +133,7 @@ def sample(build: pathlib.Path, server: rivals.Running, seconds: float,
            options: Sequence[str]) -> dict[str, float]:
     """One run of the load."""
     cpu, user = server.total(cpu_seconds), server.total(user_seconds)
-    load = (ask_by_tcp if options[0] == "tcp" else ask)(build, server.port, seconds, options)
+    load = {"dnsperf": ask_by_tcp, "h2load": ask_by_https}.get(options[0], ask)(build, server.port, seconds, options)
     answered = load["answered"]
     return {"cpu_us": (server.total(cpu_seconds) - cpu) / answered * 1e6,
             "user_ns": (server.total(user_seconds) - user) / answered * 1e9,
@@ -138,22 +151,40 @@ def ask(build: pathlib.Path, port: int, seconds: float, options: Sequence[str]) 
     return json.loads(run.stdout)
 
 
-def ask_by_tcp(_build: pathlib.Path, port: int, seconds: float, _options: Sequence[str]) -> dict[str, Any]:
+def ask_by_tcp(_build: pathlib.Path, port: int, seconds: float, options: Sequence[str]) -> dict[str, Any]:
     """What dnsperf says of connections that are kept open and pipelined."""
     with tempfile.NamedTemporaryFile("w", suffix=".queries") as queries:
         queries.writelines(f"svc-{i}.service.consul A\n" for i in range(USUAL[0]))
         queries.flush()
-        run = subprocess.run([*pin(1), "dnsperf", "-m", "tcp", "-s", "127.0.0.1", "-p", str(port),
-                              "-d", queries.name, "-c", "8", "-q", "128", "-l", str(max(1, round(seconds)))],
+        run = subprocess.run([*pin(1), *options, "-s", "127.0.0.1", "-p", str(port),
+                              "-d", queries.name, "-l", str(max(1, round(seconds)))],
                              stdout=subprocess.PIPE, text=True, check=False)
 
     def figure(text: str) -> float:
         found = re.search(text + r":\s+([0-9.]+)", run.stdout)
         assert found, run.stdout
         return float(found[1])
+    if not re.search(r"NOERROR \d+ \(100\.00%\)", run.stdout):
+        sys.exit(f"port {port} gave answers other than NOERROR:\n{run.stdout}")
     return {"answered": figure("Queries completed"), "lost": figure("Queries lost"),
             "answered_per_second": figure("Queries per second"),
             "latency_us": {"p50": figure(r"Average Latency \(s\)") * 1e6, "p99": 0}}
+
+
+def ask_by_https(_build: pathlib.Path, port: int, seconds: float, options: Sequence[str]) -> dict[str, Any]:
+    """What h2load says of GET requests. Debian 12's dnsperf loses DoH responses that arrive together."""
+    seconds = max(1, round(seconds))
+    with tempfile.NamedTemporaryFile("w", suffix=".urls") as urls:
+        urls.writelines(f"https://127.0.0.1:{port}{get_target(wire.query(f'svc-{i}.service.consul', ident=0))}\n"
+                        for i in range(USUAL[0]))
+        urls.flush()
+        run = subprocess.run([*pin(1), *options, "-i", urls.name, "-D", str(seconds)],
+                             stdout=subprocess.PIPE, text=True, check=False)
+    counts = re.search(r"(\d+) succeeded, (\d+) failed", run.stdout)
+    mean = re.search(r"time for request: +\S+ +\S+ +([0-9.]+)(us|ms|s)", run.stdout)
+    assert counts and mean and int(counts[1]) > 0, run.stdout
+    return {"answered": int(counts[1]), "lost": int(counts[2]), "answered_per_second": int(counts[1]) / seconds,
+            "latency_us": {"p50": float(mean[1]) * {"us": 1, "ms": 1e3, "s": 1e6}[mean[2]], "p99": 0}}
 
 
 def best(values: Sequence[float], quantile: float = 0.25) -> float:
@@ -249,6 +280,20 @@ def measure(row: Row, arguments: argparse.Namespace, wanted: set[str]) -> dict[s
     return result
 
 
+def measure_encrypted(row: EncryptedRow, arguments: argparse.Namespace, wanted: set[str]) -> dict[str, dict[str, Any]]:
+    options = (["dnsperf", "-m", "dot", "-q", str(row.connections * row.outstanding)] if row.mode == "dot"
+               else ["h2load", "-m", str(row.outstanding)]) + ["-c", str(row.connections)]
+    # Long enough that the handshakes hardly count.
+    arguments = argparse.Namespace(**vars(arguments) | {"seconds": max(arguments.seconds, 2)})
+    with contextlib.ExitStack() as stack:
+        setup = stack.enter_context(encrypted.setup(arguments.build, pin(0), USUAL, row.mode))
+        servers = {name: stack.enter_context(start(setup)) for name, start in encrypted.SERVERS.items() if name in wanted}
+        for server in servers.values():
+            sample(arguments.build, server, 1, options)  # Fills dnsdist's cache.
+        result = compare({name: (server, options) for name, server in servers.items()}, arguments)
+    return result
+
+
 def show(name: str, result: dict[str, dict[str, Any]]) -> None:
     first, agent = next(iter(result)), result.get("agent")
     echo = result[first]["cpu_us"]
@@ -286,6 +331,7 @@ def main() -> None:
     results = {}
     for name, row in chosen.items():
         results[name] = (measure_real(row, arguments, wanted) if isinstance(row, RealRow)
+                         else measure_encrypted(row, arguments, wanted) if isinstance(row, EncryptedRow)
                          else measure(row, arguments, wanted))
         show(name, results[name])
     out = arguments.out or arguments.build / "dns.json"

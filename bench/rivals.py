@@ -216,7 +216,7 @@ def nsd(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[R
 
 
 @contextlib.contextmanager
-def unbound(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[Running]:
+def unbound(build: pathlib.Path, pin: Sequence[str], catalog: Catalog, settings: str = "") -> Iterator[Running]:
     [port] = support.free_ports(1)
     with folder() as place:
         with (place / "unbound.conf").open("w") as config:
@@ -234,7 +234,7 @@ def unbound(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterat
   incoming-num-tcp: 1000
   local-zone: "consul." static
   local-data: "consul. SOA ns.consul. hostmaster.consul. 1 3600 600 86400 0"
-""")
+{settings}""")
             config.writelines(f"  local-data: \"{owner} 0 IN {rtype} {rdata}\"\n"
                               for owner, rtype, rdata in zone_records(catalog))
             config.write("remote-control:\n  control-enable: no\n")
@@ -337,7 +337,7 @@ def forwarding_unbound(build: pathlib.Path, pin: Sequence[str], upstream: Runnin
 
 @contextlib.contextmanager
 def forwarding_dnsdist(build: pathlib.Path, pin: Sequence[str], upstream: Running,
-                       cache: bool = False) -> Iterator[Running]:
+                       cache: bool = False, settings: str = "") -> Iterator[Running]:
     """It receives and sends in batches, as the agent does."""
     [port] = support.free_ports(1)
     with folder() as place:
@@ -347,7 +347,7 @@ newServer("127.0.0.1:{upstream.port}")
 setSecurityPollSuffix("")
 setUDPMultipleMessagesVectorSize(64)
 {'getPool(""):setCache(newPacketCache(200000))' if cache else ""}
-""")
+{settings}""")
         command: Command = [*pin, "/usr/bin/dnsdist", "--supervised", "-C", place / "dnsdist.conf"]
         with run(command, port, place / "log",
                  ready=lambda: loaded(port, "ns.example")) as server:

@@ -115,7 +115,8 @@ void BuildAddresses(const Settings& settings, Config& config) {
     ReadListeners(settings, path, target, pending);
     if (port > 0) AddPending(pending, &target == &dns, config.addresses.pending);
   };
-  read("addresses.dns", config.ports.dns, dns);
+  read("addresses.dns", std::max({config.ports.dns, config.ports.dns_tls, config.ports.dns_https}),
+       dns);
   read("addresses.http", config.ports.http, config.addresses.http);
   read("addresses.https", config.ports.https, config.addresses.https);
   read("addresses.grpc", config.ports.grpc, config.addresses.grpc);
@@ -278,6 +279,8 @@ void CheckClashes(const Settings& settings, const Config& config) {
     for (const int port : ports.AllDns()) {
       clashes.Add("DNS", port == ports.dns ? "ports.dns" : "ports.dns_alt", {ip, ""}, port);
     }
+    clashes.Add("DNS over TLS", "ports.dns_tls", {ip, ""}, ports.dns_tls);
+    clashes.Add("DNS over HTTPS", "ports.dns_https", {ip, ""}, ports.dns_https);
   }
   for (const ListenAddress& at : config.addresses.http) {
     clashes.Add("HTTP", "ports.http", at, ports.http);

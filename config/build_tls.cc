@@ -1,4 +1,4 @@
-// The TLS settings of HTTPS, gRPC and the servers' port.
+// The TLS settings of HTTPS, gRPC, DNS and the servers' port.
 
 #include <algorithm>
 
@@ -143,6 +143,18 @@ void BuildGrpcTls(const Settings& settings, Config& config) {
                                 config.ports.grpc_tls));
 }
 
+void BuildDnsTls(const Settings& settings, Config& config) {
+  if (!config.ports.HasEncryptedDns()) return;
+  TlsSettings& tls = config.dns.tls;
+  UseIssued(config, tls);
+  if (tls.has_certificate() || settings.MayBeElsewhere("tls.dns.cert_file")) return;
+  const bool is_tls = config.ports.dns_tls > 0;
+  settings.Complain(is_tls ? "ports.dns_tls" : "ports.dns_https",
+                    absl::StrFormat("is %d but there is no certificate; expected cert_file and "
+                                    "key_file in tls.dns or tls.defaults",
+                                    is_tls ? config.ports.dns_tls : config.ports.dns_https));
+}
+
 }  // namespace
 
 void BuildTls(const Settings& settings, Config& config) {
@@ -150,6 +162,7 @@ void BuildTls(const Settings& settings, Config& config) {
   BuildAutoEncrypt(settings, config);
   BuildHttps(settings, config);
   BuildGrpcTls(settings, config);
+  BuildDnsTls(settings, config);
 }
 
 }  // namespace pharos::agent

@@ -74,6 +74,8 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Row("translate_wan_addrs", kRestart, MEMBER(translate_wan_addrs)),
       Port("ports.dns", kRestart, MEMBER(ports.dns)),
       Port("ports.dns_alt", kRestart, MEMBER(ports.dns_alt)),
+      Port("ports.dns_tls", kRestart, MEMBER(ports.dns_tls)),
+      Port("ports.dns_https", kRestart, MEMBER(ports.dns_https)),
       Port("ports.http", kRestart, MEMBER(ports.http)),
       Port("ports.https", kRestart, MEMBER(ports.https)),
       Port("ports.grpc", kRestart, MEMBER(ports.grpc)),
@@ -253,6 +255,7 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Row("dns_config.rebind_protection", kReload, MEMBER(dns.rebind_protection)),
       List("dns_config.rebind_allow", kReload, MEMBER(dns.rebind_allow), ParseDomain),
       List("dns_config.allow_recursion", kReload, MEMBER(dns.allow_recursion), ParseNetwork),
+      List("dns_config.trusted_proxies", kReload, MEMBER(dns.trusted_proxies), ParseNetwork),
       Row("dns_config.cache_octets", kReload, MEMBER(dns.cache_octets), 0, INT64_MAX),
       Row("dns_config.cache_bytes", kReload, MEMBER(dns.cache_octets), 0, INT64_MAX),
       Row("dns_config.cache_negative_ttl_max", kReload, MEMBER(dns.cache_negative_ttl_max),
@@ -343,11 +346,14 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Row("tls.defaults.verify_outgoing", kRestart, MEMBER(cluster.verify_outgoing)),
       Row("tls.defaults.verify_server_hostname", kRestart, MEMBER(cluster.verify_server_hostname)),
       Derive([](Config& config) {
-        config.cluster.tls = config.grpc.tls = config.tls;
+        config.cluster.tls = config.grpc.tls = config.dns.tls = config.tls;
+        config.dns.verify_incoming = config.http.verify_incoming;
         config.cluster.verify_incoming = config.grpc.verify_incoming = config.http.verify_incoming;
       }),
       TLS_ROWS("tls.https.", tls),
       Row("tls.https.verify_incoming", kRestart, MEMBER(http.verify_incoming)),
+      TLS_ROWS("tls.dns.", dns.tls),
+      Row("tls.dns.verify_incoming", kRestart, MEMBER(dns.verify_incoming)),
       TLS_ROWS("tls.grpc.", grpc.tls),
       Row("tls.grpc.verify_incoming", kRestart, MEMBER(grpc.verify_incoming)),
       TLS_ROWS("tls.internal_rpc.", cluster.tls),

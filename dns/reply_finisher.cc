@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "dns/transfer/transfer.h"
+#include "dns/wire/padding.h"
 #include "dns/wire/reply_writer.h"
 
 namespace pharos::dns {
@@ -24,12 +25,35 @@ bool HasProvenItsAddress(const Query& query, const ReplyPath& path) {
 void ReplyFinisher::SetRateLimit(const RateLimitOptions& options) {
   if (limiter_ != nullptr && limiter_->options() == options) return;
   limiter_ = options.IsOn() ? std::make_unique<RateLimiter>(options, SecureRandomU64()) : nullptr;
+  NoteOptionalSteps();
 }
 
 void ReplyFinisher::RefillNames(uint64_t now_ns) {
   if (names_ == nullptr || now_ns - names_since_ns_ < kNanosecondsPerSecond) return;
   names_since_ns_ = now_ns;
   names_left_ = NameSample::kPerSecond;
+}
+
+[[gnu::noinline]] size_t ReplyFinisher::RunOptionalSteps(const ReplyOrigin& origin,
+                                                         MutableOctets reply, size_t octets) {
+  if (IsEncrypted(origin.path.transport) && origin.query.edns && origin.query.edns->wants_padding) {
+    octets = Pad(origin, reply, octets);
+  }
+  if (MayBeSigned(origin)) octets = Sign(origin, reply, octets);
+  if (limiter_ != nullptr || observed()) octets = LimitAndObserve(origin, reply, octets);
+  return octets;
+}
+
+size_t ReplyFinisher::Pad(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const {
+  const MutableOctets buffer = reply.first(std::min(reply.size(), kMessageOctetsMax));
+  const std::optional<TsigRecord> signature =
+      MayBeSigned(origin) ? FindTsig(origin.query.message).record : std::nullopt;
+  const TsigKey* const key =
+      signature ? sources_.config().transfer->FindKey(signature->key_name) : nullptr;
+  if (key == nullptr) return PadResponse(buffer, octets, 0);
+  // The signature covers the padding, and counts toward the padded length.
+  return PadResponse(buffer.first(buffer.size() - kTsigServerTimeOctets), octets,
+                     TsigOctets(*key) - kTsigServerTimeOctets);
 }
 
 size_t ReplyFinisher::Sign(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const {

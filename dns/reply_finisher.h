@@ -1,5 +1,5 @@
-// The last step of every reply, whatever made it: TSIG, rate limit, observers, counters. The
-// messages of a zone transfer are the only exception.
+// The last step of every reply, whatever made it: padding, TSIG, rate limit, observers, counters.
+// The messages of a zone transfer are the only exception.
 #pragma once
 
 #include <algorithm>
@@ -46,8 +46,8 @@ class ReplyFinisher {
   // The reply is the first `octets` of `reply` and may be rewritten there. Returns how many bytes
   // to send; 0 if the rate limit drops it.
   size_t FinishReply(const ReplyOrigin& origin, MutableOctets reply, size_t octets) {
-    if (MayBeSigned(origin)) octets = Sign(origin, reply, octets);
-    if (limiter_ != nullptr || observed()) octets = LimitAndObserve(origin, reply, octets);
+    if (has_optional_steps_ || MayBeSigned(origin))
+      octets = RunOptionalSteps(origin, reply, octets);
     if (octets < kHeaderOctets) return octets;
     const size_t rcode = reply[3] & 0x0f;
     if (rcode < std::size(counters_.replies_by_rcode)) counters_.replies_by_rcode[rcode].Add();
@@ -68,6 +68,12 @@ class ReplyFinisher {
   void SetRateLimit(const RateLimitOptions& options);
   void SetObservers(std::vector<std::unique_ptr<QueryObserver>> observers) {
     observers_ = std::move(observers);
+    NoteOptionalSteps();
+  }
+  // Whether there are encrypted transports, where a padded query gets a padded reply.
+  void SetPadding(bool pads) {
+    pads_ = pads;
+    NoteOptionalSteps();
   }
   void SetNames(std::shared_ptr<NameSample> names) { names_ = std::move(names); }
   // Null when nothing is limited.
@@ -77,6 +83,9 @@ class ReplyFinisher {
   bool MayBeSigned(const ReplyOrigin& origin) const {
     return sources_.config().transfer != nullptr && !origin.is_signed;
   }
+  void NoteOptionalSteps() { has_optional_steps_ = pads_ || limiter_ != nullptr || observed(); }
+  size_t RunOptionalSteps(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
+  size_t Pad(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const;
   size_t Sign(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const;
   size_t LimitAndObserve(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
   size_t LimitRate(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
@@ -86,6 +95,8 @@ class ReplyFinisher {
   const AnswerSources& sources_;
   const Clock& clock_;
   WorkerCounters& counters_;
+  bool pads_ = false;
+  bool has_optional_steps_ = false;  // One test for all, as they are off by default.
   std::unique_ptr<RateLimiter> limiter_;
   MonotonicTime limit_logged_ = MonotonicTime::InfinitePast();
   uint64_t limits_unlogged_ = 0;

@@ -43,6 +43,7 @@ void Worker::SetConfig(std::shared_ptr<const AnswerConfig> config) {
 
 void Worker::SetOptions(const WorkerOptions& options) {
   finisher_.SetRateLimit(options.rate_limit);
+  finisher_.SetPadding(options.pads_replies);
   pending_.SetClientLimit(options.forwards_per_client_max);
 }
 
@@ -164,7 +165,7 @@ size_t Worker::RefuseRecursion(const Query& query, const ReplyPath& path, Mutabl
 
 inline void Worker::CountQuery(const Query& query, const AnswerContext& context) {
   ++batch_queries_;
-  (context.transport == Transport::kUdp ? counters_.queries_udp : counters_.queries_tcp).Add();
+  if (context.transport == Transport::kUdp) counters_.queries_udp.Add();
   if (context.freshness != registry::Freshness::kFresh) counters_.stale.Add();
   if (query.question.empty()) return;
   size_t type = 0;

@@ -33,6 +33,7 @@ struct WorkerOptions {
   RateLimitOptions rate_limit = {};
   // Answers to one client address that wait for recursors; a query beyond gets SERVFAIL at once.
   size_t forwards_per_client_max = 256;
+  bool pads_replies = false;  // On encrypted transports.
 };
 
 class Worker : public ThreadHandler {

@@ -16,9 +16,8 @@ inline constexpr std::array<RrType, 9> kCountedTypes = {
 
 // What a worker counted since it started. One thread writes, any thread reads.
 struct WorkerCounters {
-  Counter queries_udp;
-  Counter queries_tcp;
-  Counter fast_path;                // Of both, those answered by dns/fast_path.h.
+  Counter queries_udp;              // The listeners count those of other transports.
+  Counter fast_path;                // Of all, those answered by dns/fast_path.h.
   Counter dropped;                  // Messages that get no reply.
   Counter forwarded;                // Questions for the recursors.
   Counter fast_cache_hits;          // Of them, those answered from the cache on the fast path.

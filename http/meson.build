@@ -94,6 +94,22 @@ http_lib = static_library('http',
 http = declare_dependency(link_with: http_lib,
   dependencies: [base, registry, dns, cluster, llhttp, openssl, re2])
 
+doh_lib = static_library('doh',
+  'doh/doh_http1.cc',
+  'doh/doh_http2.cc',
+  'doh/doh_message.cc',
+  override_options: one_unit,
+  include_directories: source_root,
+  dependencies: [http, nghttp2])
+doh = declare_dependency(link_with: doh_lib, dependencies: [http, nghttp2])
+
+doh_test = executable('doh_test',
+  'doh/doh_framing_test.cc',
+  'doh/doh_message_test.cc',
+  override_options: one_unit,
+  dependencies: [doh, gtest, gmock])
+test('doh', doh_test, protocol: 'gtest')
+
 http_test = executable('http_test',
   'api/forward_test.cc',
   'api/near_test.cc',

@@ -40,6 +40,8 @@ std::vector<PortTls> TlsInUse(const Config& config) {
     ports.push_back({"tls.https.", config.tls, config.http.verify_incoming});
   if (config.ports.grpc_tls > 0)
     ports.push_back({"tls.grpc.", config.grpc.tls, config.grpc.verify_incoming});
+  if (config.ports.HasEncryptedDns())
+    ports.push_back({"tls.dns.", config.dns.tls, config.dns.verify_incoming});
   return ports;
 }
 

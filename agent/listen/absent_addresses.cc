@@ -31,7 +31,10 @@ std::vector<ConfiguredListener> EnabledListeners(const Config& config) {
       {"gRPC", config.ports.grpc, config.addresses.grpc},
       {"gRPC with TLS", port_with(config.ports.grpc_tls, config.grpc.tls),
        config.addresses.grpc_tls},
-      {"DNS", config.ports.dns, {}}};
+      {"DNS",
+       config.ports.dns > 0 ? config.ports.dns
+                            : std::max(config.ports.dns_tls, config.ports.dns_https),
+       {}}};
   for (const IpAddress& ip : config.addresses.dns) listeners.back().addresses.push_back({ip, ""});
   std::erase_if(listeners, [](const ConfiguredListener& listener) {
     return listener.port <= 0 || listener.addresses.empty();
@@ -84,7 +87,7 @@ absl::Status CheckListenersHaveAnAddress(const Config& config) {
     return absl::UnavailableError(absl::StrFormat(
         "cannot listen on %s %s%s: cannot assign requested address; expected at least one address "
         "of this machine",
-        listener.name == "DNS" ? "udp" : "tcp", first.ToString(),
+        listener.name == "DNS" && config.ports.dns > 0 ? "udp" : "tcp", first.ToString(),
         listener.name.starts_with("gRPC") ? " for gRPC" : ""));
   }
   return absl::OkStatus();

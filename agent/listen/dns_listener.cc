@@ -86,6 +86,13 @@ absl::Status DnsListener::Serve(const Config& config) {
   HandedSockets sockets = std::move(sockets_);
   dns::ServerOptions options = MakeServerOptions(config);
   options.handed = &sockets;
+  certificates_ = options.encryption.certificates;
+  // Read now, so that there is a pair to fall back on, and a reload knows what to check.
+  for (const SocketAddress& address : options.addresses) {
+    const Transport transport = options.encryption.StreamTransportAt(address.port);
+    if (!dns::IsEncrypted(transport)) continue;
+    RETURN_IF_ERROR(certificates_->ContextFor(options.encryption.RoleFor(transport)).status());
+  }
   if (restarted_) WaitForCatalog();
   // A change of the source waits until the threads are there to take it.
   const auto starting = std::make_shared<Mutex>();
@@ -261,6 +268,7 @@ void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) 
   UseAnswerConfig(answers);
   server_->ForEachThread(
       [&](dns::ThreadHandler& handler, int) { WorkerOf(handler).SetOptions(prepared.worker); });
+  server_->SetTrustedProxies(prepared.config.dns.trusted_proxies);
   taps_->Change(std::move(prepared.taps), prepared.config.dns, [this] {
     server_->ForEachThread([this](dns::ThreadHandler& handler, int thread) {
       WorkerOf(handler).SetObservers(taps_->MakeObservers(thread));
@@ -285,8 +293,8 @@ void DnsListener::SetAnswerConfig(std::shared_ptr<const dns::AnswerConfig> confi
   answer_config_ = std::move(config);
 }
 
-std::vector<SocketAddress> DnsListener::addresses() const {
-  return server_ == nullptr ? std::vector<SocketAddress>() : server_->addresses();
+std::vector<SocketAddress> DnsListener::addresses(Transport transport) const {
+  return server_ == nullptr ? std::vector<SocketAddress>() : server_->addresses(transport);
 }
 
 void DnsListener::WaitForThreads() {

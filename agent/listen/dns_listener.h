@@ -34,7 +34,7 @@
 
 namespace pharos::agent {
 
-// All calls on the main thread, unless it says otherwise. Before Open, and where `ports.dns` is
+// All calls on the main thread, unless it says otherwise. Before Open, and where all DNS ports are
 // off, there is nothing but an empty cache.
 class DnsListener {
  public:
@@ -79,7 +79,9 @@ class DnsListener {
   // Keeps its sockets open for the program that takes the place of this one.
   void HandOver(HandedSockets& sockets);
 
-  std::vector<SocketAddress> addresses() const;
+  std::vector<SocketAddress> addresses(Transport transport) const;
+  // Of the encrypted ports; null without them, and before Serve.
+  TlsSource* certificates() const { return certificates_.get(); }
   // Returns once each thread has had a turn.
   void WaitForThreads();
 
@@ -125,7 +127,8 @@ class DnsListener {
   mutable Mutex mutex_;
   std::shared_ptr<const dns::AnswerConfig> answer_config_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<Sources> sources_;
-  HandedSockets sockets_;  // From Open until Serve.
+  std::shared_ptr<TlsSource> certificates_;  // Shared with the server.
+  HandedSockets sockets_;                    // From Open until Serve.
   std::atomic<bool> wants_zone_{false};
   std::string observer_;    // As in dns::KernelCacheConfig. After Serve, on the thread `network`.
   bool restarted_ = false;  // Queries that a previous process left may be waiting.

@@ -132,9 +132,7 @@ void DnsNetwork::ListenOnNewAddresses() {
   for (const PendingAddresses& pending : config_.addresses.pending) {
     if (!pending.for_dns) continue;
     for (const IpAddress& ip : ExpandPending(pending, network_.interfaces())) {
-      for (const int port : config_.ports.AllDns()) {
-        wanted.push_back({ip, static_cast<uint16_t>(port)});
-      }
+      for (const uint16_t port : DnsPortsOf(config_)) wanted.push_back({ip, port});
     }
   }
   absl::Status failure;

@@ -14,6 +14,7 @@
 #include "base/status_macros.h"
 #include "config/load.h"
 #include "dns/forward/own_address.h"
+#include "http/doh/doh_framing.h"
 #include "net/tls/tls_client.h"
 #include "registry/records.h"
 
@@ -54,6 +55,19 @@ void SetRecursion(const DnsConfig& given, dns::AnswerConfig& answers) {
   answers.may_recurse = given.allow_recursion;
   answers.rebind_protection = given.rebind_protection;
   for (const dns::Name& domain : given.rebind_allow) answers.rebind_allow.Set(domain, {});
+}
+
+dns::EncryptionOptions MakeEncryptionOptions(const Config& config) {
+  if (!config.ports.HasEncryptedDns()) return {};
+  return {.tls_port = static_cast<uint16_t>(std::max(config.ports.dns_tls, 0)),
+          .https_port = static_cast<uint16_t>(std::max(config.ports.dns_https, 0)),
+          .certificates = std::make_shared<TlsSource>("DNS", config.dns.tls),
+          .verify_clients = config.dns.verify_incoming,
+          .trusted_proxies = config.dns.trusted_proxies,
+          .make_https_framing = [](std::string_view protocol, const dns::HttpsPeer& peer) {
+            static const RealClock kClock;
+            return http::MakeDohFraming(protocol, peer, kClock);
+          }};
 }
 
 }  // namespace
@@ -101,16 +115,27 @@ absl::StatusOr<dns::AnswerConfig> MakeAnswerConfig(const Config& config) {
   return answers;
 }
 
+std::vector<uint16_t> DnsPortsOf(const Config& config) {
+  std::vector<uint16_t> ports;
+  for (const int port : config.ports.AllDns()) ports.push_back(static_cast<uint16_t>(port));
+  for (const int port : {config.ports.dns_tls, config.ports.dns_https}) {
+    if (port > 0) ports.push_back(static_cast<uint16_t>(port));
+  }
+  return ports;
+}
+
 dns::ServerOptions MakeServerOptions(const Config& config) {
   dns::ServerOptions options;
-  for (const int port : config.ports.AllDns()) {
-    for (const IpAddress& ip : config.addresses.dns) {
-      options.addresses.push_back({ip, static_cast<uint16_t>(port)});
-    }
+  for (const uint16_t port : DnsPortsOf(config)) {
+    for (const IpAddress& ip : config.addresses.dns) options.addresses.push_back({ip, port});
   }
+  options.encryption = MakeEncryptionOptions(config);
   options.threads = config.dns.threads > 0 ? config.dns.threads : UsableCores();
-  const int connections_max =
-      std::min(config.dns.tcp_connections_max, DescriptorsForClients(DescriptorLimit()));
+  // Each transport has the limit for itself, and all share the descriptors.
+  const int transports =
+      1 + (config.ports.dns_tls > 0 ? 1 : 0) + (config.ports.dns_https > 0 ? 1 : 0);
+  const int connections_max = std::min(config.dns.tcp_connections_max,
+                                       DescriptorsForClients(DescriptorLimit()) / transports);
   options.tcp.connections_max = static_cast<size_t>(std::max(1, connections_max / options.threads));
   // Rounded up, as a client has no say in which threads its connections come to.
   const int64_t of_client = config.dns.tcp_connections_per_client_max;
@@ -121,7 +146,8 @@ dns::ServerOptions MakeServerOptions(const Config& config) {
 
 dns::WorkerOptions MakeWorkerOptions(const Config& config) {
   return {.rate_limit = config.dns.rate_limit,
-          .forwards_per_client_max = static_cast<size_t>(config.dns.forwards_per_client_max)};
+          .forwards_per_client_max = static_cast<size_t>(config.dns.forwards_per_client_max),
+          .pads_replies = config.ports.HasEncryptedDns()};
 }
 
 dns::ResolverOptions MakeResolverOptions(const Config& config) {

@@ -19,7 +19,10 @@ namespace pharos::agent {
 // which keeps one as long as it runs.
 absl::StatusOr<dns::AnswerConfig> MakeAnswerConfig(const Config& config);
 
-// No address where `ports.dns` is off.
+// Those of all transports.
+std::vector<uint16_t> DnsPortsOf(const Config& config);
+
+// No address where all DNS ports are off. Each call makes a new source of certificates.
 dns::ServerOptions MakeServerOptions(const Config& config);
 
 dns::WorkerOptions MakeWorkerOptions(const Config& config);

@@ -16,10 +16,8 @@ constexpr std::array<const char*, 10> kTypeNames = {"A",   "AAAA", "SRV", "TXT",
                                                     "ANY", "SOA",  "NS",  "CNAME", "other"};
 static_assert(kTypeNames.size() == dns::kCountedTypes.size() + 1);
 void CollectWorker(const dns::WorkerCounters& counters, Families& families) {
-  const std::string queries = "pharos_dns_queries_total";
-  families.Counter(queries, "DNS messages received, by transport.", counters.queries_udp.value(),
-                   {{"transport", "udp"}});
-  families.Counter(queries, "", counters.queries_tcp.value(), {{"transport", "tcp"}});
+  families.Counter("pharos_dns_queries_total", "DNS messages received, by transport.",
+                   counters.queries_udp.value(), {{"transport", "udp"}});
   for (size_t i = 0; i < kTypeNames.size(); ++i) {
     families.Counter("pharos_dns_questions_total", "DNS queries, by record type.",
                      counters.queries_by_type[i].value(), {{"type", kTypeNames[i]}});
@@ -122,7 +120,29 @@ void CollectUdp(const dns::UdpCounters& udp, Families& families) {
                    udp.batches.value());
 }
 
+void CollectEncrypted(const dns::TcpCounters& tcp, Families& families) {
+  const char* const transport = dns::TransportName(tcp.transport);
+  families.Gauge("pharos_dns_tls_connections", "Open encrypted DNS connections, by transport.",
+                 tcp.open.value(), {{"transport", transport}});
+  for (const auto& [result, counter] : {std::pair{"full", &tcp.handshakes_full},
+                                        {"resumed", &tcp.handshakes_resumed},
+                                        {"failed", &tcp.handshakes_failed},
+                                        {"timeout", &tcp.handshakes_timed_out},
+                                        {"overload", &tcp.handshakes_shed}}) {
+    families.Counter("pharos_dns_tls_handshakes_total",
+                     "TLS handshakes of DNS clients, by transport and result.", counter->value(),
+                     {{"transport", transport}, {"result", result}});
+  }
+  if (tcp.transport != Transport::kHttps) return;
+  families.Counter("pharos_dns_https_rejected_total",
+                   "DNS over HTTPS requests answered with an HTTP error.",
+                   tcp.rejected_requests.value());
+}
+
 void CollectTcp(const dns::TcpCounters& tcp, Families& families) {
+  families.Counter("pharos_dns_queries_total", "", tcp.received.value(),
+                   {{"transport", dns::TransportName(tcp.transport)}});
+  if (dns::IsEncrypted(tcp.transport)) CollectEncrypted(tcp, families);
   families.Gauge("pharos_dns_tcp_connections", "Open DNS TCP connections.", tcp.open.value());
   families.Counter("pharos_dns_tcp_accepted_total", "DNS TCP connections accepted.",
                    tcp.accepted.value());
@@ -242,6 +262,9 @@ void CollectDns(dns::Server& dns, dns::SharedResolver& resolver, Families& famil
   dns.ReadCounters(
       {.udp = [&families](const dns::UdpCounters& udp) { CollectUdp(udp, families); },
        .tcp = [&families](const dns::TcpCounters& tcp) { CollectTcp(tcp, families); }});
+  families.Gauge("pharos_dns_tls_handshake_queue_bytes",
+                 "Size of TLS handshake messages that wait to be processed, in bytes.",
+                 dns.QueuedHandshakeBytes());
 }
 
 void CollectZones(const ZonePublisher& zones, Families& families) {

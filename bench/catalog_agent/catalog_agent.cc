@@ -8,6 +8,7 @@
 //
 // Prints `ready` once it answers, and runs until its standard input ends.
 #include <algorithm>
+#include <csignal>
 #include <cstdlib>
 #include <iostream>
 #include <memory>
@@ -93,6 +94,8 @@ int main(int argc, char** argv) {
                  "[CHECK_OUTPUT]]\n";
     return 2;
   }
+  // As the agent does: a client may close its connection before its answers are written.
+  static_cast<void>(std::signal(SIGPIPE, SIG_IGN));
   pharos::agent::Size size{.services = std::stoll(argv[2]), .instances = std::stoi(argv[3])};
   if (argc > 4) size.services_per_node = std::max(std::stoll(argv[4]), 1LL);
   if (argc > 5) size.check_output = argv[5];

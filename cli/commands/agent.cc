@@ -364,8 +364,12 @@ absl::Status AgentRun::OnTick() {
 void AgentRun::ShowStatus() {
   if (!manager_.present()) return;
   std::vector<std::string> dns;
-  for (const SocketAddress& address : agent_->dns_addresses()) {
-    if (!IsAbsentAddress(address.ip)) dns.push_back(address.ToString());
+  for (const auto& [transport, scheme] : {std::pair{Transport::kUdp, ""},
+                                          {Transport::kTls, "tls://"},
+                                          {Transport::kHttps, "https://"}}) {
+    for (const SocketAddress& address : agent_->dns_addresses(transport)) {
+      if (!IsAbsentAddress(address.ip)) dns.push_back(scheme + address.ToString());
+    }
   }
   std::string status =
       dns.empty() ? "Running without DNS" : "Serving DNS on " + absl::StrJoin(dns, ", ");

@@ -50,9 +50,12 @@ std::string FormatListeners(const Config& config) {
   }
   const BannerListener grpc_tls = MakeBannerListener(
       "gRPC-TLS Addr", port_with(ports.grpc_tls, config.grpc.tls), config.addresses.grpc_tls);
-  if (!grpc_tls.addresses.empty()) {
-    absl::StrAppendFormat(&others, "%18s: [%s] (Port: %d)\n", grpc_tls.label, grpc_tls.addresses,
-                          grpc_tls.port);
+  for (const BannerListener& listener :
+       {grpc_tls, MakeBannerListener("DNS-TLS Addr", ports.dns_tls, dns_addresses),
+        MakeBannerListener("DNS-HTTPS Addr", ports.dns_https, dns_addresses)}) {
+    if (listener.addresses.empty()) continue;
+    absl::StrAppendFormat(&others, "%18s: [%s] (Port: %d)\n", listener.label, listener.addresses,
+                          listener.port);
   }
   return absl::StrFormat("       Client Addr: [%s] (HTTP: %d, HTTPS: %d, gRPC: %d, DNS: %d)\n%s",
                          client, http.port, https.port, grpc.port, dns.port, others);

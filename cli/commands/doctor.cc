@@ -109,6 +109,8 @@ void LookAtPorts(const Config& config, Evidence& seen) {
     for (const int port : config.ports.AllDns()) {
       look(port == config.ports.dns ? "ports.dns" : "ports.dns_alt", port, ip, Transport::kUdp);
     }
+    look("ports.dns_tls", config.ports.dns_tls, ip, Transport::kTcp);
+    look("ports.dns_https", config.ports.dns_https, ip, Transport::kTcp);
   }
   for (const ListenAddress& address : config.addresses.http) {
     if (address.unix_path.empty())

@@ -149,6 +149,9 @@ Handled Dispatch(PendingReply& reply) {
     return reply.Refuse(Rcode::kRefused, {InfoCode::kNotSupported, "only class IN is served"});
   }
   if (reply.query.qtype == RrType::kAxfr || reply.query.qtype == RrType::kIxfr) {
+    if (reply.context.transport == Transport::kHttps) {
+      return reply.Refuse(Rcode::kNotImp, {InfoCode::kNotSupported, "no zone transfer over HTTPS"});
+    }
     if (reply.config.IsTransferred(reply.query.qname)) {
       return {.outcome = Outcome::kTransfer};
     }

@@ -58,6 +58,20 @@ fstrm_writer* MakeWriter(DnstapStream& stream) {
   return writer;
 }
 
+pb::Message::SocketProtocol SocketProtocolOf(Transport transport) {
+  switch (transport) {
+    case Transport::kUdp:
+      return pb::Message::SOCKET_PROTOCOL_UDP;
+    case Transport::kTcp:
+      return pb::Message::SOCKET_PROTOCOL_TCP;
+    case Transport::kTls:
+      return pb::Message::SOCKET_PROTOCOL_DOT;
+    case Transport::kHttps:
+      return pb::Message::SOCKET_PROTOCOL_DOH;
+  }
+  return pb::Message::SOCKET_PROTOCOL_UNSPECIFIED;
+}
+
 void SetAddress(const IpAddress& address, std::string& target) {
   target.assign(AsText(address.octets()));
 }
@@ -121,8 +135,7 @@ class Dnstap::Observer : public QueryObserver {
     told.set_type(type);
     told.set_socket_family(path.client.ip.is_v4() ? pb::Message::SOCKET_FAMILY_INET
                                                   : pb::Message::SOCKET_FAMILY_INET6);
-    told.set_socket_protocol(path.transport == Transport::kTcp ? pb::Message::SOCKET_PROTOCOL_TCP
-                                                               : pb::Message::SOCKET_PROTOCOL_UDP);
+    told.set_socket_protocol(SocketProtocolOf(path.transport));
     SetAddress(path.client.ip, *told.mutable_query_address());
     told.set_query_port(path.client.port);
     const SocketAddress local = path.listener->LocalAddress();

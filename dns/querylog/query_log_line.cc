@@ -22,9 +22,7 @@ std::string TypeText(const QueryLogEntry& entry) {
 std::string RcodeText(const QueryLogEntry& entry) {
   return entry.rcode ? RcodeName(*entry.rcode) : kNone;
 }
-const char* TransportText(const QueryLogEntry& entry) {
-  return entry.transport == Transport::kTcp ? "tcp" : "udp";
-}
+const char* TransportText(const QueryLogEntry& entry) { return TransportName(entry.transport); }
 std::string TimeText(const QueryLogEntry& entry) {
   return absl::FormatTime("%Y-%m-%dT%H:%M:%E6SZ", entry.time, absl::UTCTimeZone());
 }

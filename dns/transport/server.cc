@@ -3,6 +3,7 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <latch>
 #include <optional>
@@ -16,6 +17,12 @@ namespace {
 
 // How often another port is tried when the kernel's choice for UDP is taken for TCP.
 constexpr int kPortTriesMax = 32;
+
+std::vector<Transport> TransportsAt(const ServerOptions& options, const SocketAddress& address) {
+  const Transport stream = options.encryption.StreamTransportAt(address.port);
+  if (IsEncrypted(stream)) return {stream};
+  return {Transport::kUdp, stream};
+}
 
 bool IsHanded(const ServerOptions& options, Transport transport, const SocketAddress& address) {
   return options.handed != nullptr && options.handed->Has(transport, address);
@@ -34,7 +41,7 @@ absl::StatusOr<Socket> TakeOrOpen(const ServerOptions& options, Transport transp
 // Our own sockets share their addresses among the threads, which would let a second agent of the
 // same user join in unseen and take half of the queries.
 absl::Status CheckNobodyListens(const ServerOptions& options, const SocketAddress& address) {
-  for (const Transport transport : {Transport::kUdp, Transport::kTcp}) {
+  for (const Transport transport : TransportsAt(options, address)) {
     if (IsHanded(options, transport, address)) continue;
     RETURN_IF_ERROR(CheckAddressIsFree(transport, address, AbsentAddress::kAccept));
   }
@@ -44,7 +51,7 @@ absl::Status CheckNobodyListens(const ServerOptions& options, const SocketAddres
 // Lets the kernel queue what arrives before a listener has the socket. It records the destination
 // of a datagram, which the reply of a wildcard socket needs, only if that was asked for by then.
 bool QueueArrivals(const Socket& socket, Transport transport, const IpAddress& ip) {
-  if (transport == Transport::kTcp) return listen(socket.fd(), SOMAXCONN) == 0;
+  if (transport != Transport::kUdp) return listen(socket.fd(), SOMAXCONN) == 0;
   const int on = 1;
   return !ip.IsUnspecified() ||
          setsockopt(socket.fd(), ip.is_v4() ? IPPROTO_IP : IPPROTO_IPV6,
@@ -71,7 +78,7 @@ absl::StatusOr<HandedSockets> Server::Bind(const ServerOptions& options) {
   }
   HandedSockets bound;
   for (const SocketAddress& address : options.addresses) {
-    for (const Transport transport : {Transport::kUdp, Transport::kTcp}) {
+    for (const Transport transport : TransportsAt(options, address)) {
       for (int i = 0; i < options.threads; ++i) {
         ASSIGN_OR_RETURN(const Socket socket, TakeOrOpen(options, transport, address));
         if (!QueueArrivals(socket, transport, address.ip)) {
@@ -87,7 +94,7 @@ absl::StatusOr<HandedSockets> Server::Bind(const ServerOptions& options) {
 absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options,
                                                       const HandlerFactory& make_handler) {
   std::unique_ptr<Server> server(new Server);
-  server->tcp_limits_ = options.tcp;
+  server->later_options_ = {.addresses = {}, .tcp = options.tcp, .encryption = options.encryption};
   for (SocketAddress address : options.addresses) {
     if (address.port == 0) {
       ASSIGN_OR_RETURN(address, PickPort(address));
@@ -107,10 +114,19 @@ absl::Status Server::StartThread(int index, const ServerOptions& options,
   threads_.push_back(std::make_unique<Thread>());
   Thread& thread = *threads_.back();
   thread.loop = std::make_unique<Loop>(absl::StrFormat("dns-%d", index));
+  std::vector<SocketAddress> all;
+  {
+    const MutexLock lock(mutex_);
+    all = addresses_;
+  }
   absl::Status status;
   thread.loop->PostAndWait([&] {
     thread.handler = make_handler(*thread.loop, index);
-    for (const SocketAddress& address : addresses()) {
+    if (options.encryption.enabled()) {
+      thread.encryption = std::make_unique<Encryption>(absl::StrFormat("dns-tls-%d", index),
+                                                       *thread.loop, options.encryption);
+    }
+    for (const SocketAddress& address : all) {
       if (status.ok()) status = Listen(thread, options, address);
     }
   });
@@ -119,23 +135,43 @@ absl::Status Server::StartThread(int index, const ServerOptions& options,
 
 absl::Status Server::Listen(Thread& thread, const ServerOptions& options,
                             const SocketAddress& address) {
-  ASSIGN_OR_RETURN(Socket udp, TakeOrOpen(options, Transport::kUdp, address));
-  ASSIGN_OR_RETURN(Socket tcp, TakeOrOpen(options, Transport::kTcp, address));
-  thread.listeners.push_back(
-      std::make_unique<UdpListener>(thread.loop->uv(), std::move(udp), *thread.handler));
-  auto listener = std::make_unique<TcpListener>(thread.loop->uv(), *thread.handler, options.tcp);
+  const Transport stream = options.encryption.StreamTransportAt(address.port);
+  std::optional<Socket> udp;
+  if (!IsEncrypted(stream)) {
+    ASSIGN_OR_RETURN(udp, TakeOrOpen(options, Transport::kUdp, address));
+  }
+  ASSIGN_OR_RETURN(Socket tcp, TakeOrOpen(options, stream, address));
+  if (udp) {
+    thread.listeners.push_back(
+        std::make_unique<UdpListener>(thread.loop->uv(), *std::move(udp), *thread.handler));
+  }
+  TcpLimits limits = options.tcp;
+  if (stream == Transport::kHttps) limits.idle_timeout = options.encryption.https_idle_timeout;
+  auto listener = std::make_unique<TcpListener>(thread.loop->uv(), *thread.handler, limits, stream,
+                                                thread.encryption.get());
   RETURN_IF_ERROR(listener->Listen(std::move(tcp)));
   thread.listeners.push_back(std::move(listener));
   return absl::OkStatus();
 }
 
-std::vector<SocketAddress> Server::addresses() const {
+std::vector<SocketAddress> Server::addresses(Transport transport) const {
   const MutexLock lock(mutex_);
-  return addresses_;
+  std::vector<SocketAddress> found = addresses_;
+  std::erase_if(found, [&](const SocketAddress& address) {
+    return std::ranges::count(TransportsAt(later_options_, address), transport) == 0;
+  });
+  return found;
+}
+
+void Server::SetTrustedProxies(const std::vector<Cidr>& proxies) {
+  for (const std::unique_ptr<Thread>& thread : threads_) {
+    if (thread->encryption == nullptr) continue;
+    thread->loop->PostAndWait([&] { thread->encryption->SetTrustedProxies(proxies); });
+  }
 }
 
 absl::Status Server::AddAddress(const SocketAddress& address) {
-  const ServerOptions options{.addresses = {}, .tcp = tcp_limits_};
+  const ServerOptions& options = later_options_;
   RETURN_IF_ERROR(CheckNobodyListens(options, address));
   const MutexLock lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {
@@ -161,6 +197,7 @@ Server::~Server() {
     closed.wait();
     thread->loop->PostAndWait([&] {
       thread->listeners.clear();
+      thread->encryption.reset();
       thread->handler.reset();
     });
     thread->loop->Stop();
@@ -172,7 +209,7 @@ std::vector<Server::UdpSocket> Server::ListUdpSockets() const {
   const MutexLock lock(mutex_);
   for (const std::unique_ptr<Thread>& thread : threads_) {
     for (const auto& listener : thread->listeners) {
-      if (IsStream(listener->transport())) continue;
+      if (listener->transport() != Transport::kUdp) continue;
       sockets.push_back({listener->descriptor(), listener->LocalAddress()});
     }
   }
@@ -203,6 +240,14 @@ void Server::ReadCounters(const CounterReader& reader) {
   for (const std::unique_ptr<Thread>& thread : threads_) {
     for (const auto& listener : thread->listeners) listener->ReportCounters(reader);
   }
+}
+
+uint64_t Server::QueuedHandshakeBytes() const {
+  uint64_t bytes = 0;
+  for (const std::unique_ptr<Thread>& thread : threads_) {
+    if (thread->encryption != nullptr) bytes += thread->encryption->queued_bytes();
+  }
+  return bytes;
 }
 
 }  // namespace pharos::dns

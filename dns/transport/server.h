@@ -11,6 +11,7 @@
 #include "base/ip_address.h"
 #include "base/loop.h"
 #include "base/mutex.h"
+#include "dns/transport/encryption.h"
 #include "dns/transport/listener.h"
 #include "dns/transport/tcp_listener.h"
 #include "dns/transport/udp_listener.h"
@@ -18,10 +19,12 @@
 namespace pharos::dns {
 
 struct ServerOptions {
-  // UDP and TCP are served on each. Port 0: the kernel picks one, the same for both.
+  // UDP and TCP are served on each, except at the ports that `encryption` names. Port 0: the
+  // kernel picks one, the same for both.
   std::vector<SocketAddress> addresses;
   int threads = 1;
   TcpLimits tcp;
+  EncryptionOptions encryption = {};
   // Borrowed until Start returns: sockets that a process before this one has left are taken first.
   HandedSockets* handed = nullptr;
 };
@@ -51,8 +54,10 @@ class Server {
   // Stops answering and ends the threads.
   ~Server();
 
-  // Where it serves, with the ports the kernel picked.
-  std::vector<SocketAddress> addresses() const;
+  // Where it serves the transport, with the ports the kernel picked.
+  std::vector<SocketAddress> addresses(Transport transport = Transport::kUdp) const;
+  // From any thread but the server's.
+  void SetTrustedProxies(const std::vector<Cidr>& proxies);
   // Serves there too. From any thread but the server's. Errors are those of Start.
   absl::Status AddAddress(const SocketAddress& address);
 
@@ -73,6 +78,7 @@ class Server {
   struct Thread {
     std::unique_ptr<Loop> loop;
     std::unique_ptr<ThreadHandler> handler;
+    std::unique_ptr<Encryption> encryption;  // Null without an encrypted port.
     std::vector<std::unique_ptr<SocketListener>> listeners;
   };
   // Runs `work` on the thread `index` modulo their number, and waits. For front ends that feed the
@@ -81,6 +87,8 @@ class Server {
 
   // From any one thread; each listener's counters, in the order of the threads and addresses.
   void ReadCounters(const CounterReader& reader);
+  // From any thread: what waits for the threads that do TLS handshakes.
+  uint64_t QueuedHandshakeBytes() const;
 
  private:
   Server() = default;
@@ -90,7 +98,7 @@ class Server {
   static absl::Status Listen(Thread& thread, const ServerOptions& options,
                              const SocketAddress& address);
 
-  TcpLimits tcp_limits_;
+  ServerOptions later_options_;  // For addresses that are added.
   // Also held to change the threads' lists of listeners, and to read them from another thread.
   mutable Mutex mutex_;
   std::vector<SocketAddress> addresses_ ABSL_GUARDED_BY(mutex_);

@@ -2,6 +2,7 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/socket.h>
 
 #include <algorithm>
 #include <deque>
@@ -10,6 +11,8 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/uv_handle.h"
+#include "dns/transport/encryption.h"
+#include "dns/transport/framing.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -19,6 +22,15 @@ constexpr int kBacklog = 1024;
 // Of answers that come in many messages, what is made ahead of the client.
 constexpr size_t kStreamedOctets = size_t{128} * 1024;
 constexpr size_t kReadBufferOctets = size_t{64} * 1024;
+// Of input that waits to be handled: more than the longest message.
+constexpr size_t kWaitingInputOctetsMax = size_t{128} * 1024;
+constexpr absl::Duration kLingerTimeout = absl::Seconds(2);
+constexpr absl::Duration kSweepIntervalMin = absl::Milliseconds(10);
+constexpr absl::Duration kSweepIntervalMax = absl::Milliseconds(500);
+
+uv_buf_t BufferToSend(std::string_view octets) {
+  return uv_buf_init(const_cast<char*>(octets.data()), static_cast<unsigned>(octets.size()));
+}
 
 }  // namespace
 
@@ -30,36 +42,48 @@ struct TcpListener::Connection {
   SocketAddress client;
   uint64_t active_at_ms = 0;  // By the loop's clock: when something last came or left.
   std::list<Connection*>::iterator position;  // In by_activity_.
-  std::vector<uint8_t> input;                 // What has come and is not handled yet.
-  std::vector<uint8_t> output;  // Framed answers that are not handed to the kernel yet.
-  size_t unsent_octets = 0;     // Handed to libuv, and not yet to the kernel.
-  size_t in_flight = 0;         // Queries whose answer did not come at once.
+  uint64_t deadline_ms = 0;                   // If it is in with_deadline_.
+  std::unique_ptr<Framing> framing;           // Null until the handshake is done.
+  std::unique_ptr<TlsStream> tls;
+  // Shared with the thread for handshakes, and has `tls` meanwhile.
+  std::shared_ptr<HandshakeStep> step;
+  std::string input;         // What has come and is not handled yet.
+  std::string output;        // Framed answers that are not handed to the kernel yet.
+  size_t unsent_octets = 0;  // Handed to libuv, and not yet to the kernel.
+  size_t in_flight = 0;      // Queries whose answer did not come at once.
   std::deque<std::unique_ptr<MessageSource>>
       streams;  // Answers of theirs; the first is being sent.
   bool reading = false;
-  bool client_done = false;  // It will send no more.
+  bool client_done = false;      // It will send no more.
+  bool at_end_of_input = false;  // It has shut down its side of the socket.
+  bool lingering = false;
   bool closing = false;
   bool counted = false;   // In clients_.
   bool handling = false;  // HandleInput is at work; answers that come meanwhile only queue.
 
   bool IsIdle() const { return in_flight == 0 && unsent_octets == 0 && output.empty(); }
+  uv_stream_t* stream() { return reinterpret_cast<uv_stream_t*>(&handle); }
 };
 
 struct TcpListener::PendingWrite {
   uv_write_t request{};
-  std::vector<uint8_t> octets;
+  std::string octets;
 };
 
-TcpListener::TcpListener(uv_loop_t* loop, QueryHandler& handler, const TcpLimits& limits)
+TcpListener::TcpListener(uv_loop_t* loop, QueryHandler& handler, const TcpLimits& limits,
+                         Transport transport, Encryption* encryption)
     : loop_(loop),
       handler_(handler),
       limits_(limits),
+      encryption_(IsEncrypted(transport) ? encryption : nullptr),
       sweep_(loop),
       read_buffer_(kReadBufferOctets),
       reply_buffer_(kMessageOctetsMax) {
+  counters_.transport = transport;
   listening_.Init(this, uv_tcp_init, loop);
   // As often as the shortest time-out.
-  sweep_.Every(std::max(IdleTimeoutAt(limits, limits.connections_max), absl::Milliseconds(10)),
+  sweep_.Every(std::clamp(IdleTimeoutAt(limits, limits.connections_max), kSweepIntervalMin,
+                          kSweepIntervalMax),
                [this] { Sweep(); });
 }
 
@@ -101,7 +125,7 @@ void TcpListener::Accept() {
   counters_.accepted.Add();
   counters_.open.Set(connections_.size());
   Touch(*connection);
-  if (uv_accept(listening_.stream(), reinterpret_cast<uv_stream_t*>(&connection->handle)) != 0) {
+  if (uv_accept(listening_.stream(), connection->stream()) != 0) {
     Close(*connection);
     return;
   }
@@ -114,12 +138,22 @@ void TcpListener::Accept() {
   clients_.Add(connection->client.ip);
   connection->counted = true;
   if (!room) return Close(*connection);
+  if (encryption_ == nullptr) {
+    connection->framing = std::make_unique<LengthFraming>();
+  } else {
+    SetDeadline(*connection, encryption_->options().handshake_timeout);
+  }
   Update(*connection);
 }
 
 bool TcpListener::MakeRoomFor(const IpAddress& client) {
   const size_t most = limits_.connections_per_client_max;
   if (most == 0 || clients_.Of(client) < most) return true;
+  if (transport() == Transport::kHttps &&
+      std::ranges::any_of(encryption_->options().trusted_proxies,
+                          [&client](const Cidr& proxy) { return proxy.Contains(client); })) {
+    return true;
+  }
   Connection* const longest = FindLongestIdle(&client);
   if (longest == nullptr) {
     counters_.refused_at_client_cap.Add();
@@ -136,64 +170,104 @@ void TcpListener::Touch(Connection& connection) {
     by_activity_.splice(by_activity_.end(), by_activity_, connection.position);
 }
 
-void TcpListener::OnRead(Connection& connection, Octets data) {
-  connection.input.insert(connection.input.end(), data.begin(), data.end());
+void TcpListener::OnRead(Connection& connection, std::string_view data) {
+  if (connection.lingering) return;
+  if (connection.framing == nullptr) return ContinueHandshake(connection, data);
+  if (connection.tls == nullptr) {
+    connection.input.append(data);
+  } else if (!connection.tls->Receive(data, connection.input)) {
+    connection.client_done = true;
+  }
+  HandleInput(connection);
+}
+
+void TcpListener::OnEndOfInput(Connection& connection) {
+  if (connection.lingering) return Close(connection);
+  // One that has sent nothing is a load balancer's health check.
+  if (connection.framing == nullptr && connection.tls != nullptr) counters_.handshakes_failed.Add();
+  connection.client_done = connection.at_end_of_input = true;
+  Update(connection);
+}
+
+void TcpListener::ContinueHandshake(Connection& connection, std::string_view data) {
+  connection.step = std::make_shared<HandshakeStep>();
+  connection.step->tls = std::move(connection.tls);
+  connection.step->received = data;
+  if (!encryption_->Run(connection.step, transport(),
+                        [this, waiting = &connection] { OnHandshakeStep(*waiting); })) {
+    counters_.handshakes_shed.Add();
+    return Close(connection);
+  }
+  Update(connection);
+}
+
+void TcpListener::OnHandshakeStep(Connection& connection) {
+  const std::shared_ptr<HandshakeStep> step = std::exchange(connection.step, nullptr);
+  connection.tls = std::move(step->tls);
+  connection.client_done = !step->open;
+  Touch(connection);
+  if (connection.tls != nullptr && connection.tls->handshake_done()) {
+    (connection.tls->is_resumed() ? counters_.handshakes_resumed : counters_.handshakes_full).Add();
+    with_deadline_.erase(&connection);
+    const EncryptionOptions& options = encryption_->options();
+    connection.framing =
+        transport() == Transport::kTls
+            ? std::make_unique<LengthFraming>()
+            : options.make_https_framing(
+                  connection.tls->protocol(),
+                  {connection.client.ip, options.trusted_proxies, counters_.rejected_requests});
+    connection.input = std::move(step->plain);
+  } else if (!step->open) {
+    counters_.handshakes_failed.Add();
+  }
   HandleInput(connection);
 }
 
 void TcpListener::HandleInput(Connection& connection) {
   if (std::exchange(connection.handling, true)) return;
   // As long as the kernel takes the answers at once, there is room for more.
-  while (HandleSome(connection) && !connection.closing) Write(connection);
+  bool handled = false;
+  do {
+    handled = HandleSome(connection);
+    Write(connection);
+  } while (handled && !connection.closing);
   connection.handling = false;
-  Write(connection);
   Update(connection);
 }
 
 bool TcpListener::HandleSome(Connection& connection) {
-  size_t used = 0;
+  if (connection.framing == nullptr) return false;
+  Framing& framing = *connection.framing;
+  std::string_view rest = connection.input;
+  ReplyPath path;
+  path.listener = this;
+  path.transport = transport();
+  path.client = connection.client;
+  path.connection_id = connection.id;
   bool in_batch = false;
   while (connection.in_flight < limits_.queries_in_flight_max &&
          connection.unsent_octets + connection.output.size() < limits_.unsent_octets_max) {
-    const Octets rest = Octets(connection.input).subspan(used);
-    if (rest.size() < kLengthOctets) break;
-    const size_t octets = LoadU16(rest.data());
-    if (octets < kHeaderOctets) {
-      // No message is so short; what follows cannot be trusted to begin where we think.
-      connection.client_done = true;
-      used = connection.input.size();
-      break;
+    const std::optional<FramedQuery> query = framing.Next(rest, connection.output);
+    if (!query) break;
+    if (!std::exchange(in_batch, true)) {
+      handler_.BeginBatch();
+      Touch(connection);
+      path.idle_timeout = IdleTimeoutAt(limits_, connections_.size());
     }
-    if (rest.size() < kLengthOctets + octets) break;
-    if (!std::exchange(in_batch, true)) handler_.BeginBatch();
-    used += kLengthOctets + octets;
     counters_.received.Add();
-    Touch(connection);
-    ReplyPath path;
-    path.listener = this;
-    path.transport = Transport::kTcp;
-    path.client = connection.client;
-    path.connection_id = connection.id;
-    path.idle_timeout = IdleTimeoutAt(limits_, connections_.size());
-    const std::optional<size_t> reply =
-        handler_.Handle(rest.subspan(kLengthOctets, octets), path, reply_buffer_);
-    if (!reply) {
+    path.request_id = query->request_id;
+    path.client = query->client ? SocketAddress{*query->client} : connection.client;
+    const std::optional<size_t> reply = handler_.Handle(query->message, path, reply_buffer_);
+    if (reply) {
+      framing.Respond(path.request_id, Octets(reply_buffer_).first(*reply), connection.output);
+    } else {
       ++connection.in_flight;
-    } else if (*reply > 0) {
-      QueueOutput(connection, Octets(reply_buffer_).first(*reply));
     }
   }
   if (in_batch) handler_.EndBatch();
-  connection.input.erase(connection.input.begin(),
-                         connection.input.begin() + static_cast<ptrdiff_t>(used));
-  return used > 0;
-}
-
-void TcpListener::QueueOutput(Connection& connection, Octets message) {
-  connection.output.push_back(static_cast<uint8_t>(message.size() >> 8));
-  connection.output.push_back(static_cast<uint8_t>(message.size()));
-  connection.output.insert(connection.output.end(), message.begin(), message.end());
-  counters_.sent.Add();
+  const size_t used = connection.input.size() - rest.size();
+  connection.input.erase(0, used);
+  return in_batch || used > 0;
 }
 
 void TcpListener::Send(const ReplyPath& path, Octets message) {
@@ -201,7 +275,7 @@ void TcpListener::Send(const ReplyPath& path, Octets message) {
   if (found == connections_.end()) return;  // The client has left.
   Connection& connection = *found->second;
   if (connection.in_flight > 0) --connection.in_flight;
-  QueueOutput(connection, message);
+  connection.framing->Respond(path.request_id, message, connection.output);
   Touch(connection);
   // Input that waited for room in flight goes on.
   HandleInput(connection);
@@ -220,7 +294,7 @@ void TcpListener::FillFromStreams(Connection& connection) {
   while (!connection.streams.empty() &&
          connection.unsent_octets + connection.output.size() < kStreamedOctets) {
     const bool more = connection.streams.front()->Next(message);
-    QueueOutput(connection, message);
+    connection.framing->Respond(0, message, connection.output);
     if (more) continue;
     connection.streams.pop_front();
     if (connection.in_flight > 0) --connection.in_flight;
@@ -228,30 +302,40 @@ void TcpListener::FillFromStreams(Connection& connection) {
 }
 
 void TcpListener::Write(Connection& connection) {
+  if (connection.closing || connection.lingering) return;
   FillFromStreams(connection);
-  if (connection.output.empty() || connection.closing) return;
-  auto* stream = reinterpret_cast<uv_stream_t*>(&connection.handle);
-  size_t written = 0;
+  WriteToSocket(connection, TakeOutput(connection));
+}
+
+std::string_view TcpListener::TakeOutput(Connection& connection) {
+  if (connection.framing != nullptr) connection.framing->Flush(connection.output);
+  if (connection.tls == nullptr) {
+    socket_buffer_ = connection.output;
+  } else {
+    // All answers of a batch share their TLS records.
+    connection.tls->Send(connection.output);
+    connection.tls->TakeOutput(socket_buffer_);
+  }
+  connection.output.clear();
+  return socket_buffer_;
+}
+
+void TcpListener::WriteToSocket(Connection& connection, std::string_view octets) {
+  if (octets.empty()) return;
+  uv_stream_t* const stream = connection.stream();
   // A long answer is written by libuv, which comes back in another turn of the loop: however fast
   // the client reads, others have theirs in between.
   if (connection.unsent_octets == 0 && connection.streams.empty()) {
-    uv_buf_t buffer = uv_buf_init(reinterpret_cast<char*>(connection.output.data()),
-                                  static_cast<unsigned>(connection.output.size()));
-    const int result = uv_try_write(stream, &buffer, 1);
-    if (result > 0) written = static_cast<size_t>(result);
-  }
-  if (written == connection.output.size()) {
-    connection.output.clear();
-    return;
+    const uv_buf_t buffer = BufferToSend(octets);
+    const int written = uv_try_write(stream, &buffer, 1);
+    if (written > 0) octets.remove_prefix(static_cast<size_t>(written));
+    if (octets.empty()) return;
   }
   auto* pending = new PendingWrite;
-  pending->octets.assign(connection.output.begin() + static_cast<ptrdiff_t>(written),
-                         connection.output.end());
-  connection.output.clear();
-  connection.unsent_octets += pending->octets.size();
+  pending->octets = octets;
+  connection.unsent_octets += octets.size();
   pending->request.data = pending;
-  uv_buf_t buffer = uv_buf_init(reinterpret_cast<char*>(pending->octets.data()),
-                                static_cast<unsigned>(pending->octets.size()));
+  const uv_buf_t buffer = BufferToSend(pending->octets);
   const int error =
       uv_write(&pending->request, stream, &buffer, 1, [](uv_write_t* request, int status) {
         const std::unique_ptr<PendingWrite> done(static_cast<PendingWrite*>(request->data));
@@ -277,18 +361,21 @@ void TcpListener::OnWritten(Connection& connection, size_t octets) {
 
 void TcpListener::Update(Connection& connection) {
   if (connection.closing) return;
-  const bool idle = connection.in_flight == 0 && connection.unsent_octets == 0;
-  if (connection.client_done && idle) {
-    Close(connection);
-    return;
+  if (connection.framing != nullptr && connection.framing->ended()) connection.client_done = true;
+  if (connection.client_done && connection.in_flight == 0 && connection.unsent_octets == 0) {
+    const bool lingers = connection.tls != nullptr && !connection.at_end_of_input;
+    return lingers ? Linger(connection) : Close(connection);
   }
-  const bool want = !connection.client_done &&
-                    connection.in_flight < limits_.queries_in_flight_max &&
-                    connection.unsent_octets < limits_.unsent_octets_max;
-  if (want == connection.reading) return;
-  connection.reading = want;
-  auto* stream = reinterpret_cast<uv_stream_t*>(&connection.handle);
-  if (!want) {
+  SetReading(connection, !connection.client_done && connection.step == nullptr &&
+                             connection.in_flight < limits_.queries_in_flight_max &&
+                             connection.unsent_octets < limits_.unsent_octets_max &&
+                             connection.input.size() < kWaitingInputOctetsMax);
+}
+
+void TcpListener::SetReading(Connection& connection, bool reads) {
+  if (std::exchange(connection.reading, reads) == reads) return;
+  uv_stream_t* const stream = connection.stream();
+  if (!reads) {
     uv_read_stop(stream);
     return;
   }
@@ -303,20 +390,50 @@ void TcpListener::Update(Connection& connection) {
       [](uv_stream_t* from, ssize_t count, const uv_buf_t* buffer) {
         auto* owner = static_cast<Connection*>(from->data);
         if (count > 0) {
-          owner->listener->OnRead(
-              *owner, {reinterpret_cast<const uint8_t*>(buffer->base), static_cast<size_t>(count)});
+          owner->listener->OnRead(*owner, {buffer->base, static_cast<size_t>(count)});
         } else if (count == UV_EOF) {
-          owner->client_done = true;
-          owner->listener->Update(*owner);
+          owner->listener->OnEndOfInput(*owner);
         } else if (count < 0) {
           owner->listener->Close(*owner);
         }
       });
 }
 
+void TcpListener::SayGoodbye(Connection& connection) {
+  if (connection.tls == nullptr || connection.framing == nullptr || connection.lingering ||
+      connection.unsent_octets > 0) {
+    return;
+  }
+  connection.framing->SayGoodbye(connection.output);
+  connection.tls->Send(std::exchange(connection.output, {}));
+  connection.tls->Shutdown();
+  const std::string last = connection.tls->TakeOutput();
+  const uv_buf_t buffer = BufferToSend(last);
+  uv_try_write(connection.stream(), &buffer, 1);
+}
+
+void TcpListener::Linger(Connection& connection) {
+  if (connection.lingering) return;
+  SayGoodbye(connection);
+  connection.lingering = true;
+  uv_os_fd_t fd = -1;
+  uv_fileno(reinterpret_cast<const uv_handle_t*>(&connection.handle), &fd);
+  shutdown(fd, SHUT_WR);
+  SetDeadline(connection, kLingerTimeout);
+  SetReading(connection, true);
+}
+
+void TcpListener::SetDeadline(Connection& connection, absl::Duration after) {
+  connection.deadline_ms = uv_now(loop_) + static_cast<uint64_t>(absl::ToInt64Milliseconds(after));
+  with_deadline_.insert(&connection);
+}
+
 void TcpListener::Close(Connection& connection) {
   if (connection.closing) return;
+  SayGoodbye(connection);
   connection.closing = true;
+  if (connection.step != nullptr) connection.step->abandoned = true;
+  with_deadline_.erase(&connection);
   connections_.erase(connection.id);
   by_activity_.erase(connection.position);
   if (connection.counted) clients_.Remove(connection.client.ip);
@@ -342,7 +459,19 @@ void TcpListener::CloseLongestIdle() {
   Close(*longest);
 }
 
+void TcpListener::CloseOverdue() {
+  std::vector<Connection*> overdue;
+  for (Connection* connection : with_deadline_) {
+    if (uv_now(loop_) >= connection->deadline_ms) overdue.push_back(connection);
+  }
+  for (Connection* connection : overdue) {
+    if (!connection->lingering) counters_.handshakes_timed_out.Add();
+    Close(*connection);
+  }
+}
+
 void TcpListener::Sweep() {
+  CloseOverdue();
   const uint64_t now_ms = uv_now(loop_);
   const absl::Duration whole = limits_.idle_timeout;
   std::vector<Connection*> ended;
@@ -351,11 +480,22 @@ void TcpListener::Sweep() {
     if (silent < IdleTimeoutAt(limits_, connections_.size() - ended.size())) break;
     // Who waits for our answer is not idle (RFC 7766 section 6.2.3), and what is being sent gets
     // all the time there is.
-    if (connection->in_flight > 0 || (silent < whole && !connection->IsIdle())) continue;
+    if (connection->lingering || connection->in_flight > 0 ||
+        (silent < whole && !connection->IsIdle()))
+      continue;
     (silent < whole ? counters_.closed_under_pressure : counters_.closed_idle).Add();
     ended.push_back(connection);
   }
-  for (Connection* connection : ended) Close(*connection);
+  const bool is_crowded = IdleTimeoutAt(limits_, connections_.size()) < whole;
+  for (Connection* connection : ended) {
+    // A client replies to close_notify, and would get a reset from a closed socket.
+    if (connection->tls != nullptr && connection->IsIdle() && !is_crowded) {
+      connection->client_done = true;
+      Linger(*connection);
+    } else {
+      Close(*connection);
+    }
+  }
 }
 
 }  // namespace pharos::dns

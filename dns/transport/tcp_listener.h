@@ -1,5 +1,6 @@
 // Queries over TCP for one thread (RFC 1035 section 4.2.2, RFC 7766): pipelined, answered in any
-// order, with bounds on everything a client could make us hold.
+// order, with bounds on everything a client could make us hold. The same listener serves DNS over
+// TLS (RFC 7858) and over HTTPS (RFC 8484), with encryption and another framing.
 #pragma once
 
 #include <uv.h>
@@ -7,9 +8,12 @@
 #include <cstdint>
 #include <list>
 #include <memory>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "base/counter.h"
 #include "base/loop.h"
@@ -23,6 +27,7 @@ namespace pharos::dns {
 
 // One thread writes, any thread reads.
 struct TcpCounters {
+  Transport transport = Transport::kTcp;
   Counter accepted;
   Counter open;
   Counter closed_idle;
@@ -31,13 +36,20 @@ struct TcpCounters {
   Counter closed_at_client_cap;
   Counter refused_at_client_cap;  // None of the client's connections was idle.
   Counter received;
-  Counter sent;
+  Counter handshakes_full, handshakes_resumed, handshakes_failed, handshakes_timed_out;
+  Counter handshakes_shed;    // Too many were waiting.
+  Counter rejected_requests;  // With an HTTP error.
 };
+
+class Encryption;
+struct HandshakeStep;
 
 class TcpListener : public SocketListener {
  public:
   // On the loop's thread, as everything else here; `handler` is borrowed. Listen must follow.
-  TcpListener(uv_loop_t* loop, QueryHandler& handler, const TcpLimits& limits);
+  // `encryption` is borrowed too, and needed by the encrypted transports.
+  TcpListener(uv_loop_t* loop, QueryHandler& handler, const TcpLimits& limits,
+              Transport transport = Transport::kTcp, Encryption* encryption = nullptr);
   // Closes all connections; libuv lets go of the handles in a later turn of the loop.
   ~TcpListener() override;
 
@@ -46,7 +58,7 @@ class TcpListener : public SocketListener {
   void Send(const ReplyPath& path, Octets message) override;
   void Stream(const ReplyPath& path, std::unique_ptr<MessageSource> source) override;
   SocketAddress LocalAddress() const override { return bound_; }
-  Transport transport() const override { return Transport::kTcp; }
+  Transport transport() const override { return counters_.transport; }
   // Of the socket that connections come to.
   int descriptor() const override;
   void ReportCounters(const CounterReader& reader) override { reader.tcp(counters_); }
@@ -60,37 +72,53 @@ class TcpListener : public SocketListener {
   bool MakeRoomFor(const IpAddress& client);
   // Something has come or left.
   void Touch(Connection& connection);
-  void OnRead(Connection& connection, Octets data);
+  void OnRead(Connection& connection, std::string_view data);
+  void OnEndOfInput(Connection& connection);
+  // Hands the bytes to the thread for handshakes; nothing is read until it is done with them.
+  void ContinueHandshake(Connection& connection, std::string_view data);
+  void OnHandshakeStep(Connection& connection);
   // Handles the whole messages that have come, as far as the bounds allow.
   void HandleInput(Connection& connection);
   // One batch of that, up to the bound on what is unsent; false when there was nothing to handle.
   bool HandleSome(Connection& connection);
   // Takes messages of the streams as far as the client has room for them.
   void FillFromStreams(Connection& connection);
-  void QueueOutput(Connection& connection, Octets message);
   void OnWritten(Connection& connection, size_t octets);
   void Write(Connection& connection);
+  // Returns the bytes for the socket in place of the output, valid until the next call.
+  std::string_view TakeOutput(Connection& connection);
+  void WriteToSocket(Connection& connection, std::string_view octets);
   // Reads on or not, and closes, as the connection's state wants.
   void Update(Connection& connection);
+  void SetReading(Connection& connection, bool reads);
+  // Ends HTTP and TLS in order, if the socket takes that at once.
+  void SayGoodbye(Connection& connection);
+  // Closes only once the client has, so that the kernel does not discard the last bytes sent.
+  void Linger(Connection& connection);
+  void SetDeadline(Connection& connection, absl::Duration after);
   void Close(Connection& connection);
   // Of all connections, or of `client` alone if it is given, the one with nothing under way for
   // longest; null if there is none.
   Connection* FindLongestIdle(const IpAddress* client);
   void CloseLongestIdle();
+  void CloseOverdue();
   void Sweep();
 
   uv_loop_t* loop_;
   QueryHandler& handler_;
   const TcpLimits limits_;
+  Encryption* const encryption_;  // Null for plain TCP.
   UvHandle<uv_tcp_t> listening_;
   SocketAddress bound_;
   LoopTimer sweep_;
   absl::flat_hash_map<uint64_t, Connection*> connections_;
   std::list<Connection*> by_activity_;  // All of them; where nothing happened for longest first.
+  absl::flat_hash_set<Connection*> with_deadline_;  // In their handshake, or lingering.
   ClientCounts clients_;
   uint64_t last_id_ = 0;
   std::vector<uint8_t> read_buffer_;
   std::vector<uint8_t> reply_buffer_;
+  std::string socket_buffer_;
   TcpCounters counters_;
 };
 

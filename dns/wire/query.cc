@@ -6,7 +6,7 @@ namespace pharos::dns {
 namespace {
 
 // Reads the options of an OPT record (IANA "DNS EDNS0 Option Codes"); false if they are malformed.
-// Those not named here, padding (RFC 7830) among them, mean nothing to us (RFC 6891 section 6.1.2).
+// Those not named here mean nothing to us (RFC 6891 section 6.1.2).
 bool ReadOptions(Octets options, Edns& edns) {
   while (!options.empty()) {
     if (options.size() < 4 || options.size() - 4 < LoadU16(&options[2])) return false;
@@ -29,6 +29,9 @@ bool ReadOptions(Octets options, Edns& edns) {
         break;
       case EdnsOption::kTcpKeepalive:
         edns.wants_keepalive = true;
+        break;
+      case EdnsOption::kPadding:
+        edns.wants_padding = true;
         break;
       default:
         break;

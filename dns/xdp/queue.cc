@@ -150,7 +150,8 @@ size_t XdpQueue::Answer(size_t index, ReplyPath& path) {
     if (address == local) return listener;
   }
   for (const auto& listener : thread_.listeners) {
-    if (IsStream(listener->transport()) || !Receives(listener->LocalAddress(), local)) continue;
+    if (listener->transport() != Transport::kUdp || !Receives(listener->LocalAddress(), local))
+      continue;
     if (recent_sockets_.size() == kRecentSocketsMax) recent_sockets_.clear();
     return recent_sockets_.emplace_back(local, listener.get()).second;
   }

@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "base/owned.h"
 #include "base/status_macros.h"
+#include "net/tls/session_tickets.h"
 #include "net/tls/system_authorities.h"
 
 namespace pharos {
@@ -27,6 +28,14 @@ constexpr size_t kPemBytesMax = size_t{4} << 20;
 // Lists of protocols for ALPN (RFC 7301).
 constexpr std::string_view kAlpnHttp11 = "\x08http/1.1";
 constexpr std::string_view kAlpnHttp2 = "\x02h2";
+constexpr std::string_view kAlpnDot = "\003dot";
+constexpr std::string_view kAlpnDoh = "\x02h2\x08http/1.1";
+
+const std::string_view& AlpnListOf(const TlsRole& role) {
+  if (role.dns_port == TlsRole::DnsPort::kTls) return kAlpnDot;
+  if (role.dns_port == TlsRole::DnsPort::kHttps) return kAlpnDoh;
+  return role.http2 ? kAlpnHttp2 : kAlpnHttp11;
+}
 
 // What OpenSSL has to say of the last failure.
 std::string TakeError() {
@@ -64,7 +73,9 @@ absl::Status UseCertificate(const TlsSettings& options, SSL_CTX* context) {
         absl::StrFormat("cert_file \"%s\" cannot be used: %s; expected a certificate in PEM",
                         options.cert_file, TakeError()));
   }
-  if (SSL_CTX_use_PrivateKey_file(context, options.key_file.c_str(), SSL_FILETYPE_PEM) != 1) {
+  // Only the second call notices a key of another algorithm than the certificate's.
+  if (SSL_CTX_use_PrivateKey_file(context, options.key_file.c_str(), SSL_FILETYPE_PEM) != 1 ||
+      SSL_CTX_check_private_key(context) != 1) {
     return absl::InvalidArgumentError(absl::StrFormat(
         "key_file \"%s\" cannot be used: %s; expected the private key of cert_file in PEM",
         options.key_file, TakeError()));
@@ -185,17 +196,18 @@ absl::StatusOr<TlsContext> MakeTlsContext(const TlsSettings& settings, const Tls
   CHECK(context != nullptr);
   TlsSettings protocol = settings;
   // RFC 9113 section 9.2.
-  if (role.http2 && VersionOf(settings.min_version).value_or(TLS1_2_VERSION) < TLS1_2_VERSION) {
+  const bool offers_http2 = role.http2 || role.dns_port == TlsRole::DnsPort::kHttps;
+  if (offers_http2 && VersionOf(settings.min_version).value_or(TLS1_2_VERSION) < TLS1_2_VERSION) {
     protocol.min_version.clear();
   }
   RETURN_IF_ERROR(UseTlsProtocol(protocol, context));
-  // Sessions are not resumed: tickets would outlive a change of the certificates.
+  // Sessions are resumed only on the DNS ports, where clients connect again and again.
   SSL_CTX_set_options(context, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION);
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
-  SSL_CTX_set_alpn_select_cb(
-      context, SelectProtocol,
-      const_cast<std::string_view*>(role.http2 ? &kAlpnHttp2 : &kAlpnHttp11));
+  SSL_CTX_set_alpn_select_cb(context, SelectProtocol,
+                             const_cast<std::string_view*>(&AlpnListOf(role)));
+  if (role.dns_port != TlsRole::DnsPort::kNone) UseSessionTickets(context);
   if (role.http2) {
     SSL_CTX_set_num_tickets(context, 0);
     // gRPC's own TLS, which earlier versions use, knows only the first.

@@ -7,6 +7,8 @@ fuzz_targets = {
   'catalog_image': 'cluster',
   'command': 'registry',
   'config_json': 'agent',
+  'doh_connection': 'doh',
+  'doh_message': 'doh',
   'duration': 'base',
   'filter': 'http',
   'gossip_packet': 'gossip',

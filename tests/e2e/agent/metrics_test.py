@@ -79,9 +79,9 @@ class Metrics(support.AgentTest):
 
     @staticmethod
     def read_expiry():
-        """The gauges of a server whose certificate, CA, tokens and DNSSEC keys expire."""
+        """The gauges of a server whose certificate, CA, tokens and DNSSEC keys expire, and the metrics of encrypted DNS."""
         with Cluster() as cluster:
-            ports = dict(zip(("dns", "http", "server"), support.free_ports(3)))
+            ports = dict(zip(("dns", "dns_https", "http", "server"), support.free_ports(4)))
             ca = secured.Authority(cluster.folder)
             server = cluster.add_on_ports(0, ports, [], 1, {"acl": {"enabled": True, "tokens": {"initial_management": secured.MANAGER}},
                                                             "dns_config": {"dnssec": {"enabled": True}},
@@ -91,8 +91,9 @@ class Metrics(support.AgentTest):
             secured.set_reviewer(server, ca, {"exp": 2**32})
 
             def shown():
-                return {name: family for name, family in parse(server.ask("GET", METRICS).text).items() if "expiry" in name}
-            until(lambda: len(shown()) == 6, "the gauges")
+                return {name: family for name, family in parse(server.ask("GET", METRICS).text).items()
+                        if re.search("expiry|dns_tls|dns_https", name)}
+            until(lambda: len(shown()) == 10, "the gauges")
             return shown()
 
     def test_questions_are_counted(self):
