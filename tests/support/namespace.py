@@ -30,9 +30,9 @@ def take_off(*paths):
         subprocess.run(["umount", "--lazy", str(path)], check=True)
 
 
-def put_empty_over(path):
-    """Shows an empty directory at `path`."""
-    subprocess.run(["mount", "-t", "tmpfs", "none", str(path)], check=True)
+def put_empty_over(path, options="defaults"):
+    """Shows an empty directory at `path`. `options` are those of tmpfs."""
+    subprocess.run(["mount", "-t", "tmpfs", "-o", options, "none", str(path)], check=True)
     return pathlib.Path(path)
 
 

@@ -50,6 +50,13 @@ class Release(unittest.TestCase):
         for name in "glibc", "liburcu", "libbpf", "xdp-tools", "libnl3", "elfutils", "raft", "openssl", "curl", "grpc", "preact", "LGPL-2.1", "LGPL-3", "GPL-3":
             self.assertIn(f"======== {name} ", notices)
 
+    def test_all_packages_have_the_monitoring_files(self):
+        for command in 'dpkg-deb --fsys-tarfile "$1"/pharos_*.deb', 'rpm2archive -n - <"$(echo "$1"/pharos-*.rpm)"':
+            with tempfile.TemporaryDirectory() as folder:
+                shell(f'{command} | tar -x ./usr/share/pharos/monitoring\n'
+                      'diff -r usr/share/pharos/monitoring "$2"', self.packages.resolve(), support.ROOT / "monitoring", cwd=folder)
+        shell('diff -r monitoring "$1"', support.ROOT / "monitoring", cwd=self.folder)
+
     def test_it_is_static_and_hardened(self):
         headers = shell('readelf -W --program-headers --dynamic "$1"', self.program)
         for absent in "INTERP", "NEEDED", " RWE ":

@@ -8,6 +8,7 @@ import unittest
 
 from tests import support
 from tests.support import SERVER, Cluster, namespace, until
+from tests.support.secured import MANAGER, deny
 
 KEY, OLD_KEY = (base64.b64encode(bytes([i]) * 32).decode() for i in (1, 2))
 MANUAL = (support.ROOT / "docs" / "guides/troubleshooting.md").read_text()
@@ -77,6 +78,16 @@ class TheNameOrWhatItStandsFor(Broken):
                 ("www.example.org", "none is responding:", "127.0.0.99:53")):
             with self.subTest(name=name):
                 self.explained(server, name, row, *details)
+
+
+class Tokens(Broken):
+    def test_a_token_does_not_exist(self):
+        unknown = "5ec5ec5e-0000-4000-8000-0000000000bb"
+        server = self.server(acl=deny(initial_management=MANAGER, default=MANAGER, dns=unknown))
+        for row in "DNS token does not exist", "instances are hidden":
+            self.explained(server, "consul.service.consul", row)
+        self.assertEqual(server.ask("PUT", "agent/token/default", {"Token": unknown}).status, 200)
+        self.explained(server, "consul.service.consul", "ACL not found")
 
 
 class Servers(Broken):

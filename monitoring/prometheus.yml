@@ -1,0 +1,23 @@
+# Scrapes agents that have TLS and ACLs. See docs/reference/monitoring.md.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files: [pharos-alerts.yml]
+
+scrape_configs:
+  # The alert rules and the dashboard expect this job name.
+  - job_name: pharos
+    metrics_path: /v1/agent/metrics
+    params: { format: [prometheus] }
+    scheme: https
+    tls_config:
+      ca_file: pharos-ca.pem
+      # Every certificate that Pharos creates is valid for this name, but not every one for its agent's address.
+      server_name: localhost
+    authorization:
+      credentials_file: pharos-token
+    # One entry for each datacenter, with its servers and client agents.
+    static_configs:
+      - targets: ["10.0.0.1:8501", "10.0.0.2:8501", "10.0.0.3:8501"]
+        labels: { datacenter: dc1 }
