@@ -95,6 +95,28 @@ void Tell(QueryObserver& observer, const ReplyPath& path) {
       {path, parsed, reply, AnswerSource::kZone, asked, asked + absl::Nanoseconds(900)});
 }
 
+TEST(Dnstap, NamesTheTransport) {
+  Collector collector;
+  std::vector<pb::Dnstap> frames;
+  std::thread reading([&] { frames = collector.Collect(); });
+  {
+    auto dnstap = Dnstap::Start({.socket = collector.path(), .identity = "", .version = ""}, 1);
+    ASSERT_TRUE(dnstap.ok()) << dnstap.status();
+    while (!(*dnstap)->counts().connected) std::this_thread::yield();
+    FixedAddress listener;
+    ReplyPath path = PathTo(listener);
+    for (const Transport transport : {Transport::kTcp, Transport::kTls, Transport::kHttps}) {
+      path.transport = transport;
+      Tell(*(*dnstap)->MakeObserver(0), path);
+    }
+  }
+  reading.join();
+  ASSERT_EQ(frames.size(), 6u);
+  EXPECT_EQ(frames[0].message().socket_protocol(), pb::Message::SOCKET_PROTOCOL_TCP);
+  EXPECT_EQ(frames[2].message().socket_protocol(), pb::Message::SOCKET_PROTOCOL_DOT);
+  EXPECT_EQ(frames[4].message().socket_protocol(), pb::Message::SOCKET_PROTOCOL_DOH);
+}
+
 TEST(Dnstap, TellsTheCollectorOfQueriesAndReplies) {
   Collector collector;
   std::vector<pb::Dnstap> frames;

@@ -28,6 +28,10 @@ bool TlsStream::Receive(std::string_view octets, std::string& plain) {
     const int got = SSL_read(ssl_.get(), record.data(), record.size());
     if (got > 0) {
       plain.append(record.data(), static_cast<size_t>(got));
+      // A read that finds nothing costs about as much as a short record.
+      if (SSL_has_pending(ssl_.get()) == 0 && BIO_ctrl_pending(SSL_get_rbio(ssl_.get())) == 0) {
+        return true;
+      }
       continue;
     }
     const int error = SSL_get_error(ssl_.get(), got);
@@ -38,8 +42,7 @@ bool TlsStream::Receive(std::string_view octets, std::string& plain) {
 
 void TlsStream::Send(std::string_view plain) {
   if (plain.empty()) return;
-  ERR_clear_error();
-  SSL_write(ssl_.get(), plain.data(), static_cast<int>(plain.size()));
+  if (SSL_write(ssl_.get(), plain.data(), static_cast<int>(plain.size())) <= 0) ERR_clear_error();
 }
 
 void TlsStream::Shutdown() {

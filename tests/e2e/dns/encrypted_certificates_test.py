@@ -33,10 +33,15 @@ class Certificates(EncryptedDnsTest):
         renewed = self.ca.issue(NAME)
         other_algorithm = self.folder / "ed25519.key"
         subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", other_algorithm], check=True)
+
+        def old_pair_serves_and_doctor_says(reason):
+            for connection, (_, _, connect) in zip(old, self.both()):
+                self.assert_resolves(connection)
+                self.assertEqual(connect().certificate(), connection.certificate())
+            return reason in agent.cli("doctor", one_line=True)[1]
         for key_file, reason in (other_algorithm, "no certificate assigned"), (renewed["key_file"], "key values mismatch"):
             self.install(key_file=key_file)
-            until(lambda: self.assertEqual([connect().certificate() for _, _, connect in self.both()], [old[0].certificate()] * 2) or
-                  reason in agent.cli("doctor", one_line=True)[1], "the mismatch is reported", pause=0.3, strict=True)
+            until(lambda: old_pair_serves_and_doctor_says(reason), "the mismatch is reported", pause=0.3, strict=True)
         self.install(cert_file=renewed["cert_file"])
         # The promise is a time, so this waits for exactly that.
         time.sleep(2)

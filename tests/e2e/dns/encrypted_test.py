@@ -12,10 +12,11 @@ import threading
 import time
 
 from tests import support
-from tests.support import secondaries, until, upstream, wire
+from tests.support import dnssec, secondaries, until, upstream, wire
 from tests.support.encrypted_dns import SECONDS, WEB, WEB_ADDRESS, EncryptedDnsTest, addresses_in
 
 PADDED = wire.opt(options=wire.option(wire.PADDING, bytes(20)))
+RRSIG = 46
 TRANSFERS = {"zone_transfer": {"keys": [secondaries.KEY_TEXT]}}
 
 
@@ -91,6 +92,15 @@ class Answers(EncryptedDnsTest):
             self.outside.hold.set()
             self.assertEqual(wire.Head(connection.receive()).ident, 1)
 
+    def test_a_signed_answer_is_padded_too(self):
+        dnssec.wait_for_keys(self.start(mode="server", dns_config=dnssec.SIGNS))
+        signed = wire.opt(flags=0x8000, options=wire.option(wire.PADDING, bytes(20)))
+        for _, _, connect in self.both():
+            for name in WEB, "none.service.consul":
+                reply = connect().ask(wire.query(name, edns=signed))
+                self.assertIn(RRSIG, [rtype for _, rtype, *_ in wire.records(reply)])
+                self.assertEqual(len(reply) % 468, 0)
+
     def test_logs_and_metrics_name_the_transport(self):
         log = self.folder / "queries"
         agent = self.start(query_log={"file": str(log), "sample": 1})
@@ -133,6 +143,8 @@ class Connections(EncryptedDnsTest):
             self.assertEqual(each.recv(1), b"")
             self.assertGreater(time.monotonic() - began, 9.5)
         self.assertEqual(idle.socket.recv(1), b"")
+        with idle.socket.unwrap() as plain:  # Its own close_notify must not be answered with a reset.
+            self.assertEqual(plain.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR), 0)
         self.assertEqual([self.handshakes(transport, "timeout") for transport in ("tls", "https")], [1, 1])
         outside.hold.set()
         self.assertEqual(wire.rcode(waiting.receive()), wire.NXDOMAIN)
@@ -180,7 +192,7 @@ class Connections(EncryptedDnsTest):
                 pipe.write(text)
             handshakes.result()
 
-    def test_a_thousand_connections_are_served_and_freed(self):
+    def test_hundreds_of_connections_are_served_and_freed(self):
         resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
         agent = self.start(dns_config={"tcp_connections_max": 4000, "tcp_connections_per_client_max": 0})
         context = self.context("h2")
