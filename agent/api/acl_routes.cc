@@ -327,7 +327,8 @@ void AddTokenObjects(http::Api& api, const std::shared_ptr<Routes>& routes) {
 // refusal named.
 absl::StatusOr<uint64_t> TakeResetIndex(const std::string& path, uint64_t wanted) {
   const absl::StatusOr<std::string> text = ReadFile(path, kResetOctetsMax);
-  if (!text.ok()) return 0;
+  if (absl::IsNotFound(text.status())) return 0;
+  if (!text.ok()) return absl::InternalError(text.status().message());
   uint64_t index = 0;
   if (!absl::SimpleAtoi(absl::StripAsciiWhitespace(*text), &index) || index != wanted) {
     return absl::InternalError(absl::StrFormat(

@@ -27,6 +27,12 @@ class Bootstrap(unittest.TestCase):
             self.assertEqual(status, 403)
             index = int(re.search(r"\(reset index: (\d+)\)", refused)[1])
 
+            reset.mkdir()
+            status, text = bootstrap()
+            self.assertEqual(status, 500)
+            self.assertIn(str(reset), text, "a file that cannot be read is named")
+            reset.rmdir()
+
             reset.write_text(f"{index + 1}\n")
             status, text = bootstrap()
             self.assertEqual(status, 500)
