@@ -374,6 +374,9 @@ void CollectLocal(const LocalAgent& local, MonotonicTime now, Families& families
                  local.last_sync() == MonotonicTime::InfinitePast()
                      ? -1
                      : absl::ToDoubleSeconds(now - local.last_sync()));
+  families.Gauge("pharos_agent_sync_denied",
+                 "1 if ACLs keep a service or check of this agent out of the catalog.",
+                 local.tokens().DescribeRefusals().empty() ? 0 : 1);
   families.Counter("pharos_agent_sync_failures_total",
                    "Local changes that the catalog did not accept immediately.",
                    local.sync_failures());

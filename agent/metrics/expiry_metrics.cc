@@ -3,6 +3,7 @@
 namespace pharos::agent {
 
 void CollectExpiry(const std::vector<Credential>& credentials, absl::Time now, Families& families) {
+  int expiring = 0;
   for (const Credential& credential : credentials) {
     const auto left = static_cast<double>(absl::ToInt64Seconds(credential.validity.end - now));
     switch (credential.kind) {
@@ -31,7 +32,10 @@ void CollectExpiry(const std::vector<Credential>& credentials, absl::Time now, F
                        {{"method", credential.name}});
         break;
     }
+    if (credential.validity.end - now <= credential.notice) ++expiring;
   }
+  families.Gauge("pharos_credentials_expiring",
+                 "Credentials that have expired or that this agent warns about.", expiring);
 }
 
 }  // namespace pharos::agent
