@@ -14,12 +14,13 @@ from typing import Any
 
 RECORD = pathlib.Path(__file__).resolve().with_name("real_traffic.json")
 ROW_PREFIX = "real: "
-LABELS = {"agent": "Pharos", "knot": "Knot DNS", "nsd": "NSD", "unbound": "unbound", "dnsdist": "dnsdist"}
+LABELS = {"agent": "Pharos", "knot": "Knot DNS", "nsd": "NSD", "unbound": "unbound", "dnsdist": "dnsdist",
+          "coredns": "CoreDNS", "consul": "Consul"}
 
 # In pixels.
 WIDTH, MARGIN, PLOT_LEFT, PLOT_WIDTH, PLOT_TOP = 720, 16, 190, 450, 68
 ROW_HEIGHT, BAR_HEIGHT, GROUP_GAP = 22, 16, 16
-TICK_STEP = 0.5
+TICK_STEPS = (0.5, 1, 2, 5, 10)
 
 # What bench/dns.py writes: by row, then by server.
 Results = Mapping[str, Mapping[str, Mapping[str, Any]]]
@@ -61,8 +62,10 @@ def bar(server: str, values: list[float], top: int, scale: float) -> list[str]:
 def draw(ratios: Ratios) -> str:
     """An SVG document with one group of bars for each mix. `ratios` must not be empty."""
     series = [values for servers in ratios.values() for values in servers.values()]
-    ticks = math.ceil(max(value for values in series for value in values) / TICK_STEP)
-    scale = PLOT_WIDTH / (ticks * TICK_STEP)
+    longest = max(value for values in series for value in values)
+    step = next(step for step in TICK_STEPS if longest / step <= 10 or step == TICK_STEPS[-1])
+    ticks = math.ceil(longest / step)
+    scale = PLOT_WIDTH / (ticks * step)
     bars, top = [], PLOT_TOP
     for mix, servers in ratios.items():
         bars.append(text(MARGIN, top + BAR_HEIGHT - 3, mix, 'font-weight="bold"'))
@@ -72,9 +75,9 @@ def draw(ratios: Ratios) -> str:
         top += GROUP_GAP
     grid = []
     for tick in range(ticks + 1):
-        x = PLOT_LEFT + tick * TICK_STEP * scale
+        x = PLOT_LEFT + tick * step * scale
         grid += [f'<path d="M{x:.1f} {PLOT_TOP - 6}V{top - GROUP_GAP}" stroke="#e6e9ec"/>',
-                 text(x, top, f"{tick * TICK_STEP:g}", 'text-anchor="middle" fill="#59636e"')]
+                 text(x, top, f"{tick * step:g}", 'text-anchor="middle" fill="#59636e"')]
     runs, height = max(map(len, series)), top + MARGIN
     title = "CPU time per query, relative to Pharos (lower is better)"
     method = f"Median and range of {runs} runs" if runs > 1 else "One run"

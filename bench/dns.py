@@ -2,7 +2,7 @@
                     [-out FILE] [-large]
 
 Compares the CPU time that a query costs the agent with what it costs a bare UDP echo, Knot DNS, NSD,
-unbound and dnsdist, which have the same names. All get the same load in turns, a sample of S (1)
+unbound and dnsdist, and CoreDNS and Consul if they are on the PATH. They have the same names. All get the same load in turns, a sample of S (1)
 seconds each, N (9) times, in a network namespace of their own: servers on core 0, the load on core 1.
 The first rows are real clients' traffic from 2,000 source ports; `-only real` measures only these.
 -only measures the rows whose name has one of the words in it, -large adds the rows of 100,000 and a
@@ -10,12 +10,14 @@ million names. Prints tables, and writes FILE (build-release/dns.json) and, besi
 the rows of real traffic. bench/README.md explains the columns.
 """
 import argparse
+import concurrent.futures
 import contextlib
 import dataclasses
 import json
 import pathlib
 import random
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -25,6 +27,7 @@ from typing import Any
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 from bench import chart, encrypted, mix_servers, rivals, traffic
 from bench.measure import cpu_seconds, pin, resident_megabytes, user_seconds
+from tests import support
 from tests.support import namespace, wire
 from tests.support.encrypted_dns import get_target
 
@@ -60,6 +63,15 @@ class RealRow:
 
 
 @dataclasses.dataclass
+class FloodRow:
+    """One client sends the mix at a low rate, and another asks for random missing names with DO."""
+    mix: traffic.Mix
+    servers: Sequence[str]
+    quiet_rate: int = 2000
+    flood_rate: int = 50_000
+
+
+@dataclasses.dataclass
 class EncryptedRow:
     """Open connections, each with `outstanding` queries, to the servers of bench/encrypted.py."""
     mode: str
@@ -71,12 +83,19 @@ class EncryptedRow:
 REAL_BLOCKS = 200
 REAL_LOAD = ["-sockets", str(traffic.SOURCE_PORTS), "-window", "128"]
 UNCACHED: traffic.Mix = [(1, lambda n: [(traffic.Query(traffic.external(n), "A", wire.NOERROR, 1),)])]
+SIGNED_A: traffic.Mix = [(1, lambda n: traffic.by_unbound(traffic.found(traffic.service(n), traffic.INSTANCES)[0]))]
+CACHING = ("echo", "agent", "knot", "nsd", "unbound", "dnsdist", "coredns")
+SIGNING = ("agent", "agent, signed", "knot, signed")
+FLOOD_NAMES = 400_000
 
-ROWS: dict[str, Row | RealRow | EncryptedRow] = {
-    "real: node": RealRow(traffic.MIXES["node"], tuple(mix_servers.SERVERS)),
-    "real: forwarder": RealRow(traffic.MIXES["forwarder"], ("echo", "agent", "knot", "nsd")),
-    "real: pod": RealRow(traffic.MIXES["pod"], tuple(mix_servers.SERVERS)),
-    "real: uncached": RealRow(UNCACHED, ("echo", "agent", "dnsdist"), cached=False),
+ROWS: dict[str, Row | RealRow | EncryptedRow | FloodRow] = {
+    "real: node": RealRow(traffic.MIXES["node"], CACHING),
+    "real: forwarder": RealRow(traffic.MIXES["forwarder"], ("echo", "agent", "knot", "nsd", "coredns", "consul")),
+    "real: pod": RealRow(traffic.MIXES["pod"], CACHING),
+    "real: uncached": RealRow(UNCACHED, ("echo", "agent", "dnsdist", "coredns"), cached=False),
+    "DNSSEC: addresses": RealRow(SIGNED_A, SIGNING),
+    "DNSSEC: forwarder": RealRow(traffic.MIXES["forwarder"], SIGNING),
+    "DNSSEC: flood": FloodRow(SIGNED_A, ("agent", "agent, signed", "knot, online")),
     "A": Row(USUAL, PLAIN, ["-rcode", "0", "-answers", "3"]),
     "mixed": Row(USUAL, [], mixed=True),
     "SRV": Row(USUAL, [*PLAIN[:2], "-type", "SRV", "-edns", "1232"], ["-rcode", "0", "-answers", "3"]),
@@ -216,14 +235,51 @@ def compare(loads: Mapping[str, tuple[rivals.Running, Sequence[str]]],
             for name, (server, _) in loads.items()}
 
 
-def write_replay(stem: pathlib.Path, groups: Iterable[traffic.Group], cookie: bytes, checked: bool) -> list[str]:
+def write_replay(stem: pathlib.Path, groups: Iterable[traffic.Group], cookie: bytes, server: str) -> list[str]:
     """Returns the options of bench/load that replay the groups. Servers that can share a file do."""
+    checked, signed = server != "echo", server.endswith(("signed", "online"))
+
     def word(query: traffic.Query) -> str:
-        return query.message(cookie).hex() + (f":{query.rcode}:{query.answers}" if checked else "")
-    path = stem.with_suffix(f".{cookie.hex()}-{checked}")
+        answers = query.answers + (signed and query.answers > 0)
+        return query.message(cookie).hex() + (f":{query.rcode}:{answers}" if checked else "")
+    path = stem.with_suffix(f".{cookie.hex()}-{checked}-{signed}")
     if not path.exists():
         path.write_text("".join(" ".join(map(word, group)) + "\n" for group in groups))
     return ["-replay", str(path)]
+
+
+def warm_up(build: pathlib.Path, server: rivals.Running, replay: Sequence[str], groups: Sequence[traffic.Group]) -> None:
+    """Slowly enough for a signing agent's limit on new signatures."""
+    ask(build, server.port, 60, [*replay, "-sockets", "16", "-rate", "8000", "-count", str(2 * sum(map(len, groups)))])
+
+
+def measure_flood(row: FloodRow, arguments: argparse.Namespace, wanted: set[str]) -> dict[str, dict[str, Any]]:
+    """The share of the quiet client's queries that get the right answer, and the server's CPU share."""
+    groups, seconds = traffic.every_group(row.mix), arguments.samples * arguments.seconds
+    missing = [traffic.by_unbound(traffic.not_found(traffic.missing(n))[0])[0] for n in range(FLOOD_NAMES)]
+    result = {}
+    for name in (name for name in row.servers if name in wanted):
+        with rivals.folder() as place, mix_servers.upstream(pin(1), True) as upstream, \
+                mix_servers.SERVERS[name](mix_servers.Setup(arguments.build, pin(0), upstream, False, True)) as server:
+            quiet = write_replay(place / "quiet", groups, b"", name)
+            warm_up(arguments.build, server, quiet, groups)
+            unlimited = ["-sockets", "64", "-window", "60000", "-timeout", "0.5"]
+            flood = [*write_replay(place / "flood", missing, b"", "echo"), *unlimited, "-rate", str(row.flood_rate)]
+            cpu = server.total(cpu_seconds)
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                flooding = pool.submit(ask, arguments.build, server.port, seconds + 1, flood)
+                support.until(lambda: server.total(cpu_seconds) > cpu + 0.01, "the flood has begun")  # noqa: B023
+                load = ask(arguments.build, server.port, seconds, [*quiet, *unlimited, "-rate", str(row.quiet_rate)])
+            result[name] = {"kept": load["answered"] / load["sent"], "p99_us": load["latency_us"]["p99"],
+                            "flood_per_second": flooding.result()["sent"] / (seconds + 1),
+                            "core": (server.total(cpu_seconds) - cpu) / (seconds + 1)}
+    return result
+
+
+def show_flood(name: str, result: dict[str, dict[str, Any]]) -> None:
+    print(f"\n{name}\n{'':14} {'answered':>9} {'p99 us':>8} {'flood/s':>8} {'core':>6}")
+    for server, row in result.items():
+        print(f"{server:14} {row['kept']:9.1%} {row['p99_us']:8.0f} {row['flood_per_second']:8.0f} {row['core']:6.2f}", flush=True)
 
 
 def measure_real(row: RealRow, arguments: argparse.Namespace, wanted: set[str]) -> dict[str, dict[str, Any]]:
@@ -238,12 +294,10 @@ def measure_real(row: RealRow, arguments: argparse.Namespace, wanted: set[str]) 
         loads = {}
         for name in (name for name in row.servers if name in wanted):
             server = stack.enter_context(mix_servers.SERVERS[name](setup))
-            checked = name != "echo"
-            cookie = traffic.fetch_cookie(server.port) if cookies and checked else bytes(24)
-            warm_up = write_replay(place / "all", every_group, cookie, checked)
-            ask(arguments.build, server.port, 60,
-                [*warm_up, "-sockets", "16", "-count", str(2 * sum(map(len, every_group)))])
-            loads[name] = server, [*write_replay(place / "mix", groups, cookie, checked), *REAL_LOAD]
+            has_cookies = cookies and name not in ("echo", *mix_servers.OPTIONAL)
+            cookie = traffic.fetch_cookie(server.port) if has_cookies else bytes(24)
+            warm_up(arguments.build, server, write_replay(place / "all", every_group, cookie, name), every_group)
+            loads[name] = server, [*write_replay(place / "mix", groups, cookie, name), *REAL_LOAD]
         upstream_before = upstream.total(cpu_seconds)
         result = compare(loads, arguments)
         # Idle, it uses a few milliseconds. A server that misses its cache would be measured unfairly.
@@ -297,11 +351,11 @@ def measure_encrypted(row: EncryptedRow, arguments: argparse.Namespace, wanted: 
 def show(name: str, result: dict[str, dict[str, Any]]) -> None:
     first, agent = next(iter(result)), result.get("agent")
     echo = result[first]["cpu_us"]
-    print(f"\n{name}\n{'':12} {'CPU us':>8} {'x ' + first:>7} {'user ns':>8} {'queries/s':>10} "
+    print(f"\n{name}\n{'':14} {'CPU us':>8} {'x ' + first:>7} {'user ns':>8} {'queries/s':>10} "
           f"{'agent x':>8} {'p50 us':>8} {'p99 us':>8} {'lost':>6} {'MB':>7}")
     for server, row in result.items():
         gain = agent["per_second"] / row["per_second"] if agent else 0
-        print(f"{server:12} {row['cpu_us']:8.3f} {row['cpu_us'] / echo:7.3f} {row['user_ns']:8.0f} "
+        print(f"{server:14} {row['cpu_us']:8.3f} {row['cpu_us'] / echo:7.3f} {row['user_ns']:8.0f} "
               f"{row['per_second']:10.0f} {gain:8.2f} {row['p50_us']:8.0f} {row['p99_us']:8.0f} {row['lost']:6} "
               f"{row['resident_mb']:7.0f}", flush=True)
 
@@ -311,13 +365,15 @@ def main() -> None:
     parser.add_argument("-samples", type=int, default=9)
     parser.add_argument("-seconds", type=float, default=1)
     parser.add_argument("-only", default="")
-    parser.add_argument("-servers", default=",".join(rivals.PROGRAMS))
+    parser.add_argument("-servers", default=",".join([*rivals.PROGRAMS, *(name for name in mix_servers.OPTIONAL if shutil.which(name))]))
     parser.add_argument("-large", action="store_true")
     parser.add_argument("-build", type=pathlib.Path, default=ROOT / "build-release")
     parser.add_argument("-out", type=pathlib.Path)
     arguments = parser.parse_args()
     arguments.build = arguments.build.resolve()
-    wanted = {"echo", "echo merge", "agent", "agent, huge", *arguments.servers.split(",")}
+    wanted = {"echo", "echo merge", "agent", "agent, huge", "agent, signed", *arguments.servers.split(",")}
+    if "knot" in wanted:
+        wanted |= {"knot, signed", "knot, online"}
     for name in sorted(wanted & set(rivals.PROGRAMS)):
         if not pathlib.Path(rivals.PROGRAMS[name]).exists():
             sys.exit(f"{rivals.PROGRAMS[name]} is not here; scripts/bench installs it")
@@ -330,6 +386,10 @@ def main() -> None:
     namespace.enter()
     results = {}
     for name, row in chosen.items():
+        if isinstance(row, FloodRow):
+            results[name] = measure_flood(row, arguments, wanted)
+            show_flood(name, results[name])
+            continue
         results[name] = (measure_real(row, arguments, wanted) if isinstance(row, RealRow)
                          else measure_encrypted(row, arguments, wanted) if isinstance(row, EncryptedRow)
                          else measure(row, arguments, wanted))

@@ -183,9 +183,9 @@ def measure_mix(build: pathlib.Path, name: str) -> None:
             catalog_agent(build, place, ["lo"], upstream) as ports:
         http = http_client.Client(ports["http"])
         every_group = traffic.every_group(mix)
-        dns.ask(build, ports["dns"], 60, [*dns.write_replay(place / "all", every_group, b"", True), "-sockets", "16",
+        dns.ask(build, ports["dns"], 60, [*dns.write_replay(place / "all", every_group, b"", "agent"), "-sockets", "16",
                                           "-count", str(2 * sum(map(len, every_group)))])
-        replay = dns.write_replay(place / "mix", traffic.draw(mix, dns.REAL_BLOCKS, seed=1), b"", True)
+        replay = dns.write_replay(place / "mix", traffic.draw(mix, dns.REAL_BLOCKS, seed=1), b"", "agent")
         before = int(over_kernel_cache.state(http)["hits"])
         with changing_services(http) as statuses:
             result = dns.ask(build, ports["dns"], MIX_SECONDS, [*replay, *dns.REAL_LOAD, "-rate", str(MIX_QUERIES_PER_SECOND)])

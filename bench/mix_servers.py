@@ -1,19 +1,24 @@
 """The servers that bench/dns.py compares on the traffic mixes, each with one thread and every name of
 the mix in memory: Knot DNS and NSD have the external names as a zone beside ours, and unbound and
-dnsdist have ours in their caches beside the external ones. Each is a context manager that yields a
-rivals.Running.
+dnsdist have ours in their caches beside the external ones. CoreDNS reads ours from a file, and Consul
+has them in its catalog; both are measured only if they are on the PATH. Each is a context manager
+that yields a rivals.Running.
 """
 import contextlib
 import dataclasses
+import itertools
 import pathlib
 from collections.abc import Callable, Iterator, Sequence
 
 from bench import rivals, traffic
 from tests import support
+from tests.support import http_client
 
 CATALOG = (traffic.NAMES, traffic.INSTANCES)
 # Nothing expires, or is refreshed, while a row is measured.
 CACHED_TTL_S = 86400
+CORE_DNS_CACHE = f"cache {CACHED_TTL_S} {{\n success 100000\n denial 100000\n }}"
+OPTIONAL = ("coredns", "consul")
 
 
 @dataclasses.dataclass
@@ -68,6 +73,67 @@ def nsd(setup: Setup) -> Iterator[rivals.Running]:
             yield server
 
 
+@contextlib.contextmanager
+def coredns(setup: Setup) -> Iterator[rivals.Running]:
+    [port] = support.free_ports(1)
+    with rivals.folder() as place:
+        rivals.write_zone(place / "consul.zone", CATALOG)
+        (place / "Corefile").write_text(f"""
+consul:{port} {{
+  bind 127.0.0.1
+  file {place}/consul.zone
+  minimal
+}}
+.:{port} {{
+  bind 127.0.0.1
+  forward . 127.0.0.1:{setup.upstream.port}
+  {CORE_DNS_CACHE if setup.cached else ""}
+}}
+""")
+        with rivals.run([*setup.pin, "coredns", "-conf", place / "Corefile"], port, place / "log",
+                        ready=lambda: has_both_zones(port)) as server:
+            yield server
+
+
+@contextlib.contextmanager
+def consul(setup: Setup) -> Iterator[rivals.Running]:
+    """One server that answers from its agent cache, which is faster than its default."""
+    with rivals.folder() as place:
+        config, ports = rivals.write_agent_config(place, disable_update_check=True,
+                                                  dns_config={"use_cache": True, "cache_max_age": "24h"})
+        with rivals.run([*setup.pin, "consul", "agent", "-dev", "-config-file", config], ports["dns"], place / "log",
+                        ready=lambda: rivals.loaded(ports["dns"], "consul.service.consul")) as server:
+            client = http_client.Client(ports["http"])
+            for i, j in itertools.product(range(traffic.NAMES), range(traffic.INSTANCES)):
+                client.put("/v1/catalog/register", {
+                    "Node": f"node-{i // 10}-{j}", "Address": f"{100 + j}.0.0.{i // 10}",
+                    "Service": {"Service": f"svc-{i}", "Address": rivals.address(i, j), "Port": 8000 + j}})
+            yield server
+
+
+def signs(port: int) -> bool:
+    return rivals.loaded(port) and "RRSIG" in support.dig(port, "consul", "SOA", "+dnssec").types("answer")
+
+
+@contextlib.contextmanager
+def signing_agent(setup: Setup) -> Iterator[rivals.Running]:
+    with rivals.agent(setup.build, setup.pin, CATALOG, dnssec=True) as server:
+        support.until(lambda: signs(server.port), "the agent signs")
+        yield server
+
+
+@contextlib.contextmanager
+def signing_knot(setup: Setup, how: str) -> Iterator[rivals.Running]:
+    """`how` is a setting of the zone."""
+    [port] = support.free_ports(1)
+    with rivals.folder() as place:
+        rivals.write_zone(place / "consul.zone", CATALOG)
+        rivals.write_knot_config(place, port, {"consul.": f"consul.zone\n    {how}"}, setup.cookies)
+        with rivals.run([*setup.pin, rivals.PROGRAMS["knot"], "-c", place / "knot.conf"], port, place / "log",
+                        ready=lambda: signs(port)) as server:
+            yield server
+
+
 SERVERS: dict[str, Callable[[Setup], rivals.Server]] = {
     "echo": lambda setup: rivals.echo(setup.build, setup.pin, CATALOG),
     "agent": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, upstream=setup.upstream),
@@ -75,4 +141,9 @@ SERVERS: dict[str, Callable[[Setup], rivals.Server]] = {
     "nsd": nsd,
     "unbound": lambda setup: rivals.forwarding_unbound(setup.build, setup.pin, setup.upstream),
     "dnsdist": lambda setup: rivals.forwarding_dnsdist(setup.build, setup.pin, setup.upstream, setup.cached),
+    "coredns": coredns,
+    "consul": consul,
+    "agent, signed": signing_agent,
+    "knot, signed": lambda setup: signing_knot(setup, "dnssec-signing: on"),
+    "knot, online": lambda setup: signing_knot(setup, "module: mod-onlinesign"),
 }

@@ -123,11 +123,13 @@ def write_agent_config(place: pathlib.Path, threads: int = 1, upstream: Running 
 
 @contextlib.contextmanager
 def agent(build: pathlib.Path, pin: Sequence[str], catalog: Catalog, threads: int = 1,
-          environment: dict[str, str] | None = None, upstream: Running | None = None) -> Iterator[Running]:
+          environment: dict[str, str] | None = None, upstream: Running | None = None,
+          dnssec: bool = False) -> Iterator[Running]:
     """A whole agent, with everything on that is on by default."""
     services, instances = catalog
     with folder() as place:
-        config, ports = write_agent_config(place, threads=threads, upstream=upstream)
+        config, ports = write_agent_config(place, upstream=upstream,
+                                           dns_config={"threads": threads, "dnssec": {"enabled": dnssec}})
         log = place / "log"
         binary = build / "bench/catalog_agent/catalog_agent"
         command: Command = [*pin, binary, config, str(services), str(instances)]
