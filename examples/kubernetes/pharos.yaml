@@ -229,7 +229,7 @@ spec:
       - operator: Exists
       containers:
         - name: pharos
-          image: pharos:0.2.0
+          image: pharos:0.3.0
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
@@ -340,7 +340,7 @@ spec:
               weight: 50
       containers:
         - name: pharos
-          image: pharos:0.2.0
+          image: pharos:0.3.0
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
@@ -426,7 +426,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: agent-policy
-          image: pharos:0.2.0
+          image: pharos:0.3.0
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
@@ -449,7 +449,7 @@ spec:
             - -name=pharos-agent
             - '-rules=node_prefix "" { policy = "write" } service_prefix "" { policy = "read" }'
         - name: dns-policy
-          image: pharos:0.2.0
+          image: pharos:0.3.0
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
@@ -473,7 +473,7 @@ spec:
             - '-rules=node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } query_prefix "" { policy = "read" }'
       containers:
         - name: agent-token
-          image: pharos:0.2.0
+          image: pharos:0.3.0
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
@@ -505,7 +505,7 @@ spec:
               valueFrom:
                 secretKeyRef: {name: pharos-root, key: agent-token}
         - name: dns-token
-          image: pharos:0.2.0
+          image: pharos:0.3.0
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
