@@ -91,7 +91,7 @@ class ConsulProfile(unittest.TestCase):
                     ("db.service.consul", "AAAA", NODATA), ("srv.service.consul", "SRV", DATA),
                     ("nowhere.service.consul", "A", NXDOMAIN)],
                    without=validators.Delv)
-        # dnsmasq accepts the unsigned CNAME of a DNAME only at the start of a chain.
+        # dnsmasq 2.90 rejects the unsigned CNAME that a DNAME stands for.
         self.check([("moved.service.consul", "A", DATA)], without=(validators.Delv, validators.Dnsmasq))
 
     def test_a_denial_hides_neither_a_neighbor_nor_another_type(self):
