@@ -19,7 +19,7 @@ groups:
           or (
             up{job="pharos"} == 1
             unless (
-              pharos_agent_sync_age_seconds and (
+              pharos_agent_sync_age_seconds and pharos_credentials_expiring and (
                 pharos_replica_last_contact_seconds
                 or (pharos_raft_leader and pharos_state_max_bytes
                     and consul_autopilot_healthy and consul_autopilot_failure_tolerance)
@@ -102,7 +102,7 @@ groups:
 
       # -1 means never.
       - alert: PharosNotSynced
-        expr: pharos_agent_sync_age_seconds > 300 or pharos_agent_sync_age_seconds == -1
+        expr: pharos_agent_sync_age_seconds > 300 or pharos_agent_sync_age_seconds == -1 or pharos_agent_sync_denied == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -120,9 +120,9 @@ groups:
           summary: "{{ $labels.instance }} has failed to write to its data directory."
           runbook_url: docs/guides/troubleshooting.md#disk-failing
 
-      # Lower both limits if you renew short-lived credentials automatically.
+      # The agent decides when to warn, from each credential's lifetime.
       - alert: PharosCredentialExpiring
-        expr: min by (job, datacenter, instance) ({__name__=~"pharos_.+_expiry_seconds", key!="auto_encrypt"}) < 14 * 86400
+        expr: pharos_credentials_expiring > 0
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -130,7 +130,9 @@ groups:
           runbook_url: docs/guides/troubleshooting.md#credential-expiring
 
       - alert: PharosCredentialExpiring
-        expr: min by (job, datacenter, instance) ({__name__=~"pharos_.+_expiry_seconds", key!="auto_encrypt"}) < 2 * 86400
+        expr: |
+          min by (job, datacenter, instance) ({__name__=~"pharos_.+_expiry_seconds"}) < 2 * 86400
+          and on (job, instance) pharos_credentials_expiring > 0
         for: 2m
         labels: { severity: critical }
         annotations:

@@ -174,8 +174,8 @@ class Alerts(unittest.TestCase):
               "the state is full", SECONDS, pause=0)
         self.assertEqual(secured.reload(self.small, telemetry={"prefix_filter": ["-consul.autopilot"]},
                                         dns_config={"zone_update": {"server": "127.0.0.99"}})[0], 200)
-        # Its token does not allow that.
-        self.assertEqual(secured.reload(self.client, dns_config=SIGNS)[0], 200)
+        # Its tokens allow neither.
+        self.assertEqual(secured.reload(self.client, service={"name": "denied"}, dns_config=SIGNS)[0], 200)
         secured.set_reviewer(self.servers[0], self.authority, {"exp": int(time.time()) + 3600})
 
         with Askers({"overload": self.overload, "signed": lambda: self.client.dig("consul.service.consul", "A", "+dnssec")}):
@@ -188,7 +188,7 @@ class Alerts(unittest.TestCase):
                 ("QueriesDropped", "warning", self.busy), ("DiskFailing", "warning", self.busy),
                 ("StateNearlyFull", "warning", "dc2"), ("StateNearlyFull", "critical", "dc2"),
                 ("MetricsMissing", "warning", self.small), ("ZoneNotPublished", "warning", self.small),
-                ("CannotSign", "critical", self.client),
+                ("NotSynced", "warning", self.client), ("CannotSign", "critical", self.client),
                 ("CredentialExpiring", "warning", self.servers[0]), ("CredentialExpiring", "critical", self.servers[0])])
 
     def overload(self):
@@ -206,11 +206,8 @@ class Alerts(unittest.TestCase):
     def lose_quorum(self):
         lost = self.servers.pop()
         lost.kill()
-        until(lambda: not self.servers[0].leader(), "there is no leader", SECONDS)
-        self.client.stop()
-        self.client.start()
         self.expect([("AgentDown", "warning", lost), ("NoLeader", "critical", "dc1"), ("CatalogStale", "warning", self.client),
-                     ("CatalogStale", "warning", self.servers[0]), ("NotSynced", "warning", self.client)])
+                     ("CatalogStale", "warning", self.servers[0])])
 
 
 if __name__ == "__main__":

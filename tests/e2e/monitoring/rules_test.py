@@ -21,7 +21,7 @@ def agent(instance, role, datacenter="dc1", **changes):
     """Series -> values, one a minute for an hour, of a healthy agent with these changes. None leaves a metric out."""
     labels = f'job="pharos", instance="{instance}", datacenter="{datacenter}"'
     series = {}
-    for name, values in ({"up": 1, "pharos_agent_sync_age_seconds": 30, **role} | changes).items():
+    for name, values in ({"up": 1, "pharos_agent_sync_age_seconds": 30, "pharos_credentials_expiring": 0, **role} | changes).items():
         name, _, own = name.partition(" ")
         if values is not None:
             series[f"{name}{{{labels}, {own}}}"] = values if isinstance(values, str) else always(values)
@@ -39,7 +39,7 @@ def client(instance, **changes):
 
 
 def down(instance, datacenter="dc1"):
-    return agent(instance, {}, datacenter, up=0, pharos_agent_sync_age_seconds=None)
+    return agent(instance, {}, datacenter, up=0, pharos_agent_sync_age_seconds=None, pharos_credentials_expiring=None)
 
 
 def replies(noerror, servfail):
@@ -51,9 +51,10 @@ def recursor(failures):
     return {'pharos_upstream_down upstream="r"': 1, 'pharos_upstream_failures_total upstream="r"': failures}
 
 
-def certificate(seconds):
+def certificate(seconds, expiring):
     # A CA can have the same labels as a certificate.
-    return {'pharos_tls_certificate_expiry_seconds key="k"': seconds, 'pharos_tls_ca_expiry_seconds key="k"': seconds}
+    return {'pharos_tls_certificate_expiry_seconds key="k"': seconds, 'pharos_tls_ca_expiry_seconds key="k"': seconds,
+            "pharos_credentials_expiring": expiring}
 
 
 CUT_OFF = {"pharos_raft_has_leader": 0, "pharos_raft_last_contact_seconds": "0+60x60", "consul_autopilot_healthy": 0,
@@ -82,9 +83,9 @@ CASES = [
     *((f"{name} grows", server("a", **{name: "0+1x60"}), ["DiskFailing warning"]) for name in (
         "pharos_raft_disk_full_total", "pharos_raft_snapshots_failed_total", "pharos_replica_keep_failures_total",
         "pharos_parts_keep_failures_total")),
-    ("a short-lived certificate", client("c", **{'pharos_tls_certificate_expiry_seconds key="auto_encrypt"': DAY_S}), []),
-    ("a certificate with 10 days left", client("c", **certificate(10 * DAY_S)), ["CredentialExpiring warning"]),
-    ("a certificate with a day left", client("c", **certificate(DAY_S)), ["CredentialExpiring critical", "CredentialExpiring warning"]),
+    ("a short-lived certificate", client("c", **certificate(DAY_S // 2, 0)), []),
+    ("a certificate with 20 days left", client("c", **certificate(20 * DAY_S, 1)), ["CredentialExpiring warning"]),
+    ("a certificate with a day left", client("c", **certificate(DAY_S, 1)), ["CredentialExpiring critical", "CredentialExpiring warning"]),
     ("no queries", client("c", **replies(0, 0)), []),
     ("a few failures on a quiet agent", client("c", **replies(1, 2)), []),
     ("a busy agent hides no other", client("c", **replies(10**6, 0)) | client("d", **replies(60, 60)), ["ServfailRatioHigh critical"]),
