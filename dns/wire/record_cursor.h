@@ -53,7 +53,7 @@ class RecordCursor {
 
   ByteReader reader_;
   size_t answers_end_ = 0, authority_end_ = 0, count_ = 0, read_ = 0;
-  RrType type_{};
+  RrType type_ = RrType::kA;
   uint32_t ttl_s_ = 0;
   Octets rdata_;
 };
