@@ -142,8 +142,11 @@ class ServiceJudge {
       return IsCritical(*check) && !check->service_id.empty();
     });
     const bool fails = critical != checks.end();
-    const bool rests = StateOf(source_.snapshot, instance) == RowState::kMaintenance;
-    ++(rests && !fails ? problem_.maintenance : problem_.critical);
+    const RowState state = StateOf(source_.snapshot, instance);
+    // An instance that `only_passing` excludes is already counted as a warning.
+    if (state != RowState::kWarning) {
+      ++(state == RowState::kMaintenance && !fails ? problem_.maintenance : problem_.critical);
+    }
     const auto found = bad_nodes_.find(instance.node.get());
     Problem* const node = found == bad_nodes_.end() ? nullptr : &found->second;
     if (node != nullptr) {

@@ -85,6 +85,16 @@ TEST_F(RowsTest, APageBeginsBehindTheOneBeforeWhateverComesAbove) {
   EXPECT_EQ(second["Next"], "");
 }
 
+TEST_F(RowsTest, AWarningThatOnlyPassingExcludesIsNotCritical) {
+  Register("a-1", "web", "PASSING");
+  Register("b-1", "web", "WARNING");
+  config_.only_passing = true;
+  const json row = Problems()["Rows"][0];
+  EXPECT_EQ(row["InDns"], 1);
+  EXPECT_EQ(row["Warning"], 1);
+  EXPECT_EQ(row["Critical"], 0);
+}
+
 TEST_F(RowsTest, AFailedNodeIsOneProblemWithWhatItTakesAlong) {
   Register("a-1", "ledger", "PASSING");
   Register("a-1", "redis", "PASSING");
