@@ -22,7 +22,7 @@ TAKE = """import { browser, page, pictures } from './browser.mjs';
 await page.goto(process.env.PAGE);
 await page.getByRole('row', { name: /mail-queue .*NXDOMAIN/ }).waitFor();
 await page.getByText('server-4').first().waitFor();
-await page.screenshot({ path: `${pictures}/ui.png`, clip: { x: 0, y: 0, width: 1440, height: 760 } });
+await page.screenshot({ path: `${pictures}/ui.png`, clip: { x: 0, y: 0, width: 1440, height: 780 } });
 await browser.close();"""
 
 

@@ -16,7 +16,8 @@ TOKEN = "5ec5ec5e-0000-4000-8000-000000000001"
 
 def main():
     config = {"ui_config": {"enabled": True}, "acl": {
-        "enabled": True, "default_policy": "deny", "tokens": {"initial_management": TOKEN}}}
+        "enabled": True, "default_policy": "deny", "tokens": {"initial_management": TOKEN, "dns": TOKEN}},
+        "limits": {"state_max_bytes": 8 << 20}, "dns_config": {"only_passing": True}}
     with Agent(config) as agent:
         environment = {**os.environ, "AGENT": f"http://127.0.0.1:{agent.ports['http']}",
                        "TOKEN": TOKEN, "PICTURES": str(support.ROOT / "build-logs" / "ui")}

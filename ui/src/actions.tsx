@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { agent } from './agent';
 import { dcOf, request, send, url, type Query } from './api';
 import { count, num } from './format';
-import { Command, Dialog, Mark } from './parts';
+import { Button, Command, Dialog, Input, Mark } from './parts';
 import type { Health, InstanceRow, NodeRow } from './shapes';
 
 export const quote = (text: string) => (/^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
@@ -43,15 +43,15 @@ export function Action({ title, verb, danger, command, typed, unsaved, run, done
         <form onSubmit={(event) => { event.preventDefault(); void go(); }}>
           {children}
           {command && <Command text={command} />}
-          {typed && <label class="typed">Type {typed} to confirm<input value={name} autocomplete="off" spellcheck={false} onInput={(event) => setName(event.currentTarget.value)} /></label>}
+          {typed && <label class="typed">Type {typed} to confirm<Input value={name} onValue={setName} /></label>}
           {error && <p class="bad error" role="alert"><Mark state="critical" label="error" inline />{error}</p>}
           <div class="actions">
-            <button type="button" data-first onClick={onClose}>Cancel</button>
+            <Button data-first onClick={onClose}>Cancel</Button>
             <button class={danger ? 'danger' : 'main'} disabled={busy || (!!typed && name !== typed)}>{verb}</button>
           </div>
         </form>
       )}
-      {said && <div class="actions"><button type="button" onClick={onClose}>Close</button></div>}
+      {said && <div class="actions"><Button onClick={onClose}>Close</Button></div>}
     </Dialog>
   );
 }
@@ -114,7 +114,7 @@ export function Deregister({ row, own, dc, member, onClose }: { row: InstanceRow
       <p>Only the agent on {row.Node} can deregister this instance. If you remove it from the catalog only, that agent restores it after a minute, when it next syncs with the servers.</p>
       <p>Run this on {row.Node}:</p><Command text={command} />
       <p>The instance also returns if the service registers again or is defined in that agent's configuration files. To exclude it from DNS temporarily, use maintenance mode.</p>
-      <div class="actions"><button type="button" data-first onClick={onClose}>Close</button></div>
+      <div class="actions"><Button data-first onClick={onClose}>Close</Button></div>
     </Dialog>
   );
 }
@@ -134,7 +134,7 @@ export function ForgetAnswers({ onClose }: { onClose: () => void }) {
     <Action title="Flush the DNS cache?" verb={name ? `Flush ${name}` : 'Flush all entries'} command={`pharos cache flush${name ? ` ${quote(name)}` : ''}`} onClose={onClose}
       run={() => send('DELETE', 'v1/dns/cache', { name })} done={(answer) => `Flushed ${count((JSON.parse(answer) as { Flushed: number }).Flushed, 'entry', 'entries')}.`}>
       <p>The next query for a flushed name goes to a recursor. This affects only {agent.Node}; each agent has its own cache.</p>
-      <label>Domain, including subdomains (leave empty to flush everything)<input value={name} spellcheck={false} autocomplete="off" placeholder="example.com" onInput={(event) => setName(event.currentTarget.value.trim())} /></label>
+      <label>Domain, including subdomains (leave empty to flush everything)<Input value={name} placeholder="example.com" onValue={(value) => setName(value.trim())} /></label>
     </Action>
   );
 }

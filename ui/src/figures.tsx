@@ -2,7 +2,7 @@
 import { agent } from './agent';
 import { micros, num, percent, rate } from './format';
 import type { Read } from './live';
-import { Figure } from './parts';
+import { Figure, Nothing } from './parts';
 import type { History } from './shapes';
 import { Shown } from './shown';
 
@@ -14,7 +14,7 @@ function average(values: (number | null)[]): number {
 }
 
 export function DnsFigures({ read, tall }: { read: Read<History>; tall?: boolean }) {
-  return <Shown read={read} what="DNS statistics">{(history) => history.Series.Queries?.length ? <Figures history={history} tall={tall} /> : <p class="nothing">No samples yet. The first is taken 10 s after the agent starts.</p>}</Shown>;
+  return <Shown read={read} what="DNS statistics">{(history) => history.Series.Queries?.length ? <Figures history={history} tall={tall} /> : <Nothing>No samples yet. The first is taken 10 s after the agent starts.</Nothing>}</Shown>;
 }
 
 function Figures({ history, tall }: { history: History; tall?: boolean }) {

@@ -1,12 +1,12 @@
 // Keys of one letter. They do nothing in fields, and can be turned off (WCAG 2.1.4).
 import { useEffect, useState } from 'preact/hooks';
-import { copyText, Dialog } from './parts';
+import { Button, copyText, Dialog } from './parts';
 import { go, to } from './route';
 
 const offKey = 'pharos-keys-off';
-const pages: Record<string, string> = { o: 'overview', s: 'services', n: 'nodes', k: 'kv', d: 'dns', c: 'cluster' };
+const pages: Record<string, string> = { o: 'overview', s: 'services', n: 'nodes', k: 'kv', d: 'dns', c: 'cluster', a: 'acls' };
 const list: [string, string][] = [
-  ['/', 'search, or look up a DNS name'], ['g o', 'overview; s services, n nodes, k keys, d DNS, c cluster'], ['j k', 'next and previous row'], ['Enter', 'open the row'], ['f', 'filter this list'],
+  ['/', 'search, or look up a DNS name'], ['g o', 'overview; s services, n nodes, k keys, d DNS, c cluster, a access'], ['j k', 'next and previous row'], ['Enter', 'open the row'], ['f', 'filter this list'],
   ['[ ]', 'previous and next page'], ['y', 'copy the name in the selected row'], ['Esc', 'close, or leave the field'], ['?', 'show this help'],
 ];
 
@@ -57,7 +57,7 @@ export function Keys({ dc }: { dc: string }) {
     <Dialog title="Keyboard shortcuts" onClose={() => setShown(false)}>
       <dl class="facts">{list.map(([keys, text]) => <><dt>{keys.split(' ').map((key) => <kbd>{key}</kbd>)}</dt><dd>{text}</dd></>)}</dl>
       <label class="row"><input type="checkbox" checked={!off} onChange={toggle} /> Enable single-key shortcuts</label>
-      <div class="actions"><button type="button" data-first onClick={() => setShown(false)}>Close</button></div>
+      <div class="actions"><Button data-first onClick={() => setShown(false)}>Close</Button></div>
     </Dialog>
   );
 }

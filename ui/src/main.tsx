@@ -5,8 +5,8 @@ import { Finder } from './finder';
 import { Keys } from './keys';
 import { usePageState, usePulse, useRead } from './live';
 import { LogIn, logInLink } from './login';
-import { Top } from './parts';
-import { Access } from './pages/access';
+import { Button, Top } from './parts';
+import { Access, AccessOff } from './pages/access';
 import { Ask } from './pages/ask';
 import { Changes } from './pages/changes';
 import { Cluster } from './pages/cluster';
@@ -21,9 +21,9 @@ import { Liveness, Notice } from './shown';
 import { useTitle } from './title';
 import './style.css';
 
-const pages = [['overview', 'Overview'], ['services', 'Services'], ['nodes', 'Nodes'], ['kv', 'Keys'], ['dns', 'DNS'], ['cluster', 'Cluster']] as const;
+const pages = [['overview', 'Overview'], ['services', 'Services'], ['nodes', 'Nodes'], ['kv', 'Keys'], ['dns', 'DNS'], ['cluster', 'Cluster'], ['acls', 'Access']] as const;
 
-const absent: Record<string, string> = { intentions: 'no intentions', acls: 'ACLs disabled', peers: 'no peerings', 'auth-methods': 'no auth methods' };
+const absent: Record<string, string> = { intentions: 'no intentions', peers: 'no peerings' };
 
 function Absent({ route }: { route: Route }) {
   const what = absent[route.page];
@@ -41,7 +41,7 @@ function Page({ route }: { route: Route }) {
     case 'dns': return <Dns route={route} />;
     case 'cluster': return <Cluster route={route} />;
     case 'changes': return <Changes route={route} />;
-    case 'acls': return agent.Acl ? <Access route={route} /> : <Absent route={route} />;
+    case 'acls': return agent.Acl ? <Access route={route} /> : <AccessOff />;
     case 'login': return <LogIn />;
     default: return <Absent route={route} />;
   }
@@ -62,7 +62,7 @@ function App() {
         <select aria-label="Datacenter" value={route.dc} onChange={(event) => go(to(event.currentTarget.value, [route.page]))}>{known.map((dc) => <option>{dc}</option>)}</select>
         <nav aria-label="Pages">{pages.map(([id, text]) => <a href={to(route.dc, [id])} data-label={text} aria-current={id === current ? 'page' : undefined}>{text}</a>)}</nav>
         <Finder dc={route.dc} />
-        {agent.Acl && (token.get() ? <button type="button" class="plain" onClick={() => { token.set(''); location.reload(); }}>Log out</button> : route.page !== 'login' && <a href={logInLink(route.dc)}>Log in</a>)}
+        {agent.Acl && (token.get() ? <Button class="plain" onClick={() => { token.set(''); location.reload(); }}>Log out</Button> : route.page !== 'login' && <a href={logInLink(route.dc)}>Log in</a>)}
         <Liveness page={page} />
       </header>
       {route.page !== 'login' && <Notice page={page} dc={route.dc} clusterLink={to(route.dc, ['cluster'])} />}

@@ -1,5 +1,5 @@
 // What pages are made of.
-import type { ComponentChildren, JSX } from 'preact';
+import type { ComponentChildren, ComponentProps, JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { PageOf, State } from './shapes';
 import type { Read } from './live';
@@ -17,6 +17,14 @@ export function Mark({ state, label = state, inline }: { state: State | 'left' |
     left: <circle cx="8" cy="8" r="3" fill="none" stroke="currentColor" stroke-width="1.3" />,
   };
   return <svg class={`mark ${state}${inline ? ' inline' : ''}`} viewBox="0 0 16 16" role="img" aria-label={label}>{inner[state]}</svg>;
+}
+
+/** A button that does not submit its form. */
+export const Button = (props: ComponentProps<'button'>) => <button type="button" {...props} />;
+
+/** A field for names, which the browser must not correct or complete. */
+export function Input({ onValue, ...props }: ComponentProps<'input'> & { onValue: (value: string) => void }) {
+  return <input spellcheck={false} autocapitalize="off" autocomplete="off" {...props} onInput={(event) => onValue(event.currentTarget.value)} />;
 }
 
 /** The finding, as a sentence, and what goes with it. */
@@ -54,7 +62,8 @@ export interface Column {
 }
 
 /** A table whose rows become two or three lines on a phone. */
-export function Table({ columns, label, route, waiting, children }: { columns: Column[]; label: string; route?: Route; waiting?: boolean; children: ComponentChildren }) {
+export function Table({ columns: given, label, route, waiting, children }: { columns: (Column | string)[]; label: string; route?: Route; waiting?: boolean; children: ComponentChildren }) {
+  const columns = given.map((column): Column => typeof column === 'string' ? { name: column } : column);
   const sort = route?.query.get('sort') ?? 'status';
   const table = useRef<HTMLTableElement>(null);
   // A phone shows no heads, so numbers carry theirs.
@@ -71,9 +80,9 @@ export function Table({ columns, label, route, waiting, children }: { columns: C
           {columns.map((column) => !column.name ? <td /> : (
             <th scope="col" class={column.number ? 'n' : ''} aria-sort={route && column.sort === sort ? (sort === 'changed' ? 'descending' : 'ascending') : undefined}>
               {route && column.sort ? (
-                <button type="button" onClick={() => go(withQuery(route, { sort: column.sort === 'status' ? undefined : column.sort }))}>
+                <Button onClick={() => go(withQuery(route, { sort: column.sort === 'status' ? undefined : column.sort }))}>
                   {column.name}{column.sort === sort ? (sort === 'changed' ? '\u00a0↓' : '\u00a0↑') : ''}
-                </button>
+                </Button>
               ) : column.name}
             </th>
           ))}
@@ -99,7 +108,7 @@ export function useSteady<Row>(rows: Row[] | undefined, keyOf: (row: Row) => str
   const shown = moved ? held.flatMap((key) => known.get(key) ?? []) : given;
   return {
     area, rows: shown,
-    offer: moved > 0 && <p class="offer" role="status">{num(moved)} {moved === 1 ? 'row' : 'rows'} moved. <button type="button" class="plain" onClick={() => { order.current = { question, keys }; setShown((n) => n + 1); }}>Show</button></p>,
+    offer: moved > 0 && <p class="offer" role="status">{num(moved)} {moved === 1 ? 'row' : 'rows'} moved. <Button class="plain" onClick={() => { order.current = { question, keys }; setShown((n) => n + 1); }}>Show</Button></p>,
   };
 }
 
@@ -143,8 +152,8 @@ export function Filter<Row>({ route, hint, states, read }: { route: Route; hint:
       {page && (page.Next || page.Before > 0) ? (
         <div class="pager">
           <span class="second">{num(first)} to {num(page.Before + page.Rows.length)} of {num(page.Total)}</span>
-          <button type="button" data-key="[" disabled={page.Before === 0} aria-label="Previous page" onClick={() => (history.state as { paged?: boolean } | null)?.paged ? history.back() : go(withQuery(route, {}))}>Previous</button>
-          <button type="button" data-key="]" disabled={!page.Next} aria-label="Next page" onClick={() => { go(withQuery(route, { after: page.Next })); history.replaceState({ paged: true }, ''); }}>Next</button>
+          <Button data-key="[" disabled={page.Before === 0} aria-label="Previous page" onClick={() => (history.state as { paged?: boolean } | null)?.paged ? history.back() : go(withQuery(route, {}))}>Previous</Button>
+          <Button data-key="]" disabled={!page.Next} aria-label="Next page" onClick={() => { go(withQuery(route, { after: page.Next })); history.replaceState({ paged: true }, ''); }}>Next</Button>
         </div>
       ) : null}
     </form>
@@ -165,7 +174,7 @@ export function Command({ text }: { text: string }) {
   return (
     <div class="command">
       <pre tabIndex={0}>{text}</pre>
-      <button type="button" onClick={() => void copy()} aria-label={`Copy ${text.slice(0, 60)}`}>{label}</button>
+      <Button onClick={() => void copy()} aria-label={`Copy ${text.slice(0, 60)}`}>{label}</Button>
     </div>
   );
 }

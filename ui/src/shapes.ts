@@ -149,6 +149,9 @@ export interface Health {
     StableSince: string;
   }[];
 }
+export interface AgentSelf {
+  Stats: { raft?: object; troubles?: Record<string, string> };
+}
 export interface DnsCache {
   Entries?: number;
   Bytes?: number;

@@ -5,7 +5,7 @@ import { token } from './api';
 import { clock } from './format';
 import { retryNow, type PageState, type Read } from './live';
 import { LogIn, logInLink } from './login';
-import { Mark, Top } from './parts';
+import { Button, Mark, Nothing, Top } from './parts';
 import { withoutLeader } from './words';
 
 interface Props<T> {
@@ -22,7 +22,7 @@ export function Shown<T>({ read, what, page, empty, needs = 'the permissions ser
   if (read.data !== undefined && !hidden) {
     return page || read.state !== 'stale' ? <>{children(read.data)}</> : <div class="old">{children(read.data)}</div>;
   }
-  if (read.state === 'loading') return page ? <Top title={'\u00a0'}>Loading {what}…</Top> : <p class="nothing">Loading…</p>;
+  if (read.state === 'loading') return page ? <Top title={'\u00a0'}>Loading {what}…</Top> : <Nothing>Loading…</Nothing>;
   const forbidden = hidden || read.state === 'forbidden';
   if (page && forbidden && agent.Acl && (!token.get() || read.fault?.kind === 'expired')) return <LogIn why={read.fault?.kind === 'expired' ? read.fault.message : undefined} />;
   const why = hidden ? `An ACL token with ${needs} is required.` : read.fault?.message;
@@ -46,7 +46,7 @@ export function Notice({ page, dc, clusterLink }: { page: PageState; dc: string;
         <span>
           {page.at && `Showing data from ${clock(page.at)}. `}
           {fault.kind === 'leaderless' ? <>{withoutLeader}; writes are unavailable. <a href={clusterLink}>Cluster</a></> : `${fault.message} `}
-          {fault.kind === 'expired' ? <a href={logInLink(dc)}>Log in again</a> : fault.kind !== 'leaderless' && <button type="button" class="plain" onClick={retryNow}>Retry now</button>}
+          {fault.kind === 'expired' ? <a href={logInLink(dc)}>Log in again</a> : fault.kind !== 'leaderless' && <Button class="plain" onClick={retryNow}>Retry now</Button>}
         </span>
       </div>
     );

@@ -29,12 +29,13 @@ function getsOfAll(problem: Problem): [string, string, boolean] {
   }
   if (lost && inDns) return ['NXDOMAIN', `for ${lost}; ${num(inDns)} of ${num(all)} instances are in DNS`, true];
   if (problem.Hidden) return [`${num(inDns)} of ${num(all)} instances`, `${num(problem.Hidden)} hidden from DNS`, !inDns];
+  const warned = all - inDns - critical - rests; // Excluded by only_passing.
   if (inDns === 0) {
-    const state = critical === 0 && rests ? 'in maintenance' : rests ? 'critical or in maintenance' : critical ? 'critical' : 'without an address';
+    const state = [critical && 'critical', rests && 'in maintenance', warned && 'excluded for a warning'].filter(Boolean).join(' or ');
     return ['NXDOMAIN', all === 1 ? `its only instance is ${state}` : `all ${num(all)} instances are ${state}`, true];
   }
   if (inDns < all) {
-    const why = [critical && `${num(critical)} critical`, rests && `${num(rests)} in maintenance`].filter(Boolean).join(', ');
+    const why = [critical && `${num(critical)} critical`, rests && `${num(rests)} in maintenance`, warned && `${num(warned)} excluded for a warning`].filter(Boolean).join(', ');
     return [`${num(inDns)} of ${num(all)} instances`, why, false];
   }
   return [all === 1 ? 'its only instance' : `all ${num(all)} instances`, warning ? `${num(warning)} with a warning` : 'though some are critical', false];

@@ -2,8 +2,10 @@
 // The web interface of an agent that wants tokens. AGENT is its address, TOKEN may do everything, PICTURES
 // is a folder. Ends with `N passed, N failed`.
 import assert from 'node:assert/strict';
+import { generateKeyPairSync, sign } from 'node:crypto';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { rootCertificates } from 'node:tls';
 import { chromium } from 'playwright-core';
 
 const { AGENT: agent, TOKEN: manager, PICTURES: pictures } = process.env;
@@ -12,7 +14,9 @@ mkdirSync(pictures, { recursive: true });
 
 async function ask(method, path, body) {
   const response = await fetch(`${agent}/v1/${path}`, { method, headers: { 'X-Consul-Token': manager }, body: body && JSON.stringify(body) });
-  assert.ok(response.ok, `${method} ${path}: ${response.status} ${await response.text()}`);
+  const text = await response.text();
+  assert.ok(response.ok, `${method} ${path}: ${response.status} ${text}`);
+  return text && JSON.parse(text);
 }
 for (const Name of ['web', 'ledger']) await ask('PUT', 'agent/service/register', { Name, Port: 80, Address: '10.0.0.1' });
 
@@ -20,7 +24,7 @@ const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? 
 const errors = [];
 async function newTab() {
   const tab = await (await browser.newContext({ viewport: { width: 1440, height: 900 }, reducedMotion: 'reduce' })).newPage();
-  tab.setDefaultTimeout(15_000);
+  tab.setDefaultTimeout(30_000);
   tab.on('pageerror', (error) => errors.push(String(error)));
   return tab;
 }
@@ -28,6 +32,9 @@ const open = (tab, path) => tab.goto(`${agent}/ui/${path}`);
 // Of the dialog that is open.
 const field = (tab, name) => tab.getByRole('dialog').getByLabel(name, { exact: true });
 const button = (tab, name) => tab.getByRole('button', { name, exact: true });
+const link = (tab, name) => tab.getByRole('link', { name });
+const row = (tab, name) => tab.getByRole('row', { name });
+const encoded = (object) => Buffer.from(JSON.stringify(object)).toString('base64url');
 
 async function logIn(tab, secret) {
   await open(tab, 'dc1/login');
@@ -51,7 +58,7 @@ async function test(name, run) {
 
 // Nothing that axe knows is wrong, and nothing scrolls sideways, wide or on a phone.
 async function look(tab, name) {
-  for (const [width, size, theme] of [[1440, 'wide', 'light'], [390, 'phone', 'dark']]) {
+  for (const [width, size, theme] of [[1440, 'wide', 'light'], [760, 'tablet', 'light'], [390, 'phone', 'dark']]) {
     await tab.setViewportSize({ width, height: 900 });
     await tab.emulateMedia({ colorScheme: theme });
     await tab.screenshot({ path: `${pictures}/${name}-${size}-${theme}.png`, fullPage: true });
@@ -83,9 +90,8 @@ await test('who has no token is led to the log-in, and sees nothing until then',
 
 let secret = '';
 await test('policies, roles and tokens are made there, and a secret is shown once', async () => {
-  await open(tab, 'dc1/cluster');
-  await tab.getByRole('link', { name: 'ACLs' }).click();
-  await tab.getByRole('heading', { name: 'Tokens' }).waitFor();
+  await tab.getByRole('navigation').getByRole('link', { name: 'Access' }).click();
+  await link(tab, /^Policies/).click();
   await tab.getByRole('button', { name: 'New policy…' }).click();
   await field(tab, 'Name').fill('writes web');
   await field(tab, 'Rules').fill('service "web" { policy = "write" }\nnode_prefix "" { policy = "read" }');
@@ -95,14 +101,20 @@ await test('policies, roles and tokens are made there, and a secret is shown onc
   await tab.screenshot({ path: `${pictures}/policy.png` });
   await button(tab, 'Create policy').click();
   await button(tab, 'writes-web').waitFor();
+  await link(tab, /^Roles/).click();
   await tab.getByRole('button', { name: 'New role…' }).click();
   await field(tab, 'Name').fill('authors');
   await field(tab, 'writes-web').check();
   await button(tab, 'Create role').click();
   await button(tab, 'authors').waitFor();
+  await link(tab, /^Tokens/).click();
   await tab.getByRole('button', { name: 'New token…' }).click();
   await field(tab, 'Description').fill('of the web team');
   await field(tab, 'authors').check();
+  await tab.getByLabel('Lifetime').fill('soon');
+  await button(tab, 'Create token').click();
+  await tab.getByRole('alert').getByText(/invalid duration "soon"/).waitFor();
+  await tab.getByLabel('Lifetime').fill('100h');
   await tab.screenshot({ path: `${pictures}/token.png` });
   await button(tab, 'Create token').click();
   await tab.getByText('It will not be shown again').waitFor();
@@ -111,15 +123,102 @@ await test('policies, roles and tokens are made there, and a secret is shown onc
   assert.match(secret, /^[0-9a-f-]{36}$/);
   await button(tab, 'Close').click();
   await button(tab, 'of the web team').waitFor();
-  await tab.getByText('(your token)').waitFor();
+  await row(tab, /of the web team.*in 4 d/).getByRole('button', { name: /^Delete/ }).waitFor();
+  await row(tab, /\(your token\).*never/).waitFor();
+  assert.equal(await row(tab, /your token/).getByRole('button', { name: /^Delete/ }).count(), 0);
   await look(tab, 'access');
   await tab.getByLabel('Search ACLs').fill('web team');
+  await link(tab, 'Roles 0').click();
   await tab.getByText('No roles match.').waitFor();
+  await link(tab, 'Tokens 1').click();
   await tab.getByLabel('Search ACLs').fill('');
   await button(tab, 'of the web team').click();
   await tab.getByRole('dialog').waitFor();
   assert.equal((await tab.content()).includes(secret), false);
-  await button(tab, 'Cancel').click();
+  await button(tab, 'Save token').click();
+  await tab.getByRole('dialog').waitFor({ state: 'detached' });
+  await row(tab, /of the web team.*in 4 d/).waitFor();
+});
+
+await test('auth methods are shown with their rules and logins', async () => {
+  const { publicKey, privateKey } = generateKeyPairSync('ed25519');
+  const Config = { JWTValidationPubKeys: [publicKey.export({ type: 'spki', format: 'pem' })], ClaimMappings: { project: 'project', ref: 'branch' } };
+  await ask('PUT', 'acl/auth-method', { Name: 'ci', Type: 'jwt', Description: 'Deployment jobs', MaxTokenTTL: '1h', Config });
+  await ask('PUT', 'acl/auth-method', { Name: 'unused', Type: 'jwt', Config });
+  await ask('PUT', 'acl/binding-rule', { AuthMethod: 'ci', Selector: 'value.branch == main', BindType: 'service', BindName: '${value.project}' });
+  const signed = `${encoded({ alg: 'EdDSA' })}.${encoded({ iat: Math.floor(Date.now() / 1000), project: 'billing', ref: 'main' })}`;
+  await ask('POST', 'acl/login', { AuthMethod: 'ci', BearerToken: `${signed}.${sign(null, Buffer.from(signed), privateKey).toString('base64url')}` });
+  await open(tab, 'dc1/acls/auth-methods');
+  await row(tab, /^ci .*jwt service \$\{value.project\} if value.branch == main 1h 1$/).waitFor();
+  await row(tab, /^unused jwt none, so every login is refused until logout 0$/).waitFor();
+  await look(tab, 'auth-methods');
+  await link(tab, /^Tokens/).click();
+  await row(tab, /services billing auth method ci in 5\d min/).waitFor();
+});
+
+await test('among 2,000 tokens, the one in use and those that expire soon come first', async () => {
+  for (let i = 0; i < 2000; i += 50) {
+    await Promise.all(Array.from({ length: 50 }, (_, j) => ask('PUT', 'acl/token', { Description: `Agent token of node-${i + j}`, NodeIdentities: [{ NodeName: `node-${i + j}`, Datacenter: 'dc1' }] })));
+  }
+  const later = await newTab();
+  await later.clock.setFixedTime(Date.now() + 90 * 3_600_000);
+  await logIn(later, manager);
+  await button(later, 'Log out').waitFor();
+  await open(later, 'dc1/acls');
+  await row(later, /your token/).waitFor();
+  const rows = later.locator('tbody tr');
+  assert.equal(await rows.count(), 100);
+  assert.match(await rows.nth(0).innerText(), /your token/);
+  await rows.nth(1).filter({ hasText: /of the web team.*in 9 h/ }).getByRole('img', { name: 'expires soon' }).waitFor();
+  await later.screenshot({ path: `${pictures}/many-tokens.png` });
+  await later.getByLabel('Search ACLs').fill('node-1999');
+  await button(later, 'Delete Agent token of node-1999…').waitFor();
+  await later.context().close();
+});
+
+await test('with only_passing, a warning is not called critical', async () => {
+  for (const [ID, Name, Status] of [['a-1', 'a', 'passing'], ['a-2', 'a', 'warning'], ['b-1', 'b', 'warning']]) {
+    await ask('PUT', 'agent/service/register', { ID, Name, Port: 80, Check: { TTL: '1h', Status } });
+  }
+  await open(tab, 'dc1/overview');
+  await row(tab, /a service 1 of 2 instances ?, 1 excluded for a warning/).waitFor();
+  await row(tab, /b service NXDOMAIN ?, its only instance is excluded for a warning/).waitFor();
+  for (const id of ['a-1', 'a-2', 'b-1']) await ask('PUT', `agent/service/deregister/${id}`);
+});
+
+await test('the overview shows credentials that expire and a store near its limit', async () => {
+  await row(tab, /Credentials none expires soon/).waitFor();
+  await row(tab, /Store below 80%/).waitFor();
+  const addReviewer = (Name, days) => ask('PUT', 'acl/auth-method', { Name, Type: 'kubernetes', Config: {
+    Host: 'https://127.0.0.1:6443', CACert: rootCertificates[0], ServiceAccountJWT: `${encoded({ alg: 'RS256' })}.${encoded({ exp: Math.floor(Date.now() / 1000) + days * 86_400 })}.c2ln`,
+  } });
+  const showOnceReported = async (text) => {
+    const deadline = Date.now() + 30_000;
+    while (!JSON.stringify((await ask('GET', 'agent/self')).Stats.troubles ?? {}).includes(text)) {
+      assert.ok(Date.now() < deadline, `the agent reports "${text}"`);
+      await new Promise((resolve) => setTimeout(resolve, 100));
+    }
+    await tab.reload();
+  };
+  let keys = 0;
+  const write = async () => (await fetch(`${agent}/v1/kv/fill/${keys++}`, { method: 'PUT', headers: { 'X-Consul-Token': manager }, body: 'x'.repeat(200_000) })).ok;
+  await addReviewer('production', 3);
+  await addReviewer('staging', -1);
+  await showOnceReported('staging');
+  await row(tab, /^warning ?Credentials.*"production": it expires on/).waitFor();
+  await row(tab, /^critical ?Credentials.*"staging": it expired on/).waitFor();
+  const metrics = await (await fetch(`${agent}/v1/agent/metrics?format=prometheus`, { headers: { 'X-Consul-Token': manager } })).text();
+  const gauge = (name) => Number(new RegExp(`^pharos_${name} (.+)`, 'm').exec(metrics)[1]);
+  const wanted = (0.83 * gauge('state_max_bytes') - gauge('state_bytes')) / 200_000;
+  while (keys < wanted) assert.ok(await write());
+  await showOnceReported('nearly full');
+  await row(tab, /^warning ?Store.*refused at the limit.*8\d% of limits.state_max_bytes/).waitFor();
+  await tab.getByText('1 critical problem and 2 warnings.').waitFor();
+  await look(tab, 'outlook');
+  while (await write()) assert.ok(keys < 100);
+  await showOnceReported('are refused');
+  await row(tab, /^critical ?Store full/).waitFor();
+  await ask('DELETE', 'kv/fill/?recurse');
 });
 
 await test('what a token may not do is not offered', async () => {
@@ -137,7 +236,12 @@ await test('what a token may not do is not offered', async () => {
   await other.getByRole('heading', { name: 'Gossip pool' }).waitFor();
   await other.getByText('Changes require').or(other.getByText('operator:read')).first().waitFor();
   for (const name of ['Save a snapshot', 'Transfer leadership…']) assert.equal(await button(other, name).count(), 0, name);
-  assert.equal(await other.getByRole('link', { name: 'ACLs' }).count(), 0);
+  await link(other, 'Access').click();
+  await other.getByRole('heading', { name: 'No permission to read the ACLs' }).waitFor();
+  await other.getByText('Your token expires in 4 d').waitFor();
+  await other.screenshot({ path: `${pictures}/narrow-access.png` });
+  await link(other, 'Overview').click();
+  await other.getByText(/No permission to read credential expiry and store size.*agent:read/).waitFor();
   await other.context().close();
 });
 
@@ -160,6 +264,7 @@ await test('keys that a token may not read are not said to be absent', async () 
 });
 
 await test('what is changed or deleted counts at once', async () => {
+  await open(tab, 'dc1/acls/policies');
   await button(tab, 'writes-web').click();
   const rules = field(tab, 'Rules');
   await tab.waitForFunction(() => document.querySelector('textarea')?.value.includes('node_prefix'));
@@ -168,6 +273,7 @@ await test('what is changed or deleted counts at once', async () => {
   await tab.getByRole('dialog').waitFor({ state: 'detached' });
   const seen = async () => Object.keys(await (await fetch(`${agent}/v1/catalog/services`, { headers: { 'X-Consul-Token': secret } })).json());
   assert.ok((await seen()).includes('ledger'));
+  await link(tab, /^Tokens/).click();
   await button(tab, 'Delete of the web team…').click();
   await button(tab, 'Delete token').click();
   await button(tab, 'of the web team').waitFor({ state: 'detached' });

@@ -172,7 +172,7 @@ await test('changes are told as they come', async () => {
 
 const pages = {
   overview: 'dc1/overview', services: 'dc1/services', service: 'dc1/services/web/instances/app-1/web-3', payments: 'dc1/services/payments', nodes: 'dc1/nodes', node: 'dc1/nodes/db-07',
-  ask: 'dc1/ask?name=payments.service.consul', dns: 'dc1/dns', cluster: 'dc1/cluster', changes: 'dc1/changes', missing: 'dc1/services/wbe',
+  ask: 'dc1/ask?name=payments.service.consul', dns: 'dc1/dns', cluster: 'dc1/cluster', changes: 'dc1/changes', missing: 'dc1/services/wbe', acls: 'dc1/acls',
 };
 for (const [width, size, theme] of [[1440, 'wide', 'light'], [390, 'phone', 'dark']]) {
   await test(`all pages fit, ${size} and ${theme}`, async () => {

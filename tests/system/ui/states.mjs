@@ -5,6 +5,10 @@ import { finish, inspect, newWindow, page, pictures, settled, test } from './bro
 
 const { AGENT: agent, PROXY: proxy, SERVER: server, TOKEN: manager } = process.env;
 const pids = JSON.parse(process.env.PIDS);
+const kill = (name) => {
+  if (pids[name]) process.kill(pids[name], 'SIGKILL');
+  delete pids[name];
+};
 const patience = { timeout: 45_000 }; // Others may use the machine.
 page.setDefaultTimeout(patience.timeout);
 
@@ -105,7 +109,7 @@ await test('from an origin that may not write, reading is offered and the settin
   await page.getByText(/allowed_origins/).waitFor();
   await open(page, 'dc1/cluster', manager, 'http://proxy.test/pharos');
   await button('Save a snapshot').waitFor();
-  await page.getByRole('link', { name: 'ACLs' }).click();
+  await page.getByRole('link', { name: 'Access' }).click();
   await page.getByText('desk (dc1)').first().waitFor();
 });
 
@@ -117,6 +121,14 @@ await test('the overview has one row for each cause', async () => {
   assert.equal(await rows.count(), 3);
   await page.getByRole('combobox', { name: /Find a service/ }).fill('10.0.5.17:105');
   await page.getByRole('option', { name: /i-105/ }).waitFor();
+});
+
+await test('the overview does not call a store fine that this agent cannot see', async () => {
+  await open(page, 'dc1/overview');
+  await page.getByRole('row', { name: /Store unknown: only servers report it/ }).waitFor();
+  await open(page, 'dc2/overview');
+  await page.getByText('Open the interface of a server in dc2').waitFor();
+  assert.equal(await page.getByRole('row', { name: /Credentials|Store/ }).count(), 0);
 });
 
 for (const [width, size] of [[1440, 'wide'], [390, 'phone']]) {
@@ -244,7 +256,7 @@ await test('every page notices that its token has ended', async () => {
 });
 
 await test('every page of another datacenter notices that it is gone', () => allGoStale('datacenter', {
-  dc: 'dc2', paths: ['overview', 'services', 'services/web', 'nodes', 'nodes/far', 'cluster', 'changes'], breaks: () => process.kill(pids.far, 'SIGKILL'), notice: 'Datacenter dc2 is not responding',
+  dc: 'dc2', paths: ['overview', 'services', 'services/web', 'nodes', 'nodes/far', 'cluster', 'changes'], breaks: () => kill('far'), notice: 'Datacenter dc2 is not responding',
   then: async (tabs) => {
     for (const tab of tabs.slice(3, 5)) {
       await tab.reload();
@@ -253,14 +265,28 @@ await test('every page of another datacenter notices that it is gone', () => all
   },
 }));
 
+await test('the overview says what a dead server means for quorum', async () => {
+  kill('server-1');
+  await open(page, 'dc1/overview');
+  const row = page.getByRole('table', { name: 'Problems' }).getByRole('row', { name: /server-1/ });
+  await row.getByText('One more failure loses quorum and stops writes').waitFor();
+  await row.getByText('with 2 of 3 voters healthy and 2 needed').waitFor();
+  assert.doesNotMatch(await row.innerText(), /consul|excluded/);
+  await page.screenshot({ path: `${pictures}/dead-server.png`, fullPage: true });
+  await open(page, 'dc1/overview', reader.SecretID);
+  await row.filter({ hasText: /Effect on quorum unknown.*operator:read/ }).waitFor();
+  await page.screenshot({ path: `${pictures}/dead-server-reader.png`, fullPage: true });
+  await page.goto('about:blank');
+});
+
 await test('every page notices an agent that is dead behind a proxy', () => allGoStale('proxy', {
-  place: proxy, breaks: () => process.kill(pids.desk, 'SIGKILL'), notice: /This agent is not responding.*proxy/,
+  place: proxy, breaks: () => kill('desk'), notice: /This agent is not responding.*proxy/,
 }));
 
 await test('every page notices a lost quorum, before what it says of the token', async () => {
   await open(page, 'dc1/overview', reader.SecretID, server);
   await allGoStale('quorum', {
-    place: server, breaks: () => ['server-1', 'server-2'].forEach((name) => process.kill(pids[name], 'SIGKILL')), notice: 'No cluster leader',
+    place: server, breaks: () => ['server-1', 'server-2'].forEach(kill), notice: 'No cluster leader',
     then: async (tabs) => {
       const cluster = tabs[Object.keys(pages).indexOf('cluster')];
       await heading('No cluster leader', cluster);

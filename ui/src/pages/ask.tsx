@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { agent } from '../agent';
 import { clock } from '../format';
 import { useRead } from '../live';
-import { Command, Mark, Section, Top } from '../parts';
+import { Command, Input, Mark, Section, Top } from '../parts';
 import { go, to, type Route } from '../route';
 import type { Explained } from '../shapes';
 import { Shown } from '../shown';
@@ -38,10 +38,10 @@ export function Ask({ route }: { route: Route }) {
   return (
     <>
       <form class="question" onSubmit={submit}>
-        <label class="big">Name<input class="mono" value={form.name} spellcheck={false} autocapitalize="off" autocomplete="off" placeholder={`web.service.${agent.Domain}`} onInput={(event) => set({ name: event.currentTarget.value })} /></label>
+        <label class="big">Name<Input class="mono" value={form.name} placeholder={`web.service.${agent.Domain}`} onValue={(value) => set({ name: value })} /></label>
         <label>Type<select value={form.type || 'A'} onChange={(event) => set({ type: event.currentTarget.value })}>{['A', 'AAAA', 'SRV', 'TXT', 'PTR', 'ANY', 'NS', 'SOA', 'CNAME', 'MX'].map((type) => <option>{type}</option>)}</select></label>
         <label>Transport<select value={form.by} onChange={(event) => set({ by: event.currentTarget.value })}>{Object.entries(ways).map(([key, each]) => <option value={key}>{each.name}</option>)}</select></label>
-        <label>Client<input value={form.client} placeholder="127.0.0.1" spellcheck={false} size={14} onInput={(event) => set({ client: event.currentTarget.value })} /></label>
+        <label>Client<Input value={form.client} placeholder="127.0.0.1" size={14} onValue={(value) => set({ client: value })} /></label>
         <button class="main">Look up</button>
       </form>
       <div class="after-form">

@@ -22,7 +22,7 @@ export function Changes({ route }: { route: Route }) {
       <Filter route={route} read={read} hint="Name, or service:web, node:app-14" states={[
         { name: 'All', status: '', count: states?.All }, { name: 'Failed', status: 'failed', count: states?.Failed }, { name: 'Registered', status: 'registered', count: states?.Registered }, { name: 'Left', status: 'deregistered', count: states?.Deregistered },
       ]} />
-      <Table label="Changes" waiting={read.state === 'loading'} columns={[{ name: 'Name', width: 'w-16' }, { name: 'Time', width: 'w-time' }, { name: 'Kind', width: 'w-20' }, { name: 'Change', width: 'w-12' }, { name: 'Detail' }]}>
+      <Table label="Changes" waiting={read.state === 'loading'} columns={[{ name: 'Name', width: 'w-16' }, { name: 'Time', width: 'w-time' }, { name: 'Kind', width: 'w-20' }, { name: 'Change', width: 'w-12' }, 'Detail']}>
         {page.Rows.map((change) => (
           <tr key={`${change.Index} ${change.Node} ${change.Name} ${change.Change}`}>
             <td><Mark state={stateOf(change)} label={change.Change} /><a class="line" href={linkOf(route.dc, change)} title={change.Name}>{change.Name}</a></td>

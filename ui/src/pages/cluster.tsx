@@ -1,11 +1,10 @@
 // May another server fail? Who leads, who is behind? Who is missing in the pool?
 import { useState } from 'preact/hooks';
 import { ForceLeave, LetLead, RemoveServer, saveSnapshot } from '../actions';
-import { agent } from '../agent';
 import { dcOf } from '../api';
 import { clock, count, hostPort, num, spaced } from '../format';
 import { usePageState, useRead } from '../live';
-import { Command, Dialog, Mark, Section, Share, Table, Top } from '../parts';
+import { Button, Command, Dialog, Mark, Nothing, Section, Share, Table, Top } from '../parts';
 import { useMayRead, useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { Health, Member, PageOf, InstanceRow } from '../shapes';
@@ -30,13 +29,13 @@ function Servers({ servers, known, onRemove }: { servers: Health['Servers']; kno
   const newest = Math.max(0, ...servers.map((server) => server.LastIndex));
   if (!known) {
     return (
-      <Table label="Servers" columns={[{ name: 'Server' }, { name: 'Address' }, { name: 'Health' }]}>
+      <Table label="Servers" columns={['Server', 'Address', 'Health']}>
         {servers.map((server) => <tr key={server.ID}><td><Mark state="unknown" />{server.Name}</td><td class="mono">{server.Address}</td><td class="second">unknown</td></tr>)}
       </Table>
     );
   }
   return (
-    <Table label="Servers" columns={[{ name: 'Server' }, { name: 'Role' }, { name: 'Address' }, { name: 'Last contact', number: true }, { name: 'Log index', number: true }, { name: 'Behind', number: true }, { name: 'Stable since' }, { name: 'Version' }, { name: '' }]}>
+    <Table label="Servers" columns={['Server', 'Role', 'Address', { name: 'Last contact', number: true }, { name: 'Log index', number: true }, { name: 'Behind', number: true }, 'Stable since', 'Version', '']}>
       {servers.map((server) => (
         <tr key={server.ID}>
           <td><Mark state={server.Healthy ? 'passing' : 'critical'} label={server.Healthy ? 'healthy' : 'unhealthy'} />{server.Name}</td>
@@ -45,7 +44,7 @@ function Servers({ servers, known, onRemove }: { servers: Health['Servers']; kno
           <td class="n">{server.Leader ? '' : spaced(server.LastContact)}</td>
           <td class="n off">{num(server.LastIndex)}</td><td class="n off">{num(newest - server.LastIndex)}</td>
           <td class="second off">{server.Healthy && clock(server.StableSince)}</td><td class="second off">{server.Version}</td>
-          <td class="n">{onRemove && !server.Healthy && server.SerfStatus !== 'alive' && <button type="button" class="plain" onClick={() => onRemove(server)}>Remove…</button>}</td>
+          <td class="n">{onRemove && !server.Healthy && server.SerfStatus !== 'alive' && <Button class="plain" onClick={() => onRemove(server)}>Remove…</Button>}</td>
         </tr>
       ))}
     </Table>
@@ -54,16 +53,16 @@ function Servers({ servers, known, onRemove }: { servers: Health['Servers']; kno
 
 function Pool({ dc, pool, partial, onLeave }: { dc: string; pool: Member[]; partial?: boolean; onLeave?: (name: string) => void }) {
   const away = pool.filter((member) => member.Status !== 1).slice(0, 100);
-  if (!away.length) return <p class="nothing">All members{partial && ' that you may read'} are alive.</p>;
+  if (!away.length) return <Nothing>All members{partial && ' that you may read'} are alive.</Nothing>;
   return (
-    <Table label="Members that are not alive" columns={[{ name: 'Member' }, { name: 'State' }, { name: 'Address' }, { name: 'Effect' }, { name: '' }]}>
+    <Table label="Members that are not alive" columns={['Member', 'State', 'Address', 'Effect', '']}>
       {away.map((member) => {
         const status = statuses[member.Status] ?? 'failed';
         return (
           <tr key={member.Name}>
             <td><Mark state={status === 'failed' ? 'critical' : 'left'} label={status} /><a href={to(dc, ['nodes', member.Name])}>{member.Name}</a></td>
             <td class={status === 'failed' ? 'bad' : 'second'}>{status}</td><td class="mono off">{hostPort(member.Addr, member.Port)}</td><td class="below">{means[status]}</td>
-            <td class="n">{onLeave && status === 'failed' && <button type="button" class="plain" onClick={() => onLeave(member.Name)}>Force leave…</button>}</td>
+            <td class="n">{onLeave && status === 'failed' && <Button class="plain" onClick={() => onLeave(member.Name)}>Force leave…</Button>}</td>
           </tr>
         );
       })}
@@ -78,7 +77,7 @@ function Versions({ pool }: { pool: Member[] }) {
     versions.set(version, (versions.get(version) ?? 0) + 1);
   }
   return (
-    <Table label="Versions" columns={[{ name: 'Version' }, { name: 'Agents', number: true }, { name: '', width: 'w-36' }]}>
+    <Table label="Versions" columns={['Version', { name: 'Agents', number: true }, { name: '', width: 'w-36' }]}>
       {[...versions].sort((a, b) => b[1] - a[1]).map(([version, agents]) => <tr key={version}><td>{version}</td><td class="n">{num(agents)}</td><td class="off"><Share share={agents / alive.length} /></td></tr>)}
     </Table>
   );
@@ -105,12 +104,11 @@ export function Cluster({ route }: { route: Route }) {
   useTitle(leaderless ? 'No leader' : leader && well < servers.length ? count(servers.length - well, 'unhealthy server') : 'Cluster');
   const health = servers.length === 1 ? `${leader?.Name} is the only server` : `${num(well)} of ${count(servers.length, 'server')} ${well === 1 ? 'is' : 'are'} healthy`;
   const title = leaderless ? 'No cluster leader' : leader ? health : read.state === 'loading' ? '\u00a0' : 'Server health unavailable';
-  const [mayRun, whyNot] = useMayWrite('operator'), mayManage = useMayRead('acl', 'read'), maySave = useMayRead('acl', 'write');
+  const [mayRun, whyNot] = useMayWrite('operator'), maySave = useMayRead('acl', 'write');
   const writes = mayRun && local && !!leader;
   const actions = <>
-    {agent.Acl && mayManage && <a class="button" href={to(dc, ['acls'])}>ACLs</a>}
-    {maySave && leader && <button type="button" onClick={() => void saveSnapshot(dc)}>Save a snapshot</button>}
-    {writes && well > 1 && <button type="button" onClick={() => setDoing({ what: 'lead', id: '', name: '' })}>Transfer leadership…</button>}
+    {maySave && leader && <Button onClick={() => void saveSnapshot(dc)}>Save a snapshot</Button>}
+    {writes && well > 1 && <Button onClick={() => setDoing({ what: 'lead', id: '', name: '' })}>Transfer leadership…</Button>}
   </>;
   const isEmpty = (pool: Member[]) => !pool.length;
   return (

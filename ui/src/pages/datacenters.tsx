@@ -54,7 +54,7 @@ export function Datacenters() {
   return (
     <Section title="Datacenters">
       <Shown read={read} what="the datacenters">{(names) => (
-        <Table label="Datacenters" columns={[{ name: 'Datacenter' }, { name: 'Round trip', number: true }, { name: 'Not resolving', number: true }]}>
+        <Table label="Datacenters" columns={['Datacenter', { name: 'Round trip', number: true }, { name: 'Not resolving', number: true }]}>
           {names.map((name) => <Row key={name} dc={name} areas={areas.data ?? []} />)}
         </Table>
       )}</Shown>

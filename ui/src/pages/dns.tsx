@@ -5,7 +5,7 @@ import { agent } from '../agent';
 import { DnsFigures } from '../figures';
 import { millis, num, octets, percent, rate } from '../format';
 import { useRead, type Read } from '../live';
-import { Mark, Section, Share, Table, Top } from '../parts';
+import { Button, Mark, Nothing, Section, Share, Table, Top } from '../parts';
 import { useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { AskedNames, DnsCache, History } from '../shapes';
@@ -25,7 +25,7 @@ function Shares<T>({ title, head, read, rowsOf }: { title: string; head: string;
           <tr key={name}><td>{name}</td><td class="n">{rate(value)}</td><td class="n second">{percent(value / all)}</td><td class="off"><Share share={value / all} bad={name === 'NXDOMAIN' || name === 'SERVFAIL'} /></td></tr>
         ))}
       </Table>
-    ) : <p class="nothing">None in the last sample of 10 s</p>;
+    ) : <Nothing>None in the last sample of 10 s</Nothing>;
   };
   return <Section title={title}><Shown read={read} what={title.toLowerCase()}>{table}</Shown></Section>;
 }
@@ -33,8 +33,8 @@ function Shares<T>({ title, head, read, rowsOf }: { title: string; head: string;
 function Names({ route, title, read }: { route: Route; title: string; read: Read<AskedNames> }) {
   return (
     <Section title={title}>
-      <Shown read={read} what={title.toLowerCase()}>{(names) => !names.Counted ? <p class="nothing">Names are not counted (dns_config.count_names is off).</p> : names.Rows.length ? (
-        <Table label={title} columns={[{ name: 'Name' }, { name: 'QPS', number: true }]}>
+      <Shown read={read} what={title.toLowerCase()}>{(names) => !names.Counted ? <Nothing>Names are not counted (dns_config.count_names is off).</Nothing> : names.Rows.length ? (
+        <Table label={title} columns={['Name', { name: 'QPS', number: true }]}>
           {names.Rows.slice(0, 10).map((row) => (
             <tr key={row.Name}>
               <td class="wrap"><a class="mono light" href={to(route.dc, ['ask'], { name: row.Name.replace(/(.)\.$/, '$1'), type: row.Type })}>{row.Name.replace(/(.)\.$/, '$1')}</a>{row.Rcode !== 'NOERROR' && <span class="quiet"> {row.Rcode}{row.Why && `, ${row.Why}`}</span>}</td>
@@ -42,7 +42,7 @@ function Names({ route, title, read }: { route: Route; title: string; read: Read
             </tr>
           ))}
         </Table>
-      ) : <p class="nothing">None in the last few minutes</p>}</Shown>
+      ) : <Nothing>None in the last few minutes</Nothing>}</Shown>
     </Section>
   );
 }
@@ -69,7 +69,7 @@ export function Dns({ route }: { route: Route }) {
       <section><DnsFigures read={history} tall /></section>
       <Section title="Recursors" note={`resolve names outside ${agent.Domain}`}>
         <Shown read={cache} what="the recursors">{() => upstreams.length ? (
-          <Table label="Recursors" columns={[{ name: 'Recursor' }, { name: 'State' }, { name: 'Round trip', number: true }, { name: 'Queries', number: true }, { name: 'Failures', number: true }, { name: 'Unsupported' }]}>
+          <Table label="Recursors" columns={['Recursor', 'State', { name: 'Round trip', number: true }, { name: 'Queries', number: true }, { name: 'Failures', number: true }, 'Unsupported']}>
             {upstreams.map((upstream) => (
               <tr key={upstream.Address}>
                 <td class="mono wrap"><Mark state={upstream.State === 'up' ? 'passing' : 'critical'} label={upstream.State} />{upstream.Address}</td>
@@ -80,7 +80,7 @@ export function Dns({ route }: { route: Route }) {
               </tr>
             ))}
           </Table>
-        ) : <p class="nothing">No recursors are configured, so queries for external names get REFUSED.</p>}</Shown>
+        ) : <Nothing>No recursors are configured, so queries for external names get REFUSED.</Nothing>}</Shown>
       </Section>
       <div class="columns">
         <Shares title="Response codes" head="Code" read={history} rowsOf={codes} />
@@ -88,7 +88,7 @@ export function Dns({ route }: { route: Route }) {
         <Names route={route} title="Top names" read={most} />
         <Names route={route} title="Top failing names" read={failing} />
       </div>
-      <Section title="Cache" note="responses from recursors" right={mayForget && <button type="button" onClick={() => setForgetting(true)}>Flush cache…</button>}>
+      <Section title="Cache" note="responses from recursors" right={mayForget && <Button onClick={() => setForgetting(true)}>Flush cache…</Button>}>
         <Shown read={cache} what="the cache">{() => <dl class="numbers">{facts.map(([name, value]) => <div><dt>{name}</dt><dd>{value}</dd></div>)}</dl>}</Shown>
       </Section>
       {forgetting && <ForgetAnswers onClose={() => { setForgetting(false); cache.again(); }} />}

@@ -1,7 +1,7 @@
 // Writes a key, but never over a version that the user has not seen.
 import { useMemo, useState } from 'preact/hooks';
 import { Action } from '../actions';
-import { Mark } from '../parts';
+import { Button, Input, Mark } from '../parts';
 import type { KeyEntry } from '../shapes';
 import { writeKey } from '../store';
 import { asBase64, bytesOf, readable } from '../values';
@@ -52,11 +52,11 @@ export function Editor({ dc, name, entry, onSaved, onClose }: Props) {
   return (
     <Action title={opened ? `Edit ${name}` : 'New key'} verb={opened ? 'Save key' : 'Create key'} unsaved={edited} onClose={onClose} run={run}>
       <div class="editor" onInput={() => setEdited(true)}>
-        {!opened && <label>Name (slashes separate folders)<input required value={key} spellcheck={false} autocapitalize="off" autocomplete="off" onInput={(event) => setKey(event.currentTarget.value)} /></label>}
+        {!opened && <label>Name (slashes separate folders)<Input required value={key} onValue={setKey} /></label>}
         {entry?.Session && <p>This key is locked. Saving changes its value, and the session keeps the lock.</p>}
-        {file ? <p>The value is the content of {file.name}. <button type="button" class="plain" onClick={() => setFile(undefined)}>Remove file</button></p> : <>
+        {file ? <p>The value is the content of {file.name}. <Button class="plain" onClick={() => setFile(undefined)}>Remove file</Button></p> : <>
           <label>{labels[value.encoding]}<textarea rows={10} spellcheck={false} autocapitalize="off" value={value.text} onInput={(event) => setValue({ ...value, text: event.currentTarget.value })} /></label>
-          <p><button type="button" class="plain" onClick={convert}>Edit as {value.encoding === 'base64' ? 'text' : 'base64'}</button> <span class="bad" role="status">{problem}</span></p>
+          <p><Button class="plain" onClick={convert}>Edit as {value.encoding === 'base64' ? 'text' : 'base64'}</Button> <span class="bad" role="status">{problem}</span></p>
           <label>Or upload a file<input type="file" onChange={(event) => setFile(event.currentTarget.files?.[0])} /></label>
         </>}
         <label>Flags<input inputMode="numeric" autocomplete="off" value={flagsNow} onInput={(event) => setFlags(event.currentTarget.value.trim())} /></label>

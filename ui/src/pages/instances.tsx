@@ -6,7 +6,7 @@ import { agent } from '../agent';
 import { dcOf } from '../api';
 import { clock, count, hostPort } from '../format';
 import { useRead, type Read } from '../live';
-import { Mark, Table, Tags, useSteady, type StateLink } from '../parts';
+import { Button, Mark, Nothing, Table, Tags, type StateLink, useSteady } from '../parts';
 import { useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { Check, HealthEntry, InstanceRow, Instances } from '../shapes';
@@ -20,7 +20,7 @@ export function instanceStates({ States: states }: Instances): StateLink[] {
 
 export function Checks({ label, checks }: { label: string; checks: Check[] }) {
   return (
-    <Table label={label} columns={[{ name: 'Check', width: 'w-36' }, { name: 'Type', width: 'w-16' }, { name: 'Output' }]}>
+    <Table label={label} columns={[{ name: 'Check', width: 'w-36' }, { name: 'Type', width: 'w-16' }, 'Output']}>
       {checks.toSorted((a, b) => Number(a.Status === 'passing') - Number(b.Status === 'passing')).map((check) => (
         <tr key={check.CheckID}>
           <td><Mark state={check.Type === 'maintenance' ? 'maintenance' : check.Status} />{check.Name}{check.Name !== check.CheckID && <div class="mono quiet">{check.CheckID}</div>}</td>
@@ -40,8 +40,8 @@ function Controls({ dc, row, checks }: { dc: string; row: InstanceRow; checks: C
   if (!may) return <p class="second">{whyNot}</p>;
   return (
     <div class="actions">
-      {own && <button type="button" onClick={() => setDoing('rest')}>{resting ? 'End maintenance…' : 'Maintenance…'}</button>}
-      <button type="button" onClick={() => setDoing('leave')}>Deregister…</button>
+      {own && <Button onClick={() => setDoing('rest')}>{resting ? 'End maintenance…' : 'Maintenance…'}</Button>}
+      <Button onClick={() => setDoing('leave')}>Deregister…</Button>
       {doing === 'rest' && <Maintenance id={row.ID} name={row.ID} resting={resting} stays={row.ServiceInDns - (row.InDns ? 1 : 0)} of={row.ServiceRegistered} onClose={() => setDoing('')} />}
       {doing === 'leave' && <Deregister row={row} own={own} dc={dc} member={!gossip ? 'none' : gossip.Status === 'critical' ? 'failed' : 'alive'} onClose={() => setDoing('')} />}
     </div>
@@ -61,7 +61,7 @@ function Open({ dc, row, after }: { dc: string; row: InstanceRow; after?: string
     <tr class="inside" ref={place}>
       <td colSpan={7}>
         <div class="body">
-          <div><Shown read={read} what="the checks">{() => entry?.Checks.length ? <Checks label={`Checks of ${row.ID}`} checks={entry.Checks} /> : <p class="nothing">No checks</p>}</Shown></div>
+          <div><Shown read={read} what="the checks">{() => entry?.Checks.length ? <Checks label={`Checks of ${row.ID}`} checks={entry.Checks} /> : <Nothing>No checks</Nothing>}</Shown></div>
           <div>
             <dl class="facts">
               <dt>ID</dt><dd class="mono">{row.ID}</dd>
@@ -95,7 +95,7 @@ export function InstanceTable({ route, read, open, ofNode }: { route: Route; rea
       {offer}
       <div ref={area}>
         <Table label="Instances" waiting={read.state === 'loading'} columns={[
-          { name: 'Instance', width: 'w-16' }, { name: ofNode ? 'Service' : 'Node', width: 'w-12' }, { name: 'Address', width: 'w-address' }, { name: 'Tags', width: 'w-16' }, { name: 'Version', width: 'w-8' }, { name: 'DNS', width: 'w-dns' }, { name: 'Checks' },
+          { name: 'Instance', width: 'w-16' }, { name: ofNode ? 'Service' : 'Node', width: 'w-12' }, { name: 'Address', width: 'w-address' }, { name: 'Tags', width: 'w-16' }, { name: 'Version', width: 'w-8' }, { name: 'DNS', width: 'w-dns' }, 'Checks',
         ]}>
           {rows.map((row) => {
             const key = `${row.Node}/${row.ID}`, opened = key === open, other = ofNode ? row.Service : row.Node;

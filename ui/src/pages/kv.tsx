@@ -4,7 +4,7 @@ import { Action, download, quote } from '../actions';
 import { agent } from '../agent';
 import { dcOf, token } from '../api';
 import { octets } from '../format';
-import { Filter, Nothing, Section, Table, Top, useSteady } from '../parts';
+import { Button, Filter, Nothing, Section, Table, Top, useSteady } from '../parts';
 import { useMayWrite } from '../rights';
 import { go, to, withQuery, type Route } from '../route';
 import type { KeyEntry, PageOf } from '../shapes';
@@ -52,8 +52,8 @@ function Folder({ route, prefix }: { route: Route; prefix: string }) {
   return <>
     <Shown read={read} what="the keys" page empty={(names) => !names.length && !token.get()} needs="the permission key:read">{(names) => <>
       <Top path={prefix && <Path dc={dc} prefix={parentOf(prefix)} />} title={<span class="whole">{prefix || 'Keys'}</span>} actions={<>
-        {creates && <button type="button" onClick={() => setDoing('create')}>New key…</button>}
-        {writes && prefix && names.length > 0 && <button type="button" onClick={() => setDoing('delete')}>Delete folder…</button>}
+        {creates && <Button onClick={() => setDoing('create')}>New key…</Button>}
+        {writes && prefix && names.length > 0 && <Button onClick={() => setDoing('delete')}>Delete folder…</Button>}
       </>} />
       {!names.length ? <Nothing>{read.partial ? 'ACLs hide the keys in this folder. An ACL token with the permission key:read is required.' : 'No keys.'}</Nothing> : <>
         <Filter route={route} read={{ ...read, data: page }} hint="Name in this folder" states={[
@@ -61,7 +61,7 @@ function Folder({ route, prefix }: { route: Route; prefix: string }) {
         ]} />
         {offer}
         <div ref={area}>
-          <Table label="Keys" columns={[{ name: 'Name' }, { name: 'Kind', width: 'w-count' }]}>
+          <Table label="Keys" columns={['Name', { name: 'Kind', width: 'w-count' }]}>
             {rows.map((name) => {
               const own = name === prefix, folder = !own && isFolder(name);
               return (
@@ -94,9 +94,9 @@ function Key({ dc, name }: { dc: string; name: string }) {
   return <>
     <Shown read={read} what={`the key ${name}`} page>{(entry) => !entry ? <Top path={path} title={`Key not found: ${name}`} /> : <>
       <Top path={path} title={<span class="whole">{name}</span>} actions={<>
-        {writes && <button type="button" onClick={() => setEditing(true)}>Edit…</button>}
-        <button type="button" onClick={() => download(new Blob([bytes], { type: 'application/octet-stream' }), name.slice(folder.length) || 'value')}>Download</button>
-        {writes && <button type="button" onClick={() => setLeaving(entry)}>Delete…</button>}
+        {writes && <Button onClick={() => setEditing(true)}>Edit…</Button>}
+        <Button onClick={() => download(new Blob([bytes], { type: 'application/octet-stream' }), name.slice(folder.length) || 'value')}>Download</Button>
+        {writes && <Button onClick={() => setLeaving(entry)}>Delete…</Button>}
       </>}>{!writes && whyNot}</Top>
       <div class="columns wide-left">
         <Section title="Value" note={octets(bytes.length)}><Value entry={entry} /></Section>

@@ -5,7 +5,7 @@ import { agent } from '../agent';
 import { dcOf } from '../api';
 import { age, clock, count, list, millis, num } from '../format';
 import { useRead, type Read } from '../live';
-import { Filter, Mark, Section, Table, Top, useSteady } from '../parts';
+import { Button, Filter, Mark, Nothing, Section, Table, Top, useSteady } from '../parts';
 import { useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { Check, Instances, NodeRow, PageOf, State } from '../shapes';
@@ -39,7 +39,7 @@ export function Nodes({ route }: { route: Route }) {
       {offer}
       <div ref={area}>
         <Table label="Nodes" route={route} waiting={read.state === 'loading'} columns={[
-          { name: 'Node', width: 'w-16', sort: 'name' }, { name: 'Address', width: 'w-address' }, { name: 'Agent', width: 'w-count' }, { name: 'In DNS', width: 'w-count', number: true, sort: 'status' }, { name: 'First failing check' }, { name: 'Round trip', width: 'w-since', number: true }, { name: 'Metadata', width: 'w-16' },
+          { name: 'Node', width: 'w-16', sort: 'name' }, { name: 'Address', width: 'w-address' }, { name: 'Agent', width: 'w-count' }, { name: 'In DNS', width: 'w-count', number: true, sort: 'status' }, 'First failing check', { name: 'Round trip', width: 'w-since', number: true }, { name: 'Metadata', width: 'w-16' },
         ]}>
           {rows.map((row) => (
             <tr key={row.Node}>
@@ -76,8 +76,8 @@ function NodeDetails({ route, node, read }: { route: Route; node: NodeRow; read:
   const lost = [...new Set((read.data?.Rows ?? []).filter((row) => row.ServiceInDns === 0).map((row) => row.Service))];
   const dnsName = `${name}.node.${local ? '' : `${route.dc}.`}${agent.Domain}`;
   const actions = local && <>
-    {name === agent.Node && mayDrain && <button type="button" onClick={() => setDoing('drain')}>{node.Maintenance ? 'End maintenance…' : 'Maintenance…'}</button>}
-    {failed && mayRemove && <button type="button" onClick={() => setDoing('leave')}>Force leave…</button>}
+    {name === agent.Node && mayDrain && <Button onClick={() => setDoing('drain')}>{node.Maintenance ? 'End maintenance…' : 'Maintenance…'}</Button>}
+    {failed && mayRemove && <Button onClick={() => setDoing('leave')}>Force leave…</Button>}
   </>;
   return (
     <>
@@ -93,7 +93,7 @@ function NodeDetails({ route, node, read }: { route: Route; node: NodeRow; read:
       </Section>
       <div class="columns">
         <Section title="Node checks">
-          <Shown read={checks} what="the checks">{(all) => all.length ? <Checks label="Node checks" checks={all} /> : <p class="nothing">None</p>}</Shown>
+          <Shown read={checks} what="the checks">{(all) => all.length ? <Checks label="Node checks" checks={all} /> : <Nothing>None</Nothing>}</Shown>
         </Section>
         <Section title="Details">
           <dl class="facts">

@@ -53,7 +53,7 @@ function Groups({ route, name }: { route: Route; name: string }) {
   if (!read.data?.length) return null;
   return (
     <Section title="Why instances are excluded" note="outputs that differ only in numbers and addresses are grouped">
-      <Table label="Why instances are excluded" columns={[{ name: 'Output' }, { name: 'Instances', number: true }, { name: 'Distinguishing attributes' }]}>
+      <Table label="Why instances are excluded" columns={['Output', { name: 'Instances', number: true }, 'Distinguishing attributes']}>
         {read.data.map((group) => {
           // The longest part without a gap finds them all.
           const word = group.Output.split('…').sort((a, b) => b.length - a.length)[0]?.trim() ?? '';

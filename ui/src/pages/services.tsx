@@ -34,7 +34,7 @@ export function Services({ route }: { route: Route }) {
       {offer}
       <div ref={area}>
         <Table label="Services" route={route} waiting={read.state === 'loading'} columns={[
-          { name: 'Service', width: 'w-20', sort: 'name' }, { name: 'In DNS', width: 'w-count', number: true, sort: 'status' }, { name: 'Tags', width: 'w-16' }, { name: 'First failing check' }, { name: 'Changed', width: 'w-since', number: true, sort: 'changed' },
+          { name: 'Service', width: 'w-20', sort: 'name' }, { name: 'In DNS', width: 'w-count', number: true, sort: 'status' }, { name: 'Tags', width: 'w-16' }, 'First failing check', { name: 'Changed', width: 'w-since', number: true, sort: 'changed' },
         ]}>
           {rows.map((row) => (
             <tr key={row.Name}>

@@ -4,7 +4,7 @@ import { Action } from '../actions';
 import { dcOf, send } from '../api';
 import { num } from '../format';
 import { useRead } from '../live';
-import { Nothing, Section, Table } from '../parts';
+import { Button, Nothing, Section, Table } from '../parts';
 import { useMayWrite } from '../rights';
 import { to } from '../route';
 import type { Session } from '../shapes';
@@ -41,14 +41,14 @@ export function Sessions({ dc, node }: { dc: string; node: string }) {
   return (
     <Section title="Sessions">
       <Shown read={read} what="the sessions" empty={isEmpty} needs={needs}>{(all) => !all.length ? <Nothing>None</Nothing> : <>
-        <Table label="Sessions" columns={[{ name: 'Name', width: 'w-28' }, { name: 'ID' }, { name: 'Checks', width: 'w-20' }, { name: 'TTL', width: 'w-since', number: true }, { name: '', width: 'w-count' }]}>
+        <Table label="Sessions" columns={[{ name: 'Name', width: 'w-28' }, 'ID', { name: 'Checks', width: 'w-20' }, { name: 'TTL', width: 'w-since', number: true }, { name: '', width: 'w-count' }]}>
           {all.slice(0, shownMax).map((session) => (
             <tr key={session.ID}>
               <td>{session.Name || 'unnamed'}</td>
               <td class="mono below">{session.ID}</td>
               <td class="second off">{checksOf(session)}</td>
               <td class="n">{session.TTL || 'none'}</td>
-              <td class="n">{writes && <button type="button" class="plain" aria-label={`Destroy ${nameOf(session)}…`} onClick={() => setEnding(session)}>Destroy…</button>}</td>
+              <td class="n">{writes && <Button class="plain" aria-label={`Destroy ${nameOf(session)}…`} onClick={() => setEnding(session)}>Destroy…</Button>}</td>
             </tr>
           ))}
         </Table>

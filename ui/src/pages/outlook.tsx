@@ -1,0 +1,55 @@
+// What will fail unless somebody acts: credentials that expire, and a store near its limit. The agent judges both, and
+// reports them in /v1/agent/self, where `pharos doctor` reads them too.
+import { agent } from '../agent';
+import { dcOf } from '../api';
+import { count } from '../format';
+import { useRead, type Read } from '../live';
+import { Mark, Nothing, Section, Table } from '../parts';
+import type { AgentSelf, State } from '../shapes';
+import { Shown } from '../shown';
+
+export interface Trouble {
+  name: 'Credentials' | 'Store';
+  state: State;
+  effect: string;
+  cause: string;
+}
+
+function troubleOf([what, why]: [string, string]): Trouble[] {
+  const cause = `${what}: ${why}`;
+  if (what.startsWith('Not valid: ')) return [{ name: 'Credentials', state: 'critical', effect: 'whatever depends on it fails', cause }];
+  if (what.startsWith('Expires soon: ') || what.startsWith('Cannot obtain a certificate')) return [{ name: 'Credentials', state: 'warning', effect: 'no impact until it expires', cause }];
+  if (what !== "The servers' state is nearly full") return [];
+  const full = why.endsWith('are refused');
+  return [{ name: 'Store', state: full ? 'critical' : 'warning', effect: `new keys, sessions and services are refused${full ? '' : ' at the limit'}`, cause }];
+}
+
+/** The agent knows nothing of this about other datacenters. */
+export const useSelf = (dc: string) => useRead<AgentSelf>(dcOf(dc) ? null : 'v1/agent/self', {}, { every: 10, aside: true });
+
+export const troublesOf = (self?: AgentSelf) => Object.entries(self?.Stats.troubles ?? {}).flatMap(troubleOf);
+
+function Verdicts({ self }: { self: AgentSelf }) {
+  const troubles = troublesOf(self), store = troubles.find((trouble) => trouble.name === 'Store');
+  const credentials = troubles.filter((trouble) => trouble !== store), invalid = credentials.filter((trouble) => trouble.state === 'critical').length;
+  const rows: [string, State | 'unknown', string][] = [
+    invalid ? ['Credentials', 'critical', `${invalid} not valid`]
+      : credentials.length ? ['Credentials', 'warning', count(credentials.length, 'expires soon', 'expire soon')] : ['Credentials', 'passing', 'none expires soon'],
+    store ? ['Store', store.state, store.state === 'critical' ? 'full' : 'nearly full']
+      : self.Stats.raft ? ['Store', 'passing', 'below 80% of its limit'] : ['Store', 'unknown', 'unknown: only servers report it'],
+  ];
+  return (
+    <Table label="Expiry and capacity" columns={['Subject', 'State']}>
+      {rows.map(([name, state, text]) => <tr key={name}><td><Mark state={state} />{name}</td><td class={state === 'critical' ? 'bad' : 'second'}>{text}</td></tr>)}
+    </Table>
+  );
+}
+
+export function Outlook({ dc, read }: { dc: string; read: Read<AgentSelf> }) {
+  return (
+    <Section title="Expiry and capacity" note={!dcOf(dc) && `on ${agent.Node} only`}>
+      {dcOf(dc) ? <Nothing>Unknown to this agent. Open the interface of a server in {dc}.</Nothing>
+        : <Shown read={read} what="credential expiry and store size">{(self) => <Verdicts self={self} />}</Shown>}
+    </Section>
+  );
+}
