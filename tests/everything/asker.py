@@ -8,7 +8,7 @@ import time
 import traceback
 
 from tests.support import wire
-from .fleet import EXTERNAL_ADDRESS, EXTERNAL_NAME, PORTS, addresses_in, addresses_of_mine, extended_error
+from .fleet import ADDED, EXTERNAL_ADDRESS, EXTERNAL_NAME, PORTS, addresses_in, addresses_of_mine, extended_error
 
 INTERVAL_S = 0.2
 ANSWER_S = 8.0  # A query is unanswered after that.
@@ -16,6 +16,7 @@ SILENT_S = 60.0  # An agent has started after that, however busy the machine.
 # An agent that is cut off takes up to 7 s to notice it, and only then marks its answers as stale.
 NOTICE_S = 15.0
 SPREAD_S = 2.0  # While nothing fails, every agent knows a write after that.
+DNSSEC_OK = 0x8000
 STALE_ANSWER, STALE_NXDOMAIN, NOT_READY, PROHIBITED, NO_AUTHORITY = 3, 19, 14, 18, 22
 
 Asked = collections.namedtuple("Asked", "agent life at kind dc name instance present_since")
@@ -73,7 +74,9 @@ class Asker:
                     for asked in self._queries(agent, now) if agent.awake and now - agent.life_began > 0.3 else ():
                         ident = ident % 65535 + 1
                         waiting[ident] = asked
-                        self._socket.sendto(wire.query(asked.name, ident=ident, edns=wire.opt()), (agent.address, PORTS["dns"]))
+                        # The client that joins later gets its DNSSEC keys some seconds after its catalog.
+                        edns = wire.opt(flags=DNSSEC_OK if ident % 5 == 0 and agent.number != ADDED else 0)
+                        self._socket.sendto(wire.query(asked.name, ident=ident, edns=edns), (agent.address, PORTS["dns"]))
             select.select([self._socket], [], [], 0.02)
             self._receive(waiting)
             for number in [number for number, asked in waiting.items() if now - asked.at > ANSWER_S]:

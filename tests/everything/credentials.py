@@ -13,9 +13,9 @@ from tests.support.wall_clock import HOUR, WallClock
 MANAGER = "5ec5ec5e-0000-4000-8000-000000000001"
 SERVICES = "5ec5ec5e-0000-4000-8000-000000000003"
 RULES = {
-    "replication": 'acl = "read"',
+    "replication": 'acl = "read" keyring = "write"',
     "services": 'service_prefix "" { policy = "write" } node_prefix "" { policy = "read" }',
-    "agent": 'service_prefix "" { policy = "read" } node_prefix "" { policy = "write" }',
+    "agent": 'service_prefix "" { policy = "read" } node_prefix "" { policy = "write" } keyring = "write"',
     "dns": 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }',
     "narrow": 'service "narrow" { policy = "write" } node "outside" { policy = "read" }',
 }

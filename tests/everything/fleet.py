@@ -23,6 +23,7 @@ ADDED = SERVERS + CLIENTS  # The number of the client that joins later.
 OWNERS = 2, 3  # The agents that have services: a server and the full client.
 TESTER = "10.99.0.254"
 SECONDARY_PORT = 5353
+DOT_PORT = 853
 DISK_BYTES = 512 << 20
 LOG_BYTES = 1 << 20
 MIXED = bool(os.environ.get("PHAROS_OLD"))
@@ -111,6 +112,9 @@ class FleetAgent(Agent):
         if self.has_kernel_cache:  # The rate limit and the query log would stop it.
             config["dns_config"] = {"kernel_cache": ["lo", "asks"]}
             del config["query_log"]
+        if not MIXED:
+            config["dns_config"]["dnssec"] = {"enabled": True}
+            config["ports"] = PORTS | {"dns_tls": DOT_PORT}
         if self.is_server:
             config["bootstrap_expect"] = SERVERS
             config.update(auto_encrypt={"allow_tls": True}, connect={"ca_config": {"leaf_cert_ttl": "30s"}})
@@ -127,7 +131,7 @@ class FleetAgent(Agent):
             del config["acl"]
         if self.auto_encrypt:
             files = {key: config["tls"]["defaults"].pop(key) for key in ("cert_file", "key_file")}
-            config["tls"].update(https=files, grpc=files)
+            config["tls"].update(https=files, grpc=files, dns=files)
             config["auto_encrypt"] = {"tls": True}
         if self.number in OWNERS:
             config["services"] = [{"name": "mine", "port": 80, "address": f"10.{self.dc}.1.{self.number}",

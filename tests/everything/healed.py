@@ -5,9 +5,9 @@ import time
 
 import grpc
 
-from tests.support import secured, until
+from tests.support import dnssec, secured, until, wire
 from . import credentials, crowd
-from .fleet import MIXED, PORTS, SANITIZED, SERVERS, addresses_of_mine, say
+from .fleet import DOT_PORT, MIXED, PORTS, SANITIZED, SERVERS, addresses_in, addresses_of_mine, say
 
 PATIENCE_S = 60
 RAFT_CALL = "/pharos.peer.v1.Peers/Introduce"
@@ -29,7 +29,7 @@ def eventually(check, *arguments):
 class Healed:
     def __init__(self, fleet, workload):
         self.fleet, self.workload = fleet, workload
-        self.first_memory = self.last_memory = None
+        self.first_memory = self.last_memory = self.anchors = None
 
     def check(self):
         fleet = self.fleet
@@ -54,6 +54,8 @@ class Healed:
         for agent in fleet.agents:
             if not MIXED:
                 eventually(self.is_closed, agent)
+                eventually(self.signs, agent)
+                eventually(self.answers_over_tls, agent)
         self.check_memory()
         fleet.calm_since = time.monotonic()
 
@@ -75,6 +77,22 @@ class Healed:
             # It was paused when the others were reloaded.
             agent.call("PUT", "agent/reload")
             raise AssertionError(f"{agent.name} shows an old certificate")
+
+    def signs(self, agent):
+        if self.anchors is None:  # They must outlast every fault.
+            status, text = self.fleet.agents[0].cli("dnssec", "ds", f"-token={credentials.MANAGER}")
+            assert status == 0, text
+            self.anchors = text.splitlines()
+        name = f"{'mine' if agent.number % 2 else 'none'}.service.dc{3 - agent.dc}.consul"
+        assert dnssec.validates(agent.address, PORTS["dns"], name, self.anchors), f"{name} at {agent.name} does not validate"
+
+    def answers_over_tls(self, agent):
+        context = ssl.create_default_context(cafile=self.fleet.certificates.ca)
+        context.load_cert_chain(*self.fleet.certificates.issuer.pair(agent.dc, "cli"))
+        with socket.create_connection((agent.address, DOT_PORT), 5) as plain, \
+                context.wrap_socket(plain, server_hostname="localhost") as secure:
+            secure.sendall(wire.framed(wire.query("mine.service.consul")))
+            assert addresses_in(secure.recv(65535)[2:]) == addresses_of_mine(agent.dc)
 
     def is_closed(self, agent):
         assert agent.get("catalog/services?stale", token="") == {}, f"{agent.name} shows services without a token"
