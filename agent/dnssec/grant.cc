@@ -77,7 +77,7 @@ absl::StatusOr<dnssec::v1::Grant> MakeGrant(const dnssec::v1::Keys& keys,
   grant.set_zone_key(keys.zone_key());
   grant.set_issued_unix_s(absl::ToUnixSeconds(now));
   grant.set_expires_unix_s(grant.issued_unix_s() + absl::ToInt64Seconds(validity));
-  dns::Rrset rrset = {.type = dns::kTypeDnskey, .ttl_s = dns::kDnskeyTtlSeconds};
+  dns::Rrset rrset = {{}, dns::kTypeDnskey, dns::kDnskeyTtlSeconds, {}};
   for (const PublishedKey& each : published) {
     grant.add_dnskeys(each.key.dnskey());
     rrset.rdatas.emplace_back(each.key.dnskey());

@@ -93,8 +93,9 @@ void KeyHolder::Configure(const Config& config) {
 
 void KeyHolder::Publish() {
   if (!signs()) return parts_.use(nullptr);
-  parts_.use(std::make_shared<const dns::SigningKeys>(
-      ReadGrant(grant_).value_or(dns::SigningKeys{.problem = "no signing key"})));
+  dns::SigningKeys none;
+  none.problem = "no signing key";
+  parts_.use(std::make_shared<const dns::SigningKeys>(ReadGrant(grant_).value_or(std::move(none))));
 }
 
 void KeyHolder::Store() {

@@ -18,7 +18,8 @@ using nlohmann::json;
 
 constexpr char kDnssecPath[] = "operator/dnssec";
 constexpr char kNoDnssecKeys[] =
-    "there are no DNSSEC keys yet; set dns_config.dnssec.enabled on an agent";
+    "there are no DNSSEC keys yet; set dns_config.dnssec.enabled on an agent, or see `pharos "
+    "doctor` on one that has it";
 
 absl::StatusOr<json> ReadDnssecState(const ApiClient& client) {
   absl::StatusOr<json> state = client.GetJson(kDnssecPath);

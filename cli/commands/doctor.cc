@@ -428,10 +428,12 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
     seen.zone_problems.push_back({.path = key, .error = text.get<std::string>()});
   }
   seen.signing = statistics.value(kSigningSection, seen.signing);
+  const bool servers_deny =
+      seen.server
+          ? config.value("ACLsEnabled", false) && config.value("ACLDefaultPolicy", "") == "deny"
+          : Text(statistics, "catalog", "servers_acl_policy") == "deny";
   seen.protects_zone_key =
-      (config.value("ACLsEnabled", false) && config.value("ACLDefaultPolicy", "") == "deny" &&
-       config.value("VerifyOutgoing", false)) ||
-      config.value("DevMode", false);
+      config.value("DevMode", false) || (servers_deny && config.value("VerifyOutgoing", false));
   for (const auto& [section, texts] : statistics.items()) {
     if (section == kKernelCacheSection)
       seen.kernel_cache = KernelCacheStatusOf(texts.get<XdpTexts>());

@@ -1,10 +1,11 @@
 """What tests of DNSSEC ask of agents and their keys."""
 import contextlib
+import pathlib
 import re
-import subprocess
-import tempfile
 
-from tests.support import until
+from tests.support import Cluster, until, validators
+from tests.support.cluster import PORTS
+from tests.support.wall_clock import WallClock
 
 SIGNS = {"dnssec": {"enabled": True}}
 # An ECDSA P-256 key in DER form (RFC 5915), up to the end of its secret.
@@ -35,13 +36,36 @@ def private_keys(agent):
     return found
 
 
-def validates(address, port, name, anchors, type="A"):
-    """Whether delv validates the answer or denial. `anchors` are lines of `pharos dnssec ds`."""
-    fields = [anchor.split() for anchor in anchors]
-    with tempfile.NamedTemporaryFile("w") as file:
-        for zone, _, _, tag, algorithm, kind, digest in fields:
-            file.write(f'trust-anchors {{ {zone} static-ds {tag} {algorithm} {kind} "{digest}"; }};\n')
-        file.flush()
-        done = subprocess.run(["delv", f"@{address}", "-p", str(port), "-a", file.name, f"+root={fields[0][0]}", name, type],
-                              capture_output=True, text=True, check=False, timeout=60)
-    return "fully validated" in done.stdout
+def anchors_of(agent, token=""):
+    return validators.parse_anchors(agent.cli("dnssec", "ds", "-token", token)[1])
+
+
+def validates(port, name, anchors):
+    """Whether delv validates the addresses of the name, or their denial, from that port of 127.0.0.1."""
+    with validators.Delv(port, anchors) as delv:
+        return delv.outcome(name, "A") in (validators.DATA, validators.NXDOMAIN)
+
+
+class SteppedCluster(Cluster):
+    """Its agents share a clock that skips the waits of a rollover. Each also answers DNS at 127.0.0.1, for validators."""
+
+    def __init__(self):
+        super().__init__()
+        self.clock, self._ahead = WallClock(pathlib.Path(self.folder, "clock")), 0
+
+    def add(self, name, address, *args, **config):
+        ports = PORTS | {"grpc": -1, "grpc_tls": -1, "dns": PORTS["dns"] + len(self.agents)}
+        agent = super().add(name, address, *args, ports=ports, addresses={"dns": f"{address} 127.0.0.1"}, **config)
+        agent.env = self.clock.env
+        return agent
+
+    def skip_wait(self):
+        self._ahead += 302
+        self.clock.set(self._ahead)
+
+    def take_step(self, server, token=""):
+        """Of the zone key's rollover."""
+        before = tags(server, "zone", token)
+        until(lambda: server.get("operator/dnssec", token)["NextStep"], "all agents have the keys", 60)
+        self.skip_wait()
+        until(lambda: tags(server, "zone", token) != before, "the next step")

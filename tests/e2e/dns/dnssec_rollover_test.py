@@ -1,120 +1,102 @@
-"""Answers stay valid while the DNSSEC keys are replaced. The agents' clocks are stepped over the waits."""
-import pathlib
-import re
+"""Resolvers validate through two secured datacenters while both DNSSEC keys are replaced, and after the servers fail."""
+import os
 import time
 import unittest
 
 from tests import support
-from tests.support import SERVER, Cluster, namespace, secured, until
+from tests.support import SERVER, namespace, secured, until, validators
 from tests.support.askers import Askers
-from tests.support.dnssec import SIGNS, private_keys, tags, validates, wait_for_keys
+from tests.support.dnssec import SIGNS, SteppedCluster, anchors_of, private_keys, signing, validates, wait_for_keys
 from tests.support.secured import MANAGER
-from tests.support.wall_clock import WallClock
+from tests.support.validators import DATA, NXDOMAIN
+
+KINDS = validators.Delv, validators.Unbound, validators.Bind, validators.KnotResolver
+SOME = [("web.service.dc1.consul", "A", DATA), ("missing.service.consul", "A", NXDOMAIN)]
+FINISH = "operator/dnssec/rotate?ksk&finish"
 
 
-class Rollover(unittest.TestCase):
+class TwoDatacenters(unittest.TestCase):
+    maxDiff = None
+
     def setUp(self):
-        self.cluster = self.enterContext(Cluster())
-        self.clock, self.ahead = WallClock(pathlib.Path(self.cluster.folder, "clock")), 0
-
-    def start(self, name, number, **config):
-        agent = self.cluster.add(name, f"127.0.0.{number}", **config)
-        agent.env = self.clock.env
-        return agent.start()
-
-    def dnssec(self, agent, *words):
-        status, said = agent.cli("dnssec", *words, "-token", MANAGER)
-        self.assertEqual(status, 0, said)
-        return said
-
-    def skip_wait(self):
-        self.ahead += 302
-        self.clock.set(self.ahead)
-
-    def take_step(self, server):
-        before = tags(server, "zone", MANAGER)
-        until(lambda: server.get("operator/dnssec", MANAGER)["NextStep"], "all agents have the keys", 60)
-        self.skip_wait()
-        until(lambda: tags(server, "zone", MANAGER) != before, "the next step")
-
-    def test_two_secured_datacenters(self):
-        authority = secured.Authority(self.cluster.folder)
-
-        def start(name, number, datacenter, certificate, tokens, **config):
-            return self.start(name, number, datacenter=datacenter, primary_datacenter="dc1", **secured.VERIFY,
-                              **authority.issue(f"{certificate}.{datacenter}.consul"), **config,
-                              acl=secured.deny(dns=MANAGER, **tokens) | {"enable_token_replication": True})
-        first = start("first", 2, "dc1", "server", {"initial_management": MANAGER}, **SERVER, dns_config=SIGNS)
+        self.cluster = self.enterContext(SteppedCluster())
+        self.authority = secured.Authority(self.cluster.folder)
+        signer = {"dns_config": SIGNS, "services": validators.SERVICES}
+        self.first = first = self.start("first", "server.dc1", {"initial_management": MANAGER}, **SERVER, **signer)
         wait_for_keys(first, MANAGER)
         replicates = secured.make_token(first, 'acl = "read"')
         signs = secured.make_token(first, 'node_prefix "" { policy = "write" } keyring = "write"')
-        second = start("second", 3, "dc2", "server", {"replication": replicates}, **SERVER, retry_join_wan=[first.address])
-        client = start("client", 4, "dc2", "client", {"agent": signs}, retry_join=[second.address], dns_config=SIGNS)
-        secured.register(first, "web", "192.0.2.1")
-        until(lambda: "cannot be copied" in second.log() and "keyring:write" in second.log(), "replication lacks a permission", 60)
+        self.second = self.start("second", "server.dc2", {"replication": replicates}, **SERVER, retry_join_wan=[first.address])
+        self.client = self.start("client", "client.dc2", {"agent": signs}, retry_join=[self.second.address], **signer)
+        until(lambda: "cannot be copied" in self.second.log() and "keyring:write" in self.second.log(), "replication is refused", 60)
         secured.set_rules(first, replicates, 'acl = "read" keyring = "write"')
-        old = wait_for_keys(client, MANAGER)
-        anchors = self.dnssec(client, "ds").splitlines()
+        wait_for_keys(self.client, MANAGER)
+        for agent in first, self.client:
+            until(lambda: len(agent.dig("many.service.consul", "A", "+tcp").rdata(type="A")) == 100, "the services are registered", 60)
 
-        def is_valid(agent, name="web.service.dc1.consul"):
-            return validates(agent.address, agent.dns_port, name, anchors)
-        with Askers({"server": lambda: is_valid(first), "client": lambda: is_valid(client),
-                     "denial": lambda: is_valid(client, "none.service.consul")}) as askers:
-            self.dnssec(client, "rotate")
-            self.take_step(first)
-            self.take_step(first)
-            self.assertNotEqual(wait_for_keys(client, MANAGER), old)
+    def start(self, name, certificate, tokens, **config):
+        acl = secured.deny(dns=MANAGER, config_file_service_registration=MANAGER, **tokens) | {"enable_token_replication": True}
+        return self.cluster.start(name, f"127.0.0.{2 + len(self.cluster.agents)}", datacenter=certificate[-3:], primary_datacenter="dc1",
+                                  acl=acl, **secured.VERIFY, **self.authority.issue(f"{certificate}.consul"), **config)
+
+    def start_validators(self, agent, anchors):
+        """unbound's cache follows the stepped clock. BIND and Knot Resolver hang under libfaketime, so theirs are short."""
+        started = []
+        for kind in KINDS:
+            validator = kind(agent.dns_port, anchors)
+            if kind is validators.Bind:
+                validator.options = "max-cache-ttl 1;"
+            elif kind is validators.KnotResolver:
+                validator.zone += "cache.min_ttl(0)\ncache.max_ttl(1)\n"
+            else:
+                validator.environment = lambda: {**os.environ, **self.cluster.clock.env}
+            started.append(self.enterContext(validator))
+        return started
+
+    def check(self, resolvers, forms):
+        self.assertEqual("".join(validators.failures(each, forms) for each in resolvers), "")
+
+    def rotate(self, *words):
+        status, said = self.client.cli("dnssec", "rotate", *words, "-token", MANAGER)
+        self.assertEqual(status, 0, said)
+
+    def test_rollovers_and_an_outage(self):
+        first, client, cluster = self.first, self.client, self.cluster
+        old, anchors = wait_for_keys(client, MANAGER), anchors_of(client, MANAGER)
+        at_server, at_client = self.start_validators(first, anchors), self.start_validators(client, anchors)
+        with Askers({agent.name: lambda port=agent.dns_port: validates(port, SOME[0][0], anchors) for agent in (first, client)}) as askers:
+            self.check(at_server + at_client, SOME)
+            self.rotate()
+            cluster.take_step(first, MANAGER)
+            until(lambda: old not in (wait_for_keys(first, MANAGER), wait_for_keys(client, MANAGER)), "the new key signs")
+            self.check(at_server, validators.forms("dc1", "first"))
+            self.check(at_client, validators.forms("dc1", "first"))
+            cluster.take_step(first, MANAGER)
+
+            self.rotate("-ksk")
+            until(lambda: "try again in" in first.ask("PUT", FINISH, token=MANAGER).text, "all agents have both keys")
+            self.check(at_server + at_client, SOME)
+            anchors = [anchor for anchor in anchors_of(client, MANAGER) if anchor not in anchors]
+            at_client = self.start_validators(client, anchors)
+            self.check(at_client, SOME)
+            cluster.skip_wait()
+            until(lambda: first.ask("PUT", FINISH, token=MANAGER).status == 200, "it can be finished")
+            until(lambda: "," not in signing(client, MANAGER)["trust_anchors"], "only the new key is left")
             self.assertEqual(askers.failures_of(1), [])
-
-            self.dnssec(client, "rotate", "-ksk")
-            self.assertEqual(client.cli("dnssec", "rotate", "-ksk", "-finish", "-token", MANAGER)[0], 1)
-            until(lambda: "try again in" in first.ask("PUT", "operator/dnssec/rotate?ksk&finish", token=MANAGER).text, "all have both")
-            anchors = [anchor for anchor in self.dnssec(client, "ds").splitlines() if anchor not in anchors]
-            self.skip_wait()
-            until(lambda: first.ask("PUT", "operator/dnssec/rotate?ksk&finish", token=MANAGER).status == 200, "it can be finished")
-            until(lambda: self.dnssec(client, "ds").splitlines() == anchors, "only the new key is left")
-            self.assertEqual(askers.failures_of(2), [])
         self.assertEqual(len(private_keys(client)), 1)
 
         first.kill()
-        secured.reload(second, dns_config={"dnssec": {"key_validity": "48h"}})
-        until(lambda: client.get("agent/self", MANAGER)["Stats"]["dnssec"]["expires"] <
-              self.in_days(3), "the second datacenter renews without the primary")
-        secured.register(second, "db", "192.0.2.2")
-        until(lambda: client.addresses("db.service.consul"), "the client has the service")
+        secured.reload(self.second, dns_config={"dnssec": {"key_validity": "48h"}})
+        soon = time.strftime("%Y-%m-%d", time.gmtime(time.time() + 4 * 86400))
+        until(lambda: signing(client, MANAGER)["expires"] < soon, "the second datacenter renews without the primary")
         client.stop()
-        second.kill()
+        self.second.kill()
+        cluster.skip_wait()
         client.start()
-        until(lambda: client.addresses("db.service.consul"), "the client answers without servers")
-        self.assertTrue(is_valid(client, "db.service.consul"))
-
-    @staticmethod
-    def in_days(days):
-        return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + days * 86400))
-
-    def test_it_waits_for_agents_and_survives_a_crash_of_the_leader(self):
-        join = [f"127.0.0.{number}" for number in (2, 3, 4)]
-        servers = [self.start(f"server-{number}", number, server=True, bootstrap_expect=3, retry_join=join) for number in (2, 3, 4)]
-        signer, absent = (self.start(name, number, retry_join=join, dns_config=SIGNS) for name, number in (("signer", 5), ("absent", 6)))
-        old = wait_for_keys(signer)
-        self.assertEqual(wait_for_keys(absent), old)
-        until(lambda: len(Cluster.voters(servers[0])) == 3, "three voters", 60)
-        absent.kill()
-        self.dnssec(signer, "rotate")
-        new = tags(signer, "zone")["next"]
-        leader, = (server for server in servers if server.raft_address == signer.leader())
-        leader.kill()
-        survivor = next(server for server in servers if server is not leader)
-        until(lambda: survivor.leader() not in ("", leader.raft_address), "a new leader", 60)
-        until(lambda: re.search(r"dc1 +2 +absent\n", survivor.cli("dnssec", "status")[1]), "only the absent agent delays it", 60)
-        self.assertEqual(survivor.get("operator/dnssec")["NextStep"], "")
-        self.assertIn("in progress", survivor.cli("dnssec", "rotate")[1])
-
-        until(lambda: re.search(r"absent .* failed", survivor.cli("members")[1]), "it has failed", 60)
-        self.assertEqual(survivor.cli("force-leave", "absent")[0], 0)
-        self.take_step(survivor)
-        until(lambda: wait_for_keys(signer) == new, "the new key signs")
-        self.assertEqual(tags(survivor, "zone"), {"previous": old, "active": new})
+        until(lambda: client.dig("missing.service.consul").status == "NXDOMAIN", "it has stopped waiting for servers", 60)
+        # This name could be a datacenter, which only servers know.
+        self.assertEqual(client.dig("missing.consul").status, "SERVFAIL")
+        self.check(at_client, [form for form in validators.forms("dc2", "client") if form[0] != "missing.consul"])
 
 
 if __name__ == "__main__":

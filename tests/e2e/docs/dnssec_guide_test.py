@@ -1,14 +1,12 @@
 """Runs the procedures of the DNSSEC guide. Trust anchors of resolvers are in tests/system/setup_test.py."""
-import pathlib
 import unittest
 
 from tests import support
-from tests.support import SERVER, Cluster, namespace, secondaries, until
-from tests.support.dnssec import tags, validates, wait_for_keys
+from tests.support import SERVER, Cluster, namespace, secondaries, until, validators
+from tests.support.dnssec import SteppedCluster, anchors_of, tags, validates, wait_for_keys
 from tests.support.guide import Guide, run_procedure
 from tests.support.secured import Node
 from tests.support.shell import AgentShell
-from tests.support.wall_clock import WallClock
 
 GUIDE = Guide("dnssec")
 NAME = "consul.service.consul"
@@ -28,53 +26,44 @@ class DnssecGuide(unittest.TestCase):
                 until(lambda: knot.dig(NAME).rdata(type="A"), lambda: f"Knot has the zone\n{knot.log()}")
                 said = run_procedure(GUIDE.section("Sign on a secondary"), AgentShell(agent),
                                      values={"keymgr": f"/usr/sbin/keymgr -c {knot.folder}/config"})
-                anchor = said.splitlines()[0].replace(" DS ", " IN DS ")
+                anchors = validators.parse_anchors(said.upper().replace("CONSUL", "consul"))
                 for name in NAME, "none.service.consul":
-                    self.assertTrue(validates("127.0.0.1", knot.port, name, [anchor]), said)
+                    self.assertTrue(validates(knot.port, name, anchors), said)
 
     def test_sign_on_agents(self):
-        cluster = self.enterContext(Cluster())
-        clock = WallClock(pathlib.Path(cluster.folder, "clock"))
+        cluster = self.enterContext(SteppedCluster())
         agent = cluster.add("server", "127.0.0.2", kind=Node, **SERVER)
-        agent.env = clock.env
         until(agent.start().leader, "it leads")
         shell, settings = AgentShell(agent), agent.etc / "dnssec.hcl"
-
-        def anchors():
-            return agent.cli("dnssec", "ds")[1].splitlines()
 
         settings.write_text(GUIDE.block("enabled", "hcl"))
         said = run_procedure(GUIDE.section("Sign on agents"), shell, steps={"delv": lambda: wait_for_keys(agent)})
         self.assertIn("fully validated", said)
 
-        first = anchors()
+        first = anchors_of(agent)
         said = run_procedure(GUIDE.section("Replace the zone key"), shell)
         self.assertIn("The next zone key starts to sign", said)
 
-        def wait_five_minutes():
-            until(lambda: agent.get("operator/dnssec")["NextStep"], "the agent has the keys")
-            clock.set(302)
-            until(lambda: "previous" in tags(agent, "zone"), "the new zone key signs")
-            until(lambda: agent.get("operator/dnssec")["NextStep"], "the agent has the keys")
-            clock.set(604)
-            until(lambda: "previous" not in tags(agent, "zone"), "the old zone key is withdrawn")
+        def wait_for_the_rollovers():
+            cluster.take_step(agent)
+            cluster.take_step(agent)
             until(lambda: "try again in" in agent.ask("PUT", "operator/dnssec/rotate?ksk&finish").text, "the agent has the keys")
-            clock.set(906)
+            cluster.skip_wait()
             until(lambda: agent.metric("pharos_dnssec_key_expiry_seconds") < 720 * 3600 - 300, "its clock is stepped")
-        run_procedure(GUIDE.section("Replace the key-signing key"), shell, steps={"-finish": wait_five_minutes})
-        self.assertEqual(len({*first, *anchors()}), 2)
+        run_procedure(GUIDE.section("Replace the key-signing key"), shell, steps={"-finish": wait_for_the_rollovers})
+        self.assertEqual(len({*first, *anchors_of(agent)}), 2)
 
         stolen = wait_for_keys(agent)
         run_procedure(GUIDE.section("Replace a stolen key"), shell, invariants=[
-            lambda: wait_for_keys(agent) != stolen, lambda: validates(agent.address, agent.dns_port, NAME, anchors())])
+            lambda: wait_for_keys(agent) != stolen, lambda: validates(agent.dns_port, NAME, anchors_of(agent))])
         self.assertNotIn(stolen, tags(agent, "zone").values())
 
-        last = anchors()
+        last = anchors_of(agent)
         settings.write_text(settings.read_text().replace("enabled = true", GUIDE.inline("enabled")))
         run_procedure(GUIDE.section("Stop signing"), shell)
         self.assertFalse((agent.folder / "data/dnssec-key").exists())
-        self.assertFalse(validates(agent.address, agent.dns_port, NAME, last))
-        self.assertEqual(anchors(), last)
+        self.assertFalse(validates(agent.dns_port, NAME, last))
+        self.assertEqual(anchors_of(agent), last)
 
 
 if __name__ == "__main__":
