@@ -64,7 +64,7 @@ class Setup(unittest.TestCase):
         self.try_setup(node, "BIND")
         self.assertEqual(node.run("cat /etc/bind/named.conf*").stdout, options)
 
-    def try_signing(self, node, validates):
+    def try_signing(self, node, unit, validates):
         """The resolver follows the agent from unsigned to signed, through a new key-signing key, and back."""
         def sign(enabled):
             node.run(f"echo 'dns_config {{ dnssec {{ enabled = {enabled} }} }}' >/etc/pharos.d/dnssec.hcl && pharos reload")
@@ -77,7 +77,7 @@ class Setup(unittest.TestCase):
         for command, count in ("true", 1), ("pharos dnssec rotate -ksk", 2), ("pharos dnssec rotate -ksk -finish -now", 1):
             node.run(command)
             support.until(lambda: has_anchors(count), "the agent has the keys")
-            node.run("pharos setup -yes")
+            node.run(f"systemctl reset-failed {unit} && pharos setup -yes")  # systemd limits the rate of restarts.
             node.run(validates)
         self.assertIn("already forwards queries to the agent", node.run("pharos setup -yes").stdout)
         sign("false")
@@ -95,11 +95,11 @@ class Setup(unittest.TestCase):
         for unit in "unbound", "named", "dnsmasq":
             with self.subTest(unit):
                 node.run(f"systemctl start {unit}")
-                self.try_signing(node, authentic)
+                self.try_signing(node, unit, authentic)
             node.run(f"systemctl stop {unit}")
         node.run("echo DNSSEC=yes >>/etc/systemd/resolved.conf && systemctl restart systemd-resolved && "
                  "ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf")
-        self.try_signing(node, authentic.replace("127.0.0.1", "127.0.0.53"))
+        self.try_signing(node, "systemd-resolved", authentic.replace("127.0.0.1", "127.0.0.53"))
 
     def test_no_resolver_and_removal_of_the_package(self):
         self.try_setup(self.node(), "none (the agent will act as the resolver)", "apt-get remove -y pharos")
