@@ -207,15 +207,15 @@ void KeyKeeper::Look() {
   is_busy_ = true;
   WhenCurrent([this](const absl::Status& status) {
     if (!status.ok()) return Finish(status);
-    KeyOverview overview = ReadOverview();
+    const KeyOverview overview = ReadOverview();
     // A deletion that fails is tried again at the next look.
     for (const auto& [entry, index] : overview.expired) Write(entry, "", index, [](auto) {});
     if (!overview.has_keys() && !overview.has_signers()) return Finish(absl::OkStatus());
-    is_primary() ? Maintain(std::move(overview)) : CopyFromPrimary(overview);
+    is_primary() ? Maintain(overview) : CopyFromPrimary(overview);
   });
 }
 
-void KeyKeeper::Maintain(KeyOverview overview) {
+void KeyKeeper::Maintain(const KeyOverview& overview) {
   absl::StatusOr<dnssec::v1::Keys> keys = overview.has_keys() ? overview.keys : NewDnssecKeys();
   if (!keys.ok()) return Finish(keys.status());
   if (overview.has_keys() && !AdvanceRollover(overview.distribution(), clock_.Now(), *keys)) {

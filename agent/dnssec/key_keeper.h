@@ -58,7 +58,7 @@ class KeyKeeper {
 
   // The leader's steps. Each ends by calling Finish.
   void Look();
-  void Maintain(KeyOverview overview);
+  void Maintain(const KeyOverview& overview);
   void CopyFromPrimary(const KeyOverview& overview);
   void StoreKeys(const dnssec::v1::Keys& keys, const KeyOverview& before, StatusDone done);
   void Finish(const absl::Status& status);

@@ -1,5 +1,6 @@
 """Who gets the DNSSEC keys, and where they are stored."""
 import pathlib
+import re
 import stat
 import unittest
 
@@ -113,6 +114,17 @@ class Clients(unittest.TestCase):
         wait_for_keys(weak, MANAGER)
         self.assertNotIn("dnssec-unprotected", weak.cli("doctor", "-token", MANAGER)[1])
         self.assertEqual(weak.ask("PUT", "operator/dnssec/rotate", token=token).status, 403)
+
+    def test_the_token_of_a_signing_agent_cannot_copy_the_key_signing_key(self):
+        authority = secured.Authority(self.cluster.folder)
+        tls = secured.VERIFY | {"dns_config": SIGNS}
+        first = secured.start_server(self.cluster, **tls, **authority.issue(secured.SERVER_NAME))
+        wait_for_keys(first, MANAGER)
+        second = self.cluster.start("second", "127.0.0.3", **SERVER, **tls, **authority.issue("server.dc2.consul"),
+                                    datacenter="dc2", primary_datacenter="dc1", retry_join_wan=[first.address],
+                                    acl=secured.deny(replication=secured.make_token(first, 'keyring = "write"')))
+        until(lambda: re.search("DNSSEC keys cannot be copied.*acl:read", second.log()), "it is refused", 60)
+        self.assertEqual(private_keys(second), set())
 
 
 if __name__ == "__main__":
