@@ -13,7 +13,7 @@
 #include "absl/functional/function_ref.h"
 #include "dns/answer/answer.h"
 #include "dns/dnssec/rrset_signer.h"
-#include "dns/wire/record_places.h"
+#include "dns/wire/record_cursor.h"
 
 namespace pharos::dns {
 

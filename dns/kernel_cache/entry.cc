@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 #include "dns/wire/name.h"
-#include "dns/wire/record_places.h"
+#include "dns/wire/record_cursor.h"
 #include "dns/worker_counters.h"
 
 namespace pharos::dns {

@@ -37,13 +37,13 @@ TEST(PadResponse, FillsUpToTheNextBlock) {
   for (const auto& row : kRows) {
     std::vector<uint8_t> buffer = ResponseToPad(row.octets);
     ASSERT_EQ(PadResponse(buffer, row.octets, row.reserved), row.want) << row.shows;
-    RecordCursor record(Octets(buffer).first(row.want));
-    EXPECT_TRUE(record.Next() && record.ends_message()) << row.shows;
+    RecordCursor cursor(Octets(buffer).first(row.want));
+    EXPECT_TRUE(cursor.Next() && cursor.ends_message()) << row.shows;
     if (row.want == row.octets) continue;
     std::vector<uint8_t> option(row.want - row.octets);
     StoreU16(option.data(), static_cast<uint16_t>(EdnsOption::kPadding));
     StoreU16(&option[2], static_cast<uint16_t>(option.size() - 4));
-    EXPECT_TRUE(std::ranges::equal(record.rdata().last(option.size()), option)) << row.shows;
+    EXPECT_TRUE(std::ranges::equal(cursor.record().rdata.last(option.size()), option)) << row.shows;
   }
 }
 

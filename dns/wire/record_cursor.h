@@ -4,15 +4,35 @@
 #include <cstddef>
 #include <cstdint>
 
+#include <vector>
 #include "base/octets.h"
+#include "dns/wire/reply_writer.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
 
+// Borrows from the message.
+struct RecordPlace {
+  RrType type;
+  Section section;
+  Octets owner;     // As it is written, possibly compressed.
+  size_t fixed_at;  // The offset of the type, class, TTL and RDLENGTH.
+  Octets rdata;
+
+  size_t owner_at() const { return fixed_at - owner.size(); }
+  size_t rdata_at() const { return fixed_at + kRecordFixedOctets; }
+  size_t end() const { return rdata_at() + rdata.size(); }
+  uint32_t ttl_s() const { return LoadU32(rdata.data() - 6); }
+  bool is_address() const {
+    return (type == RrType::kA && rdata.size() == 4) ||
+           (type == RrType::kAaaa && rdata.size() == 16);
+  }
+};
+
 // Borrows the message, which may be malformed.
 class RecordCursor {
  public:
-  explicit RecordCursor(Octets message) : reader_(message, 4) {
+  explicit RecordCursor(Octets message) : message_(message), reader_(message, 4) {
     size_t questions = reader_.U16();
     answers_end_ = reader_.U16();
     authority_end_ = answers_end_ + reader_.U16();
@@ -27,19 +47,22 @@ class RecordCursor {
   bool Next() {
     if (read_ == count_) return false;
     ++read_;
+    const size_t owner_at = reader_.offset();
     SkipName();
-    type_ = static_cast<RrType>(reader_.U16());
-    reader_.U16();  // Class.
-    ttl_s_ = reader_.U32();
-    rdata_ = reader_.Take(reader_.U16());
+    record_.fixed_at = reader_.offset();
+    const Octets fixed = reader_.Take(kRecordFixedOctets);
+    if (!reader_.ok()) return false;
+    record_.type = static_cast<RrType>(LoadU16(fixed.data()));
+    record_.section = read_ <= answers_end_     ? Section::kAnswer
+                      : read_ <= authority_end_ ? Section::kAuthority
+                                                : Section::kAdditional;
+    record_.owner = message_.subspan(owner_at, record_.fixed_at - owner_at);
+    record_.rdata = reader_.Take(LoadU16(&fixed[8]));
     return reader_.ok();
   }
 
-  bool in_answer() const { return read_ <= answers_end_; }
-  bool in_additional() const { return read_ > authority_end_; }
-  RrType type() const { return type_; }
-  uint32_t ttl_s() const { return ttl_s_; }
-  Octets rdata() const { return rdata_; }
+  // After Next has returned true.
+  const RecordPlace& record() const { return record_; }
   bool ends_message() const { return reader_.remaining() == 0; }
 
  private:
@@ -51,11 +74,18 @@ class RecordCursor {
     }
   }
 
+  Octets message_;
   ByteReader reader_;
   size_t answers_end_ = 0, authority_end_ = 0, count_ = 0, read_ = 0;
-  RrType type_ = RrType::kA;
-  uint32_t ttl_s_ = 0;
-  Octets rdata_;
+  RecordPlace record_{};
 };
+
+// Replaces `records` with all records but OPT, of a reply that this agent wrote.
+inline void FindRecords(Octets reply, std::vector<RecordPlace>& records) {
+  records.clear();
+  for (RecordCursor cursor(reply); cursor.Next();) {
+    if (cursor.record().type != RrType::kOpt) records.push_back(cursor.record());
+  }
+}
 
 }  // namespace pharos::dns

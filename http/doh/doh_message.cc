@@ -78,12 +78,14 @@ uint32_t DohMaxAgeSeconds(Octets response) {
   const auto note = [&smallest](uint32_t ttl_s) {
     smallest = std::min(smallest.value_or(ttl_s), ttl_s);
   };
-  for (dns::RecordCursor record(response); record.Next() && !record.in_additional();) {
-    if (record.in_answer()) {
-      note(record.ttl_s());
-    } else if (record.type() == dns::RrType::kSoa && record.rdata().size() >= sizeof(uint32_t)) {
-      const uint32_t minimum_s = LoadU32(record.rdata().last(sizeof(uint32_t)).data());
-      note(std::min(record.ttl_s(), minimum_s));
+  for (dns::RecordCursor cursor(response);
+       cursor.Next() && cursor.record().section != dns::Section::kAdditional;) {
+    if (cursor.record().section == dns::Section::kAnswer) {
+      note(cursor.record().ttl_s());
+    } else if (cursor.record().type == dns::RrType::kSoa &&
+               cursor.record().rdata.size() >= sizeof(uint32_t)) {
+      const uint32_t minimum_s = LoadU32(cursor.record().rdata.last(sizeof(uint32_t)).data());
+      note(std::min(cursor.record().ttl_s(), minimum_s));
     }
   }
   return smallest.value_or(0);
