@@ -18,6 +18,13 @@ bool CatalogMayKnow(const Name& lower, const AnswerContext& context) {
          !context.snapshot.FindAddress(reverse.address).empty();
 }
 
+// A query that gets signatures is for SignedAnswers, which uses its look-up.
+[[gnu::noinline, gnu::flatten]] bool MayAnswerWithEdns(ReadQuery& read,
+                                                       const AnswerContext& context) {
+  if (context.config.SignsFor(read.query) && read.kind == ReadQuery::kService) return false;
+  return !read.query.edns || AcceptEdns(context, *read.query.edns);
+}
+
 template <size_t kSize>
 void FindServices(std::span<ReadQuery* const, kSize> batch, const registry::Snapshot& snapshot,
                   bool at_random) {
@@ -82,13 +89,7 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
 
 size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOctets reply) {
   if (read.kind == ReadQuery::kOther) return 0;
-  if (read.query.edns) {
-    if (!AcceptEdns(context, *read.query.edns)) return 0;
-    // SignedAnswers uses the look-up.
-    if (read.query.edns->dnssec_ok && context.config.dnssec != nullptr &&
-        read.kind == ReadQuery::kService)
-      return 0;
-  }
+  if (read.query.edns && !MayAnswerWithEdns(read, context)) return 0;
   if (read.kind == ReadQuery::kExternal) return AnswerFromCache(read, context, reply);
   const size_t octets = ReadyAnswers::Answer(read.query, read.service, context, reply);
   return octets > 0 ? octets : AnswerHostName(read, context, reply);

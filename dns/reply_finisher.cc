@@ -34,14 +34,12 @@ void ReplyFinisher::RefillNames(uint64_t now_ns) {
   names_left_ = NameSample::kPerSecond;
 }
 
-[[gnu::noinline]] size_t ReplyFinisher::RunOptionalSteps(const ReplyOrigin& origin,
-                                                         MutableOctets reply, size_t octets) {
+[[gnu::noinline]] size_t ReplyFinisher::PadAndSign(const ReplyOrigin& origin, MutableOctets reply,
+                                                   size_t octets) {
   if (IsEncrypted(origin.path.transport) && origin.query.edns && origin.query.edns->wants_padding) {
     octets = Pad(origin, reply, octets);
   }
-  if (MayBeSigned(origin)) octets = Sign(origin, reply, octets);
-  if (limiter_ != nullptr || observed()) octets = LimitAndObserve(origin, reply, octets);
-  return octets;
+  return MayBeSigned(origin) ? Sign(origin, reply, octets) : octets;
 }
 
 size_t ReplyFinisher::Pad(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const {

@@ -46,8 +46,8 @@ class ReplyFinisher {
   // The reply is the first `octets` of `reply` and may be rewritten there. Returns how many bytes
   // to send; 0 if the rate limit drops it.
   size_t FinishReply(const ReplyOrigin& origin, MutableOctets reply, size_t octets) {
-    if (has_optional_steps_ || MayBeSigned(origin))
-      octets = RunOptionalSteps(origin, reply, octets);
+    if (pads_ || MayBeSigned(origin)) octets = PadAndSign(origin, reply, octets);
+    if (limits_or_observes_) octets = LimitAndObserve(origin, reply, octets);
     if (octets < kHeaderOctets) return octets;
     const size_t rcode = reply[3] & 0x0f;
     if (rcode < std::size(counters_.replies_by_rcode)) counters_.replies_by_rcode[rcode].Add();
@@ -71,10 +71,7 @@ class ReplyFinisher {
     NoteOptionalSteps();
   }
   // Whether there are encrypted transports, where a padded query gets a padded reply.
-  void SetPadding(bool pads) {
-    pads_ = pads;
-    NoteOptionalSteps();
-  }
+  void SetPadding(bool pads) { pads_ = pads; }
   void SetNames(std::shared_ptr<NameSample> names) { names_ = std::move(names); }
   // Null when nothing is limited.
   const RateLimiter* rate_limiter() const { return limiter_.get(); }
@@ -83,8 +80,8 @@ class ReplyFinisher {
   bool MayBeSigned(const ReplyOrigin& origin) const {
     return sources_.config().transfer != nullptr && !origin.is_signed;
   }
-  void NoteOptionalSteps() { has_optional_steps_ = pads_ || limiter_ != nullptr || observed(); }
-  size_t RunOptionalSteps(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
+  void NoteOptionalSteps() { limits_or_observes_ = limiter_ != nullptr || observed(); }
+  size_t PadAndSign(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
   size_t Pad(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const;
   size_t Sign(const ReplyOrigin& origin, MutableOctets reply, size_t octets) const;
   size_t LimitAndObserve(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
@@ -96,7 +93,7 @@ class ReplyFinisher {
   const Clock& clock_;
   WorkerCounters& counters_;
   bool pads_ = false;
-  bool has_optional_steps_ = false;  // One test for all, as they are off by default.
+  bool limits_or_observes_ = false;  // One test for both, as they are off by default.
   std::unique_ptr<RateLimiter> limiter_;
   MonotonicTime limit_logged_ = MonotonicTime::InfinitePast();
   uint64_t limits_unlogged_ = 0;

@@ -8,7 +8,7 @@
 namespace pharos::dns {
 namespace {
 
-uint32_t SoaSerial(const AnswerContext& context) {
+[[gnu::always_inline]] inline uint32_t SoaSerial(const AnswerContext& context) {
   if (context.config.transfer == nullptr) return CatalogSerial(context.snapshot);
   // That of the zone which is transferred, once there is one: a secondary compares them.
   const uint32_t published = context.config.transfer_serial();
