@@ -20,6 +20,7 @@
 #include "agent/api/agent_api.h"
 #include "agent/api/catalog_state.h"
 #include "agent/api/lookup_message.h"
+#include "agent/dnssec/signing_status.h"
 #include "agent/listen/visible_catalog.h"
 #include "agent/local/standing.h"
 #include "agent/pool/wan_watch.h"
@@ -422,6 +423,9 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
   const auto down_of = [&](const dns::Name& name) {
     return sees_agent ? DownText(name, agent.config.dns, job.upstreams) : std::string();
   };
+  if (config.dnssec != nullptr && question.zone != nullptr) {
+    explanation.Add("dnssec", DescribeSigning(*config.dnssec, WallTime::Now()));
+  }
   TellOutcome(handled, asked, query, config, down_of, explanation);
   const bool is_refused =
       handled.outcome == dns::Outcome::kReply

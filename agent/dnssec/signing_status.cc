@@ -29,4 +29,11 @@ std::map<std::string, std::string> SigningStatus(const dns::AnswerConfig& answer
   return texts;
 }
 
+std::string DescribeSigning(const dns::SigningKeys& keys, absl::Time now) {
+  return keys.zone_key && now < keys.expires
+             ? "only queries with the DO bit (dig +dnssec) get signatures and DNSKEY records"
+             : "queries with the DO bit, which unbound and BIND always set, get SERVFAIL, because "
+               "this agent has no valid key; see `pharos doctor`";
+}
+
 }  // namespace pharos::agent

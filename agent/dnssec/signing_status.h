@@ -22,4 +22,7 @@ inline constexpr char kSigningTransfers[] = "transfers_zone";  // Present if it 
 // `answers.dnssec` is set.
 std::map<std::string, std::string> SigningStatus(const dns::AnswerConfig& answers);
 
+// For `pharos explain`, whose query has no DO bit: what a query with it gets.
+std::string DescribeSigning(const dns::SigningKeys& keys, absl::Time now);
+
 }  // namespace pharos::agent

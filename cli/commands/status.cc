@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "agent/dnssec/signing_status.h"
 #include "agent/expiry/credentials.h"
 #include "agent/listen/absent_addresses.h"
 #include "base/status_macros.h"
@@ -110,7 +111,8 @@ void ShowTroubles(const json& self, std::ostream& out, Reasons& reasons) {
   const json troubles = self.value("Stats", json::object()).value("troubles", json::object());
   for (const auto& [what, why] : troubles.items()) {
     const std::string text = absl::StrCat(what, ": ", why.get<std::string>());
-    if (StopsServer(what) || what == kAdvertisedAddressLost || what.starts_with(kNoLongerValid)) {
+    if (StopsServer(what) || what == kAdvertisedAddressLost || what == kCannotSign ||
+        what.starts_with(kNoLongerValid)) {
       reasons.push_back(text);
     } else {
       out << FormatProse({{"Warning:", text}});

@@ -25,6 +25,7 @@ class OneAgent(unittest.TestCase):
                              rf"^consul\. IN DS {tag} 13 2 [0-9A-F]{{64}}\nexample\.test\. IN DS {tag} 13 2 [0-9A-F]{{64}}\n$")
             self.assertAlmostEqual(agent.metric(EXPIRY), 48 * HOUR, delta=120)
             self.assertIn("The DNSSEC keys of this agent last until " + signing(agent)["expires"], agent.cli("doctor", one_line=True)[1])
+            self.assertIn("only queries with the DO bit", agent.cli("explain", "consul", "DNSKEY", one_line=True)[1])
             for words, said in (("-finish", "finish needs ksk"), ("-ksk -now", "now needs finish"), ("-ksk -finish", "only one key-signing key")):
                 self.assertIn(said, agent.cli("dnssec", "rotate", *words.split())[1])
 
@@ -110,6 +111,9 @@ class Clients(unittest.TestCase):
             until(lambda: why in agent.log(), f"{agent.name} says why it cannot sign", 60)
             self.assertEqual(private_keys(agent), set())
         self.assertRegex(clear.cli("doctor", "-token", MANAGER, one_line=True)[1], "CRITICAL dnssec-keys: This agent cannot sign.*TLS")
+        self.assertRegex(clear.cli("status", "-token", MANAGER, one_line=True)[1], "NOT healthy.*cannot sign")
+        self.assertIn("get SERVFAIL, because this agent has no valid key",
+                      clear.cli("explain", "-token", MANAGER, "consul.service.consul", one_line=True)[1])
         secured.set_rules(server, token, rules + 'keyring = "write"')
         wait_for_keys(weak, MANAGER)
         self.assertNotIn("dnssec-unprotected", weak.cli("doctor", "-token", MANAGER)[1])
