@@ -263,7 +263,7 @@ def measure_flood(row: FloodRow, arguments: argparse.Namespace, wanted: set[str]
                 mix_servers.SERVERS[name](mix_servers.Setup(arguments.build, pin(0), upstream, False, True)) as server:
             quiet = write_replay(place / "quiet", groups, b"", name)
             warm_up(arguments.build, server, quiet, groups)
-            unlimited = ["-sockets", "64", "-window", "60000", "-timeout", "0.5"]
+            unlimited = ["-sockets", "64", "-window", "32768", "-timeout", "0.5"]
             flood = [*write_replay(place / "flood", missing, b"", "echo"), *unlimited, "-rate", str(row.flood_rate)]
             cpu = server.total(cpu_seconds)
             with concurrent.futures.ThreadPoolExecutor() as pool:
