@@ -263,13 +263,15 @@ def measure_flood(row: FloodRow, arguments: argparse.Namespace, wanted: set[str]
                 mix_servers.SERVERS[name](mix_servers.Setup(arguments.build, pin(0), upstream, False, True)) as server:
             quiet = write_replay(place / "quiet", groups, b"", name)
             warm_up(arguments.build, server, quiet, groups)
-            unlimited = ["-sockets", "64", "-window", "32768", "-timeout", "0.5"]
-            flood = [*write_replay(place / "flood", missing, b"", "echo"), *unlimited, "-rate", str(row.flood_rate)]
+            # Each socket has one query in flight. With this many, lost queries do not slow the clients down.
+            unlimited = ["-window", "32768", "-timeout", "0.2"]
+            flood = [*write_replay(place / "flood", missing, b"", "echo"), *unlimited, "-sockets", "12000",
+                     "-rate", str(row.flood_rate)]
             cpu = server.total(cpu_seconds)
             with concurrent.futures.ThreadPoolExecutor() as pool:
                 flooding = pool.submit(ask, arguments.build, server.port, seconds + 1, flood)
                 support.until(lambda: server.total(cpu_seconds) > cpu + 0.01, "the flood has begun")  # noqa: B023
-                load = ask(arguments.build, server.port, seconds, [*quiet, *unlimited, "-rate", str(row.quiet_rate)])
+                load = ask(arguments.build, server.port, seconds, [*quiet, *unlimited, "-sockets", "2000", "-rate", str(row.quiet_rate)])
             result[name] = {"kept": load["answered"] / load["sent"], "p99_us": load["latency_us"]["p99"],
                             "flood_per_second": flooding.result()["sent"] / (seconds + 1),
                             "core": (server.total(cpu_seconds) - cpu) / (seconds + 1)}
