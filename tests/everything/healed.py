@@ -79,12 +79,10 @@ class Healed:
             raise AssertionError(f"{agent.name} shows an old certificate")
 
     def signs(self, agent):
-        if self.anchors is None:  # They must outlast every fault.
-            status, text = self.fleet.agents[0].cli("dnssec", "ds", f"-token={credentials.MANAGER}")
-            assert status == 0, text
-            self.anchors = text.splitlines()
+        # The first anchors must outlast every fault.
+        self.anchors = self.anchors or dnssec.anchors_of(self.fleet.agents[0], credentials.MANAGER)
         name = f"{'mine' if agent.number % 2 else 'none'}.service.dc{3 - agent.dc}.consul"
-        assert dnssec.validates(agent.address, PORTS["dns"], name, self.anchors), f"{name} at {agent.name} does not validate"
+        assert dnssec.validates(PORTS["dns"], name, self.anchors, agent.address), f"{name} at {agent.name} does not validate"
 
     def answers_over_tls(self, agent):
         context = ssl.create_default_context(cafile=self.fleet.certificates.ca)

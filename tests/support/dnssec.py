@@ -40,9 +40,9 @@ def anchors_of(agent, token=""):
     return validators.parse_anchors(agent.cli("dnssec", "ds", "-token", token)[1])
 
 
-def validates(port, name, anchors):
-    """Whether delv validates the addresses of the name, or their denial, from that port of 127.0.0.1."""
-    with validators.Delv(port, anchors) as delv:
+def validates(port, name, anchors, address="127.0.0.1"):
+    """Whether delv validates the addresses of the name, or their denial."""
+    with validators.Delv(port, anchors, address) as delv:
         return delv.outcome(name, "A") in (validators.DATA, validators.NXDOMAIN)
 
 

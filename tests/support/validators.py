@@ -93,8 +93,8 @@ class Dnsmasq(Validating, resolvers.Dnsmasq):
 
 
 class Delv(contextlib.AbstractContextManager):
-    def __init__(self, port, anchors):
-        self.port, self.zones = port, [zone for zone, _, _ in anchors]
+    def __init__(self, port, anchors, address="127.0.0.1"):
+        self.address, self.port, self.zones = address, port, [zone for zone, _, _ in anchors]
         self._folder = tempfile.TemporaryDirectory(prefix="pharos-test-delv-")
         self.anchors = pathlib.Path(self._folder.name, "anchors")
         self.anchors.write_text(bind_anchors(anchors))
@@ -104,7 +104,7 @@ class Delv(contextlib.AbstractContextManager):
 
     def outcome(self, name, type):
         zone = next(zone for zone in self.zones if name.lower().endswith(zone))
-        text = subprocess.run(["delv", "@127.0.0.1", "-p", str(self.port), "-a", self.anchors, f"+root={zone}", "-q", name, "-t", type],
+        text = subprocess.run(["delv", f"@{self.address}", "-p", str(self.port), "-a", self.anchors, f"+root={zone}", "-q", name, "-t", type],
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
         if "fully validated" not in text or "unsigned answer" in text:
             return text
