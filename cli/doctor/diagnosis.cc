@@ -195,7 +195,10 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
                              ? "CONFIG_DIR"
                              : seen.config_path)});
   }
-  if (seen.dns_error.empty() && !seen.resolver_asks_us) {
+  // If the agent cannot answer, a failed lookup says nothing about the resolver.
+  const bool agent_answers =
+      seen.dns_error.empty() && seen.dns_token_error.empty() && seen.catalog_served;
+  if (agent_answers && !seen.resolver_asks_us) {
     findings.push_back(
         {false, "resolver",
          absl::StrFormat(

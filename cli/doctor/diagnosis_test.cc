@@ -215,6 +215,14 @@ TEST(Diagnose, DoesNotSayThatAMissingCatalogIsServed) {
   EXPECT_THAT(Diagnose(seen).at(0).means, HasSubstr("SERVFAIL"));
 }
 
+TEST(Diagnose, DoesNotBlameTheResolverWhileTheAgentCannotAnswer) {
+  Evidence seen = Healthy();
+  seen.resolver_asks_us = false;
+  seen.dns_token_error = "the DNS token does not exist";
+  ASSERT_EQ(Diagnose(seen).size(), 1u);
+  EXPECT_EQ(Diagnose(seen)[0].name, "dns-token");
+}
+
 TEST(Diagnose, PutsTheGravestFirst) {
   Evidence seen = Healthy();
   seen.clock_synchronized = false;

@@ -345,8 +345,8 @@ absl::StatusOr<int> SetUpResolver(const ApiClient& client, const ParsedFlags& pa
   }
   if (earlier.empty() && ReadText(kJournal)) {
     return absl::FailedPreconditionError(
-        "the resolver was set up earlier but does not forward queries to the agent; run `pharos "
-        "setup -undo` first");
+        "the resolver was set up earlier, but names do not resolve. If `pharos doctor` finds no "
+        "fault in the agent, run `pharos setup -undo` first");
   }
   ASSIGN_OR_RETURN(situation.kind, DetectResolver(situation.resolv_conf, FindPortHolder(kDnsPort)));
   ASSIGN_OR_RETURN(const ResolverPlan plan, PlanResolver(situation, [&](const std::string& path) {

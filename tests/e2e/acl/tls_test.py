@@ -47,6 +47,10 @@ class Ports(TlsTest):
                 suite = f"ECDHE-ECDSA-AES{bits}-GCM-SHA{384 if bits == 256 else 256}"
                 self.assertEqual(bool(shown_at(port, files, version=ssl.TLSVersion.TLSv1_2, ciphers=suite)), accepted, (port, bits))
 
+    def test_a_missing_certificate_file_is_called_missing(self):
+        agent = self.cluster.add("server", SERVER_IP, **support.SERVER, ports=ALL_PORTS, cert_file="/absent/a.pem", key_file="/absent/b.pem")
+        self.assertRegex(agent.cli("agent", "-config-file", str(agent.config_path), one_line=True)[1], "/absent/a.pem.*No such file")
+
     def test_the_minimum_version_holds_for_outgoing_connections(self):
         files = self.ca.issue(SERVER_NAME)
         old = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
