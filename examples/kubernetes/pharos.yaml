@@ -403,7 +403,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # A Job cannot be changed, so a different one has a different name.
-  name: pharos-tokens-14c44e1f
+  name: pharos-tokens-81539006
   namespace: "pharos"
 spec:
   backoffLimit: 1000
