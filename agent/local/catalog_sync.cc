@@ -380,8 +380,15 @@ void CatalogSync::SyncIn(absl::Duration delay) {
   if (leaving_) return;
   // Not in step with the other agents.
   const auto jitter_ms = static_cast<uint32_t>(absl::ToInt64Milliseconds(delay) / 4 + 1);
-  sync_timer_.Once(delay + absl::Milliseconds(random_.Below(jitter_ms)),
-                   [this] { Sync([](const absl::Status&) {}); });
+  delay += absl::Milliseconds(random_.Below(jitter_ms));
+  // A comparison that has just ended may have begun before the reason for an earlier request.
+  const MonotonicTime due = MonotonicTime::Now() + delay;
+  if (due >= sync_due_) return;
+  sync_due_ = due;
+  sync_timer_.Once(delay, [this] {
+    sync_due_ = MonotonicTime::InfiniteFuture();
+    Sync([](const absl::Status&) {});
+  });
 }
 
 }  // namespace pharos::agent

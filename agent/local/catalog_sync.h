@@ -66,7 +66,7 @@ class CatalogSync {
   uint64_t index() const;
   // Compares the catalog with what is wanted and corrects it.
   void Sync(Done done);
-  // The same, without being waited for, after about `delay`.
+  // The same, without being waited for, after about `delay`, or sooner if one is already due.
   void SyncIn(absl::Duration delay);
   // The node's entry has changed: syncs soon if it lacks something, as others have taken it away,
   // or if others have written over what a lease holds.
@@ -136,6 +136,7 @@ class CatalogSync {
   bool look_due_ = false;         // `look_timer_` runs.
   uint64_t held_seen_index_ = 0;  // Of the catalog when RepairOverwritten last looked.
   MonotonicTime last_repair_ = MonotonicTime::InfinitePast();
+  MonotonicTime sync_due_ = MonotonicTime::InfiniteFuture();  // Of `sync_timer_`.
   absl::Duration repair_delay_;
   absl::Duration backoff_;
   MonotonicTime last_ = MonotonicTime::InfinitePast();
