@@ -141,7 +141,7 @@ TEST_F(SignedAnswersTest, UnusualMissingNamesValidate) {
   for (const std::string& name :
        {std::string("\\000."), std::string("web\\000.service."), std::string("[.service."),
         full + ".service.", full.substr(1) + "@.service.", highest + ".service.", highest + ".",
-        deep, full + "." + full + "." + full + "." + full.substr(17) + ".service."}) {
+        deep, absl::StrCat(full, ".", full, ".", full, ".", full.substr(17), ".service.")}) {
     EXPECT_EQ(AskSigned(name + "consul.", RrType::kA, 1232, Transport::kTcp).rcode, 3) << name;
   }
 }

@@ -145,7 +145,9 @@ void KeyHolder::Ask() {
 
 void KeyHolder::OnResponse(const absl::StatusOr<dnssec::v1::GrantResponse>& response) {
   ++requests_;
-  absl::Status status = response.status();
+  const absl::Status status = signs() && response.ok() && response->has_grant()
+                                  ? ReadGrant(response->grant()).status()
+                                  : response.status();
   const bool is_refused = absl::IsPermissionDenied(status) || absl::IsUnimplemented(status);
   absl::Duration pause = is_refused ? kGrantRetryIfRefused : kGrantRetry;
   if (!signs()) {
@@ -153,7 +155,7 @@ void KeyHolder::OnResponse(const absl::StatusOr<dnssec::v1::GrantResponse>& resp
   } else if (response.ok() && !response->has_grant()) {
     pause =
         std::clamp(absl::Milliseconds(response->ask_again_ms()), kGrantRetry, kGrantIntervalMax);
-  } else if (response.ok() && (status = ReadGrant(response->grant()).status()).ok()) {
+  } else if (status.ok()) {
     // A rollover waits for the next request.
     if (grant_.generation() != response->grant().generation()) pause = absl::ZeroDuration();
     grant_ = response->grant();

@@ -209,7 +209,8 @@ void KeyKeeper::Look() {
     if (!status.ok()) return Finish(status);
     const KeyOverview overview = ReadOverview();
     // A deletion that fails is tried again at the next look.
-    for (const auto& [entry, index] : overview.expired) Write(entry, "", index, [](auto) {});
+    for (const auto& [entry, index] : overview.expired)
+      Write(entry, "", index, [](const absl::Status&) {});
     if (!overview.has_keys() && !overview.has_signers()) return Finish(absl::OkStatus());
     is_primary() ? Maintain(overview) : CopyFromPrimary(overview);
   });

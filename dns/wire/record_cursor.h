@@ -13,10 +13,10 @@ namespace pharos::dns {
 
 // Borrows from the message.
 struct RecordPlace {
-  RrType type;
-  Section section;
-  Octets owner;     // As it is written, possibly compressed.
-  size_t fixed_at;  // The offset of the type, class, TTL and RDLENGTH.
+  RrType type = RrType::kA;
+  Section section = Section::kAnswer;
+  Octets owner;         // As it is written, possibly compressed.
+  size_t fixed_at = 0;  // The offset of the type, class, TTL and RDLENGTH.
   Octets rdata;
 
   size_t owner_at() const { return fixed_at - owner.size(); }
@@ -77,7 +77,7 @@ class RecordCursor {
   Octets message_;
   ByteReader reader_;
   size_t answers_end_ = 0, authority_end_ = 0, count_ = 0, read_ = 0;
-  RecordPlace record_{};
+  RecordPlace record_;
 };
 
 // Replaces `records` with all records but OPT, of a reply that this agent wrote.
