@@ -134,8 +134,9 @@ def reads(agent: Agent, options: argparse.Namespace) -> None:
         answers = fill(agent)
         servers: list[Asked | Nginx] = [Asked("pharos", agent), stack.enter_context(Nginx(answers))]
         if consul := shutil.which("consul"):
-            rival = stack.enter_context(Agent(CONFIG, binary=consul))
-            fill(rival)
+            rival = Agent(CONFIG, binary=consul)
+            del rival.settings["ports"]["grpc_tls"]  # Consul knows it only since 1.14.
+            fill(stack.enter_context(rival))
             servers.append(Asked("consul", rival))
         print(f"{'instances':>9} {'octets':>8} {'server':>8} {'requests/s':>11} {'CPU us':>8} "
               f"{'of nginx':>8}")
