@@ -15,6 +15,7 @@ import json
 import os
 import pathlib
 import re
+import resource
 import shutil
 import socket
 import subprocess
@@ -158,6 +159,9 @@ async def hold(port: int, path: str) -> tuple[asyncio.Task[bytes], asyncio.Strea
 
 
 async def watch(agent: Agent, count: int) -> None:
+    # The agent gives HTTP connections a quarter of its file descriptors.
+    if count >= (room := resource.getrlimit(resource.RLIMIT_NOFILE)[1] // 4):
+        sys.exit(f"-watchers is {count}; expected fewer than {room}, a quarter of `ulimit -Hn`")
     for i in range(WATCHED_SERVICES):
         register(agent, f"watched-{i}", "watched")
     last = agent.http.must(f"/v1/health/service/watched-{WATCHED_SERVICES - 1}")
