@@ -112,7 +112,7 @@ class Outside(upstream.Upstream):
             "db.example.com", "AAAA", 60, socket.inet_pton(socket.AF_INET6, "2001:db8::1")))
 
 
-def _instances(name, *addresses, tags=()):
+def instances(name, *addresses, tags=()):
     return [{"id": f"{name}-{i}", "name": name, "port": 80 + i, "address": address,
              "tags": list(tags)} for i, address in enumerate(addresses, 1)]
 
@@ -136,11 +136,11 @@ class BehindResolver:
     # How many of 200 addresses a client gets in the default profile: without EDNS, with it, by TCP.
     large_answers = (ONE_DATAGRAM,) * 3
     definitions = {"services.json": {"services": [
-        *_instances("web", "10.0.0.1", "10.0.0.2", tags=["primary", "a.b.c"]),
-        *_instances("six", "fd00::1"),
-        *_instances("inside", "agent-1.node.consul"),
-        *_instances("outside", "db.example.com"),
-        *_instances("many", *(f"10.1.0.{i}" for i in range(1, 201)))]}}
+        *instances("web", "10.0.0.1", "10.0.0.2", tags=["primary", "a.b.c"]),
+        *instances("six", "fd00::1"),
+        *instances("inside", "agent-1.node.consul"),
+        *instances("outside", "db.example.com"),
+        *instances("many", *(f"10.1.0.{i}" for i in range(1, 201)))]}}
 
     @classmethod
     def setUpClass(cls):
@@ -290,7 +290,7 @@ class AgentsComeAndGo:
     late_max = 4
     names = [f"web{i}.service.consul" for i in range(4)] + ["1.0.0.10.in-addr.arpa"]
     definitions = {"services.json": {"services": [
-        *_instances("web", "10.0.0.1"), *(each for i in range(4) for each in _instances(
+        *instances("web", "10.0.0.1"), *(each for i in range(4) for each in instances(
             f"web{i}", f"10.0.1.{i}"))]}}
 
     def setUp(self):

@@ -7,12 +7,7 @@ import tempfile
 
 from tests import support
 from tests.support import resolvers
-
-
-def instances(name, *addresses, tags=()):
-    return [{"id": f"{name}-{i}", "name": name, "port": 80 + i, "address": address, "tags": list(tags)}
-            for i, address in enumerate(addresses, 1)]
-
+from tests.support.behind import instances
 
 SERVICES = [*instances("web", "10.0.0.1", "10.0.0.2", tags=["primary", "a.b.c"]),
             *instances("six", "fd00::1"),

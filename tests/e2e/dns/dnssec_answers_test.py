@@ -4,9 +4,10 @@ import socket
 import unittest
 
 from tests import support
-from tests.support import Agent, behind, until, upstream, validators, wire
+from tests.support import Agent, behind, dnssec, until, upstream, validators, wire
+from tests.support.behind import instances
 from tests.support.dnssec import SIGNS
-from tests.support.validators import DATA, NODATA, NXDOMAIN, instances
+from tests.support.validators import DATA, NODATA, NXDOMAIN
 
 
 class SignedOutside(behind.Resolver):
@@ -47,7 +48,7 @@ zone:
 
 def anchors_of(agent):
     until(lambda: agent.dig("consul", "DNSKEY", "+dnssec").status == "NOERROR", "the agent has its keys")
-    return validators.parse_anchors(agent.cli("dnssec", "ds")[1])
+    return dnssec.anchors_of(agent)
 
 
 class ConsulProfile(unittest.TestCase):
