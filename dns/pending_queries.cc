@@ -1,6 +1,5 @@
 #include "dns/pending_queries.h"
 
-#include <array>
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
@@ -58,6 +57,7 @@ struct PendingQueries::Waiting {
   int part_rounds = 0;
   size_t missing = 0;
   int rounds = 0;
+  bool forwarded = false;  // Its own name is external.
   absl::Time asked;
   uint64_t number = 0;  // In waiting_.
   // While Add is still running, where its reply goes.
@@ -73,14 +73,23 @@ PendingQueries::PendingQueries(AnswerSources& sources, Resolver& resolver, Reply
       finisher_(finisher),
       signed_answers_(signed_answers),
       counters_(counters),
-      late_reply_(kMessageOctetsMax) {}
+      late_reply_(kMessageOctetsMax),
+      shed_reply_(kMessageOctetsMax) {}
 
 PendingQueries::~PendingQueries() = default;
 
 std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& handled,
                                           const Random& random_before, const ReplyPath& path,
                                           MutableOctets reply) {
-  if (!MayWait(path.client.ip)) return Refuse({path, query, AnswerSource::kBound}, reply);
+  // In an outage, uncached names take every place. Cached ones must not fail because of that.
+  std::vector<ExternalAnswer> cached;
+  if (Counter* const refusals = LimitReached(path.client.ip)) {
+    cached = FindCached(query, handled);
+    if (cached.empty()) {
+      refusals->Add();
+      return Refuse({path, query, AnswerSource::kBound}, reply);
+    }
+  }
   const auto waiting = std::make_shared<Waiting>(query, path, random_before, reply);
   waiting->number = next_number_++;
   waiting_.emplace(waiting->number, waiting);
@@ -89,10 +98,21 @@ std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& han
   if (handled.outcome == Outcome::kForward) {
     counters_.forwarded.Add();
     if (query.qtype == RrType::kPtr) counters_.reverse_forwarded.Add();
-    AskFor(waiting, QuestionOf(query));
+    waiting->forwarded = true;
+    if (cached.empty()) {
+      AskFor(waiting, QuestionOf(query));
+    } else {
+      OnForwarded(waiting, cached.front().answer);
+    }
   } else if (handled.outcome == Outcome::kResolve) {
     counters_.resolved.Add();
-    ResolveNext(waiting, handled.needed);
+    if (cached.empty()) {
+      ResolveNext(waiting, handled.needed);
+    } else {
+      waiting->external = std::move(cached);
+      waiting->rounds = kResolveRoundsMax;
+      AnswerResolved(waiting);
+    }
   } else {
     counters_.remote.Add();
     WantPart(waiting, handled);
@@ -100,14 +120,30 @@ std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& han
   return Leave(*waiting);
 }
 
-bool PendingQueries::MayWait(const IpAddress& client) {
+Counter* PendingQueries::LimitReached(const IpAddress& client) {
   if (waiting_.size() >= per_client_max_ && clients_waiting_.Of(client) >= per_client_max_) {
-    counters_.refused_at_client_bound.Add();
-    return false;
+    return &counters_.refused_at_client_bound;
   }
-  if (questions_ < kQuestionsMax) return true;
-  counters_.refused_at_bound.Add();
-  return false;
+  return questions_ < kQuestionsMax ? nullptr : &counters_.refused_at_bound;
+}
+
+std::vector<ExternalAnswer> PendingQueries::FindCached(const Query& query, const Handled& handled) {
+  std::vector<ExternalAnswer> cached;
+  if (handled.outcome == Outcome::kForward) {
+    const UpstreamQuestion question = QuestionOf(query);
+    std::optional<UpstreamAnswer> answer = resolver_.FindCached(question);
+    // Following an alias may mean waiting.
+    if (answer && !FindOpenAlias(sources_.config(), question, *answer)) {
+      cached.push_back({question, *std::move(answer)});
+    }
+  } else if (handled.outcome == Outcome::kResolve) {
+    for (const UpstreamQuestion& question : handled.needed) {
+      std::optional<UpstreamAnswer> answer = resolver_.FindCached(question);
+      if (!answer) return {};
+      cached.push_back({question, *std::move(answer)});
+    }
+  }
+  return cached;
 }
 
 void PendingQueries::ShedOldest() {
@@ -117,11 +153,16 @@ void PendingQueries::ShedOldest() {
   const std::shared_ptr<Waiting> oldest = waiting_.at(oldest_number_);
   EndWaiting(*oldest);
   counters_.shed.Add();
-  // Not late_reply_, which may hold a reply that is being sent. With room for any TSIG record.
-  std::array<uint8_t, 4 * kPlainUdpOctetsMax> reply;
+  const MutableOctets reply(shed_reply_);
+  std::vector<ExternalAnswer> cached;
+  if (oldest->forwarded) cached = FindCached(oldest->query, {.outcome = Outcome::kForward});
   const size_t octets =
-      Refuse({oldest->path, oldest->query, AnswerSource::kBound, &oldest->asked}, reply);
-  if (octets > 0) oldest->path.listener->Send(oldest->path, Octets(reply).first(octets));
+      cached.empty()
+          ? Refuse({oldest->path, oldest->query, AnswerSource::kBound, &oldest->asked}, reply)
+          : finisher_.FinishReply(
+                {oldest->path, oldest->query, AnswerSource::kCache, &oldest->asked}, reply,
+                WriteForwarded(*oldest, cached.front().answer, reply));
+  if (octets > 0) oldest->path.listener->Send(oldest->path, reply.first(octets));
   shedding_ = false;
 }
 
@@ -140,7 +181,7 @@ void PendingQueries::OnForwarded(const std::shared_ptr<Waiting>& waiting,
                                  const UpstreamAnswer& answer) {
   if (waiting->chain == nullptr) {
     if (!FindOpenAlias(sources_.config(), QuestionOf(waiting->query), answer)) [[likely]] {
-      return Deliver(waiting, WriteForwarded(*waiting, answer));
+      return Deliver(waiting, WriteForwarded(*waiting, answer, BufferFor(*waiting)));
     }
     waiting->chain = std::make_unique<UpstreamAnswer>(answer);
   } else if (answer.rcode == Rcode::kNoError || answer.rcode == Rcode::kNxDomain ||
@@ -184,7 +225,7 @@ void PendingQueries::FollowAliases(const std::shared_ptr<Waiting>& waiting) {
     JoinAnswers(own.answer, chain);
     chain.truncated = chain.truncated || own.cut;
   }
-  Deliver(waiting, WriteForwarded(*waiting, chain));
+  Deliver(waiting, WriteForwarded(*waiting, chain, BufferFor(*waiting)));
 }
 
 std::optional<size_t> PendingQueries::Leave(Waiting& waiting) {
@@ -212,8 +253,12 @@ std::shared_ptr<PendingQueries::Waiting> PendingQueries::TakeCallback(uint64_t n
   return found == waiting_.end() ? nullptr : found->second;
 }
 
-size_t PendingQueries::WriteForwarded(const Waiting& waiting, const UpstreamAnswer& answer) {
-  const MutableOctets target = waiting.at_once ? waiting.reply_at_once : MutableOctets(late_reply_);
+MutableOctets PendingQueries::BufferFor(const Waiting& waiting) {
+  return waiting.at_once ? waiting.reply_at_once : MutableOctets(late_reply_);
+}
+
+size_t PendingQueries::WriteForwarded(const Waiting& waiting, const UpstreamAnswer& answer,
+                                      MutableOctets target) {
   const size_t octets_max = ReplyOctetsMax(waiting.query, waiting.path.transport);
   if (IsRebinding(sources_.config(), waiting.query.qname, answer)) {
     counters_.rebindings.Add();
@@ -296,8 +341,7 @@ void PendingQueries::AnswerResolved(const std::shared_ptr<Waiting>& waiting) {
   AnswerContext context = sources_.MakeContext(waiting->path, random, waiting->external);
   context.may_resolve = !last;
   context.unavailable = &waiting->unavailable;
-  const MutableOctets target =
-      waiting->at_once ? waiting->reply_at_once : MutableOctets(late_reply_);
+  const MutableOctets target = BufferFor(*waiting);
   Handled handled = HandleQuery(waiting->query.message, context, waiting->query, target);
   if (handled.outcome == Outcome::kReply && context.config.SignsFor(waiting->query)) {
     handled.reply_octets =

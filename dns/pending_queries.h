@@ -23,9 +23,9 @@ class PendingQueries {
   // How many parts one answer may turn out to need, one after the other.
   static constexpr int kPartRoundsMax = 8;
   // Answers that wait for recursors at one time. One more takes the place of that which has waited
-  // longest, whose client has most likely given up: it gets SERVFAIL.
+  // longest, whose client has most likely given up: it gets a stale answer or SERVFAIL.
   static constexpr size_t kWaitingMax = 8192;
-  // Questions under way, also for answers that were given up; a query beyond gets SERVFAIL at once.
+  // Questions under way, also for answers that were given up; a query beyond cannot wait.
   static constexpr size_t kQuestionsMax = 4 * kWaitingMax;
   // How often one answer may turn out to need further host names.
   static constexpr int kResolveRoundsMax = 3;
@@ -35,7 +35,7 @@ class PendingQueries {
                  SignedAnswers& signed_answers, WorkerCounters& counters);
   ~PendingQueries();
 
-  // How many of one client's queries may wait; one more gets SERVFAIL at once.
+  // How many of one client's queries may wait; one more gets a cached answer or SERVFAIL at once.
   void SetClientLimit(size_t queries_max) { per_client_max_ = queries_max; }
 
   // In a batch: continues a query that HandleQuery left with kForward, kResolve or kNeedsPart.
@@ -47,14 +47,17 @@ class PendingQueries {
  private:
   struct Waiting;
 
-  // Whether more may be asked for the client; counts what is refused.
-  bool MayWait(const IpAddress& client);
+  // The counter of the limit that keeps the client from waiting; null if it may wait.
+  Counter* LimitReached(const IpAddress& client);
+  // All that the query needs from the recursors, fresh or stale. Empty unless all is cached.
+  std::vector<ExternalAnswer> FindCached(const Query& query, const Handled& handled);
   void ShedOldest();
   void AskFor(const std::shared_ptr<Waiting>& waiting, const UpstreamQuestion& question);
   void OnForwarded(const std::shared_ptr<Waiting>& waiting, const UpstreamAnswer& answer);
   // Goes on from an alias that leads to names the recursors do not know, as far as that leads.
   void FollowAliases(const std::shared_ptr<Waiting>& waiting);
-  size_t WriteForwarded(const Waiting& waiting, const UpstreamAnswer& answer);
+  MutableOctets BufferFor(const Waiting& waiting);
+  size_t WriteForwarded(const Waiting& waiting, const UpstreamAnswer& answer, MutableOctets target);
   // The recursors deny a name that is above a reverse name of ours, so it exists: a resolver that
   // asks for one label after the other (RFC 9156) would else not come to ours. Returns the length
   // of the reply that says so, or 0 if the name is no such one.
@@ -82,6 +85,7 @@ class PendingQueries {
   WorkerCounters& counters_;
   size_t per_client_max_ = 0;
   std::vector<uint8_t> late_reply_;  // Where answers that come later are written.
+  std::vector<uint8_t> shed_reply_;  // Separate, since late_reply_ may be in use meanwhile.
   // By number, which rises. Callbacks hold only the number, so a query that is given up frees its
   // memory at once. Shared with the call that is working on the query.
   absl::flat_hash_map<uint64_t, std::shared_ptr<Waiting>> waiting_;

@@ -23,12 +23,16 @@ class SlowResolver : public Resolver {
     if (at_once) return done(answer);
     waiting.push_back(std::move(done));
   }
+  std::optional<UpstreamAnswer> FindCached(const UpstreamQuestion& question) override {
+    return question.qname == cached_name ? std::optional(answer) : std::nullopt;
+  }
   void Close(std::function<void()> closed) override { closed(); }
   void AnswerAll() {
     for (const Done& done : std::exchange(waiting, {})) done(answer);
   }
 
   bool at_once = false;
+  Name cached_name;
   UpstreamAnswer answer;  // NXDOMAIN.
   std::vector<Done> waiting;
 };
@@ -140,6 +144,26 @@ TEST_F(WorkerTest, AClientWithTooManyAnswersUnderWayGetsServFailAtOnce) {
   resolver_->AnswerAll();
   ASSERT_EQ(listener_.sent.size(), 3u);
   EXPECT_TRUE(Ask("d.example.").empty()) << "its answers have come, so it may ask again";
+}
+
+TEST_F(WorkerTest, AClientAtItsLimitStillGetsCachedAnswers) {
+  worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 1});
+  resolver_->cached_name = *Name::FromText("cached.example.");
+  EXPECT_TRUE(Ask("a.example.").empty());
+  const Octets reply = Ask("cached.example.");
+  ASSERT_FALSE(reply.empty());
+  EXPECT_EQ(RcodeOf(reply), Rcode::kNxDomain);
+  EXPECT_EQ(resolver_->waiting.size(), 1u);
+  EXPECT_EQ(worker_->counters().refused_at_client_bound.value(), 0u);
+}
+
+TEST_F(WorkerTest, AQueryThatIsShedGetsItsCachedAnswer) {
+  worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 1'000'000});
+  resolver_->cached_name = *Name::FromText("cached.example.");
+  ASSERT_TRUE(Ask("cached.example.").empty());
+  for (size_t i = 0; i < PendingQueries::kWaitingMax; ++i) ASSERT_TRUE(Ask("a.example.").empty());
+  ASSERT_EQ(listener_.sent.size(), 1u);
+  EXPECT_EQ(listener_.sent[0].rcode, Rcode::kNxDomain);
 }
 
 TEST_F(WorkerTest, AnswersThatAreThereAtOnceDoNotCount) {

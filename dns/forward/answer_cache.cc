@@ -131,10 +131,34 @@ bool AnswerCache::FindStale(const UpstreamQuestion& question, MonotonicTime now,
   return entry != nullptr && GiveStale(*entry, question, now, answer, counters_);
 }
 
+bool AnswerCache::FindAtAnyAge(const UpstreamQuestion& question, MonotonicTime now,
+                               UpstreamAnswer& answer, CacheCounters& counters) const {
+  const RcuGuard guard;
+  const CacheEntry* const entry = Lookup(question);
+  if (entry == nullptr) return false;
+  if (now >= entry->expires || !IsOfUse(*entry)) {
+    return GiveStale(*entry, question, now, answer, counters);
+  }
+  counters.hits.Add();
+  entry->Decode(question, now - entry->stored, 0, std::numeric_limits<uint32_t>::max(), answer);
+  return true;
+}
+
+bool AnswerCache::HasPreferredRecords(const UpstreamQuestion& question, MonotonicTime now) const {
+  const CacheEntry* const entry = Lookup(question);
+  return entry != nullptr && !entry->stands_in && !entry->IsDenial() && MayServeStale(*entry, now);
+}
+
+bool AnswerCache::MayServeStale(const CacheEntry& entry, MonotonicTime now) const {
+  if (entry.failure_only || now >= entry.expires + kStaleLifetime) return false;
+  // What an upstream said in another's place is still better than SERVFAIL, except for NXDOMAIN.
+  return IsOfUse(entry) || !entry.IsNxDomain();
+}
+
 bool AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& question,
                             MonotonicTime now, UpstreamAnswer& answer,
                             CacheCounters& counters) const {
-  if (!IsOfUse(entry) || now >= entry.expires + kStaleLifetime) return false;
+  if (!MayServeStale(entry, now)) return false;
   entry.Decode(question, now - entry.stored, kStaleTtl_s, kStaleTtl_s, answer);
   answer.stale = true;
   const bool no_name = answer.rcode == Rcode::kNxDomain;
@@ -149,7 +173,7 @@ void AnswerCache::Insert(const UpstreamQuestion& question, const UpstreamAnswer&
   absl::Duration lifetime = AnswerLifetime(question, answer);
   if (lifetime <= absl::ZeroDuration()) {
     CacheEntry* before = Lookup(question);
-    if (before != nullptr && now >= before->expires) Remove(before);
+    if (before != nullptr && (now >= before->expires || !IsOfUse(*before))) Remove(before);
     return PublishSize();
   }
   const bool negative = IsNegative(question, answer);
@@ -182,7 +206,8 @@ absl::Duration AnswerCache::FailureLifetime(const CacheEntry* before, MonotonicT
 void AnswerCache::InsertFailure(const UpstreamQuestion& question, const UpstreamAnswer& why,
                                 MonotonicTime now) {
   CacheEntry* const before = Lookup(question);
-  if (before != nullptr && IsOfUse(*before)) return NoteFailed(*before, now + kStaleRecheck);
+  if (before != nullptr && MayServeStale(*before, now))
+    return NoteFailed(*before, now + kStaleRecheck);
   UpstreamAnswer failed;
   failed.extended_error = why.extended_error;
   failed.error_text = why.error_text;

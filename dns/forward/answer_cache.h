@@ -76,6 +76,10 @@ class AnswerCache {
   CacheResult Find(const UpstreamQuestion& question, MonotonicTime now, UpstreamAnswer& answer,
                    CacheCounters& counters) const;
 
+  // The answer, fresh or stale, for a client that cannot wait. From any thread.
+  bool FindAtAnyAge(const UpstreamQuestion& question, MonotonicTime now, UpstreamAnswer& answer,
+                    CacheCounters& counters) const;
+
   // Find in steps, for the fast path. From any thread that holds an RcuGuard, which keeps the entry
   // alive. The two prefetches come first, each for a whole batch.
   void PrefetchPlace(const CacheKey& key) const { PrefetchLine(&PlaceOf(key.hash)); }
@@ -107,20 +111,22 @@ class AnswerCache {
   }
   // When all upstreams have failed: an answer past its TTL, with the TTLs of RFC 8767 section 4.
   bool FindStale(const UpstreamQuestion& question, MonotonicTime now, UpstreamAnswer& answer);
+  // Whether FindStale would find records that are not those of an upstream that stood in.
+  bool HasPreferredRecords(const UpstreamQuestion& question, MonotonicTime now) const;
   // When the answer that is there is to be renewed; infinite future where it is not worth while.
   MonotonicTime RenewalTime(const UpstreamQuestion& question) const;
 
   // Remembers a NOERROR or NXDOMAIN reply for as long as it says; one that says 0, or is negative
   // without SOA (RFC 2308 section 5), is not kept. One before it that has expired is gone all the
   // same: it must not come back as a stale answer (RFC 8767 section 4). With `stands_in` it is of
-  // an upstream that is asked while another does not answer, and forgotten with the outage.
+  // an upstream that is asked while another does not answer, and expires with the outage.
   void Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer, MonotonicTime now,
               bool stands_in = false);
   // Remembers that no upstream had an answer, and what `why` says of it if it has an extended
   // error. An answer that is there stays.
   void InsertFailure(const UpstreamQuestion& question, const UpstreamAnswer& why,
                      MonotonicTime now);
-  // An outage is over: failures, and answers of who stood in, are of no use any more.
+  // An outage is over: failures are forgotten, and the answers of upstreams that stood in expire.
   void ForgetOutage() { outage_.fetch_add(1, std::memory_order_relaxed); }
 
   // Forgets everything, or all about a name and those below it; returns how many entries that were.
@@ -174,6 +180,7 @@ class AnswerCache {
     return !entry.failure_only &&
            (!entry.stands_in || entry.outage == outage_.load(std::memory_order_relaxed));
   }
+  bool MayServeStale(const CacheEntry& entry, MonotonicTime now) const;
   bool HasFailed(const CacheEntry& entry, MonotonicTime now) const;
   void NoteFailed(CacheEntry& entry, MonotonicTime until) const;
   absl::Duration FailureLifetime(const CacheEntry* before, MonotonicTime now) const;

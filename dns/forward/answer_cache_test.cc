@@ -295,7 +295,8 @@ TEST_F(AnswerCacheTest, WhatStandInsSaidEndsWithTheOutage) {
   for (const UpstreamQuestion& question : {www_, denied, Ask("failed.example.")}) {
     EXPECT_EQ(Find(question, absl::Seconds(1)), CacheResult::kMiss) << question.qname.ToText();
   }
-  EXPECT_FALSE(cache_.FindStale(www_, kStart + absl::Seconds(1), answer_));
+  EXPECT_TRUE(cache_.FindStale(www_, kStart + absl::Seconds(1), answer_)) << "for the next outage";
+  EXPECT_FALSE(cache_.FindStale(denied, kStart + absl::Seconds(1), answer_));
   EXPECT_EQ(Find(Ask("own.example."), absl::Seconds(1)), CacheResult::kHit);
 }
 

@@ -42,6 +42,7 @@ class CacheEntry {
   }
   // NXDOMAIN, or no records in the answer section.
   bool IsDenial() const { return rcode_ == Rcode::kNxDomain || LoadU16(&message()[6]) == 0; }
+  bool IsNxDomain() const { return rcode_ == Rcode::kNxDomain; }
   // What FindAliasEnd found in the answer.
   bool has_alias_end() const { return alias_octets_ != 0; }
   AliasEnd alias_end() const;
@@ -82,7 +83,7 @@ class CacheEntry {
   mutable std::atomic<bool> used{false};  // Since the writer last looked.
 
   bool failure_only = false;  // There never was a reply.
-  // By an upstream that was asked because one ahead of it did not answer; of use until outage
+  // By an upstream that was asked because one ahead of it did not answer. It expires when outage
   // `outage` is over.
   bool stands_in = false;
 

@@ -50,8 +50,8 @@ bool DotConnection::Send(uint64_t exchange, Octets message) {
   Pending& pending = pending_[id];
   pending = {.exchange = exchange,
              .id = LoadU16(message.data()),
-             .message = {message.begin(), message.end()},
-             .since_ms = uv_now(loop_)};
+             .message = {message.begin(), message.end()}};
+  ids_[exchange] = id;
   StoreU16(pending.message.data(), id);
   if (session_ == nullptr || !session_->connected()) return true;
   timer_.Cancel();
@@ -61,22 +61,17 @@ bool DotConnection::Send(uint64_t exchange, Octets message) {
 }
 
 void DotConnection::Cancel(uint64_t exchange) {
-  for (auto at = pending_.begin(); at != pending_.end(); ++at) {
-    if (at->second.exchange != exchange) continue;
-    const uint64_t since_ms = at->second.since_ms;
-    pending_.erase(at);
-    if (session_ == nullptr || !session_->connected()) return;
-    const bool silent =
-        received_at_ms_ < since_ms && absl::Milliseconds(uv_now(loop_) - since_ms) >= kSilenceMax;
-    if (silent) {
-      Drop();
-      // Not from within this call: whoever makes it is busy with its own state.
-      if (!pending_.empty() && !Connect()) timer_.Once(absl::ZeroDuration(), [this] { FailAll(); });
-    } else if (pending_.empty()) {
-      BecomeIdle();
-    }
-    return;
-  }
+  const auto id = ids_.extract(exchange);
+  if (id.empty()) return;
+  pending_.erase(id.mapped());
+  // A handshake goes on for the next query.
+  if (pending_.empty() && (retired_ || (session_ != nullptr && session_->connected())))
+    BecomeIdle();
+}
+
+void DotConnection::Retire() {
+  retired_ = true;
+  if (pending_.empty()) BecomeIdle();
 }
 
 bool DotConnection::Connect() {
@@ -133,7 +128,6 @@ void DotConnection::OnRead(ssize_t octets, const uv_buf_t* buffer) {
   if (octets < 0) {
     return Break(octets == UV_EOF ? "closed by the peer" : uv_strerror(static_cast<int>(octets)));
   }
-  received_at_ms_ = uv_now(loop_);
   TakeWire({reinterpret_cast<const uint8_t*>(buffer->base), static_cast<size_t>(octets)});
 }
 
@@ -195,13 +189,14 @@ void DotConnection::TakeMessages() {
     const uint64_t exchange = at->second.exchange;
     StoreU16(message.data(), at->second.id);
     pending_.erase(at);
+    ids_.erase(exchange);
     if (pending_.empty()) BecomeIdle();
     owner_.OnMessage(exchange, upstream_.address, message);
   }
 }
 
 void DotConnection::BecomeIdle() {
-  timer_.Once(kIdleMax, [this] {
+  timer_.Once(retired_ ? absl::ZeroDuration() : kIdleMax, [this] {
     if (pending_.empty()) Drop();
   });
 }
@@ -227,6 +222,7 @@ void DotConnection::FailAll() {
   exchanges.reserve(pending_.size());
   for (const auto& [id, pending] : pending_) exchanges.push_back(pending.exchange);
   pending_.clear();
+  ids_.clear();
   for (const uint64_t exchange : exchanges) owner_.OnError(exchange);
 }
 

@@ -33,9 +33,6 @@ class DotConnection {
   static constexpr absl::Duration kConnectPatience = absl::Seconds(5);
   // Without a query under way.
   static constexpr absl::Duration kIdleMax = absl::Seconds(20);
-  // A query that was given up after so long, with nothing received meanwhile, means that the peer
-  // is gone without a word: the next one gets a new connection.
-  static constexpr absl::Duration kSilenceMax = absl::Seconds(1);
   // Connections in a row that were made and broke without a single reply; then what is under way
   // fails.
   static constexpr int kUselessMax = 3;
@@ -56,6 +53,8 @@ class DotConnection {
   bool Send(uint64_t exchange, Octets message);
   // No reply is waited for any more.
   void Cancel(uint64_t exchange);
+  // No more queries will be sent. It closes as soon as it is idle.
+  void Retire();
   bool idle() const { return pending_.empty(); }
 
  private:
@@ -64,7 +63,6 @@ class DotConnection {
     uint64_t exchange = 0;
     uint16_t id = 0;  // As whoever asks knows it.
     std::vector<uint8_t> message;
-    uint64_t since_ms = 0;
   };
 
   bool Connect();
@@ -94,8 +92,9 @@ class DotConnection {
   std::string plain_;  // What has come and is not yet a whole message.
   uint16_t next_id_ = 0;
   absl::flat_hash_map<uint16_t, Pending> pending_;  // By the id on the way.
+  absl::flat_hash_map<uint64_t, uint16_t> ids_;     // Of the pending exchanges.
   int useless_ = 0;                                 // Connections since the last reply.
-  uint64_t received_at_ms_ = 0;
+  bool retired_ = false;
   MonotonicTime logged_ = MonotonicTime::InfinitePast();
   LoopTimer timer_;  // The handshake's, then for idleness.
 };

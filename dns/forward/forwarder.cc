@@ -19,19 +19,11 @@ void DeliverTo(Resolver::Done waiter, UpstreamAnswer answer, ForwarderOutput& ou
 }
 
 constexpr size_t kSparesMax = 256;
-// Probes leave room for questions.
-constexpr size_t kProbesInFlightMax = kInFlightMax / 2;
-// Room for what a stand-in denied to be given in time.
-constexpr absl::Duration kDeadlineReserve = absl::Milliseconds(500);
 // So many questions in a row without an answer are not the names' fault.
 constexpr int kFailuresOfNetwork = 3;
 
 // A zone transfer is many messages, and nothing a recursor serves.
 bool IsTransfer(RrType type) { return type == RrType::kAxfr || type == RrType::kIxfr; }
-
-bool IsDenial(const UpstreamAnswer& answer) {
-  return answer.rcode == Rcode::kNxDomain || answer.answer.empty();
-}
 
 // A negative answer is cached, here and by clients, no longer than the TTL of its SOA record
 // (RFC 2308 section 5).
@@ -42,49 +34,61 @@ void LimitNegativeTtl(absl::Duration limit, UpstreamAnswer& answer) {
   }
 }
 
+// SERVFAIL, with the reason that the upstreams gave or that fits their error.
+UpstreamAnswer MakeServFail(const UpstreamAnswer* error) {
+  UpstreamAnswer answer;
+  if (error == nullptr) {
+    answer.extended_error = {InfoCode::kNoReachableAuthority, "no recursor answered"};
+  } else if (error->extended_error) {
+    answer.extended_error = error->extended_error;
+    answer.error_text = error->error_text;
+  } else if (error->rcode == Rcode::kRefused) {
+    answer.extended_error = {InfoCode::kOther, "recursors refused the query"};
+  } else {
+    answer.extended_error = {InfoCode::kOther, "the recursors reported a failure"};
+  }
+  return answer;
+}
+
+static_assert(kProbingLasts >= kStaleRecheck, "a recovery must end the stale answers");
+
 }  // namespace
 
 Forwarder::QuestionKey::QuestionKey(const UpstreamQuestion& asked)
     : question(&asked), hash(CacheKey::Of(asked, asked.qname.Lower()).hash) {}
 
 Forwarder::Forwarder(const ResolverOptions& options, FillRandom fill_random)
-    : fill_random_(std::move(fill_random)),
-      upstream_timeout_(options.upstream_timeout),
-      deadline_(options.deadline),
-      randomize_case_(options.randomize_case),
-      negative_ttl_max_(options.negative_ttl_max),
-      loop_probe_(options.loop_token),
-      upstreams_(Seed(fill_random_)),
-      cache_(options.cache_octets) {
-  upstreams_.Set(options.upstreams, options.forward_zones, options.strategy);
+    : upstreams_(Seed(fill_random)), cache_(options.cache_octets), loops_(options.loop_token) {
+  context_.fill_random = std::move(fill_random);
+  Configure(options);
 }
 
 void Forwarder::Configure(const ResolverOptions& options) {
-  upstream_timeout_ = options.upstream_timeout;
-  deadline_ = options.deadline;
-  if ((randomize_case_ && !options.randomize_case) ||
+  if ((context_.randomize_case && !options.randomize_case) ||
       options.negative_ttl_max < negative_ttl_max_) {
     cache_.FlushDenials();
   }
-  randomize_case_ = options.randomize_case;
+  context_.timeout = options.upstream_timeout;
+  context_.deadline = options.deadline;
+  context_.randomize_case = options.randomize_case;
   negative_ttl_max_ = options.negative_ttl_max;
-  loop_probe_ = LoopProbe(options.loop_token);
+  loops_.SetToken(options.loop_token);
   const UpstreamList before = upstreams_;
   upstreams_.Set(options.upstreams, options.forward_zones, options.strategy);
+  liveness_.WatchOnly(upstreams_.all());
   const auto is_outdated = [&](const Name& qname, RrType qtype) {
     return !before.AsksTheSame(upstreams_, qname, qtype);
   };
   cache_.ForgetOutage();
   cache_.FlushIf(is_outdated);
   for (Flight& flight : flights_) {
-    if (flight.purpose != Purpose::kAnswer || flight.outdated) continue;
     if (!is_outdated(flight.question.qname, flight.question.qtype)) continue;
-    flight.outdated = true;
-    by_question_.erase({flight.question, flight.question_hash});
+    flight.cacheable = false;
+    StopJoining(flight);
   }
-  // Without probes nobody would find out that a circle has ended.
-  if (!loop_probe_.enabled()) {
-    for (const UpstreamHandle& upstream : upstreams_.all()) upstream->NoteLoop(false);
+  // Without probes nobody would find out that a loop has ended.
+  if (!loops_.probe().enabled()) {
+    for (const UpstreamHandle& upstream : upstreams_.all()) upstream->ForgetLoops();
   }
   cache_.SetOctetsMax(options.cache_octets);
 }
@@ -110,16 +114,20 @@ void Forwarder::AskUpstreams(const UpstreamQuestion& question, MonotonicTime now
       return DeliverTo(std::move(done), *std::move(special), out);
     }
   }
-  Waiter waiter{.done = std::move(done), .until = now + deadline_, .if_up = if_up};
+  Step step{now, out, context_};
+  WaitingClients::Client client{std::move(done), now + context_.deadline, if_up};
   const QuestionKey key(question);
   if (const auto same = by_question_.find(key); same != by_question_.end()) {
-    return Join(same->second, question, std::move(waiter), now, out);
+    return Join(*same->second, question, std::move(client), step);
   }
-  if (loop_probe_.IsOwn(question)) {
-    return DeliverTo(std::move(waiter.done), loop_probe_.MakeAnswer(question), out);
+  if (loops_.probe().IsOwn(question)) {
+    return DeliverTo(std::move(client.done), loops_.probe().MakeAnswer(question), out);
   }
-  if (flights_.size() >= kInFlightMax) DropOldest(now, out);
-  Start(key, std::move(waiter), now, out);
+  if (flights_.size() >= kInFlightMax) {
+    Flight& oldest = flights_.front();
+    Finish(oldest, MakeOverflow(oldest.question, "too many queries in flight", now), step);
+  }
+  Start(key, std::move(client), step);
 }
 
 void Forwarder::WantRenewal(const UpstreamQuestion& question) {
@@ -129,477 +137,319 @@ void Forwarder::WantRenewal(const UpstreamQuestion& question) {
   if (worth_while) renewals_.emplace(when, question);
 }
 
-void Forwarder::Renew(const UpstreamQuestion& question, MonotonicTime now, ForwarderOutput& out) {
+void Forwarder::Renew(const UpstreamQuestion& question, Step& step) {
   // It may have been renewed already, or be gone.
   const QuestionKey key(question);
-  if (cache_.RenewalTime(question) > now || by_question_.contains(key)) return;
+  if (cache_.RenewalTime(question) > step.now || by_question_.contains(key)) return;
   if (flights_.size() >= kInFlightMax) return;
-  counters_.renewed.Add();
-  Start(key, Waiter{.done = nullptr, .until = now + deadline_}, now, out);
+  context_.counters.renewed.Add();
+  Start(key, {nullptr, step.now + context_.deadline}, step);
 }
 
-void Forwarder::Join(FlightAt flight, const UpstreamQuestion& question, Waiter waiter,
-                     MonotonicTime now, ForwarderOutput& out) {
-  const bool is_own = std::ranges::any_of(flight->tries, [&question](const Try& each) {
-    return each.exchange && each.exchange->random_case &&
-           IsOwnSpelling(each.exchange->query.spelled, question.qname);
-  });
-  if (is_own) {
-    // It would wait for itself. SERVFAIL goes back the way it came, so that each of the circle may
-    // ask somebody else.
-    counters_.loops.Add();
+void Forwarder::Start(const QuestionKey& key, WaitingClients::Client&& client, Step& step) {
+  const UpstreamQuestion& question = *key.question;
+  UpstreamPlan looping;
+  UpstreamPlan plan = upstreams_.Plan(question.qname, question.qtype, step.now, looping);
+  for (const UpstreamHandle& upstream : looping) loops_.Recheck(upstream, question.qname, step);
+  if (plan.empty()) {
+    if (client.done == nullptr) return;
+    return DeliverTo(std::move(client.done), MakeFallback(question, nullptr, step.now), step.out);
+  }
+  if (spare_flights_.empty()) spare_flights_.emplace_back();
+  Flight& flight = spare_flights_.front();
+  flight.place = spare_flights_.begin();
+  flights_.splice(flights_.end(), spare_flights_, flight.place);
+  context_.counters.in_flight.Set(flights_.size());
+  flight.question = question;
+  flight.question_hash = key.hash;
+  flight.number = context_.next_number++;
+  flight.race.Begin(&flight, flight.question, std::move(plan), !upstreams_.equal());
+  flight.started = step.now;
+  flight.asks_until = client.deadline;
+  flight.ends = client.deadline + kLateAnswers;
+  flight.joinable = flight.cacheable = true;
+  flight.failed = false;
+  by_question_.emplace(QuestionKey(flight.question, key.hash), &flight);
+  if (client.done) flight.clients.Add(std::move(client));
+  Advance(flight, step);
+}
+
+void Forwarder::Join(Flight& flight, const UpstreamQuestion& question,
+                     WaitingClients::Client&& client, Step& step) {
+  const auto is_own = [&question](const Attempt& each) { return each.HasSpelling(question.qname); };
+  if (std::ranges::any_of(flight.race.attempts(), is_own)) {
+    // It would wait for itself. SERVFAIL goes back the way it came, so that each server in the loop
+    // can try another.
+    context_.counters.loops.Add();
     UpstreamAnswer answer;
     answer.extended_error = {InfoCode::kOther, "forwarding loop detected"};
-    return DeliverTo(std::move(waiter.done), std::move(answer), out);
+    return DeliverTo(std::move(client.done), std::move(answer), step.out);
   }
-  if (flight->waiters.size() >= kWaitersMax) {
-    counters_.dropped.Add();
-    return DeliverTo(std::move(waiter.done), UpstreamAnswer(), out);
+  if (flight.clients.full()) {
+    return DeliverTo(std::move(client.done),
+                     MakeOverflow(question, "too many pending queries", step.now), step.out);
   }
-  counters_.coalesced.Add();
-  // Where nobody is there, it is no fault of the name: it is asked for as long as anybody waits.
-  if (!IsAnyUp(*flight)) flight->ends = waiter.until + kLateAnswers;
-  flight->asks_until = waiter.until;
-  flight->waiters.push_back(std::move(waiter));
-  Advance(flight, now, out);
+  context_.counters.coalesced.Add();
+  // In an outage the name is not to blame, so it is asked for as long as anybody waits.
+  if (!flight.race.IsAnyUp()) flight.ends = client.deadline + kLateAnswers;
+  flight.asks_until = client.deadline;
+  flight.clients.Add(std::move(client));
+  Advance(flight, step);
 }
 
-Forwarder::FlightAt Forwarder::AddFlight(const UpstreamQuestion& question, Purpose purpose,
-                                         UpstreamPlan plan, MonotonicTime ends) {
-  if (spare_flights_.empty()) spare_flights_.emplace_back();
-  const FlightAt flight = spare_flights_.begin();
-  flights_.splice(flights_.end(), spare_flights_, flight);
-  flight->stale_at = MonotonicTime::InfiniteFuture();
-  flight->outdated = false;
-  flight->number = next_number_++;
-  flight->question = question;
-  flight->purpose = purpose;
-  flight->asks_until = flight->ends = ends;
-  flight->tries.reserve(plan.size());
-  for (UpstreamHandle& upstream : plan) flight->tries.emplace_back(std::move(upstream));
-  counters_.in_flight.Set(flights_.size());
-  return flight;
-}
-
-void Forwarder::Start(const QuestionKey& key, Waiter waiter, MonotonicTime now,
-                      ForwarderOutput& out) {
-  const UpstreamQuestion& question = *key.question;
-  if (UpstreamHandle looping = upstreams_.TakeLoopProbe(question.qname, question.qtype, now)) {
-    StartLoopProbe(looping, LoopProbe::AnyDomain(), now, out);
-  }
-  UpstreamPlan plan = upstreams_.Plan(question.qname, question.qtype, now);
-  if (plan.empty()) return AnswerAlone(question, std::move(waiter), now, out);
-  const FlightAt flight = AddFlight(question, Purpose::kAnswer, std::move(plan), waiter.until);
-  flight->ends = waiter.until + kLateAnswers;
-  flight->question_hash = key.hash;
-  by_question_.emplace(QuestionKey(flight->question, key.hash), flight);
-  if (waiter.done) {
-    flight->waiters.push_back(std::move(waiter));
-    // Where nobody has answered for a while, nobody is waited for any longer than to see that.
-    flight->stale_at = now + (IsAnyUp(*flight) ? kStalePatience : kReturnPatience);
-  }
-  Advance(flight, now, out);
-}
-
-void Forwarder::AnswerAlone(const UpstreamQuestion& question, Waiter waiter, MonotonicTime now,
-                            ForwarderOutput& out) {
-  if (waiter.done == nullptr) return;
-  if (upstreams_.IsOursAlone(question.qname, question.qtype, now)) {
-    return DeliverTo(std::move(waiter.done), MakeDenial(question.qname, false, 0), out);
-  }
-  UpstreamAnswer answer;
-  answer.extended_error = {InfoCode::kNoReachableAuthority, "no recursor available"};
-  cache_.FindStale(question, now, answer);
-  DeliverTo(std::move(waiter.done), std::move(answer), out);
-}
-
-void Forwarder::Advance(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
-  if (flight->purpose != Purpose::kAnswer) return AdvanceProbe(flight, now, out);
-  if (now < flight->asks_until) {
-    for (Try& each : flight->tries) {
-      if (now >= each.again_at) AskAgain(flight, each, now, out);
-      if (each.upstream->TakeProbe(now)) StartProbe(each.upstream, now, out);
-    }
-    AskNext(flight, now, out);
-  }
-  if (Try* const believed = FindBelieved(*flight, now)) {
-    return Succeed(flight, *believed, now, out);
-  }
-  if (IsHopeless(*flight, now) || now >= flight->ends) return Fail(flight, now, out);
-  if (now >= flight->stale_at) GiveStale(flight, now, out);
-  GiveUpWaiting(flight, now, out);
-  SetWake(flight, NextWake(*flight, now));
-}
-
-void Forwarder::AskNext(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
-  // Those that are down are asked when no other has an answer.
-  for (const bool down : {false, true}) {
-    for (Try& each : flight->tries) {
-      if (each.upstream->down() != down) continue;
-      if (each.state == Try::kAnswered) return;
-      if (each.state == Try::kNotAsked) {
-        each.state = Try::kAsked;
-        each.since = now;
-        each.again_after = kRetryAfterMin;
-        StartExchange(flight, each,
-                      each.upstream->upstream().tls ? Transport::kTcp : Transport::kUdp, now, out);
-      }
-      if (each.state != Try::kAsked) continue;
-      if (now == each.since || now < each.since + each.upstream->Usual()) return;
-      Suspect(*flight, each, now, out);
-    }
-  }
-}
-
-MonotonicTime Forwarder::HoldsBackUntil(const Flight& flight, const Try& each, bool denied) const {
-  if (each.state != Try::kAsked && each.state != Try::kNotAsked)
-    return MonotonicTime::InfinitePast();
-  if (each.upstream->down()) {
-    return denied ? each.upstream->probed() + kReturnPatience : MonotonicTime::InfinitePast();
-  }
-  if (each.state == Try::kNotAsked) return MonotonicTime::InfinitePast();
-  // Who is there and takes long is waited for: it alone may know the name.
-  const MonotonicTime latest =
-      (flight.waiters.empty() ? flight.asks_until : flight.waiters.front().until) -
-      kDeadlineReserve;
-  return denied ? latest : std::min(each.since + upstream_timeout_, latest);
-}
-
-Forwarder::Try* Forwarder::FindBelieved(Flight& flight, MonotonicTime now) {
-  const auto answered = std::ranges::find(flight.tries, Try::kAnswered, &Try::state);
-  if (answered == flight.tries.end()) return nullptr;
-  if (upstreams_.equal()) return &*answered;
-  const bool denied = IsDenial(*answered->answer);
-  const bool held = std::any_of(flight.tries.begin(), answered, [&](const Try& ahead) {
-    return now < HoldsBackUntil(flight, ahead, denied);
-  });
-  return held ? nullptr : &*answered;
-}
-
-bool Forwarder::IsAnyUp(const Flight& flight) {
-  return std::ranges::any_of(flight.tries, [](const Try& each) {
-    return each.state != Try::kAway && !each.upstream->down();
-  });
-}
-
-bool Forwarder::IsHopeless(const Flight& flight, MonotonicTime now) {
-  bool refused = false;
-  for (const Try& each : flight.tries) {
-    if (each.state == Try::kAnswered) return false;
-    refused = refused || each.state == Try::kUseless;
-    const bool may_answer = each.state != Try::kUseless && !each.upstream->down();
-    if (may_answer) return false;
-    if (each.state == Try::kAsked && now < each.since + each.upstream->Usual()) return false;
-  }
-  return refused;
-}
-
-MonotonicTime Forwarder::NextWake(const Flight& flight, MonotonicTime now) const {
-  MonotonicTime wake = std::min(flight.ends, flight.stale_at);
-  const auto consider = [&](MonotonicTime time) {
-    if (time > now) wake = std::min(wake, time);
+void Forwarder::Advance(Flight& flight, Step& step) {
+  const MonotonicTime now = step.now;
+  UpstreamRace& race = flight.race;
+  WaitingClients& clients = flight.clients;
+  const auto deadline = [&] {
+    return clients.empty() ? flight.asks_until : clients.next_deadline();
   };
-  if (!flight.waiters.empty()) consider(flight.waiters.front().until);
-  if (now >= flight.asks_until) return wake;
-  for (const Try& each : flight.tries) {
-    consider(each.again_at);
-    if (each.upstream->down()) consider(each.upstream->next_probe());
-    // The last one holds nobody's answer back.
-    if (&each != &flight.tries.back()) {
-      for (const bool denied : {false, true}) consider(HoldsBackUntil(flight, each, denied));
-    }
-    if (each.state != Try::kAsked) continue;
-    const MonotonicTime late = each.since + each.upstream->Usual();
-    consider(late > now ? late : late + each.upstream->Usual());
+  if (now < flight.asks_until) {
+    race.Ask(step);
+    ProbeUpstreams(flight, step);
   }
-  return wake;
+  if (Attempt* const winner = race.Winner(deadline(), step)) return Succeed(flight, *winner, step);
+  if (!flight.failed && (now >= flight.ends || race.IsHopeless(now))) Fail(flight, step);
+  if (now >= flight.ends) return Finish(flight, UpstreamAnswer(), step);
+
+  MonotonicTime wake = flight.ends;
+  if (!clients.empty()) {
+    const MonotonicTime stale_time = StaleTime(flight, now);
+    if (now >= stale_time) {
+      GiveStale(flight, step);
+    } else {
+      wake = std::min(wake, stale_time);
+    }
+    if (ForwarderOutput::Waiters gone = clients.TakeImpatient(now, race.IsAnyUp()); !gone.empty()) {
+      context_.counters.unanswered.Add();
+      step.out.deliveries.emplace_back(MakeFallback(flight.question, &race, now)).waiters =
+          std::move(gone);
+    }
+    if (!clients.empty()) wake = std::min(wake, clients.next_deadline());
+  }
+  if (now < flight.asks_until) wake = std::min(wake, race.NextTime(deadline(), step));
+  SetWake(flight, wake);
 }
 
-void Forwarder::SetWake(FlightAt flight, MonotonicTime wake) {
-  if (wake == flight->wake) return;
-  if (std::exchange(flight->wake, wake) != MonotonicTime::InfiniteFuture()) {
-    Deadlines::node_type node = deadlines_.extract(flight->wake_at);
-    if (spare_deadlines_.size() < kSparesMax) spare_deadlines_.push_back(std::move(node));
+void Forwarder::ProbeUpstreams(Flight& flight, Step& step) {
+  for (const Attempt& attempt : flight.race.attempts()) {
+    const UpstreamHandle& upstream = attempt.upstream();
+    if (upstream->down()) liveness_.Watch(upstream, flight.question, step);
+    if (!attempt.IsStalled(step.now)) continue;
+    loops_.Suspect(upstream, step);
+    liveness_.Suspect(upstream, attempt.started(), step);
+    const bool answers_others = !upstream->down() && upstream->last_reply() > attempt.started();
+    if (answers_others && step.now - attempt.late_at() >= attempt.late_at() - attempt.started()) {
+      loops_.SuspectDomains(upstream, flight.question.qname, step);
+    }
   }
-  if (wake == MonotonicTime::InfiniteFuture()) return;
-  const std::pair key(wake, flight->number);
-  // A new deadline is usually the latest.
-  if (spare_deadlines_.empty()) {
-    flight->wake_at = deadlines_.emplace_hint(deadlines_.end(), key, flight);
+}
+
+MonotonicTime Forwarder::StaleTime(const Flight& flight, MonotonicTime now) {
+  if (!flight.race.AreAllDown()) return flight.started + kStalePatience;
+  // After a time without queries, the upstreams may be back.
+  return flight.race.IsOutageKnown(now) ? now : flight.started + kReturnPatience;
+}
+
+void Forwarder::GiveStale(Flight& flight, Step& step) {
+  UpstreamAnswer answer;
+  if (!cache_.FindStale(flight.question, step.now, answer)) return;
+  // Later clients get it from the cache, until an upstream answers or recovers.
+  if (flight.cacheable) cache_.InsertFailure(flight.question, UpstreamAnswer(), step.now);
+  flight.clients.Answer(std::move(answer), step.out);
+}
+
+void Forwarder::Succeed(Flight& flight, Attempt& winner, Step& step) {
+  UpstreamAnswer& answer = winner.answer();
+  LimitNegativeTtl(negative_ttl_max_, answer);
+  const bool stands_in = flight.race.StandsIn(winner);
+  // A fallback upstream may not know internal names, so its denial does not replace records from
+  // the preferred one.
+  if (stands_in && IsDenial(answer) && cache_.HasPreferredRecords(flight.question, step.now)) {
+    if (!flight.clients.empty()) GiveStale(flight, step);
+    return Finish(flight, UpstreamAnswer(), step);
+  }
+  // The cache ignores case. A recursor that does not may know the name in another spelling.
+  const Name& qname = flight.question.qname;
+  const bool denies_spelling =
+      winner.client_spelling() && IsDenial(answer) &&
+      (!context_.randomize_case || winner.upstream()->case_sensitivity().IsSensitive(step.now)) &&
+      AsText(qname.wire()) != AsText(qname.Lower().wire());
+  if (flight.cacheable && !denies_spelling) {
+    cache_.Insert(flight.question, answer, step.now, stands_in);
+  }
+  if (failed_in_row_ >= kFailuresOfNetwork) cache_.ForgetOutage();
+  failed_in_row_ = 0;
+  Finish(flight, std::move(answer), step);
+}
+
+void Forwarder::Fail(Flight& flight, Step& step) {
+  const UpstreamRace& race = flight.race;
+  // In an outage the name is not to blame.
+  const bool name_failed =
+      race.IsAnyUp() && race.Truncated() == nullptr && race.UncheckedDenial() == nullptr &&
+      !upstreams_.IsOursAlone(flight.question.qname, flight.question.qtype, step.now);
+  if (!flight.clients.empty()) {
+    context_.counters.unanswered.Add();
+    flight.clients.Answer(MakeFallback(flight.question, &race, step.now), step.out);
+  }
+  if (name_failed && flight.cacheable) {
+    const UpstreamAnswer* const error = race.Error();
+    cache_.InsertFailure(flight.question, error != nullptr ? *error : UpstreamAnswer(), step.now);
+  }
+  ++failed_in_row_;
+  // A reply that is still due is cached for the next client.
+  flight.failed = true;
+  flight.asks_until = step.now;
+  flight.ends = race.RepliesDueBy(step);
+  StopJoining(flight);
+}
+
+UpstreamAnswer Forwarder::MakeFallback(const UpstreamQuestion& question, const UpstreamRace* race,
+                                       MonotonicTime now) {
+  const UpstreamAnswer* const truncated = race != nullptr ? race->Truncated() : nullptr;
+  if (truncated != nullptr && !truncated->answer.empty()) return *truncated;
+  UpstreamAnswer answer;
+  if (cache_.FindStale(question, now, answer)) return answer;
+  if (upstreams_.IsOursAlone(question.qname, question.qtype, now)) {
+    return MakeDenial(question.qname, false, 0);
+  }
+  if (race == nullptr) {
+    answer.extended_error = {InfoCode::kNoReachableAuthority, "no recursor available"};
+    return answer;
+  }
+  if (truncated != nullptr) return *truncated;
+  const UpstreamAnswer* const denial = race->UncheckedDenial();
+  if (denial == nullptr) return MakeServFail(race->Error());
+  answer = *denial;
+  LimitNegativeTtl(absl::ZeroDuration(), answer);
+  return answer;
+}
+
+UpstreamAnswer Forwarder::MakeOverflow(const UpstreamQuestion& question, std::string_view reason,
+                                       MonotonicTime now) {
+  context_.counters.dropped.Add();
+  UpstreamAnswer answer;
+  answer.extended_error = {InfoCode::kOther, reason};
+  cache_.FindStale(question, now, answer);
+  return answer;
+}
+
+void Forwarder::OnReply(uint64_t exchange, const SocketAddress& source, MutableOctets message,
+                        MonotonicTime now, ForwarderOutput& out) {
+  const auto owner = context_.open.find(exchange);
+  if (owner == context_.open.end()) return;
+  Step step{now, out, context_};
+  if (Flight* const flight = owner->second) {
+    Attempt& attempt = *flight->race.AttemptWith(exchange);
+    return OnNews(attempt.upstream(), attempt.OnReply(exchange, source, message, step), flight,
+                  step);
+  }
+  const ProbeResult result = liveness_.Has(exchange)
+                                 ? liveness_.OnReply(exchange, source, message, step)
+                                 : loops_.OnReply(exchange, source, message, step);
+  OnNews(result.upstream, result.news, nullptr, step);
+}
+
+void Forwarder::OnFailure(uint64_t exchange, MonotonicTime now, ForwarderOutput& out) {
+  const auto owner = context_.open.find(exchange);
+  if (owner == context_.open.end()) return;
+  Step step{now, out, context_};
+  if (Flight* const flight = owner->second) {
+    Attempt& attempt = *flight->race.AttemptWith(exchange);
+    return OnNews(attempt.upstream(), attempt.OnSocketError(exchange, step), flight, step);
+  }
+  const ProbeResult result = liveness_.Has(exchange) ? liveness_.OnSocketError(exchange, step)
+                                                     : loops_.OnSocketError(exchange, step);
+  OnNews(result.upstream, result.news, nullptr, step);
+}
+
+void Forwarder::OnNews(const UpstreamHandle& upstream, UpstreamNews news, Flight* flight,
+                       Step& step) {
+  if (news.case_sensitive) cache_.FlushDenials();
+  if (news.failed) loops_.Suspect(upstream, step);
+  if (!news.went_down && !news.recovered && !news.loops) {
+    if (flight != nullptr) Advance(*flight, step);
     return;
   }
-  Deadlines::node_type& node = spare_deadlines_.back();
-  node.key() = key;
-  node.mapped() = flight;
-  flight->wake_at = deadlines_.insert(deadlines_.end(), std::move(node));
-  spare_deadlines_.pop_back();
-}
-
-void Forwarder::GiveUpWaiting(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
-  const bool any_up = IsAnyUp(*flight);
-  if (flight->waiters.empty() || (any_up && now < flight->waiters.front().until)) return;
-  ForwarderOutput::Waiters gone;
-  const auto stayed =
-      std::remove_if(flight->waiters.begin(), flight->waiters.end(), [&](Waiter& waiter) {
-        if (now < waiter.until && (any_up || !waiter.if_up)) return false;
-        gone.push_back(std::move(waiter.done));
-        return true;
-      });
-  if (gone.empty()) return;
-  flight->waiters.erase(stayed, flight->waiters.end());
-  counters_.unanswered.Add();
-  out.deliveries.emplace_back(MakeFailure(*flight, now)).waiters = std::move(gone);
-}
-
-void Forwarder::Suspect(const Flight& flight, const Try& each, MonotonicTime now,
-                        ForwarderOutput& out) {
-  const UpstreamHandle& upstream = each.upstream;
-  if (loop_probe_.enabled() && upstream->TakeLoopProbe(now)) {
-    StartLoopProbe(upstream, LoopProbe::AnyDomain(), now, out);
-  }
-  if (upstream->last_reply() <= each.since) {
-    if (!upstream->down() && upstream->probed() < each.since) StartProbe(upstream, now, out);
-    return;
-  }
-  // It is there, and silent about this name alone.
-  const bool long_since = now >= each.since + upstream->Usual() * 2;
-  if (!loop_probe_.enabled() || !long_since || !upstream->TakeZoneProbe(now)) return;
-  for (const Name& domain : DomainsThatMayLoop(flight.question.qname)) {
-    StartLoopProbe(upstream, domain, now, out);
-  }
-}
-
-void Forwarder::StartProbe(const UpstreamHandle& upstream, MonotonicTime now,
-                           ForwarderOutput& out) {
-  if (flights_.size() >= kProbesInFlightMax) return;
-  upstream->SetProbed(now);
-  const bool tls = upstream->upstream().tls;
-  const FlightAt flight = AddFlight(upstream->KnownQuestion(), Purpose::kProbe, {upstream},
-                                    now + (tls ? kTlsPatience : kProbePatience));
-  Try& each = flight->tries.front();
-  each.since = now;
-  StartExchange(flight, each, tls ? Transport::kTcp : Transport::kUdp, now, out);
-  // Silence may be its answer to EDNS.
-  const bool unknown = each.exchange->query.edns && !upstream->KnowsEdns() && !tls;
-  if (unknown) Send(each, false, out);
-  AdvanceProbe(flight, now, out);
-}
-
-void Forwarder::StartLoopProbe(const UpstreamHandle& upstream, const Name& domain,
-                               MonotonicTime now, ForwarderOutput& out) {
-  if (flights_.size() >= kProbesInFlightMax) return;
-  std::array<uint8_t, LoopProbe::kNonceOctets> nonce;
-  fill_random_(nonce);
-  const FlightAt flight = AddFlight(loop_probe_.MakeQuestion(nonce, domain), Purpose::kLoopProbe,
-                                    {upstream}, now + upstream_timeout_);
-  const bool tls = upstream->upstream().tls;
-  StartExchange(flight, flight->tries.front(), tls ? Transport::kTcp : Transport::kUdp, now, out);
-  AdvanceProbe(flight, now, out);
-}
-
-void Forwarder::AdvanceProbe(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
-  Try& each = flight->tries.front();
-  // Without an exchange all that came was no reply to it, and there is no other way to ask.
-  if (now >= flight->ends || !each.exchange) {
-    const UpstreamHandle upstream = each.upstream;
-    const bool for_loop = flight->purpose == Purpose::kLoopProbe;
-    const bool silent = upstream->last_reply() <= each.since;
-    // One that no longer answers does not lead back to us.
-    if (for_loop && flight->question.qname.IsAtOrBelow(LoopProbe::AnyDomain())) {
-      upstream->NoteLoop(false);
-    }
-    Finish(flight, UpstreamAnswer(), out);
-    if (!for_loop && silent && upstream->NoteSilence(now)) Reconsider(upstream, now, out);
-    return;
-  }
-  if (now >= each.again_at) {
-    each.again_at = MonotonicTime::InfiniteFuture();
-    if (each.exchange->transport == Transport::kUdp) Send(each, each.exchange->query.edns, out);
-  }
-  SetWake(flight, std::min(flight->ends, each.again_at));
-}
-
-void Forwarder::OnLoopProbe(FlightAt flight, const UpstreamAnswer& answer, MonotonicTime now,
-                            ForwarderOutput& out) {
-  const bool looping = loop_probe_.IsOwnAnswer(answer);
-  const UpstreamHandle upstream = flight->tries.front().upstream;
-  const Name domain = flight->question.qname.Parent().Parent();
-  if (domain == LoopProbe::AnyDomain()) {
-    upstream->NoteLoop(looping);
-  } else if (looping) {
-    upstream->NoteLoopingZone(domain, now);
-  }
-  Finish(flight, UpstreamAnswer(), out);
-  if (!looping) return;
-  counters_.loops.Add();
-  // What waits for it waits for itself.
-  for (const FlightAt caught : FlightsOf(upstream)) {
-    if (!upstream->looping() && !upstream->LoopsFor(caught->question.qname, now)) continue;
-    for (Try& each : caught->tries) {
-      if (each.upstream != upstream) continue;
-      EndExchange(each, out);
-      each.state = Try::kUseless;
-    }
-    Advance(caught, now, out);
-  }
-}
-
-std::vector<Forwarder::FlightAt> Forwarder::FlightsOf(const UpstreamHandle& upstream) {
-  std::vector<FlightAt> found;
-  for (FlightAt at = flights_.begin(); at != flights_.end(); ++at) {
-    const bool with_it = std::ranges::any_of(
-        at->tries, [&upstream](const Try& each) { return each.upstream == upstream; });
-    if (at->purpose == Purpose::kAnswer && with_it) found.push_back(at);
-  }
-  return found;
-}
-
-void Forwarder::Reconsider(const UpstreamHandle& upstream, MonotonicTime now,
-                           ForwarderOutput& out) {
-  for (const FlightAt flight : FlightsOf(upstream)) {
-    const bool waiting = flight->stale_at != MonotonicTime::InfiniteFuture();
-    if (waiting && !IsAnyUp(*flight)) flight->stale_at = now;
-    Advance(flight, now, out);
-  }
-}
-
-void Forwarder::OnReturn(const UpstreamHandle& upstream, MonotonicTime now, ForwarderOutput& out) {
-  cache_.ForgetOutage();
-  for (const FlightAt flight : FlightsOf(upstream)) {
-    for (Try& each : flight->tries) {
-      const bool lost = each.state == Try::kAway ||
-                        (each.state == Try::kAsked && now >= each.since + upstream->Usual());
-      if (each.upstream != upstream || !lost) continue;
-      EndExchange(each, out);
-      each.state = Try::kNotAsked;
-    }
-    Advance(flight, now, out);
+  if (news.recovered) cache_.ForgetOutage();
+  // The handle may belong to a flight that ends here.
+  const std::shared_ptr<const UpstreamHealth> kept = upstream;
+  for (auto next = flights_.begin(); next != flights_.end();) {
+    Flight& each = *next++;
+    Attempt* const attempt = each.race.AttemptAt(*kept);
+    if (attempt == nullptr) continue;
+    if (news.recovered) attempt->OnRecovery(step.now);
+    if (news.loops && kept->LoopsFor(each.question.qname, step.now)) attempt->Stop(step);
+    Advance(each, step);
   }
 }
 
 MonotonicTime Forwarder::NextDeadline() const {
-  const MonotonicTime wake =
-      deadlines_.empty() ? MonotonicTime::InfiniteFuture() : deadlines_.begin()->first.first;
-  return renewals_.empty() ? wake : std::min(wake, renewals_.begin()->first);
+  MonotonicTime next = std::min(liveness_.NextTime(), loops_.NextTime());
+  if (!timers_.empty()) next = std::min(next, timers_.begin()->first.first);
+  return renewals_.empty() ? next : std::min(next, renewals_.begin()->first);
 }
 
 void Forwarder::OnTime(MonotonicTime now, ForwarderOutput& out) {
+  Step step{now, out, context_};
   while (!renewals_.empty() && renewals_.begin()->first <= now) {
     const UpstreamQuestion question = renewals_.begin()->second;
     renewals_.erase(renewals_.begin());
-    Renew(question, now, out);
+    Renew(question, step);
   }
-  while (!deadlines_.empty() && deadlines_.begin()->first.first <= now) {
-    Advance(deadlines_.begin()->second, now, out);
+  while (liveness_.NextTime() <= now) {
+    const ProbeResult result = liveness_.OnTimer(step);
+    OnNews(result.upstream, result.news, nullptr, step);
   }
-}
-
-void Forwarder::GiveStale(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
-  flight->stale_at = MonotonicTime::InfiniteFuture();
-  UpstreamAnswer answer;
-  if (flight->waiters.empty() || !cache_.FindStale(flight->question, now, answer)) return;
-  // Who asks from now on gets it at once, until the upstreams have answered.
-  cache_.InsertFailure(flight->question, UpstreamAnswer(), now);
-  Deliver(*flight, std::move(answer), out);
-}
-
-void Forwarder::Succeed(FlightAt flight, Try& each, MonotonicTime now, ForwarderOutput& out) {
-  CountTimeouts(*flight, now);
-  UpstreamAnswer& answer = *each.answer;
-  LimitNegativeTtl(negative_ttl_max_, answer);
-  // Those ahead of it may have another answer once they are there again.
-  const bool stands_in = !upstreams_.equal() && &each != flight->tries.data();
-  // The cache ignores case. A recursor that does not may know the name in another spelling.
-  const Name& qname = flight->question.qname;
-  const bool denies_spelling =
-      each.client_spelling && IsDenial(answer) &&
-      (!randomize_case_ || each.upstream->case_sensitivity().IsSensitive(now)) &&
-      AsText(qname.wire()) != AsText(qname.Lower().wire());
-  if (!flight->outdated && !denies_spelling)
-    cache_.Insert(flight->question, answer, now, stands_in);
-  if (failed_in_row_ >= kFailuresOfNetwork) cache_.ForgetOutage();
-  failed_in_row_ = 0;
-  Finish(flight, std::move(answer), out);
-}
-
-void Forwarder::CountTimeouts(const Flight& flight, MonotonicTime now) {
-  for (const Try& each : flight.tries) {
-    if (each.state != Try::kAsked || now < each.since + upstream_timeout_) continue;
-    counters_.timeouts.Add();
-    each.upstream->NoteTimeout();
+  while (loops_.NextTime() <= now) loops_.OnTimer(step);
+  while (!timers_.empty() && timers_.begin()->first.first <= now) {
+    Advance(*timers_.begin()->second, step);
   }
 }
 
-UpstreamAnswer Forwarder::MakeFailure(const Flight& flight, MonotonicTime now) {
-  if (upstreams_.IsOursAlone(flight.question.qname, flight.question.qtype, now)) {
-    return MakeDenial(flight.question.qname, false, 0);
+void Forwarder::SetWake(Flight& flight, MonotonicTime wake) {
+  if (wake == flight.wake) return;
+  if (std::exchange(flight.wake, wake) != MonotonicTime::InfiniteFuture()) {
+    Flight::Timers::node_type node = timers_.extract(flight.timer);
+    if (spare_timers_.size() < kSparesMax) spare_timers_.push_back(std::move(node));
   }
-  if (flight.truncated != nullptr && !flight.truncated->answer.empty()) return *flight.truncated;
-  UpstreamAnswer answer;
-  if (cache_.FindStale(flight.question, now, answer)) return answer;
-  if (flight.truncated != nullptr) return *flight.truncated;
-  if (flight.failure == nullptr) {
-    answer.extended_error = {InfoCode::kNoReachableAuthority, "no recursor answered"};
-  } else if (flight.failure->extended_error) {
-    answer.extended_error = flight.failure->extended_error;
-    answer.error_text = flight.failure->error_text;
-  } else if (flight.failure->rcode == Rcode::kRefused) {
-    answer.extended_error = {InfoCode::kOther, "recursors refused the query"};
-  } else {
-    answer.extended_error = {InfoCode::kOther, "the recursors reported a failure"};
+  if (wake == MonotonicTime::InfiniteFuture()) return;
+  const std::pair key(wake, flight.number);
+  // A new deadline is usually the latest.
+  if (spare_timers_.empty()) {
+    flight.timer = timers_.emplace_hint(timers_.end(), key, &flight);
+    return;
   }
-  return answer;
+  Flight::Timers::node_type& node = spare_timers_.back();
+  node.key() = key;
+  node.mapped() = &flight;
+  flight.timer = timers_.insert(timers_.end(), std::move(node));
+  spare_timers_.pop_back();
 }
 
-void Forwarder::Fail(FlightAt flight, MonotonicTime now, ForwarderOutput& out) {
-  CountTimeouts(*flight, now);
-  UpstreamAnswer answer = MakeFailure(*flight, now);
-  // Where nobody is there, it is not the name that failed.
-  const bool of_name = IsAnyUp(*flight) && answer.rcode == Rcode::kServFail;
-  if (of_name || answer.stale) {
-    const bool told = flight->failure != nullptr && flight->failure->extended_error;
-    const UpstreamAnswer& why = told ? *flight->failure : UpstreamAnswer();
-    if (!flight->outdated) cache_.InsertFailure(flight->question, why, now);
+void Forwarder::StopJoining(Flight& flight) {
+  if (std::exchange(flight.joinable, false)) {
+    by_question_.erase({flight.question, flight.question_hash});
   }
-  if (!flight->waiters.empty()) counters_.unanswered.Add();
-  ++failed_in_row_;
-  Finish(flight, std::move(answer), out);
 }
 
-void Forwarder::DropOldest(MonotonicTime now, ForwarderOutput& out) {
-  counters_.dropped.Add();
-  const FlightAt oldest = flights_.begin();
-  UpstreamAnswer answer;
-  answer.extended_error = {InfoCode::kOther, "too many queries in flight"};
-  if (!oldest->waiters.empty()) cache_.FindStale(oldest->question, now, answer);
-  Finish(oldest, std::move(answer), out);
-}
-
-void Forwarder::Deliver(Flight& flight, UpstreamAnswer&& answer, ForwarderOutput& out) {
-  ForwarderOutput::Delivery& delivery = out.deliveries.emplace_back(std::move(answer));
-  for (Waiter& waiter : flight.waiters) delivery.waiters.push_back(std::move(waiter.done));
-  flight.waiters.clear();
-}
-
-void Forwarder::Finish(FlightAt flight, UpstreamAnswer&& answer, ForwarderOutput& out) {
-  for (Try& each : flight->tries) EndExchange(each, out);
-  if (!flight->waiters.empty()) {
-    Deliver(*flight, std::move(answer), out);
-  }
-  if (flight->purpose == Purpose::kAnswer && !flight->outdated) {
-    by_question_.erase({flight->question, flight->question_hash});
-  }
+void Forwarder::Finish(Flight& flight, UpstreamAnswer&& answer, Step& step) {
+  // First, since the answer may belong to the race.
+  flight.clients.Answer(std::move(answer), step.out);
+  flight.race.End(step);
+  StopJoining(flight);
   SetWake(flight, MonotonicTime::InfiniteFuture());
-  flight->tries.clear();
-  flight->truncated.reset();
-  flight->failure.reset();
-  spare_flights_.splice(spare_flights_.begin(), flights_, flight);
+  spare_flights_.splice(spare_flights_.begin(), flights_, flight.place);
   if (spare_flights_.size() > kSparesMax) spare_flights_.pop_back();
-  counters_.in_flight.Set(flights_.size());
+  context_.counters.in_flight.Set(flights_.size());
 }
 
 void Forwarder::Abandon(ForwarderOutput& out) {
-  while (!flights_.empty()) Finish(flights_.begin(), UpstreamAnswer(), out);
+  Step step{MonotonicTime::InfinitePast(), out, context_};
+  while (!flights_.empty()) Finish(flights_.front(), UpstreamAnswer(), step);
+  liveness_.Stop(step);
+  loops_.Stop(step);
 }
 
 }  // namespace pharos::dns

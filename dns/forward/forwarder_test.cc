@@ -197,9 +197,33 @@ TEST(Forwarder, GivesAStaleAnswerBeforeTheClientGoes) {
   simulation.Wait(kStaleRecheck + absl::Seconds(5));
   simulation.upstream(0).udp = Does::kRefuseConnection;
   EXPECT_TRUE(simulation.AskAndRun(kWwwHost).answer->stale);
-  simulation.Wait(kStaleRecheck);
+  simulation.Wait(2 * kProbingLasts);
   simulation.upstream(0).udp = Does::kAnswer;
-  EXPECT_FALSE(simulation.AskAndRun(kWwwHost).answer->stale) << "the upstream is back";
+  EXPECT_FALSE(simulation.AskAndRun(kWwwHost).answer->stale) << "it came back while nobody asked";
+}
+
+TEST(Forwarder, StaleAnswersEndASecondAfterTheOutage) {
+  Simulation simulation({Simulated{}});
+  simulation.AskAndRun(kWwwHost);
+  simulation.Wait(absl::Seconds(100));
+  simulation.upstream(0).udp = Does::kNothing;
+  ASSERT_TRUE(simulation.AskAndRun(kWwwHost).answer->stale);
+  simulation.Wait(absl::Seconds(20));
+  simulation.upstream(0).udp = Does::kAnswer;
+  simulation.Wait(kProbeInterval + absl::Milliseconds(10));
+  EXPECT_FALSE(simulation.AskAndRun(kWwwHost).answer->stale);
+}
+
+TEST(Forwarder, AClientThatJoinsARefreshGetsAStaleAnswer) {
+  Simulation simulation({Simulated{}});
+  for (uint32_t i = 0; i <= kPopularHits + 1; ++i) simulation.AskAndRun(kWwwHost);
+  simulation.upstream(0).udp = Does::kNothing;
+  simulation.Wait(absl::Seconds(61));
+  ASSERT_EQ(simulation.forwarder().counters().renewed.value(), 1u);
+  const MonotonicTime asked = simulation.now();
+  const auto result = simulation.AskAndRun(kWwwHost);
+  EXPECT_TRUE(result.answer->stale);
+  EXPECT_EQ(result.when, asked);
 }
 
 TEST(Forwarder, APopularAnswerIsRenewedBeforeItExpires) {
@@ -283,12 +307,11 @@ TEST(Forwarder, AnUpstreamThatFailsIsPassedOverAndProbed) {
   EXPECT_EQ(first.counters().down.value(), 1u);
   for (int i = 0; i < 3; ++i) {
     EXPECT_EQ(ask(), "10 ms: 2u") << "not waited for any more";
-    simulation.Wait(UpstreamHealth::kProbeInterval);
-    simulation.TakeSent();  // That look may take another datagram.
-    EXPECT_EQ(ask(), "10 ms: 1u 1u 2u") << "it is looked whether it is back";
+    simulation.Wait(kProbeInterval - absl::Milliseconds(10));
+    EXPECT_EQ(simulation.TakeSent(), "1u 1u 1u") << "one probe: with EDNS, without, and repeated";
   }
   simulation.upstream(0).udp = Does::kAnswer;
-  simulation.Wait(UpstreamHealth::kProbeInterval);
+  simulation.Wait(kProbeInterval);
   ask();
   simulation.Wait(absl::Seconds(1));
   simulation.TakeSent();
@@ -333,7 +356,7 @@ TEST(Forwarder, WhatAStandInDeniedIsForgottenWhenTheFirstIsBack) {
   EXPECT_EQ(simulation.AskAndRun(wiki).answer->rcode, Rcode::kNxDomain);
   EXPECT_EQ(simulation.AskAndRun(wiki).answer->rcode, Rcode::kNxDomain);
   simulation.upstream(0).udp = Does::kAnswer;
-  simulation.Wait(UpstreamHealth::kProbeInterval);
+  simulation.Wait(kProbeInterval);
   simulation.AskAndRun(Ask("other.example."));
   simulation.Wait(absl::Seconds(1));
   EXPECT_EQ(simulation.AskAndRun(wiki).answer->rcode, Rcode::kNoError);
@@ -403,6 +426,8 @@ TEST(Forwarder, SpecialNamesAreAskedOfNobody) {
       {"1.0.0.127.in-addr.arpa.", RrType::kPtr, Rcode::kNoError, 1},
       {"x.invalid.", RrType::kA, Rcode::kNxDomain, 0},
       {"x.onion.", RrType::kA, Rcode::kNxDomain, 0},
+      {"_dns.Resolver.arpa.", static_cast<RrType>(64), Rcode::kNoError, 0},
+      {"resolver.arpa.", RrType::kA, Rcode::kNoError, 0},
   };
   Simulation simulation({Simulated{}});
   for (const auto& row : kRows) {

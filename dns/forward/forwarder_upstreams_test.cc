@@ -138,7 +138,7 @@ TEST(Forwarder, WithoutRandomCaseASecondClientIsNotTakenForALoop) {
   }
 }
 
-TEST(Forwarder, GivesStaleAnswersSoonWhereAllAreDown) {
+TEST(Forwarder, GivesStaleAnswersAtOnceWhereAllAreDown) {
   Simulation simulation({Simulated{}});
   simulation.AskAndRun(kWwwHost);
   simulation.Wait(absl::Seconds(100));
@@ -147,7 +147,7 @@ TEST(Forwarder, GivesStaleAnswersSoonWhereAllAreDown) {
   const MonotonicTime asked = simulation.now();
   const auto stale = simulation.AskAndRun(kWwwHost);
   EXPECT_TRUE(stale.answer->stale);
-  EXPECT_EQ(stale.when, asked + kReturnPatience);
+  EXPECT_EQ(stale.when, asked);
   simulation.Run();
   EXPECT_EQ(simulation.open(), 0u);
 }
@@ -364,6 +364,81 @@ TEST(Forwarder, AnUpstreamThatAsksUsAboutOneZoneIsNotAskedAboutThat) {
   EXPECT_EQ(next.answer->rcode, Rcode::kNxDomain);
   EXPECT_EQ(next.when, asked) << "at once";
   EXPECT_EQ(simulation.AskAndRun(Ask("other.example.")).answer->rcode, Rcode::kNoError);
+}
+
+TEST(Forwarder, ADomainIsAskedForAgainSoonAfterItsLoopEnds) {
+  ResolverOptions options;
+  options.loop_token = "0123456789abcdef";
+  Simulation simulation({{.loops_below = "corp.example."}}, options);
+  simulation.AskAndRun(kWwwHost);
+  ASSERT_EQ(simulation.AskAndRun(Ask("a.corp.example.")).answer->rcode, Rcode::kNxDomain);
+  simulation.upstream(0).loops_below.clear();
+  simulation.Wait(UpstreamHealth::kLoopingZoneRecheck);
+  simulation.AskAndRun(Ask("b.corp.example."));
+  simulation.Wait(absl::Milliseconds(10));
+  EXPECT_EQ(simulation.AskAndRun(Ask("b.corp.example.")).answer->rcode, Rcode::kNoError);
+}
+
+TEST(Forwarder, ALoopOfAllNamesDeniesNone) {
+  ResolverOptions options;
+  options.loop_token = "0123456789abcdef";
+  // As unbound does, it answers `test.` itself and forwards the rest to us.
+  Simulation simulation({{.zone =
+                              [](const std::string& qname, Transport, uint32_t&) {
+                                return qname.ends_with("test.") ? Does::kNxDomain
+                                                                : Does::kForwardToUs;
+                              }}},
+                        options);
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_EQ(simulation.AskAndRun(Ask("www.example.")).answer->rcode, Rcode::kServFail);
+    simulation.Wait(UpstreamHealth::kLoopProbeInterval);
+    EXPECT_TRUE(simulation.forwarder().upstreams()[0]->looping());
+  }
+}
+
+TEST(Forwarder, ProbesThatComeBackByChanceProveNoLoop) {
+  ResolverOptions options;
+  options.loop_token = "0123456789abcdef";
+  Simulation simulation({{.stray_percent = 35}}, options);
+  for (int i = 0; i < 500; ++i) {
+    const auto result = simulation.AskAndRun(Ask(absl::StrFormat("www.site%d.example.", i)));
+    ASSERT_NE(result.answer->rcode, Rcode::kNxDomain) << i;
+    ASSERT_FALSE(simulation.forwarder().upstreams()[0]->looping()) << i;
+  }
+}
+
+TEST(Forwarder, AnUpstreamRecoversThoughTheNameOfItsProbesHasDied) {
+  Simulation simulation({Simulated{}, Simulated{}});
+  simulation.AskAndRun(kWwwHost);
+  simulation.Wait(absl::Seconds(100));
+  simulation.upstream(0).silent_about = "www.host";
+  simulation.AskAndRun(kWwwHost);
+  ASSERT_TRUE(simulation.forwarder().upstreams()[0]->down());
+  simulation.AskAndRun(Ask("other.example."));
+  simulation.Wait(2 * kProbeInterval);
+  EXPECT_FALSE(simulation.forwarder().upstreams()[0]->down());
+}
+
+TEST(Forwarder, ASlowUpstreamByTlsIsHeardAndKeepsItsConnection) {
+  Simulation simulation({{.tcp = Does::kAnswer, .delay = absl::Milliseconds(1500), .tls = true}});
+  for (int i = 0; i < 5; ++i) {
+    const MonotonicTime asked = simulation.now();
+    const auto result = simulation.AskAndRun(LongName(i));
+    EXPECT_EQ(result.answer->rcode, Rcode::kNoError);
+    EXPECT_LE(result.when - asked, absl::Milliseconds(1600));
+  }
+  EXPECT_LE(simulation.forwarder().upstreams()[0]->connection(), 1u);
+}
+
+TEST(Forwarder, AStalledTlsConnectionIsReplaced) {
+  Simulation simulation({{.tcp = Does::kAnswer, .tls = true}});
+  simulation.AskAndRun(kWwwHost);
+  simulation.StallConnection(0);
+  const MonotonicTime asked = simulation.now();
+  const auto result = simulation.AskAndRun(Ask("other.example."));
+  EXPECT_EQ(result.answer->rcode, Rcode::kNoError);
+  EXPECT_EQ(result.when - asked, kTlsRetransmitAfter + absl::Milliseconds(10));
+  EXPECT_FALSE(simulation.forwarder().upstreams()[0]->down());
 }
 
 }  // namespace

@@ -34,7 +34,8 @@ UpstreamQuestion LoopProbe::MakeQuestion(Octets nonce, const Name& domain) const
   const std::string_view octets = AsText(nonce);
   const std::string label = absl::BytesToHexString(absl::string_view(octets.data(), octets.size()));
   // A domain that leaves no room for it is not looked at.
-  const std::optional<Name> qname = Name::FromText(label + "." + token_ + "." + domain.ToText());
+  const std::string suffix = domain == Name() ? "" : domain.ToText();
+  const std::optional<Name> qname = Name::FromText(label + "." + token_ + "." + suffix);
   return {.qname = qname.value_or(domain), .qtype = RrType::kTxt};
 }
 

@@ -91,6 +91,10 @@ class Resolver {
   virtual void ResolveIfUp(const UpstreamQuestion& question, MonotonicTime now, Done done) {
     Resolve(question, now, std::move(done));
   }
+  // The cached answer, fresh or stale, for a client that cannot wait. Asks no upstream.
+  virtual std::optional<UpstreamAnswer> FindCached(const UpstreamQuestion& /*question*/) {
+    return std::nullopt;
+  }
   // Lives as long as this; null if the cache can be read only through Resolve.
   virtual CacheReader* cache_reader() { return nullptr; }
   // Gives everyone who waits SERVFAIL and closes what it holds on its loop; `closed` is called,

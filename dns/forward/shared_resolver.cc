@@ -86,6 +86,14 @@ void ResolverClient::ResolveIfUp(const UpstreamQuestion& question, MonotonicTime
   Ask(question, std::move(done), true);
 }
 
+std::optional<UpstreamAnswer> ResolverClient::FindCached(const UpstreamQuestion& question) {
+  UpstreamAnswer answer;
+  if (closed_ || !cache().FindAtAnyAge(question, MonotonicTime::Now(), answer, cache_counters_)) {
+    return std::nullopt;
+  }
+  return answer;
+}
+
 void ResolverClient::WantRenewal(const UpstreamQuestion& question) {
   UvResolver& resolver = *shared_.resolver_;
   if (hosts_) return resolver.WantRenewal(question);

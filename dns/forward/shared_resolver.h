@@ -64,6 +64,7 @@ class ResolverClient final : public Resolver, private CacheReader {
   void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
   void ResolveIfUp(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
   CacheReader* cache_reader() override { return this; }
+  std::optional<UpstreamAnswer> FindCached(const UpstreamQuestion& question) override;
   void Close(std::function<void()> closed) override;
 
   // What this thread found in the cache, and did not.

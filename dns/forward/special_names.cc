@@ -12,6 +12,7 @@ constexpr uint32_t kTtl_s = 10800;
 struct SpecialNames {
   Name localhost = *Name::FromText("localhost.");
   std::array<Name, 2> nothing = {*Name::FromText("invalid."), *Name::FromText("onion.")};
+  Name resolver = *Name::FromText("resolver.arpa.");
   Name loopback = *Name::FromText("1.0.0.127.in-addr.arpa.");
   Name loopback6;
 
@@ -75,7 +76,7 @@ bool IsSpecialName(const Name& qname) {
   const SpecialNames& names = Names();
   const auto is_below = [&qname](const Name& domain) { return qname.IsAtOrBelow(domain); };
   return is_below(names.localhost) || std::ranges::any_of(names.nothing, is_below) ||
-         qname == names.loopback || qname == names.loopback6;
+         is_below(names.resolver) || qname == names.loopback || qname == names.loopback6;
 }
 
 std::optional<UpstreamAnswer> AnswerSpecialName(const UpstreamQuestion& question) {
@@ -87,6 +88,7 @@ std::optional<UpstreamAnswer> AnswerSpecialName(const UpstreamQuestion& question
   for (const Name& zone : names.nothing) {
     if (question.qname.IsAtOrBelow(zone)) return MakeDenial(zone, question.qname == zone, kTtl_s);
   }
+  if (question.qname.IsAtOrBelow(names.resolver)) return MakeDenial(names.resolver, true, kTtl_s);
   const bool in = question.qclass == RrClass::kIn;
   const bool any = question.qtype == RrType::kAny;
   if (!question.qname.IsAtOrBelow(names.localhost)) {

@@ -30,40 +30,46 @@ bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, Monoton
   if (!round_trip) return was_down;
   const int64_t ns = std::max<int64_t>(absl::ToInt64Nanoseconds(*round_trip), 0);
   counters_.round_trips.Add(static_cast<uint64_t>(ns));
-  round_trip_ns_ = round_trip_ns_ == 0 ? ns : (round_trip_ns_ * 7 + ns) / 8;
-  usual_ = round_trip_ns_ == 0
-               ? kUsualUnknown
-               : std::clamp(absl::Nanoseconds(round_trip_ns_ * 4), kUsualMin, kUsualMax);
+  SetRoundTrip(round_trip_ns_ == 0 ? ns : (round_trip_ns_ * 7 + ns) / 8);
   return was_down;
+}
+
+void UpstreamHealth::NoteSlow(absl::Duration round_trip) {
+  SetRoundTrip(std::max(round_trip_ns_, absl::ToInt64Nanoseconds(round_trip)));
+}
+
+void UpstreamHealth::SetRoundTrip(int64_t round_trip_ns) {
+  round_trip_ns_ = round_trip_ns;
+  usual_ = round_trip_ns == 0 ? kUsualUnknown
+                              : std::max(absl::Nanoseconds(round_trip_ns * 4), kUsualMin);
+  if (usual_ > kUsualMax) {
+    usual_ = std::clamp(absl::Nanoseconds(round_trip_ns * 5 / 4), kUsualMax, kSlowUsualMax);
+  }
 }
 
 bool UpstreamHealth::NoteFailure(MonotonicTime now) {
   counters_.failures.Add();
-  if (++failures_in_row_ != kFailuresToAvoid) return false;
+  failed_ = now;
+  if (down() || ++failures_in_row_ < kFailuresToAvoid) return false;
   GoDown(now);
   return true;
 }
 
-bool UpstreamHealth::NoteSilence(MonotonicTime now) {
+bool UpstreamHealth::NoteSilence(MonotonicTime now, MonotonicTime timeout) {
   counters_.failures.Add();
+  failed_ = now;
   if (down()) return false;
-  GoDown(now);
+  GoDown(timeout);
   return true;
 }
 
-void UpstreamHealth::GoDown(MonotonicTime now) {
+void UpstreamHealth::GoDown(MonotonicTime given_up_at) {
   failures_in_row_ = kFailuresToAvoid;
   counters_.down.Set(1);
-  probe_at_ = now + kProbeInterval;
+  given_up_at_ = given_up_at;
   PHAROS_LOG(kWarn, "agent.dns",
              "Recursor not responding, skipping it until it recovers: address=%s",
              upstream_.ToString());
-}
-
-bool UpstreamHealth::TakeProbe(MonotonicTime now) {
-  if (!down() || now < probe_at_) return false;
-  probe_at_ = now + kProbeInterval;
-  return true;
 }
 
 void UpstreamHealth::NoteAnswered(const UpstreamQuestion& question, MonotonicTime now) {
@@ -133,14 +139,26 @@ std::vector<std::string> UpstreamHealth::Lacks(MonotonicTime now) const {
   return lacks;
 }
 
-void UpstreamHealth::NoteLoop(bool is_looping) {
-  if (is_looping && !looping()) {
-    PHAROS_LOG(
-        kWarn, "agent.dns",
-        "Forwarding loop detected, skipping the recursor while the loop persists: address=%s",
-        upstream_.ToString());
-  }
-  counters_.looping.Set(is_looping ? 1 : 0);
+bool UpstreamHealth::NoteLoop(const Name& domain) {
+  if (looping()) return false;
+  PHAROS_LOG(kWarn, "agent.dns",
+             "Forwarding loop detected, skipping the recursor while the loop persists: address=%s",
+             upstream_.ToString());
+  loop_domain_ = domain;
+  looping_zones_.clear();
+  counters_.looping.Set(1);
+  return true;
+}
+
+void UpstreamHealth::NoteNoLoop(const Name& domain) {
+  if (loop_domain_ == domain) return ForgetLoops();
+  std::erase_if(looping_zones_, [&](const LoopingZone& known) { return known.zone == domain; });
+}
+
+void UpstreamHealth::ForgetLoops() {
+  loop_domain_.reset();
+  looping_zones_.clear();
+  counters_.looping.Set(0);
 }
 
 bool UpstreamHealth::TakeLoopProbe(MonotonicTime now) {
@@ -149,22 +167,37 @@ bool UpstreamHealth::TakeLoopProbe(MonotonicTime now) {
   return true;
 }
 
-void UpstreamHealth::NoteLoopingZone(const Name& zone, MonotonicTime now) {
+bool UpstreamHealth::NoteLoopingZone(const Name& zone, MonotonicTime now) {
+  if (const auto known = std::ranges::find(looping_zones_, zone, &LoopingZone::zone);
+      known != looping_zones_.end() && now < known->until) {
+    known->until = now + kLoopingZoneLifetime;
+    return false;
+  }
   std::erase_if(looping_zones_, [&](const LoopingZone& known) {
     return now >= known.until || known.zone.IsAtOrBelow(zone);
   });
-  if (LoopsFor(zone, now) || looping_zones_.size() >= kLoopingZonesMax) return;
+  if (LoopsFor(zone, now) || looping_zones_.size() >= kLoopingZonesMax) return false;
   PHAROS_LOG(kWarn, "agent.dns",
              "Forwarding loop detected for a domain, skipping the recursor for that domain while "
              "the loop persists: address=%s domain=%s",
              upstream_.ToString(), zone.ToText());
-  looping_zones_.push_back({zone, now + kLoopingZoneLifetime});
+  looping_zones_.push_back({zone, now + kLoopingZoneLifetime, now + kLoopingZoneRecheck});
+  return true;
+}
+
+std::optional<Name> UpstreamHealth::TakeLoopingZoneProbe(const Name& qname, MonotonicTime now) {
+  for (LoopingZone& known : looping_zones_) {
+    if (now >= known.until || now < known.probe_at || !qname.IsAtOrBelow(known.zone)) continue;
+    known.probe_at = now + kLoopingZoneRecheck;
+    return known.zone;
+  }
+  return std::nullopt;
 }
 
 bool UpstreamHealth::LoopsFor(const Name& qname, MonotonicTime now) const {
-  return std::ranges::any_of(looping_zones_, [&](const LoopingZone& known) {
-    return now < known.until && qname.IsAtOrBelow(known.zone);
-  });
+  return looping() || std::ranges::any_of(looping_zones_, [&](const LoopingZone& known) {
+           return now < known.until && qname.IsAtOrBelow(known.zone);
+         });
 }
 
 bool UpstreamHealth::TakeZoneProbe(MonotonicTime now) {

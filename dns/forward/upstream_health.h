@@ -27,21 +27,24 @@ struct UpstreamCounters {
 
 class UpstreamHealth {
  public:
-  // One that refused or broke off this often in a row is down, and so is one that is silent when it
-  // is asked a name that it knows. It is passed over, and asked such a name again
+  // It is down after this many socket errors in a row, or when it ignores a probe.
   static constexpr int kFailuresToAvoid = 3;
-  // this often while anybody has questions for it.
-  static constexpr absl::Duration kProbeInterval = absl::Seconds(1);
+  // How long a failed probe counts as current evidence of an outage.
+  static constexpr absl::Duration kOutageEvidence = absl::Seconds(3);
   // How often it is looked whether what it is asked comes back to us.
   static constexpr absl::Duration kLoopProbeInterval = absl::Seconds(60);
   // The same for single zones; how long one that does is remembered, and how many are.
   static constexpr absl::Duration kZoneProbeInterval = absl::Seconds(5);
   static constexpr absl::Duration kLoopingZoneLifetime = absl::Seconds(60);
   static constexpr size_t kLoopingZonesMax = 64;
+  // How often a looping zone is probed again while there are queries for it.
+  static constexpr absl::Duration kLoopingZoneRecheck = absl::Seconds(1);
   // What it usually takes is never less than this, and this as long as it is not known.
   static constexpr absl::Duration kUsualMin = absl::Milliseconds(200);
   static constexpr absl::Duration kUsualUnknown = absl::Milliseconds(300);
+  // At most this, unless its average is about as long. Then it is at most the second limit.
   static constexpr absl::Duration kUsualMax = absl::Seconds(1);
+  static constexpr absl::Duration kSlowUsualMax = absl::Seconds(2);
   // How long it is remembered that it has no EDNS. That may be no more than a fault on the way.
   static constexpr absl::Duration kLackLifetime = absl::Minutes(15);
   // Failures in a row before it counts as lacking TCP, or the EDNS that it has shown before.
@@ -61,18 +64,24 @@ class UpstreamHealth {
   bool NoteReply(std::optional<absl::Duration> round_trip, MonotonicTime now);
   // Refused, or broken off. True: it is down from now on.
   bool NoteFailure(MonotonicTime now);
-  // It said nothing when it was asked a name that it knows. True: it is down from now on.
-  bool NoteSilence(MonotonicTime now);
+  // It has not answered a probe, which times out at `timeout`. True: it is down from now on.
+  bool NoteSilence(MonotonicTime now, MonotonicTime timeout);
+  // It answered a probe so late that it had been taken to be down.
+  void NoteSlow(absl::Duration round_trip);
   // One query got no reply in time, which may be the name's fault.
   void NoteTimeout() { counters_.failures.Add(); }
   bool down() const { return failures_in_row_ >= kFailuresToAvoid; }
-  // Whether it is down and to be tried again now. True once an interval.
-  bool TakeProbe(MonotonicTime now);
-  MonotonicTime next_probe() const { return probe_at_; }
+  bool IsKnownDown(MonotonicTime now) const { return down() && now < failed_ + kOutageEvidence; }
+  // While it is down. Before this time, it may still turn out to be merely slow.
+  MonotonicTime given_up_at() const { return given_up_at_; }
   // When it was last asked whether it is there.
   MonotonicTime probed() const { return probed_; }
   void SetProbed(MonotonicTime now) { probed_ = now; }
   MonotonicTime last_reply() const { return last_reply_; }
+
+  // The number of its current TLS connection.
+  uint32_t connection() const { return connection_; }
+  void ReplaceConnection() { ++connection_; }
 
   // Smoothed as in RFC 6298; zero while unknown.
   absl::Duration RoundTrip() const { return absl::Nanoseconds(round_trip_ns_); }
@@ -103,23 +112,34 @@ class UpstreamHealth {
   // All of this, for people: "no EDNS", "no TCP", "loses letter case", "case-sensitive".
   std::vector<std::string> Lacks(MonotonicTime now) const;
 
-  void NoteLoop(bool looping);
-  bool looping() const { return counters_.looping.value() != 0; }
+  // Probes below `domain` have proved a loop of all names. True if that is new.
+  bool NoteLoop(const Name& domain);
+  bool looping() const { return loop_domain_.has_value(); }
+  const std::optional<Name>& loop_domain() const { return loop_domain_; }
+  // A probe below `domain` did not come back, which ends a loop that such probes had proved.
+  void NoteNoLoop(const Name& domain);
+  void ForgetLoops();
   // Whether it is time to look for a loop again; true once an interval.
   bool TakeLoopProbe(MonotonicTime now);
   // The same of what it is asked below one domain alone.
-  void NoteLoopingZone(const Name& zone, MonotonicTime now);
-  bool LoopsFor(const Name& qname, MonotonicTime now) const;
+  bool NoteLoopingZone(const Name& zone, MonotonicTime now);
   bool TakeZoneProbe(MonotonicTime now);
+  // The looping zone of the name, if it is time to probe that again.
+  std::optional<Name> TakeLoopingZoneProbe(const Name& qname, MonotonicTime now);
+  // Whether all names loop, or this one's zone.
+  bool LoopsFor(const Name& qname, MonotonicTime now) const;
 
   const UpstreamCounters& counters() const { return counters_; }
 
  private:
-  void GoDown(MonotonicTime now);
+  void GoDown(MonotonicTime given_up_at);
+  void SetRoundTrip(int64_t round_trip_ns);
 
   const Upstream upstream_;
   int failures_in_row_ = 0;
-  MonotonicTime probe_at_ = MonotonicTime::InfinitePast();
+  MonotonicTime failed_ = MonotonicTime::InfinitePast();
+  MonotonicTime given_up_at_ = MonotonicTime::InfinitePast();
+  uint32_t connection_ = 0;
   MonotonicTime probed_ = MonotonicTime::InfinitePast();
   MonotonicTime last_reply_ = MonotonicTime::InfinitePast();
   int64_t round_trip_ns_ = 0;
@@ -136,11 +156,13 @@ class UpstreamHealth {
   bool loses_case_ = false;
   CaseSensitivity case_sensitivity_;
 
+  std::optional<Name> loop_domain_;
   MonotonicTime loop_probe_at_ = MonotonicTime::InfinitePast();
   MonotonicTime zone_probe_at_ = MonotonicTime::InfinitePast();
   struct LoopingZone {
     Name zone;
     MonotonicTime until;
+    MonotonicTime probe_at;
   };
   std::vector<LoopingZone> looping_zones_;
   UpstreamCounters counters_;

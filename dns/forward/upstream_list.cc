@@ -55,10 +55,11 @@ bool UpstreamList::AsksTheSame(const UpstreamList& other, const Name& qname, RrT
                             });
 }
 
-UpstreamPlan UpstreamList::Plan(const Name& qname, RrType qtype, MonotonicTime now) {
+UpstreamPlan UpstreamList::Plan(const Name& qname, RrType qtype, MonotonicTime now,
+                                UpstreamPlan& looping) {
   UpstreamPlan plan;
   for (const UpstreamHandle& upstream : GroupOf(qname, qtype)) {
-    if (!upstream->looping() && !upstream->LoopsFor(qname, now)) plan.push_back(upstream);
+    (upstream->LoopsFor(qname, now) ? looping : plan).push_back(upstream);
   }
   if (strategy_ == RecursorStrategy::kRandom) {
     for (size_t i = plan.size(); i > 1; --i) {
@@ -74,15 +75,9 @@ bool UpstreamList::IsOursAlone(const Name& qname, RrType qtype, MonotonicTime no
     const Zone* zone = zones_.Find(qname);
     return zone != nullptr && !zone->awaits_file;
   }
-  return std::ranges::all_of(
-      group, [&](const UpstreamHandle& upstream) { return upstream->LoopsFor(qname, now); });
-}
-
-UpstreamHandle UpstreamList::TakeLoopProbe(const Name& qname, RrType qtype, MonotonicTime now) {
-  for (const UpstreamHandle& upstream : GroupOf(qname, qtype)) {
-    if (upstream->looping() && upstream->TakeLoopProbe(now)) return upstream;
-  }
-  return nullptr;
+  return std::ranges::all_of(group, [&](const UpstreamHandle& upstream) {
+    return !upstream->looping() && upstream->LoopsFor(qname, now);
+  });
 }
 
 }  // namespace pharos::dns

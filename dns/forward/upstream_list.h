@@ -40,14 +40,11 @@ class UpstreamList {
   bool empty() const { return all_.empty(); }
 
   // All who may be asked about a name, in the order in which they are believed, without those that
-  // lead back to us.
-  UpstreamPlan Plan(const Name& qname, RrType qtype, MonotonicTime now);
+  // lead back to us, which are added to `looping`.
+  UpstreamPlan Plan(const Name& qname, RrType qtype, MonotonicTime now, UpstreamPlan& looping);
   // Whether no plan has anybody because nobody else knows the name: its zone was given no servers,
   // or those there are ask us about it.
   bool IsOursAlone(const Name& qname, RrType qtype, MonotonicTime now) const;
-  // Of those who may be asked about a name, the one that led back to us and is to be probed again
-  // now; null if there is none.
-  UpstreamHandle TakeLoopProbe(const Name& qname, RrType qtype, MonotonicTime now);
 
   // Each once, though several zones have it.
   std::span<const UpstreamHandle> all() const { return all_; }

@@ -49,7 +49,7 @@ void UvResolver::WantRenewal(const UpstreamQuestion& question) {
 
 void UvResolver::Reconfigure(const ResolverOptions& options) {
   forwarder_.Configure(options);
-  absl::erase_if(dot_, [](const auto& entry) { return entry.second->idle(); });
+  absl::erase_if(dot_, [](const auto& entry) { return entry.second.connection->idle(); });
   // Those under way go on; they read no files any more.
   tls_ = TlsClient(options.tls);
 }
@@ -104,7 +104,11 @@ bool UvResolver::SendByTcp(const ForwarderOutput::Send& send) {
 }
 
 bool UvResolver::SendByTls(const ForwarderOutput::Send& send) {
-  std::unique_ptr<DotConnection>& dot = dot_[send.upstream];
+  auto& [number, dot] = dot_[send.upstream];
+  if (std::exchange(number, send.connection) != send.connection && dot != nullptr) {
+    dot->Retire();
+    retired_dot_.push_back(std::exchange(dot, nullptr));
+  }
   if (dot == nullptr) {
     UpstreamSocketOwner& owner = *this;
     dot = std::make_unique<DotConnection>(loop_, tls_, owner, dot_counters_, send.upstream);
@@ -139,6 +143,8 @@ void UvResolver::SetTimer() {
 void UvResolver::OnTimer() {
   timer_deadline_ =
       MonotonicTime::InfiniteFuture();  // It has to be set anew, even for the same deadline.
+  // Here, because no callback of a connection is running.
+  std::erase_if(retired_dot_, [](const auto& connection) { return connection->idle(); });
   ForwarderOutput out;
   forwarder_.OnTime(MonotonicTime::Now(), out);
   Perform(out);
@@ -151,6 +157,7 @@ void UvResolver::Close(std::function<void()> closed) {
   forwarder_.Abandon(out);
   Perform(out);
   dot_.clear();
+  retired_dot_.clear();
   ports_.Close();
   // In a later turn, as the callback may destroy this while a caller is still in it.
   timer_->Once(absl::ZeroDuration(), [this, closed = std::move(closed)] {

@@ -90,7 +90,13 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
   Counter tcp_refused_;  // Queries that found kTcpSocketsMax reached.
   TlsClient tls_;
   DotCounters dot_counters_;
-  absl::flat_hash_map<Upstream, std::unique_ptr<DotConnection>> dot_;
+  struct CurrentDot {
+    uint32_t number = 0;  // As in ForwarderOutput::Send.
+    std::unique_ptr<DotConnection> connection;
+  };
+  absl::flat_hash_map<Upstream, CurrentDot> dot_;
+  // Replaced connections, until no reply is due on them.
+  std::vector<std::unique_ptr<DotConnection>> retired_dot_;
   bool closing_ = false;
   std::vector<uint8_t> read_buffer_;
 };

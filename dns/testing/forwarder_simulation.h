@@ -18,6 +18,9 @@ namespace pharos::dns {
 
 inline const MonotonicTime kStartTime = MonotonicTime() + absl::Seconds(1'700'000'000);
 
+// The part of a delay that is the network's. The rest is the upstream's work.
+inline constexpr absl::Duration kNetworkRoundTrip = absl::Milliseconds(50);
+
 // What a simulated upstream does with a message.
 enum class Does {
   kAnswer,
@@ -49,15 +52,32 @@ struct Simulated {
   std::string silent_about = {};         // Names with this in them.
   std::string loops_below = {};          // It asks the forwarder about names below this.
   std::optional<Does> to_capitals = {};  // What it does instead for a name with a capital letter.
+  bool tls = false;                      // `tcp` then says what it does.
+  absl::Duration jitter = {};            // Up to this is added to the delay.
+  uint32_t loss_percent = 0;             // Of queries over UDP and TLS.
+  uint32_t stray_percent = 0;            // Of UDP ports, whose queries a NAT redirects to us.
+  // Replaces kAnswer for a name, which is in lower case. Sets the TTL of its answer.
+  std::function<Does(const std::string& qname, Transport transport, uint32_t& ttl_s)> zone = {};
+};
+
+// A reply with an answer or a denial that reaches the forwarder's sockets.
+struct Arrival {
+  size_t upstream = 0;
+  std::string qname;  // In lower case.
+  MonotonicTime sent;
+  bool heard = false;  // Its exchange is still open.
 };
 
 // A forwarder among upstreams, on a clock of its own. Everything that is to happen happens in
 // order of time, without waiting.
 class Simulation {
  public:
-  explicit Simulation(std::vector<Simulated> upstreams, ResolverOptions options = {})
-      : upstreams_(std::move(upstreams)), options_(std::move(options)) {
-    for (size_t i = 0; i < upstreams_.size(); ++i) options_.upstreams.push_back({AddressOf(i)});
+  explicit Simulation(std::vector<Simulated> upstreams, ResolverOptions options = {},
+                      uint64_t seed = 7)
+      : upstreams_(std::move(upstreams)), options_(std::move(options)), random_(seed) {
+    for (size_t i = 0; i < upstreams_.size(); ++i) {
+      options_.upstreams.push_back({.address = AddressOf(i), .tls = upstreams_[i].tls});
+    }
     forwarder_.emplace(options_, [this](MutableOctets target) {
       for (uint8_t& octet : target) octet = static_cast<uint8_t>(random_.Below(256));
     });
@@ -73,17 +93,21 @@ class Simulation {
     int calls = 0;
   };
 
-  void Ask(const UpstreamQuestion& question, Result& result, bool if_up = false) {
+  void Ask(const UpstreamQuestion& question, Resolver::Done done, bool if_up = false) {
     ForwarderOutput out;
-    forwarder_->Ask(
-        question, now_,
+    forwarder_->Ask(question, now_, std::move(done), out, if_up);
+    Perform(out);
+  }
+
+  void Ask(const UpstreamQuestion& question, Result& result, bool if_up = false) {
+    Ask(
+        question,
         [this, &result](const UpstreamAnswer& answer) {
           result.answer = answer;
           result.when = now_;
           ++result.calls;
         },
-        out, if_up);
-    Perform(out);
+        if_up);
   }
 
   // Until nothing is under way, or the time has come, or `done` is no longer 0.
@@ -118,9 +142,6 @@ class Simulation {
   }
 
   void Perform(ForwarderOutput& out) {
-    for (const uint64_t exchange : out.closes) {
-      EXPECT_EQ(open_.erase(exchange), 1u) << "closed what is not open";
-    }
     for (const ForwarderOutput::Send& send : out.sends) {
       sent_ +=
           absl::StrFormat("%s%d%c", sent_.empty() ? "" : " ", IndexOf(send.upstream.address) + 1,
@@ -130,7 +151,10 @@ class Simulation {
       ReadName(send.message, kHeaderOctets, last_sent_qname_);
       last_exchange_ = send.exchange;
       const bool again = !open_.insert(send.exchange).second;
-      Happen(send, again);
+      if (forwarder_->IsOpen(send.exchange)) Happen(send, again);
+    }
+    for (const uint64_t exchange : out.closes) {
+      EXPECT_EQ(open_.erase(exchange), 1u) << "closed what is not open";
     }
     for (const ForwarderOutput::Delivery& delivery : out.deliveries) {
       for (const Resolver::Done& waiter : delivery.waiters) waiter(delivery.answer);
@@ -147,8 +171,31 @@ class Simulation {
   uint64_t last_exchange() const { return last_exchange_; }
   size_t open() const { return open_.size(); }
   void Wait(absl::Duration by) { Run(now_ + by); }
+  // The upstream's TLS connection stops carrying data without being closed, as when a NAT forgets
+  // it.
+  void StallConnection(size_t index) { connections_[index].stalled = true; }
+
+  std::function<void(const Arrival&)> on_arrival;
 
  private:
+  struct Connection {
+    uint32_t number = 0;
+    MonotonicTime established = MonotonicTime::InfiniteFuture();
+    bool stalled = false;
+  };
+
+  // How long a query waits for the handshakes. A TLS connection is used until it is replaced.
+  absl::Duration Connect(const ForwarderOutput::Send& send, absl::Duration round_trip) {
+    if (!send.upstream.tls) return absl::ZeroDuration();
+    Connection& connection = connections_[IndexOf(send.upstream.address)];
+    if (connection.number != send.connection) connection = {.number = send.connection};
+    if (connection.stalled) return absl::InfiniteDuration();
+    if (connection.established == MonotonicTime::InfiniteFuture()) {
+      connection.established = now_ + round_trip * 2;
+    }
+    return std::max(connection.established - now_, absl::ZeroDuration());
+  }
+
   static size_t IndexOf(const SocketAddress& address) { return address.ip.octets()[3] - size_t{1}; }
 
   void Happen(const ForwarderOutput::Send& send, bool again) {
@@ -158,6 +205,17 @@ class Simulation {
     Does does = send.transport == Transport::kUdp ? upstream.udp : upstream.tcp;
     if (upstream.to_capitals && qname.ToText() != qname.Lower().ToText())
       does = *upstream.to_capitals;
+    const absl::Duration handshake = Connect(send, std::min(upstream.delay, kNetworkRoundTrip));
+    if (handshake == absl::InfiniteDuration()) return;
+    const bool is_udp = send.transport == Transport::kUdp;
+    if (is_udp && Random(send.exchange).Below(100) < upstream.stray_percent) {
+      return ForwardBack(send, now_ + absl::Milliseconds(1));
+    }
+    if ((is_udp || upstream.tls) && random_.Below(100) < upstream.loss_percent) return;
+    uint32_t ttl_s = 60;
+    if (does == Does::kAnswer && upstream.zone) {
+      does = upstream.zone(qname.Lower().ToText(), send.transport, ttl_s);
+    }
     if (does == Does::kNothing || (does == Does::kLoseFirst && !again)) return;
     if (does == Does::kSilentOnOpt && LoadU16(&send.message[10]) == 1) return;
     const std::string& silent_about = upstream.silent_about;
@@ -167,7 +225,8 @@ class Simulation {
       return ForwardBack(send, now_ + upstream.delay);
     }
     const uint64_t exchange = send.exchange;
-    const MonotonicTime when = now_ + upstream.delay;
+    const MonotonicTime when =
+        now_ + handshake + upstream.delay + upstream.jitter * random_.Below(1001) / 1000;
     if (does == Does::kRefuseConnection) {
       events_.emplace(when, [this, exchange](ForwarderOutput& out) {
         forwarder_->OnFailure(exchange, now_, out);
@@ -178,7 +237,14 @@ class Simulation {
     if (does == Does::kForwardToUs) return ForwardBack(send, when);
     if (does == Does::kOtherSource) source.port = 54;
     if (does == Does::kForgeThenAnswer) Reply(exchange, source, Answer(send, Does::kOtherId), when);
-    Reply(exchange, source, Answer(send, does), when);
+    if (on_arrival && (does == Does::kAnswer || does == Does::kNxDomain)) {
+      const Arrival arrival{IndexOf(source), qname.Lower().ToText(), now_};
+      events_.emplace(when, [this, exchange, arrival = arrival](ForwarderOutput&) mutable {
+        arrival.heard = forwarder_->IsOpen(exchange);
+        on_arrival(arrival);
+      });
+    }
+    Reply(exchange, source, Answer(send, does, ttl_s), when);
   }
 
   // What an upstream does whose recursor is the forwarder.
@@ -193,6 +259,16 @@ class Simulation {
         Name qname;
         ReadName(send.message, kHeaderOctets, qname);
         TestReply reply{.flags = static_cast<uint16_t>(kFlagQr | static_cast<int>(answer.rcode))};
+        if (!txt && !answer.answer.empty()) {
+          reply.answer = {absl::StrFormat("%s %d IN A 198.51.100.%d", qname.ToText(),
+                                          answer.answer[0].ttl_s, answer.answer[0].rdata.back())};
+        }
+        if (answer.rcode == Rcode::kNxDomain && !answer.authority.empty()) {
+          reply.authority = {SoaWith(answer.authority[0].ttl_s)};
+        }
+        if (on_arrival && forwarder_->IsOpen(send.exchange) && answer.rcode != Rcode::kServFail) {
+          on_arrival({IndexOf(send.upstream.address), qname.Lower().ToText(), now_, true});
+        }
         if (txt) {
           reply.answer = {qname.ToText() + " 0 IN TXT " +
                           std::string(AsText(Octets(answer.answer[0].rdata).subspan(1)))};
@@ -210,16 +286,20 @@ class Simulation {
     });
   }
 
-  static std::vector<uint8_t> Answer(const ForwarderOutput::Send& send, Does does) {
+  static std::string SoaWith(uint32_t ttl_s) {
+    return absl::StrFormat("example. %d IN SOA ns.example. root.example. 1 2 3 4 %d", ttl_s, ttl_s);
+  }
+
+  static std::vector<uint8_t> Answer(const ForwarderOutput::Send& send, Does does,
+                                     uint32_t ttl_s = 60) {
     const bool has_opt = LoadU16(&send.message[10]) == 1;
     const uint16_t flags = kFlagQr | kFlagRd | kFlagRa;
     Name qname;
     ReadName(send.message, kHeaderOctets, qname);
     const std::vector<std::string> answer = {
         qname.ToText() +
-        absl::StrFormat(" 60 IN A 198.51.100.%d", IndexOf(send.upstream.address) + 1)};
-    const std::vector<std::string> soa = {
-        "example. 60 IN SOA ns.example. root.example. 1 2 3 4 60"};
+        absl::StrFormat(" %d IN A 198.51.100.%d", ttl_s, IndexOf(send.upstream.address) + 1)};
+    const std::vector<std::string> soa = {SoaWith(ttl_s)};
     // As those do that know EDNS.
     const bool edns = has_opt && does < Does::kFormErrOnOpt;
     if (does == Does::kNxDomain) return MakeReply(send.message, {flags | 3, {}, soa, {}, edns});
@@ -254,11 +334,12 @@ class Simulation {
 
   std::vector<Simulated> upstreams_;
   ResolverOptions options_;
-  Random random_{7};
+  Random random_;
   MonotonicTime now_ = kStartTime;
   std::optional<Forwarder> forwarder_;
   std::multimap<MonotonicTime, std::function<void(ForwarderOutput&)>> events_;
   std::set<uint64_t> open_;
+  std::map<size_t, Connection> connections_;  // By upstream.
   std::string sent_;
   Name last_sent_qname_;
   uint64_t last_exchange_ = 0;

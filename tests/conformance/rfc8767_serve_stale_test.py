@@ -95,6 +95,23 @@ class ServeStale(unittest.TestCase):
             self.assertEqual(self.agent.dig(WWW).answer[0].ttl, STALE_TTL)
         self.assertEqual(self.server.asked(WWW), asked)
 
+    def test_section_5_a_client_that_joins_a_refresh_gets_it_too(self):
+        self.start(recursor_timeout="20s", recursor_deadline="20s")
+        self.server.add(WWW, "A", a(WWW, "192.0.2.1", 3))
+        self.agent.dig(WWW)
+        self.server.silent = True
+        self.assertEqual(self.until_stale().rdata(), ["192.0.2.1"])
+
+    def test_section_5_uncached_names_do_not_crowd_it_out(self):
+        self.start(recursor_deadline="60s", forwards_per_client_max=1)
+        self.fill()
+        self.server.silent = True
+        with wire.udp(self.agent.dns_port) as asker:
+            asker.send(wire.query("uncached.example.com"))
+            until(lambda: self.server.asked("uncached.example.com"), "the client's only place is taken")
+            self.assertEqual(self.until_stale().rdata(), ["192.0.2.1"])
+            self.assertEqual(self.agent.dig("other.example.com").status, "SERVFAIL")
+
     def test_section_6_only_names_that_were_asked_have_stale_data(self):
         self.fill()
         self.server.stop()

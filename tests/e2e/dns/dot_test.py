@@ -39,8 +39,16 @@ class TlsUpstream(upstream.Upstream):
         self.open = []
         self.messages = []
         self.backwards = None     # So many are gathered and answered in the opposite order.
+        self.stalled_handshakes = 0
+        self.on_query = None      # Called with the connection before each reply; false drops the query.
 
     def _serve_connection(self, connection):
+        if self.stalled_handshakes:
+            self.stalled_handshakes -= 1
+            with connection:
+                while connection.recv(4096):
+                    pass
+            return
         try:
             with self.context.wrap_socket(connection, server_side=True) as tls:
                 self.connections += 1
@@ -58,6 +66,8 @@ class TlsUpstream(upstream.Upstream):
             message = stream.read(int.from_bytes(length, "big"))
             self.tcp_count += 1
             self.messages.append(message)
+            if self.on_query and not self.on_query(tls):
+                continue
             reply = self._reply(message, False)
             if reply:
                 held.append(wire.framed(reply))
@@ -187,6 +197,22 @@ class Dot(unittest.TestCase):
         self.assertEqual(agent.dig("n2.example.com", seconds=6).rdata(), ["10.0.1.2"])
         # One more for each second of silence.
         self.assertIn(server.connections, range(2, 7))
+
+    def test_a_reply_is_used_after_its_connection_was_replaced(self):
+        server = self.start_server(self.named)
+        # Only the first connection answers, and only once the agent has opened another.
+        server.on_query = lambda tls: tls is server.open[0] and until(lambda: server.connections > 1, "a new connection")
+        agent = self.start_agent(server, self.named, "#dns.example", recursor_timeout="30s", recursor_deadline="60s")
+        self.assertEqual(agent.dig(WWW, seconds=60).rdata(), ["192.0.2.1"])
+
+    def test_a_stalled_connection_or_handshake_is_replaced(self):
+        server = self.start_server(self.named)
+        server.stalled_handshakes = 1
+        agent = self.start_agent(server, self.named, "#dns.example", recursor_deadline="60s")
+        self.assertEqual(agent.dig("n1.example.com", seconds=60).rdata(), ["10.0.1.1"])
+        stalled = list(server.open)
+        server.on_query = lambda tls: tls not in stalled
+        self.assertEqual(agent.dig("n2.example.com", seconds=60).rdata(), ["10.0.1.2"])
 
     def test_queries_are_padded(self):
         """RFC 7830 and RFC 8467 section 4.1: blocks of 128 octets."""

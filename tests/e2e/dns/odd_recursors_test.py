@@ -54,6 +54,12 @@ class OddRecursors(unittest.TestCase):
     def lacks(self, agent):
         return http_client.Client(agent.ports["http"]).get("dns/cache").json["Upstreams"][0]["Lacks"]
 
+    def test_a_recursor_cannot_advertise_its_encrypted_service_through_the_agent(self):
+        server = upstream.Upstream()
+        agent = self.start(server)
+        reply = agent.dig("_dns.resolver.arpa", "SVCB")
+        self.assertEqual((reply.status, reply.rdata(), server.asked()), ("NOERROR", [], 0), reply)
+
     def test_one_lost_tcp_query_does_not_truncate_the_next_answers(self):
         server = upstream.Upstream()
         agent = self.start(server, recursor_timeout="300ms")
