@@ -234,7 +234,7 @@ void Forwarder::Advance(Flight& flight, Step& step) {
 void Forwarder::ProbeUpstreams(Flight& flight, Step& step) {
   for (const Attempt& attempt : flight.race.attempts()) {
     const UpstreamHandle& upstream = attempt.upstream();
-    if (upstream->down()) liveness_.Watch(upstream, flight.question, step);
+    if (upstream->down()) liveness_.Watch(upstream, step);
     if (!attempt.IsStalled(step.now)) continue;
     loops_.Suspect(upstream, step);
     liveness_.Suspect(upstream, attempt.started(), step);

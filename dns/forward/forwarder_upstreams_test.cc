@@ -414,7 +414,6 @@ TEST(Forwarder, AnUpstreamRecoversThoughTheNameOfItsProbesHasDied) {
   simulation.upstream(0).silent_about = "www.host";
   simulation.AskAndRun(kWwwHost);
   ASSERT_TRUE(simulation.forwarder().upstreams()[0]->down());
-  simulation.AskAndRun(Ask("other.example."));
   simulation.Wait(2 * kProbeInterval);
   EXPECT_FALSE(simulation.forwarder().upstreams()[0]->down());
 }

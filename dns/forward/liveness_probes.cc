@@ -25,15 +25,13 @@ void LivenessProbes::Suspect(const UpstreamHandle& upstream, MonotonicTime since
   if (!undecided && !just_answered) Send(upstream, upstream->KnownQuestion(), step);
 }
 
-void LivenessProbes::Watch(const UpstreamHandle& upstream, const UpstreamQuestion& question,
-                           Step& step) {
+void LivenessProbes::Watch(const UpstreamHandle& upstream, Step& step) {
   const MonotonicTime until = step.now + kProbingLasts;
   if (Watched* const watched = watched_.Find(upstream)) {
-    watched->question = question;
     watched->until = until;
     return;
   }
-  const Watched watched{.question = question, .until = until};
+  const Watched watched{.until = until};
   const MonotonicTime due = upstream->probed() + kProbeInterval;
   if (step.now >= due) return SendToWatched(upstream, watched, step);
   watched_.Set(upstream, due, watched);
@@ -47,9 +45,8 @@ void LivenessProbes::WatchOnly(std::span<const UpstreamHandle> upstreams) {
 }
 
 void LivenessProbes::SendToWatched(const UpstreamHandle& upstream, Watched watched, Step& step) {
-  // Every other probe asks a client's question, in case the known name has stopped resolving.
-  Send(upstream, watched.asks_known ? upstream->KnownQuestion() : watched.question, step);
-  watched.asks_known = !watched.asks_known;
+  Send(upstream, upstream->KnownQuestion(watched.asks_spare), step);
+  watched.asks_spare = !watched.asks_spare;
   watched_.Set(upstream, step.now + kProbeInterval, watched);
 }
 

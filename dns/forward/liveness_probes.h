@@ -27,8 +27,8 @@ class LivenessProbes {
   // An attempt that began at `since` is stalled. Sends a probe if the upstream is silent
   // altogether.
   void Suspect(const UpstreamHandle& upstream, MonotonicTime since, Step& step);
-  // The upstream is down, and `question` would have been for it.
-  void Watch(const UpstreamHandle& upstream, const UpstreamQuestion& question, Step& step);
+  // The upstream is down, and a query would have been for it.
+  void Watch(const UpstreamHandle& upstream, Step& step);
   // Stops watching all others.
   void WatchOnly(std::span<const UpstreamHandle> upstreams);
 
@@ -56,9 +56,8 @@ class LivenessProbes {
     Next next = Next::kRepeat;
   };
   struct Watched {
-    UpstreamQuestion question;
     MonotonicTime until;
-    bool asks_known = true;
+    bool asks_spare = true;  // The probes alternate between two names.
   };
 
   void Send(const UpstreamHandle& upstream, const UpstreamQuestion& question, Step& step);

@@ -73,14 +73,16 @@ void UpstreamHealth::GoDown(MonotonicTime given_up_at) {
 }
 
 void UpstreamHealth::NoteAnswered(const UpstreamQuestion& question, MonotonicTime now) {
-  if (now < known_since_ + kKnownQuestionLifetime) return;
-  known_question_ = question;
+  if (spare_question_ && now < known_since_ + kKnownQuestionLifetime) return;
+  if (known_question_ && known_question_->qname == question.qname) return;
+  spare_question_ = std::exchange(known_question_, question);
   known_since_ = now;
 }
 
-UpstreamQuestion UpstreamHealth::KnownQuestion() const {
+UpstreamQuestion UpstreamHealth::KnownQuestion(bool spare) const {
   // Every recursor knows who serves the root.
-  return known_question_.value_or(UpstreamQuestion{.qname = {}, .qtype = RrType::kNs});
+  return (spare ? spare_question_ : known_question_)
+      .value_or(UpstreamQuestion{.qname = {}, .qtype = RrType::kNs});
 }
 
 void UpstreamHealth::NoteEdns() {

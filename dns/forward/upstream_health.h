@@ -90,7 +90,8 @@ class UpstreamHealth {
 
   // A question that it answered, and so can again at once if it is there.
   void NoteAnswered(const UpstreamQuestion& question, MonotonicTime now);
-  UpstreamQuestion KnownQuestion() const;
+  // With `spare` it is about another name, in case the first has stopped resolving.
+  UpstreamQuestion KnownQuestion(bool spare = false) const;
 
   // What it was seen to do with EDNS.
   void NoteEdns();
@@ -144,7 +145,7 @@ class UpstreamHealth {
   MonotonicTime last_reply_ = MonotonicTime::InfinitePast();
   int64_t round_trip_ns_ = 0;
   absl::Duration usual_ = kUsualUnknown;
-  std::optional<UpstreamQuestion> known_question_;
+  std::optional<UpstreamQuestion> known_question_, spare_question_;
   MonotonicTime known_since_ = MonotonicTime::InfinitePast();
 
   bool edns_ = false;
