@@ -148,10 +148,10 @@ void Forwarder::Renew(const UpstreamQuestion& question, Step& step) {
 
 void Forwarder::Start(const QuestionKey& key, WaitingClients::Client&& client, Step& step) {
   const UpstreamQuestion& question = *key.question;
-  UpstreamPlan looping;
-  UpstreamPlan plan = upstreams_.Plan(question.qname, question.qtype, step.now, looping);
-  for (const UpstreamHandle& upstream : looping) loops_.Recheck(upstream, question.qname, step);
-  if (plan.empty()) {
+  UpstreamPlan plan = upstreams_.Plan(question.qname, question.qtype, step.now);
+  for (const UpstreamHandle& upstream : plan.looping)
+    loops_.Recheck(upstream, question.qname, step);
+  if (plan.usable.empty()) {
     if (client.done == nullptr) return;
     return DeliverTo(std::move(client.done), MakeFallback(question, nullptr, step.now), step.out);
   }
@@ -163,7 +163,7 @@ void Forwarder::Start(const QuestionKey& key, WaitingClients::Client&& client, S
   flight.question = question;
   flight.question_hash = key.hash;
   flight.number = context_.next_number++;
-  flight.race.Begin(&flight, flight.question, std::move(plan), !upstreams_.equal());
+  flight.race.Begin(&flight, flight.question, std::move(plan));
   flight.started = step.now;
   flight.asks_until = client.deadline;
   flight.ends = client.deadline + kLateAnswers;
@@ -210,6 +210,8 @@ void Forwarder::Advance(Flight& flight, Step& step) {
   }
   if (Attempt* const winner = race.Winner(deadline(), step)) return Succeed(flight, *winner, step);
   if (!flight.failed && (now >= flight.ends || race.IsHopeless(now))) Fail(flight, step);
+  // A reply that is still due is cached for the next client.
+  if (flight.failed) flight.ends = race.RepliesDueBy(step);
   if (now >= flight.ends) return Finish(flight, UpstreamAnswer(), step);
 
   MonotonicTime wake = flight.ends;
@@ -298,10 +300,8 @@ void Forwarder::Fail(Flight& flight, Step& step) {
     cache_.InsertFailure(flight.question, error != nullptr ? *error : UpstreamAnswer(), step.now);
   }
   ++failed_in_row_;
-  // A reply that is still due is cached for the next client.
   flight.failed = true;
   flight.asks_until = step.now;
-  flight.ends = race.RepliesDueBy(step);
   StopJoining(flight);
 }
 

@@ -18,13 +18,16 @@ enum class Weather : uint8_t {
   kHealthy,
   kSlow,  // Every reply is late, but within the timeout.
   kLossy,
-  kStray,  // A NAT sends the queries from some ports back to the agent.
+  kStray,    // A NAT sends the queries from some ports back to the agent.
+  kLooping,  // It forwards one domain to the agent.
   kSilent,
   kRefusing,
   kFailing,  // SERVFAIL.
 };
-constexpr std::array kWeatherNames = {"healthy", "slow",     "lossy",  "stray",
-                                      "silent",  "refusing", "failing"};
+constexpr std::array kWeatherNames = {"healthy", "slow",   "lossy",    "stray",
+                                      "looping", "silent", "refusing", "failing"};
+
+constexpr std::string_view kLoopingDomain = "site0.example.";
 
 struct SimulatedName {
   enum Kind : uint8_t {
@@ -139,8 +142,9 @@ class RandomWorld {
     } else if (healthy) {
       reliable_from_ = now();
     } else if (reliable_from_ == MonotonicTime::InfiniteFuture()) {
-      // Failures may be cached that long.
-      reliable_from_ = now() + kLateAnswers + options_.deadline + kFailureLifetimeMax;
+      // Failures may be cached that long, and a loop remembered.
+      reliable_from_ = std::max(now() + kLateAnswers + options_.deadline + kFailureLifetimeMax,
+                                looped_until_ + UpstreamHealth::kLoopingZoneLifetime);
     }
     changed_ = now();
   }
@@ -148,6 +152,11 @@ class RandomWorld {
   void SetWeather(size_t index, Weather weather) {
     Simulated& upstream = simulation_->upstream(index);
     const bool tls = upstream.tls;
+    // The agent's own answers would return as the fallback's, which the checks cannot follow.
+    if (index > 0 && (weather == Weather::kStray || weather == Weather::kLooping)) {
+      weather = Weather::kLossy;
+    }
+    if (weather_[index] == Weather::kLooping) looped_until_ = now();
     upstream = {.tcp = Does::kAnswer, .delay = absl::Milliseconds(Pick({1, 10, 40})), .tls = tls};
     upstream.zone = [this, index](const std::string& qname, Transport transport, uint32_t& ttl_s) {
       return Zone(index, qname, transport, ttl_s);
@@ -166,6 +175,10 @@ class RandomWorld {
         break;
       case Weather::kStray:
         upstream.stray_percent = 35;
+        break;
+      case Weather::kLooping:
+        upstream.loops_below = kLoopingDomain;
+        looped_until_ = MonotonicTime::InfiniteFuture();
         break;
       case Weather::kSilent:
         upstream.udp = upstream.tcp = Does::kNothing;
@@ -223,9 +236,10 @@ class RandomWorld {
   void Query(SimulatedName& name) {
     const bool all_down = AreAllDown();
     // Clients keep the forwarder's knowledge of an outage current.
-    const bool outage_known = all_down && AreAllAway() && last_slow_path_ > changed_ &&
-                              now() > last_slow_path_ + options_.upstream_timeout &&
-                              now() < last_slow_path_ + kProbingLasts;
+    const bool outage_known =
+        all_down && AreAllAway() && last_slow_path_ > changed_ &&
+        now() > last_slow_path_ + std::max(options_.upstream_timeout, kTlsProbePatience) &&
+        now() < last_slow_path_ + kProbingLasts;
     const Asked asked{.when = now(),
                       .cached = now() < name.cached + kStaleLifetime,
                       .had_records = now() < name.had_records + kStaleLifetime,
@@ -269,8 +283,13 @@ class RandomWorld {
       expect(!asked.outage_known || waited == absl::ZeroDuration(),
              "it does not wait in a known outage");
     }
-    expect(!denied || name.denied != MonotonicTime::InfinitePast(),
-           "NXDOMAIN comes only from a recursor");
+    const bool may_loop = name.question.qname.ToText().ends_with(kLoopingDomain) &&
+                          now() < looped_until_ + UpstreamHealth::kLoopingZoneLifetime;
+    expect(!denied || name.denied != MonotonicTime::InfinitePast() || may_loop,
+           "NXDOMAIN comes only from a recursor or a loop");
+    expect(simulation_->forwarder().counters().loops.value() == 0 ||
+               looped_until_ != MonotonicTime::InfinitePast(),
+           "a loop is found only where there is one");
     expect(!denied || !asked.had_records, "a fallback recursor's denial replaces no records");
     // The first recursor replies to everything within the timeout, and has done so all along.
     if (asked.reliable && asked.when >= reliable_from_ && name.kind != SimulatedName::kDead) {
@@ -299,10 +318,7 @@ class RandomWorld {
     if (found == names_.end()) return;
     SimulatedName& name = found->second;
     if (arrival.heard) {
-      uint32_t ttl_s = 0;
-      if (Zone(arrival.upstream, arrival.qname, Transport::kTcp, ttl_s) == Does::kNxDomain) {
-        name.denied = now();
-      }
+      if (arrival.denies) name.denied = now();
       name.heard = now();
       name.heard_from = arrival.upstream;
       return;
@@ -325,6 +341,7 @@ class RandomWorld {
   MonotonicTime changed_;
   MonotonicTime reliable_from_;
   MonotonicTime last_slow_path_ = MonotonicTime::InfinitePast();
+  MonotonicTime looped_until_ = MonotonicTime::InfinitePast();
   bool busy_ = false;
   int waiting_ = 0;
   int checked_ = 0;

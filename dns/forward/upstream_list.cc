@@ -55,15 +55,17 @@ bool UpstreamList::AsksTheSame(const UpstreamList& other, const Name& qname, RrT
                             });
 }
 
-UpstreamPlan UpstreamList::Plan(const Name& qname, RrType qtype, MonotonicTime now,
-                                UpstreamPlan& looping) {
+UpstreamPlan UpstreamList::Plan(const Name& qname, RrType qtype, MonotonicTime now) {
   UpstreamPlan plan;
   for (const UpstreamHandle& upstream : GroupOf(qname, qtype)) {
-    (upstream->LoopsFor(qname, now) ? looping : plan).push_back(upstream);
+    const bool loops = upstream->LoopsFor(qname, now);
+    if (loops && plan.usable.empty()) plan.skips_preferred = true;
+    (loops ? plan.looping : plan.usable).push_back(upstream);
   }
   if (strategy_ == RecursorStrategy::kRandom) {
-    for (size_t i = plan.size(); i > 1; --i) {
-      std::swap(plan[i - 1], plan[random_.Below(static_cast<uint32_t>(i))]);
+    plan.ordered = false;
+    for (size_t i = plan.usable.size(); i > 1; --i) {
+      std::swap(plan.usable[i - 1], plan.usable[random_.Below(static_cast<uint32_t>(i))]);
     }
   }
   return plan;

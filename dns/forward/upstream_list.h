@@ -20,7 +20,14 @@ namespace pharos::dns {
 // Shared, as questions under way keep those they are about to ask, which a new list may be without.
 using UpstreamHandle = std::shared_ptr<UpstreamHealth>;
 
-using UpstreamPlan = absl::InlinedVector<UpstreamHandle, 4>;
+// The upstreams for one name.
+struct UpstreamPlan {
+  using Upstreams = absl::InlinedVector<UpstreamHandle, 4>;
+  Upstreams usable;              // In the order of preference.
+  Upstreams looping;             // Skipped, because they lead back to us.
+  bool ordered = true;           // False if one answer is as good as another.
+  bool skips_preferred = false;  // The first of the configured list is looping.
+};
 
 class UpstreamList {
  public:
@@ -28,8 +35,6 @@ class UpstreamList {
 
   // Whether the name is in a zone that has servers of its own, or is to have none.
   bool HasZone(const Name& qname) const { return zones_.Find(qname) != nullptr; }
-  // Whether one answer is as good as another's: they are in no order.
-  bool equal() const { return strategy_ == RecursorStrategy::kRandom; }
   // Whether both lists would ask the same servers in the same order about a name.
   bool AsksTheSame(const UpstreamList& other, const Name& qname, RrType qtype) const;
 
@@ -39,9 +44,7 @@ class UpstreamList {
   // Whether there is anybody to ask about any name.
   bool empty() const { return all_.empty(); }
 
-  // All who may be asked about a name, in the order in which they are believed, without those that
-  // lead back to us, which are added to `looping`.
-  UpstreamPlan Plan(const Name& qname, RrType qtype, MonotonicTime now, UpstreamPlan& looping);
+  UpstreamPlan Plan(const Name& qname, RrType qtype, MonotonicTime now);
   // Whether no plan has anybody because nobody else knows the name: its zone was given no servers,
   // or those there are ask us about it.
   bool IsOursAlone(const Name& qname, RrType qtype, MonotonicTime now) const;

@@ -29,11 +29,11 @@ MonotonicTime HoldsBackUntil(const Attempt& ahead, bool denial, MonotonicTime de
 
 }  // namespace
 
-void UpstreamRace::Begin(Flight* flight, const UpstreamQuestion& question, UpstreamPlan plan,
-                         bool ordered) {
-  ordered_ = ordered;
-  attempts_.reserve(plan.size());
-  for (UpstreamHandle& upstream : plan) {
+void UpstreamRace::Begin(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan) {
+  ordered_ = plan.ordered;
+  skips_preferred_ = plan.skips_preferred;
+  attempts_.reserve(plan.usable.size());
+  for (UpstreamHandle& upstream : plan.usable) {
     attempts_.emplace_back(flight, question, std::move(upstream));
   }
 }

@@ -21,8 +21,8 @@ inline bool IsDenial(const UpstreamAnswer& answer) {
 
 class UpstreamRace {
  public:
-  // The question is borrowed until End. Unless `ordered`, the first answer to arrive wins.
-  void Begin(Flight* flight, const UpstreamQuestion& question, UpstreamPlan plan, bool ordered);
+  // The question is borrowed until End.
+  void Begin(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan);
   // Closes all exchanges. Begin may follow.
   void End(Step& step);
 
@@ -31,7 +31,9 @@ class UpstreamRace {
   // Null if there is no answer to accept yet. A client needs one by `deadline`.
   Attempt* Winner(MonotonicTime deadline, const Step& step);
   // Whether the winner replaces an upstream ahead of it, which may have another answer.
-  bool StandsIn(const Attempt& winner) const { return ordered_ && &winner != attempts_.data(); }
+  bool StandsIn(const Attempt& winner) const {
+    return ordered_ && (skips_preferred_ || &winner != attempts_.data());
+  }
   // An upstream has answered with an error, and no other is likely to answer.
   bool IsHopeless(MonotonicTime now) const;
   // When Ask, Winner or IsHopeless can next change without a reply.
@@ -58,6 +60,7 @@ class UpstreamRace {
  private:
   std::vector<Attempt> attempts_;  // In the order of preference.
   bool ordered_ = true;
+  bool skips_preferred_ = false;
 };
 
 }  // namespace pharos::dns

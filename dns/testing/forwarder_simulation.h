@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <map>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -60,12 +59,13 @@ struct Simulated {
   std::function<Does(const std::string& qname, Transport transport, uint32_t& ttl_s)> zone = {};
 };
 
-// A reply with an answer or a denial that reaches the forwarder's sockets.
+// A complete reply that reaches the forwarder's sockets.
 struct Arrival {
   size_t upstream = 0;
-  std::string qname;  // In lower case.
-  MonotonicTime sent;
+  std::string qname;   // In lower case.
+  MonotonicTime sent;  // When its exchange began.
   bool heard = false;  // Its exchange is still open.
+  bool denies = false;
 };
 
 // A forwarder among upstreams, on a clock of its own. Everything that is to happen happens in
@@ -150,7 +150,7 @@ class Simulation {
                                                               : 't');
       ReadName(send.message, kHeaderOctets, last_sent_qname_);
       last_exchange_ = send.exchange;
-      const bool again = !open_.insert(send.exchange).second;
+      const bool again = !open_.emplace(send.exchange, now_).second;
       if (forwarder_->IsOpen(send.exchange)) Happen(send, again);
     }
     for (const uint64_t exchange : out.closes) {
@@ -237,8 +237,9 @@ class Simulation {
     if (does == Does::kForwardToUs) return ForwardBack(send, when);
     if (does == Does::kOtherSource) source.port = 54;
     if (does == Does::kForgeThenAnswer) Reply(exchange, source, Answer(send, Does::kOtherId), when);
-    if (on_arrival && (does == Does::kAnswer || does == Does::kNxDomain)) {
-      const Arrival arrival{IndexOf(source), qname.Lower().ToText(), now_};
+    if (on_arrival && does != Does::kTruncate) {
+      const Arrival arrival{IndexOf(source), qname.Lower().ToText(), open_.at(exchange), false,
+                            does == Does::kNxDomain};
       events_.emplace(when, [this, exchange, arrival = arrival](ForwarderOutput&) mutable {
         arrival.heard = forwarder_->IsOpen(exchange);
         on_arrival(arrival);
@@ -266,7 +267,7 @@ class Simulation {
         if (answer.rcode == Rcode::kNxDomain && !answer.authority.empty()) {
           reply.authority = {SoaWith(answer.authority[0].ttl_s)};
         }
-        if (on_arrival && forwarder_->IsOpen(send.exchange) && answer.rcode != Rcode::kServFail) {
+        if (on_arrival && forwarder_->IsOpen(send.exchange)) {
           on_arrival({IndexOf(send.upstream.address), qname.Lower().ToText(), now_, true});
         }
         if (txt) {
@@ -338,7 +339,7 @@ class Simulation {
   MonotonicTime now_ = kStartTime;
   std::optional<Forwarder> forwarder_;
   std::multimap<MonotonicTime, std::function<void(ForwarderOutput&)>> events_;
-  std::set<uint64_t> open_;
+  std::map<uint64_t, MonotonicTime> open_;    // When each exchange began.
   std::map<size_t, Connection> connections_;  // By upstream.
   std::string sent_;
   Name last_sent_qname_;
