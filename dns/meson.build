@@ -142,6 +142,8 @@ if get_option('xdp')
     'bpf/object.cc',
     xdp_program]
   kernel_cache_sources = ['kernel_cache/attachments.cc', 'kernel_cache/kernel_cache.cc', 'kernel_cache/program.cc',
+    'kernel_cache/firewall.cc', 'kernel_cache/link_guard.cc', 'kernel_cache/other_programs.cc',
+    'kernel_cache/iptables.cc', 'kernel_cache/nftables.cc',
     kernel_cache_program]
 else
   kernel_cache_sources = ['kernel_cache/left_out.cc']

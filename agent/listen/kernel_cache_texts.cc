@@ -12,6 +12,7 @@ namespace pharos::agent {
 std::map<std::string, std::string> KernelCacheTextsOf(const dns::KernelCacheStatus& status) {
   std::map<std::string, std::string> texts = {{"hits", absl::StrCat(status.answers)},
                                               {"stored", absl::StrCat(status.stored)},
+                                              {"lost", absl::StrCat(status.lost)},
                                               {"missed", absl::StrCat(status.missed)},
                                               {"uncacheable", absl::StrCat(status.uncacheable)},
                                               {"no_recursion", absl::StrCat(status.no_recursion)}};
@@ -21,6 +22,7 @@ std::map<std::string, std::string> KernelCacheTextsOf(const dns::KernelCacheStat
     texts["attached_" + interface.name] = absl::StrCat(interface.attached);
     texts["problem_" + interface.name] = interface.problem.reason;
     texts["fix_" + interface.name] = interface.problem.fix;
+    texts["exceptions_" + interface.name] = interface.exceptions;
   }
   texts["interfaces"] = absl::StrJoin(names, ",");
   return texts;
@@ -35,13 +37,15 @@ dns::KernelCacheStatus KernelCacheStatusOf(std::map<std::string, std::string> te
                                 .answers = number("hits"),
                                 .missed = number("missed"),
                                 .uncacheable = number("uncacheable"),
-                                .no_recursion = number("no_recursion")};
+                                .no_recursion = number("no_recursion"),
+                                .lost = number("lost")};
   const std::vector<std::string> names =
       absl::StrSplit(texts["interfaces"], ',', absl::SkipEmpty());
   for (const std::string& name : names) {
     status.interfaces.push_back({.name = name,
                                  .attached = static_cast<uint32_t>(number("attached_" + name)),
-                                 .problem = {texts["problem_" + name], texts["fix_" + name]}});
+                                 .problem = {texts["problem_" + name], texts["fix_" + name]},
+                                 .exceptions = texts["exceptions_" + name]});
   }
   return status;
 }

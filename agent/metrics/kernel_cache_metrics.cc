@@ -20,7 +20,10 @@ void CollectKernelCache(const dns::KernelCacheStatus& status, Families& families
                      count, {{"reason", reason}});
   }
   families.Counter("pharos_dns_kernel_cache_send_failed_total",
-                   "Responses that the kernel could not build.", status.send_failed);
+                   "Responses that the kernel could not build or send.", status.send_failed);
+  families.Counter("pharos_dns_kernel_cache_lost_total",
+                   "Responses of the kernel after which the client repeated its query.",
+                   status.lost);
   families.Counter("pharos_dns_kernel_cache_reports_dropped_total",
                    "Reports of misses and hits that did not fit into their queue.",
                    status.reports_dropped);

@@ -529,6 +529,14 @@ void JudgeKernelCache(const dns::KernelCacheStatus& status, Findings& findings) 
           interface.attached == 1
               ? interface.name
               : absl::StrFormat("%s (%d interfaces)", interface.name, interface.attached));
+      if (interface.exceptions.empty()) continue;
+      findings.push_back(
+          {.name = "kernel-cache-partial",
+           .what = absl::StrFormat("The kernel cache stands aside on %s %s", interface.name,
+                                   interface.exceptions),
+           .means = "It might not give the same result there, so the sockets answer those queries.",
+           .mend = "bpftool net show; nft list ruleset",
+           .is_note = true});
       continue;
     }
     findings.push_back({false, "kernel-cache-unused",
@@ -538,16 +546,16 @@ void JudgeKernelCache(const dns::KernelCacheStatus& status, Findings& findings) 
                         interface.problem.fix});
   }
   if (in_use.empty()) return;
-  findings.push_back(
-      {.name = "kernel-cache",
-       .what = absl::StrFormat("The kernel cache has answered %d queries on %s", status.answers,
-                               absl::StrJoin(in_use, ", ")),
-       .means = absl::StrFormat("These queries bypass the firewall's input rules. Left to the "
-                                "agent: %d not cached yet, %d that cannot be cached, %d from "
-                                "clients outside allow_recursion.",
-                                status.missed, status.uncacheable, status.no_recursion),
-       .mend = "pharos explain NAME  # says whether the kernel answers a name",
-       .is_note = true});
+  findings.push_back({.name = "kernel-cache",
+                      .what = absl::StrFormat("The kernel cache has answered %d queries on %s",
+                                              status.answers, absl::StrJoin(in_use, ", ")),
+                      .means = absl::StrFormat(
+                          "These queries bypass the firewall's input rules. Left to the "
+                          "agent: %d not cached yet, %d that cannot be cached, %d from "
+                          "clients outside allow_recursion, %d repeated after a lost response.",
+                          status.missed, status.uncacheable, status.no_recursion, status.lost),
+                      .mend = "pharos explain NAME  # says whether the kernel answers a name",
+                      .is_note = true});
 }
 
 }  // namespace

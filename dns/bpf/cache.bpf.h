@@ -293,16 +293,16 @@ miss:
 
 // Writes the IP and UDP headers before the reply. Returns the sum of the datagram without the
 // pseudo-header; the checksum field is 0.
-static __always_inline __u64 WriteHeaders(const struct BpfFlow* flow, __u8 hop_limit,
+static __always_inline __u64 WriteHeaders(const struct BpfFlow* flow, __u8 hop_limit, __u16 label,
                                           struct CacheWork* work) {
   struct CacheFrame* const frame = &work->frame;
   const __u32 udp_bytes = sizeof frame->udp + RELOAD(work->reply_bytes);
   if (RELOAD(flow->endpoint.ip_version) == 4) {
     work->unused_bytes = sizeof frame->unused;
-    WriteIpv4(flow, udp_bytes, hop_limit, &frame->v4);
+    WriteIpv4(flow, udp_bytes, hop_limit, label, &frame->v4);
   } else {
     work->unused_bytes = 0;
-    WriteIpv6(flow, udp_bytes, hop_limit, &frame->v6);
+    WriteIpv6(flow, udp_bytes, hop_limit, label, &frame->v6);
   }
   const __u64 sum = (__u64)(frame->udp.source = flow->endpoint.port) +
                     (frame->udp.dest = work->client_port) + (frame->udp.len = bpf_htons(udp_bytes));

@@ -21,10 +21,14 @@ enum {
   kCacheSeenQueries = 1 << 16,
   kCacheCounters = 64,
   kCacheNetworksMax = 4096,
+  kCacheLinksMax = 16384,
+  kCacheBalancedMax = 256,
+  kCacheSuspensionSeconds = 30,  // How long the socket answers a client that has lost a response.
+  kCacheDnsPort = 53,
   kCacheReportQueueBytes = 1 << 18,
 };
 
-// Times are of CLOCK_MONOTONIC.
+// Times are of KernelNowNs.
 struct CacheShared {
   __u64 lease_end_ns;     // Nothing is answered after this.
   __u64 epoch;            // Entries of another epoch are outdated.
@@ -37,6 +41,7 @@ struct CacheShared {
   __s32 samples_left;    // So many more answers are reported, for the sample of names.
   __s32 new_names_left;  // So many more misses are reported although their query is new.
   __u64 wants_wakeup;    // The next miss that is reported wakes the agent, and clears this.
+  __u64 admits_clients;  // 0 while the agent inspects a change of the firewall or of tc filters.
   // An entry is outdated once the element for its service or name exceeds its own version.
   __u64 versions[kCacheVersions];
   __u32 seen[kCacheSeenQueries];  // Hashes of queries that missed.
@@ -83,6 +88,21 @@ struct CacheSocket {
   __u32 is_wildcard;
 };
 
+// Source NAT on loopback shows only in a difference between a query and its socket's address.
+// These are the queries from sockets without an address that it may have been applied to.
+enum CacheSourceNat { kCacheNoSourceNat, kCacheMasquerade, kCacheAnySourceNat };
+
+// Which queries the tc programs may answer on an interface. Without one of these, none.
+struct CacheLink {
+  __u64 lost_ns;  // When a client last repeated a query that the program had answered; or 0.
+  __u16 first_port, last_port;  // Of clients.
+  __u32 source_nat;
+};
+
+struct CacheAddress {
+  __u8 bytes[16];  // As in BpfEndpoint.
+};
+
 struct CacheNetwork {
   __u32 prefix_bits;  // Includes the 32 bits of `ip_version`.
   __u32 ip_version;
@@ -112,4 +132,5 @@ enum CacheCounter {
   kCacheNoRecursion,
   kCacheReportsDropped,
   kCacheSendFailed,
+  kCacheLost,
 };

@@ -4,6 +4,7 @@
 #include <bpf/libbpf.h>
 #include <netinet/in.h>
 #include <sys/mman.h>
+#include <uv.h>
 
 #include <algorithm>
 #include <array>
@@ -12,7 +13,10 @@
 #include <numeric>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_split.h"
 #include "base/check.h"
+#include "base/file.h"
 
 namespace pharos::dns {
 namespace {
@@ -44,7 +48,23 @@ bpf_program* FindProgram(const bpf_object* object, const char* name) {
   return program;
 }
 
+// The file begins with `monotonic SECONDS NANOSECONDS`. Kernels without time namespaces lack it.
+int64_t ReadClockOffsetNs() {
+  const std::vector<std::string> words =
+      absl::StrSplit(ReadFile("/proc/self/timens_offsets", 4096).value_or(""),
+                     absl::ByAnyChar(" \n"), absl::SkipEmpty());
+  int64_t seconds = 0, nanoseconds = 0;
+  const bool is_valid = words.size() >= 3 && absl::SimpleAtoi(words[1], &seconds) &&
+                        absl::SimpleAtoi(words[2], &nanoseconds);
+  return is_valid ? seconds * 1'000'000'000 + nanoseconds : 0;
+}
+
 }  // namespace
+
+uint64_t KernelNowNs() {
+  static const int64_t offset_ns = ReadClockOffsetNs();
+  return uv_hrtime() - static_cast<uint64_t>(offset_ns);
+}
 
 std::string TakeKernelMessage() { return std::exchange(kernel_message, {}); }
 

@@ -24,6 +24,9 @@ namespace pharos::dns {
 // What the kernel has said about the last failed netlink request of libbpf on this thread.
 std::string TakeKernelMessage();
 
+// The clock of BPF programs: CLOCK_MONOTONIC without the offset of a time namespace. Any thread.
+uint64_t KernelNowNs();
+
 BpfEndpoint EndpointOf(const SocketAddress& address);
 
 absl::Status UpdateBpfMap(int map, const void* key, const void* value);

@@ -122,12 +122,13 @@ static __always_inline enum IpContent ReadIpv6(const struct ipv6hdr* ip, struct 
   return content;
 }
 
-// Both write the header of a datagram from the endpoint to the client.
+// Both write the header of a datagram from the endpoint to the client. `label` is the IPv4
+// identification or the IPv6 flow label.
 static __always_inline void WriteIpv4(const struct BpfFlow* flow, __u32 udp_bytes, __u8 hop_limit,
-                                      struct iphdr* ip) {
+                                      __u16 label, struct iphdr* ip) {
   const __u32 source = *(const __u32*)flow->endpoint.address;
   const __u32 destination = *(const __u32*)flow->address;
-  const __be16 words[] = {bpf_htons(0x4500), bpf_htons(sizeof *ip + udp_bytes), 0,
+  const __be16 words[] = {bpf_htons(0x4500), bpf_htons(sizeof *ip + udp_bytes), label,
                           bpf_htons(kDoNotFragment), bpf_htons(hop_limit << 8 | IPPROTO_UDP)};
   __u64 sum = (__u64)source + destination;
 #pragma clang loop unroll(full)
@@ -138,8 +139,8 @@ static __always_inline void WriteIpv4(const struct BpfFlow* flow, __u32 udp_byte
 }
 
 static __always_inline void WriteIpv6(const struct BpfFlow* flow, __u32 udp_bytes, __u8 hop_limit,
-                                      struct ipv6hdr* ip) {
-  *(__be32*)ip = bpf_htonl(6 << 28);
+                                      __u16 label, struct ipv6hdr* ip) {
+  *(__be32*)ip = bpf_htonl(6 << 28 | label);
   ip->payload_len = bpf_htons(udp_bytes);
   ip->nexthdr = IPPROTO_UDP;
   ip->hop_limit = hop_limit;

@@ -18,8 +18,6 @@ namespace pharos::dns {
 namespace {
 
 constexpr int kAttachmentsPerUpdate = 8;
-// Of Linux 6.6, which is newer than the headers.
-constexpr int kTcxIngress = 46;
 constexpr uint32_t kTcxFirst = 1U << 3;
 constexpr uint32_t kFirstPriority = 1, kLastPriority = 0xfffe;
 
@@ -72,8 +70,8 @@ TcAttachment::~TcAttachment() {
   }
 }
 
-// The programs run after those of others, which may enforce a network policy. Only the one that
-// routes our own responses runs first.
+// The programs run after those of others, as far as that is up to us. Only the one that routes our
+// own responses runs first.
 template <typename Call>
 int TcAttachment::WithFilter(Direction direction, Call call) const {
   bpf_tc_hook hook{};  // NOLINT(bugprone-invalid-enum-default-initialization): set below.
@@ -127,8 +125,10 @@ Attachments::Attachments(const BpfObject& object, const std::vector<std::string>
 bool Attachments::Update(std::span<const Link> links) {
   absl::flat_hash_set<int> wanted;
   int attempts = 0;
+  attached_.clear();
   for (KernelCacheInterface& interface : interfaces_) {
     interface = {.name = interface.name};
+    attached_.emplace_back();
     for (const Link* const link : FindTargets(interface.name, links, interface.problem)) {
       wanted.insert(link->index);
       if (!by_index_.contains(link->index)) {
@@ -138,6 +138,7 @@ bool Attachments::Update(std::span<const Link> links) {
       const absl::Status& status = by_index_[link->index]->status();
       if (status.ok()) {
         ++interface.attached;
+        attached_.back().push_back(link->index);
         continue;
       }
       interface.problem = {absl::StrFormat("the kernel refuses to attach it to %s: %s", link->name,

@@ -17,6 +17,9 @@
 
 namespace pharos::dns {
 
+// BPF_TCX_INGRESS of Linux 6.6, which is newer than the headers. The egress follows it.
+inline constexpr int kTcxIngress = 46;
+
 // Both programs on one interface.
 class TcAttachment {
  public:
@@ -58,11 +61,14 @@ class Attachments {
   // Makes the next Update attach again where that has failed or been undone.
   void ForgetBroken();
   const std::vector<KernelCacheInterface>& interfaces() const { return interfaces_; }
+  // For each of these, the indexes of the links that have the programs.
+  const std::vector<std::vector<int>>& attached() const { return attached_; }
 
  private:
   const BpfObject& object_;
   const uint32_t handle_;
   std::vector<KernelCacheInterface> interfaces_;
+  std::vector<std::vector<int>> attached_;
   std::map<int, std::unique_ptr<TcAttachment>> by_index_;
 };
 

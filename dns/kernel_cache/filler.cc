@@ -38,7 +38,10 @@ std::string_view FindPreference(const AnswerConfig& config, const Candidates& ca
     return i == 0 ? 0 : selection.WeightSums(candidates.include)[i - 1];
   };
   for (size_t i = 2; i <= count; ++i) {
-    if (weight_before(i) != i * weight_before(1)) return "the instances have different weights";
+    if (weight_before(i) == i * weight_before(1)) continue;
+    return selection.merged()
+               ? "instances share an address, and the addresses are not equally likely"
+               : "the instances have different weights";
   }
   return {};
 }

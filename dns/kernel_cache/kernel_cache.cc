@@ -2,8 +2,10 @@
 
 #include <uv.h>
 
+#include <algorithm>
 #include <array>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
@@ -16,6 +18,7 @@
 #include "base/trouble.h"
 #include "base/uv_handle.h"
 #include "dns/kernel_cache/attachments.h"
+#include "dns/kernel_cache/link_guard.h"
 #include "dns/kernel_cache/program.h"
 #include "dns/worker.h"
 #include "dns/xdp/network_watcher.h"
@@ -33,6 +36,8 @@ constexpr absl::Duration kReportPause = absl::Milliseconds(1);
 constexpr uint64_t kNewNamesPerTick = 4096, kLargeEntryBytes = 512;
 // Notifications come in bursts.
 constexpr absl::Duration kLinkSettleTime = absl::Milliseconds(20);
+// A firewall that keeps changing is read for at most one part in so many of the time.
+constexpr int kFirewallReadShare = 10;
 
 // The same after a restart, and different for agents that share a network namespace.
 uint32_t FilterHandleOf(const SocketAddress& address) {
@@ -76,6 +81,7 @@ class CacheOnLoop {
         netlink_(netlink),
         reader_(sources_.resolver),
         filler_(table_, reader_, sources_.clock, sources_.catalog, *sources_.config.answers),
+        guard_(program, netlink),
         attachments_(program.object(), options.interfaces,
                      FilterHandleOf(sources_.server.addresses().front())),
         watcher_(loop, netlink, [this](const NetworkChanges& changes) { OnChanges(changes); }),
@@ -144,6 +150,7 @@ class CacheOnLoop {
                              .uncacheable = program_.Count(kCacheUncacheable),
                              .no_recursion = program_.Count(kCacheNoRecursion),
                              .send_failed = program_.Count(kCacheSendFailed),
+                             .lost = program_.Count(kCacheLost),
                              .reports_dropped = program_.Count(kCacheReportsDropped),
                              .stored = stored_,
                              .bytes = std::min(table_.bytes_written(), table_.capacity()),
@@ -153,28 +160,38 @@ class CacheOnLoop {
   }
 
   std::string Explain(Octets query) {
-    std::vector<std::string> names;
-    std::string problem;
+    std::vector<std::string> names, problems;
+    std::string exceptions;
     for (const KernelCacheInterface& interface : Interfaces()) {
       const bool is_usable = interface.problem.reason.empty();
       if (is_usable && interface.attached > 0) names.push_back(interface.name);
-      problem = is_usable ? absl::StrCat("no interface matches ", interface.name)
-                          : interface.problem.reason;
+      const std::string problem = is_usable ? absl::StrCat("no interface matches ", interface.name)
+                                            : interface.problem.reason;
+      if (std::ranges::find(problems, problem) == problems.end()) problems.push_back(problem);
+      if (!is_usable) {
+        absl::StrAppend(&exceptions, "; it is not in use on ", interface.name, ": ", problem);
+      } else if (!interface.exceptions.empty()) {
+        absl::StrAppend(&exceptions, "; on ", interface.name, " it stands aside ",
+                        interface.exceptions);
+      }
     }
-    if (names.empty()) return absl::StrCat("is not in use: ", problem);
+    if (names.empty()) return absl::StrCat("is not in use: ", absl::StrJoin(problems, "; "));
     if (query.size() > kCacheQueryBytesMax)
       return "does not answer it: the query is longer than 128 bytes";
-    const std::optional<KernelEntry> entry = filler_.MakeEntry(query, uv_hrtime());
+    const std::optional<KernelEntry> entry = filler_.MakeEntry(query, KernelNowNs());
     if (!entry) return "can answer it once the recursor's answer is cached";
     if (entry->replies.empty())
       return absl::StrCat("does not answer it: ", std::string(entry->why_not));
-    return absl::StrCat("answers it on ", absl::StrJoin(names, ", "), " when it is repeated");
+    return absl::StrCat("answers it on ", absl::StrJoin(names, ", "), " when it is repeated",
+                        exceptions);
   }
 
  private:
   std::vector<KernelCacheInterface> Interfaces() const {
     std::vector<KernelCacheInterface> interfaces = attachments_.interfaces();
-    for (KernelCacheInterface& interface : interfaces) {
+    for (size_t i = 0; i < interfaces.size(); ++i) {
+      KernelCacheInterface& interface = interfaces[i];
+      guard_.Describe(i, interface);
       for (const auto& [name, problem] : xdp_problems_) {
         if (!problem.reason.empty() && KernelCacheOptions::Matches(interface.name, name)) {
           interface.problem = problem;
@@ -207,17 +224,23 @@ class CacheOnLoop {
     }
   }
 
-  void RenewLease() { table_.RenewLease(observer_.empty() ? uv_hrtime() + kLeaseNs : 0); }
+  void RenewLease() { table_.RenewLease(observer_.empty() ? KernelNowNs() + kLeaseNs : 0); }
 
   void Tick() {
-    if (ticks_ % kTicksPerRepair == 0) {
-      attachments_.ForgetBroken();
-      UpdateLinks();
-    }
     if (const std::vector<Server::UdpSocket> sockets = sources_.server.ListUdpSockets();
         sockets.size() != std::exchange(sockets_, sockets.size())) {
       ReportTrouble("dns.kernel", "Some DNS addresses are not answered by the kernel cache",
                     program_.AddSockets(sockets), LogLevel::kWarn);
+    }
+    if (!is_firewall_outdated_ && guard_.HaveLegacyTablesChanged()) {
+      OnChanges({.firewall = true, .neighbors = {}});
+    }
+    if (ticks_ % kTicksPerRepair == 0) {
+      is_firewall_outdated_ |= guard_.lacks_firewall();
+      attachments_.ForgetBroken();
+      UpdateLinks();
+    } else if (guard_.Poll()) {
+      ReportProblems();
     }
     if (ticks_ % kTicksPerMinute == 0) written_before_minute_ = table_.bytes_written();
     // Names that are asked only once may replace half of the cache in a minute.
@@ -234,19 +257,36 @@ class CacheOnLoop {
   }
 
   void OnChanges(const NetworkChanges& changes) {
-    if (changes.links || changes.routes || changes.policies || changes.firewall) {
-      table_.ForgetClients();
-    }
-    if (changes.links && !std::exchange(links_changed_, true)) {
+    const bool needs_inspection = changes.links || changes.firewall || changes.filters;
+    if (changes.firewall || changes.filters) table_.SetAdmitsClients(false);
+    if (needs_inspection || changes.routes || changes.policies) table_.ForgetClients();
+    is_firewall_outdated_ |= changes.firewall;
+    if (needs_inspection && !std::exchange(links_changed_, true)) {
       link_timer_.Once(kLinkSettleTime, [this] { UpdateLinks(); });
     }
   }
 
   void UpdateLinks() {
+    if (const MonotonicTime start = MonotonicTime::Now(); is_firewall_outdated_) {
+      if (start < next_firewall_read_) {
+        links_changed_ = true;
+        return link_timer_.Once(next_firewall_read_ - start + kReportPause,
+                                [this] { UpdateLinks(); });
+      }
+      guard_.ReadFirewall();
+      next_firewall_read_ = start + kFirewallReadShare * (MonotonicTime::Now() - start);
+      is_firewall_outdated_ = false;
+    }
     const absl::StatusOr<std::vector<Link>> links = netlink_.ListLinks();
     failure_ = links.status();
     links_changed_ = links.ok() && attachments_.Update(*links);
     if (links_changed_) link_timer_.Once(kReportPause, [this] { UpdateLinks(); });
+    if (links.ok()) {
+      std::set<uint16_t> ports;
+      for (const auto& socket : sources_.server.ListUdpSockets()) ports.insert(socket.address.port);
+      guard_.Inspect(*links, attachments_.attached(), ports);
+    }
+    table_.SetAdmitsClients(links.ok());
     ReportProblems();
   }
 
@@ -277,7 +317,7 @@ class CacheOnLoop {
   }
 
   bool Store(const CacheReport& report, Octets query) {
-    const uint64_t now_ns = uv_hrtime();
+    const uint64_t now_ns = KernelNowNs();
     std::optional<KernelEntry> entry = filler_.MakeEntry(query, now_ns);
     const bool has_answer = entry && !entry->replies.empty();
     if (!has_answer && report.kind == kCacheNewMiss) return false;
@@ -298,6 +338,7 @@ class CacheOnLoop {
   Netlink& netlink_;
   SharedCacheReader reader_;
   KernelFiller filler_;
+  LinkGuard guard_;
   Attachments attachments_;
   NetworkWatcher watcher_;
   UvHandle<uv_poll_t> poll_;
@@ -306,7 +347,8 @@ class CacheOnLoop {
   absl::Status failure_;
   std::map<std::string, XdpProblem> xdp_problems_;  // By interface.
   absl::flat_hash_set<std::string> announced_;
-  bool links_changed_ = false;
+  bool links_changed_ = false, is_firewall_outdated_ = true;
+  MonotonicTime next_firewall_read_ = MonotonicTime::Now();
   uint64_t ticks_ = 0, written_before_minute_ = 0, stored_ = 0;
   size_t sockets_ = 0;
   std::array<uint64_t, AnswerKind::kCount> answers_ = {};  // What the worker has been told.
@@ -367,7 +409,9 @@ std::unique_ptr<KernelCache> KernelCache::Start(const KernelCacheOptions& option
   }
   absl::StatusOr<std::unique_ptr<Netlink>> netlink = Netlink::Open();
   if (!netlink.ok()) return Unusable(options, CannotLoad(netlink.status()));
-  (*netlink)->WatchFirewall();
+  if (const absl::Status watched = (*netlink)->WatchFiltering(); !watched.ok()) {
+    return Unusable(options, CannotLoad(watched));
+  }
   absl::StatusOr<std::unique_ptr<KernelProgram>> program = KernelProgram::Load(options.bytes);
   if (!program.ok()) return Unusable(options, CannotLoad(program.status()));
   return std::make_unique<RunningCache>(options, std::move(sources), *std::move(program),

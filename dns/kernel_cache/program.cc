@@ -5,7 +5,9 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstring>
 
+#include "absl/strings/str_cat.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "dns/kernel_cache_program_object.h"
@@ -59,6 +61,56 @@ absl::Status KernelProgram::SetRecursionNetworks(const std::optional<std::vector
   const uint32_t unused = 0;
   for (const CacheNetwork& key : networks_) RETURN_IF_ERROR(UpdateBpfMap(map, &key, &unused));
   return absl::OkStatus();
+}
+
+absl::Status KernelProgram::SetBalanced(const std::set<std::string>& balanced) {
+  if (balanced.size() > kCacheBalancedMax) {
+    return absl::ResourceExhaustedError(absl::StrCat("NAT spreads the queries for more than ",
+                                                     kCacheBalancedMax, " addresses over servers"));
+  }
+  const auto key_of = [](const std::string& bytes) {
+    CacheAddress key{};
+    bytes.copy(reinterpret_cast<char*>(key.bytes), sizeof key.bytes);
+    return key;
+  };
+  const int map = object_->Map("balanced");
+  for (const std::string& old : std::exchange(balanced_, balanced)) {
+    const CacheAddress key = key_of(old);
+    bpf_map_delete_elem(map, &key);
+  }
+  const uint32_t unused = 0;
+  for (const std::string& address : balanced) {
+    const CacheAddress key = key_of(address);
+    RETURN_IF_ERROR(UpdateBpfMap(map, &key, &unused));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status KernelProgram::SetLinks(const std::map<uint32_t, CacheLink>& links,
+                                     const std::set<std::string>& balanced) {
+  const int map = object_->Map("links");
+  const bool is_balancing_changed = balanced != balanced_;
+  const size_t removed = std::erase_if(links_, [&](const auto& old) {
+    const auto now = links.find(old.first);
+    const bool stays = !is_balancing_changed && now != links.end() &&
+                       std::memcmp(&now->second, &old.second, sizeof(CacheLink)) == 0;
+    if (!stays) bpf_map_delete_elem(map, &old.first);
+    return !stays;
+  });
+  if (removed > 0) table_->ForgetClients();
+  if (is_balancing_changed) RETURN_IF_ERROR(SetBalanced(balanced));
+  for (const auto& [index, link] : links) {
+    if (links_.contains(index)) continue;
+    RETURN_IF_ERROR(UpdateBpfMap(map, &index, &link));
+    links_[index] = link;
+  }
+  return absl::OkStatus();
+}
+
+bool KernelProgram::HasLostResponse(uint32_t link_index) const {
+  CacheLink link{};
+  return bpf_map_lookup_elem(object_->Map("links"), &link_index, &link) == 0 && link.lost_ns != 0 &&
+         KernelNowNs() < link.lost_ns + kCacheSuspensionSeconds * uint64_t{1'000'000'000};
 }
 
 }  // namespace pharos::dns

@@ -2,9 +2,12 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -29,6 +32,12 @@ class KernelProgram {
   absl::Status AddSockets(std::span<const Server::UdpSocket> sockets);
   // Who may ask for external names; nullopt: everybody. Nobody may while it is changed.
   absl::Status SetRecursionNetworks(const std::optional<std::vector<Cidr>>& networks);
+  // The links on which the programs may answer, by index, and the addresses (as bytes) for which
+  // they may not. A change makes them forget their clients. After an error, links are missing.
+  absl::Status SetLinks(const std::map<uint32_t, CacheLink>& links,
+                        const std::set<std::string>& balanced);
+  // Whether a client on this link is left to the socket because it did not get a response.
+  bool HasLostResponse(uint32_t link_index) const;
 
   // Readable while there are reports.
   int reports_descriptor() const { return object_->Map("cache_reports"); }
@@ -42,10 +51,13 @@ class KernelProgram {
 
  private:
   KernelProgram() = default;
+  absl::Status SetBalanced(const std::set<std::string>& balanced);
 
   std::unique_ptr<BpfObject> object_;
   std::optional<KernelTable> table_;
   std::vector<CacheNetwork> networks_;
+  std::map<uint32_t, CacheLink> links_;
+  std::set<std::string> balanced_;
 };
 
 }  // namespace pharos::dns

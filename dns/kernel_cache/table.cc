@@ -112,6 +112,9 @@ void KernelTable::SetSamplesLeft(int32_t count) { Atomic(shared_.samples_left).s
 void KernelTable::SetNewNamesLeft(int32_t count) { Atomic(shared_.new_names_left).store(count); }
 void KernelTable::WakeAtNextMiss() { Atomic(shared_.wants_wakeup).store(1); }
 void KernelTable::ForgetClients() { Atomic(shared_.clients_epoch).fetch_add(1); }
+void KernelTable::SetAdmitsClients(bool admits) {
+  Atomic(shared_.admits_clients).store(admits ? 1 : 0);
+}
 uint64_t KernelTable::epoch() const { return Atomic(shared_.epoch).load(); }
 void KernelTable::OutdateAll() { Atomic(shared_.epoch).fetch_add(1); }
 

@@ -37,6 +37,7 @@ class KernelTable {
   void SetNewNamesLeft(int32_t count);
   void WakeAtNextMiss();
   void ForgetClients();
+  void SetAdmitsClients(bool admits);
   uint64_t bytes_written() const { return position_ * kCacheChunkBytes - kCacheSegmentBytes; }
   uint64_t capacity() const { return (segments_.size() - 1) * kCacheSegmentBytes; }
 

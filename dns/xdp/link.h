@@ -30,6 +30,7 @@ struct Link {
   std::string name = {};
   std::string kind = {};         // Such as `veth` or `bond`; empty for a card.
   std::string master_kind = {};  // Of the interface that this one is a member of.
+  std::string qdisc = {};        // The kind of its root queueing discipline.
   bool has_master = false;
   int master_index = 0;
   int peer_index = 0;

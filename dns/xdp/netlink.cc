@@ -6,6 +6,8 @@
 #include <linux/if_arp.h>
 #include <linux/ipv6.h>
 #include <linux/netfilter/nfnetlink.h>
+#include <linux/pkt_cls.h>
+#include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 #include <linux/sockios.h>
 #include <linux/xfrm.h>
@@ -22,6 +24,7 @@
 #include "base/check.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
+#include "dns/xdp/netlink_message.h"
 
 namespace pharos::dns {
 namespace {
@@ -31,68 +34,11 @@ constexpr uint16_t kUsableNeighborStates =
     NUD_PERMANENT | NUD_NOARP | NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE;
 constexpr int kRuleSourcePortMask = 28;  // FRA_SPORT_MASK of Linux 6.15.
 
-using NetlinkMessage = OwnedPtr<nl_msg, nlmsg_free>;
-
-template <typename Header>
-NetlinkMessage NewRequest(int type, int flags, Header header) {
-  NetlinkMessage message(nlmsg_alloc_simple(type, flags));
-  CHECK(message != nullptr && nlmsg_append(message.get(), &header, sizeof header, 4) == 0);
-  return message;
-}
-
-void PutAttribute(const NetlinkMessage& message, int type, const void* data, size_t size) {
-  CHECK(nla_put(message.get(), type, static_cast<int>(size), data) == 0);
-}
-
 void PutAddress(const NetlinkMessage& message, int type, const IpAddress& ip) {
   PutAttribute(message, type, ip.octets().data(), ip.octets().size());
 }
 
 uint8_t FamilyOf(const IpAddress& ip) { return ip.is_v4() ? AF_INET : AF_INET6; }
-
-// A message from the kernel: a fixed header and attributes.
-template <typename Header>
-struct NetlinkReply {
-  explicit NetlinkReply(nlmsghdr* whole) : message(whole) {
-    if (nlmsg_valid_hdr(whole, sizeof header)) {
-      std::memcpy(&header, nlmsg_data(whole), sizeof header);
-    }
-  }
-  nlattr* Find(int type) const { return nlmsg_find_attr(message, sizeof header, type); }
-
-  nlmsghdr* message;
-  Header header{};
-};
-
-nlattr* FindNested(const nlattr* parent, int type) {
-  return parent == nullptr
-             ? nullptr
-             : nla_find(static_cast<nlattr*>(nla_data(parent)), nla_len(parent), type);
-}
-
-// An attribute that is missing reads as empty, or as 0.
-Octets BytesOf(const nlattr* attribute) {
-  if (attribute == nullptr) return {};
-  return {static_cast<const uint8_t*>(nla_data(attribute)),
-          static_cast<size_t>(nla_len(attribute))};
-}
-
-template <typename T>
-T ValueOf(const nlattr* attribute, size_t index = 0) {
-  T value{};
-  const Octets bytes = BytesOf(attribute);
-  if (bytes.size() >= (index + 1) * sizeof value) {
-    std::memcpy(&value, &bytes[index * sizeof value], sizeof value);
-  }
-  return value;
-}
-
-uint32_t NumberOf(const nlattr* attribute) { return ValueOf<uint32_t>(attribute); }
-
-std::string TextOf(const nlattr* attribute) {
-  const std::string_view text = AsText(BytesOf(attribute));
-  return std::string(text.substr(0, text.find('\0')));
-}
 
 template <size_t kSize>
 std::array<uint8_t, kSize> ArrayOf(Octets bytes) {
@@ -117,6 +63,7 @@ Link ReadLink(const NetlinkReply<ifinfomsg>& reply) {
           .name = TextOf(reply.Find(IFLA_IFNAME)),
           .kind = TextOf(FindNested(info, IFLA_INFO_KIND)),
           .master_kind = TextOf(FindNested(info, IFLA_INFO_SLAVE_KIND)),
+          .qdisc = TextOf(reply.Find(IFLA_QDISC)),
           .has_master = NumberOf(reply.Find(IFLA_MASTER)) != 0,
           .master_index = static_cast<int>(NumberOf(reply.Find(IFLA_MASTER))),
           .peer_index = static_cast<int>(NumberOf(reply.Find(IFLA_LINK))),
@@ -439,7 +386,42 @@ absl::Status Netlink::UseNeighbor(const Neighbor& neighbor) {
   return Ask(request.get(), [](nlmsghdr*) {});
 }
 
-void Netlink::WatchFirewall() { firewall_ = OpenChannel(NETLINK_NETFILTER, {NFNLGRP_NFTABLES}); }
+absl::StatusOr<std::vector<std::string>> Netlink::ListFilters(int link_index) {
+  std::vector<std::string> names;
+  const auto read = [&](nlmsghdr* message) {
+    const NetlinkReply<tcmsg> reply(message);
+    const std::string kind = TextOf(reply.Find(TCA_KIND));
+    if (kind != "bpf") {
+      names.push_back(kind);
+    } else if (reply.header.tcm_handle != 0) {  // Otherwise it only heads those of one priority.
+      const std::string name = TextOf(FindNested(reply.Find(TCA_OPTIONS), TCA_BPF_NAME));
+      names.push_back(name.empty() ? kind : name);
+    }
+  };
+  for (const uint32_t direction : {TC_H_MIN_INGRESS, TC_H_MIN_EGRESS}) {
+    tcmsg header{};
+    header.tcm_ifindex = link_index;
+    header.tcm_parent = TC_H_MAKE(TC_H_CLSACT, direction);
+    RETURN_IF_ERROR(Ask(NewRequest(RTM_GETTFILTER, NLM_F_DUMP, header).get(), read));
+  }
+  return names;
+}
+
+absl::Status Netlink::WatchFiltering() {
+  firewall_ = OpenChannel(NETLINK_NETFILTER, {NFNLGRP_NFTABLES});
+  const int error = nl_socket_add_membership(routing_.changes.get(), RTNLGRP_TC);
+  return error < 0 ? net::NetlinkError(error) : absl::OkStatus();
+}
+
+absl::Status Netlink::AskFirewall(nl_msg* request, const Reader& read) {
+  if (!firewall_.ok()) return firewall_.status();
+  absl::Status asked = AskOn(firewall_->requests.get(), request, read);
+  // A dump that a change has interrupted leaves its rest in the socket.
+  if (!asked.ok()) {
+    ASSIGN_OR_RETURN(firewall_->requests, net::OpenNetlink(NETLINK_NETFILTER));
+  }
+  return asked;
+}
 
 std::vector<int> Netlink::ChangesDescriptors() const {
   std::vector<int> descriptors = {nl_socket_get_fd(routing_.changes.get())};
@@ -470,12 +452,19 @@ NetworkChanges Netlink::TakeChanges() {
       case RTM_DELRULE:
         changes.policies = true;
         break;
+      case RTM_NEWQDISC:
+      case RTM_DELQDISC:
+      case RTM_NEWTFILTER:
+      case RTM_DELTFILTER:
+      case RTM_DELCHAIN:
+        changes.filters = true;
+        break;
       default:
         changes.routes = true;
     }
   };
   if (!ReceiveChanges(routing_.changes.get(), read)) {
-    changes.links = changes.routes = changes.policies = true;
+    changes.links = changes.routes = changes.policies = changes.filters = true;
   }
   const Reader read_ipsec = [&](nlmsghdr*) { changes.policies = true; };
   if (ipsec_.ok() && !ReceiveChanges(ipsec_->changes.get(), read_ipsec)) changes.policies = true;

@@ -26,11 +26,14 @@ struct NetworkChanges {
   bool routes = false;              // Or anything else that may change the result of a lookup.
   bool policies = false;            // Routing rules or IPsec policies.
   bool firewall = false;            // Rules or sets of nftables.
+  bool filters = false;             // Or queueing disciplines of tc.
   std::vector<Neighbor> neighbors;  // Those that were reported with a usable MAC address.
 };
 
 class Netlink {
  public:
+  using Reader = std::function<void(nlmsghdr*)>;
+
   static absl::StatusOr<std::unique_ptr<Netlink>> Open();
 
   // NotFound if there is no such interface. Only the first has the queues and IPv4 defaults.
@@ -49,15 +52,18 @@ class Netlink {
   // Makes the kernel verify a stale neighbor, as it does when it sends a packet there itself.
   absl::Status UseNeighbor(const Neighbor& neighbor);
 
-  // Before ChangesDescriptors. Without effect in a kernel that has no nftables.
-  void WatchFirewall();
+  // The tc filters at the ingress and the egress: a BPF program's name, or else the filter's kind.
+  absl::StatusOr<std::vector<std::string>> ListFilters(int link_index);
+
+  // Adds nftables and tc to what is watched. Before ChangesDescriptors and AskFirewall.
+  absl::Status WatchFiltering();
+  // Sends a request to nftables. Unimplemented if the kernel has no netlink for netfilter.
+  absl::Status AskFirewall(nl_msg* request, const Reader& read);
   // One of them is readable when TakeChanges has something to return.
   std::vector<int> ChangesDescriptors() const;
   NetworkChanges TakeChanges();
 
  private:
-  using Reader = std::function<void(nlmsghdr*)>;
-
   struct Channel {
     net::NetlinkSocket requests, changes;
   };

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "dns/bpf/object.h"
 
 namespace pharos::dns {
 namespace {
@@ -99,7 +100,7 @@ XdpNextHop NextHops::LookUp(const XdpLookup& request) {
   const SocketAddress from{.ip = AddressInKey(endpoint.address, endpoint.ip_version),
                            .port = ntohs(endpoint.port)};
   const IpAddress to = AddressInKey(client.address, endpoint.ip_version);
-  const uint64_t now_ns = uv_hrtime();
+  const uint64_t now_ns = KernelNowNs();
   XdpNextHop hop{};
   hop.generation = generation_;
   hop.look_up_at_ns = now_ns + kRefreshNs;

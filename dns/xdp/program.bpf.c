@@ -126,7 +126,7 @@ static __always_inline int Answer(struct xdp_md* context, const struct XdpSettin
       !AnswerFromCache(shared, work, &query->client)) {
     return kTaken;
   }
-  const __u64 sum = WriteHeaders(&query->client, hop->hop_limit, work);
+  const __u64 sum = WriteHeaders(&query->client, hop->hop_limit, 0, work);
   const __u16 checksum = ~FoldSum(sum + SumPseudoHeader(&query->client, work->frame.udp.len));
   work->frame.udp.check = checksum != 0 ? checksum : 0xffff;  // 0 would mean "none" (RFC 768).
   const int growth = ETH_HLEN + ResponseBytes(work) - bpf_xdp_get_buff_len(context);

@@ -1,4 +1,5 @@
 """What the tests of the kernel cache share. Needs root, and a network namespace of the test's own."""
+import itertools
 import json
 import os
 import socket
@@ -7,12 +8,14 @@ import subprocess
 import unittest
 
 from tests import support
-from tests.support import Agent, over_kernel_cache, until, wire
+from tests.support import Agent, over_kernel_cache, until, veth, wire
 from tests.support.xdp_agents import as_nobody
 
 WEB = "web.service.consul"
 QUERY = wire.query(WEB)
 CAPABILITIES = as_nobody("bpf", "net_admin")
+_NUMBERS = itertools.count()
+ANYWHERE = {"dns": "0.0.0.0 ::"}
 
 
 def addresses_in(reply):
@@ -54,7 +57,7 @@ class KernelCacheTest(unittest.TestCase):
     def count(self, name="hits"):
         return int(self.state()[name])
 
-    def udp(self, server="127.0.0.1", port=None, source=None, network=None):
+    def udp(self, server="127.0.0.1", port=None, source=None, network=None, source_port=0):
         """A client's socket, which takes responses only from the address that it asks."""
         family = socket.AF_INET6 if ":" in server else socket.AF_INET
         if network is None:
@@ -63,8 +66,8 @@ class KernelCacheTest(unittest.TestCase):
             with network.inside():
                 asker = socket.socket(family, socket.SOCK_DGRAM)
         asker.settimeout(wire.SECONDS)
-        if source:
-            asker.bind((source, 0))
+        if source or source_port:
+            asker.bind((source or "", source_port))
         asker.connect((server, port or self.agent.dns_port))
         return asker
 
@@ -93,3 +96,44 @@ class KernelCacheTest(unittest.TestCase):
         done = subprocess.run([support.PHAROS, "doctor", "-format=json", f"-http-addr=127.0.0.1:{self.agent.ports['http']}"],
                               stdout=subprocess.PIPE, text=True, check=False)
         return {each["Name"]: each for each in json.loads(done.stdout) if "kernel cache" in each["What"]}
+
+
+class NetworkTest(KernelCacheTest):
+    def connect(self, prefix="eth"):
+        """A container at the other end of a new interface."""
+        container, number = self.enterContext(veth.Network()), next(_NUMBERS)
+        container.connect(f"{prefix}{number}", number)
+        self.addCleanup(veth.sh, f"ip link del {prefix}{number}")
+        return container, f"{prefix}{number}", number
+
+    def nft(self, chains):
+        self.addCleanup(veth.sh, "nft flush ruleset")
+        veth.sh(f"nft 'table inet test {{ {chains}; }}'")
+
+    def is_answered(self, **where):
+        with self.udp(**where) as asker:
+            asker.settimeout(0.5)
+            asker.send(QUERY)
+            try:
+                return bool(asker.recv(4096))
+            except OSError:
+                return False
+
+    def add_docker0(self):
+        veth.sh("ip link add docker0 up type bridge\nip address add 172.17.0.1/24 dev docker0\n"
+                "sysctl -qw net.bridge.bridge-nf-call-iptables=1 || true")
+        self.addCleanup(veth.sh, "ip link del docker0")
+
+    def connect_to_docker0(self, last=2):
+        """A container, and the bridge's port that it is behind."""
+        container, link, _ = self.connect()
+        veth.sh(f"ip address flush {link}\nip link set {link} master docker0")
+        container.sh(f"ip address add 172.17.0.{last}/24 dev {link}\nip route add default via 172.17.0.1")
+        return container, link
+
+    def explain(self):
+        [text] = [step["Text"] for step in self.agent.get(f"dns/explain?name={WEB}")["Steps"] if step["Topic"] == "kernel"]
+        return text
+
+    def wait_until_aside(self, why):
+        until(lambda: why in self.explain(), lambda: f"it stands aside with '{why}': {self.explain()}")

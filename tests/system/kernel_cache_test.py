@@ -6,9 +6,9 @@ import signal
 import subprocess
 
 from tests import support
-from tests.support import emulator, namespace, until, veth, wire
+from tests.support import emulator, namespace, tc_programs, until, veth, wire
 from tests.support.guide import Guide
-from tests.support.kernel_cache import WEB, KernelCacheTest
+from tests.support.kernel_cache import WEB, NetworkTest
 from tests.support.xdp_agents import as_nobody
 
 FOLDER = support.ROOT / "build-release/resolver-clients"
@@ -36,7 +36,7 @@ def build_clients():
                    cwd=FOLDER, env={**os.environ, "CGO_ENABLED": "0", "GOCACHE": str(support.ROOT / ".cache/go")})
 
 
-class Resolvers(KernelCacheTest):
+class Resolvers(NetworkTest):
     def look_up(self, client, network=None):
         """The address, or None."""
         with network.inside() if network else contextlib.nullcontext():
@@ -60,6 +60,7 @@ class Resolvers(KernelCacheTest):
         container.connect("port0")
         veth.sh("""ip link add docker0 up type bridge; ip address add 172.17.0.1/24 dev docker0
                    ip address flush port0; ip link set port0 master docker0""")
+        self.addCleanup(veth.sh, "ip link del docker0; nft flush ruleset")
         veth.sh(Guide("kernel-cache").block("nft"))
         container.sh("ip address add 172.17.0.2/24 dev port0")
         for name in "resolv.conf", "nsswitch.conf":
@@ -88,6 +89,27 @@ class Resolvers(KernelCacheTest):
         agent.stop()
         self.assertEqual(self.count_filters(), 0)
 
+    def test_it_stands_aside_for_other_filters_for_a_rate_limit_and_for_source_nat(self):
+        self.add_docker0()
+        container, port = self.connect_to_docker0()
+        self.start(["lo", "docker0"], addresses={"dns": "0.0.0.0"}, ports={"dns": 8600})
+        where = {"server": "172.17.0.1", "network": container}
+        until(lambda: self.is_answered(**where), "the bridge forwards")
+        for link, hook, priority in (port, "ingress", 1), (port, "ingress", 0xffff), (port, "egress", 1), ("docker0", "ingress", 1):
+            self.wait_for_hit(**where)
+            with tc_programs.tc_filter(link, hook, tc_programs.PASS, priority):
+                self.wait_until_aside(f"{link} has another tc filter")
+                self.assert_never_hit(**where)
+        self.wait_for_hit(**where)
+        self.nft("""chain in { type filter hook input priority 0; iifname docker0 udp dport 8600 limit rate over 1000/second drop; }
+                    chain out { type nat hook output priority -100; udp dport 53 redirect to :8600; }
+                    chain post { type nat hook postrouting priority 100; udp dport 8600 ct status dnat snat ip to 172.17.0.1; }""")
+        self.wait_until_aside("chain in of")
+        self.assert_never_hit(**where)
+        for source in "172.17.0.1", "127.0.0.1":
+            self.wait_for_hit(source=source)
+        self.assert_never_hit(port=53)
+
     def test_xdp_answers_from_it(self):
         clients = self.enterContext(veth.Network())
         clients.connect_cards("card1", 1)
@@ -104,5 +126,6 @@ if __name__ == "__main__":
     if not emulator.is_guest():
         build_clients()
     emulator.enter([[f"virtio-net-pci,mac={veth.server_mac(1)}", f"virtio-net-pci,mac={veth.client_mac(1)}"]],
-                   ["virtio_net", "veth", "br_netfilter", "cls_bpf", "sch_ingress", "nft_redir", "nft_chain_nat"])
+                   ["virtio_net", "veth", "br_netfilter", "cls_bpf", "sch_ingress", "nft_redir", "nft_chain_nat",
+                    "nft_nat", "nft_ct", "nft_limit"])
     support.main()

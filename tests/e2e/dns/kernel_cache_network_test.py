@@ -6,33 +6,8 @@ import socket
 from tests import support
 from tests.support import namespace, until, upstream, veth, wire
 from tests.support.guide import Guide
-from tests.support.kernel_cache import QUERY, KernelCacheTest, addresses_in
+from tests.support.kernel_cache import ANYWHERE, QUERY, NetworkTest, addresses_in
 from tests.support.xdp_agents import ETH_P_ALL, as_nobody
-
-_NUMBERS = itertools.count()
-ANYWHERE = {"dns": "0.0.0.0 ::"}
-
-
-class NetworkTest(KernelCacheTest):
-    def connect(self, prefix="eth"):
-        """A container at the other end of a new interface."""
-        container, number = self.enterContext(veth.Network()), next(_NUMBERS)
-        container.connect(f"{prefix}{number}", number)
-        self.addCleanup(veth.sh, f"ip link del {prefix}{number}")
-        return container, f"{prefix}{number}", number
-
-    def nft(self, chains):
-        self.addCleanup(veth.sh, "nft flush ruleset")
-        veth.sh(f"nft 'table inet test {{ {chains}; }}'")
-
-    def is_answered(self, **where):
-        with self.udp(**where) as asker:
-            asker.settimeout(0.5)
-            asker.send(QUERY)
-            try:
-                return bool(asker.recv(4096))
-            except OSError:
-                return False
 
 
 class Loopback(NetworkTest):
@@ -107,17 +82,6 @@ class Loopback(NetworkTest):
 
 
 class Containers(NetworkTest):
-    def add_docker0(self):
-        veth.sh("ip link add docker0 up type bridge\nip address add 172.17.0.1/24 dev docker0\n"
-                "sysctl -qw net.bridge.bridge-nf-call-iptables=1 || true")
-        self.addCleanup(veth.sh, "ip link del docker0")
-
-    def connect_to_docker0(self):
-        container, link, _ = self.connect()
-        veth.sh(f"ip address flush {link}\nip link set {link} master docker0")
-        container.sh(f"ip address add 172.17.0.2/24 dev {link}\nip route add default via 172.17.0.1")
-        return container
-
     def test_with_finished_and_unfinished_checksums(self):
         container, link, number = self.connect()
         self.start([link], addresses=ANYWHERE)
@@ -153,7 +117,7 @@ class Containers(NetworkTest):
         self.add_docker0()
         agent = self.start(["docker0"], addresses=ANYWHERE)
         self.nft(f"chain in {{ type nat hook prerouting priority -100; udp dport 53 dnat ip to 172.17.0.1:{agent.dns_port}; }}")
-        container = self.connect_to_docker0()
+        container, _ = self.connect_to_docker0()
         until(lambda: self.is_answered(server="172.17.0.1", network=container), "the bridge forwards")
         for where in {"server": "172.17.0.1"}, {"server": "172.17.0.1", "port": 53}, {"server": "10.96.0.10", "port": 53}:
             with self.subTest(**where):
@@ -170,7 +134,7 @@ class Containers(NetworkTest):
 
     def test_the_guides_redirect_serves_this_machine_and_a_container_and_spares_the_recursors(self):
         self.add_docker0()
-        container = self.connect_to_docker0()
+        container, _ = self.connect_to_docker0()
         guide = Guide("kernel-cache")
         self.addCleanup(veth.sh, "nft flush ruleset")
         veth.sh(guide.block("nft"))

@@ -9,7 +9,7 @@ import time
 from tests import support
 from tests.support import namespace, until, upstream, wire
 from tests.support.guide import Guide
-from tests.support.kernel_cache import QUERY, WEB, KernelCacheTest, addresses_in, instances, serial_in
+from tests.support.kernel_cache import CAPABILITIES, QUERY, WEB, KernelCacheTest, addresses_in, instances, serial_in
 from tests.support.xdp_agents import as_nobody
 
 WWW = "www.example.com"
@@ -111,8 +111,9 @@ class Balance(KernelCacheTest):
 
     def test_weights_locality_and_very_large_services_are_left_to_the_socket(self):
         agent = self.start(services=[*instances("heavy", network(2)), *instances("huge", network(200) + network(60, "10.9.1.")),
-                                     {"name": "heavy", "address": "10.9.9.9", "weights": {"passing": 8, "warning": 1}}])
-        for name, why in ("heavy", "different weights"), ("huge", "more than 256"):
+                                     {"name": "heavy", "address": "10.9.9.9", "weights": {"passing": 8, "warning": 1}},
+                                     *instances("shared", [*network(2), *network(1)])])
+        for name, why in ("heavy", "different weights"), ("huge", "more than 256"), ("shared", "share an address"):
             self.assert_never_hit(wire.query(f"{name}.service.consul"))
             self.assertIn(why, agent.cli("explain", f"{name}.service.consul", one_line=True)[1])
 
@@ -139,6 +140,13 @@ class External(KernelCacheTest):
         self.serve(100, "192.0.2.3")
         self.assertEqual(agent.cli("cache", "flush", WWW)[0], 0)
         self.assertEqual(addresses_in(self.ask(self.query)), ["192.0.2.3"])
+
+    def test_ttls_are_right_in_a_time_namespace(self):
+        self.serve(100, "192.0.2.1")
+        for offset in 100000, -1:
+            with self.subTest(offset=offset):
+                self.start(recursors=[self.recursor.address], prefix=["unshare", "--time", f"--monotonic={offset}", *CAPABILITIES])
+                self.assertIn(wire.records(self.wait_for_hit(self.query))[1][3], range(50, 101))
 
     def test_its_hits_make_a_name_popular_enough_to_be_renewed(self):
         self.serve(15, "192.0.2.1")
