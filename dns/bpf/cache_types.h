@@ -94,7 +94,8 @@ enum CacheSourceNat { kCacheNoSourceNat, kCacheMasquerade, kCacheAnySourceNat };
 
 // Which queries the tc programs may answer on an interface. Without one of these, none.
 struct CacheLink {
-  __u64 lost_ns;  // When a client last repeated a query that the program had answered; or 0.
+  __u64 lost_ns;    // When a client last repeated a query that the program had answered; or 0.
+  __u64 marked_ns;  // When a socket's response on loopback last had a mark; or 0.
   __u16 first_port, last_port;  // Of clients.
   __u32 source_nat;
 };

@@ -86,6 +86,7 @@ class ChainWalk {
  private:
   static constexpr char kUneven[] = " may treat a client's queries differently from each other";
   static constexpr char kTracking[] = " depends on how connection tracking sees the responses";
+  static constexpr char kDropsResponses[] = " may drop the responses";
   static constexpr char kOpaque[] = " may rewrite, copy or divert DNS packets";
   static constexpr char kTranslates[] = " may translate the source address of queries";
 
@@ -165,6 +166,15 @@ class ChainWalk {
            });
   }
 
+  // Our response on loopback would count as a hit before such a rule sees it.
+  bool IsForResponses(const FirewallRule& rule) const {
+    return !traffic_.is_bypassed && !traffic_.is_query &&
+           std::ranges::any_of(rule.tests, [](const RuleTest& test) {
+             return test.field == RuleTest::kSourcePort && !test.is_negated &&
+                    !test.ranges.empty() && !Passes(test, RuleTest::Port(kFirstEphemeralPort));
+           });
+  }
+
   // A load balancer's rules concern one address, so they need not stop the cache for all others.
   bool ExcludeDestination(const FirewallRule& rule) {
     if (!base_.is_nat || base_.hook != FirewallChain::kPrerouting) return false;
@@ -197,6 +207,7 @@ class ChainWalk {
         return outcome.blamed != nullptr ? outcome : Walk(firewall_.at(rule.target), uneven);
       case FirewallRule::kDrop:
         outcome.returns = false;
+        if (IsForResponses(rule)) Doubt(outcome, &chain, kDropsResponses);
         break;
       case FirewallRule::kChange:
         break;

@@ -33,6 +33,11 @@ XdpProblem FindInterference(Netlink& netlink, const Link& link, bool is_bypassed
   return {};
 }
 
+bool IsRecent(uint64_t time_ns) {
+  return time_ns != 0 &&
+         KernelNowNs() < time_ns + kCacheSuspensionSeconds * uint64_t{1'000'000'000};
+}
+
 }  // namespace
 
 void LinkGuard::ReadFirewall() {
@@ -133,6 +138,7 @@ void LinkGuard::Publish() {
       if (!guarded.Obstacle().reason.empty()) continue;
       links[static_cast<uint32_t>(guarded.path[0].index)] = {
           .lost_ns = 0,
+          .marked_ns = 0,
           .first_port = guarded.verdict.first_port,
           .last_port = guarded.verdict.last_port,
           .source_nat = guarded.verdict.source_nat};
@@ -157,7 +163,9 @@ void LinkGuard::Describe(size_t element, KernelCacheInterface& interface) const 
       continue;
     }
     answers = true;
-    if (program_.HasLostResponse(static_cast<uint32_t>(link.index))) {
+    const CacheLink noted = program_.GetLink(static_cast<uint32_t>(link.index));
+    if (IsRecent(noted.marked_ns)) add("for responses that the firewall marks");
+    if (IsRecent(noted.lost_ns)) {
       add(absl::StrCat("for a client on ", link.name, " that did not get a response"));
     }
     if (guarded.verdict.LacksEphemeralPorts()) {

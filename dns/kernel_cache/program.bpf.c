@@ -197,8 +197,11 @@ static __always_inline int LearnClient(struct __sk_buff* skb, const struct Cache
   flow->endpoint.port = packet->udp.source;
   // On loopback we see queries after NAT, and on other interfaces before it.
   if (is_loopback) {
-    // The input rules may need this mark, which our responses would lack.
-    if (skb->mark != 0) return 1;
+    if (skb->mark != 0) {  // The input rules may need it, and our responses would lack it.
+      struct CacheLink* link = bpf_map_lookup_elem(&links, &packet->key.link_index);
+      if (link) link->marked_ns = bpf_ktime_get_coarse_ns();
+      return 1;
+    }
     if (!own->is_wildcard || own->endpoint.port != packet->udp.source) {
       flow->endpoint = own->endpoint;
     }

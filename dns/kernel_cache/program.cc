@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "base/random.h"
@@ -107,10 +108,9 @@ absl::Status KernelProgram::SetLinks(const std::map<uint32_t, CacheLink>& links,
   return absl::OkStatus();
 }
 
-bool KernelProgram::HasLostResponse(uint32_t link_index) const {
+CacheLink KernelProgram::GetLink(uint32_t index) const {
   CacheLink link{};
-  return bpf_map_lookup_elem(object_->Map("links"), &link_index, &link) == 0 && link.lost_ns != 0 &&
-         KernelNowNs() < link.lost_ns + kCacheSuspensionSeconds * uint64_t{1'000'000'000};
+  return bpf_map_lookup_elem(object_->Map("links"), &index, &link) == 0 ? link : CacheLink{};
 }
 
 }  // namespace pharos::dns

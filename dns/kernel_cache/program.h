@@ -36,8 +36,8 @@ class KernelProgram {
   // they may not. A change makes them forget their clients. After an error, links are missing.
   absl::Status SetLinks(const std::map<uint32_t, CacheLink>& links,
                         const std::set<std::string>& balanced);
-  // Whether a client on this link is left to the socket because it did not get a response.
-  bool HasLostResponse(uint32_t link_index) const;
+  // With what the programs have noted there. All zeros unless they may answer on this link.
+  CacheLink GetLink(uint32_t index) const;
 
   // Readable while there are reports.
   int reports_descriptor() const { return object_->Map("cache_reports"); }

@@ -27,6 +27,7 @@ class NodeTest(NetworkTest):
 
     def replace_rules(self, chains):
         """Returns when the agent has read them."""
+        veth.sh("nft flush ruleset")
         self.nft(INPUT.replace("chain in", "chain marker") % "meta length 1 drop")
         self.wait_until_aside("chain marker")
         veth.sh(f"nft 'flush ruleset; table inet test {{ {chains}; }}'")
@@ -83,6 +84,7 @@ class Firewall(NodeTest):
                 (OUTPUT % "oifname docker0 udp sport 8600 quota over 1 mbytes drop", ["lo"]),
                 (raw % ("output", "udp sport 8600 notrack"), ["docker0"]),
                 (raw % ("prerouting", "udp sport 8600 ct state invalid drop"), ["docker0"]),
+                (INPUT % "udp sport 8600 ip daddr 127.0.0.9 drop", ["docker0"]),
                 (INPUT % "ct status dnat accept; udp dport 8600 ip saddr 10.9.9.9 drop", ["docker0"]),
                 ("chain in { type nat hook input priority 100; udp dport 8600 ip saddr 10.9.9.9 snat ip to 10.9.9.8; }", ["lo"]),
                 # These concern other traffic, or have no effect.
@@ -115,6 +117,11 @@ class Firewall(NodeTest):
                 until(lambda: exchange() and self.count() > before, "the kernel answers the old flow", strict=True)
                 self.assertFalse(self.is_answered(**where))
             veth.sh("nft flush ruleset")
+
+    def test_on_loopback_responses_that_get_a_mark_come_from_the_socket(self):
+        self.replace_rules(OUTPUT % "udp sport 8600 meta mark set 1")
+        self.assert_never_hit()
+        self.assertIn("for responses that the firewall marks", self.explain())
 
     def test_an_address_that_nat_spreads_over_servers_is_left_to_the_socket(self):
         self.replace_rules("""chain spread { meta l4proto udp dnat ip to numgen inc mod 2 map { 0 : 172.17.0.1, 1 : 172.17.0.1 }; }
