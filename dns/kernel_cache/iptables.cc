@@ -201,7 +201,8 @@ void ReadLegacyRules(const LegacyTable& table, Octets entries, int goto_flag, Fi
       rest = rest.subspan(match.size);
     }
     std::optional<FirewallRule::Action> action;
-    if (const int verdict = StructAt<int>(target.info); target.name != XT_STANDARD_TARGET) {
+    if (const int verdict = StructAt<int>(target.info);
+        !target.name.empty()) {  // The standard target has no name.
       action = ActionOfTargetExtension(target.name);
     } else if (verdict < 0) {
       action = verdict == XT_RETURN        ? FirewallRule::kReturn
