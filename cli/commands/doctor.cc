@@ -22,6 +22,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/strip.h"
 #include "acl/access_control.h"
 #include "agent/dnssec/signing_status.h"
 #include "agent/expiry/credentials.h"
@@ -41,6 +42,7 @@
 #include "cli/doctor/file_access.h"
 #include "cli/doctor/port_holder.h"
 #include "cli/doctor/security_probes.h"
+#include "cli/setup/resolver_probe.h"
 #include "cli/setup/resolver_setup.h"
 #include "cli/setup/secure_steps.h"
 #include "config/load.h"
@@ -511,6 +513,18 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
   return seen;
 }
 
+// One lookup, as Diagnose judges it, may succeed by chance and shows no cause.
+void JudgeResolverConflict(const Evidence& seen, std::vector<Finding>& findings) {
+  const std::string domain(absl::StripSuffix(seen.domain, "."));
+  const std::string conflict = FindResolverConflict(ReadResolverFiles(), domain);
+  if (conflict.empty()) return;
+  std::erase_if(findings, [](const Finding& finding) { return finding.name == "resolver"; });
+  findings.push_back(
+      {false, "resolver", conflict,
+       absl::StrFormat("Some or all lookups of names under %s fail on this machine.", domain),
+       "pharos setup"});
+}
+
 std::string LevelOf(const Finding& finding) {
   if (finding.is_note) return "note";
   return finding.critical ? "critical" : "warning";
@@ -535,7 +549,9 @@ void PrintJson(const std::vector<Finding>& findings, std::ostream& out) {
 absl::StatusOr<int> Examine(const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
   const absl::StatusOr<bool> as_json = WantsJson(parsed);
   if (!as_json.ok()) return as_json.status();
-  const std::vector<Finding> findings = Diagnose(Look(FindAgent(client, parsed), parsed));
+  const Evidence seen = Look(FindAgent(client, parsed), parsed);
+  std::vector<Finding> findings = Diagnose(seen);
+  JudgeResolverConflict(seen, findings);
   const bool critical = !findings.empty() && findings[0].critical;
   const bool is_fine = std::ranges::all_of(findings, &Finding::is_note);
   if (*as_json) PrintJson(findings, out);

@@ -1,6 +1,7 @@
 #include "cli/doctor/port_holder.h"
 
 #include <algorithm>
+#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <vector>
@@ -32,10 +33,21 @@ std::string FindOwner(const std::string& inode) {
   return "";
 }
 
+// As /proc/net prints it: words of 32 bits in the machine's byte order.
+std::string ProcAddress(const IpAddress& ip) {
+  std::string text;
+  for (size_t at = 0; at < ip.octets().size(); at += sizeof(uint32_t)) {
+    uint32_t word = 0;
+    std::memcpy(&word, ip.octets().data() + at, sizeof word);
+    absl::StrAppendFormat(&text, "%08X", word);
+  }
+  return text;
+}
+
 }  // namespace
 
 // /proc/net lists the sockets, by local address in hexadecimal.
-std::string FindPortHolder(int port) {
+std::string FindPortHolder(int port, const std::optional<IpAddress>& ip) {
   const std::string suffix = absl::StrFormat(":%04X", port);
   for (const char* const table : {"udp", "tcp", "udp6", "tcp6"}) {
     std::ifstream lines(absl::StrCat("/proc/net/", table));
@@ -45,7 +57,9 @@ std::string FindPortHolder(int port) {
       constexpr size_t kLocal = 1, kState = 3, kInode = 9;
       if (fields.size() <= kInode || !fields[kLocal].ends_with(suffix)) continue;
       const bool listens = fields[kState] == "0A" || fields[kState] == "07";
-      if (!listens) continue;
+      const std::string local = fields[kLocal].substr(0, fields[kLocal].find(':'));
+      const bool is_wildcard = local.find_first_not_of('0') == std::string::npos;
+      if (!listens || (ip && !is_wildcard && local != ProcAddress(*ip))) continue;
       if (std::string holder = FindOwner(fields[kInode]); !holder.empty()) return holder;
     }
   }

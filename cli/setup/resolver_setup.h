@@ -3,27 +3,41 @@
 // and writes.
 #pragma once
 
-#include <functional>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "base/ip_address.h"
+#include "cli/setup/resolved_config.h"
 
 namespace pharos::agent {
 
-enum class ResolverKind : uint8_t { kResolved, kDnsmasq, kUnbound, kBind, kPlain };
+inline constexpr char kResolvConf[] = "/etc/resolv.conf";
+inline constexpr char kResolvedStub[] = "127.0.0.53";
+inline constexpr char kResolvedUplinks[] = "/run/systemd/resolve/resolv.conf";
+inline constexpr char kDockerConfig[] = "/etc/docker/daemon.json";
+inline constexpr char kAgentAsResolver[] = "/etc/pharos.d/resolver.hcl";
+inline constexpr size_t kResolverFileOctetsMax = size_t{4} << 20;
 
-// What was found on the machine.
+// kPlain: the machine has no resolver. kOther: it forwards the domain, but setup cannot configure
+// it.
+enum class ResolverKind : uint8_t { kResolved, kDnsmasq, kUnbound, kBind, kPlain, kOther };
+
+// What was found on the machine, as it would be without an earlier setup.
 struct ResolverSituation {
   ResolverKind kind = ResolverKind::kPlain;
   std::string domain;       // Without the final dot.
   std::string dns_address;  // Where the agent answers DNS.
   int dns_port = 8600;
-  std::string resolv_conf;  // The content of /etc/resolv.conf.
   // The DS records of the domain, as `TAG ALGORITHM DIGEST_TYPE DIGEST`. Empty if it is unsigned.
   std::vector<std::string> anchors{};
+  ResolverFiles files{};
+  std::string resolv_conf_target{};  // Where /etc/resolv.conf leads, if it is a link.
+  SocketAddress resolver{};          // The name server that is to get the domain's queries.
+  bool forwards = false;             // It resolves the domain already.
+  bool has_docker = false;
+  std::vector<std::string> implicit_servers{};  // See ImplicitServers.
 };
 
 struct FileChange {
@@ -33,23 +47,30 @@ struct FileChange {
 
 struct ResolverPlan {
   std::string name;  // Of the resolver, for people.
-  std::vector<FileChange> files;
+  std::vector<FileChange> files{};
   // The units to restart, in this order, once the files are written.
-  std::vector<std::string> units;
-  std::string warning{};
+  std::vector<std::string> units{};
+  bool reloads_agent = false;  // Before those.
+  std::vector<std::string> warnings{};
+  std::string hint{};  // What to check if the resolver then fails to resolve the domain.
 };
 
-// Reads a file; nullopt if it is not there.
-using ReadText = std::function<std::optional<std::string>(const std::string& path)>;
+// Which resolver answers at `server`, by the process that listens there (`dnsmasq (pid 7)`).
+// FailedPrecondition for one that is not known.
+absl::StatusOr<ResolverKind> DetectResolver(const IpAddress& server, std::string_view port_holder);
 
-// Who answers the machine's programs: by what /etc/resolv.conf says and, if that is this machine,
-// by the name of the process that listens on port 53 (`dnsmasq`). FailedPrecondition for one that
-// is not known.
-absl::StatusOr<ResolverKind> DetectResolver(const std::string& resolv_conf,
-                                            std::string_view port_holder);
+// FailedPrecondition, with the reason and what to do, if no change can work without harm.
+absl::StatusOr<ResolverPlan> PlanResolver(const ResolverSituation& situation);
 
-// FailedPrecondition, with what to do, where a file is not as Debian has it.
-absl::StatusOr<ResolverPlan> PlanResolver(const ResolverSituation& situation, const ReadText& read);
+// Whether the resolver's files have all of the agent's trust anchors.
+bool HasAnchors(const ResolverSituation& situation);
+
+// The global servers that systemd-resolved uses only while no `DNS=` is set: those of
+// `FallbackDNS=` and of /etc/resolv.conf.
+std::vector<std::string> ImplicitServers(const ResolverFiles& files);
+
+// Empty if there is no such file.
+std::string TextOf(const ResolverFiles& files, const std::string& path);
 
 // A resolv.conf that was edited after setup wrote `written`: the agent's line is replaced with the
 // `nameserver` lines that the file had `before`, and all other lines stay.
@@ -63,5 +84,11 @@ std::string WithRecursorsInstead(const std::string& resolv_conf,
 
 // The addresses of the `nameserver` lines.
 std::vector<std::string> NameserversOf(const std::string& resolv_conf);
+
+// The servers that the C library asks: the first three, or else this machine.
+std::vector<SocketAddress> NameserversInUse(const std::string& resolv_conf);
+
+// Whether glibc starts each query at another server.
+bool Rotates(const std::string& resolv_conf);
 
 }  // namespace pharos::agent

@@ -1,5 +1,6 @@
 // `pharos setup`: makes this machine's resolver ask the agent, and takes that back.
 
+#include <net/if.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -8,6 +9,7 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/str_cat.h"
@@ -24,22 +26,22 @@
 #include "cli/client/api_command.h"
 #include "cli/client/child_command.h"
 #include "cli/doctor/port_holder.h"
+#include "cli/setup/resolver_probe.h"
 #include "cli/setup/resolver_setup.h"
 #include "config/load.h"
+#include "re2/re2.h"
 
 namespace pharos::agent {
 namespace {
 
 using nlohmann::json;
 
-constexpr size_t kResolverFileOctetsMax = size_t{4} << 20;
 constexpr int kDnsPort = 53;
 constexpr int kModeOfNewFile = 0644, kModeOfNewFolder = 0755;
 constexpr absl::Duration kWorksWithin = absl::Seconds(15);
 constexpr absl::Duration kAskEvery = absl::Milliseconds(250);
 // What the files were before: root's alone, as it is written back as root.
 constexpr char kJournal[] = "/var/lib/pharos-setup/undo.json";
-constexpr char kResolvConf[] = "/etc/resolv.conf";
 
 std::optional<std::string> ReadText(const std::string& path) {
   absl::StatusOr<std::string> text = ReadFile(path, kResolverFileOctetsMax);
@@ -78,32 +80,31 @@ bool Works(const std::string& domain) {
          !MachineResolves(absl::StrCat("pharos-setup-probe.node.", domain, "."));
 }
 
-bool WorksSoon(const std::string& domain) {
+bool HoldsSoon(const std::function<bool()>& condition) {
   const MonotonicTime until = MonotonicTime::Now() + kWorksWithin;
-  while (!Works(domain)) {
+  while (!condition()) {
     if (MonotonicTime::Now() > until) return false;
     absl::SleepFor(kAskEvery);
   }
   return true;
 }
 
-// systemd-resolved sends all names to one of its global servers, and changes to another when that
-// one refuses a name.
-bool WorksAfterAnotherName(const std::string& domain) {
-  MachineResolves("pharos-setup.example.com.");
-  return Works(domain);
+absl::Status Systemctl(const std::string& verb, const std::string& unit, std::ostream& out) {
+  out << "==> systemctl " << verb << " " << unit << "\n" << std::flush;
+  ASSIGN_OR_RETURN(const int status, RunChildCommand({"systemctl", verb, unit}, ""));
+  if (status == 0) return absl::OkStatus();
+  return absl::InternalError(absl::StrFormat(
+      "systemctl %1$s %2$s exited with status %3$d; see `journalctl -u %2$s`", verb, unit, status));
 }
 
-absl::Status Restart(const std::vector<std::string>& units, std::ostream& out) {
-  for (const std::string& unit : units) {
-    out << "==> systemctl restart " << unit << "\n" << std::flush;
-    ASSIGN_OR_RETURN(const int status, RunChildCommand({"systemctl", "restart", unit}, ""));
-    if (status != 0) {
-      return absl::InternalError(
-          absl::StrFormat("systemctl restart %s exited with status %d", unit, status));
-    }
+// Makes the programs of a journal read their files again. Tries all, and returns the first error.
+absl::Status Restart(const json& journal, std::ostream& out) {
+  absl::Status status;
+  if (journal.value("ReloadsAgent", false)) status = Systemctl("reload-or-restart", "pharos", out);
+  for (const std::string& unit : journal.value("Units", std::vector<std::string>())) {
+    status.Update(Systemctl("restart", unit, out));
   }
-  return absl::OkStatus();
+  return status;
 }
 
 // What a file is before it is changed.
@@ -133,6 +134,25 @@ absl::Status RemoveAgentFrom(const std::string& resolv_conf, const json& entry) 
   return WriteConfigText(kResolvConf, restored, entry.value("Mode", kModeOfNewFile));
 }
 
+absl::Status RestoreFile(const json& entry) {
+  const std::string path = entry.value("Path", "");
+  std::error_code error;
+  if (entry.contains("Link") || !entry.value("Existed", false)) {
+    std::filesystem::remove(path, error);
+    if (entry.contains("Link")) {
+      std::filesystem::create_symlink(entry.value("Link", ""), path, error);
+    }
+    return error ? absl::InternalError(absl::StrCat(path, ": ", error.message()))
+                 : absl::OkStatus();
+  }
+  return WriteConfigText(path, entry.value("Content", ""), entry.value("Mode", kModeOfNewFile));
+}
+
+bool WasEdited(const json& entry) {
+  const std::string written = entry.value("Written", "");
+  return ReadText(entry.value("Path", "")).value_or(written) != written;
+}
+
 // Writes back what a file was. FailedPrecondition if somebody has changed it since, who would lose
 // that.
 absl::Status TakeBack(const json& entry) {
@@ -146,27 +166,21 @@ absl::Status TakeBack(const json& entry) {
                         "that setup added manually",
                         path));
   }
-  std::error_code error;
-  if (entry.contains("Link") || !entry.value("Existed", false)) {
-    std::filesystem::remove(path, error);
-    if (entry.contains("Link")) {
-      std::filesystem::create_symlink(entry.value("Link", ""), path, error);
-    }
-    return error ? absl::InternalError(absl::StrCat(path, ": ", error.message()))
-                 : absl::OkStatus();
-  }
-  return WriteConfigText(path, entry.value("Content", ""), entry.value("Mode", kModeOfNewFile));
+  return RestoreFile(entry);
+}
+
+// An empty object if there is none.
+absl::StatusOr<json> ReadJournal() {
+  json journal = json::parse(ReadText(kJournal).value_or("{}"), nullptr, false);
+  if (journal.is_object()) return journal;
+  return absl::DataLossError(absl::StrCat(kJournal, " is not a valid undo file"));
 }
 
 absl::StatusOr<int> Undo(std::ostream& out) {
-  const std::optional<std::string> text = ReadText(kJournal);
-  if (!text) {
+  ASSIGN_OR_RETURN(const json journal, ReadJournal());
+  if (journal.empty()) {
     out << "Nothing to undo.\n";
     return kExitOk;
-  }
-  const json journal = json::parse(*text, nullptr, false);
-  if (!journal.is_object()) {
-    return absl::DataLossError(absl::StrCat(kJournal, " is not a valid undo file"));
   }
   int status = kExitOk;
   for (const json& entry : journal.value("Files", json::array())) {
@@ -179,7 +193,7 @@ absl::StatusOr<int> Undo(std::ostream& out) {
     if (!back.ok()) status = kExitError;
   }
   RETURN_IF_ERROR(RemoveFile(kJournal));
-  RETURN_IF_ERROR(Restart(journal.value("Units", std::vector<std::string>()), out));
+  RETURN_IF_ERROR(Restart(journal, out));
   return status;
 }
 
@@ -253,7 +267,6 @@ absl::StatusOr<ResolverSituation> LookAround(const ApiClient& client) {
       break;
     }
   }
-  found.resolv_conf = ReadText(kResolvConf).value_or("");
   const json signing = self.value("Stats", json::object()).value(kSigningSection, json::object());
   found.anchors = absl::StrSplit(signing.value(kSigningAnchors, ""), ',', absl::SkipEmpty());
   if (!signing.empty() && found.anchors.empty()) {
@@ -263,70 +276,204 @@ absl::StatusOr<ResolverSituation> LookAround(const ApiClient& client) {
   return found;
 }
 
-// The files of an earlier setup whose trust anchors are not the agent's any more; otherwise none.
-json FilesWithOtherAnchors(const ResolverSituation& situation) {
-  const json journal = json::parse(ReadText(kJournal).value_or(""), nullptr, false);
-  // The agent, as the machine's resolver, does not validate.
-  const bool differs = journal.is_object() &&
-                       journal.value("Units", json()) != json::array({"pharos"}) &&
-                       journal.value("Anchors", json::array()) != json(situation.anchors);
-  return differs ? journal.value("Files", json::array()) : json::array();
-}
-
-// Reads a file as it was before setup wrote `earlier`.
-std::optional<std::string> ReadTextBefore(const json& earlier, const std::string& path) {
-  for (const json& entry : earlier) {
-    if (entry.value("Path", "") != path) continue;
-    return entry.contains("Content") ? std::optional(entry.value("Content", "")) : std::nullopt;
-  }
-  return ReadText(path);
-}
-
-// Takes back all of the files, or none if one was edited.
-absl::Status TakeBackUnedited(const json& earlier) {
-  for (const json& entry : earlier) {
+// Shows the machine as it was before the setup that `earlier` records.
+void LookBeforeSetup(const json& earlier, ResolverSituation& situation) {
+  std::error_code ignored;
+  std::string link = std::filesystem::read_symlink(kResolvConf, ignored);
+  situation.implicit_servers = earlier.value("ImplicitServers", ImplicitServers(situation.files));
+  for (const json& entry : earlier.value("Files", json::array())) {
     const std::string path = entry.value("Path", ""), written = entry.value("Written", "");
-    if (ReadText(path).value_or(written) == written) continue;
+    if (path == kAgentAsResolver)
+      RE2::PartialMatch(written, R"(dns_alt = (\d+))", &situation.dns_port);
+    if (path == kResolvConf && WasEdited(entry)) {
+      situation.files[path] =
+          WithoutAgent(situation.files[path], written, entry.value("Content", ""));
+      continue;
+    }
+    if (path == kResolvConf) link = entry.value("Link", "");
+    situation.files.erase(path);
+    if (entry.contains("Content")) situation.files[path] = entry.value("Content", "");
+  }
+  if (link.empty()) return;
+  situation.resolv_conf_target = (std::filesystem::path("/etc") / link).lexically_normal();
+}
+
+// The first name server. With `options rotate` any will do, so one that needs less change is
+// better.
+SocketAddress ChooseResolver(const ResolverSituation& situation) {
+  const std::string resolv_conf = TextOf(situation.files, kResolvConf);
+  const std::vector<SocketAddress> servers = NameserversInUse(resolv_conf);
+  if (!Rotates(resolv_conf)) return servers[0];
+  for (const SocketAddress& server : servers) {
+    if (server.ip.IsLoopback() && !FindPortHolder(kDnsPort, server.ip).empty()) return server;
+  }
+  const auto resolves = std::ranges::find_if(servers, [&](const SocketAddress& server) {
+    return ProbeDomain(server, situation.domain).resolves;
+  });
+  return resolves == servers.end() ? servers[0] : *resolves;
+}
+
+// The agent, as the machine's resolver, does not validate.
+bool AnchorsChanged(const json& earlier, const ResolverSituation& situation) {
+  const json units = earlier.value("Units", json::array());
+  return !units.empty() && units != json::array({"pharos"}) &&
+         earlier.value("Anchors", json::array()) != json(situation.anchors);
+}
+
+// Completes `situation`, and plans the change from the machine as it was before any setup.
+absl::StatusOr<ResolverPlan> MakePlan(const json& earlier, bool works,
+                                      ResolverSituation& situation) {
+  const bool has_mixed_servers =
+      !works && !FindResolvedConflict(situation.files, situation.domain).empty();
+  LookBeforeSetup(earlier, situation);
+  situation.has_docker = if_nametoindex("docker0") != 0;
+  situation.resolver = ChooseResolver(situation);
+  situation.forwards = earlier.value("ForwardedBefore", earlier.empty()) && !has_mixed_servers &&
+                       (works || AnchorsChanged(earlier, situation) ||
+                        ProbeDomain(situation.resolver, situation.domain).resolves);
+  const IpAddress& ip = situation.resolver.ip;
+  absl::StatusOr<ResolverKind> kind = DetectResolver(ip, FindPortHolder(kDnsPort, ip));
+  if (situation.forwards && kind.value_or(ResolverKind::kPlain) == ResolverKind::kPlain) {
+    kind = ResolverKind::kOther;
+  }
+  ASSIGN_OR_RETURN(situation.kind, kind);
+  if (situation.kind == ResolverKind::kPlain) {
+    const std::string holder = FindPortHolder(kDnsPort, IpAddress::Parse(situation.dns_address));
+    if (!holder.empty() && holder != FindPortHolder(situation.dns_port)) {
+      return absl::FailedPreconditionError(absl::StrFormat(
+          "the agent cannot become the resolver, because %1$s has port 53 of %2$s. Stop that "
+          "program, or list %2$s first in %3$s so that setup configures it",
+          holder, situation.dns_address, kResolvConf));
+    }
+  }
+  ASSIGN_OR_RETURN(ResolverPlan plan, PlanResolver(situation));
+  const auto units = earlier.value("Units", std::vector<std::string>());
+  if (!units.empty() && units != plan.units) {
     return absl::FailedPreconditionError(absl::StrFormat(
-        "%s was modified after setup; change its trust anchors to those of `pharos dnssec ds` "
-        "manually",
+        "setup configured %s, which is no longer this machine's resolver; run `pharos setup -undo` "
+        "first",
+        units[0]));
+  }
+  return plan;
+}
+
+// The files that the plan changes, with those of an earlier setup that it does not need.
+std::vector<FileChange> ChangesOf(const ResolverPlan& plan, const json& earlier) {
+  std::vector<FileChange> changes = plan.files;
+  std::erase_if(changes,
+                [](const FileChange& file) { return ReadText(file.path) == file.content; });
+  for (const json& entry : earlier.value("Files", json::array())) {
+    const std::string path = entry.value("Path", "");
+    if (std::ranges::count(plan.files, path, &FileChange::path) > 0) continue;
+    if (path != kResolvConf || !WasEdited(entry))
+      changes.push_back({path, entry.value("Content", "")});
+  }
+  return changes;
+}
+
+// An edited resolv.conf is no obstacle: the plan starts from its present content.
+absl::Status CheckUnedited(const json& earlier) {
+  for (const json& entry : earlier.value("Files", json::array())) {
+    const std::string path = entry.value("Path", "");
+    if (path == kResolvConf || !WasEdited(entry)) continue;
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "%s was modified after setup, so it is not replaced. Update it manually (`pharos dnssec "
+        "ds` prints any trust anchors), or run `pharos setup -undo` first",
         path));
   }
-  for (const json& entry : earlier) RETURN_IF_ERROR(TakeBack(entry));
   return absl::OkStatus();
 }
 
-absl::StatusOr<int> Apply(const ResolverPlan& plan, const ResolverSituation& situation,
-                          std::ostream& out) {
-  const std::string& domain = situation.domain;
-  json files = json::array();
+// Follows a query from the agent to the programs, and names the first step that fails.
+std::string WhyNotResolved(const ResolverPlan& plan, const ResolverSituation& situation) {
+  const SocketAddress agent{.ip = IpAddress::Parse(situation.dns_address).value_or(IpAddress()),
+                            .port = static_cast<uint16_t>(situation.dns_port)};
+  if (const DomainProbe probe = ProbeDomain(agent, situation.domain); !probe.resolves) {
+    return absl::StrFormat("the agent at %s %s; `pharos explain consul.service.%s` says why",
+                           agent.ToString(), probe.what, situation.domain);
+  }
+  const ResolverFiles files = ReadResolverFiles();
+  std::string conflict = FindResolverConflict(files, situation.domain);
+  if (!conflict.empty()) return conflict;
+  const SocketAddress first = NameserversInUse(TextOf(files, kResolvConf))[0];
+  const DomainProbe probe = ProbeDomain(first, situation.domain);
+  if (probe.resolves) {
+    return absl::StrFormat(
+        "the name server %s %s, but programs do not; check `hosts` in /etc/nsswitch.conf, and nscd",
+        first.ip.ToString(), probe.what);
+  }
+  return absl::StrFormat("the name server %s %s, although the agent resolves it; %s",
+                         first.ip.ToString(), probe.what,
+                         plan.hint.empty() ? "see `pharos doctor`" : plan.hint);
+}
+
+absl::Status WritePlan(const ResolverPlan& plan, const json& earlier, json& journal) {
+  for (const json& entry : earlier.value("Files", json::array())) RETURN_IF_ERROR(TakeBack(entry));
+  json& files = journal["Files"] = json::array();
   for (const FileChange& change : plan.files) files.push_back(Remember(change));
-  const json journal = {{"Files", files}, {"Units", plan.units}, {"Anchors", situation.anchors}};
   RETURN_IF_ERROR(CreateDirectories(std::filesystem::path(kJournal).parent_path()));
   RETURN_IF_ERROR(ReplaceFile(kJournal, journal.dump(2)));
-  absl::Status done;
-  for (size_t i = 0; i < plan.files.size() && done.ok(); ++i) {
-    done = WriteConfigText(plan.files[i].path, plan.files[i].content,
-                           files[i].value("Mode", kModeOfNewFile));
+  for (size_t i = 0; i < plan.files.size(); ++i) {
+    RETURN_IF_ERROR(WriteConfigText(plan.files[i].path, plan.files[i].content,
+                                    files[i].value("Mode", kModeOfNewFile)));
   }
-  if (done.ok()) done = Restart(plan.units, out);
-  if (done.ok() && !WorksSoon(domain)) {
-    done =
-        absl::UnavailableError(absl::StrFormat("consul.service.%s still does not resolve after %s",
-                                               domain, absl::FormatDuration(kWorksWithin)));
+  return absl::OkStatus();
+}
+
+absl::Status Verify(const ResolverPlan& plan, const ResolverSituation& situation,
+                    bool had_external_names) {
+  const auto works = [&] { return Works(situation.domain); };
+  if (!HoldsSoon(works)) return absl::UnavailableError(WhyNotResolved(plan, situation));
+  if (had_external_names && !HoldsSoon(ExternalNamesResolve)) {
+    return absl::UnavailableError(
+        "external names no longer resolve. If they now pass through the agent, check that it reads "
+        "/etc/pharos.d, and its recursors and dns_config.allow_recursion");
   }
-  if (done.ok() && plan.units.front() == "systemd-resolved" && !WorksAfterAnotherName(domain)) {
-    done = absl::FailedPreconditionError(
-        "systemd-resolved has other global servers and switches to them. Move their DNS= setting "
-        "from resolved.conf to the network's link, or make them the agent's recursors");
+  // An external name can make a resolver change servers, or cache the root's denial of the domain.
+  if (!works() || !FindResolverConflict(ReadResolverFiles(), situation.domain).empty()) {
+    return absl::UnavailableError(WhyNotResolved(plan, situation));
   }
+  return absl::OkStatus();
+}
+
+// After a failure the machine is as before this run, with any earlier setup.
+absl::StatusOr<int> Apply(const ResolverPlan& plan, const ResolverSituation& situation,
+                          const json& earlier, std::ostream& out) {
+  const bool had_external_names = ExternalNamesResolve();
+  json before = json::array();
+  for (const FileChange& change : plan.files) before.push_back(Remember(change));
+  for (const json& entry : earlier.value("Files", json::array())) {
+    before.push_back(Remember({entry.value("Path", ""), ""}));
+  }
+  before.push_back(Remember({kJournal, ""}));
+  json journal = {{"Units", plan.units},
+                  {"ReloadsAgent", plan.reloads_agent || earlier.value("ReloadsAgent", false)},
+                  {"Anchors", situation.anchors},
+                  {"ForwardedBefore", situation.forwards},
+                  {"ImplicitServers", situation.implicit_servers}};
+  absl::Status done = WritePlan(plan, earlier, journal);
+  if (done.ok()) done = Restart(journal, out);
+  if (done.ok()) done = Verify(plan, situation, had_external_names);
   if (done.ok()) {
-    out << "Programs on this machine can now resolve NAME.service." << domain << ".\n";
+    out << "Programs on this machine can now resolve NAME.service." << situation.domain << ".\n";
     return kExitOk;
   }
   out << "Setup failed, reverting the changes: " << std::string(done.message()) << "\n";
-  RETURN_IF_ERROR(Undo(out).status());
+  absl::Status reverted;
+  for (const json& entry : before) reverted.Update(RestoreFile(entry));
+  reverted.Update(Restart(journal, out));
+  RETURN_IF_ERROR(reverted);
   return kExitError;
+}
+
+// For a machine whose programs resolve the domain.
+bool IsUpToDate(const absl::StatusOr<ResolverPlan>& plan, const ResolverSituation& situation,
+                const json& earlier) {
+  if (earlier.empty()) return situation.kind == ResolverKind::kOther || HasAnchors(situation);
+  if (AnchorsChanged(earlier, situation)) return false;
+  const json files = earlier.value("Files", json::array());
+  return !plan.ok() || std::any_of(files.begin(), files.end(), WasEdited) ||
+         ChangesOf(*plan, earlier).empty();
 }
 
 absl::StatusOr<int> SetUpResolver(const ApiClient& client, const ParsedFlags& parsed,
@@ -338,29 +485,32 @@ absl::StatusOr<int> SetUpResolver(const ApiClient& client, const ParsedFlags& pa
   }
   if (parsed.Has("undo")) return Undo(out);
   ASSIGN_OR_RETURN(ResolverSituation situation, LookAround(client));
-  const json earlier = FilesWithOtherAnchors(situation);
-  if (earlier.empty() && Works(situation.domain)) {
+  ASSIGN_OR_RETURN(const json earlier, ReadJournal());
+  situation.files = ReadResolverFiles();
+  const std::string conflict = FindResolverConflict(situation.files, situation.domain);
+  const bool works = conflict.empty() && Works(situation.domain);
+  const absl::StatusOr<ResolverPlan> plan = MakePlan(earlier, works, situation);
+  if (works && IsUpToDate(plan, situation, earlier)) {
     out << "This machine's resolver already forwards queries to the agent.\n";
+    if (situation.kind == ResolverKind::kOther && !situation.anchors.empty()) {
+      out << "No trust anchor was installed. If the resolver at "
+          << situation.resolver.ip.ToString()
+          << " validates DNSSEC, give it the output of `pharos dnssec ds`.\n";
+    }
     return kExitOk;
   }
-  if (earlier.empty() && ReadText(kJournal)) {
-    return absl::FailedPreconditionError(
-        "the resolver was set up earlier, but names do not resolve. If `pharos doctor` finds no "
-        "fault in the agent, run `pharos setup -undo` first");
+  if (!conflict.empty()) out << "Found: " << conflict << ".\n";
+  RETURN_IF_ERROR(plan.status());
+  const std::vector<FileChange> changes = ChangesOf(*plan, earlier);
+  if (changes.empty() && !works) {
+    return absl::FailedPreconditionError("the resolver is set up, but " +
+                                         WhyNotResolved(*plan, situation));
   }
-  ASSIGN_OR_RETURN(situation.kind, DetectResolver(situation.resolv_conf, FindPortHolder(kDnsPort)));
-  ASSIGN_OR_RETURN(const ResolverPlan plan, PlanResolver(situation, [&](const std::string& path) {
-                     return ReadTextBefore(earlier, path);
-                   }));
-  out << "Detected resolver: " << plan.name << "\n\n";
-  for (const FileChange& change : plan.files) ShowChange(change, out);
-  for (const json& entry : earlier) {
-    const std::string path = entry.value("Path", "");
-    if (std::ranges::count(plan.files, path, &FileChange::path) > 0) continue;
-    ShowChange({path, entry.value("Content", "")}, out);
-  }
+  RETURN_IF_ERROR(CheckUnedited(earlier));
+  out << "Detected resolver: " << plan->name << "\n\n";
+  for (const FileChange& change : changes) ShowChange(change, out);
   out << "\n";
-  if (!plan.warning.empty()) out << "Warning: " << plan.warning << "\n\n";
+  for (const std::string& warning : plan->warnings) out << "Warning: " << warning << "\n\n";
   if (!parsed.Has("yes")) {
     out << "Nothing was changed. Run `pharos setup -yes` to apply these changes; `pharos setup "
            "-undo` reverts them.\n";
@@ -368,8 +518,7 @@ absl::StatusOr<int> SetUpResolver(const ApiClient& client, const ParsedFlags& pa
   }
   if (geteuid() != 0)
     return absl::PermissionDeniedError("-yes modifies system files; run it as root");
-  RETURN_IF_ERROR(TakeBackUnedited(earlier));
-  return Apply(plan, situation, out);
+  return Apply(*plan, situation, earlier, out);
 }
 
 }  // namespace

@@ -1,0 +1,35 @@
+// Examines the machine's resolver for `pharos setup` and `pharos doctor`: reads its files, and
+// queries the name servers that they list.
+#pragma once
+
+#include <string>
+
+#include "base/ip_address.h"
+#include "cli/setup/resolved_config.h"
+
+namespace pharos::agent {
+
+// /etc/resolv.conf, and the files of all resolvers that setup knows. Skips what cannot be read.
+ResolverFiles ReadResolverFiles();
+
+struct DomainProbe {
+  bool resolves = false;  // It has the agent's answers.
+  bool denies = false;    // It has another final answer, so clients ask no other server.
+  std::string what;       // For people, as in `answers NXDOMAIN for consul.service.consul`.
+};
+
+// Asks `server` for a name that every agent knows. `domain` has no final dot.
+DomainProbe ProbeDomain(const SocketAddress& server, const std::string& domain);
+
+// Whether a server of /etc/resolv.conf has a final answer for an external name.
+bool ExternalNamesResolve();
+
+// Why some or all queries for the domain go to a server that denies them, although another
+// configured server has the answers. Empty if that is not so. A lookup may succeed by chance, so
+// this asks each server.
+std::string FindResolverConflict(const ResolverFiles& files, const std::string& domain);
+
+// The same among the global servers of systemd-resolved alone.
+std::string FindResolvedConflict(const ResolverFiles& files, const std::string& domain);
+
+}  // namespace pharos::agent
