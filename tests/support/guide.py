@@ -57,6 +57,13 @@ class Guide:
         return replaced(self.section(heading).blocks[0].text, changes)
 
 
+def redirect_command():
+    """Loads the kernel cache guide's redirect from port 53, without the files and the service that make it last."""
+    rules = re.search(r"^table .*?^}\n", Guide("kernel-cache").block("nft"), re.MULTILINE | re.DOTALL)
+    assert rules, "the guide has no rules"
+    return f"nft -f - <<'END'\n{rules[0]}END\n"
+
+
 def run_procedure(guide, shells, fault=None, steps=None, values=None, may_fail=(), invariants=(), throughout=None,
                   seconds=60):
     """Runs every `sh` block in order, and returns their output. A command that fails ends the test.

@@ -1,6 +1,7 @@
 """Debian's systemd-resolved. The test file begins with `namespace.enter()` and `namespace.add_link()`."""
 import os
 import pathlib
+import socket
 
 from tests import support
 from tests.support import behind, namespace
@@ -16,6 +17,7 @@ class Resolved(behind.Resolver):
 
     program = "systemd-resolved"
     agent_address, between_agents = "127.0.0.1:PORT", " "
+    link_server = None  # The name server that DHCP has given eth0.
 
     def program_path(self):
         installed = pathlib.Path("/lib/systemd/systemd-resolved")
@@ -35,7 +37,11 @@ class Resolved(behind.Resolver):
         (etc / "resolved.conf.d" / "consul.conf").write_text(self.zone)
         (etc / "resolved.conf").write_text(f"[Resolve]\nDNSStubListenerExtra=127.0.0.1:{self.port}\n")
         namespace.put_over("/etc/systemd", etc)
-        (namespace.put_empty_over("/run") / "systemd").mkdir()
+        links = namespace.put_empty_over("/run") / "systemd/netif/links"
+        links.mkdir(parents=True)
+        if self.link_server:
+            (links / str(socket.if_nametoindex("eth0"))).write_text(
+                f"ADMIN_STATE=configured\nOPER_STATE=routable\nDNS={self.link_server}\n")
         for name, line in ("passwd", "systemd-resolve:x:0:0::/:/usr/sbin/nologin\n"), (
                 "group", "systemd-resolve:x:0:\n"):
             theirs = "".join(

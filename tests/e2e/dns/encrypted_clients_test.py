@@ -4,7 +4,7 @@ import subprocess
 import unittest
 
 from tests import support
-from tests.support import Cluster, behind, encrypted_dns, namespace, secondaries, secured, until, wire
+from tests.support import Cluster, behind, encrypted_dns, namespace, secondaries, secured, until, upstream, wire
 from tests.support.askers import Askers
 from tests.support.encrypted_dns import NAME, Dot, Http2, addresses_in, client_context
 from tests.support.guide import Guide, run_procedure
@@ -22,9 +22,9 @@ def output(*command):
 
 
 class TrustingResolved(Resolved):
-    def __init__(self, zone, ca_file):
+    def __init__(self, zone, ca_file, link_server):
         super().__init__(zone, None)
-        self.ca_file = ca_file
+        self.ca_file, self.link_server = ca_file, link_server
 
     def environment(self):
         return {**super().environment(), "SSL_CERT_FILE": str(self.ca_file)}
@@ -41,7 +41,12 @@ class Clients(unittest.TestCase):
         self.assertEqual(run_procedure(guide, shell).count(f"IN\tA\t{LOCAL}\n"), 2)
         ca = shell.home / "consul-agent-ca.pem"
         verify = [f"@{LOCAL}", "+short", "+timeout=20", f"+tls-ca={ca}", f"+tls-hostname={NAME}"]
-        resolved = self.enterContext(TrustingResolved(guide.block("[Resolve]", ""), ca))
+        recipe, outside = guide.block("[Resolve]", ""), self.enterContext(upstream.Upstream(53, "127.0.0.2"))
+        outside.add("db.example.com", "A", wire.record("db.example.com", "A", 60, bytes([192, 0, 2, 1])))
+        with TrustingResolved(recipe, ca, outside.host) as resolved:
+            self.assertEqual(wire.addresses(resolved.port, SERVICE, 20), [LOCAL])
+            self.assertEqual(wire.addresses(resolved.port, "db.example.com", 60), ["192.0.2.1"], "from the link's plain server")
+        resolved = self.enterContext(TrustingResolved(recipe.replace("DNSOverTLS=opportunistic", guide.inline("DNSOverTLS=yes")), ca, None))
         asks = {
             "kdig +tls": lambda: output("kdig", *verify, SERVICE) == f"{LOCAL}\n",
             "kdig +https": lambda: output("kdig", "-p", "8443", "+https-get", *verify, SERVICE) == f"{LOCAL}\n",
