@@ -27,6 +27,11 @@ class Machine:
         if not ROOT.is_dir():
             raise AssertionError(f"no root file system in {ROOT}; run scripts/setup system")
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="pharos-machine-", dir="/var/tmp"))
+        self._boot()
+        self.run(f"echo {self.name} >/etc/hostname; echo 127.0.1.1 {self.name} >>/etc/hosts")
+        return self
+
+    def _boot(self):
         with open(self.folder / "log", "wb") as log:
             self.process = subprocess.Popen(
                 ["unshare", "--mount", str(support.ROOT / "tests/support/boot.sh"), str(self.folder),
@@ -36,13 +41,18 @@ class Machine:
             self.init = self._init()
             until(lambda: self.run("systemctl is-system-running", check=False).stdout.strip()
                           in ("running", "degraded"), "the system", START_SECONDS, pause=0.05, strict=True)
-            self.run(f"hostname {self.name}; echo 127.0.1.1 {self.name} >>/etc/hosts")
+            self.run(f"hostname {self.name}")
             if self.address:
                 self._connect()
         except BaseException:
             self._power_off()
             raise
-        return self
+
+    def reboot(self):
+        """Only the disk stays: /run, the firewall and the interfaces are new."""
+        self.run("systemctl --no-block poweroff", check=False)
+        self.process.wait(START_SECONDS)
+        self._boot()
 
     def __exit__(self, *unused):
         """Stops the agent first, and fails if it has crashed at any time."""
