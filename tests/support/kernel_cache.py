@@ -126,7 +126,7 @@ class NetworkTest(KernelCacheTest):
 
     def connect_to_docker0(self, last=2):
         """A container, and the bridge's port that it is behind."""
-        container, link, _ = self.connect()
+        container, link, _ = self.connect("veth")
         veth.sh(f"ip address flush {link}\nip link set {link} master docker0")
         container.sh(f"ip address add 172.17.0.{last}/24 dev {link}\nip route add default via 172.17.0.1")
         return container, link
