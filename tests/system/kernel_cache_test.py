@@ -7,7 +7,7 @@ import subprocess
 
 from tests import support
 from tests.support import emulator, namespace, tc_programs, until, veth, wire
-from tests.support.guide import Guide
+from tests.support.guide import redirect_command
 from tests.support.kernel_cache import WEB, NetworkTest
 from tests.support.xdp_agents import as_nobody
 
@@ -61,7 +61,7 @@ class Resolvers(NetworkTest):
         veth.sh("""ip link add docker0 up type bridge; ip address add 172.17.0.1/24 dev docker0
                    ip address flush port0; ip link set port0 master docker0""")
         self.addCleanup(veth.sh, "ip link del docker0; nft flush ruleset")
-        veth.sh(Guide("kernel-cache").block("nft"))
+        veth.sh(redirect_command())
         container.sh("ip address add 172.17.0.2/24 dev port0")
         for name in "resolv.conf", "nsswitch.conf":
             namespace.put_over(f"/etc/{name}", FOLDER / name)

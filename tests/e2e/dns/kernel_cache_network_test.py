@@ -5,7 +5,7 @@ import socket
 
 from tests import support
 from tests.support import namespace, until, upstream, veth, wire
-from tests.support.guide import Guide
+from tests.support.guide import Guide, redirect_command
 from tests.support.kernel_cache import ANYWHERE, QUERY, NetworkTest, addresses_in
 from tests.support.xdp_agents import ETH_P_ALL, as_nobody
 
@@ -137,7 +137,7 @@ class Containers(NetworkTest):
         container, _ = self.connect_to_docker0()
         guide = Guide("kernel-cache")
         self.addCleanup(veth.sh, "nft flush ruleset")
-        veth.sh(guide.block("nft"))
+        veth.sh(redirect_command())
         recursor = self.enterContext(upstream.Upstream(host="127.0.0.2", port=53))
         recursor.add("www.example.com", "A", wire.record("www.example.com", "A", 100, socket.inet_aton("192.0.2.80")))
         [addresses] = re.findall(r'dns = "(.*)"', guide.block("addresses", "hcl"))

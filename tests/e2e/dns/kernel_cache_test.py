@@ -198,7 +198,7 @@ class External(KernelCacheTest):
 class Operation(KernelCacheTest):
     def test_the_guides_configuration_works_and_doctor_and_explain_show_it(self):
         names = re.findall(r'"(\S+?)"', Guide("kernel-cache").block("kernel_cache", "hcl"))
-        self.assertEqual(names, ["lo", "docker0"])
+        self.assertEqual(names, ["lo", "docker0", "br-*"])
         agent = self.start(names)
         self.wait_for_hit()
         findings = self.doctor()
