@@ -14,6 +14,10 @@
 
 namespace pharos::dns {
 
+// Stands for a client whose address a trusted proxy does not report, so that it does not get the
+// proxy's permissions. It is 0.0.0.0, which is in no network that a client could be in.
+inline constexpr IpAddress kUnknownClient;
+
 struct FramedQuery {
   Octets message;  // Valid until the next call of the framing, and as long as its input.
   uint32_t request_id = 0;

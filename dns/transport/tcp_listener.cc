@@ -146,14 +146,16 @@ void TcpListener::Accept() {
   Update(*connection);
 }
 
+bool TcpListener::IsTrustedProxy(const IpAddress& peer) const {
+  return encryption_ != nullptr &&
+         std::ranges::any_of(encryption_->options().trusted_proxies,
+                             [&peer](const Cidr& proxy) { return proxy.Contains(peer); });
+}
+
 bool TcpListener::MakeRoomFor(const IpAddress& client) {
   const size_t most = limits_.connections_per_client_max;
   if (most == 0 || clients_.Of(client) < most) return true;
-  if (transport() == Transport::kHttps &&
-      std::ranges::any_of(encryption_->options().trusted_proxies,
-                          [&client](const Cidr& proxy) { return proxy.Contains(client); })) {
-    return true;
-  }
+  if (transport() == Transport::kHttps && IsTrustedProxy(client)) return true;
   Connection* const longest = FindLongestIdle(&client);
   if (longest == nullptr) {
     counters_.refused_at_client_cap.Add();
@@ -242,8 +244,9 @@ bool TcpListener::HandleSome(Connection& connection) {
   ReplyPath path;
   path.listener = this;
   path.transport = transport();
-  path.client = connection.client;
   path.connection_id = connection.id;
+  const SocketAddress peer =
+      IsTrustedProxy(connection.client.ip) ? SocketAddress{kUnknownClient} : connection.client;
   bool in_batch = false;
   while (connection.in_flight < limits_.queries_in_flight_max &&
          connection.unsent_octets + connection.output.size() < limits_.unsent_octets_max) {
@@ -256,7 +259,7 @@ bool TcpListener::HandleSome(Connection& connection) {
     }
     counters_.received.Add();
     path.request_id = query->request_id;
-    path.client = query->client ? SocketAddress{*query->client} : connection.client;
+    path.client = query->client ? SocketAddress{*query->client} : peer;
     const std::optional<size_t> reply = handler_.Handle(query->message, path, reply_buffer_);
     if (reply) {
       framing.Respond(path.request_id, Octets(reply_buffer_).first(*reply), connection.output);

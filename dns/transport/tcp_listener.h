@@ -68,6 +68,8 @@ class TcpListener : public SocketListener {
   struct PendingWrite;
 
   void Accept();
+  // Never on a plain port, which the proxy's own machine uses too.
+  bool IsTrustedProxy(const IpAddress& peer) const;
   // Makes room for one more connection of `client`; false if there is none.
   bool MakeRoomFor(const IpAddress& client);
   // Something has come or left.

@@ -5,6 +5,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "base/text.h"
+#include "dns/transport/framing.h"
 #include "dns/wire/record_cursor.h"
 #include "dns/wire/types.h"
 
@@ -45,7 +46,8 @@ std::optional<IpAddress> FindForwardedClient(std::string_view list, std::span<co
     // Some proxies add the port.
     const absl::StatusOr<SocketAddress> address = ParseSocketAddress(entry, dns::kDnsPort);
     if (!address.ok()) return std::nullopt;
-    if (is_first || !IsTrustedProxy(address->ip, proxies)) return address->ip;
+    if (!IsTrustedProxy(address->ip, proxies)) return address->ip;
+    if (is_first) return dns::kUnknownClient;
     list = list.substr(0, comma);
   }
 }
@@ -69,7 +71,6 @@ DohQuery DecodeDohRequest(const DohRequest& request, const IpAddress& peer,
   if (query.message.size() < dns::kHeaderOctets) return {.error = kDohNotAQuery};
   if (request.forwarded_for.empty() || !IsTrustedProxy(peer, trusted_proxies)) return query;
   query.client = FindForwardedClient(request.forwarded_for, trusted_proxies);
-  // The proxy's own address would give an unknown client the proxy's permissions.
   return query.client ? query : DohQuery{.error = kDohWrongClient};
 }
 

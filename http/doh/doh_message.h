@@ -44,7 +44,8 @@ struct DohQuery {
 };
 
 // `peer` is the other end of the connection. The client of a trusted proxy is the rightmost address
-// of X-Forwarded-For that is not a trusted proxy; an entry that is not an address is an error.
+// of X-Forwarded-For that is not a trusted proxy, or else dns::kUnknownClient. An entry that is not
+// an address is an error.
 DohQuery DecodeDohRequest(const DohRequest& request, const IpAddress& peer,
                           std::span<const Cidr> trusted_proxies, std::string& decoded);
 

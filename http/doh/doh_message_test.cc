@@ -64,7 +64,7 @@ TEST(DecodeDohRequest, BelievesOnlyTrustedProxies) {
       {"one proxy", 0, "192.0.2.1", "192.0.2.1"},
       {"the client's own claim is skipped", 0, "127.0.0.1, 192.0.2.1", "192.0.2.1"},
       {"two proxies", 0, "nonsense,192.0.2.1, 10.0.0.2", "192.0.2.1"},
-      {"only proxies", 0, "10.0.0.3, 10.0.0.2", "10.0.0.3"},
+      {"only proxies", 0, "10.0.0.3, 10.0.0.2", "0.0.0.0"},
       {"with a port", 0, "[2001:db8::1]:4711", "2001:db8::1"},
       {"not an address", 0, "192.0.2.1, unknown", "an error"},
       {"an empty entry", 0, "192.0.2.1,", "an error"},

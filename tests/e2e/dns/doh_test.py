@@ -86,9 +86,9 @@ class Doh(EncryptedDnsTest):
             self.assertEqual(outcome(version, "203.0.113.9"), wire.NXDOMAIN)
         self.assertEqual(secured.reload(agent, dns_config={**agent.settings["dns_config"], "trusted_proxies": ["127.0.0.0/24"]})[0], 200)
         for version in VERSIONS:
-            for lines, expected in (((), wire.NXDOMAIN), (["203.0.113.9"], wire.REFUSED), (["192.0.2.1, 127.0.0.9"], wire.NXDOMAIN),
+            for lines, expected in (((), wire.REFUSED), (["203.0.113.9"], wire.REFUSED), (["192.0.2.1, 127.0.0.9"], wire.NXDOMAIN),
                                     (["192.0.2.1, 203.0.113.9"], wire.REFUSED), (["192.0.2.1", "203.0.113.9"], wire.REFUSED),
-                                    (["unknown"], 400)):
+                                    (["127.0.0.1"], wire.REFUSED), (["unknown"], 400)):
                 self.assertEqual(outcome(version, *lines), expected, (version, lines))
 
     def test_streams_that_were_reset_still_count_while_their_queries_wait(self):
