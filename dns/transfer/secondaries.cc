@@ -6,12 +6,34 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "dns/transfer/requests.h"
+#include "dns/wire/put_octets.h"
+#include "dns/wire/rdata.h"
+#include "dns/wire/record_cursor.h"
 
 namespace pharos::dns {
 namespace {
 
 // Another primary may be ahead by so much, because of its clock or its catalog.
 constexpr int64_t kSerialTolerance = 60;
+constexpr size_t kPollUdpBytes = 1232;
+
+// Appends an OPT record with the DO bit to a query that has no records.
+void AskForSignatures(std::vector<uint8_t>& query) {
+  query.push_back(0);
+  for (const size_t field : {static_cast<size_t>(RrType::kOpt), kPollUdpBytes, size_t{0},
+                             size_t{kDnssecOk}, size_t{0}}) {
+    PutU16(query, field);
+  }
+  StoreU16(&query[10], 1);
+}
+
+bool HasSignedAnswer(Octets response) {
+  for (RecordCursor cursor(response); cursor.Next();) {
+    const RecordPlace& record = cursor.record();
+    if (record.section == Section::kAnswer && record.type == kTypeRrsig) return true;
+  }
+  return false;
+}
 
 }  // namespace
 
@@ -33,6 +55,7 @@ void Secondaries::Announce(bool is_first, MonotonicTime now) {
     serial_ = version->serial;
     serial_unix_s_ = version->serial_unix_s;
   }
+  announced_ = now;
   for (Copy& copy : copies_) {
     if (!IsUnused(copy)) copy.next_poll = std::min(copy.next_poll, now + kPollBehind);
     if (copy.missing_since != MonotonicTime::InfiniteFuture()) continue;
@@ -59,6 +82,7 @@ std::vector<uint8_t> Secondaries::MakePoll(Copy& copy, MonotonicTime now) {
   const bool has_given_up = now >= copy.poll_error_since + kPollCurrent;
   copy.next_poll = now + (has_given_up || IsUnused(copy) ? kPollCurrent : kPollBehind);
   std::vector<uint8_t> query = MakeRequest(*copy.poll_id, 0, {}, zones_[copy.zone], RrType::kSoa);
+  AskForSignatures(query);
   // The key may select a view. The response only leads to a warning, so it is not verified.
   if (const std::optional<TsigKey>& key = targets_[copy.target].key) {
     TsigContext(*key).Sign(query, clock_.Now());
@@ -95,7 +119,9 @@ void Secondaries::OnMessage(const SocketAddress& from, Octets message, Monotonic
     }
     copy.poll_error.clear();
     copy.poll_error_since = MonotonicTime::InfiniteFuture();
-    OnSerial(copy, *serial, now);
+    const bool signs = HasSignedAnswer(message);
+    if (!signs) copy.own.reset();
+    OnSerial(copy, signs ? TranslateOwnSerial(copy, *serial, now) : *serial, now);
     if (copy.missing_since == MonotonicTime::InfiniteFuture()) copy.next_poll = now + kPollCurrent;
   }
   for (const Copy& copy : copies_) notifiers_[copy.zone].SetUnused(copy.target, IsUnused(copy));
@@ -121,6 +147,31 @@ void Secondaries::OnSerial(Copy& copy, uint32_t serial, MonotonicTime now) {
     copy.missing_serial = serial_;
     copy.missing_since = now;
   }
+}
+
+uint32_t Secondaries::TranslateOwnSerial(Copy& copy, uint32_t serial, MonotonicTime now) const {
+  const ZoneStore::LastRequest last =
+      store_.FindLastRequest(targets_[copy.target].address.ip, zones_[copy.zone]);
+  if (!copy.own) {
+    // One that has not asked for a transfer got the zone elsewhere, or before this agent started.
+    const uint32_t otherwise = last.refusal.empty() ? serial_ : copy.missing_serial - 1;
+    copy.own = {.last = serial, .loaded = last.serial.value_or(otherwise)};
+  }
+  OwnSerials& own = *copy.own;
+  if (std::exchange(own.last, serial) != serial) {
+    own.changed = now;
+    if (last.serial && IsSerialAbove(*last.serial, own.loaded)) {
+      own.loaded = *last.serial;
+    } else if (own.loaded != serial_ && last.refusal.empty() &&
+               (!last.serial || now < announced_ + kLagMax)) {
+      // A later change is rather a renewal of its signatures.
+      own.has_other_primary = true;
+    }
+  }
+  // Another primary may have the version a moment before this one.
+  const bool has_followed = own.has_other_primary && own.changed + kPollBehind >= announced_;
+  if (has_followed || serial == serial_) own.loaded = serial_;
+  return own.loaded;
 }
 
 bool Secondaries::IsUnused(const Copy& copy) const {
@@ -179,10 +230,12 @@ std::optional<ZoneProblem> Secondaries::JudgeSerial(const Copy& copy, MonotonicT
                                     *copy.serial, serial_));
   }
   if (copy.serial_time < copy.missing_since + kLagMax) return std::nullopt;
+  const std::string serials =
+      copy.own ? "" : absl::StrFormat(", with serial %d instead of %d", *copy.serial, serial_);
   return Describe(copy, ZoneProblem::kLag,
-                  absl::StrFormat("lags by %d s, with serial %d instead of %d: %s",
+                  absl::StrFormat("lags by %d s%s: %s",
                                   absl::ToInt64Seconds(copy.serial_time - copy.missing_since),
-                                  *copy.serial, serial_, WhyBehind(copy)));
+                                  serials, WhyBehind(copy)));
 }
 
 std::string Secondaries::WhyBehind(const Copy& copy) const {

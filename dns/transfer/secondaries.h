@@ -36,6 +36,14 @@ class Secondaries {
   std::vector<ZoneProblem> Problems(MonotonicTime now) const;
 
  private:
+  // A secondary that signs counts its own serial numbers, so only a change of one says anything.
+  struct OwnSerials {
+    uint32_t last = 0;
+    MonotonicTime changed = MonotonicTime::InfinitePast();
+    uint32_t loaded = 0;             // Our serial number of the version that it is taken to serve.
+    bool has_other_primary = false;  // It has followed a change without a transfer from here.
+  };
+
   // One zone at one secondary.
   struct Copy {
     size_t zone = 0, target = 0;
@@ -47,11 +55,14 @@ class Secondaries {
     MonotonicTime serial_time = MonotonicTime::InfinitePast();
     uint32_t missing_serial = 0;  // The oldest version that it may lack.
     MonotonicTime missing_since = MonotonicTime::InfiniteFuture();
+    std::optional<OwnSerials> own = std::nullopt;  // Only if it signs.
   };
 
   std::vector<uint8_t> MakePoll(Copy& copy, MonotonicTime now);
   void OnPollFailed(Copy& copy, std::string why, MonotonicTime now);
   void OnSerial(Copy& copy, uint32_t serial, MonotonicTime now);
+  // Returns which of our serial numbers that of a signing secondary stands for.
+  uint32_t TranslateOwnSerial(Copy& copy, uint32_t serial, MonotonicTime now) const;
   // Whether the secondary is configured for another of the zones, and not for this one.
   bool IsUnused(const Copy& copy) const;
   std::optional<ZoneProblem> JudgeSerial(const Copy& copy, MonotonicTime now) const;
@@ -67,6 +78,7 @@ class Secondaries {
   std::vector<Copy> copies_;
   uint32_t serial_ = 0;
   int64_t serial_unix_s_ = 0;
+  MonotonicTime announced_ = MonotonicTime::InfinitePast();
 };
 
 }  // namespace pharos::dns

@@ -6,6 +6,7 @@
 
 #include "base/testing/manual_clock.h"
 #include "dns/transfer/requests.h"
+#include "dns/wire/rdata.h"
 
 namespace pharos::dns {
 namespace {
@@ -21,6 +22,7 @@ class SecondariesTest : public testing::Test {
     uint32_t serial = 0;
     Rcode notify = Rcode::kNoError;
     bool follows = true, answers_queries = true;
+    bool signs = false, transfers_from_here = true;
   };
 
   SecondariesTest() { store_.WatchClients({target_.address.ip}); }
@@ -45,6 +47,13 @@ class SecondariesTest : public testing::Test {
     secondaries_.Announce(false, clock_.Monotonic());
   }
 
+  void Transfer(const Name& zone, Copy& copy) {
+    copy.serial = copy.signs ? copy.serial + 1 : store_.serial();
+    if (copy.signs && copy.transfers_from_here) {
+      store_.NoteRequest(target_.address.ip, zone, {store_.serial(), {}});
+    }
+  }
+
   void Answer(const std::vector<uint8_t>& request) {
     Name zone;
     ReadName(request, kHeaderOctets, zone);
@@ -57,11 +66,12 @@ class SecondariesTest : public testing::Test {
       response[3] = static_cast<uint8_t>(kRcodeNotAuth);
     } else if (Copy& copy = found->second; opcode != 0) {
       response[3] = static_cast<uint8_t>(copy.notify);
-      if (copy.notify == Rcode::kNoError && copy.follows) copy.serial = store_.serial();
+      if (copy.notify == Rcode::kNoError && copy.follows) Transfer(zone, copy);
     } else {
       if (!copy.answers_queries) return;
       AppendRecord(response, {}, RrClass::kIn, {RrType::kSoa, 0, Soa(copy.serial)});
-      response[7] = 1;
+      if (copy.signs) AppendRecord(response, {}, RrClass::kIn, {kTypeRrsig, 0, "signature"});
+      response[7] = copy.signs ? 2 : 1;
     }
     secondaries_.OnMessage(target_.address, response, clock_.Monotonic());
   }
@@ -138,6 +148,45 @@ TEST_F(SecondariesTest, AHigherSerialMattersIfTheNextChangeWouldNotPassIt) {
               ElementsAre(HasSubstr("zone-serial: Secondary 192.0.2.1:53 (zone svc.example.) has "
                                     "serial 1300, which is higher than this agent's 1000")));
   EXPECT_THAT(Pass(absl::Minutes(5)), IsEmpty());
+}
+
+TEST_F(SecondariesTest, OneThatSignsMayCountItsOwnSerials) {
+  uint32_t serial = 1000;
+  for (const uint32_t own : {1U, 2'026'010'100U}) {
+    copy_ = {.serial = own, .signs = true};
+    Publish(serial += 5);
+    EXPECT_THAT(Pass(absl::Minutes(1)), IsEmpty()) << own;
+  }
+}
+
+TEST_F(SecondariesTest, OneThatSignsMayFollowAnotherPrimary) {
+  copy_.signs = true;
+  uint32_t serial = 1000;
+  for (const bool from_here : {true, false, true, false}) {
+    copy_.transfers_from_here = from_here;
+    Publish(serial += 5);
+    EXPECT_THAT(Pass(absl::Seconds(40)), IsEmpty()) << serial;
+  }
+  copy_.follows = false;
+  Publish(serial + 5);
+  EXPECT_THAT(Pass(absl::Seconds(15)), ElementsAre(HasSubstr("zone-lag")));
+}
+
+TEST_F(SecondariesTest, OneThatSignsLagsUntilItHasLoadedATransfer) {
+  copy_.signs = true;
+  Publish(1000);
+  EXPECT_THAT(Pass(absl::Seconds(5)), IsEmpty());
+  Publish(1005);
+  EXPECT_THAT(Pass(absl::Seconds(1)), IsEmpty());
+  copy_.follows = false;
+  Publish(1010);
+  EXPECT_THAT(Pass(absl::Seconds(20)), ElementsAre(HasSubstr("s: it has not requested")));
+  ++copy_.serial;  // It renews its signatures.
+  EXPECT_THAT(Pass(absl::Seconds(5)), ElementsAre(HasSubstr("zone-lag")));
+  store_.NoteRequest(target_.address.ip, zones_[1], {1010, {}});
+  EXPECT_THAT(Pass(absl::Seconds(5)), ElementsAre(HasSubstr("has not loaded it")));
+  ++copy_.serial;
+  EXPECT_THAT(Pass(absl::Seconds(5)), IsEmpty());
 }
 
 TEST_F(SecondariesTest, WithoutAnswersToQueriesOnlyATransferShowsThatItIsCurrent) {

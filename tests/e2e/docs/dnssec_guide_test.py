@@ -1,8 +1,11 @@
 """Runs the procedures of the DNSSEC guide. Trust anchors of resolvers are in tests/system/setup_test.py."""
+import itertools
+import re
+import subprocess
 import unittest
 
 from tests import support
-from tests.support import SERVER, Cluster, namespace, secondaries, until, validators
+from tests.support import SERVER, Agent, Cluster, namespace, secondaries, until, validators
 from tests.support.dnssec import SteppedCluster, anchors_of, tags, validates, wait_for_keys
 from tests.support.guide import Guide, run_procedure
 from tests.support.secured import Node
@@ -29,6 +32,23 @@ class DnssecGuide(unittest.TestCase):
                 anchors = validators.parse_anchors(said.upper().replace("CONSUL", "consul"))
                 for name in NAME, "none.service.consul":
                     self.assertTrue(validates(knot.port, name, anchors), said)
+
+    def test_doctor_reports_only_the_signing_secondary_that_lags(self):
+        ports = support.free_ports(2)
+        transfer = {"allow": ["127.0.0.1"], "notify": [f"127.0.0.1:{port}" for port in ports]}
+        agent = self.enterContext(Agent({"dns_config": {"zone_transfer": transfer}}))
+        until(lambda: agent.addresses(NAME), "it has registered itself")
+        following, frozen = (self.enterContext(SigningKnot(agent.dns_port, port)) for port in ports)
+        for knot in following, frozen:
+            until(lambda: knot.dig(NAME).rdata(type="A"), lambda: f"Knot has the zone\n{knot.log()}")
+        subprocess.run(["/usr/sbin/knotc", "-c", frozen.folder / "config", "-b", "zone-freeze"], check=True, capture_output=True)
+
+        def doctor():
+            agent.register(f"web-{next(numbers)}", "10.0.0.1")
+            return agent.cli("doctor", one_line=True)[1]
+        numbers = itertools.count()
+        said = until(lambda: re.findall(r"127.0.0.1:(\d+) \(zone consul.\) lags", doctor()), "a secondary lags", 60, pause=1)
+        self.assertEqual(said, [str(frozen.port)])
 
     def test_sign_on_agents(self):
         cluster = self.enterContext(SteppedCluster())
