@@ -9,9 +9,26 @@
 #include "base/times.h"
 #include "proto/peer.pb.h"
 #include "registry/image.h"
+#include "registry/records.h"
 #include "registry/remote_catalogs.h"
 
 namespace pharos::cluster {
+namespace {
+
+// The node of that name. If there is none, the first whose name ends in `.<name>`, which tells the
+// reader that the DNS name exists (RFC 8020).
+std::string NodeAtOrBelow(const registry::Snapshot& snapshot, std::string_view name) {
+  if (snapshot.FindNode(name) != nullptr || !snapshot.HasNodeBelow(name)) return std::string(name);
+  const std::string suffix = "." + std::string(name);
+  std::string first;
+  snapshot.ForEachNode([&](const registry::NodeEntry& entry) {
+    std::string each = registry::LowerCase(entry.node->name);
+    if (each.ends_with(suffix) && (first.empty() || each < first)) first = std::move(each);
+  });
+  return first;
+}
+
+}  // namespace
 
 absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot,
                                       const registry::Topic& part, uint64_t stale_ms) {
@@ -31,7 +48,7 @@ absl::StatusOr<SharedOctets> MakePart(const registry::Snapshot& snapshot,
   } else if (!name.empty() && part == registry::Topic::Connect(name)) {
     registry::WriteConnectPart(snapshot, name, *response.mutable_part());
   } else if (!name.empty() && part == registry::Topic::Node(name)) {
-    registry::WriteNodePart(snapshot, name, *response.mutable_part());
+    registry::WriteNodePart(snapshot, NodeAtOrBelow(snapshot, name), *response.mutable_part());
   } else if (!name.empty() && part == registry::Topic::WholeNode(name)) {
     registry::WriteWholeNodePart(snapshot, name, *response.mutable_part());
   } else {
@@ -73,6 +90,10 @@ bool LocalParts::OnChanges(const registry::Changes& changes) {
   for (const std::string& name : changes.node_names) {
     change(registry::Topic::Node(name));
     change(registry::Topic::WholeNode(name));
+    if (!changes.nodes) continue;
+    for (size_t dot = name.find('.'); dot != std::string::npos; dot = name.find('.', dot + 1)) {
+      change(registry::Topic::Node(std::string_view(name).substr(dot + 1)));
+    }
   }
   if (changes.queries) change(registry::Topic::Queries());
   if (changes.acl) change(registry::Topic::Acl());
